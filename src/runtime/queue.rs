@@ -8,11 +8,18 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
+/// A key that is due again after this time or later joins a batch.
+const LONG_DELAY: Duration = Duration::from_mins(1);
+/// The time between two batches. Keys that are processed together share reads from the API server.
+const BATCH_INTERVAL: Duration = Duration::from_millis(150);
+
 /// The queue. Share it by reference or in an `Arc`.
 #[derive(Debug)]
 pub struct Queue<K> {
     state: Mutex<State<K>>,
     changed: Notify,
+    /// Held by the one worker that waits for the next key. Otherwise each key would wake all workers.
+    first_in_line: tokio::sync::Mutex<()>,
 }
 
 #[derive(Debug)]
@@ -25,6 +32,8 @@ struct State<K> {
     again: HashMap<K, Instant>,
     /// Number of keys that were added while they were not waiting.
     added: u64,
+    /// The time at which the last batch is due.
+    batch: Option<Instant>,
 }
 
 impl<K: Clone + Eq + Hash + Ord> Default for Queue<K> {
@@ -36,8 +45,10 @@ impl<K: Clone + Eq + Hash + Ord> Default for Queue<K> {
                 busy: HashSet::new(),
                 again: HashMap::new(),
                 added: 0,
+                batch: None,
             }),
             changed: Notify::new(),
+            first_in_line: tokio::sync::Mutex::default(),
         }
     }
 }
@@ -65,16 +76,13 @@ impl<K: Clone + Eq + Hash + Ord> Queue<K> {
     /// Waits for the next due key. The key is busy until [`Queue::done`] is called for it. Returns the key, and for how long it has been
     /// due.
     pub async fn take(&self) -> (K, Duration) {
+        let _first = self.first_in_line.lock().await;
         loop {
             let changed = self.changed.notified();
             let next = {
                 let mut state = self.lock();
                 match state.pop(clock::monotonic()) {
-                    Next::Due(key, waited) => {
-                        // There may be a due key for another worker, too.
-                        self.changed.notify_one();
-                        return (key, waited);
-                    }
+                    Next::Due(key, waited) => return (key, waited),
                     Next::At(at) => Some(at),
                     Next::Nothing => None,
                 }
@@ -93,8 +101,8 @@ impl<K: Clone + Eq + Hash + Ord> Queue<K> {
 
     /// Marks a key as processed. It is due again after `requeue`, or when it was added meanwhile.
     pub fn done(&self, key: K, requeue: Option<Duration>) {
-        let requeue = requeue.map(|delay| clock::monotonic() + delay);
         let mut state = self.lock();
+        let requeue = requeue.map(|delay| state.due_after(delay));
         state.busy.remove(&key);
         let again = state.again.remove(&key);
         let at = match (again, requeue) {
@@ -143,6 +151,17 @@ enum Next<K> {
 }
 
 impl<K: Clone + Eq + Hash + Ord> State<K> {
+    /// Returns the time after `delay`, or that of a batch that is due shortly after it.
+    fn due_after(&mut self, delay: Duration) -> Instant {
+        let at = clock::monotonic() + delay;
+        if delay < LONG_DELAY {
+            return at;
+        }
+        let latest = at + BATCH_INTERVAL;
+        self.batch.take_if(|batch| !(at..=latest).contains(batch));
+        *self.batch.get_or_insert(latest)
+    }
+
     fn schedule(&mut self, key: K, at: Instant) {
         if let Some(known) = self.due.get(&key) {
             if *known <= at {
@@ -176,6 +195,19 @@ impl<K: Clone + Eq + Hash + Ord> State<K> {
 mod tests {
     use super::*;
     use std::sync::Arc;
+
+    #[tokio::test(start_paused = true)]
+    async fn keys_with_a_long_delay_are_due_in_batches() {
+        for (delay, together) in [(LONG_DELAY, 2), (LONG_DELAY / 2, 1)] {
+            let queue = Queue::default();
+            for key in 0..3 {
+                queue.done(key, Some(delay));
+                tokio::time::sleep(BATCH_INTERVAL * 2 / 3).await;
+            }
+            queue.take().await;
+            assert_eq!(1 + queue.due(), together, "{delay:?}");
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_key_is_queued_once_with_the_earliest_time() {
