@@ -30,8 +30,8 @@ use tokio_rustls::TlsConnector;
 const ATTEMPTS: usize = 6;
 /// Pause between the attempts.
 const PAUSE: Duration = Duration::from_millis(20);
-/// Maximum number of bytes to read before HTTP/2 starts.
-const READ_BUFFER: usize = 16 * 1024;
+/// Maximum number of bytes to read before HTTP/2 starts. Larger reads bypass this buffer.
+const READ_BUFFER: usize = 256;
 
 /// Connects to a configured node.
 pub(crate) async fn configured(

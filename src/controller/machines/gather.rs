@@ -219,7 +219,11 @@ async fn read(
     let machines = &context.services.machines;
     let address = address(machine)?;
     let access = machines.minted(cluster, address)?;
-    match Box::pin(machines.read(address, access, None)).await {
+    let seen = match machine.spec.role {
+        Some(MachineRole::Worker) => Box::pin(machines.read_worker(address, access)).await,
+        _ => Box::pin(machines.read(address, access, None)).await,
+    };
+    match seen {
         Ok(seen) => running(context, machine, seen).await,
         Err(ReadError::Machine(failure)) if failure.cause == Cause::Maintenance => {
             waiting(context, machine, address).await

@@ -19,8 +19,8 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-/// Number of certificates in the cache.
-const CERTIFICATES: usize = 4096;
+/// Maximum number of certificates in the cache. Machines are checked in turn, so a cache for fewer than all of them would never have a hit.
+const CERTIFICATES: usize = 14_000;
 
 /// The reason why there is no credential. The texts are written by Ichor and may appear in a status.
 #[derive(Debug, thiserror::Error)]

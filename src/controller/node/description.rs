@@ -45,41 +45,55 @@ pub struct Description {
 }
 
 impl Description {
+    /// Reads all fields.
     pub(super) async fn read(connection: &Connection) -> Result<Self, TalosError> {
-        let (identity, cluster, kind, status, boot_id) = tokio::try_join!(
-            connection.identity(),
+        let brief = Self::read_brief(connection).await?;
+        let (cluster, kind, hostname, node_identity) = tokio::try_join!(
             if_allowed(connection.cluster_info()),
             connection.machine_type(),
-            connection.machine_status(),
-            connection.boot_id(),
-        )?;
-        let (hostname, node_name, node_identity, version) = tokio::try_join!(
             if_allowed(connection.hostname()),
-            connection.node_name(),
             if_allowed(connection.node_identity()),
-            connection.version()
         )?;
         let (cluster_id, cluster_name) = cluster.map(|it| (it.id, it.name)).unzip();
+        Ok(Self {
+            hostname,
+            role: match kind {
+                MachineType::ControlPlane => Some(MachineRole::ControlPlane),
+                MachineType::Worker => Some(MachineRole::Worker),
+                MachineType::Unknown => None,
+            },
+            cluster_id,
+            cluster_name,
+            node_identity: id(node_identity),
+            ..brief
+        })
+    }
+
+    /// Reads all fields except the host name, the role, the cluster and the node identity.
+    pub(super) async fn read_brief(connection: &Connection) -> Result<Self, TalosError> {
+        let (identity, status, boot_id, node_name, version) = tokio::try_join!(
+            connection.identity(),
+            connection.machine_status(),
+            connection.boot_id(),
+            connection.node_name(),
+            connection.version()
+        )?;
         Ok(Self {
             more_macs: identity.macs.len().saturating_sub(MACS_MAX),
             identity: machine_identity(&identity),
             manufacturer: identity.manufacturer,
             product: identity.product,
             other_links: identity.other_links.into_iter().map(other_link).collect(),
-            hostname,
+            hostname: None,
             node_name,
-            role: match kind {
-                MachineType::ControlPlane => Some(MachineRole::ControlPlane),
-                MachineType::Worker => Some(MachineRole::Worker),
-                MachineType::Unknown => None,
-            },
+            role: None,
             version: version.tag,
-            cluster_id,
-            cluster_name,
+            cluster_id: None,
+            cluster_name: None,
             is_ready: status.as_ref().is_some_and(|status| status.ready),
             stage: status.map(|status| status.stage.to_string()),
             boot_id: id(boot_id),
-            node_identity: id(node_identity),
+            node_identity: None,
         })
     }
 }

@@ -197,6 +197,17 @@ impl Machines {
         })
     }
 
+    /// Dials a worker for its regular check, which needs fewer calls: the description has no host name, role, cluster or node identity.
+    pub async fn read_worker(&self, address: IpAddr, access: Access) -> Result<Machine, ReadError> {
+        let connection = self.dialer.connect(address, &access.credential).await?;
+        Ok(Machine {
+            description: Box::pin(Description::read_brief(&connection)).await?,
+            connection,
+            access,
+            lock: None,
+        })
+    }
+
     /// Fails if this process is no longer the leader. Its calls failed for that reason, and not because a machine does not answer.
     pub fn still_leads(&self) -> Result<(), ReadError> {
         let lease = self.leader.deadline().map(drop);

@@ -42,11 +42,11 @@ impl Connection {
 
     /// UUID, serial and MAC addresses, read on this connection [match-whole-identity]. Missing parts are empty.
     pub async fn identity(&self) -> Result<Identity, TalosError> {
-        let system: Option<specs::SystemInformation> =
-            self.get(SYSTEM_INFORMATION, "systeminformation").await?;
+        let (system, links) = tokio::try_join!(
+            self.get::<specs::SystemInformation>(SYSTEM_INFORMATION, "systeminformation"),
+            self.list(LINKS, |name, link: specs::LinkStatus| (name, link)),
+        )?;
         let system = system.unwrap_or_default();
-        let links = self.list(LINKS, |name, link: specs::LinkStatus| (name, link));
-        let links = links.await?;
         let (mut macs, mut other_links) = physical_macs(&links);
         if macs.is_empty() {
             let first: Option<specs::HardwareAddr> = self.get(HARDWARE_ADDRESSES, "first").await?;
