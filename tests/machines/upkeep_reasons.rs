@@ -1,12 +1,13 @@
 //! Tests which failures end by themselves, and which need a person (record 0060).
 
+use super::has;
 use crate::{NewCluster, common, ground, machine};
 use anyhow::{Context as _, Result, ensure};
 use ichor_crds::conditions::machine::{
     APPLY_FAILED, CLUSTER_LOCK_HELD, CLUSTER_NOT_FOUND, CLUSTER_TRANSITIONING, CONFIG_DIFF_FAILED,
     CONTROL_PLANE_OVER_CAP, CONVERGED, CURRENT_CONFIG_UNAVAILABLE, DRY_RUN_FAILED,
-    INSTALL_TIME_ONLY_CHANGE, JOINING, NODE_DRIFTED, REBOOT_REQUIRED, RENDER_FAILED,
-    SECRETS_BUNDLE_UNAVAILABLE, TALOS_CONNECT_FAILED, UNSUPPORTED_TALOS_VERSION,
+    IDENTITY_MISMATCH, INSTALL_TIME_ONLY_CHANGE, JOINING, NODE_DRIFTED, REBOOT_REQUIRED,
+    RENDER_FAILED, SECRETS_BUNDLE_UNAVAILABLE, TALOS_CONNECT_FAILED, UNSUPPORTED_TALOS_VERSION,
 };
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
 use ichor_ground::controller::NAMESPACE;
@@ -73,7 +74,7 @@ async fn record_0060_a_machine_goes_on_when_its_objects_are_corrected() -> Resul
 type Failure = fn(&NodeHandle) -> Result<()>;
 
 /// The workers, with their failures, the reasons, and whether the machines are soon read again.
-const FAILURES: [(&str, Failure, &str, bool); 8] = [
+const FAILURES: [(&str, Failure, &str, bool); 9] = [
     (
         "off",
         |node| {
@@ -141,7 +142,20 @@ const FAILURES: [(&str, Failure, &str, bool); 8] = [
         NODE_DRIFTED,
         false,
     ),
+    (
+        REPLACED,
+        |node| {
+            node.fault(Fault::wrong_identity(
+                "5f0c7a1e-93b4-4d62-8a57-c1e2d3f4a6b8",
+            ));
+            edit(node, "vm.kept", "vm.drift")
+        },
+        IDENTITY_MISMATCH,
+        false,
+    ),
 ];
+/// The worker at whose address another machine answers.
+const REPLACED: &str = "replaced";
 /// The worker with the `driftPolicy` "warnOnly".
 const ALONE: &str = "alone";
 /// The machine that was booted with an old version of Talos.
@@ -318,6 +332,8 @@ async fn fail_and_recover(cluster: &NewCluster, kubectl: &Kubectl) -> Result<()>
         cluster.gets_reason(machine, reason).await?;
     }
     check_readings(&rows).await?;
+    let is_unchanged = has(&node(REPLACED)?, "vm.drift")?;
+    ensure!(is_unchanged, "another machine got the configuration");
 
     let recovering = || rows.iter().filter(|(.., again)| *again);
     for (machine, ..) in recovering() {
@@ -330,6 +346,7 @@ async fn fail_and_recover(cluster: &NewCluster, kubectl: &Kubectl) -> Result<()>
     }
     for (worker, config) in &edited {
         worker.edit_config(config)?;
+        worker.clear_faults();
     }
     look(kubectl, None).await?;
     for (worker, _) in &edited {
