@@ -9,6 +9,7 @@ mod unchanged;
 
 use super::{Ground, NewCluster, ground};
 use anyhow::{Context as _, Result, bail, ensure};
+use ichor_crds::TalosMachine;
 use ichor_crds::conditions::machine::{
     CLUSTER_SHUTTING_DOWN, CLUSTER_TRANSITIONING, CONVERGED, CURRENT_CONFIG_UNAVAILABLE,
     NODE_DRIFTED, PAUSED, REBOOT_REQUIRED,
@@ -21,6 +22,7 @@ use k8s_openapi::api::core::v1::Node;
 use kube::Api;
 use reasons::{PERMISSION_DENIED, refuse};
 use serde_json::{Value, json};
+use std::net::{IpAddr, Ipv6Addr};
 
 impl NewCluster {
     /// Starts a cluster whose machines have joined it.
@@ -105,6 +107,11 @@ impl NewCluster {
         });
         let controller = &ground().await?.controller;
         changed.await.map_err(|error| controller.explain(&error))
+    }
+
+    /// Returns the TalosMachine of a machine.
+    async fn stored(&self, node: &NodeHandle) -> Result<TalosMachine> {
+        Ok(self.machines.get(&node.uuid().to_lowercase()).await?)
     }
 
     async fn reason(&self, node: &NodeHandle) -> Result<String> {
@@ -318,21 +325,29 @@ async fn machines_reboot_one_after_the_other() -> Result<()> {
     Ok(())
 }
 
-/// (record 0086)
+/// [ipv6-everywhere] (record 0086)
 #[tokio::test]
 async fn a_machine_is_followed_through_its_node() -> Result<()> {
     let cluster = NewCluster::with_kubernetes("moved", &["moved-cp", "moved-worker"]).await?;
     let worker = cluster.fleet.node("moved-worker")?;
-    let address = Subnet::claim()?.address(7);
-    worker.move_to(address).await?;
-    let name = worker.uuid().to_lowercase();
-    let followed = eventually("the new address of the machine", async || {
-        let machine = cluster.machines.get(&name).await?;
-        let is_there = machine.dial_endpoint() == Some(address.to_string().as_str());
-        Ok(is_there.then_some(()))
-    });
-    let controller = &ground().await?.controller;
-    followed.await.map_err(|error| controller.explain(&error))?;
+    let declared = worker.address().to_string();
+    // ::1 is the only IPv6 loopback address. Other suites use it as well, so the machine leaves it soon.
+    for address in [IpAddr::V6(Ipv6Addr::LOCALHOST), Subnet::claim()?.address(7)] {
+        if worker.move_to(address).await.is_err() {
+            eventually("the machine to listen at its new address", async || {
+                worker.drop_connections().await.map(Some)
+            })
+            .await?;
+        }
+        let followed = eventually("the new address of the machine", async || {
+            let machine = cluster.stored(&worker).await?;
+            ensure_eq!(machine.spec.endpoint.as_deref(), Some(declared.as_str()));
+            let is_there = machine.dial_endpoint() == Some(address.to_string().as_str());
+            Ok(is_there.then_some(()))
+        });
+        let controller = &ground().await?.controller;
+        followed.await.map_err(|error| controller.explain(&error))?;
+    }
     cluster.patch(&sysctl("vm.moved")).await?;
     cluster.all_have("vm.moved").await?;
     taint(&cluster, &worker).await
