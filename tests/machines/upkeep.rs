@@ -15,7 +15,7 @@ use ichor_crds::conditions::machine::{
     NODE_DRIFTED, PAUSED, REBOOT_REQUIRED,
 };
 use ichor_ground::controller::NAMESPACE;
-use ichor_ground::{ensure_eq, eventually};
+use ichor_ground::{ControlPlane, Kubectl, ensure_eq, eventually};
 use ichor_simulator::pki::{Algorithm, Authority, Bundle};
 use ichor_simulator::{ClusterSpec, Fault, NodeHandle, Subnet};
 use k8s_openapi::api::core::v1::Node;
@@ -36,17 +36,7 @@ impl NewCluster {
     /// Does the same with a Kubernetes API, in which the machines register their Nodes.
     async fn with_kubernetes(name: &'static str, hosts: &[&str]) -> Result<Self> {
         let plane = &ground().await?.plane;
-        let kubernetes_ca = Authority {
-            certificate: plane.ca.certificate.clone(),
-            key: plane.ca.key.clone(),
-        };
-        let os_ca = Authority::new(Algorithm::Ed25519, Some("talos"))?;
-        let spec = ClusterSpec {
-            bundle: Some(Bundle::around(&os_ca, &kubernetes_ca)?.yaml()?),
-            kubeconfig: Some(plane.admin_kubeconfig().display().to_string()),
-            ..ClusterSpec::default()
-        };
-        let cluster = Self::start_as(name, hosts, spec).await?;
+        let cluster = Self::start_as(name, hosts, registered_in(plane)?).await?;
         cluster.approve().await?;
         cluster.joined().await?;
         // A cluster whose API answers before would get no Bootstrap.
@@ -63,6 +53,11 @@ impl NewCluster {
         let changed = kubectl.merge("taloscluster", self.name, &change, &[]);
         let changed = changed.await?;
         ensure!(changed.ok, "{changed:?}");
+        self.observed().await
+    }
+
+    /// Waits until the controller knows the spec of the cluster.
+    async fn observed(&self) -> Result<()> {
         eventually("the controller to see the new spec", async || {
             let cluster = self.clusters.get(self.name).await?;
             let seen = cluster.status.unwrap_or_default().observed_generation;
@@ -148,6 +143,31 @@ impl NewCluster {
             .filter(|(now, then)| now != then)
             .count()
     }
+}
+
+/// Returns a cluster whose machines register their Nodes in `plane`.
+fn registered_in(plane: &ControlPlane) -> Result<ClusterSpec> {
+    let kubernetes_ca = Authority {
+        certificate: plane.ca.certificate.clone(),
+        key: plane.ca.key.clone(),
+    };
+    let os_ca = Authority::new(Algorithm::Ed25519, Some("talos"))?;
+    Ok(ClusterSpec {
+        bundle: Some(Bundle::around(&os_ca, &kubernetes_ca)?.yaml()?),
+        kubeconfig: Some(plane.admin_kubeconfig().display().to_string()),
+        ..ClusterSpec::default()
+    })
+}
+
+/// Changes the spec of an object. After a restart of the controller, the first call to its webhook may fail.
+async fn set_spec(kubectl: &Kubectl, kind: &str, name: &str, spec: &Value) -> Result<()> {
+    let change = json!({"spec": spec});
+    eventually("the change to be admitted", async || {
+        let merged = kubectl.merge(kind, name, &change, &[]).await?;
+        ensure!(merged.ok, "{merged:?}");
+        Ok(Some(()))
+    })
+    .await
 }
 
 fn has(node: &NodeHandle, text: &str) -> Result<bool> {

@@ -1,15 +1,20 @@
-//! Tests that the controller reaches the same end if another client changes an object whenever the controller is about to write it.
+//! Tests that the controller reaches the same end if another client changes an object whenever the controller is about to write it. During a
+//! reboot, the leader changes as well.
 
-use super::has;
-use super::reasons::{NAME, create, edit, objects, start};
-use crate::{common, machine};
+use super::reasons::{NAME, PATCH, create, edit, objects, start, wait_for_readings};
+use super::{has, is_tainted, registered_in, set_spec};
+use crate::{NewCluster, common, machine};
 use anyhow::{Result, ensure};
 use ichor_core::configuration::hash;
 use ichor_crds::conditions::VERSIONS_DIFFER;
-use ichor_crds::conditions::machine::CONVERGED;
+use ichor_crds::conditions::machine::{CLUSTER_TRANSITIONING, CONVERGED};
+use ichor_ground::controller::NAMESPACE;
 use ichor_ground::proxy::{Gate, Proxy, Seen, Verdict, When};
-use ichor_ground::{Controller, World, ensure_eq, eventually};
-use ichor_simulator::{Call, NodeHandle};
+use ichor_ground::{ControlPlane, Controller, Kubectl, World, ensure_eq, eventually};
+use ichor_simulator::{Action, Call, Fault, NodeHandle};
+use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::Node;
+use kube::Api;
 use serde_json::{Value, json};
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -17,29 +22,56 @@ use std::sync::{Arc, Mutex, PoisonError};
 /// Part of the error of the API server for a conflict.
 const CONFLICT: &str = "the object has been modified";
 
-/// Changes each TalosMachine and TalosCluster before every second write to it. So each write fails with a conflict, and succeeds when it is
-/// repeated.
-fn interfere(client: kube::Client) -> Gate {
+/// Description of the write that records the request for a reboot.
+const REBOOT_RECORD: &str = "the record of a reboot";
+
+/// Descriptions of the writes that had a conflict.
+type Conflicts = Arc<Mutex<HashSet<String>>>;
+
+/// Makes every second write to each TalosMachine, TalosCluster, disruption lock and Node fail with a conflict. It succeeds when it is repeated.
+fn interfere(client: kube::Client, conflicts: Conflicts) -> Gate {
     let disturbed: Arc<Mutex<HashSet<String>>> = Arc::default();
     Arc::new(move |seen: Seen| {
         let path = seen.path.split('?').next().unwrap_or_default();
         let object = path.trim_end_matches("/status").to_owned();
-        let kinds = ["/talosmachines/", "/talosclusters/"];
-        let is_write = seen.when == When::Before
-            && seen.method == "PUT"
-            && kinds.iter().any(|kind| object.contains(kind));
+        let kinds = [
+            "/talosmachines/",
+            "/talosclusters/",
+            "/leases/ichor-disruption-",
+            "/nodes/",
+        ];
+        let is_cordon = seen.method == "PATCH" && object.contains("/nodes/");
+        let is_update = seen.method == "PUT" && kinds.iter().any(|kind| object.contains(kind));
+        let is_write = seen.when == When::Before && (is_cordon || is_update);
         let must_fail = is_write && {
             let mut disturbed = disturbed.lock().unwrap_or_else(PoisonError::into_inner);
             !disturbed.remove(&object) && disturbed.insert(object.clone())
         };
+        if must_fail {
+            let mut conflicts = conflicts.lock().unwrap_or_else(PoisonError::into_inner);
+            conflicts.insert(describe(&seen));
+        }
         let client = client.clone();
         Box::pin(async move {
+            // A cordon has no resource version.
+            if must_fail && is_cordon {
+                return Verdict::Answer(409);
+            }
             if must_fail {
                 touch(&client, &object, &seen).await.ok();
             }
             Verdict::Pass
         })
     })
+}
+
+fn describe(seen: &Seen) -> String {
+    let reboot = seen.json()["status"]["reboot"].clone();
+    if reboot["recordedAt"].is_string() && reboot["acceptedAt"].is_null() {
+        REBOOT_RECORD.to_owned()
+    } else {
+        seen.label()
+    }
 }
 
 /// Gives an object another resource version.
@@ -63,13 +95,15 @@ fn configured(node: &NodeHandle) -> usize {
 #[tokio::test]
 async fn a_conflict_on_every_write_changes_nothing_about_the_end() -> Result<()> {
     let (plane, options) = World::exclusive(common::ichor()).await?;
-    let proxy = Proxy::start(&plane, interfere(plane.client().await?)).await?;
+    let conflicts = Conflicts::default();
+    let gate = interfere(plane.client().await?, Arc::clone(&conflicts));
+    let proxy = Proxy::start(&plane, gate).await?;
     let mut options = options
         .with("--machine-watch-interval", "500ms")
         .with("--machine-probe-interval", "1s");
     options.server = Some(proxy.url());
-    let controller = Controller::start(&plane, &options).await?;
-    let cluster = start(&plane, ["cp", "worker"].into_iter()).await?;
+    let mut controller = Controller::start(&plane, &options).await?;
+    let cluster = start(&plane, ["cp", "worker"].into_iter(), registered_in(&plane)?).await?;
     let (cp, worker) = (cluster.fleet.node("cp")?, cluster.fleet.node("worker")?);
     let joined = async {
         let mut all = objects(&cluster)?;
@@ -104,5 +138,107 @@ async fn a_conflict_on_every_write_changes_nothing_about_the_end() -> Result<()>
     let stored = cluster.machines.get(&worker.uuid().to_lowercase()).await?;
     let conditions = stored.status.unwrap_or_default().conditions;
     ensure!(conditions.iter().any(|one| one.type_ == VERSIONS_DIFFER));
+
+    let begun = Box::pin(begin_reboot(&cluster, &plane.kubectl())).await;
+    let down = begun.map_err(|error| controller.explain(&error))?;
+    let next = if down.name() == cp.name() {
+        &worker
+    } else {
+        &cp
+    };
+    controller.kill_with_lease(&plane).await?;
+    controller = Controller::start(&plane, &options).await?;
+    let ended = async {
+        check_waiting(&cluster, next).await?;
+        revert_while_down(&cluster, &plane, &down).await?;
+        ensure_eq!((reboots(&down), reboots(next)), (2, 0));
+        taint(&plane, &worker).await
+    };
+    let ended = Box::pin(ended).await;
+    ended.map_err(|error| controller.explain(&error))?;
+    let conflicts = conflicts.lock().unwrap_or_else(PoisonError::into_inner);
+    for write in ["PATCH nodes", "PUT nodes", "PUT leases", REBOOT_RECORD] {
+        ensure!(conflicts.contains(write), "no {write} in {conflicts:?}");
+    }
     Ok(())
+}
+
+fn reboots(node: &NodeHandle) -> usize {
+    node.calls_of("Reboot").len()
+}
+
+/// Makes all machines need a reboot. Returns the first one that reboots, which stays down.
+async fn begin_reboot(cluster: &NewCluster, kubectl: &Kubectl) -> Result<NodeHandle> {
+    let machines = cluster.fleet.nodes();
+    for node in machines {
+        node.fault(Fault::on("Reboot", Action::Stall { serving: false }).times(1));
+    }
+    // With its own account, the controller writes Nodes through the proxy.
+    let rolling = json!({"rebootPolicy": "rolling", "kubernetesAccess": "self"});
+    set_spec(kubectl, "taloscluster", NAME, &rolling).await?;
+    cluster.observed().await?;
+    let patch = json!({"patch": PATCH.replace("KEPT_SETTING", "REVERTED")});
+    set_spec(kubectl, "talosconfigpatch", NAME, &patch).await?;
+    eventually("a machine to be down", async || {
+        Ok(machines.iter().find(|node| !node.serving()).cloned())
+    })
+    .await
+}
+
+/// Checks that a machine is neither drained nor rebooted while another one is down [reboot-under-lock].
+async fn check_waiting(cluster: &NewCluster, node: &NodeHandle) -> Result<()> {
+    // A drain would be recorded by then, despite conflicts.
+    wait_for_readings(&[node], 4).await?;
+    let record = cluster
+        .stored(node)
+        .await?
+        .status
+        .unwrap_or_default()
+        .reboot;
+    ensure!(record.is_none(), "{}: {record:?}", node.name());
+    cluster.gets_reason(node, CLUSTER_TRANSITIONING).await
+}
+
+/// The machine boots with a change that was reverted in the meantime. Ichor reboots it again, and leaves no cordon and no lock.
+async fn revert_while_down(
+    cluster: &NewCluster,
+    plane: &ControlPlane,
+    down: &NodeHandle,
+) -> Result<()> {
+    let patch = json!({"patch": PATCH});
+    set_spec(&plane.kubectl(), "talosconfigpatch", NAME, &patch).await?;
+    down.power_off();
+    down.power_on();
+    let client = plane.client().await?;
+    let nodes: Api<Node> = Api::all(client.clone());
+    let locks: Api<Lease> = Api::namespaced(client, NAMESPACE);
+    eventually("the end of the second reboot", async || {
+        for node in cluster.fleet.nodes() {
+            let name = node.name();
+            let is_reverted = !has(node, "REVERTED")? && node.waits_for_boot().is_empty();
+            ensure!(is_reverted, "{name} has the change");
+            let reason = cluster.reason(node).await?;
+            ensure!(reason == CONVERGED, "{name}: {reason}");
+            let spec = nodes.get(name).await?.spec.unwrap_or_default();
+            ensure!(spec.unschedulable != Some(true), "{name} is cordoned");
+        }
+        let lease = locks.get(&format!("ichor-disruption-{NAME}")).await?;
+        let holder = lease.spec.and_then(|spec| spec.holder_identity);
+        let holder = holder.unwrap_or_default();
+        ensure!(holder.is_empty(), "{holder} holds the lock");
+        Ok(Some(()))
+    })
+    .await
+}
+
+/// Adds a taint, for which the controller replaces the whole Node.
+async fn taint(plane: &ControlPlane, worker: &NodeHandle) -> Result<()> {
+    let name = worker.uuid().to_lowercase();
+    let spec = json!({"taints": [{"key": "gpu", "effect": "NoSchedule"}]});
+    set_spec(&plane.kubectl(), "talosmachine", &name, &spec).await?;
+    let nodes: Api<Node> = Api::all(plane.client().await?);
+    eventually("the taint of the Node", async || {
+        Ok(is_tainted(&nodes, worker).await?.then_some(()))
+    })
+    .await
 }

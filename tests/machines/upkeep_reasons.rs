@@ -180,7 +180,7 @@ pub(super) fn edit(node: &NodeHandle, from: &str, to: &str) -> Result<()> {
 
 pub(super) const NAME: &str = "quiet";
 /// The patch of all machines. Its second setting needs a reboot.
-const PATCH: &str = "machine: {sysctls: {vm.kept: \"1\"}, env: {KEPT_SETTING: \"1\"}}";
+pub(super) const PATCH: &str = "machine: {sysctls: {vm.kept: \"1\"}, env: {KEPT_SETTING: \"1\"}}";
 /// Time until all machines are ready after the whole cluster was started.
 const START: Duration = Duration::from_secs(35);
 
@@ -197,7 +197,7 @@ async fn record_0060_only_what_time_can_fix_is_tried_again() -> Result<()> {
     let mut controller = Controller::start(&plane, &options).await?;
     let others = ["cp-1", "cp-2", "cp-3", "cp-4", OLD].into_iter();
     let names = others.chain(FAILURES.map(|(name, ..)| name));
-    let cluster = start(&plane, names).await?;
+    let cluster = start(&plane, names, ClusterSpec::default()).await?;
     let failed = Box::pin(fail_and_recover(&cluster, &plane.kubectl())).await;
     failed.map_err(|error| controller.explain(&error))?;
 
@@ -261,6 +261,7 @@ async fn lose_time(cluster: &NewCluster, kubectl: &Kubectl) -> Result<()> {
 pub(super) async fn start(
     plane: &ControlPlane,
     names: impl Iterator<Item = &'static str>,
+    spec: ClusterSpec,
 ) -> Result<NewCluster> {
     let subnet = Subnet::claim()?;
     let nodes = (1_u8..).zip(names).map(|(number, name)| {
@@ -274,7 +275,7 @@ pub(super) async fn start(
         clusters: vec![ClusterSpec {
             name: NAME.to_owned(),
             bootstrapped: Some(false),
-            ..ClusterSpec::default()
+            ..spec
         }],
         nodes: nodes.collect::<Result<_>>()?,
         ..FleetSpec::default()
@@ -418,7 +419,8 @@ async fn check_readings(rows: &[Row]) -> Result<()> {
     Ok(())
 }
 
-async fn wait_for_readings(machines: &[&NodeHandle], number: u64) -> Result<()> {
+/// Waits until each machine was read this number of times.
+pub(super) async fn wait_for_readings(machines: &[&NodeHandle], number: u64) -> Result<()> {
     let before = connections(machines);
     eventually("the machines to be read again", async || {
         let now = connections(machines);
