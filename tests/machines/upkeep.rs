@@ -4,6 +4,8 @@
 mod conflicts;
 #[path = "upkeep_reasons.rs"]
 mod reasons;
+#[path = "upkeep_requeues.rs"]
+mod requeues;
 #[path = "upkeep_unchanged.rs"]
 mod unchanged;
 
