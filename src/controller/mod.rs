@@ -11,6 +11,7 @@ mod node;
 mod operations;
 mod reclaim;
 mod reconcilers;
+mod registrations;
 mod run;
 mod services;
 mod serving;

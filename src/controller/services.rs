@@ -3,6 +3,7 @@
 use crate::controller::kit::Manager;
 use crate::controller::lock::DisruptionLocks;
 use crate::controller::node::{Clusters, KubernetesAccess, Machines};
+use crate::controller::registrations::Registrations;
 use crate::runtime::fence::Fence;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,6 +17,8 @@ pub struct Services {
     pub machines: Machines,
     /// The disruption locks.
     pub locks: DisruptionLocks,
+    /// The machines that discovery is registering.
+    pub registrations: Registrations,
     /// Time between two attempts when time can fix a failure (record 0060).
     pub recheck: Duration,
     /// Whether loopback and link-local addresses are dialled.
@@ -57,6 +60,7 @@ impl Services {
             clusters,
             machines,
             locks,
+            registrations: Registrations::default(),
             recheck: settings.recheck,
             allow_local_addresses,
         }

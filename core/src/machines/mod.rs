@@ -38,7 +38,7 @@ pub use record::{
 pub use report::Report;
 pub use rivals::addresses;
 pub use rules::{is_same, is_stopped};
-pub use status::notices;
+pub use status::{first_status, notices};
 pub use trial::Trial;
 pub use upkeep::{
     ApplyPlan, Change, EndPlan, Obstacle, RebootOrder, RebootPlan, Rollout, Turn, converged,

@@ -57,13 +57,7 @@ pub fn is_stopped(facts: &Facts, settings: &Settings) -> bool {
 fn approval(facts: &Facts, _: &Settings) -> Option<Hold> {
     match facts.machine.spec.approval {
         Approval::Approved => None,
-        Approval::Pending => {
-            let text = format!(
-                "the machine waits for approval. Approve it as controlplane or worker: {}",
-                approve(facts)
-            );
-            Some(Hold::person(reason::AWAITING_APPROVAL, text))
-        }
+        Approval::Pending => Some(pending(&facts.machine, !facts.control_planes.is_empty())),
         Approval::Rejected => {
             let text = "the machine was rejected";
             Some(Hold::person(reason::REJECTED, text))
@@ -71,14 +65,22 @@ fn approval(facts: &Facts, _: &Settings) -> Option<Hold> {
     }
 }
 
+/// Returns what a pending machine waits for.
+pub(super) fn pending(machine: &TalosMachine, has_control_plane: bool) -> Hold {
+    let text = format!(
+        "the machine waits for approval. Approve it as controlplane or worker: {}",
+        approve(machine, has_control_plane)
+    );
+    Hold::person(reason::AWAITING_APPROVAL, text)
+}
+
 /// Returns the command that approves the machine. A cluster without a control plane needs one first.
-fn approve(facts: &Facts) -> String {
-    let machine = &facts.machine;
+fn approve(machine: &TalosMachine, has_control_plane: bool) -> String {
     let (name, namespace) = (machine.name_any(), machine.namespace().unwrap_or_default());
     let role = match machine.spec.role {
         Some(_) => "",
-        None if facts.control_planes.is_empty() => " --role controlplane",
-        None => " --role worker",
+        None if has_control_plane => " --role worker",
+        None => " --role controlplane",
     };
     format!("ichor machine approve {name}{role} -n {namespace}")
 }
@@ -252,7 +254,7 @@ fn certificate(facts: &Facts, settings: &Settings) -> Option<Hold> {
     }
     let text = format!(
         "the machine is in maintenance mode with a certificate that is not approved. Compare the fingerprint with its console, and approve it: {}",
-        approve(facts)
+        approve(&facts.machine, !facts.control_planes.is_empty())
     );
     let hold = Hold::person(reason::MAINTENANCE_CERTIFICATE_CHANGED, text);
     Some(hold.and_looks_again(settings.probe))
@@ -272,7 +274,7 @@ fn once_per_boot(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let text = format!(
         "the machine is still in maintenance mode, although its configuration was recorded and sent at most once. Restart the machine, and approve \
          its new certificate: {}",
-        approve(facts)
+        approve(&facts.machine, !facts.control_planes.is_empty())
     );
     let hold = Hold::person(reason::RECORDED_NOT_OBSERVED, text);
     Some(hold.and_looks_again(settings.recheck))

@@ -4,10 +4,11 @@ use super::comparison::Upkeep;
 use super::facts::{Facts, Reading};
 use super::hold::Hold;
 use super::order::{MAINTENANCE, ready};
-use super::rules::is_same;
+use super::rules::{is_same, pending};
 use super::trial::Trial;
 use super::versions::other_image;
 use crate::Notice;
+use crate::status::set_progress;
 use crate::text::field;
 use ichor_crds::conditions::{PAUSED, READY, STALLED, VERSIONS_DIFFER};
 use ichor_crds::conditions::{cluster as cluster_reason, machine as reason};
@@ -53,6 +54,20 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
     let is_ready = hold.is_none();
     set_ready(&mut status, machine, is_ready, reason, text, facts.now);
     show_pause(&mut status, facts);
+    status
+}
+
+/// Returns the complete status of a machine that discovery has just registered, so that the reconciler has nothing to add. `has_control_plane`
+/// says whether its cluster has an approved control plane.
+pub fn first_status(
+    machine: &TalosMachine,
+    has_control_plane: bool,
+    now: Timestamp,
+) -> TalosMachineStatus {
+    let mut status = machine.status.clone().unwrap_or_default();
+    let hold = pending(machine, has_control_plane);
+    set_ready(&mut status, machine, false, hold.reason, &hold.message, now);
+    set_progress(&mut status.conditions, hold.needs_person, now);
     status
 }
 

@@ -2,13 +2,16 @@
 
 use super::Context;
 use super::round::Round;
-use crate::controller::kit::{Key, Stored};
+use crate::controller::kit::{Key, Stored, status};
 use crate::controller::node::{Maintenance, Probe};
+use crate::runtime::clock;
+use ichor_core::Notice;
 use ichor_core::discovery::{Decision, Finding, Incumbent, Place, Sighting, decide, expected_at};
+use ichor_core::machines::first_status;
 use ichor_core::text::field;
-use ichor_crds::TalosMachine;
-use kube::ResourceExt;
+use ichor_crds::{TalosCluster, TalosMachine};
 use kube::api::PostParams;
+use kube::{Resource, ResourceExt};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -17,6 +20,8 @@ use std::sync::atomic::Ordering;
 const ATTEMPTS: usize = 5;
 /// HTTP status if an object exists already, or was changed meanwhile.
 const CONFLICT: u16 = 409;
+/// Number of new machines in a round that get their own Event.
+pub const EVENTS_MAX: usize = 20;
 
 /// Acts on a machine in maintenance mode. Returns what has to be reported about it.
 pub async fn settle(
@@ -44,7 +49,7 @@ pub async fn settle(
             }
         };
         match written {
-            Ok(()) => return Ok(None),
+            Ok(_) => return Ok(None),
             // Another leader has registered the machine, or it was just found at another address, or this is a twin.
             Err(kube::Error::Api(status)) if status.code == CONFLICT => {}
             Err(error) => return Err(error.into()),
@@ -54,6 +59,26 @@ pub async fn settle(
         known.extend(live.map(Arc::new));
     }
     anyhow::bail!("its TalosMachine was changed {ATTEMPTS} times meanwhile")
+}
+
+/// Writes an Event about the cluster if some new machines of a round got none [events-for-people].
+pub async fn summarize(context: &Context, round: &Round<'_>) {
+    let (number, name) = (round.registered.load(Ordering::Relaxed), round.name);
+    if number <= EVENTS_MAX {
+        return;
+    }
+    let notice = Notice {
+        warning: false,
+        reason: "MachinesDiscovered".to_owned(),
+        note: format!(
+            "{number} new machines wait for approval: ichor machine list --cluster {name}"
+        ),
+    };
+    let cluster: &TalosCluster = &round.cluster;
+    context
+        .notices
+        .publish(&cluster.object_ref(&()), &notice)
+        .await;
 }
 
 fn sighting(machine: Maintenance) -> Sighting {
@@ -95,28 +120,55 @@ async fn incumbent(context: &Context, address: IpAddr) -> anyhow::Result<Incumbe
     })
 }
 
-/// Creates a TalosMachine, and then writes its status.
+/// Registers a machine. The machine reconciler waits meanwhile.
 async fn register(
     context: &Context,
     round: &Round<'_>,
     machine: TalosMachine,
-) -> Result<(), kube::Error> {
+) -> Result<TalosMachine, kube::Error> {
+    let (name, registrations) = (machine.name_any(), &context.services.registrations);
+    registrations.begin(name.clone());
+    let created = Box::pin(create(context, round, machine)).await;
+    created.inspect_err(|_| registrations.cancel(&name))
+}
+
+/// Creates a TalosMachine, and then writes its complete status.
+async fn create(
+    context: &Context,
+    round: &Round<'_>,
+    mut machine: TalosMachine,
+) -> Result<TalosMachine, kube::Error> {
+    // The API server ignores the status of a new object.
+    let seen = machine.status.take();
     let parameters = PostParams::default();
     let mut created = context.machines.create(&parameters, &machine).await?;
     round.pending.fetch_add(1, Ordering::Relaxed);
+    let earlier = round.registered.fetch_add(1, Ordering::Relaxed);
     let address = machine.spec.endpoint.as_deref();
     tracing::info!(
         machine = created.name_any(),
         address,
         "a machine was discovered"
     );
-    created.status = machine.status;
-    write_status(context, &created).await
+    let control_planes = context
+        .stored
+        .find(&Key::ControlPlane(round.name.to_owned()));
+    let has_control_plane = control_planes.iter().any(|other| other.is_approved());
+    created.status = seen;
+    created.status = Some(first_status(&created, has_control_plane, clock::now()));
+    let written = write_status(context, &created).await?;
+    if earlier < EVENTS_MAX {
+        status::publish(&context.notices, &machine, &written).await;
+    }
+    Ok(written)
 }
 
 /// Writes the status of a TalosMachine over the version from which it was made.
-async fn write_status(context: &Context, machine: &TalosMachine) -> Result<(), kube::Error> {
+async fn write_status(
+    context: &Context,
+    machine: &TalosMachine,
+) -> Result<TalosMachine, kube::Error> {
     let (name, parameters) = (machine.name_any(), PostParams::default());
     let written = context.machines.replace_status(&name, &parameters, machine);
-    written.await.map(drop)
+    written.await
 }

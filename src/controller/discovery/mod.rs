@@ -17,6 +17,7 @@ mod tests;
 
 pub use metrics::DiscoveryMetrics as Metrics;
 
+use crate::controller::kit::events::Events;
 use crate::controller::kit::{Manager, Next, Reconciler, Store, Stored};
 use crate::controller::services::Services;
 use crate::runtime::duration;
@@ -76,6 +77,8 @@ struct Context {
     machines_live: Api<Parsed<TalosMachine>>,
     stored: Store<TalosMachine>,
     events: AddressEvents,
+    /// Writes the Events about new machines.
+    notices: Events,
     history: History,
     metrics: Metrics,
     /// Number of addresses that a round probes at the same time.
@@ -102,6 +105,7 @@ impl Context {
             machines_live: manager.api(),
             stored: manager.store(),
             events: AddressEvents::new(manager.api()),
+            notices: manager.events.clone(),
             history: History::default(),
             metrics: metrics.clone(),
             concurrency,
@@ -222,6 +226,7 @@ async fn probe_due(
     };
     let round = Round::gather(context, name, cluster).await;
     let ended = probe::run(context, &round, addresses).await;
+    Box::pin(machines::summarize(context, &round)).await;
     if is_whole {
         context.metrics.ended(round.begun);
     }

@@ -24,6 +24,8 @@ pub struct Round<'a> {
     pub known: Known,
     /// Number of machines of the cluster that wait for approval.
     pub pending: AtomicUsize,
+    /// Number of machines that this round has registered.
+    pub registered: AtomicUsize,
     /// The addresses of the cluster's endpoint.
     pub endpoint: HashSet<IpAddr>,
     managed: OnceCell<Vec<Managed>>,
@@ -40,6 +42,7 @@ impl<'a> Round<'a> {
             begun: clock::monotonic(),
             known: Known::new(machines.iter().map(|machine| &***machine)),
             pending,
+            registered: AtomicUsize::new(0),
             endpoint: endpoint_addresses(&cluster.spec.endpoint).await,
             managed: OnceCell::new(),
             cluster,

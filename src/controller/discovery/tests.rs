@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::controller::kit::Stores;
-use crate::controller::kit::events::Events;
 use crate::controller::services::Settings;
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
@@ -254,6 +253,27 @@ async fn a_machine_that_was_just_registered_gets_its_status() {
     let status = ground.server.status(node);
     assert_eq!(status["maintenanceFingerprint"], node.fingerprint());
     assert_eq!(status["hardware"]["disks"][0]["path"], "/dev/sda");
+}
+
+#[tokio::test]
+async fn a_new_machine_needs_two_writes_and_a_large_round_has_few_events() {
+    let ground = Ground::start(2).await;
+    let (context, nodes) = (&ground.context, ground.fleet.nodes());
+    let before = ground.server.state().version;
+    let mut round = Round::gather(context, "prod", ground.server.cluster()).await;
+    round.registered = (machines::EVENTS_MAX - 1).into();
+    let addresses = nodes.iter().map(NodeHandle::address).collect();
+    let ended = probe::run(context, &round, addresses).await;
+    ended.expect("a round");
+    Box::pin(machines::summarize(context, &round)).await;
+    for node in nodes {
+        let status = ground.server.status(node);
+        assert_eq!(status["conditions"][0]["reason"], "AwaitingApproval");
+        assert_eq!(status["maintenanceFingerprint"], node.fingerprint());
+    }
+    let state = ground.server.state();
+    assert_eq!(state.version - before, 4);
+    assert_eq!(state.events, ["AwaitingApproval", "MachinesDiscovered"]);
 }
 
 /// Both were found at the same moment, so the store has no TalosMachine yet [same-uuid-is-conflict].

@@ -138,6 +138,9 @@ impl Reconciler for Machines {
             // It was deleted, or cannot be decoded.
             return Ok(Next::OnEvent);
         };
+        if machine.status.is_none() && context.services.registrations.is_recent(name) {
+            return Ok(Next::After(context.settings.watch));
+        }
         let request_id = ichor_crds::request_id(&**machine);
         let span = tracing::info_span!("machine", request_id, machine = name);
         async {

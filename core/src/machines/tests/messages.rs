@@ -68,3 +68,20 @@ fn each_new_reason_gets_an_event() {
         assert!(notices.iter().all(|notice| !notice.warning));
     }
 }
+
+#[test]
+fn the_reconciler_adds_nothing_to_the_status_of_a_discovered_machine() {
+    for others in [Vec::new(), vec![stored(machine(2, "controlplane"))]] {
+        let mut facts = facts(machine(1, "worker"), Reading::Nothing);
+        facts.machine.spec.approval = Approval::Pending;
+        facts.machine.spec.role = None;
+        facts.machine.metadata.generation = Some(1);
+        facts.configuration = None;
+        let first = first_status(&facts.machine, !others.is_empty(), now());
+        facts.machine.status = Some(first.clone());
+        facts.control_planes = others;
+        let mut report = reported(&facts);
+        crate::status::set_progress(&mut report.status.conditions, report.needs_person, now());
+        assert_eq!(report.status, first);
+    }
+}
