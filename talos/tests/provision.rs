@@ -257,3 +257,20 @@ async fn older_versions_are_configured_as_well() {
         applied.await.expect("accepted");
     }
 }
+
+#[tokio::test]
+async fn the_data_of_etcd_is_found_although_etcd_does_not_run() {
+    let ground = fleet().await;
+    let reader = minted(&ground, ClientRole::Reader);
+    ground.node("cp-1").expect("node").stop_etcd();
+    // A worker has no such directory.
+    for (name, want) in [("cp-1", false), ("worker-1", true)] {
+        let node = ground.node(name).expect("node");
+        let connection = dialer().connect(node.address(), &reader).await;
+        let connection = connection.expect("connected");
+        let is_empty = connection.is_etcd_empty().await.expect("an answer");
+        assert_eq!(is_empty, want, "{name}");
+        node.fault(Fault::on("List", Action::DropBefore));
+        connection.is_etcd_empty().await.expect_err("no answer");
+    }
+}

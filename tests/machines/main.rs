@@ -277,10 +277,18 @@ async fn a_lost_bootstrap_is_sent_again_only_on_request() -> Result<()> {
     .await?;
     ensure_eq!(cluster.calls("Bootstrap"), [1]);
 
+    node.set_etcd_files(true);
     let change = json!({"metadata": {"annotations": {RETRY: "true"}}});
     let kubectl = ground().await?.plane.kubectl();
     let requested = kubectl.merge("taloscluster", "lost", &change, &[]).await?;
     ensure!(requested.ok, "{requested:?}");
+    eventually("the data of etcd to be reported", async || {
+        let ready = cluster.ready(&node).await?;
+        Ok(ready.filter(|ready| ready.message.contains("/var/lib/etcd")))
+    })
+    .await?;
+    ensure_eq!(cluster.calls("Bootstrap"), [1]);
+    node.set_etcd_files(false);
     cluster.joined().await?;
     ensure_eq!(cluster.calls("Bootstrap"), [2]);
     eventually("the end of the request", async || {

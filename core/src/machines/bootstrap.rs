@@ -145,9 +145,18 @@ fn obstacle(facts: &Facts, cluster: &TalosCluster, settings: &Settings) -> Optio
         return Some(Hold::time(reason::JOINING, text, settings.watch));
     }
     let text = unclear(evidence, record(cluster));
+    let text = text.or_else(|| evidence.may_have_data.then(|| has_files("the machine")));
     let text = text.or_else(|| undeclared(facts, evidence, settings));
     let text = text.or_else(|| own_data(facts, cluster));
     wait(text.or_else(|| old_secrets(evidence, cluster))?)
+}
+
+/// Describes a control plane whose disk may have etcd data. A request for another Bootstrap does not override this.
+fn has_files(name: &str) -> String {
+    format!(
+        "{name} may have etcd data: /var/lib/etcd is not empty, or cannot be read yet. If this does not change, repair the machine, or delete its \
+         TalosMachine and wipe it"
+    )
 }
 
 /// If the machine is not new, its etcd may still be starting. Talos refuses a Bootstrap only if the data of etcd is on the same machine.
@@ -223,6 +232,7 @@ fn unclear(evidence: &Evidence, record: Option<&BootstrapRecord>) -> Option<Stri
             Trace::Unknown => Some(format!(
                 "{name} does not answer, so it may have etcd data. Start it, or delete its TalosMachine if it is gone"
             )),
+            Trace::Data => Some(has_files(&name)),
             Trace::Idle if !is_new => Some(format!(
                 "{name} may have etcd data, but its etcd does not run. Repair it, or delete its TalosMachine and wipe it"
             )),

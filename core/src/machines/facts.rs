@@ -64,6 +64,8 @@ pub struct Facts {
 pub struct Evidence {
     /// Whether the Kubernetes API of the cluster answers, which requires etcd. Without an answer, the cluster may have etcd as well.
     pub kubernetes_answers: bool,
+    /// Whether the data directory of etcd on the machine itself has files or cannot be read.
+    pub may_have_data: bool,
     /// Start of the validity of the CA in the secrets of the cluster.
     pub secrets_since: Option<Timestamp>,
     /// The other approved control planes, as just read from the API server, and what each of them shows.
@@ -98,8 +100,10 @@ pub enum Trace {
     Unknown,
     /// It is in maintenance mode.
     Maintenance,
-    /// It runs a configuration of the cluster, but no etcd.
+    /// It runs a configuration of the cluster, but no etcd, and the data directory of etcd is empty.
     Idle,
+    /// It runs no etcd, but the data directory of etcd has files or cannot be read yet.
+    Data,
     /// It runs etcd, or is a member.
     Etcd,
 }

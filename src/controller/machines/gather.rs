@@ -344,6 +344,7 @@ async fn evidence(
     Ok(Some(Evidence {
         discovered,
         discovering_for,
+        may_have_data: read.may_have_etcd_data().await,
         control_planes: join_all(asked).await,
         kubernetes_answers: machines.kubernetes_answers(cluster).await,
         secrets_since,

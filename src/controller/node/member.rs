@@ -38,6 +38,11 @@ impl Machine {
         Ok(all.collect())
     }
 
+    /// Whether the data directory of etcd has files or cannot be read.
+    pub async fn may_have_etcd_data(&self) -> bool {
+        !matches!(Box::pin(self.connection.is_etcd_empty()).await, Ok(true))
+    }
+
     /// Reads the machine's member of etcd.
     pub async fn etcd_member(&self) -> Result<Etcd, ReadError> {
         Ok(Box::pin(member(&self.connection)).await?)
@@ -84,7 +89,9 @@ impl Machines {
             return Ok(Trace::Unknown);
         }
         Ok(match member(&connection).await? {
-            Etcd::Absent | Etcd::Starting | Etcd::NotRead => Trace::Idle,
+            Etcd::Absent if matches!(connection.is_etcd_empty().await, Ok(true)) => Trace::Idle,
+            // While the machine starts, the volume with the data may not be mounted yet.
+            Etcd::Absent | Etcd::Starting | Etcd::NotRead => Trace::Data,
             Etcd::Learner | Etcd::Unhealthy | Etcd::Member => Trace::Etcd,
         })
     }

@@ -284,3 +284,23 @@ fn a_retry_is_removed_when_etcd_runs() {
     facts.cluster = Ok(cluster);
     assert!(reported(&facts).removes_retry);
 }
+
+#[test]
+fn etcd_data_on_any_control_plane_prevents_a_retry() {
+    let changes: [Change; 2] = [
+        |it| it.evidence.get_or_insert_default().may_have_data = true,
+        |it| witness(it, configured(Duration::from_hours(1), None), Trace::Data),
+    ];
+    for change in changes {
+        let mut facts = without_etcd();
+        let mut cluster = recorded(1, "boot-1", false);
+        let retry = (RETRY.to_owned(), "true".to_owned());
+        cluster.annotations_mut().extend([retry]);
+        facts.cluster = Ok(cluster);
+        assert!(matches!(plan(&facts), Plan::Bootstrap(_)));
+        change(&mut facts);
+        let report = reported(&facts);
+        let message = ready(&report.status).2;
+        assert!(message.contains("/var/lib/etcd"), "{message}");
+    }
+}

@@ -59,6 +59,7 @@ pub fn handle(node: &Arc<Node>, request: &Request) -> Result<Reply, Status> {
             })
         }
         "DiskUsage" => disk_usage(&request.message()?),
+        "List" => return list(node, &request.message()?),
         "Read" => return read(node, &request.message()?),
         action => return service_action(action, &request.message()?),
     })
@@ -148,6 +149,27 @@ fn disk_usage(request: &pb::DiskUsageRequest) -> Reply {
         })
         .collect();
     Reply::many(&messages)
+}
+
+/// Lists the data directory of etcd. Other directories are not simulated.
+fn list(node: &Node, request: &pb::ListRequest) -> Result<Reply, Status> {
+    let root = request.root.as_str();
+    let is_mounted = node.read(|state| state.runtime && state.is_control_plane());
+    if root != "/var/lib/etcd" || !is_mounted {
+        let text = format!("lstat {root}: no such file or directory");
+        return Err(Status::unknown(text));
+    }
+    let directory = |name: String, relative: &str| pb::FileInfo {
+        name,
+        is_dir: true,
+        relative_name: relative.to_owned(),
+        ..pb::FileInfo::default()
+    };
+    let mut items = vec![directory(root.to_owned(), ".")];
+    if node.read(|state| state.member.is_some() || state.etcd_files) {
+        items.push(directory(format!("{root}/member"), "member"));
+    }
+    Ok(Reply::many(&items))
 }
 
 fn read(node: &Node, request: &pb::ReadRequest) -> Result<Reply, Status> {

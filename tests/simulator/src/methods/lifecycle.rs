@@ -130,7 +130,7 @@ fn bootstrap(node: &Node) -> Result<Reply, Status> {
                 "bootstrap is not available yet",
             ));
         }
-        if state.member.is_some() {
+        if state.member.is_some() || state.etcd_files {
             return Err(Status::already_exists("etcd data directory is not empty"));
         }
         state.bootstrap = true;

@@ -71,8 +71,8 @@ const DAEMON_GONE: &str = "connection error: desc = \"transport: Error while dia
 
 async fn machine_service(node: &Arc<Node>, request: &Request) -> Result<Reply, Status> {
     match request.method() {
-        "Version" | "Hostname" | "SystemStat" | "ServiceList" | "Mounts" | "DiskUsage" | "Read"
-        | "ServiceStart" | "ServiceStop" | "ServiceRestart" => info::handle(node, request),
+        "Version" | "Hostname" | "SystemStat" | "ServiceList" | "Mounts" | "DiskUsage" | "List"
+        | "Read" | "ServiceStart" | "ServiceStop" | "ServiceRestart" => info::handle(node, request),
         "EtcdMemberList"
         | "EtcdStatus"
         | "EtcdAlarmList"

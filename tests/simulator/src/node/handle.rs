@@ -269,6 +269,11 @@ impl NodeHandle {
         self.node.change(|state| state.etcd_held = held);
     }
 
+    /// Adds or removes files in the data directory of etcd that belong to no member. With them, a Bootstrap is refused.
+    pub fn set_etcd_files(&self, present: bool) {
+        self.node.change(|state| state.etcd_files = present);
+    }
+
     /// Keeps its etcd member a learner, as a large database does for minutes. Meanwhile, no other control plane can join.
     pub fn hold_promotion(&self, held: bool) {
         self.node.change(|state| state.promotion_held = held);

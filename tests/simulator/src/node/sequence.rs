@@ -240,6 +240,7 @@ impl Node {
             if named("EPHEMERAL") {
                 state.ephemeral = false;
                 state.member = None;
+                state.etcd_files = false;
             }
             state.wiped = if all {
                 state.disks.iter_mut().for_each(|disk| disk.system = false);

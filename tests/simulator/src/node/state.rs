@@ -149,6 +149,8 @@ pub struct State {
     pub bootstrap: bool,
     /// Whether etcd cannot start, as if its image could not be pulled.
     pub etcd_held: bool,
+    /// Whether the data directory of etcd has files that belong to no member.
+    pub etcd_files: bool,
     /// Whether its member remains a learner.
     pub promotion_held: bool,
     /// Whether the container runtime is healthy.
@@ -204,6 +206,7 @@ impl State {
             etcd_running: false,
             bootstrap: false,
             etcd_held: false,
+            etcd_files: false,
             promotion_held: false,
             runtime: false,
             clock_offset: 0,
