@@ -10,6 +10,7 @@ use kube::ResourceExt;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use std::fmt;
+use std::net::IpAddr;
 
 /// The objects that determine the configuration of a machine.
 #[derive(Clone, Debug)]
@@ -225,6 +226,27 @@ const INSTALL_IMAGE: [(&str, &str); 2] = [
 pub fn install_image(config: &Config) -> Option<&str> {
     let mut images = settings(config, &INSTALL_IMAGE).filter_map(|image| image?.as_str());
     images.find(|image| !image.is_empty())
+}
+
+/// Returns the virtual IP addresses in a configuration. Talos moves them between control planes.
+pub fn virtual_addresses(config: &Config) -> Vec<IpAddr> {
+    let mut found: Vec<&str> = Vec::new();
+    for document in config.documents() {
+        if matches!(document.kind(), "Layer2VIPConfig" | "HCloudVIPConfig") {
+            found.extend(document.name());
+        }
+        for interface in items(document.value(), "/machine/network/interfaces") {
+            let links = items(interface, "/vlans").iter().chain([interface]);
+            found.extend(links.filter_map(|link| link.pointer("/vip/ip")?.as_str()));
+        }
+    }
+    found.iter().filter_map(|text| text.parse().ok()).collect()
+}
+
+/// Returns the items of a list; empty if there is none.
+fn items<'a>(value: &'a Value, pointer: &str) -> &'a [Value] {
+    let list = value.pointer(pointer).and_then(Value::as_array);
+    list.map(Vec::as_slice).unwrap_or_default()
 }
 
 /// Returns the values of settings.

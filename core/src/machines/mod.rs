@@ -28,7 +28,8 @@ pub use facts::{
     Discovered, Etcd, Evidence, Facts, Reading, Running, RunningConfiguration, Stored, Trace,
     Waiting, configures_machines, lacks_configuration, replaces, request,
 };
-pub use moved::{may_have_moved, other_addresses};
+pub(crate) use moved::record_address;
+pub use moved::{is_spec_endpoint, may_have_moved, other_addresses};
 pub use order::{affects_others, is_waiting, may_be_joining};
 pub use plan::{Connection, Plan, decide};
 pub use reboot::reboot_since;

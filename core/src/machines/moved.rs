@@ -4,7 +4,7 @@ use super::facts::{Facts, Reading};
 use super::rivals::addresses;
 use super::rules::is_same;
 use crate::machine::Cause;
-use ichor_crds::{NodeAddress, TalosMachine};
+use ichor_crds::{NodeAddress, TalosMachine, TalosMachineStatus};
 
 /// Whether the machine may have another address: nothing answers at the known one, or another machine does.
 pub fn may_have_moved(facts: &Facts) -> bool {
@@ -31,4 +31,40 @@ pub fn other_addresses(machine: &TalosMachine) -> Vec<NodeAddress> {
     others.sort_unstable();
     others.dedup();
     others
+}
+
+/// Whether an address is the `spec.endpoint` of a machine.
+pub fn is_spec_endpoint(machine: &TalosMachine, address: NodeAddress) -> bool {
+    let endpoint = machine.spec.endpoint.as_deref();
+    endpoint.and_then(|text| text.parse::<NodeAddress>().ok()) == Some(address)
+}
+
+/// Records where a machine was found. A machine that has returned to its `spec.endpoint` needs no observed address.
+pub(crate) fn record_address(
+    status: &mut TalosMachineStatus,
+    machine: &TalosMachine,
+    address: NodeAddress,
+) {
+    let is_away = !is_spec_endpoint(machine, address);
+    status.observed_endpoint = is_away.then(|| address.to_string());
+    status.observed_endpoint_for = machine.spec.endpoint.clone().filter(|_| is_away);
+}
+
+/// Adds a remedy to the message about a silent machine if its static address is in the endpoint of its cluster. It is not looked for there.
+pub(super) fn with_remedy(facts: &Facts, text: &str) -> String {
+    let Ok(cluster) = &facts.cluster else {
+        return text.to_owned();
+    };
+    let url = &cluster.spec.endpoint;
+    let shared = other_addresses(&facts.machine).into_iter().find(|address| {
+        let is_host =
+            url.contains(&format!("//{address}:")) || url.contains(&format!("[{address}]"));
+        is_host && !is_spec_endpoint(&facts.machine, *address)
+    });
+    match shared {
+        Some(address) => format!(
+            "{text}. Ichor does not follow a machine to the endpoint of its cluster. If the machine is at {address} now, set spec.endpoint to that address"
+        ),
+        None => text.to_owned(),
+    }
 }

@@ -3,6 +3,7 @@
 use super::comparison::Upkeep;
 use super::facts::{Facts, Reading};
 use super::hold::Hold;
+use super::moved::record_address;
 use super::order::{MAINTENANCE, ready};
 use super::rules::{is_same, pending};
 use super::trial::Trial;
@@ -33,10 +34,7 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
         add_reading(&mut status, &facts.reading, runs);
         show_image(&mut status, facts);
         if let Some(address) = facts.moved_to {
-            status.observed_endpoint = Some(address.to_string());
-            status
-                .observed_endpoint_for
-                .clone_from(&machine.spec.endpoint);
+            record_address(&mut status, machine, address);
         }
     }
     let (reason, text) = match (hold, unproven(facts), &facts.upkeep) {

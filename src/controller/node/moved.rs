@@ -5,8 +5,10 @@ use super::machines::{Machine, Machines};
 use super::nodes::node_of;
 use futures::future::join_all;
 use http::Uri;
-use ichor_core::machines::{addresses, is_same, other_addresses};
+use ichor_core::configuration::virtual_addresses;
+use ichor_core::machines::{addresses, is_same, is_spec_endpoint, other_addresses};
 use ichor_crds::{NodeAddress, TalosMachine};
+use ichor_machineconfig::Config;
 use std::collections::HashSet;
 use std::net::IpAddr;
 use std::time::Duration;
@@ -18,13 +20,15 @@ const RESOLVE: Duration = Duration::from_secs(2);
 
 impl Machines {
     /// Reads a machine at another address: one in its spec, or else one of its Kubernetes Node. Returns the address as well. The machine must have
-    /// a certificate from the CA of its cluster, and the same identity.
+    /// a certificate from the CA of its cluster, and the same identity. The endpoint of the cluster and virtual addresses may move to another
+    /// machine, so they are left out unless they are the machine's `spec.endpoint`.
     pub async fn find(
         &self,
         cluster: &Managed,
         machine: &TalosMachine,
     ) -> Option<(NodeAddress, Machine)> {
-        let declared = self.read_at(cluster, machine, other_addresses(machine));
+        let others = declared_addresses(machine, &cluster.object.spec.endpoint).await;
+        let declared = self.read_at(cluster, machine, others);
         if let Some(found) = declared.await {
             return Some(found);
         }
@@ -42,7 +46,14 @@ impl Machines {
         let read = addresses.into_iter().map(|address| async move {
             let access = self.minted(cluster, address.ip()).ok()?;
             let seen = Box::pin(self.read(address.ip(), access, None)).await.ok()?;
-            is_same(machine, &seen.description.identity).then_some((address, seen))
+            if !is_same(machine, &seen.description.identity) {
+                return None;
+            }
+            if is_spec_endpoint(machine, address) {
+                return Some((address, seen));
+            }
+            let text = Box::pin(seen.connection.configuration()).await.ok()??;
+            (!may_be_virtual(address, &text)).then_some((address, seen))
         });
         join_all(read).await.into_iter().flatten().next()
     }
@@ -65,6 +76,21 @@ impl Machines {
         found.retain(|address| !known.contains(address));
         without_endpoint(found, &cluster.object.spec.endpoint).await
     }
+}
+
+/// Returns the other addresses in the spec of a machine where it is looked for. `endpoint` is the URL of its cluster.
+pub async fn declared_addresses(machine: &TalosMachine, endpoint: &str) -> Vec<NodeAddress> {
+    let (mut found, link): (Vec<_>, Vec<_>) = other_addresses(machine)
+        .into_iter()
+        .partition(|address| is_spec_endpoint(machine, *address));
+    found.extend(without_endpoint(link, endpoint).await);
+    found
+}
+
+/// Whether an address is a virtual one in a configuration, or the configuration cannot be parsed.
+fn may_be_virtual(address: NodeAddress, configuration: &str) -> bool {
+    let config = Config::parse(configuration).ok();
+    config.is_none_or(|config| virtual_addresses(&config).contains(&address.ip()))
 }
 
 async fn without_endpoint(mut found: Vec<NodeAddress>, endpoint: &str) -> Vec<NodeAddress> {
@@ -122,6 +148,43 @@ mod tests {
             });
             let machine: TalosMachine = serde_json::from_value(machine).expect("a machine");
             assert_eq!(node_of(&machine).as_deref(), want, "{hostname:?}");
+        }
+    }
+
+    #[test]
+    fn a_virtual_address_is_recognised_in_every_form() {
+        let text = [
+            "machine: {network: {interfaces: [{interface: eth0, vip: {ip: 10.5.0.2}, vlans: [{vlanId: 7, vip: {ip: 10.5.0.3}}]}]}}",
+            "{apiVersion: v1alpha1, kind: Layer2VIPConfig, name: 'FD00:0::4', link: eth0}",
+            "{apiVersion: v1alpha1, kind: HCloudVIPConfig, name: 10.5.0.5, link: eth0}",
+        ]
+        .join("\n---\n");
+        let parse = |text: &str| text.parse::<NodeAddress>().expect("an address");
+        for address in ["10.5.0.2", "10.5.0.3", "fd00::4", "10.5.0.5"] {
+            assert!(may_be_virtual(parse(address), &text), "{address}");
+        }
+        assert!(!may_be_virtual(parse("10.5.0.7"), &text));
+        assert!(may_be_virtual(parse("10.5.0.7"), "machine: ["));
+    }
+
+    #[tokio::test]
+    async fn the_endpoint_of_the_cluster_is_left_out_of_the_static_addresses() {
+        let machine = serde_json::json!({
+            "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosMachine", "metadata": {"name": "a"},
+            "spec": {
+                "approval": "Approved", "identity": {"uuid": ""}, "endpoint": "10.5.0.1",
+                "network": {"addressing": "static", "addresses": ["10.5.0.2/24"]},
+            },
+            "status": {"observedEndpoint": "10.5.0.9", "observedEndpointFor": "10.5.0.1"},
+        });
+        let machine: TalosMachine = serde_json::from_value(machine).expect("a machine");
+        for (endpoint, want) in [
+            ("https://10.5.0.2:6443", "10.5.0.1"),
+            ("https://10.5.0.1:6443", "10.5.0.1 10.5.0.2"),
+        ] {
+            let found = declared_addresses(&machine, endpoint).await;
+            let found: Vec<_> = found.iter().map(ToString::to_string).collect();
+            assert_eq!(found.join(" "), want, "{endpoint}");
         }
     }
 

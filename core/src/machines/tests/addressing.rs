@@ -120,3 +120,20 @@ fn a_machine_that_is_not_at_its_address_is_looked_for() {
     assert_eq!(own.dial_endpoint(), Some("10.5.0.31"));
     assert_eq!(others(&own), ["10.5.0.1"], "it may return");
 }
+
+#[test]
+fn a_machine_at_the_endpoint_of_its_cluster_needs_it_in_its_spec() {
+    let mut silent = facts(
+        machine(2, "worker"),
+        Reading::Failed(failure(Cause::Unreachable)),
+    );
+    give_address(&mut silent.machine, "10.5.0.1/24");
+    let status = reported(&silent).status;
+    let message = ready(&status).2;
+    assert!(message.contains("set spec.endpoint"), "{message}");
+
+    let mut returned = facts(machine(1, "worker"), runs(1, Etcd::NotRead));
+    find_at(&mut returned.machine, "10.5.0.31");
+    returned.moved_to = "10.5.0.1".parse().ok();
+    assert_eq!(reported(&returned).status.observed_endpoint, None);
+}

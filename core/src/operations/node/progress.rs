@@ -3,6 +3,7 @@
 use super::steps::{Step, after, entry, is_gone, target};
 use crate::Next;
 use crate::drain::Drain;
+use crate::machines::record_address;
 use crate::operations::status::Draft;
 use crate::operations::{Halt, Report, Settings, Snapshot};
 use crate::text::{LINE_MAX, shorten};
@@ -204,13 +205,12 @@ pub fn removal(
 /// Returns the status of the machine with another address. After a wipe, it has no longer the address in its configuration
 /// [follow-moved-machines].
 pub(super) fn moved(snapshot: &Snapshot, address: NodeAddress) -> TalosMachineStatus {
-    let machine = snapshot.machines.first();
-    let status = machine.and_then(|machine| machine.status.clone());
-    TalosMachineStatus {
-        observed_endpoint: Some(address.to_string()),
-        observed_endpoint_for: machine.and_then(|machine| machine.spec.endpoint.clone()),
-        ..status.unwrap_or_default()
-    }
+    let Some(machine) = snapshot.machines.first() else {
+        return TalosMachineStatus::default();
+    };
+    let mut status = machine.status.clone().unwrap_or_default();
+    record_address(&mut status, machine, address);
+    status
 }
 
 /// Returns the status of a machine without the condition `Removal`, after its operation was deleted.
