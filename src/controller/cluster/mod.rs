@@ -50,6 +50,10 @@ pub fn add(_: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc<Se
     };
     let waker = manager.add(Arc::new(reconciler), WORKERS);
     manager.wake_on::<TalosMachine>(&waker, versions_changed, |machine| {
+        // Each reconcile reads the secrets, and discovery may register thousands of machines.
+        if machine.status.is_none() && !machine.is_approved() {
+            return Vec::new();
+        }
         let cluster = machine.spec.cluster_ref.iter();
         cluster.map(|cluster| cluster.name.clone()).collect()
     });
