@@ -4,8 +4,7 @@ use super::ask::{BurstPlan, FirstLook, ask};
 use super::stage::is_shut_down;
 use super::watch::{Budgets, Seen, interrupted, watch};
 use crate::Next;
-use crate::machine::ReadFailure;
-use crate::machine::{Answer, NotCarriedOut};
+use crate::machine::{Answer, NotCarriedOut, ReadFailure};
 use crate::operations::{Halt, Report, Settings, Snapshot};
 
 /// The result of a [`Visit`](super::Visit).

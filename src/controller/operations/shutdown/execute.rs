@@ -4,10 +4,11 @@ use crate::controller::kit::{Next, status};
 use crate::controller::node::Fresh;
 use crate::controller::operations::context::Context;
 use crate::controller::operations::execute::write_answers;
-use futures::future::join_all;
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
 use ichor_core::machine::Answer;
-use ichor_core::operations::shutdown::{Burst, BurstPlan, Plan, withheld};
-use ichor_core::operations::{PowerOrder, Report, Snapshot};
+use ichor_core::operations::shutdown::{BurstPlan, Plan, withheld};
+use ichor_core::operations::{Report, Snapshot};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -37,7 +38,10 @@ async fn burst(
     let planned = plan.status().clone();
     let recorded = status::put(&context.operations, &snapshot.operation, planned).await?;
     let answers = match plan.recorded(&recorded) {
-        Some(burst) => send(context, burst).await,
+        Some(burst) => {
+            let power = |order| context.services.machines.power(order);
+            send(burst.first, burst.last, power).await
+        }
         None => Vec::new(),
     };
     write_answers(context, snapshot, recorded, &answers).await;
@@ -47,33 +51,66 @@ async fn burst(
     })
 }
 
-async fn send(context: &Context, burst: Burst<Fresh>) -> Vec<(String, Answer)> {
-    let mut first = std::pin::pin!(send_all(context, burst.first));
-    let early = timeout(PATIENCE, first.as_mut()).await;
-    let (mut answers, last) = if let Ok(answers) = early {
-        let last = match withheld(&answers) {
-            Some(answer) => burst
-                .last
-                .into_iter()
-                .map(|(name, _)| (name, answer.clone()))
-                .collect(),
-            None => send_all(context, burst.last).await,
-        };
-        (answers, last)
-    } else {
-        tokio::join!(first, send_all(context, burst.last))
+/// Sends the `first` orders, and then the `last` ones unless a machine has rejected its order by then.
+async fn send<O, F: Future<Output = Answer>>(
+    first: Vec<(String, O)>,
+    last: Vec<(String, O)>,
+    power: impl Fn(O) -> F,
+) -> Vec<(String, Answer)> {
+    let mut pending = FuturesUnordered::new();
+    for (name, order) in first {
+        pending.push(named(name, power(order)));
+    }
+    let mut answers = Vec::new();
+    let early = async {
+        while let Some(answer) = pending.next().await {
+            answers.push(answer);
+        }
     };
-    answers.extend(last);
+    timeout(PATIENCE, early).await.ok();
+    let instead = withheld(&answers);
+    for (name, order) in last {
+        match &instead {
+            Some(answer) => answers.push((name, answer.clone())),
+            None => pending.push(named(name, power(order))),
+        }
+    }
+    while let Some(answer) = pending.next().await {
+        answers.push(answer);
+    }
     answers
 }
 
-async fn send_all(
-    context: &Context,
-    orders: Vec<(String, PowerOrder<Fresh>)>,
-) -> Vec<(String, Answer)> {
-    let sent = orders.into_iter().map(|(name, order)| async move {
-        let answer = context.services.machines.power(order).await;
-        (name, answer)
-    });
-    join_all(sent).await
+async fn named(name: String, answer: impl Future<Output = Answer>) -> (String, Answer) {
+    (name, answer.await)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ichor_core::machine::NotCarriedOut;
+
+    async fn answer_after((delay, answer): (Duration, Answer)) -> Answer {
+        tokio::time::sleep(delay).await;
+        answer
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_rejection_keeps_the_own_machine_running_while_another_one_hangs() {
+        let rejected = Answer::NotCarriedOut {
+            cause: NotCarriedOut::NotWritten,
+            why: "busy".to_owned(),
+        };
+        for (answer, want) in [(Answer::Accepted, true), (rejected, false)] {
+            let first = vec![
+                ("hangs".to_owned(), (PATIENCE * 5, Answer::Unknown)),
+                ("answers".to_owned(), (Duration::ZERO, answer)),
+            ];
+            let last = vec![("own".to_owned(), (Duration::ZERO, Answer::Accepted))];
+            let all = send(first, last, answer_after).await;
+            let names: Vec<_> = all.iter().map(|(name, _)| name.as_str()).collect();
+            assert_eq!(names, ["answers", "own", "hangs"]);
+            assert_eq!(matches!(all[1].1, Answer::Accepted), want);
+        }
+    }
 }
