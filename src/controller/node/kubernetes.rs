@@ -5,12 +5,14 @@ mod list;
 mod object;
 mod own;
 mod request;
+mod twins;
 
-pub(super) use object::ManagedFields;
+pub(super) use object::{Annotations, ManagedFields};
 pub use own::OwnNode;
-pub(super) use own::{CORDON, Cordon};
+pub(super) use own::{CORDON, Cordon, LABELS};
 
 use self::clients::{Clients, Known};
+use self::twins::Searches;
 use super::clusters::Managed;
 use super::endpoint;
 use crate::runtime::clock;
@@ -25,6 +27,8 @@ use kube::config::AuthInfo;
 use kube::core::Request;
 use kube::{Client, Config};
 use serde::de::DeserializeOwned;
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 /// The path of Nodes.
@@ -94,6 +98,8 @@ pub struct KubernetesAccess {
     allow_local_addresses: bool,
     /// The clients for other clusters.
     clients: Clients<Client>,
+    /// The searches for Nodes with the same system UUID, by cluster.
+    searches: Mutex<HashMap<String, Arc<Searches>>>,
 }
 
 impl std::fmt::Debug for KubernetesAccess {
@@ -110,6 +116,7 @@ impl KubernetesAccess {
             roots,
             allow_local_addresses,
             clients: Clients::default(),
+            searches: Mutex::default(),
         }
     }
 
@@ -119,7 +126,12 @@ impl KubernetesAccess {
             AccessMode::OwnCluster => self.own_cluster(cluster)?,
             AccessMode::Bundle => self.by_bundle(cluster)?,
         };
-        Ok(Nodes::new(client, &cluster.name, Vec::new()))
+        // Nothing panics while the map is locked.
+        let mut all = self.searches.lock().unwrap_or_else(PoisonError::into_inner);
+        Ok(Nodes {
+            searches: Arc::clone(all.entry(cluster.name.clone()).or_default()),
+            ..Nodes::new(client, &cluster.name, Vec::new())
+        })
     }
 
     /// `self` is rejected if the root CA of the API server is not the one in the bundle [right-kubernetes-api]. Otherwise Ichor would read
@@ -194,6 +206,7 @@ pub struct Nodes {
     client: Client,
     cluster: String,
     leases: Vec<Fence>,
+    searches: Arc<Searches>,
 }
 
 impl std::fmt::Debug for Nodes {
@@ -219,6 +232,7 @@ impl Nodes {
             client,
             cluster: cluster.to_owned(),
             leases,
+            searches: Arc::default(),
         }
     }
 

@@ -1,6 +1,6 @@
 //! Sets the labels and taints of the Kubernetes Node of a worker that its kubelet may not set.
 
-use super::kubernetes::{AccessRefused, ManagedFields, NODES, Nodes, OwnNode};
+use super::kubernetes::{AccessRefused, Annotations, LABELS, ManagedFields, NODES, Nodes, OwnNode};
 use ichor_core::node_settings::{NodeSettings, OWN_TAINTS};
 use k8s_openapi::api::core::v1::Taint;
 use kube::api::PostParams;
@@ -9,9 +9,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use tokio::sync::Semaphore;
-
-/// Field manager of the labels. The API server records with it which labels Ichor removes when they are no longer wanted.
-const LABELS: &str = "ichor-labels";
 
 /// Limits the number of whole Nodes in memory.
 static WHOLE_NODES: Semaphore = Semaphore::const_new(4);
@@ -29,13 +26,6 @@ struct Metadata {
     labels: BTreeMap<String, String>,
     annotations: Annotations,
     managed_fields: Vec<ManagedFields>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Annotations {
-    #[serde(rename = "ichor.maesh.dev/taints")]
-    own_taints: String,
 }
 
 #[derive(Default, Deserialize)]
@@ -74,6 +64,9 @@ struct WholeSpec {
 impl Nodes {
     /// Gives a Node the wanted labels and taints if something differs. Those of other clients stay. Returns whether the Node was changed.
     pub async fn set(&self, node: &OwnNode, wanted: &NodeSettings) -> Result<bool, AccessRefused> {
+        if !node.has_settings && *wanted == NodeSettings::default() {
+            return Ok(false);
+        }
         let current: Option<Node> = self.get_as(&node.name).await?;
         let (labels, taints) = current.unwrap_or_default().changes(wanted);
         if !labels && !taints {

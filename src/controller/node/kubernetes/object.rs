@@ -19,7 +19,16 @@ pub(super) struct Metadata {
     pub name: String,
     pub uid: String,
     pub resource_version: String,
+    pub annotations: Annotations,
     pub managed_fields: Vec<ManagedFields>,
+}
+
+/// The annotations that Ichor sets.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(in crate::controller::node) struct Annotations {
+    #[serde(rename = "ichor.maesh.dev/taints")]
+    pub own_taints: String,
 }
 
 #[derive(Default, Deserialize)]

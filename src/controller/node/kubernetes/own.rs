@@ -4,18 +4,20 @@ use super::object::Node;
 use super::{AccessRefused, NODES, Nodes};
 use http::StatusCode;
 use ichor_core::identity::has_uuid_of;
-use ichor_crds::text::{bounded, quoted};
+use ichor_crds::text::bounded;
 use ichor_crds::{NodeAddress, SystemUuid};
-use kube::api::{DeleteParams, ListParams, Preconditions};
+use kube::api::{DeleteParams, Preconditions};
 use kube::core::Request;
 use tokio::sync::OnceCell;
 
 /// Field manager of Ichor's cordons. The API server records with it who cordoned a Node.
 pub(in crate::controller::node) const CORDON: &str = "ichor-cordon";
+/// Field manager of the labels. The API server records with it which labels Ichor removes when they are no longer wanted.
+pub(in crate::controller::node) const LABELS: &str = "ichor-labels";
 /// Maximum number of addresses that are read.
 const ADDRESSES_MAX: usize = 16;
 /// Maximum length of names and UIDs in Kubernetes.
-const NAME_MAX: usize = 253;
+pub(super) const NAME_MAX: usize = 253;
 
 /// The Kubernetes Node of a machine: it has the machine's name and system UUID. A Node is only changed through this type.
 #[derive(Debug)]
@@ -27,6 +29,8 @@ pub struct OwnNode {
     addresses: Vec<NodeAddress>,
     pub(in crate::controller::node) cordon: Cordon,
     pub(in crate::controller::node) is_unreachable: bool,
+    /// Whether it may have labels or taints that Ichor set.
+    pub(in crate::controller::node) has_settings: bool,
     is_ready: bool,
     /// Set when no other Node with the same system UUID was found.
     is_unique: OnceCell<()>,
@@ -82,6 +86,7 @@ impl Nodes {
             addresses: addresses.take(ADDRESSES_MAX).collect(),
             cordon: cordon(&node),
             is_unreachable: reports("Unknown"),
+            has_settings: has_settings(&node),
             is_ready: reports("True"),
             is_unique: OnceCell::new(),
         })
@@ -112,18 +117,12 @@ impl Nodes {
         &self,
         node: &OwnNode,
     ) -> Result<(), AccessRefused> {
-        let unique = node.is_unique.get_or_try_init(|| self.find_twin(node));
+        let unique = node.is_unique.get_or_try_init(|| self.reject_twin(node));
         unique.await.copied()
     }
 
-    async fn find_twin(&self, node: &OwnNode) -> Result<(), AccessRefused> {
-        let is_twin = |other: Node| {
-            let same = has_uuid_of(&other.status.node_info.system_uuid, Some(node.machine));
-            let name = other.metadata.name;
-            (same && name != node.name).then(|| quoted(&name, NAME_MAX))
-        };
-        let twins = self.list(NODES, ListParams::default(), 1, is_twin).await?;
-        match twins.first() {
+    async fn reject_twin(&self, node: &OwnNode) -> Result<(), AccessRefused> {
+        match self.find_twin(&node.name, node.machine).await? {
             None => Ok(()),
             Some(twin) => {
                 let why = format!(
@@ -141,6 +140,12 @@ impl Nodes {
             why: why.to_owned(),
         }
     }
+}
+
+fn has_settings(node: &Node) -> bool {
+    let mut fields = node.metadata.managed_fields.iter();
+    let has_labels = fields.any(|fields| fields.are_applied_by(LABELS));
+    has_labels || !node.metadata.annotations.own_taints.is_empty()
 }
 
 fn cordon(node: &Node) -> Cordon {
