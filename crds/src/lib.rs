@@ -52,7 +52,7 @@ pub use hardware::{Hardware, HardwareDisk, HardwareLink};
 pub use identity::{IdentityMatch, MachineIdentity};
 pub use machine::{
     Approval, Install, MachineAddressing, MachineNetwork, MachineRole, RebootRecord, Route, Taint,
-    TalosMachine, TalosMachineSpec, TalosMachineStatus,
+    TalosMachine, TalosMachineSpec, TalosMachineStatus, TrialRecord,
 };
 pub use meta::{LocalReference, condition};
 pub use node_labels::{NODE_ROLE, is_worker_role, kubelet_may_set};

@@ -7,8 +7,8 @@ use crate::{NewCluster, common, machine};
 use anyhow::{Result, ensure};
 use ichor_core::configuration::hash;
 use ichor_crds::conditions::VERSIONS_DIFFER;
-use ichor_crds::conditions::machine::{CLUSTER_TRANSITIONING, CONVERGED};
-use ichor_ground::controller::NAMESPACE;
+use ichor_crds::conditions::machine::{CLUSTER_TRANSITIONING, CONVERGED, REBOOT_REQUIRED};
+use ichor_ground::controller::{NAMESPACE, Options};
 use ichor_ground::proxy::{Gate, Proxy, Seen, Verdict, When};
 use ichor_ground::{ControlPlane, Controller, Kubectl, World, ensure_eq, eventually};
 use ichor_simulator::{Action, Call, Fault, NodeHandle};
@@ -156,10 +156,33 @@ async fn a_conflict_on_every_write_changes_nothing_about_the_end() -> Result<()>
     };
     let ended = Box::pin(ended).await;
     ended.map_err(|error| controller.explain(&error))?;
-    let conflicts = conflicts.lock().unwrap_or_else(PoisonError::into_inner);
+    let conflicts = conflicts.lock().unwrap_or_else(PoisonError::into_inner).clone();
     for write in ["PATCH nodes", "PUT nodes", "PUT leases", REBOOT_RECORD] {
         ensure!(conflicts.contains(write), "no {write} in {conflicts:?}");
     }
+
+    options.server = None;
+    Box::pin(check_next_leader(&cluster, &plane, controller, &options)).await
+}
+
+/// The next leader does not pass on a change after which a machine has rebooted by itself.
+async fn check_next_leader(cluster: &NewCluster, plane: &ControlPlane, mut controller: Controller, options: &Options) -> Result<()> {
+    let (cp, worker) = (cluster.fleet.node("cp")?, cluster.fleet.node("worker")?);
+    set_spec(&plane.kubectl(), "taloscluster", NAME, &json!({"rebootPolicy": null})).await?;
+    cluster.observed().await?;
+    let boot = worker.boot_id();
+    worker.reboot_for(&["machine.sysctls"]);
+    edit(&worker, "vm.kept", "vm.reboots")?;
+    eventually("the worker to reboot", async || {
+        Ok((worker.boot_id() != boot).then_some(()))
+    })
+    .await?;
+    controller.kill_with_lease(plane).await?;
+    edit(&cp, "vm.kept", "vm.reboots")?;
+    controller = Controller::start(plane, options).await?;
+    let waits = cluster.gets_reason(&cp, REBOOT_REQUIRED).await;
+    waits.map_err(|error| controller.explain(&error))?;
+    ensure!(has(&cp, "vm.reboots")?, "the change was passed on");
     Ok(())
 }
 

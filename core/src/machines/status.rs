@@ -69,8 +69,7 @@ pub fn first_status(
     status
 }
 
-/// Returns the condition `Ready` of a machine that was just changed. It stays until the change has proved itself, so that the next leader knows
-/// about it.
+/// Returns the condition `Ready` of a machine that was just changed. It stays until the change has proved itself.
 fn unproven(facts: &Facts) -> Option<&Condition> {
     let changed = ready(&facts.machine).filter(|ready| ready.status == "True");
     changed.filter(|_| matches!(facts.trial, Trial::Watched(_)))

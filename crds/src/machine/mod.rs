@@ -4,7 +4,7 @@ mod network;
 mod status;
 
 pub use network::{MachineAddressing, MachineNetwork, Route};
-pub use status::{RebootRecord, TalosMachineStatus};
+pub use status::{RebootRecord, TalosMachineStatus, TrialRecord};
 
 use crate::{DriftPolicy, LocalReference, MachineIdentity};
 use kube::{CustomResource, KubeSchema};

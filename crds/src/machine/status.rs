@@ -61,11 +61,44 @@ pub struct TalosMachineStatus {
     /// Reboot after a change of the configuration. It is recorded before the request is sent, and a recorded request is never sent again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reboot: Option<RebootRecord>,
+    /// Last change of the configuration, until the machine has remained ready with it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trial: Option<Box<TrialRecord>>,
+    /// ID of the last change after which the machine rebooted unexpectedly. For other machines, this change requires a reboot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 128))]
+    pub rebooted_by_change: Option<String>,
     /// Conditions: "Ready" and "Removal".
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
+}
+
+/// Record of a change after which a machine must remain ready.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct TrialRecord {
+    /// ID of the change. It is the same for all machines that get the change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 128))]
+    pub change: Option<String>,
+    /// Time when the change began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub started_at: Option<Time>,
+    /// Boot ID before the change. Present only while another boot would show that the change causes a reboot.
+    #[serde(default, rename = "bootID", skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub boot_id: Option<String>,
+    /// Whether Talos reported that the machine was ready before the change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub was_ready: Option<bool>,
+    /// Whether the machine changes alone: it is the first one, is a control plane, or reboots.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub alone: Option<bool>,
+    /// Whether the machine is one of several stopped control planes, which do not wait for each other.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repairs: Option<bool>,
 }
 
 /// Record of a reboot, from the drain until the machine runs again.

@@ -4,7 +4,7 @@ use super::context::Context;
 use super::converged::Converged;
 use super::look::Look;
 use super::node::own_node;
-use super::report::report;
+use super::report::{report, with_trial};
 use crate::controller::kit::{Next, status};
 use crate::controller::node::{AccessRefused, Machine};
 use crate::runtime::clock;
@@ -30,6 +30,9 @@ pub async fn apply(
         let waits = report_obstacle(facts, Obstacle::Turn(waited), settings);
         return report(context, facts, waits).await;
     }
+    if !plan.staged {
+        Box::pin(record_trial(context, facts)).await?;
+    }
     if let Some(announced) = plan.announced {
         facts.machine = status::put(&context.statuses, &facts.machine, announced).await?;
     }
@@ -47,6 +50,18 @@ pub async fn apply(
             report(context, facts, refused).await
         }
     }
+}
+
+/// Stores the record of a machine that changes alone. The change may stop this process, and the next one must not pass it on.
+async fn record_trial(context: &Context, facts: &mut Facts) -> Result<(), kube::Error> {
+    let name = facts.machine.name_any();
+    if context.rollout(&facts.machine, |it| it.is_alone(&name)) {
+        let stored = facts.machine.status.clone().unwrap_or_default();
+        let changed = with_trial(context, facts, stored);
+        let written = status::put(&context.statuses, &facts.machine, changed).await;
+        facts.machine = written.inspect_err(|_| context.leave(&facts.machine))?;
+    }
+    Ok(())
 }
 
 /// Remembers that the configuration for the next boot was replaced. It is not replaced again, even if Talos returns another text.

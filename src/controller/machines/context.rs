@@ -178,8 +178,7 @@ impl Context {
     fn resumed(&self, cluster: &str) -> Rollout {
         let machines = self.machines.find(&Key::Cluster(cluster.to_owned()));
         let machines = machines.iter().map(|machine| &***machine);
-        let overdue = self.settings.overdue;
-        Rollout::resumed(machines, clock::now(), clock::monotonic(), overdue)
+        Rollout::resumed(machines, clock::now(), clock::monotonic())
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::context::{Context, cluster_of, purpose};
 use super::node::own_node;
-use super::report::report;
+use super::report::{report, with_trial};
 use super::sources::Sources;
 use crate::controller::kit::{Key, Next, status};
 use crate::controller::node::{AccessRefused, Machine, ReadError, drain_settings};
@@ -37,7 +37,7 @@ pub async fn advance(
         }
     } else {
         match Box::pin(drain(context, facts, &plan)).await? {
-            Ok(lock) => return Box::pin(request(context, plan, &lock, read_at)).await,
+            Ok(lock) => return Box::pin(request(context, facts, plan, &lock, read_at)).await,
             // Its Node is needed now, and the reason may last.
             Err(Obstacle::Etcd(_)) => {
                 let ended = end_reboot(facts, &context.settings);
@@ -166,6 +166,7 @@ async fn etcd_needs(
 /// Writes the record of the reboot, then requests it at most once [at-most-once].
 async fn request(
     context: &Context,
+    facts: &Facts,
     plan: RebootPlan<Machine>,
     lock: &Fence,
     read_at: Instant,
@@ -184,6 +185,7 @@ async fn request(
     let Some(changed) = changed else {
         return Ok(soon);
     };
+    let changed = with_trial(context, facts, changed);
     let recorded = status::put(&context.statuses, &live, changed).await?;
     let answer = match plan.recorded(&recorded) {
         Some(order) => context.services.machines.reboot(order, lock).await,

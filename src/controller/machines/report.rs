@@ -3,7 +3,7 @@
 use super::context::{Context, purpose};
 use crate::controller::kit::{Next, status};
 use ichor_core::machines::{Facts, Report, reboot_since};
-use ichor_crds::{RETRY, TalosCluster};
+use ichor_crds::{RETRY, TalosCluster, TalosMachineStatus};
 use kube::ResourceExt;
 use kube::api::{Patch, PatchParams};
 use serde_json::json;
@@ -17,7 +17,8 @@ pub async fn report(context: &Context, facts: &Facts, report: Report) -> anyhow:
     } else {
         report.next
     };
-    let written = status::write(&context.statuses, events, machine, report.status, progress);
+    let changed = with_trial(context, facts, report.status);
+    let written = status::write(&context.statuses, events, machine, changed, progress);
     if reboot_since(&written.await?).is_none() {
         // The lock is only needed for a reboot.
         context.services.locks.release(&purpose(machine)).await;
@@ -38,6 +39,19 @@ pub async fn report(context: &Context, facts: &Facts, report: Report) -> anyhow:
         remove_retry(context, &cluster).await?;
     }
     Ok(report.next)
+}
+
+/// Adds to a status what the next leader must know about the last change of the machine.
+pub fn with_trial(
+    context: &Context,
+    facts: &Facts,
+    mut status: TalosMachineStatus,
+) -> TalosMachineStatus {
+    let name = facts.machine.name_any();
+    context.rollout(&facts.machine, |it| {
+        it.record(&name, &mut status, facts.now)
+    });
+    status
 }
 
 /// Removes the request for another Bootstrap, unless the cluster has changed.

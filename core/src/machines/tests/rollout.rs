@@ -1,7 +1,6 @@
 //! Tests in which order the machines of a cluster change.
 
 use super::*;
-use ichor_crds::{RebootRecord, condition};
 use std::time::Instant;
 
 const WATCHED: Trial = Trial::Watched(SETTINGS.watch);
@@ -44,6 +43,17 @@ impl Changes {
     fn read(&mut self, facts: &Facts, second: u64) -> Trial {
         let now = self.1 + Duration::from_secs(second);
         self.0.observe(facts, now, &SETTINGS)
+    }
+
+    /// Returns what another process knows from the status of the first machine, which was written `age` ago.
+    fn restart(&self, age: Duration) -> Self {
+        let mut first = machine(1, "worker");
+        self.0.record(
+            &uuid(1),
+            first.status.insert(TalosMachineStatus::default()),
+            now(),
+        );
+        Self(Rollout::resumed([&first], now() + age, self.1), self.1)
     }
 
     fn outcome(&self, change: &str, second: u64) -> Option<Outcome> {
@@ -203,70 +213,74 @@ fn control_planes_without_a_quorum_are_repaired_together() {
     assert!(!all.begin(repair(2, "bad"), 60), "it was seen");
     assert!(all.begin(repair(1, "good"), 60));
     assert_eq!(all.read(&seen(1, "boot-1", false), 120), Trial::Failed);
+    assert!(all.restart(Duration::ZERO).begin(repair(2, "good"), 0));
     assert!(all.begin(repair(2, "good"), 120));
     assert!(!all.begin(turn(3, "good"), 120), "it runs");
 }
 
 /// Otherwise, each new leader would pass a failure on to another machine.
 #[test]
-fn a_new_leader_waits_for_the_machines_that_were_changing() {
-    type Change = fn(&mut TalosMachineStatus);
-    fn set(status: &mut TalosMachineStatus, is_ready: bool, reason: &str) {
-        let conditions = &mut status.conditions;
-        condition(conditions, READY, is_ready, reason, "", None, now());
+fn a_new_leader_knows_whether_a_change_caused_a_reboot() {
+    let (old, new) = ("boot-1", "boot-2");
+    for (what, before, after, reboots) in [
+        ("just sent", vec![], new, true),
+        ("just back", vec![(30, new)], new, true),
+        ("back for long", vec![(30, new), (90, new)], new, true),
+        ("a later reboot", vec![(20, old)], new, false),
+        ("perhaps not sent", vec![], old, false),
+        ("passed", vec![(60, old)], new, false),
+    ] {
+        let mut all = Changes::new();
+        assert!(all.begin(turn(1, "a"), 0));
+        assert!(all.0.is_alone(&uuid(1)));
+        for (second, boot) in before {
+            all.read(&seen(1, boot, true), second);
+        }
+        let mut all = all.restart(Duration::ZERO);
+        all.read(&seen(1, after, true), 0);
+        assert_eq!(all.read(&seen(1, after, true), 60), Trial::Passed, "{what}");
+        let want = reboots.then_some(Outcome::Rebooted);
+        assert_eq!(all.outcome("a", 60), want, "{what}");
     }
-    let rows: [(&str, Change, bool); 6] = [
-        (
-            "it has proved itself",
-            |it| set(it, true, reason::CONVERGED),
-            false,
-        ),
-        ("it was changed", |it| set(it, true, reason::APPLIED), true),
-        (
-            "it is not ready after a change",
-            |it| set(it, false, reason::NOT_RUNNING),
-            true,
-        ),
-        (
-            "it was changed long ago",
-            |it| {
-                set(it, false, reason::NOT_RUNNING);
-                it.applied_at = ago(SETTINGS.overdue);
-            },
-            false,
-        ),
-        (
-            "it has not joined",
-            |it| {
-                set(it, false, reason::NOT_RUNNING);
-                it.node_name = None;
-            },
-            false,
-        ),
-        (
-            "it reboots",
-            |it| {
-                set(it, true, reason::CONVERGED);
-                it.reboot = Some(RebootRecord {
-                    drain_started_at: ago(Duration::ZERO),
-                    ..RebootRecord::default()
-                });
-            },
-            true,
-        ),
-    ];
-    for (what, change, waits) in rows {
-        let mut other = machine(1, "worker");
-        other.status = configured(Duration::ZERO, Some("node-1"));
-        change(other.status.get_or_insert_default());
-        let start = Instant::now();
-        let resumed = Rollout::resumed([&other], now(), start, SETTINGS.overdue);
-        let mut all = Changes(resumed, start);
-        assert_eq!(all.begin(turn(2, "a"), 0), !waits, "{what}");
-        // Without a pod network, no machine is ready.
-        let unready = seen(1, "boot-1", false);
-        assert_ne!(all.read(&unready, 0), Trial::Failed, "{what}");
-        all.read(&seen(3, "boot-1", true), 0);
-        assert_eq!(all.read(&unready, 0) == Trial::Failed, waits, "{what}");
+}
+
+/// [dead-machines-do-not-block]
+#[test]
+fn a_new_leader_waits_for_the_machines_that_were_changing() {
+    for (what, was_ready, age, want) in [
+        ("not ready", true, Duration::ZERO, Trial::Failed),
+        ("lost", true, SETTINGS.overdue, Trial::Failed),
+        ("no pod network", false, Duration::ZERO, WATCHED),
+    ] {
+        let mut all = Changes::new();
+        let first = Turn {
+            was_ready,
+            ..turn(1, "a")
+        };
+        assert!(all.begin(first, 0));
+        let mut all = all.restart(age);
+        assert!(!all.begin(turn(2, "a"), 0), "{what}");
+        assert_eq!(all.read(&seen(1, "boot-1", false), 0), want, "{what}");
+        let lost = (age == SETTINGS.overdue).then(|| Outcome::Lost(uuid(1)));
+        assert_eq!(all.outcome("a", 0), lost, "{what}");
+        assert!(!all.begin(turn(2, "a"), 0), "{what}");
+        assert_eq!(all.begin(turn(2, "b"), 0), lost.is_some(), "{what}");
+    }
+}
+
+#[test]
+fn the_record_of_a_worker_in_a_batch_needs_no_write_of_its_own() {
+    let mut all = Changes::new();
+    assert!(all.begin(turn(1, "a"), 0));
+    all.read(&seen(1, "boot-1", true), 60);
+    assert!(all.begin(turn(2, "a"), 60));
+    assert!(!all.0.is_alone(&uuid(2)));
+    let mut status = TalosMachineStatus::default();
+    all.0.record(&uuid(2), &mut status, now());
+    assert!(status.trial.is_some());
+    for (second, want) in [(90, status.trial.clone()), (120, None)] {
+        all.read(&seen(2, "boot-1", true), second);
+        all.0.record(&uuid(2), &mut status, now() + SETTINGS.settle);
+        assert_eq!(status.trial, want, "{second}");
     }
 }

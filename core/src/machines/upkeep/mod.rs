@@ -3,6 +3,7 @@
 //!
 //! The rules determine the next step, which becomes a plan. A reboot has a record, and the machines of a cluster change one after the other.
 
+mod current;
 mod node;
 mod obstacle;
 mod plan;

@@ -2,15 +2,13 @@
 //! follow, because the change may have another effect than expected. Then workers get the change in growing batches, and control planes one at a
 //! time.
 //!
-//! Only the process that changes the machines knows this. After a restart, it finds the machines that were changing in their statuses, and begins
-//! with a single machine again.
+//! The statuses of the machines record which of them are changing, and which change caused a reboot. The number of machines that kept running is
+//! not recorded, so another process begins with a single machine again.
 
-use crate::machines::order::{has_joined, is_running, ready};
-use crate::machines::reboot::{Phase, record};
-use crate::machines::{Facts, Outcome, Settings, Trial, reboot_since, rules};
-use crate::time::elapsed;
-use ichor_crds::TalosMachine;
-use ichor_crds::conditions::machine::{APPLIED, DRIFT_CORRECTED};
+use super::current::Current;
+use crate::machines::reboot::Phase;
+use crate::machines::{Facts, Outcome, Settings, Trial};
+use ichor_crds::{TalosMachine, TalosMachineStatus};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use std::collections::{BTreeSet, HashMap};
@@ -20,8 +18,6 @@ use std::time::{Duration, Instant};
 const OUTCOMES_MAX: usize = 1024;
 /// Number of workers that may get a change at the same time, for each machine that has kept running with it.
 const GROWTH: usize = 21;
-/// Maximum time between a change and the end of the boot if the change was the reason.
-const AT_ONCE: Duration = Duration::from_secs(15);
 
 /// A machine that changes, or is about to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -40,82 +36,6 @@ pub struct Turn {
     pub repairs: bool,
 }
 
-#[derive(Debug)]
-struct Current {
-    turn: Turn,
-    began: Instant,
-    /// Time of the last step. A drain has several steps.
-    last: Instant,
-    /// The boot ID that was read last.
-    boot: Option<String>,
-    /// When it last ran on the boot before the change.
-    ran_until: Instant,
-    /// Since when it has been ready without a break. `None` if it was not ready when it was read last.
-    ready_since: Option<Instant>,
-    /// Whether a reboot was requested.
-    is_rebooted: bool,
-    /// Whether another process began the change.
-    is_resumed: bool,
-}
-
-impl Current {
-    fn new(turn: Turn, now: Instant) -> Self {
-        Self {
-            boot: turn.boot.clone(),
-            turn,
-            began: now,
-            last: now,
-            ran_until: now,
-            ready_since: Some(now),
-            is_rebooted: false,
-            is_resumed: false,
-        }
-    }
-
-    /// `must_be_ready` says whether it was ready before the change.
-    fn observe(
-        &mut self,
-        facts: &Facts,
-        must_be_ready: bool,
-        now: Instant,
-        settings: &Settings,
-    ) -> Trial {
-        let phase = Phase::of(facts);
-        let runs = phase != Phase::Requested && rules::health(facts, settings).is_none();
-        // Another machine may have taken over the address [match-whole-identity].
-        let seen = facts.running();
-        let seen = seen.filter(|seen| rules::is_same(&facts.machine, &seen.identity));
-        let boot = seen.and_then(|seen| seen.boot_id.as_ref());
-        self.is_rebooted |= facts.request.is_some() || !phase.is_idle();
-        if seen.is_some() && runs && boot == self.turn.boot.as_ref() {
-            self.ran_until = now;
-        }
-        if boot.is_some() && boot != self.boot.as_ref() {
-            self.boot = boot.cloned();
-            self.ready_since = None;
-        }
-        let is_ready = seen.is_some_and(|seen| runs && (seen.is_ready || !must_be_ready));
-        self.ready_since = self.ready_since.or(Some(now)).filter(|_| is_ready);
-        let age = |at: Instant| now.saturating_duration_since(at);
-        match self.ready_since.map(age) {
-            Some(ready) if ready >= settings.settle => Trial::Passed,
-            Some(_) if self.turn.alone => Trial::Watched(settings.watch),
-            // There may be thousands.
-            Some(ready) => Trial::Watched(settings.settle.saturating_sub(ready)),
-            // For example, the kubelet starts with its new settings.
-            None if age(self.last) < settings.settle && !self.is_resumed => {
-                Trial::Watched(settings.watch)
-            }
-            None => Trial::Failed,
-        }
-    }
-
-    /// Whether it has not become ready in time. Then it delays only those that would get the same change [dead-machines-do-not-block].
-    fn is_late(&self, now: Instant, overdue: Duration) -> bool {
-        now.saturating_duration_since(self.last) >= overdue
-    }
-}
-
 /// The changes of the machines of one cluster.
 #[derive(Debug, Default)]
 pub struct Rollout {
@@ -127,8 +47,8 @@ pub struct Rollout {
     waiting: BTreeSet<String>,
     /// Those of them that may go on.
     next: Vec<String>,
-    /// Whether a machine was ready. Without a pod network, none is.
-    has_ready: bool,
+    /// The changes after which machines rebooted by themselves, by the names of the machines.
+    rebooted: HashMap<String, String>,
 }
 
 impl Rollout {
@@ -137,30 +57,32 @@ impl Rollout {
         machines: impl IntoIterator<Item = &'a TalosMachine>,
         at: Timestamp,
         now: Instant,
-        overdue: Duration,
     ) -> Self {
-        let machines = machines.into_iter();
-        let changing = machines.filter(|machine| is_changing(machine, at, overdue));
-        let current = changing.map(|machine| {
+        let mut rollout = Self::default();
+        for machine in machines {
+            if let Some(current) = Current::resumed(machine, at, now) {
+                rollout.current.insert(machine.name_any(), current);
+            }
             let status = machine.status.as_ref();
-            let boot = record(machine).and_then(|record| record.boot_id.clone());
-            let turn = Turn {
-                machine: machine.name_any(),
-                boot: boot.or_else(|| status?.boot_id.clone()),
-                was_ready: true,
-                alone: true,
-                ..Turn::default()
-            };
-            let current = Current {
-                is_resumed: true,
-                ..Current::new(turn, now)
-            };
-            (machine.name_any(), current)
-        });
-        Self {
-            current: current.collect(),
-            ..Self::default()
+            if let Some(change) = status.and_then(|it| it.rebooted_by_change.clone()) {
+                rollout.outcomes.insert(change, Outcome::Rebooted);
+            }
         }
+        rollout
+    }
+
+    /// Adds to the status of a machine what another process needs to continue.
+    pub fn record(&self, machine: &str, status: &mut TalosMachineStatus, at: Timestamp) {
+        let current = self.current.get(machine);
+        status.trial = current.map(|it| Box::new(it.to_record(status, at)));
+        if let Some(change) = self.rebooted.get(machine) {
+            status.rebooted_by_change = Some(change.clone());
+        }
+    }
+
+    /// Whether a machine changes alone. Then its record must be stored before the change is sent.
+    pub fn is_alone(&self, machine: &str) -> bool {
+        self.current.get(machine).is_some_and(|it| it.turn.alone)
     }
 
     /// Returns what a change did to the machines that got it.
@@ -232,15 +154,12 @@ impl Rollout {
     /// Notes what was read from a machine. Returns what its last change did to it.
     pub fn observe(&mut self, facts: &Facts, now: Instant, settings: &Settings) -> Trial {
         let (name, phase) = (facts.machine.name_any(), Phase::of(facts));
-        self.has_ready |= facts.running().is_some_and(|seen| seen.is_ready);
         let current = self.current.get_mut(&name);
         // A drain changes nothing yet.
         let Some(current) = current.filter(|_| phase != Phase::Draining) else {
             return Trial::Passed;
         };
-        // Another process knew whether the machine was ready.
-        let must_be_ready = current.turn.was_ready && (self.has_ready || !current.is_resumed);
-        let trial = current.observe(facts, must_be_ready, now, settings);
+        let trial = current.observe(facts, now, settings);
         // A reboot ends with `finish`.
         if trial == Trial::Passed
             && phase.is_idle()
@@ -253,18 +172,20 @@ impl Rollout {
 
     fn learn(&mut self, done: Current) {
         let kept = self.kept(&done.turn.change);
-        let boot_ended = done.ran_until.saturating_duration_since(done.last);
-        let by_itself = done.boot != done.turn.boot && !done.is_rebooted && boot_ended < AT_ONCE;
         if self.outcomes.len() >= OUTCOMES_MAX {
-            self.outcomes.clear();
+            self.outcomes.retain(|_, it| *it == Outcome::Rebooted);
         }
-        let outcome = self.outcomes.entry(done.turn.change);
-        let outcome = outcome.or_insert(Outcome::KeptRunning(0));
-        // A change may have another effect on control planes than on workers. In a batch, a reboot may be a coincidence.
-        if by_itself && done.turn.alone {
-            *outcome = Outcome::Rebooted;
-        } else if let Outcome::KeptRunning(number) = outcome {
-            *number = kept + 1;
+        // A change may have another effect on control planes than on workers.
+        if done.has_rebooted_by_itself() {
+            self.outcomes
+                .insert(done.turn.change.clone(), Outcome::Rebooted);
+            self.rebooted.insert(done.turn.machine, done.turn.change);
+        } else if !done.is_resumed {
+            // Another process may have ended before it sent the change, so only own changes are proof.
+            let outcome = self.outcomes.entry(done.turn.change);
+            if let Outcome::KeptRunning(number) = outcome.or_insert(Outcome::KeptRunning(0)) {
+                *number = kept + 1;
+            }
         }
         // The batch has grown, and the place of this machine is free.
         self.wake(GROWTH + 1);
@@ -287,6 +208,7 @@ impl Rollout {
     /// Forgets a machine that was deleted.
     pub fn forget(&mut self, machine: &str) {
         self.current.remove(machine);
+        self.rebooted.remove(machine);
         self.waiting.remove(machine);
         self.wake(1);
     }
@@ -308,14 +230,4 @@ impl Rollout {
             _ => 0,
         }
     }
-}
-
-/// Whether a machine may still be changing: it reboots, or its last change has not proved itself.
-fn is_changing(machine: &TalosMachine, at: Timestamp, overdue: Duration) -> bool {
-    let status = machine.status.as_ref();
-    let applied = status.and_then(|status| status.applied_at.as_ref());
-    let is_recent = applied.is_some_and(|applied| elapsed(applied.0, at) < overdue);
-    let reason = ready(machine).map(|ready| ready.reason.as_str());
-    let is_unproven = matches!(reason, Some(APPLIED | DRIFT_CORRECTED)) || !is_running(machine);
-    reboot_since(machine).is_some() || (has_joined(machine) && is_recent && is_unproven)
 }

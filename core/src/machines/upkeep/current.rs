@@ -1,0 +1,143 @@
+//! Follows one machine from its change until it has remained ready. `status.trial` has everything that another process needs to continue.
+
+use super::rollout::Turn;
+use crate::machines::reboot::{Phase, is_active, record};
+use crate::machines::record::as_stored;
+use crate::machines::{Facts, Settings, Trial, rules};
+use crate::time::elapsed;
+use ichor_crds::{TalosMachine, TalosMachineStatus, TrialRecord};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt;
+use std::time::{Duration, Instant};
+
+/// Maximum time between a change and the end of the boot if the change was the reason.
+const AT_ONCE: Duration = Duration::from_secs(15);
+
+/// A machine that changes.
+#[derive(Debug)]
+pub(super) struct Current {
+    pub(super) turn: Turn,
+    pub(super) began: Instant,
+    /// Time of the last step. A drain has several steps.
+    last: Instant,
+    /// Time between the last step of another process and `last`.
+    earlier: Duration,
+    /// The boot ID that was read last.
+    boot: Option<String>,
+    /// When it last ran on the boot before the change.
+    ran_until: Instant,
+    /// Since when it has been ready without a break. `None` if it was not ready when it was read last.
+    pub(super) ready_since: Option<Instant>,
+    /// Whether a reboot would have another reason than the change, such as a request.
+    is_rebooted: bool,
+    /// Whether another process began the change.
+    pub(super) is_resumed: bool,
+}
+
+impl Current {
+    pub(super) fn new(turn: Turn, now: Instant) -> Self {
+        Self {
+            boot: turn.boot.clone(),
+            turn,
+            began: now,
+            last: now,
+            earlier: Duration::ZERO,
+            ran_until: now,
+            ready_since: Some(now),
+            is_rebooted: false,
+            is_resumed: false,
+        }
+    }
+
+    /// Continues with the record of another process.
+    pub(super) fn resumed(machine: &TalosMachine, at: Timestamp, now: Instant) -> Option<Self> {
+        let status = machine.status.as_ref()?;
+        let trial = status.trial.as_ref()?;
+        let turn = Turn {
+            machine: machine.name_any(),
+            boot: trial.boot_id.clone(),
+            was_ready: trial.was_ready == Some(true),
+            change: trial.change.clone()?,
+            alone: trial.alone == Some(true),
+            repairs: trial.repairs == Some(true),
+        };
+        let steps = trial.started_at.iter().chain(&status.applied_at);
+        let earlier = steps.map(|step| elapsed(step.0, at)).min();
+        let drains = record(machine).is_some_and(|it| is_active(it) && it.recorded_at.is_none());
+        Some(Self {
+            earlier: earlier.unwrap_or_default(),
+            // The machine may have failed meanwhile. A drain changes nothing yet.
+            ready_since: drains.then_some(now),
+            is_rebooted: trial.boot_id.is_none(),
+            is_resumed: true,
+            ..Self::new(turn, now)
+        })
+    }
+
+    /// Returns the record for a status of the machine. For a worker in a batch it never changes, so it needs no write of its own.
+    pub(super) fn to_record(&self, status: &TalosMachineStatus, at: Timestamp) -> TrialRecord {
+        let turn = &self.turn;
+        let change = Some(turn.change.clone());
+        let before = status.trial.as_ref().filter(|it| it.change == change);
+        let started_at = before.and_then(|it| it.started_at.clone());
+        let is_suspect =
+            self.would_explain_reboot() && !status.reboot.as_ref().is_some_and(is_active);
+        TrialRecord {
+            change,
+            started_at: started_at.or_else(|| Some(Time(as_stored(at)))),
+            boot_id: turn.boot.clone().filter(|_| is_suspect),
+            was_ready: turn.was_ready.then_some(true),
+            alone: turn.alone.then_some(true),
+            repairs: turn.repairs.then_some(true),
+        }
+    }
+
+    /// Whether the change made the machine reboot.
+    pub(super) fn has_rebooted_by_itself(&self) -> bool {
+        self.boot != self.turn.boot && self.would_explain_reboot()
+    }
+
+    /// Whether the change would be the reason of another boot. In a batch, a reboot may be a coincidence.
+    fn would_explain_reboot(&self) -> bool {
+        let ran_for = self.ran_until.saturating_duration_since(self.last);
+        self.turn.alone && !self.is_rebooted && ran_for < AT_ONCE
+    }
+
+    /// Notes what was read from the machine.
+    pub(super) fn observe(&mut self, facts: &Facts, now: Instant, settings: &Settings) -> Trial {
+        let phase = Phase::of(facts);
+        let runs = phase != Phase::Requested && rules::health(facts, settings).is_none();
+        // Another machine may have taken over the address [match-whole-identity].
+        let seen = facts.running();
+        let seen = seen.filter(|seen| rules::is_same(&facts.machine, &seen.identity));
+        let boot = seen.and_then(|seen| seen.boot_id.as_ref());
+        self.is_rebooted |= facts.request.is_some() || !phase.is_idle();
+        if seen.is_some() && runs && boot == self.turn.boot.as_ref() {
+            self.ran_until = now;
+        }
+        if boot.is_some() && boot != self.boot.as_ref() {
+            self.boot = boot.cloned();
+            self.ready_since = None;
+        }
+        let is_ready = seen.is_some_and(|seen| runs && (seen.is_ready || !self.turn.was_ready));
+        self.ready_since = self.ready_since.or(Some(now)).filter(|_| is_ready);
+        let age = |at: Instant| now.saturating_duration_since(at);
+        match self.ready_since.map(age) {
+            Some(ready) if ready >= settings.settle => Trial::Passed,
+            Some(_) if self.turn.alone => Trial::Watched(settings.watch),
+            // There may be thousands.
+            Some(ready) => Trial::Watched(settings.settle.saturating_sub(ready)),
+            // For example, the kubelet starts with its new settings.
+            None if age(self.last) < settings.settle && !self.is_resumed => {
+                Trial::Watched(settings.watch)
+            }
+            None => Trial::Failed,
+        }
+    }
+
+    /// Whether it has not become ready in time. Then it delays only those that would get the same change [dead-machines-do-not-block].
+    pub(super) fn is_late(&self, now: Instant, overdue: Duration) -> bool {
+        now.saturating_duration_since(self.last) + self.earlier >= overdue
+    }
+}
