@@ -40,7 +40,12 @@ pub async fn apply(
     match sent.await {
         Answer::Accepted => {
             remember_replaced(context, facts);
-            report(context, facts, plan.report).await
+            let next = report(context, facts, plan.report).await?;
+            let name = facts.machine.name_any();
+            if context.rollout(&facts.machine, |it| it.is_follower(&name)) {
+                return Ok(Next::After(settings.probe));
+            }
+            Ok(next)
         }
         // The next reading shows what the machine runs.
         Answer::Unknown => Ok(Next::After(settings.watch)),

@@ -87,7 +87,7 @@ fn others_follow_when_the_first_machine_has_remained_ready() {
 }
 
 #[test]
-fn workers_get_a_change_in_growing_batches_and_control_planes_one_at_a_time() {
+fn workers_get_a_change_after_one_batch_and_control_planes_one_at_a_time() {
     let mut all = Changes::new();
     assert!(all.begin(turn(1, "a"), 0));
     assert_eq!(all.read(&seen(1, "boot-1", true), 60), Trial::Passed);
@@ -101,13 +101,36 @@ fn workers_get_a_change_in_growing_batches_and_control_planes_one_at_a_time() {
     assert_eq!(begun.count(), 21);
     assert_eq!(all.read(&seen(2, "boot-1", true), 61), again_after(59));
     assert_eq!(all.read(&seen(2, "boot-1", true), 120), Trial::Passed);
-    assert!(all.begin(turn(40, "a"), 120));
+    for number in 3..23 {
+        assert!(!all.begin(turn(40, "a"), 120), "{number}");
+        all.read(&seen(number, "boot-1", true), 120);
+    }
+    assert!((52..99).all(|number| all.begin(turn(number, "a"), 120)));
+    assert!(all.0.is_follower(&uuid(52)));
+    assert!(!all.begin(control_plane(51), 120));
 
     // One of them fails.
-    assert_eq!(all.read(&seen(3, "boot-1", false), 121), Trial::Failed);
-    assert!(!all.begin(turn(41, "a"), 121));
-    assert_eq!(all.read(&seen(3, "boot-1", true), 122), again_after(60));
-    assert!(all.begin(turn(41, "a"), 122));
+    assert_eq!(all.read(&seen(52, "boot-1", false), 240), Trial::Failed);
+    assert!(!all.begin(turn(41, "a"), 240));
+    assert_eq!(all.read(&seen(52, "boot-1", true), 241), again_after(60));
+    assert!(all.begin(turn(41, "a"), 241));
+}
+
+#[test]
+fn the_last_workers_are_woken_as_fast_as_they_are_read() {
+    let mut all = Changes::new();
+    for number in 1..22 {
+        let second = u64::from(number) * 60;
+        assert!(all.begin(turn(number, "a"), second));
+        all.read(&seen(number, "boot-1", true), second + 60);
+    }
+    let begun = (22..99).filter(|number| all.begin(turn(*number, "a"), 1400));
+    assert_eq!(begun.count(), 1);
+    all.read(&seen(22, "boot-1", true), 1460);
+    assert_eq!(all.0.take_next().len(), 64);
+    assert!(all.0.take_next().is_empty());
+    all.read(&seen(23, "boot-1", true), 1460);
+    assert_eq!(all.0.take_next(), [uuid(87)]);
 }
 
 fn again_after(seconds: u64) -> Trial {

@@ -10,6 +10,7 @@ mod plan;
 mod record;
 mod rollout;
 mod rules;
+mod waiting;
 
 pub use node::{may_uncordon, node_settings};
 pub use obstacle::{Obstacle, report_obstacle};

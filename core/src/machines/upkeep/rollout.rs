@@ -1,23 +1,24 @@
 //! Lets the machines of a cluster change one after the other. The first machine that gets a change must remain ready for a while before others
-//! follow, because the change may have another effect than expected. Then workers get the change in growing batches, and control planes one at a
-//! time.
+//! follow, because the change may have another effect than expected. Then a batch of workers must do the same, and then all other workers
+//! follow. Control planes change one at a time.
 //!
 //! The statuses of the machines record which of them are changing, and which change caused a reboot. The number of machines that kept running is
 //! not recorded, so another process begins with a single machine again.
 
 use super::current::Current;
+use super::waiting::Waiting;
 use crate::machines::reboot::Phase;
 use crate::machines::{Facts, Outcome, Settings, Trial};
 use ichor_crds::{TalosMachine, TalosMachineStatus};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 /// Maximum number of changes whose outcome is remembered.
 const OUTCOMES_MAX: usize = 1024;
-/// Number of workers that may get a change at the same time, for each machine that has kept running with it.
-const GROWTH: usize = 21;
+/// Number of machines after the first one that must keep running with a change before all workers get it.
+const BATCH: usize = 21;
 
 /// A machine that changes, or is about to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -41,12 +42,12 @@ pub struct Turn {
 pub struct Rollout {
     /// The machines that change, by name.
     current: HashMap<String, Current>,
+    /// The workers that got a proven change and were not read since then. They delay no machine, and are too many to search.
+    followers: HashMap<String, Current>,
     /// The outcomes of changes by their IDs.
     outcomes: HashMap<String, Outcome>,
     /// The machines that had to wait.
-    waiting: BTreeSet<String>,
-    /// Those of them that may go on.
-    next: Vec<String>,
+    waiting: Waiting,
     /// The changes after which machines rebooted by themselves, by the names of the machines.
     rebooted: HashMap<String, String>,
 }
@@ -74,6 +75,7 @@ impl Rollout {
     /// Adds to the status of a machine what another process needs to continue.
     pub fn record(&self, machine: &str, status: &mut TalosMachineStatus, at: Timestamp) {
         let current = self.current.get(machine);
+        let current = current.or_else(|| self.followers.get(machine));
         status.trial = current.map(|it| Box::new(it.to_record(status, at)));
         if let Some(change) = self.rebooted.get(machine) {
             status.rebooted_by_change = Some(change.clone());
@@ -83,6 +85,11 @@ impl Rollout {
     /// Whether a machine changes alone. Then its record must be stored before the change is sent.
     pub fn is_alone(&self, machine: &str) -> bool {
         self.current.get(machine).is_some_and(|it| it.turn.alone)
+    }
+
+    /// Whether a worker has just got a proven change. No machine waits for it, so its next regular check is soon enough.
+    pub fn is_follower(&self, machine: &str) -> bool {
+        self.followers.contains_key(machine)
     }
 
     /// Returns what a change did to the machines that got it.
@@ -106,7 +113,8 @@ impl Rollout {
         if let Some(waited) = self.wait(&turn, now, overdue) {
             return Err(waited);
         }
-        turn.alone |= self.kept(&turn.change) == 0;
+        let kept = self.kept(&turn.change);
+        turn.alone |= kept == 0;
         let before = self.current.remove(&turn.machine);
         let name = turn.machine.clone();
         let mut current = Current::new(turn, now);
@@ -116,7 +124,11 @@ impl Rollout {
             // A failure that was seen counts until the machine is ready again.
             current.ready_since = before.ready_since.map(|_| now);
         }
-        self.current.insert(name, current);
+        if kept > BATCH && !current.turn.alone && current.ready_since.is_some() {
+            self.followers.insert(name, current);
+        } else {
+            self.current.insert(name, current);
+        }
         Ok(())
     }
 
@@ -139,21 +151,21 @@ impl Rollout {
             current.filter(|other| other.turn.machine != turn.machine)
         };
         let in_batch = |other: &&Current| other.turn.change == turn.change && !other.turn.alone;
-        let full = || {
-            others()
-                .filter(in_batch)
-                .nth((kept * GROWTH).saturating_sub(1))
-        };
+        let full = || others().filter(in_batch).nth(BATCH.checked_sub(kept)?);
         let first = others().find(blocks);
         let first = first.or_else(|| full().filter(|_| !alone))?;
         let waited = now.saturating_duration_since(first.began);
-        self.waiting.insert(turn.machine.clone());
+        self.waiting.insert(turn);
         Some(waited)
     }
 
     /// Notes what was read from a machine. Returns what its last change did to it.
     pub fn observe(&mut self, facts: &Facts, now: Instant, settings: &Settings) -> Trial {
         let (name, phase) = (facts.machine.name_any(), Phase::of(facts));
+        self.waiting.dequeue(&name);
+        if let Some(follower) = self.followers.remove(&name) {
+            self.current.insert(name.clone(), follower);
+        }
         let current = self.current.get_mut(&name);
         // A drain changes nothing yet.
         let Some(current) = current.filter(|_| phase != Phase::Draining) else {
@@ -187,12 +199,20 @@ impl Rollout {
                 *number = kept + 1;
             }
         }
-        // The batch has grown, and the place of this machine is free.
-        self.wake(GROWTH + 1);
+        if kept == BATCH {
+            self.waiting.release();
+        }
+        if done.turn.alone {
+            self.waiting.wake(BATCH);
+        } else {
+            // It may have delayed others while it was not ready.
+            self.waiting.wake_workers(BATCH);
+        }
     }
 
     /// Notes that a machine does not change now. One that is not ready after an earlier change still delays others.
     pub fn leave(&mut self, machine: &str) {
+        self.followers.remove(machine);
         let current = self.current.get(machine);
         if current.is_some_and(|current| current.ready_since.is_some()) {
             self.current.remove(machine);
@@ -202,25 +222,21 @@ impl Rollout {
     /// Notes that the reboot of a machine has ended.
     pub fn finish(&mut self, machine: &str) {
         self.leave(machine);
-        self.wake(1);
+        self.waiting.wake(1);
     }
 
     /// Forgets a machine that was deleted.
     pub fn forget(&mut self, machine: &str) {
         self.current.remove(machine);
+        self.followers.remove(machine);
         self.rebooted.remove(machine);
         self.waiting.remove(machine);
-        self.wake(1);
+        self.waiting.wake(1);
     }
 
     /// Returns the machines that no longer have to wait. They are returned once.
     pub fn take_next(&mut self) -> Vec<String> {
-        std::mem::take(&mut self.next)
-    }
-
-    fn wake(&mut self, number: usize) {
-        let first = std::iter::from_fn(|| self.waiting.pop_first());
-        self.next.extend(first.take(number));
+        self.waiting.take_next()
     }
 
     /// Returns how many machines have kept running with a change.
