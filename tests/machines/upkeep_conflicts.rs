@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 use ichor_core::configuration::hash;
 use ichor_crds::conditions::VERSIONS_DIFFER;
 use ichor_crds::conditions::machine::{CLUSTER_TRANSITIONING, CONVERGED, REBOOT_REQUIRED};
-use ichor_ground::controller::{NAMESPACE, Options};
+use ichor_ground::controller::{ControllerOptions, NAMESPACE};
 use ichor_ground::proxy::{Gate, Proxy, Seen, Verdict, When};
 use ichor_ground::{ControlPlane, Controller, Kubectl, World, ensure_eq, eventually};
 use ichor_simulator::{Action, Call, Fault, NodeHandle};
@@ -156,7 +156,10 @@ async fn a_conflict_on_every_write_changes_nothing_about_the_end() -> Result<()>
     };
     let ended = Box::pin(ended).await;
     ended.map_err(|error| controller.explain(&error))?;
-    let conflicts = conflicts.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let conflicts = conflicts
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .clone();
     for write in ["PATCH nodes", "PUT nodes", "PUT leases", REBOOT_RECORD] {
         ensure!(conflicts.contains(write), "no {write} in {conflicts:?}");
     }
@@ -166,13 +169,27 @@ async fn a_conflict_on_every_write_changes_nothing_about_the_end() -> Result<()>
 }
 
 /// The next leader does not pass on a change after which a machine has rebooted by itself.
-async fn check_next_leader(cluster: &NewCluster, plane: &ControlPlane, mut controller: Controller, options: &Options) -> Result<()> {
+async fn check_next_leader(
+    cluster: &NewCluster,
+    plane: &ControlPlane,
+    mut controller: Controller,
+    options: &ControllerOptions,
+) -> Result<()> {
     let (cp, worker) = (cluster.fleet.node("cp")?, cluster.fleet.node("worker")?);
-    set_spec(&plane.kubectl(), "taloscluster", NAME, &json!({"rebootPolicy": null})).await?;
+    set_spec(
+        &plane.kubectl(),
+        "taloscluster",
+        NAME,
+        &json!({"rebootPolicy": null}),
+    )
+    .await?;
     cluster.observed().await?;
     let boot = worker.boot_id();
-    worker.reboot_for(&["machine.sysctls"]);
+    controller.kill_with_lease(plane).await?;
+    // Only the correction causes a reboot.
     edit(&worker, "vm.kept", "vm.reboots")?;
+    worker.reboot_for(&["machine.sysctls"]);
+    controller = Controller::start(plane, options).await?;
     eventually("the worker to reboot", async || {
         Ok((worker.boot_id() != boot).then_some(()))
     })
