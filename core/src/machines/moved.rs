@@ -49,22 +49,3 @@ pub(crate) fn record_address(
     status.observed_endpoint = is_away.then(|| address.to_string());
     status.observed_endpoint_for = machine.spec.endpoint.clone().filter(|_| is_away);
 }
-
-/// Adds a remedy to the message about a silent machine if its static address is in the endpoint of its cluster. It is not looked for there.
-pub(super) fn with_remedy(facts: &Facts, text: &str) -> String {
-    let Ok(cluster) = &facts.cluster else {
-        return text.to_owned();
-    };
-    let url = &cluster.spec.endpoint;
-    let shared = other_addresses(&facts.machine).into_iter().find(|address| {
-        let is_host =
-            url.contains(&format!("//{address}:")) || url.contains(&format!("[{address}]"));
-        is_host && !is_spec_endpoint(&facts.machine, *address)
-    });
-    match shared {
-        Some(address) => format!(
-            "{text}. Ichor does not follow a machine to the endpoint of its cluster. If the machine is at {address} now, set spec.endpoint to that address"
-        ),
-        None => text.to_owned(),
-    }
-}

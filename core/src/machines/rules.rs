@@ -3,7 +3,6 @@
 
 use super::facts::{Etcd, Facts, Reading, Stored, configures_machines};
 use super::hold::Hold;
-use super::moved::with_remedy;
 use super::order::{etcd_reason, has_joined, is_joining, is_next, is_running, precedes};
 use super::reboot::{has_begun, is_rebooting};
 use super::trial::Trial;
@@ -188,7 +187,6 @@ fn connection(facts: &Facts, settings: &Settings) -> Option<Hold> {
             if is_joining(&facts.machine, facts.now, settings.overdue) =>
         {
             let text = "the machine has received its configuration, and is installing Talos";
-            let text = with_remedy(facts, text);
             return Some(Hold::time(reason::INSTALLING, text, settings.watch));
         }
         Cause::Unreachable | Cause::NotReady if is_rebooting(facts, settings) => {
@@ -199,7 +197,6 @@ fn connection(facts: &Facts, settings: &Settings) -> Option<Hold> {
         Cause::WrongCa | Cause::Rejected => reason::TALOS_CONNECT_FAILED,
         _ => reason::CURRENT_CONFIG_UNAVAILABLE,
     };
-    let text = with_remedy(facts, text);
     Some(Hold::time(reason, text, settings.recheck))
 }
 

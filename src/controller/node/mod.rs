@@ -33,7 +33,7 @@ pub use failure::ReadError;
 pub use kubernetes::{AccessRefused, KubernetesAccess, Nodes, OwnNode};
 pub use machines::{Login, Machine, Machines};
 pub use maintenance::{ClusterCheck, Maintenance, Probe};
-pub use moved::{declared_addresses, endpoint_addresses};
+pub use moved::endpoint_addresses;
 pub use nodes::node_of;
 pub use presence::Presence;
 pub use reset::Fresh;

@@ -20,15 +20,14 @@ const RESOLVE: Duration = Duration::from_secs(2);
 
 impl Machines {
     /// Reads a machine at another address: one in its spec, or else one of its Kubernetes Node. Returns the address as well. The machine must have
-    /// a certificate from the CA of its cluster, and the same identity. The endpoint of the cluster and virtual addresses may move to another
-    /// machine, so they are left out unless they are the machine's `spec.endpoint`.
+    /// a certificate from the CA of its cluster, and the same identity. A virtual address may move to another machine, so it is left out
+    /// unless it is the machine's `spec.endpoint`.
     pub async fn find(
         &self,
         cluster: &Managed,
         machine: &TalosMachine,
     ) -> Option<(NodeAddress, Machine)> {
-        let others = declared_addresses(machine, &cluster.object.spec.endpoint).await;
-        let declared = self.read_at(cluster, machine, others);
+        let declared = self.read_at(cluster, machine, other_addresses(machine));
         if let Some(found) = declared.await {
             return Some(found);
         }
@@ -76,15 +75,6 @@ impl Machines {
         found.retain(|address| !known.contains(address));
         without_endpoint(found, &cluster.object.spec.endpoint).await
     }
-}
-
-/// Returns the other addresses in the spec of a machine where it is looked for. `endpoint` is the URL of its cluster.
-pub async fn declared_addresses(machine: &TalosMachine, endpoint: &str) -> Vec<NodeAddress> {
-    let (mut found, link): (Vec<_>, Vec<_>) = other_addresses(machine)
-        .into_iter()
-        .partition(|address| is_spec_endpoint(machine, *address));
-    found.extend(without_endpoint(link, endpoint).await);
-    found
 }
 
 /// Whether an address is a virtual one in a configuration, or the configuration cannot be parsed.
@@ -165,27 +155,6 @@ mod tests {
         }
         assert!(!may_be_virtual(parse("10.5.0.7"), &text));
         assert!(may_be_virtual(parse("10.5.0.7"), "machine: ["));
-    }
-
-    #[tokio::test]
-    async fn the_endpoint_of_the_cluster_is_left_out_of_the_static_addresses() {
-        let machine = serde_json::json!({
-            "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosMachine", "metadata": {"name": "a"},
-            "spec": {
-                "approval": "Approved", "identity": {"uuid": ""}, "endpoint": "10.5.0.1",
-                "network": {"addressing": "static", "addresses": ["10.5.0.2/24"]},
-            },
-            "status": {"observedEndpoint": "10.5.0.9", "observedEndpointFor": "10.5.0.1"},
-        });
-        let machine: TalosMachine = serde_json::from_value(machine).expect("a machine");
-        for (endpoint, want) in [
-            ("https://10.5.0.2:6443", "10.5.0.1"),
-            ("https://10.5.0.1:6443", "10.5.0.1 10.5.0.2"),
-        ] {
-            let found = declared_addresses(&machine, endpoint).await;
-            let found: Vec<_> = found.iter().map(ToString::to_string).collect();
-            assert_eq!(found.join(" "), want, "{endpoint}");
-        }
     }
 
     /// It may move to another machine.

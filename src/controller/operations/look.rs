@@ -8,7 +8,7 @@ use crate::runtime::fence::Fence;
 use futures::future::join_all;
 use ichor_core::Parsed;
 use ichor_core::machine::{Cause, ReadFailure};
-use ichor_core::machines::is_same;
+use ichor_core::machines::{is_same, other_addresses};
 use ichor_core::operations::shutdown::is_superseded;
 use ichor_core::operations::{Presence, Snapshot, has_other_parts, known_since};
 use ichor_crds::{
@@ -218,15 +218,9 @@ pub fn silence(
 
 /// Returns another address in the spec of a machine at which it is in maintenance mode. After a wipe, a machine with a static address may get the
 /// one that it had before its first configuration [follow-moved-machines].
-pub async fn moved(
-    context: &Context,
-    cluster: Option<&TalosCluster>,
-    machine: &TalosMachine,
-) -> Option<NodeAddress> {
+pub async fn moved(context: &Context, machine: &TalosMachine) -> Option<NodeAddress> {
     let machines = &context.services.machines;
-    let endpoint = cluster.map_or("", |cluster| &cluster.spec.endpoint);
-    let others = node::declared_addresses(machine, endpoint).await;
-    let looks = others.into_iter().map(|address| async move {
+    let looks = other_addresses(machine).into_iter().map(|address| async move {
         let seen = Box::pin(machines.maintenance(address.ip(), None)).await;
         let is_there = matches!(seen, node::Presence::Maintenance { identity, .. } if is_same(machine, &identity));
         is_there.then_some(address)

@@ -122,16 +122,7 @@ fn a_machine_that_is_not_at_its_address_is_looked_for() {
 }
 
 #[test]
-fn a_machine_at_the_endpoint_of_its_cluster_needs_it_in_its_spec() {
-    let mut silent = facts(
-        machine(2, "worker"),
-        Reading::Failed(failure(Cause::Unreachable)),
-    );
-    give_address(&mut silent.machine, "10.5.0.1/24");
-    let status = reported(&silent).status;
-    let message = ready(&status).2;
-    assert!(message.contains("set spec.endpoint"), "{message}");
-
+fn a_machine_that_has_returned_has_no_observed_address() {
     let mut returned = facts(machine(1, "worker"), runs(1, Etcd::NotRead));
     find_at(&mut returned.machine, "10.5.0.31");
     returned.moved_to = "10.5.0.1".parse().ok();

@@ -55,7 +55,7 @@ async fn followed(
     let may_be_wiped = matches!(kind, OperationKind::Reset | OperationKind::Remove);
     if is_away
         && may_be_wiped
-        && let Some(address) = moved(context, snapshot.cluster.as_ref(), machine).await
+        && let Some(address) = moved(context, machine).await
     {
         return Ok((Reading::Moved(address), None));
     }
