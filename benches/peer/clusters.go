@@ -50,6 +50,11 @@ type ClusterSpec struct {
 	} `json:"cni,omitempty"`
 }
 
+// ClusterStatus contains the parts of the status that the rules use.
+type ClusterStatus struct {
+	ClusterID string `json:"clusterID,omitempty"`
+}
+
 func (s *ClusterSpec) needs(string) []need { return []need{useSecret(s.SecretsBundleRef.Name)} }
 
 // fill sets the contract to that of the version at creation.
@@ -120,7 +125,7 @@ func (s *ClusterSpec) lookUp(ctx context.Context, a *dependencies, name string) 
 			continue
 		}
 
-		theirs, err := a.clusterID(ctx, other.Spec.SecretsBundleRef.Name)
+		theirs, err := a.clusterID(ctx, other)
 		if err != nil {
 			return field.ErrorList{field.InternalError(path, err)}, nil
 		}

@@ -71,7 +71,7 @@ func (a *dependencies) reviewers() map[string]reviewer {
 	return map[string]reviewer{
 		reclaimsResource:      &reclaims{a},
 		"talosaccessrequests": of[AccessRequestSpec, struct{}](a, "TalosAccessRequest"),
-		"talosclusters":       of[ClusterSpec, struct{}](a, "TalosCluster"),
+		"talosclusters":       of[ClusterSpec, ClusterStatus](a, "TalosCluster"),
 		"talosconfigpatches":  of[ConfigPatchSpec, struct{}](a, "TalosConfigPatch"),
 		"talosetcdbackups":    of[BackupSpec, struct{}](a, "TalosEtcdBackup"),
 		machinesResource:      of[MachineSpec, MachineStatus](a, "TalosMachine"),
@@ -198,9 +198,13 @@ func (a *dependencies) clusterOf(ctx context.Context, reference LocalReference) 
 // useSecret returns the right to get a Secret that is read for the caller. Otherwise the webhook would be a confused deputy.
 func useSecret(name string) need { return need{"get", "", "secrets", name, "ichor-admin"} }
 
-// clusterID reads the bundle in a Secret. It is empty if the Secret does not exist.
-func (a *dependencies) clusterID(ctx context.Context, secret string) (string, error) {
-	id, err := a.references.bundle(ctx, a.namespace, secret)
+// clusterID returns the ID in the status, or else the one in the bundle. It is empty if the Secret does not exist.
+func (a *dependencies) clusterID(ctx context.Context, cluster *TalosCluster) (string, error) {
+	if cluster.Status.ClusterID != "" {
+		return cluster.Status.ClusterID, nil
+	}
+
+	id, err := a.references.bundle(ctx, a.namespace, cluster.Spec.SecretsBundleRef.Name)
 	if apierrors.IsNotFound(err) || errors.Is(err, errNoBundle) {
 		return "", nil
 	}

@@ -108,6 +108,7 @@ func TestCreationsOfEveryKind(t *testing.T) {
 		"an upgrade":         {kind: "TalosOperation", replaced: "reset", by: "talosUpgrade", code: 422, want: "spec.kind: Unsupported value"},
 		"force alone":        {kind: "TalosOperation", replaced: `"confirm"`, by: `"force":true,"confirm"`, code: 422, want: "spec.node.confirmClusterName: Invalid"},
 		"one after another":  {kind: "TalosOperation", world: world{running: []TalosOperation{stored[OperationSpec, OperationStatus](t, "TalosOperation", accepted["TalosOperation"])}}, code: 200, warning: `operation "b" (reset)`},
+		"without the verb":   {kind: "TalosStorage", may: map[string]bool{}, code: 403, want: `needs verb "approve"`},
 		"an open bracket":    {kind: "TalosStorage", replaced: "disk.transport", by: "(disk.transport", code: 422, want: "spec.volumes[0].diskSelector.match: Invalid"},
 		"crossed sizes":      {kind: "TalosStorage", replaced: "80%", by: "10GiB", code: 422, want: "spec.volumes[0].minSize: Invalid"},
 		"on the system disk": {kind: "TalosStorage", replaced: " && !system_disk", by: "", code: 200, warning: "on the system disk"},

@@ -39,7 +39,7 @@ func (l *list[O]) DeepCopyObject() runtime.Object {
 
 type (
 	// TalosCluster is a cluster that Ichor manages.
-	TalosCluster = object[ClusterSpec, struct{}]
+	TalosCluster = object[ClusterSpec, ClusterStatus]
 	// TalosMachine is a machine, approved or not.
 	TalosMachine = object[MachineSpec, MachineStatus]
 	// TalosOperation is an operation on a cluster or a machine.

@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"gomodules.xyz/jsonpatch/v2"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
 // OperationSpec is an operation on one machine. The peer has only these fields, because versions of an upgrade and the snapshot of a
@@ -45,22 +47,38 @@ func (s *OperationSpec) needs(string) []need {
 	return []need{{"wipe", groupVersion.Group, machinesResource, s.Node.Machine, "ichor-admin"}}
 }
 
-// fill resolves the name that the user typed if it matches exactly one machine.
+// fill resolves the name that the user typed if it matches exactly one machine. It does not use the cache, because the result is stored.
 func (s *OperationSpec) fill(ctx context.Context, a *dependencies) ([]jsonpatch.JsonPatchOperation, error) {
 	if s.Node == nil || s.Node.Machine != "" {
 		return nil, nil
 	}
 
-	machines, err := a.references.machines(ctx, a.namespace)
-	if err != nil {
-		return nil, unknown("the machines could not be read: %w", err)
-	}
+	for _, selector := range s.selectors() {
+		machines, err := a.references.liveMachines(ctx, a.namespace, selector)
+		if err != nil {
+			return nil, unknown("the machines could not be read: %w", err)
+		}
 
-	if found := s.resolve(machines); len(found) == 1 {
-		return []jsonpatch.JsonPatchOperation{jsonpatch.NewOperation("add", "/spec/node/machine", found[0].Name)}, nil
+		switch found := s.resolve(machines); {
+		case len(found) == 1:
+			return []jsonpatch.JsonPatchOperation{jsonpatch.NewOperation("add", "/spec/node/machine", found[0].Name)}, nil
+		case len(found) > 1:
+			return nil, nil
+		}
 	}
 
 	return nil, nil
+}
+
+// selectors returns field selectors in the order of resolve, so that a UUID or a hostname requires only one request.
+func (s *OperationSpec) selectors() []client.MatchingFields {
+	var selectors []client.MatchingFields
+
+	if _, isUUID := parseUUID(s.Node.Name); isUUID {
+		selectors = append(selectors, client.MatchingFields{"metadata.name": strings.ToLower(s.Node.Name)})
+	}
+
+	return append(selectors, client.MatchingFields{"spec.hostname": s.Node.Name}, client.MatchingFields{"spec.clusterRef.name": s.ClusterRef.Name})
 }
 
 // resolve returns the machines of the cluster that match the name: by name or UUID, otherwise by hostname, otherwise by Node name or

@@ -16,6 +16,8 @@ type referenceReader interface {
 	cluster(ctx context.Context, namespace, name string) (*TalosCluster, error)
 	clusters(ctx context.Context, namespace string) ([]TalosCluster, error)
 	machines(ctx context.Context, namespace string) ([]TalosMachine, error)
+	// liveMachines reads the selected machines from the API server.
+	liveMachines(ctx context.Context, namespace string, selector client.MatchingFields) ([]TalosMachine, error)
 	// operations returns the operations of a cluster.
 	operations(ctx context.Context, namespace, cluster string) ([]TalosOperation, error)
 	storages(ctx context.Context, namespace string) ([]TalosStorage, error)
@@ -124,6 +126,10 @@ func (r clusterReader) clusters(ctx context.Context, namespace string) ([]TalosC
 
 func (r clusterReader) machines(ctx context.Context, namespace string) ([]TalosMachine, error) {
 	return listed[TalosMachine](ctx, r.cached, namespace, client.UnsafeDisableDeepCopy)
+}
+
+func (r clusterReader) liveMachines(ctx context.Context, namespace string, selector client.MatchingFields) ([]TalosMachine, error) {
+	return listed[TalosMachine](ctx, r.live, namespace, selector)
 }
 
 // operations selects by cluster itself, because the cache has no index for this field.

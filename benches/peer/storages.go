@@ -34,6 +34,11 @@ type Volume struct {
 	} `json:"encryption,omitempty"`
 }
 
+// needs returns the verb approve, because a storage changes the disks of approved machines.
+func (s *StorageSpec) needs(string) []need {
+	return []need{{"approve", groupVersion.Group, machinesResource, "", "ichor-approver"}}
+}
+
 func (s *StorageSpec) fields(*dependencies) field.ErrorList {
 	errs := append(validateName(&s.ClusterRef, "clusterRef"), validateTarget(s.Target)...)
 

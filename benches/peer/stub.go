@@ -7,6 +7,7 @@ import (
 	authorizationv1 "k8s.io/api/authorization/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
 // allowAll allows everything, because benchmarks of the webhook alone must not measure an API server.
@@ -57,6 +58,10 @@ func (stubObjects) clusters(context.Context, string) ([]TalosCluster, error) {
 }
 
 func (stubObjects) machines(context.Context, string) ([]TalosMachine, error) {
+	return stubMachines, nil
+}
+
+func (stubObjects) liveMachines(context.Context, string, client.MatchingFields) ([]TalosMachine, error) {
 	return stubMachines, nil
 }
 
