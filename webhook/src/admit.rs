@@ -63,7 +63,9 @@ pub(crate) async fn mutate_request<K: AdmissionKind>(
     request: Request<'_>,
 ) -> Outcome {
     let span = span(webhook, &request, &request.uid);
-    record_outcome(mutate::<K>(state, request), span).await
+    let outcome = mutate::<K>(state, request).instrument(span.clone()).await;
+    record_outcome(&span, &outcome);
+    outcome
 }
 
 async fn mutate<K: AdmissionKind>(state: &WebhookState, request: Request<'_>) -> Outcome {
@@ -138,14 +140,15 @@ pub(crate) async fn validate_request<K: AdmissionKind>(
         .and_then(Option::as_ref)
         .and_then(mutation_request_id);
     let span = span(webhook, &request, id.unwrap_or(&request.uid));
-    record_outcome(validate(state, request, read), span).await
+    let outcome = validate(state, request, read)
+        .instrument(span.clone())
+        .await;
+    record_outcome(&span, &outcome);
+    outcome
 }
 
-/// Runs `answer` inside the span and records the outcome there.
-async fn record_outcome(answer: impl Future<Output = Outcome>, span: Span) -> Outcome {
-    let outcome = answer.instrument(span.clone()).await;
+fn record_outcome(span: &Span, outcome: &Outcome) {
     tracing::record_all!(span, decision = outcome.decision, reason = outcome.reason);
-    outcome
 }
 
 /// The request ID that the mutating webhook recorded. Its review had another UID.
@@ -225,7 +228,8 @@ async fn validate<K: AdmissionKind>(
 
 /// Looks up the findings and applies the rules.
 async fn judge<K: AdmissionKind>(facts: Facts<K>, lookups: &Lookups<'_>) -> (Facts<K>, Verdict) {
-    let gathered = gather(&facts, lookups).await;
+    // The future contains all lookups. Without the box, each future around it would copy them.
+    let gathered = Box::pin(gather(&facts, lookups)).await;
     let permit = lookups.permit();
     let work = move || {
         let judged = evaluate(facts, gathered);

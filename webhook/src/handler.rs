@@ -161,11 +161,12 @@ async fn evaluate_body<K: AdmissionKind, const MUTATES: bool>(
         }
     };
     let (operation, uid) = (request.operation.as_str(), request.uid.clone());
+    // The boxes keep the future of the handler small, which axum and the timeouts copy several times.
     let outcome = async {
         if MUTATES {
-            admit::mutate_request::<K>(state, webhook, request).await
+            Box::pin(admit::mutate_request::<K>(state, webhook, request)).await
         } else {
-            admit::validate_request::<K>(state, webhook, request).await
+            Box::pin(admit::validate_request::<K>(state, webhook, request)).await
         }
     };
     let outcome = timeout_at(until, outcome)
