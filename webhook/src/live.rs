@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use ichor_certs::SecretsBundle;
 use ichor_crds::{BUNDLE_KEY, GROUP, VERSION};
 use k8s_openapi::api::authorization::v1::{
-    ResourceAttributes, SubjectAccessReview, SubjectAccessReviewSpec,
+    ResourceAttributes, SubjectAccessReview, SubjectAccessReviewSpec, SubjectAccessReviewStatus,
 };
 use k8s_openapi::api::core::v1::{Namespace, Node, Secret};
 use kube::api::{Api, GetParams, ListParams, PostParams, Request};
@@ -38,10 +38,12 @@ impl std::fmt::Debug for LiveCluster {
 #[async_trait]
 impl AccessReviewer for LiveCluster {
     async fn review(&self, question: AccessQuestion<'_>) -> Result<Access, LookupError> {
-        let api: Api<SubjectAccessReview> = Api::all(self.client.clone());
-        let response = api
-            .create(&PostParams::default(), &access_review(question))
-            .await;
+        let body =
+            serde_json::to_vec(&access_review(question)).map_err(|_| LookupError::Unreachable)?;
+        let request = Request::new("/apis/authorization.k8s.io/v1/subjectaccessreviews")
+            .create(&PostParams::default(), body)
+            .map_err(|_| LookupError::Unreachable)?;
+        let response = self.client.request::<StatusOfReview>(request).await;
         let status = response
             .map_err(|e| failure("subjectaccessreview", &e))?
             .status;
@@ -79,6 +81,12 @@ fn access_review(question: AccessQuestion<'_>) -> SubjectAccessReview {
         },
         ..SubjectAccessReview::default()
     }
+}
+
+/// The status of an access review. The rest of the response repeats the request, and is not decoded.
+#[derive(Deserialize)]
+struct StatusOfReview {
+    status: Option<SubjectAccessReviewStatus>,
 }
 
 /// The type of a Secret. Its data is not decoded.

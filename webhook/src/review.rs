@@ -158,13 +158,14 @@ pub(crate) enum ReviewError {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Frame<'a> {
+struct Frame<'a, R> {
     #[serde(borrow, default)]
     api_version: Cow<'a, str>,
     #[serde(borrow, default)]
     kind: Cow<'a, str>,
-    #[serde(borrow, default)]
-    request: Option<&'a RawValue>,
+    // A plain `default` would require a default of `R`.
+    #[serde(default = "Option::default")]
+    request: Option<R>,
 }
 
 #[derive(Deserialize)]
@@ -175,7 +176,23 @@ struct OnlyUid<'a> {
 
 /// Decodes the request in `body`.
 pub(crate) fn decode(body: &[u8]) -> Result<Request<'_>, ReviewError> {
-    let frame: Frame<'_> =
+    decode_valid(body).map_or_else(|| decode_in_steps(body), Ok)
+}
+
+/// Decodes the frame and the request in one pass; `None` if either is invalid.
+fn decode_valid(body: &[u8]) -> Option<Request<'_>> {
+    let frame: Frame<'_, Unchecked<'_>> =
+        serde_json::from_str(std::str::from_utf8(body).ok()?).ok()?;
+    if frame.kind != KIND || frame.api_version != API_VERSION {
+        return None;
+    }
+    let request = frame.request?.check().ok()?;
+    is_uid(&request.uid).then_some(request)
+}
+
+/// Decodes the frame before the request, so that an error names the invalid part.
+fn decode_in_steps(body: &[u8]) -> Result<Request<'_>, ReviewError> {
+    let frame: Frame<'_, &RawValue> =
         serde_json::from_slice(body).map_err(|e| ReviewError::NotJson(e.to_string()))?;
     if frame.kind != KIND {
         return Err(ReviewError::NotAReview(shorten(&frame.kind)));

@@ -50,6 +50,10 @@ pub(crate) fn check(resource: &str, text: &str) -> Result<(), BoundsError> {
 
 /// Whether `text` contains at most `most` values.
 pub(crate) fn holds_at_most(most: usize, text: &str) -> bool {
+    // Each value has at least one byte.
+    if text.len() < most {
+        return true;
+    }
     let mut walk = Walk::new(most, 1);
     let walked = walk.object(schema::any(), text);
     walked.is_ok() || walk.into_errors().is_empty()
