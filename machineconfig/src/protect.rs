@@ -4,10 +4,11 @@
 use crate::config::Config;
 use crate::node::NodeChanges;
 use crate::reject::{Rejection, rejections};
+use crate::sample::{CONTRACTS, OLDEST_MINOR, default_config, minor};
 use crate::{Error, Patch, normalize, schema};
 use serde_json::Value;
 use std::fmt;
-use std::sync::LazyLock;
+use std::sync::{LazyLock, OnceLock};
 
 /// Protected fields of the main document: keys, CAs, tokens, identity, and access to the Talos API.
 const MAIN: [&str; 16] = [
@@ -156,16 +157,36 @@ impl Patch {
     /// Applies the patch to a representative configuration (such as a [`sample`](crate::sample)), and returns the
     /// problems of the result.
     pub fn try_on(&self, base: &Config) -> Result<Trial, Error> {
+        self.try_with(base, &Baseline::of(base))
+    }
+
+    /// Like [`Self::try_on`] with the [`sample`](crate::sample) of a contract, which is prepared only once. `None` if the
+    /// contract has no sample.
+    pub fn try_on_sample(
+        &self,
+        contract: &str,
+        control_plane: bool,
+    ) -> Option<Result<Trial, Error>> {
+        let version = minor(contract)?;
+        let base = default_config(version, control_plane)?;
+        let roles = BASELINES.get(version.checked_sub(OLDEST_MINOR)?)?;
+        let baseline = roles.get(usize::from(control_plane))?;
+        Some(self.try_with(base, baseline.get_or_init(|| Baseline::of(base))))
+    }
+
+    fn try_with(&self, base: &Config, baseline: &Baseline) -> Result<Trial, Error> {
         let result = self.apply(base)?;
         let rejections = rejections(base, &result);
         let node = NodeChanges::between(base, &result);
         let trusted = Trusted::of(&result);
         drop(result); // the next one may be as large
-        let mut protected = Trusted::of(base).changes(&trusted);
-        let other = with_other_secrets(base);
+        let mut protected = baseline.trusted.changes(&trusted);
         // The patch may test or move values that only the other configuration lacks. That it fails is not a change.
-        if let Ok(result) = self.apply(&other) {
-            let changes = protected_changes(&other, &result).into_iter();
+        if let Ok(result) = self.apply(&baseline.other) {
+            let changes = baseline
+                .other_trusted
+                .changes(&Trusted::of(&result))
+                .into_iter();
             let new: Vec<_> = changes.filter(|it| !protected.contains(it)).collect();
             protected.extend(new);
         }
@@ -177,6 +198,29 @@ impl Patch {
         })
     }
 }
+
+/// The parts of a trial that do not depend on the patch.
+struct Baseline {
+    trusted: Trusted,
+    /// The configuration with other secrets.
+    other: Config,
+    other_trusted: Trusted,
+}
+
+impl Baseline {
+    fn of(base: &Config) -> Self {
+        let other = with_other_secrets(base);
+        Self {
+            trusted: Trusted::of(base),
+            other_trusted: Trusted::of(&other),
+            other,
+        }
+    }
+}
+
+/// The baselines of the samples, by contract and role.
+static BASELINES: [[OnceLock<Baseline>; 2]; CONTRACTS.len()] =
+    [const { [OnceLock::new(), OnceLock::new()] }; CONTRACTS.len()];
 
 /// Every protected field.
 static PROTECTED: LazyLock<Vec<Protected>> = LazyLock::new(|| {

@@ -4,6 +4,9 @@
 use crate::Config;
 use std::sync::LazyLock;
 
+/// The minor version of the first of the [`CONTRACTS`].
+pub(crate) const OLDEST_MINOR: usize = 9;
+
 /// Talos's default configuration for a version contract (`v1.9` to `v1.14`, with or without a patch version), with
 /// placeholders for secrets. `None` for other contracts.
 pub fn sample(contract: &str, control_plane: bool) -> Option<Config> {
@@ -20,7 +23,7 @@ pub(crate) fn minor(contract: &str) -> Option<usize> {
 }
 
 pub(crate) fn default_config(minor: usize, control_plane: bool) -> Option<&'static Config> {
-    let [machine, worker] = SAMPLES.get(minor.checked_sub(9)?)?;
+    let [machine, worker] = SAMPLES.get(minor.checked_sub(OLDEST_MINOR)?)?;
     let parsed = if control_plane { machine } else { worker };
     parsed.as_ref()
 }

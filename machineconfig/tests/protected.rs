@@ -6,7 +6,7 @@
     reason = "lints treat test helpers as product code"
 )]
 
-use ichor_machineconfig::{Config, Patch, protected_changes, sample};
+use ichor_machineconfig::{CONTRACTS, Config, Patch, protected_changes, sample};
 
 fn changed(base: &Config, patch: &str) -> Vec<String> {
     let changes = Patch::parse(patch).and_then(|it| it.try_on(base));
@@ -15,6 +15,20 @@ fn changed(base: &Config, patch: &str) -> Vec<String> {
 }
 
 const BYTES: &str = "b3RoZXI=";
+
+#[test]
+fn each_contract_and_role_has_its_own_prepared_sample() {
+    let patch = Patch::parse("machine: {token: other}").unwrap();
+    for contract in CONTRACTS {
+        for control_plane in [true, false] {
+            let base = sample(contract, control_plane).unwrap();
+            let want = patch.try_on(&base).unwrap().protected;
+            let trial = patch.try_on_sample(contract, control_plane).unwrap();
+            assert_eq!(trial.unwrap().protected, want, "{contract}");
+        }
+    }
+    assert!(patch.try_on_sample("v1.8", true).is_none());
+}
 
 #[test]
 fn the_main_document_keeps_its_secrets() {

@@ -6,9 +6,7 @@ use crate::field::FieldError;
 use ichor_crds::{
     MachineRole, TalosClusterSpec, TalosConfigPatch, TalosConfigPatchSpec, kubelet_may_set,
 };
-use ichor_machineconfig::{
-    CONTRACTS, Error, NodeChanges, Patch, Protected, Rejection, Trial, sample,
-};
+use ichor_machineconfig::{CONTRACTS, Error, NodeChanges, Patch, Protected, Rejection, Trial};
 
 type Snapshot = crate::request::Snapshot<TalosConfigPatch>;
 
@@ -117,10 +115,10 @@ fn trial(contract: &str, candidate: &Candidate) -> (Vec<Defect>, Vec<(&'static s
         if candidate.role.is_some_and(|only| only != role) {
             continue;
         }
-        let Some(base) = sample(contract, role == MachineRole::ControlPlane) else {
+        let Some(result) = patch.try_on_sample(contract, role == MachineRole::ControlPlane) else {
             return (vec![Defect::NoSample(contract.to_owned())], Vec::new());
         };
-        let trial = match patch.try_on(&base) {
+        let trial = match result {
             Ok(trial) => trial,
             Err(error) => {
                 let text = format!("contract {contract}: {error}");
