@@ -1,12 +1,16 @@
 //! Servers under load that consist of Ichor's own parts: its webhook, and a handler that does nothing, with the same TLS settings and the
 //! same server.
 
+// Only this file is shared, because a dependency on the crate `ichor` adds minutes to the release build.
+#[path = "../../src/runtime/telemetry/fields.rs"]
+mod fields;
+
 use crate::review::{BUCKET, BUNDLE, CLUSTER, WORKER};
 use anyhow::{Context, Result};
 use axum::Router;
 use axum::routing::post;
 use bytes::Bytes;
-use ichor::runtime::telemetry;
+use fields::InitialFields;
 use ichor_ground::controller::NAMESPACE;
 use ichor_webhook::stub::{Stub, caches};
 use ichor_webhook::{
@@ -23,6 +27,9 @@ use std::sync::Arc;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
+use tracing_subscriber::layer::{Layer as _, SubscriberExt as _};
+use tracing_subscriber::util::SubscriberInitExt as _;
+use tracing_subscriber::{EnvFilter, fmt, reload};
 
 #[derive(clap::Args)]
 pub struct Args {
@@ -36,13 +43,7 @@ pub struct Args {
 
 /// Serves until standard input ends.
 pub async fn serve(args: Args) -> Result<()> {
-    // These are the defaults of `ichor controller`.
-    let _telemetry = telemetry::start(telemetry::Settings {
-        json: true,
-        filter: "info".to_owned(),
-        filter_file: None,
-        otlp_endpoint: None,
-    })?;
+    start_logging()?;
     let metrics = Metrics::register(&mut Registry::default());
     let routes = if args.nothing {
         nothing()
@@ -66,6 +67,15 @@ pub async fn serve(args: Args) -> Result<()> {
         ended = serving => Ok(ended?),
         read = async { tokio::io::stdin().read_to_end(&mut input).await } => Ok(read.map(drop)?),
     }
+}
+
+/// Starts logging with the default layers of `ichor controller`, so that spans have the same cost.
+fn start_logging() -> Result<()> {
+    let (filter, _) = reload::Layer::<_, tracing_subscriber::Registry>::new(EnvFilter::new("info"));
+    let lines = fmt::layer().with_writer(std::io::stderr).json();
+    let lines = lines.fmt_fields(InitialFields).boxed();
+    let subscriber = tracing_subscriber::registry().with(lines.with_filter(filter));
+    subscriber.try_init().context("start logging")
 }
 
 /// Reads the body, as any webhook must, and allows the request.
