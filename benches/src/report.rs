@@ -65,6 +65,12 @@ impl Report {
         self.tables.push(text);
     }
 
+    /// Adds the error of a part that failed.
+    pub fn failure(&mut self, part: &str, error: &anyhow::Error) {
+        let text = format!("### The part `{part}` failed\n\n```text\n{error:#}\n```\n");
+        self.tables.push(text);
+    }
+
     /// Adds throughput and memory of the servers, and the latencies if they were measured. Ratios compare the others with Ichor.
     pub fn admission(&mut self, title: &str, measured: &Measured) {
         self.add(peaks(title, measured));

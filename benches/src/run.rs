@@ -8,12 +8,15 @@ use crate::{
     configurations, confirm, crowded, discovery, idle, kinds, large, live, mint, operations, scale,
     upkeep,
 };
-use anyhow::{Context, Result};
-use ichor_ground::controller::{free_address, install, tail};
+use anyhow::{Context, Result, anyhow, ensure};
+use clap::ValueEnum as _;
+use futures::FutureExt as _;
+use ichor_ground::controller::{free_address, install};
 use ichor_ground::pki::KubernetesCa;
 use ichor_ground::{ClusterSetup, ControlPlane, Controller, ControllerOptions, World, paths};
 use ichor_webhook::{MUTATE_MACHINERECLAIMS, VALIDATE_MACHINERECLAIMS};
 use std::net::Ipv4Addr;
+use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -38,6 +41,7 @@ pub struct Args {
     size: scale::Size,
 }
 
+/// The parts, in the order in which they run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 enum Subject {
     /// Admission of MachineReclaims without an API server.
@@ -54,14 +58,14 @@ enum Subject {
     Rendering,
     /// Discovery of machines.
     Discovery,
-    /// Upkeep of many machines that run.
-    Upkeep,
     /// Operations on machines.
     Operations,
     /// Admission with an API server.
     Live,
     /// The controller.
     Controller,
+    /// Upkeep of many machines that run.
+    Upkeep,
 }
 
 impl Args {
@@ -70,16 +74,39 @@ impl Args {
     }
 }
 
-/// Runs the measurements, prints the report and writes it to `target/bench/report.md`, even after a failure.
+/// Runs the parts and prints the report. It is written to `target/bench/report.md` after each part. If a part fails, the others still run.
 pub async fn run(args: Args) -> Result<()> {
     let mut report = Report::new(args.rounds, load_average()?);
-    let measured = measure(&args, &mut report).await;
+    let ground = Ground::new(args.rounds, Cores::pick()?, existing(&args.peer)?)?;
     let folder = paths::target().join("bench");
     std::fs::create_dir_all(&folder)?;
     let path = folder.join("report.md");
-    std::fs::write(&path, report.text()).with_context(|| format!("write {}", path.display()))?;
+    let progress = Progress(Instant::now());
+    let mut failed = Vec::new();
+    for &subject in Subject::value_variants() {
+        if !args.wants(subject) {
+            continue;
+        }
+        let name = format!("{subject:?}").to_lowercase();
+        progress.print(&name);
+        let work = Box::pin(measure(subject, &args, &ground, &mut report));
+        let ended = AssertUnwindSafe(work).catch_unwind().await;
+        if let Err(error) = ended.unwrap_or_else(|_panic| Err(anyhow!("it panicked"))) {
+            progress.print(&format!("{name} failed: {error:#}"));
+            report.failure(&name, &error);
+            failed.push(name);
+        }
+        std::fs::write(&path, report.text())
+            .with_context(|| format!("write {}", path.display()))?;
+    }
+    progress.print("done");
     println!("{}", report.text());
-    measured
+    ensure!(
+        failed.is_empty(),
+        "these parts failed: {}",
+        failed.join(", ")
+    );
+    Ok(())
 }
 
 /// Returns the load average of the machine over 1, 5 and 15 minutes.
@@ -88,73 +115,59 @@ fn load_average() -> Result<String> {
     Ok(text.split(' ').take(3).collect::<Vec<_>>().join(", "))
 }
 
-async fn measure(args: &Args, report: &mut Report) -> Result<()> {
-    let ground = Ground::new(args.rounds, Cores::pick()?, existing(&args.peer)?)?;
-    let progress = Progress(Instant::now());
-    if args.wants(Subject::Admission) {
-        progress.print("admission without an API server");
-        admission(&ground, report).await?;
-    }
-    if args.wants(Subject::Kinds) {
-        progress.print("creations of all kinds without an API server");
-        let servers = [ground.ichor().await?, ground.peer(None).await?];
-        let kinds = kinds::measure(&ground, &servers, 4).await?;
-        report.add(kinds::table(&kinds, "without an API server"));
-    }
-    if args.wants(Subject::Bodies) {
-        progress.print("large bodies");
-        report.add(large::table(&large::measure(&ground).await?));
-    }
-    if args.wants(Subject::Slow) {
-        progress.print("slow clients");
-        for table in crowded::tables(&crowded::measure(&ground).await?) {
-            report.add(table);
+async fn measure(
+    subject: Subject,
+    args: &Args,
+    ground: &Ground,
+    report: &mut Report,
+) -> Result<()> {
+    match subject {
+        Subject::Admission => admission(ground, report).await?,
+        Subject::Kinds => {
+            let servers = [ground.ichor().await?, ground.peer(None).await?];
+            let kinds = kinds::measure(ground, &servers, 4).await?;
+            report.add(kinds::table(&kinds, "without an API server"));
+        }
+        Subject::Bodies => report.add(large::table(&large::measure(ground).await?)),
+        Subject::Slow => {
+            for table in crowded::tables(&crowded::measure(ground).await?) {
+                report.add(table);
+            }
+        }
+        Subject::Minting => report.minting(&mint::measure(ground).await?),
+        Subject::Rendering => {
+            for table in configurations::tables(&configurations::measure(ground).await?) {
+                report.add(table);
+            }
+        }
+        Subject::Discovery => {
+            // The port is taken before other programs start, because they could use it for a connection.
+            let silence = discovery::drop_packets(Ipv4Addr::UNSPECIFIED.into()).await?;
+            let world = world(&existing(&args.ichor)?, &[]).await?;
+            let measured = discovery::measure(&world, silence).await;
+            report.add(discovery::table(&stop(world, measured).await?));
+        }
+        Subject::Operations => {
+            let world = world(&existing(&args.ichor)?, operations::FLAGS).await?;
+            let measured = operations::measure(&world).await;
+            report.add(operations::table(&stop(world, measured).await?));
+        }
+        Subject::Live => {
+            let world = world(&existing(&args.ichor)?, &[]).await?;
+            let measured = live_admission(ground, &world, report).await;
+            stop(world, measured).await?;
+        }
+        Subject::Controller => {
+            let mut world = world(&existing(&args.ichor)?, &[]).await?;
+            let measured = controller(&mut world, args.size, report).await;
+            stop(world, measured).await?;
+        }
+        Subject::Upkeep => {
+            let mut world = world(&existing(&args.ichor)?, &[]).await?;
+            let measured = upkeep::measure(&mut world, args.nodes).await;
+            report.add(upkeep::table(&stop(world, measured).await?));
         }
     }
-    if args.wants(Subject::Minting) {
-        progress.print("client certificates");
-        report.minting(&mint::measure(&ground).await?);
-    }
-    if args.wants(Subject::Rendering) {
-        progress.print("machine configurations");
-        for table in configurations::tables(&configurations::measure(&ground).await?) {
-            report.add(table);
-        }
-    }
-    if args.wants(Subject::Discovery) {
-        progress.print("discovery of machines");
-        // The port is taken before other programs start, because they could use it for a connection.
-        let silence = discovery::drop_packets(Ipv4Addr::UNSPECIFIED.into()).await?;
-        let world = world(&existing(&args.ichor)?, &[]).await?;
-        let discovered = discovery::measure(&world, silence).await;
-        let discovered = discovered.map_err(|error| world.controller.explain(&error))?;
-        report.add(discovery::table(&discovered));
-        world.stop().await?;
-    }
-    if args.wants(Subject::Upkeep) {
-        progress.print("upkeep of many machines");
-        let mut world = world(&existing(&args.ichor)?, &[]).await?;
-        let upkeep = upkeep::measure(&mut world, args.nodes).await;
-        let upkeep = upkeep.map_err(|error| world.controller.explain(&error))?;
-        report.add(upkeep::table(&upkeep));
-        world.stop().await?;
-    }
-    if args.wants(Subject::Operations) {
-        progress.print("operations");
-        let world = world(&existing(&args.ichor)?, operations::FLAGS).await?;
-        let operations = operations::measure(&world).await;
-        let operations = operations.map_err(|error| world.controller.explain(&error))?;
-        report.add(operations::table(&operations));
-        world.stop().await?;
-    }
-    if args.wants(Subject::Live) || args.wants(Subject::Controller) {
-        progress.print("starting a control plane and the controller");
-        let mut world = world(&existing(&args.ichor)?, &[]).await?;
-        let measured = with_world(&ground, &mut world, args, &progress, report).await;
-        measured
-            .with_context(|| format!("the controller's log:\n{}", tail(&world.controller.log())))?;
-    }
-    progress.print("done");
     Ok(())
 }
 
@@ -176,35 +189,35 @@ async fn admission(ground: &Ground, report: &mut Report) -> Result<()> {
     Ok(())
 }
 
-async fn with_world(
-    ground: &Ground,
-    world: &mut World,
-    args: &Args,
-    progress: &Progress,
-    report: &mut Report,
-) -> Result<()> {
+async fn live_admission(ground: &Ground, world: &World, report: &mut Report) -> Result<()> {
+    let _cluster = world.cluster(&ClusterSetup::new(CLUSTER)).await?;
+    let (measured, kinds) = live::measure(ground, world).await?;
+    let title = format!("`{VALIDATE_MACHINERECLAIMS}`, with an API server");
+    report.admission(&title, &measured);
+    report.add(kinds::table(&kinds, "with an API server"));
+    report.add(kinds::requests(&kinds));
+    Ok(())
+}
+
+async fn controller(world: &mut World, size: scale::Size, report: &mut Report) -> Result<()> {
     let setup = ClusterSetup {
         orphans: confirm::ORPHANS,
         ..ClusterSetup::new(CLUSTER)
     };
     let cluster = world.cluster(&setup).await?;
-    if args.wants(Subject::Live) {
-        progress.print("admission with an API server");
-        let (measured, kinds) = live::measure(ground, world).await?;
-        let title = format!("`{VALIDATE_MACHINERECLAIMS}`, with an API server");
-        report.admission(&title, &measured);
-        report.add(kinds::table(&kinds, "with an API server"));
-        report.add(kinds::requests(&kinds));
-    }
-    if args.wants(Subject::Controller) {
-        progress.print("from the typed UUID to the reset");
-        report.confirmed(&confirm::measure(world, &cluster).await?);
-        progress.print("many machines and requests");
-        report.scale(&scale::measure(world, CLUSTER, args.size).await?);
-        progress.print("an idle minute");
-        report.idle(&idle::measure(world, Duration::from_mins(1)).await?);
-    }
+    report.confirmed(&confirm::measure(world, &cluster).await?);
+    report.scale(&scale::measure(world, CLUSTER, size).await?);
+    report.idle(&idle::measure(world, Duration::from_mins(1)).await?);
     Ok(())
+}
+
+/// Stops a world, so that it does not slow down the next part. Returns its measurement, and adds the log of the controller to an error.
+async fn stop<T>(world: World, measured: Result<T>) -> Result<T> {
+    let measured = measured.map_err(|error| world.controller.explain(&error));
+    if let Err(error) = world.stop().await {
+        eprintln!("the controller or its control plane did not stop: {error:#}");
+    }
+    measured
 }
 
 /// Starts a control plane and a controller with the default settings, except for the addresses of the simulated nodes and these flags.
