@@ -17,6 +17,8 @@ use std::time::{Duration, Instant};
 
 /// Number of objects that are created at the same time.
 const AT_ONCE: usize = 8;
+/// Number of objects in one page of a list.
+const PAGE: u32 = 500;
 
 /// Number of objects.
 #[derive(Clone, Copy, Debug, clap::Args)]
@@ -109,17 +111,28 @@ where
         .await
 }
 
-/// Waits until the controller has written the status of every object.
+/// Waits until the controller has written the status of every object. Lists of all objects slow down the API server, so they are rare and
+/// end at the first page with an unprocessed object.
 async fn wait_until_processed<K>(api: &Api<K>, is_processed: fn(&K) -> bool) -> Result<()>
 where
     K: Clone + Debug + DeserializeOwned,
 {
     within(
-        Duration::from_mins(3),
+        Duration::from_mins(5),
         "every object to be processed",
         async || {
-            let list = api.list(&ListParams::default()).await?;
-            Ok(list.items.iter().all(is_processed).then_some(()))
+            let mut params = ListParams::default().limit(PAGE);
+            loop {
+                let page = api.list(&params).await?;
+                if !page.items.iter().all(is_processed) {
+                    tokio::time::sleep(Duration::from_secs(5)).await;
+                    return Ok(None);
+                }
+                params.continue_token = page.metadata.continue_.filter(|next| !next.is_empty());
+                if params.continue_token.is_none() {
+                    return Ok(Some(()));
+                }
+            }
         },
     )
     .await
