@@ -198,21 +198,6 @@ impl<'a> Lookups<'a> {
             .map_err(|error| error.about(format!("spec.clusterRef.name {name:?}")))
     }
 
-    /// As [`Self::cluster`], but uses the cache even if the cluster was just changed. For rules that a later request
-    /// applies again.
-    pub(crate) async fn cached_cluster(
-        &self,
-        reference: Option<&LocalReference>,
-    ) -> Result<Option<ClusterLookup>, FailedLookup> {
-        let cached: Option<Found<TalosCluster>> =
-            named(reference).and_then(|name| self.cached(&Selector::name(name)));
-        if let Some(cluster) = cached.into_iter().flatten().find(|it| it.is_complete()) {
-            self.used_caches.store(true, Ordering::Relaxed);
-            return Ok(Some(ClusterLookup::Found(cluster)));
-        }
-        self.cluster(reference).await
-    }
-
     async fn find_cluster(&self, name: &str) -> Result<ClusterLookup, LookupError> {
         if let Some(cluster) = self.named_cluster(name).await? {
             return Ok(ClusterLookup::Found(cluster));

@@ -94,14 +94,6 @@ impl AdmissionKind for TalosMachine {
         });
         let cluster = spec.cluster_ref.as_ref();
         let cluster = cluster.filter(|_| approves(facts) || moves || image::changes(facts));
-        // Discovery may register thousands of machines after a change of their cluster. Each is compared with the
-        // cluster again when it is approved.
-        if facts.old().is_none() && !is_approved(spec) && !image::changes(facts) {
-            return Ok(Findings {
-                cluster: lookups.cached_cluster(cluster).await?,
-                ..Findings::default()
-            });
-        }
         let (reclaims, operations) = in_progress::selectors(facts);
         let values = Self::compared_values(spec);
         let (cluster, machines, reclaims, operations, image) = try_join!(

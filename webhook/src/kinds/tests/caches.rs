@@ -354,19 +354,3 @@ async fn ten_approvals_in_a_row_list_no_machines() {
     let requests = webhook.stub.traffic.all();
     assert!((10..15).contains(&requests), "{requests} requests");
 }
-
-/// The cache of clusters may not be known as complete for a minute after a change.
-#[tokio::test]
-async fn a_pending_machine_needs_no_request_after_a_change_of_its_cluster() {
-    let mut live = stub();
-    live.objects.clear();
-    let webhook = TestWebhook::with_caches(live, caches(&stub().objects));
-    let prod = cluster("prod");
-    let deleted = webhook.validate("DELETE", Value::Null, &prod, "alice");
-    deleted.await.check("");
-    let before = webhook.stub.traffic.all();
-    let changes = [("/spec/approval", json!("Pending"))];
-    let pending = with(machine(NEW, "worker-9"), &changes);
-    webhook.create(&pending).await.check("");
-    assert_eq!(webhook.stub.traffic.all(), before);
-}
