@@ -1,6 +1,7 @@
 //! What this replica admitted last. A cache may not contain it yet, so lookups that could find it are live
 //! [refuse-only-after-live-read].
 
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -8,7 +9,7 @@ use tokio::time::Instant;
 
 /// Time within which an admitted object is stored. A cache that is complete up to a later time contains it.
 const STORED_WITHIN: Duration = Duration::from_secs(5);
-/// Size of the table, 3 MB. If machines are approved in bulk, few of their fields share a slot.
+/// Maximum size of the table, about 6 MB. If machines are approved in bulk, few of their fields share a slot.
 const SLOTS: u64 = 1 << 17;
 
 /// A field of an object with its value, such as `("spec.hostname", "worker-7")`.
@@ -34,20 +35,15 @@ impl ObjectId {
     }
 }
 
-/// The last admissions by field. The size of the table is fixed, and fields may share a slot. So an admission is never
+/// The last admissions by field. The size of the table is limited, and fields may share a slot. So an admission is never
 /// forgotten early: when there are too many of them, all lookups are live.
-pub(crate) struct RecentAdmissions(Mutex<Vec<Option<Admission>>>);
+#[derive(Default)]
+pub(crate) struct RecentAdmissions(Mutex<BTreeMap<usize, Admission>>);
 
 #[derive(Clone, Copy)]
 struct Admission {
     at: Instant,
     object: ObjectId,
-}
-
-impl Default for RecentAdmissions {
-    fn default() -> Self {
-        Self(Mutex::new((0..SLOTS).map(|_| None).collect()))
-    }
 }
 
 impl RecentAdmissions {
@@ -61,10 +57,11 @@ impl RecentAdmissions {
     ) {
         let mut slots = self.lock();
         for field in fields {
-            let last = &mut slots[slot(resource, field)];
+            let slot = slot(resource, field);
+            let last = slots.get(&slot);
             let is_shared = last.is_some_and(|last| last.is_of_another(object));
             let object = if is_shared { ObjectId::UNKNOWN } else { object };
-            *last = Some(Admission { at: now, object });
+            slots.insert(slot, Admission { at: now, object });
         }
     }
 
@@ -79,7 +76,7 @@ impl RecentAdmissions {
     ) -> bool {
         let slots = self.lock();
         let has = |field: Field<'_>| {
-            let last = slots[slot(resource, field)];
+            let last = slots.get(&slot(resource, field));
             last.is_some_and(|last| {
                 last.is_of_another(object) && last.may_be_missing(complete_until)
             })
@@ -87,7 +84,7 @@ impl RecentAdmissions {
         has(ANY) && fields.into_iter().any(has)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Vec<Option<Admission>>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<usize, Admission>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
