@@ -55,7 +55,7 @@ struct NewCluster {
 }
 
 impl NewCluster {
-    /// Starts machines with these host names. Those with "cp" become control planes.
+    /// Starts machines with these host names. Those with "cp" become control planes, and those with "unnamed" get no `spec.hostname`.
     async fn start(name: &'static str, hosts: &[&str]) -> Result<Self> {
         Self::start_as(name, hosts, ClusterSpec::default()).await
     }
@@ -174,17 +174,21 @@ async fn event(object: &str, reason: &str) -> Result<String> {
 fn machine(cluster: &str, node: &NodeHandle) -> Value {
     let uuid = node.uuid().to_lowercase();
     let is_control_plane = node.name().contains("cp");
-    json!({
+    let mut machine = json!({
         "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosMachine",
         "metadata": {"name": uuid, "namespace": NAMESPACE},
         "spec": {
             "clusterRef": {"name": cluster}, "approval": "Approved",
             "role": if is_control_plane { "controlplane" } else { "worker" },
             "identity": {"uuid": uuid, "serial": node.serial(), "macs": node.macs()},
-            "endpoint": node.address().to_string(), "hostname": node.name(), "install": {"disk": "/dev/sda"},
+            "endpoint": node.address().to_string(), "install": {"disk": "/dev/sda"},
             "maintenanceFingerprint": node.fingerprint(),
         },
-    })
+    });
+    if !node.name().contains("unnamed") {
+        machine["spec"]["hostname"] = json!(node.name());
+    }
+    machine
 }
 
 /// [at-most-once] [pin-maintenance-certificate]

@@ -350,8 +350,13 @@ async fn machines_reboot_one_after_the_other() -> Result<()> {
 /// [ipv6-everywhere] (record 0086)
 #[tokio::test]
 async fn a_machine_is_followed_through_its_node() -> Result<()> {
-    let cluster = NewCluster::with_kubernetes("moved", &["moved-cp", "moved-worker"]).await?;
-    let worker = cluster.fleet.node("moved-worker")?;
+    let cluster = NewCluster::with_kubernetes("moved", &["moved-cp", "moved-unnamed"]).await?;
+    let worker = cluster.fleet.node("moved-unnamed")?;
+    // Only the status has the name of its Node.
+    let stored = cluster.stored(&worker).await?;
+    ensure!(stored.spec.hostname.is_none(), "it has a host name");
+    let registered = stored.status.unwrap_or_default().node_name;
+    ensure_eq!(registered.as_deref(), Some(worker.name()));
     let declared = worker.address().to_string();
     // ::1 is the only IPv6 loopback address. Other suites use it as well, so the machine leaves it soon.
     for address in [IpAddr::V6(Ipv6Addr::LOCALHOST), Subnet::claim()?.address(7)] {
