@@ -11,11 +11,11 @@ mod unchanged;
 
 use super::{Ground, NewCluster, ground};
 use anyhow::{Context as _, Result, bail, ensure};
-use ichor_crds::TalosMachine;
 use ichor_crds::conditions::machine::{
     CLUSTER_SHUTTING_DOWN, CLUSTER_TRANSITIONING, CONVERGED, CURRENT_CONFIG_UNAVAILABLE,
     NODE_DRIFTED, PAUSED, REBOOT_REQUIRED,
 };
+use ichor_crds::{TalosMachine, conditions};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{ControlPlane, Kubectl, ensure_eq, eventually};
 use ichor_simulator::pki::{Algorithm, Authority, Bundle};
@@ -229,8 +229,16 @@ async fn a_machine_is_left_alone_if_a_person_wants_it() -> Result<()> {
         cluster.has_reason(&node, reason).await?;
         ensure!(!has(&node, "vm.alone")?, "{reason}");
     }
+    let is_paused = async || {
+        let status = cluster.stored(&node).await?.status.unwrap_or_default();
+        let mut all = status.conditions.into_iter();
+        anyhow::Ok(all.any(|one| one.type_ == conditions::PAUSED))
+    };
+    ensure!(is_paused().await?, "the condition Paused is missing");
     cluster.set(&json!({"paused": null})).await?;
     cluster.all_have("vm.alone").await?;
+    cluster.has_reason(&node, CONVERGED).await?;
+    ensure!(!is_paused().await?, "the condition Paused remains");
     revert_while_off(&cluster, &node).await
 }
 

@@ -18,9 +18,8 @@ async fn machines_without_a_status_keep_what_they_run() -> Result<()> {
     }
     let changes = ["ApplyConfiguration", "Bootstrap", "Reboot"];
     let before = changes.map(|method| cluster.calls(method));
-    cluster
-        .set(&json!({"kubernetesVersion": "v1.37.3"}))
-        .await?;
+    let newer = json!({"kubernetesVersion": "v1.37.3", "talosVersion": "v1.14.1", "installImage": "example.com/installer:v1.14.1"});
+    cluster.set(&newer).await?;
     eventually("the command for the upgrade", async || {
         let seen = cluster.clusters.get("restored").await?;
         let conditions = seen.status.unwrap_or_default().conditions;

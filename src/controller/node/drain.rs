@@ -174,3 +174,30 @@ impl Nodes {
 fn pods_of(namespace: &str) -> String {
     format!("/api/v1/namespaces/{namespace}/pods")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_drain_has_the_settings_of_its_cluster() {
+        for (settings, minutes, delete_empty_dir_data, force) in [
+            (json!(null), 10, false, false),
+            (json!({"timeout": "3m"}), 3, false, false),
+            (json!({"deleteEmptyDirData": true}), 10, true, false),
+            (json!({"force": true}), 10, false, true),
+        ] {
+            let spec = json!({
+                "endpoint": "https://10.5.0.1:6443", "talosVersion": "v1.13.0", "kubernetesVersion": "v1.36.1",
+                "secretsBundleRef": {"name": "prod"}, "kubernetesAccess": "bundle", "bootstrap": true, "drain": settings,
+            });
+            let cluster = TalosCluster::new("prod", serde_json::from_value(spec).expect("a spec"));
+            let want = DrainSettings {
+                timeout: Duration::from_mins(minutes),
+                delete_empty_dir_data,
+                force,
+            };
+            assert_eq!(drain_settings(Some(&cluster)), want, "{settings}");
+        }
+    }
+}
