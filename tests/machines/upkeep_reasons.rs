@@ -211,10 +211,15 @@ async fn record_0060_only_what_time_can_fix_is_tried_again() -> Result<()> {
     }
     controller.kill_with_lease(&plane).await?;
     // Its own flags are no reason to change a machine.
-    let options = options
+    let mut options = options
         .with("--machine-probe-interval", "30m")
         .with("--machine-settle-time", "2s")
         .with("--machine-concurrency", "7");
+    // This takes a minute longer, and the time limit requires an idle machine.
+    if std::env::var("ICHOR_DEFAULT_INTERVALS").is_ok_and(|value| value == "1") {
+        let flags = &mut options.flags;
+        flags.retain(|flag| !flag.starts_with("--machine-") && !flag.starts_with("--recheck-"));
+    }
     controller = Controller::start(&plane, &options).await?;
     for node in &members {
         cluster
