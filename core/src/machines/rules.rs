@@ -391,9 +391,10 @@ fn readiness(facts: &Facts, settings: &Settings) -> Option<Hold> {
     (facts.trial == Trial::Failed && !has_begun(facts)).then_some(hold)
 }
 
-/// Returns the time until a machine that does not run yet is read again.
+/// Returns the time until a machine that does not run yet is read again. A member that has just begun to answer usually runs within seconds.
 fn pace(facts: &Facts, settings: &Settings) -> Duration {
-    if has_joined(&facts.machine) && !is_rebooting(facts, settings) {
+    let may_be_starting = facts.stopped_for < settings.settle && facts.trial != Trial::Failed;
+    if has_joined(&facts.machine) && !is_rebooting(facts, settings) && !may_be_starting {
         settings.recheck
     } else {
         settings.watch

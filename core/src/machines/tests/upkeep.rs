@@ -306,6 +306,17 @@ fn a_converged_machine_writes_nothing() {
     }
 }
 
+/// Otherwise, a machine that is read while it boots would need two rechecks to become ready.
+#[test]
+fn a_member_that_boots_is_read_often_for_a_while() {
+    let mut facts = member(joined("worker"), SYSCTL, SYSCTL);
+    running(&mut facts).stage = Some("booting".to_owned());
+    for (stopped_for, next) in [(Duration::ZERO, WATCH), (SETTINGS.settle, RECHECK)] {
+        facts.stopped_for = stopped_for;
+        assert_eq!(reported(&facts).next, next, "{stopped_for:?}");
+    }
+}
+
 /// A change may have stopped etcd or the kubelet.
 #[test]
 fn a_member_that_does_not_run_gets_another_configuration() {
