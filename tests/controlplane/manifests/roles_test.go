@@ -87,6 +87,8 @@ func TestRoles(t *testing.T) {
 		{"--as=ada", "patch", "secrets", true},
 		{"--as=ada", "update", requests + "/status", false},
 		{"--as=ada", "create", "pods", false},
+		{"--as=ada", "create", "pods/eviction", false},
+		{"--as=ada", "patch", "nodes", false},
 		{"--as=vic", "list", requests, true},
 		{"--as=vic", "list", patches, false},
 		{"--as=norm", "reclaim", requests, false},
@@ -103,6 +105,9 @@ func TestRoles(t *testing.T) {
 		{controller, "delete", "nodes", true},
 		{controller, "update", "nodes", true},
 		{controller, "list", "pods", true},
+		{controller, "patch", "nodes", true},
+		{controller, "create", "pods/eviction", true},
+		{controller, "list", "poddisruptionbudgets.policy", true},
 		{controller, "delete", "pods", false},
 		{controller, "create", "pods", false},
 		{controller, "update", webhooks + "/ichor", true},
@@ -130,12 +135,12 @@ func TestRoles(t *testing.T) {
 	}
 }
 
-// review asks whether the user has the verb. what is RESOURCE.GROUP, and may end in /NAME or /status.
+// review asks whether the user has the verb. what is RESOURCE.GROUP, and may end in /NAME, /status or /eviction.
 func review(verb, what string) string {
 	what, name, _ := strings.Cut(what, "/")
 	resource, group, _ := strings.Cut(what, ".")
 	field := "name"
-	if name == "status" {
+	if name == "status" || name == "eviction" {
 		field = "subresource"
 	}
 	return fmt.Sprintf("apiVersion: authorization.k8s.io/v1\nkind: SelfSubjectAccessReview\n"+
