@@ -7,6 +7,7 @@ use crate::cli::output::resource_name;
 use crate::cli::screen::{Label, Line, Screen};
 use anyhow::bail;
 use ichor_crds::TalosMachine;
+use ichor_crds::conditions::machine::{CONTROL_PLANE_OVER_CAP, RENDER_FAILED};
 use ichor_crds::conditions::{READY, STALLED};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Client, ResourceExt as _};
@@ -14,7 +15,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// Follows a machine that was just approved, and prints once what it waits for. Ends when the machine is ready, or when a person has to act.
+/// Follows a machine that was just approved, and prints each of its messages once. Ends when the machine is ready, or when a person has to act.
 pub async fn until_ready(
     client: &Client,
     approved: &TalosMachine,
@@ -49,7 +50,7 @@ pub async fn until_ready(
             Some(_) => (Label::Waiting, ready.message.as_str()),
             None => (Label::Wait, ready.message.as_str()),
         };
-        if seen.insert(ready.reason.clone()) || ended.is_some() {
+        if seen.insert(ready.message.clone()) || ended.is_some() {
             let line = Line::Step(label, text.to_owned(), Some(began.elapsed()));
             screen.print(&[line])?;
         }
@@ -64,9 +65,11 @@ fn progress(machine: &TalosMachine) -> Option<(&Condition, Option<Outcome>)> {
     let conditions = &machine.status.as_ref()?.conditions;
     let ready = conditions.iter().find(|one| one.type_ == READY)?;
     let is_stalled = conditions.iter().any(|one| one.type_ == STALLED);
+    // The controller retries these (record 0060), so they are not `Stalled`. But they remain until an object is changed.
+    let needs_edit = [CONTROL_PLANE_OVER_CAP, RENDER_FAILED].contains(&ready.reason.as_str());
     let ended = match ready.status.as_str() {
         "True" => Some(Outcome::Done),
-        _ => is_stalled.then_some(Outcome::Waiting),
+        _ => (is_stalled || needs_edit).then_some(Outcome::Waiting),
     };
     (ready.observed_generation >= machine.metadata.generation).then_some((ready, ended))
 }
@@ -78,23 +81,27 @@ mod tests {
 
     #[test]
     fn a_machine_is_followed_until_it_is_ready_or_needs_a_person() {
-        for (kinds, ready, generation, want) in [
-            (vec!["Ready", "Reconciling"], "False", 2, Some(None)),
+        let (retried, stalled) = (&["Ready", "Reconciling"][..], &["Ready", "Stalled"][..]);
+        let waits = || Some(Some(Outcome::Waiting));
+        for (kinds, ready, reason, generation, want) in [
+            (retried, "False", "Installing", 2, Some(None)),
+            (retried, "False", CONTROL_PLANE_OVER_CAP, 2, waits()),
+            (retried, "False", RENDER_FAILED, 2, waits()),
+            (stalled, "False", "Conflict", 2, waits()),
             (
-                vec!["Ready", "Stalled"],
-                "False",
+                &["Ready"][..],
+                "True",
+                "Converged",
                 2,
-                Some(Some(Outcome::Waiting)),
+                Some(Some(Outcome::Done)),
             ),
-            (vec!["Ready"], "True", 2, Some(Some(Outcome::Done))),
-            // It waited for the approval.
-            (vec!["Ready", "Stalled"], "False", 1, None),
-            (vec![], "", 2, None),
+            (stalled, "False", "AwaitingApproval", 1, None),
+            (&[][..], "", "", 2, None),
         ] {
             let conditions = kinds.iter().map(|kind| {
                 let status = if *kind == "Ready" { ready } else { "True" };
                 json!({
-                    "type": kind, "status": status, "reason": "Installing", "message": "x",
+                    "type": kind, "status": status, "reason": reason, "message": "x",
                     "observedGeneration": generation, "lastTransitionTime": "2026-12-01T00:00:00Z",
                 })
             });
@@ -105,7 +112,7 @@ mod tests {
             });
             let machine: TalosMachine = serde_json::from_value(machine).expect("a machine");
             let found = progress(&machine).map(|(_, ended)| ended);
-            assert_eq!(found, want, "{kinds:?} {ready}");
+            assert_eq!(found, want, "{kinds:?} {reason}");
         }
     }
 }
