@@ -54,7 +54,7 @@ pub struct CreateArgs {
     /// Create the cluster from nothing, although the secrets already exist. Never use this for a running cluster.
     #[arg(long)]
     bootstrap: bool,
-    /// Talos version for the machines.
+    /// Expected Talos version. Without an installer image, a machine installs the version it booted.
     #[arg(long, value_name = "VERSION", default_value = "v1.14.0")]
     talos_version: String,
     /// Kubernetes version of the cluster.
