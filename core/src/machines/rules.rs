@@ -272,8 +272,8 @@ fn once_per_boot(facts: &Facts, settings: &Settings) -> Option<Hold> {
         return Some(Hold::time(reason::INSTALLING, text, settings.watch));
     }
     let text = format!(
-        "the machine is still in maintenance mode, although its configuration was recorded and sent at most once. Restart the machine, and approve \
-         its new certificate: {}",
+        "the machine is still in maintenance mode. Its configuration may not have arrived, and Ichor sends it only once per boot. Restart the \
+         machine, and approve its new certificate: {}",
         approve(&facts.machine, !facts.control_planes.is_empty())
     );
     let hold = Hold::person(reason::RECORDED_NOT_OBSERVED, text);

@@ -21,9 +21,10 @@ pub fn kubernetes_version<'a>(
         others.find(|other| ready(other).is_none() || (lowest.is_none() && may_run_unseen(other)))
     {
         let name = unread.metadata.name.as_deref().unwrap_or_default();
+        let namespace = unread.metadata.namespace.as_deref().unwrap_or_default();
         return Err(format!(
             "control plane {name} must be read first, because the machine gets the Kubernetes version that the cluster runs. If {name} is gone: \
-             ichor node remove {name} --unreachable"
+             ichor node remove {name} --unreachable -n {namespace}"
         ));
     }
     Ok(lowest.unwrap_or(&cluster.spec.kubernetes_version))
@@ -72,9 +73,9 @@ pub(super) fn other_image(
     if is_installed(wanted, own, seen.talos_version.as_deref()) {
         return None;
     }
-    let (own, address) = (own.unwrap_or("none"), machine.dial_endpoint()?);
+    let (own, address) = (own.unwrap_or("not set"), machine.dial_endpoint()?);
     Some(format!(
-        "the specs have the installer image {wanted}, and the configuration of the machine has {own} (talosctl upgrade --nodes {address} --image \
+        "the installer image of the machine is {own}, but should be {wanted} (talosctl upgrade --nodes {address} --image \
          {wanted}, and then set this image with talosctl edit machineconfig --nodes {address})"
     ))
 }

@@ -208,7 +208,7 @@ fn count(machines: &[MachineVolumes], phase: VolumePhase) -> i32 {
 /// Returns the status, the reason and the message of the condition `Ready`. `machines` are the volumes of the machines in `seen`.
 fn conclude(seen: &[Seen], machines: &[MachineVolumes]) -> (bool, &'static str, String) {
     if machines.is_empty() {
-        let text = "none of the machines to which the storage applies is approved and runs";
+        let text = "the storage does not apply to any approved, running machine";
         return (false, reason::NOT_RUNNING, text.to_owned());
     }
     let unread = seen.iter().zip(machines);
