@@ -20,6 +20,7 @@ mod notice;
 pub mod operation;
 pub mod operations;
 mod parsed;
+pub mod patches;
 pub mod quorum;
 pub mod reclaim;
 pub mod status;

@@ -9,6 +9,7 @@ mod lock;
 mod machines;
 mod node;
 mod operations;
+mod patches;
 mod reclaim;
 mod reconcilers;
 mod registrations;

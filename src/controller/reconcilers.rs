@@ -3,7 +3,7 @@
 use crate::controller::kit::events::Events;
 use crate::controller::kit::{Manager, Stores};
 use crate::controller::services::{Services, Settings};
-use crate::controller::{cluster, discovery, machines, operations, reclaim, storages};
+use crate::controller::{cluster, discovery, machines, operations, patches, reclaim, storages};
 use crate::runtime::metrics::Metrics;
 use crate::runtime::supervisor::Supervisor;
 use kube::Client;
@@ -62,6 +62,7 @@ reconcilers! {
     discovery,
     machines,
     operations,
+    patches,
     reclaim,
     storages,
 }

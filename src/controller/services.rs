@@ -1,10 +1,12 @@
 //! Services that all reconcilers share: access to machines and clusters, and the disruption locks.
 
 use crate::controller::kit::Manager;
+use crate::controller::kit::memory::Memory;
 use crate::controller::lock::DisruptionLocks;
 use crate::controller::node::{Clusters, KubernetesAccess, Machines};
 use crate::controller::registrations::Registrations;
 use crate::runtime::fence::Fence;
+use ichor_core::patches::Verified;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +21,8 @@ pub struct Services {
     pub locks: DisruptionLocks,
     /// The machines that discovery is registering.
     pub registrations: Registrations,
+    /// The rendered configurations that machines were found to run, for the statuses of patches.
+    pub verified: Memory<Verified>,
     /// Time between two attempts when time can fix a failure (record 0060).
     pub recheck: Duration,
     /// Whether loopback and link-local addresses are dialled.
@@ -61,6 +65,7 @@ impl Services {
             machines,
             locks,
             registrations: Registrations::default(),
+            verified: Memory::default(),
             recheck: settings.recheck,
             allow_local_addresses,
         }

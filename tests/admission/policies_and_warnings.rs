@@ -412,9 +412,10 @@ Valid requests that are probably mistakes are accepted, and kubectl prints a war
 created before their cluster or their Secret, so that a folder can be applied in any order. They wait until both exist.
 Reclaims and operations require that their cluster and their Secrets exist.
 
-In this version, five kinds report missing objects in their conditions: a TalosCluster a missing secrets bundle
-(`SecretsBundleUnavailable`), and a TalosMachine, a TalosOperation, a TalosStorage and a MachineReclaim also a missing cluster
-(`ClusterNotFound`). The other kinds have no controller yet: no snapshot is taken, for example. Their first warning says so, and the
+In this version, six kinds report missing objects in their conditions: a TalosCluster a missing secrets bundle
+(`SecretsBundleUnavailable`), a TalosConfigPatch a missing cluster (`ClusterNotFound`), and a TalosMachine, a TalosOperation, a TalosStorage and a
+MachineReclaim both. TalosEtcdBackup and TalosAccessRequest have no controller yet:
+no snapshot is taken, for example. Their first warning says so, and the
 warning about a missing object is the only report of it.
 
 | kind | when | warning |

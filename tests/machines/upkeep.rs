@@ -15,7 +15,7 @@ use ichor_crds::conditions::machine::{
     CLUSTER_SHUTTING_DOWN, CLUSTER_TRANSITIONING, CONVERGED, CURRENT_CONFIG_UNAVAILABLE,
     NODE_DRIFTED, PAUSED, REBOOT_REQUIRED,
 };
-use ichor_crds::{TalosMachine, conditions};
+use ichor_crds::{TalosConfigPatch, TalosMachine, conditions};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{ControlPlane, Kubectl, ensure_eq, eventually};
 use ichor_simulator::pki::{Algorithm, Authority, Bundle};
@@ -77,6 +77,19 @@ impl NewCluster {
         });
         let kubectl = ground().await?.plane.kubectl();
         kubectl.apply(&object.to_string()).await.map(drop)
+    }
+
+    /// Waits until the only patch of the cluster reports that all machines have it.
+    async fn patch_is_reported(&self) -> Result<()> {
+        let client = ground().await?.plane.client().await?;
+        let patches: Api<TalosConfigPatch> = Api::namespaced(client, NAMESPACE);
+        let all = i32::try_from(self.fleet.nodes().len())?;
+        eventually("the patch to report all machines", async || {
+            let status = patches.get(self.name).await?.status.unwrap_or_default();
+            ensure!(status.applied_machines == Some(all), "{status:?}");
+            Ok(Some(()))
+        })
+        .await
     }
 
     /// Deletes the only patch of the cluster.
@@ -197,6 +210,7 @@ async fn a_patch_and_drift_are_applied_without_a_reboot() -> Result<()> {
     }
     cluster.patch(&sysctl("vm.first")).await?;
     cluster.all_have("vm.first").await?;
+    cluster.patch_is_reported().await?;
 
     let config = worker.config().context("a configuration")?;
     worker.edit_config(&config.replace("vm.first", "vm.drift"))?;

@@ -11,6 +11,7 @@ mod index;
 pub mod keys;
 pub mod live;
 mod manager;
+pub mod memory;
 mod reflector;
 mod signs;
 pub mod status;

@@ -106,7 +106,14 @@ async fn compare(
         return Ok(Comparison::Unreadable);
     };
     Ok(match sources.update(&facts.machine, &current) {
-        Ok(update) => Comparison::Update(Box::new(update)),
+        Ok(update) => {
+            if update.differences.is_empty() {
+                let verified = sources.verified(&facts.machine, &update.rendered);
+                let uid = facts.machine.uid().unwrap_or_default();
+                context.services.verified.set(uid, verified);
+            }
+            Comparison::Update(Box::new(update))
+        }
         Err(why) => Comparison::NotRendered(why),
     })
 }

@@ -3,9 +3,9 @@
 use super::args::MachineArgs;
 use super::converged::{Converged, Waits};
 use super::look::Look;
-use super::memory::Memory;
 use crate::controller::kit::events::Events;
 use crate::controller::kit::first_seen::FirstSeen;
+use crate::controller::kit::memory::Memory;
 use crate::controller::kit::{Key, Manager, Store};
 use crate::controller::lock::Purpose;
 use crate::controller::services::Services;

@@ -13,7 +13,6 @@ mod converged;
 mod execute;
 mod gather;
 mod look;
-mod memory;
 mod metrics;
 mod node;
 mod reboot;
@@ -164,6 +163,7 @@ impl Reconciler for Machines {
         }
         context.configurations.forget(&purpose.uid);
         context.converged.forget(&purpose.uid);
+        context.services.verified.forget(&purpose.uid);
         context.waiting.forget(&purpose.uid);
         context.nodes.forget(&purpose.uid);
         context.rollout(machine, |it| it.forget(&machine.name_any()));

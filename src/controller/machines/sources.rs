@@ -6,6 +6,7 @@ use crate::controller::node::{Managed, ReadError};
 use ichor_core::Parsed;
 use ichor_core::configuration::{Objects, Rendered, Update};
 use ichor_core::machines::Facts;
+use ichor_core::patches::{Verified, targets};
 use ichor_core::target::applies;
 use ichor_crds::{TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
 use ichor_machineconfig::{Config, Secrets};
@@ -87,6 +88,13 @@ impl Sources {
     pub fn update(&self, machine: &TalosMachine, current: &Config) -> Result<Update, String> {
         let update = self.objects(machine)?.update(current, &self.secrets);
         update.map_err(|error| error.to_string())
+    }
+
+    /// Returns the record that a machine runs this configuration, which was rendered from these sources.
+    pub fn verified(&self, machine: &TalosMachine, rendered: &Rendered) -> Verified {
+        let patches = self.patches.iter().map(|patch| &***patch);
+        let patches = patches.filter(|patch| targets(patch, machine));
+        Verified::new(rendered.hash(), patches)
     }
 
     fn objects(&self, machine: &TalosMachine) -> Result<Objects, String> {

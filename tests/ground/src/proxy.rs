@@ -46,11 +46,11 @@ pub struct Seen {
 
 impl Seen {
     /// Returns whether the request makes a lasting change that matters for the crash matrix. This excludes periodic renewals of leases,
-    /// Events and reviews, and includes taking and releasing a disruption lock.
+    /// Events, reviews and the periodic reports of patches, and includes taking and releasing a disruption lock.
     pub fn is_step(&self) -> bool {
         let writes =
             [Method::POST, Method::PUT, Method::PATCH, Method::DELETE].contains(&self.method);
-        let noise = ["/events", "reviews"];
+        let noise = ["/events", "reviews", "/talosconfigpatches/"];
         writes
             && !noise.iter().any(|part| self.path.contains(part))
             && (!self.path.contains("/leases") || self.takes_or_releases_lock())

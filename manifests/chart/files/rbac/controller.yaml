@@ -45,7 +45,7 @@ rules:
   verbs: [delete]
 # Writes the status. Records before a destructive call use a PUT with the resourceVersion (update).
 - apiGroups: [ichor.maesh.dev]
-  resources: [machinereclaims/status, talosclusters/status, talosmachines/status, talosoperations/status, talosstorages/status]
+  resources: [machinereclaims/status, talosclusters/status, talosconfigpatches/status, talosmachines/status, talosoperations/status, talosstorages/status]
   verbs: [update]
 # Reads secrets bundles and talosconfigs by name, without list and watch.
 - apiGroups: [""]

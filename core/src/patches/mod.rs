@@ -1,0 +1,119 @@
+//! Decides what a TalosConfigPatch reports about its machines.
+
+#[cfg(test)]
+mod tests;
+
+use crate::machines::{Stored, configures_machines};
+use crate::target::applies;
+use crate::text::listed;
+use ichor_crds::conditions::{READY, WAITING, machine as reason};
+use ichor_crds::{TalosCluster, TalosConfigPatch, TalosConfigPatchStatus, TalosMachine, condition};
+use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+/// A rendered configuration that a machine was found to run. The status of a machine does not name its patches.
+#[derive(Clone, Debug)]
+pub struct Verified {
+    hash: String,
+    patches: Vec<u64>,
+}
+
+impl Verified {
+    /// Takes the hash of the configuration, and the patches from which it was rendered.
+    pub fn new<'a>(hash: &str, patches: impl Iterator<Item = &'a TalosConfigPatch>) -> Self {
+        Self {
+            hash: hash.to_owned(),
+            patches: patches.map(revision).collect(),
+        }
+    }
+}
+
+/// A machine, and what is known about its configuration.
+#[derive(Clone, Debug)]
+pub struct Seen {
+    /// The machine.
+    pub machine: Stored,
+    /// The last configuration that this process has verified.
+    pub verified: Option<Verified>,
+}
+
+/// Whether a patch applies to a machine, and the machine is approved.
+pub fn targets(patch: &TalosConfigPatch, machine: &TalosMachine) -> bool {
+    let spec = &patch.spec;
+    machine.is_approved() && applies(&spec.cluster_ref, spec.target.as_ref(), machine)
+}
+
+/// Returns the new status of a patch. `seen` contains the machines that it [`targets`].
+pub fn report(
+    patch: &TalosConfigPatch,
+    cluster: Option<&TalosCluster>,
+    seen: &[Seen],
+    now: Timestamp,
+) -> TalosConfigPatchStatus {
+    let mut status = patch.status.clone().unwrap_or_default();
+    let (generation, machines) = (patch.metadata.generation, i32::try_from(seen.len()).ok());
+    // The report of the previous leader stays until this one has compared the machines [steady-state-writes-nothing].
+    let is_current = status.observed_generation == generation && status.machines == machines;
+    let is_unread = |one: &Seen| one.verified.is_none() && is_ready(&one.machine);
+    if is_current && cluster.is_some_and(configures_machines) && seen.iter().any(is_unread) {
+        return status;
+    }
+    let pending = seen.iter().filter(|one| !has_patch(one, patch));
+    let mut pending: Vec<_> = pending.map(|one| label(&one.machine)).collect();
+    pending.sort_unstable();
+    let name = &patch.spec.cluster_ref.name;
+    let (reason, text) = match cluster.map(configures_machines) {
+        None => (
+            reason::CLUSTER_NOT_FOUND,
+            format!("TalosCluster {name} was not found"),
+        ),
+        Some(false) => (
+            reason::EXISTING_CLUSTER,
+            format!("the patch has no effect, because Ichor did not create cluster {name}"),
+        ),
+        Some(true) if seen.is_empty() => {
+            (READY, "no approved machine matches the target".to_owned())
+        }
+        Some(true) if pending.is_empty() => {
+            (READY, "every target machine has the patch".to_owned())
+        }
+        Some(true) => {
+            let text = "machines are not ready, or not known to have the patch";
+            (WAITING, format!("{text}: {}", listed(&pending)))
+        }
+    };
+    status.observed_generation = generation;
+    status.machines = machines;
+    status.applied_machines = i32::try_from(seen.len() - pending.len()).ok();
+    let (conditions, ready) = (&mut status.conditions, reason == READY);
+    condition(conditions, READY, ready, reason, &text, generation, now);
+    status
+}
+
+/// Whether a machine is known to have the current patch. One that is not ready may have drifted, or may need a reboot.
+fn has_patch(seen: &Seen, patch: &TalosConfigPatch) -> bool {
+    let (Some(verified), Some(status)) = (&seen.verified, &seen.machine.status) else {
+        return false;
+    };
+    is_ready(&seen.machine)
+        && status.applied_hash.as_ref() == Some(&verified.hash)
+        && verified.patches.contains(&revision(patch))
+}
+
+fn is_ready(machine: &TalosMachine) -> bool {
+    let mut conditions = machine.status.iter().flat_map(|status| &status.conditions);
+    conditions.any(|one| one.type_ == READY && one.status == "True")
+}
+
+fn label(machine: &TalosMachine) -> String {
+    let hostname = machine.spec.hostname.clone();
+    hostname.unwrap_or_else(|| machine.name_any())
+}
+
+/// Identifies a patch and its generation within this process. It is small, because it is kept for every machine.
+fn revision(patch: &TalosConfigPatch) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    (&patch.metadata.uid, patch.metadata.generation).hash(&mut hasher);
+    hasher.finish()
+}

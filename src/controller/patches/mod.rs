@@ -1,0 +1,110 @@
+//! Reconciles TalosConfigPatches: shows how many machines have each patch. The machine reconciler applies the patches.
+//!
+//! The machines are counted from memory at an interval. Their events do not wake this reconciler, because a rollout has thousands of them.
+
+use crate::controller::kit::events::Events;
+use crate::controller::kit::status::{self, Reported};
+use crate::controller::kit::{Key, Kind, Manager, Next, Reconciler, Store};
+use crate::controller::services::Services;
+use crate::runtime::clock;
+use ichor_core::Notice;
+use ichor_core::patches::{Seen, report, targets};
+use ichor_crds::conditions::READY;
+use ichor_crds::conditions::machine::EXISTING_CLUSTER;
+use ichor_crds::{TalosCluster, TalosConfigPatch, TalosConfigPatchStatus, TalosMachine};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::Api;
+use prometheus_client::registry::Registry;
+use std::sync::Arc;
+
+/// Name of the controller in metrics.
+pub const NAME: &str = TalosConfigPatch::NAME;
+
+/// The flags of this reconciler.
+#[derive(Clone, Debug, clap::Args)]
+#[group(skip)]
+pub struct Args {}
+
+/// The metrics of this reconciler: only those that all reconcilers have.
+#[derive(Clone, Debug)]
+pub struct Metrics;
+
+impl Metrics {
+    /// Registers nothing.
+    pub fn register(_: &mut Registry) -> Self {
+        Self
+    }
+}
+
+/// Adds the reconciler.
+pub fn add(_: &Args, _: &Metrics, manager: &mut Manager, services: &Arc<Services>) {
+    let reconciler = PatchReconciler {
+        api: manager.api(),
+        events: manager.events.clone(),
+        patches: manager.store(),
+        clusters: manager.store(),
+        machines: manager.store(),
+        services: Arc::clone(services),
+    };
+    manager.add(Arc::new(reconciler), 1);
+}
+
+struct PatchReconciler {
+    api: Api<TalosConfigPatch>,
+    events: Events,
+    patches: Store<TalosConfigPatch>,
+    clusters: Store<TalosCluster>,
+    machines: Store<TalosMachine>,
+    services: Arc<Services>,
+}
+
+impl Reconciler for PatchReconciler {
+    type Kind = TalosConfigPatch;
+
+    async fn reconcile(&self, name: &str) -> anyhow::Result<Next> {
+        let Some(stored) = self.patches.get(name).filter(|patch| patch.is_complete()) else {
+            // It was deleted, or cannot be decoded.
+            return Ok(Next::OnEvent);
+        };
+        let patch: &TalosConfigPatch = &stored;
+        let cluster = self.clusters.get(&patch.spec.cluster_ref.name);
+        let cluster = cluster.as_deref().filter(|it| it.is_complete());
+        let cluster = cluster.map(|it| &**it);
+        let status = report(patch, cluster, &self.seen(patch), clock::now());
+        let next = Next::After(self.services.recheck);
+        // A patch without effect is shown as stalled, so that no tool waits for it.
+        let is_stalled = status
+            .conditions
+            .iter()
+            .any(|one| one.type_ == READY && one.reason == EXISTING_CLUSTER);
+        let shown = if is_stalled { Next::OnEvent } else { next };
+        Box::pin(status::write(&self.api, &self.events, patch, status, shown)).await?;
+        Ok(next)
+    }
+}
+
+impl PatchReconciler {
+    /// Returns the target machines of a patch.
+    fn seen(&self, patch: &TalosConfigPatch) -> Vec<Seen> {
+        let cluster = Key::Cluster(patch.spec.cluster_ref.name.clone());
+        let mut machines = self.machines.find(&cluster);
+        machines.retain(|machine| targets(patch, machine));
+        let seen = machines.into_iter().map(|machine| {
+            let uid = machine.metadata.uid.as_deref().unwrap_or_default();
+            let verified = self.services.verified.get(uid);
+            Seen { machine, verified }
+        });
+        seen.collect()
+    }
+}
+
+impl Reported for TalosConfigPatch {
+    fn conditions(status: &mut TalosConfigPatchStatus) -> &mut Vec<Condition> {
+        &mut status.conditions
+    }
+
+    /// The machines have the Events about their changes.
+    fn notices(_: Option<&TalosConfigPatchStatus>, _: &Self) -> Vec<Notice> {
+        Vec::new()
+    }
+}
