@@ -49,6 +49,16 @@ pub fn parse_patch(
 
 /// Sends the patch to the API server, which tests it without storing it. So the errors and warnings are those of admission.
 pub async fn test_patch(client: &Client, patch: &TalosConfigPatch) -> Result<(), ActionError> {
+    match dry_run(client, patch).await {
+        // The controller has just written the status of the stored patch.
+        Err(ActionError::Kube(kube::Error::Api(status))) if status.is_conflict() => {
+            dry_run(client, patch).await
+        }
+        tested => tested,
+    }
+}
+
+async fn dry_run(client: &Client, patch: &TalosConfigPatch) -> Result<(), ActionError> {
     let Some(mut stored) = object::find(client, patch).await? else {
         return object::create(client, patch, true).await.map(drop);
     };
