@@ -10,20 +10,20 @@ use ichor_crds::conditions::{READY, WAITING, machine as reason};
 use ichor_crds::{TalosCluster, TalosConfigPatch, TalosConfigPatchStatus, TalosMachine, condition};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::hash::{DefaultHasher, Hash, Hasher as _};
 
 /// A rendered configuration that a machine was found to run. The status of a machine does not name its patches.
 #[derive(Clone, Debug)]
 pub struct Verified {
-    hash: String,
-    patches: Vec<u64>,
+    configuration: u64,
+    patches: Box<[u64]>,
 }
 
 impl Verified {
     /// Takes the hash of the configuration, and the patches from which it was rendered.
     pub fn new<'a>(hash: &str, patches: impl Iterator<Item = &'a TalosConfigPatch>) -> Self {
         Self {
-            hash: hash.to_owned(),
+            configuration: short(hash),
             patches: patches.map(revision).collect(),
         }
     }
@@ -97,7 +97,7 @@ fn has_patch(seen: &Seen, patch: &TalosConfigPatch) -> bool {
         return false;
     };
     is_ready(&seen.machine)
-        && status.applied_hash.as_ref() == Some(&verified.hash)
+        && status.applied_hash.as_deref().map(short) == Some(verified.configuration)
         && verified.patches.contains(&revision(patch))
 }
 
@@ -111,9 +111,14 @@ fn label(machine: &TalosMachine) -> String {
     hostname.unwrap_or_else(|| machine.name_any())
 }
 
-/// Identifies a patch and its generation within this process. It is small, because it is kept for every machine.
+/// Identifies a patch and its generation.
 fn revision(patch: &TalosConfigPatch) -> u64 {
+    short((&patch.metadata.uid, patch.metadata.generation))
+}
+
+/// Identifies a value within this process. The result is small, because it is kept for every machine.
+fn short(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
-    (&patch.metadata.uid, patch.metadata.generation).hash(&mut hasher);
+    value.hash(&mut hasher);
     hasher.finish()
 }

@@ -1,25 +1,20 @@
 //! The objects of one kind, by name, by key, and by the fields that the API server can select.
 
+use super::digest::{Digest, digest};
 use super::keys::{Key, Kind};
 use ichor_core::Parsed;
 use kube::{CustomResourceExt, ResourceExt};
 use std::collections::{BTreeMap, HashMap};
-use std::hash::{BuildHasher, Hash, RandomState};
 use std::sync::Arc;
 
 /// A stored object.
 pub type Stored<K> = Arc<Parsed<K>>;
-
-/// Hash of a key, or of a field and its value. It needs less memory than the text. It has 128 bits and a random seed, so different texts have
-/// different hashes.
-type Digest = [u64; 2];
 
 /// The objects of one kind.
 pub(super) struct Objects<K> {
     by_name: HashMap<String, Stored<K>>,
     /// The second part of the index is the address of the object in memory, because several objects may have the same key.
     index: BTreeMap<(Digest, usize), Stored<K>>,
-    seed: RandomState,
     /// The fields that the API server can select.
     selectable: Vec<String>,
 }
@@ -29,7 +24,6 @@ impl<K: Kind> Objects<K> {
         Self {
             by_name: HashMap::new(),
             index: BTreeMap::new(),
-            seed: RandomState::new(),
             selectable: selectable::<K>(),
         }
     }
@@ -46,20 +40,20 @@ impl<K: Kind> Objects<K> {
 
     /// Returns the objects with this key.
     pub(super) fn with_key(&self, key: &Key) -> Vec<Stored<K>> {
-        self.find(self.digest(key))
+        self.find(digest(key))
     }
 
     /// Returns the objects whose field has this value; `None` if the API server cannot select the field.
     pub(super) fn with_field(&self, field: &str, value: &str) -> Option<Vec<Stored<K>>> {
         let is_known = self.selectable.iter().any(|known| known == field);
-        is_known.then(|| self.find(self.digest(&(field, value))))
+        is_known.then(|| self.find(digest((field, value))))
     }
 
     /// Inserts an object, and returns the one that had its name before.
     pub(super) fn replace(&mut self, object: Stored<K>) -> Option<Stored<K>> {
         let name = object.name_any();
         let before = self.remove(&name);
-        for digest in self.digests(&object) {
+        for digest in Self::digests(&object) {
             let entry = (digest, address(&object));
             self.index.insert(entry, Arc::clone(&object));
         }
@@ -70,7 +64,7 @@ impl<K: Kind> Objects<K> {
     /// Removes the object with this name, and returns it.
     pub(super) fn remove(&mut self, name: &str) -> Option<Stored<K>> {
         let object = self.by_name.remove(name)?;
-        for digest in self.digests(&object) {
+        for digest in Self::digests(&object) {
             self.index.remove(&(digest, address(&object)));
         }
         Some(object)
@@ -82,18 +76,12 @@ impl<K: Kind> Objects<K> {
     }
 
     /// Returns the digests of the keys and the selectable fields of an object.
-    fn digests(&self, object: &K) -> Vec<Digest> {
+    fn digests(object: &K) -> Vec<Digest> {
         let spec = K::spec_fields(object.spec());
         let status = object.status().map(K::status_fields).unwrap_or_default();
-        let fields = spec.iter().chain(&status).map(|field| self.digest(field));
+        let fields = spec.iter().chain(&status).map(digest);
         let keys = object.keys();
-        fields
-            .chain(keys.iter().map(|key| self.digest(key)))
-            .collect()
-    }
-
-    fn digest(&self, of: &impl Hash) -> Digest {
-        [0_u8, 1].map(|half| self.seed.hash_one((half, of)))
+        fields.chain(keys.iter().map(digest)).collect()
     }
 }
 

@@ -1,11 +1,12 @@
 //! Remembers what was found about machines, so that the next check of an unchanged machine is cheap.
 
+use super::digest::{Digest, digest};
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// What was found about machines, by UID.
 #[derive(Debug)]
-pub struct Memory<T>(Mutex<HashMap<String, T>>);
+pub struct Memory<T>(Mutex<HashMap<Digest, T>>);
 
 impl<T> Default for Memory<T> {
     fn default() -> Self {
@@ -16,20 +17,20 @@ impl<T> Default for Memory<T> {
 impl<T: Clone> Memory<T> {
     /// Returns what was found about a machine.
     pub fn get(&self, uid: &str) -> Option<T> {
-        self.lock().get(uid).cloned()
+        self.lock().get(&digest(uid)).cloned()
     }
 
     /// Replaces what was found about a machine.
     pub fn set(&self, uid: String, found: T) {
-        self.lock().insert(uid, found);
+        self.lock().insert(digest(uid), found);
     }
 
     /// Forgets a machine.
     pub fn forget(&self, uid: &str) {
-        self.lock().remove(uid);
+        self.lock().remove(&digest(uid));
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<String, T>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<Digest, T>> {
         // Nothing panics while the map is locked.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

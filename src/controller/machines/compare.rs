@@ -56,6 +56,7 @@ pub async fn add_upkeep(
     if let Some(rendered) = converged(facts) {
         let hash = rendered.hash().to_owned();
         let uid = facts.machine.uid().unwrap_or_default();
+        context.waiting.forget(&uid);
         context.converged.set(uid, Converged { state, hash });
     }
     let needs_dry_run = needs_dry_run(facts, &context.settings);
