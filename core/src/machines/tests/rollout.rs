@@ -1,6 +1,7 @@
 //! Tests in which order the machines of a cluster change.
 
 use super::*;
+use ichor_crds::RebootRecord;
 use std::time::Instant;
 
 const WATCHED: Trial = Trial::Watched(SETTINGS.watch);
@@ -305,5 +306,28 @@ fn the_record_of_a_worker_in_a_batch_needs_no_write_of_its_own() {
         all.read(&seen(2, "boot-1", true), second);
         all.0.record(&uuid(2), &mut status, now() + SETTINGS.settle);
         assert_eq!(status.trial, want, "{second}");
+    }
+}
+
+#[test]
+fn a_new_leader_does_not_count_a_long_drain_as_a_failure() {
+    for (what, recorded_at, is_lost) in [
+        ("still drained", None, false),
+        ("just rebooted", ago(Duration::ZERO), false),
+        ("rebooted long ago", ago(SETTINGS.overdue), true),
+    ] {
+        let mut all = Changes::new();
+        assert!(all.begin(turn(1, "a"), 0));
+        let mut first = machine(1, "worker");
+        let status = first.status.insert(TalosMachineStatus::default());
+        status.reboot = Some(RebootRecord {
+            drain_started_at: ago(SETTINGS.overdue),
+            recorded_at,
+            ..RebootRecord::default()
+        });
+        all.0.record(&uuid(1), status, now() - SETTINGS.overdue);
+        all.0 = Rollout::resumed([&first], now(), all.1);
+        assert_eq!(all.outcome("a", 0).is_some(), is_lost, "{what}");
+        assert_eq!(all.begin(turn(2, "b"), 0), is_lost, "{what}");
     }
 }

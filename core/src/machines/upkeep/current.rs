@@ -63,10 +63,11 @@ impl Current {
             repairs: trial.repairs == Some(true),
         };
         let steps = trial.started_at.iter().chain(&status.applied_at);
+        let steps = steps.chain(record(machine).and_then(|it| it.recorded_at.as_ref()));
         let earlier = steps.map(|step| elapsed(step.0, at)).min();
         let drains = record(machine).is_some_and(|it| is_active(it) && it.recorded_at.is_none());
         Some(Self {
-            earlier: earlier.unwrap_or_default(),
+            earlier: earlier.filter(|_| !drains).unwrap_or_default(),
             // The machine may have failed meanwhile. A drain changes nothing yet.
             ready_since: drains.then_some(now),
             is_rebooted: trial.boot_id.is_none(),
