@@ -64,7 +64,10 @@ async fn record_trial(context: &Context, facts: &mut Facts) -> Result<(), kube::
         let stored = facts.machine.status.clone().unwrap_or_default();
         let changed = with_trial(context, facts, stored);
         let written = status::put(&context.statuses, &facts.machine, changed).await;
-        facts.machine = written.inspect_err(|_| context.leave(&facts.machine))?;
+        if written.is_err() {
+            context.rollout(&facts.machine, |it| it.withdraw(&name));
+        }
+        facts.machine = written?;
     }
     Ok(())
 }

@@ -331,3 +331,19 @@ fn a_new_leader_does_not_count_a_long_drain_as_a_failure() {
         assert_eq!(all.begin(turn(2, "b"), 0), is_lost, "{what}");
     }
 }
+
+#[test]
+fn a_change_that_was_not_sent_proves_nothing_and_ends_no_earlier_trial() {
+    for has_earlier in [false, true] {
+        let mut all = Changes::new();
+        if has_earlier {
+            assert!(all.begin(turn(1, "a"), 0));
+        }
+        assert!(all.begin(turn(1, "b"), 5));
+        all.0.withdraw(&uuid(1));
+        assert_eq!(all.begin(turn(2, "a and b"), 5), !has_earlier);
+        assert_eq!(all.read(&seen(1, "boot-1", true), 65), Trial::Passed);
+        assert_eq!(all.outcome("b", 65), None, "{has_earlier}");
+        assert!(all.begin(turn(2, "a and b"), 65), "{has_earlier}");
+    }
+}

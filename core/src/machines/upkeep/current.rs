@@ -31,8 +31,8 @@ pub(super) struct Current {
     pub(super) ready_since: Option<Instant>,
     /// Whether a reboot would have another reason than the change, such as a request.
     is_rebooted: bool,
-    /// Whether another process began the change.
-    pub(super) is_resumed: bool,
+    /// Whether the change may not have been sent: another process began it, or its record was not stored.
+    pub(super) may_be_unsent: bool,
 }
 
 impl Current {
@@ -46,7 +46,7 @@ impl Current {
             ran_until: now,
             ready_since: Some(now),
             is_rebooted: false,
-            is_resumed: false,
+            may_be_unsent: false,
         }
     }
 
@@ -71,7 +71,7 @@ impl Current {
             // The machine may have failed meanwhile. A drain changes nothing yet.
             ready_since: drains.then_some(now),
             is_rebooted: trial.boot_id.is_none(),
-            is_resumed: true,
+            may_be_unsent: true,
             ..Self::new(turn, now)
         })
     }
@@ -92,6 +92,11 @@ impl Current {
             alone: turn.alone.then_some(true),
             repairs: turn.repairs.then_some(true),
         }
+    }
+
+    /// Whether the machine was still changing when this change began.
+    pub(super) fn follows_another(&self) -> bool {
+        self.began < self.last
     }
 
     /// Whether the change made the machine reboot.
@@ -130,7 +135,7 @@ impl Current {
             // There may be thousands.
             Some(ready) => Trial::Watched(settings.settle.saturating_sub(ready)),
             // For example, the kubelet starts with its new settings.
-            None if age(self.last) < settings.settle && !self.is_resumed => {
+            None if age(self.last) < settings.settle && !self.may_be_unsent => {
                 Trial::Watched(settings.watch)
             }
             None => Trial::Failed,

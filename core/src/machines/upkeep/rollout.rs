@@ -192,7 +192,7 @@ impl Rollout {
             self.outcomes
                 .insert(done.turn.change.clone(), Outcome::Rebooted);
             self.rebooted.insert(done.turn.machine, done.turn.change);
-        } else if !done.is_resumed {
+        } else if !done.may_be_unsent {
             // Another process may have ended before it sent the change, so only own changes are proof.
             let outcome = self.outcomes.entry(done.turn.change);
             if let Outcome::KeptRunning(number) = outcome.or_insert(Outcome::KeptRunning(0)) {
@@ -216,6 +216,14 @@ impl Rollout {
         let current = self.current.get(machine);
         if current.is_some_and(|current| current.ready_since.is_some()) {
             self.current.remove(machine);
+        }
+    }
+
+    /// Notes that a change was not sent. If an earlier change of the machine has not proved itself, others still wait for it.
+    pub fn withdraw(&mut self, machine: &str) {
+        match self.current.get_mut(machine) {
+            Some(current) if current.follows_another() => current.may_be_unsent = true,
+            _ => self.leave(machine),
         }
     }
 
