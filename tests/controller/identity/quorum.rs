@@ -186,7 +186,7 @@ async fn a_request_waits_while_the_member_of_its_machine_is_unknown() -> Result<
 }
 
 /// Record 0067, decision 3: no control plane and no worker of a cluster is reset before its shutdown is completed. Deleting the operation
-/// ends this.
+/// ends this. `spec.paused` of the cluster does not affect reclaims.
 #[tokio::test]
 async fn record_0067_no_machine_is_reset_during_a_shutdown() -> Result<()> {
     let setup = ClusterSetup {
@@ -226,8 +226,13 @@ async fn record_0067_no_machine_is_reset_during_a_shutdown() -> Result<()> {
             "{status:?}"
         );
     }
-    cluster
-        .kubectl()
+    let kubectl = cluster.kubectl();
+    let pause = json!({"spec": {"paused": true}});
+    let edited = kubectl
+        .merge("taloscluster", "stopping", &pause, &[])
+        .await?;
+    ensure!(edited.ok, "{edited:?}");
+    kubectl
         .run(&["delete", "talosoperation", "stop-it", "-n", NAMESPACE])
         .await?;
     for request in &requests {
