@@ -66,6 +66,34 @@ async fn patch(alice: &Person, events: &Api<Event>, fleet: &Fleet) -> Result<()>
     for node in nodes {
         ensure!(is_patched(node)?, "{} lacks the setting", node.name());
     }
+    check_order(nodes)
+}
+
+/// Shows when the machines got the patch. Ichor must have read the first machine again before it changed any other, and each control plane before
+/// it changed the next one.
+fn check_order(nodes: &[NodeHandle]) -> Result<()> {
+    let mut changes = Vec::new();
+    for node in nodes {
+        let mut calls = node.calls_of("ApplyConfiguration");
+        calls.retain(|call| call.request["dry_run"].as_bool() != Some(true));
+        changes.push((calls.last().context("a change")?.time, node));
+    }
+    changes.sort_by_key(|(time, _)| *time);
+    let (start, first) = *changes.first().context("a machine")?;
+    print(&format!("\n{} got the patch first.", first.name()));
+    let mut previous = (start, first);
+    for (time, node) in changes.into_iter().skip(1) {
+        let (name, seconds) = (node.name(), time.duration_since(start).as_secs_f64());
+        print(&format!("{name} got it {seconds:.1} s later."));
+        let (since, other) = if name.contains("-cp-") {
+            std::mem::replace(&mut previous, (time, node))
+        } else {
+            (start, first)
+        };
+        let reads = other.calls_of("Version");
+        let has_waited = reads.iter().any(|read| (since..time).contains(&read.time));
+        ensure!(has_waited, "{name} did not wait for {}", other.name());
+    }
     Ok(())
 }
 
