@@ -33,10 +33,11 @@ const LONG_LEASES: [(&str, &str); 3] = [
 const CAUGHT_UP: Duration = Duration::from_secs(2);
 
 /// The resources that the tests withhold from a replica.
-const WATCHED: [&str; 4] = [
+const WATCHED: [&str; 5] = [
     "/talosclusters",
     "/talosmachines",
     "/machinereclaims",
+    "/talosoperations",
     "/talosstorages",
 ];
 

@@ -15,9 +15,13 @@ pub struct Pair {
 }
 
 /// Returns the objects to which those of [`pairs`] refer. Both replicas must know them.
-pub fn known(run: u8) -> [Value; 2] {
+pub fn known(run: u8) -> [Value; 3] {
     let name = format!("known-{run}");
-    [cluster(&name, &name), machine(run, 1, &name)]
+    [
+        cluster(&name, &name),
+        machine(run, 1, &name),
+        machine(run, 12, &name),
+    ]
 }
 
 /// Returns pairs for each kind with a rule that refuses an object because of another one.
@@ -70,6 +74,7 @@ pub fn pairs(run: u8) -> Vec<Pair> {
             format!("approved machine worker-{run}-10 has the address 10.244.{run}.10"),
         ),
         ambiguous(run),
+        in_operation(run),
         pair(
             storage("first"),
             storage("second"),
@@ -99,6 +104,19 @@ pub fn ambiguous(run: u8) -> Pair {
         first: twin,
         second: object("TalosOperation", &format!("reboot-{run}"), &reboot),
         message: format!("\"{name}\": matches several machines"),
+    }
+}
+
+/// Returns an operation on a known machine, and this machine. Admission judges its approval before the API server notices that it exists.
+fn in_operation(run: u8) -> Pair {
+    let (cluster, name) = (format!("known-{run}"), format!("paused-{run}"));
+    let node = json!({"name": format!("worker-{run}-12")});
+    let reboot =
+        json!({"clusterRef": {"name": cluster}, "kind": "reboot", "node": node, "paused": true});
+    Pair {
+        first: object("TalosOperation", &name, &reboot),
+        second: machine(run, 12, &cluster),
+        message: format!("TalosOperation \"{name}\" is in progress on this machine"),
     }
 }
 
