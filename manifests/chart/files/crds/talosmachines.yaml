@@ -547,6 +547,12 @@ spec:
                     format: date-time
                     type: string
                 type: object
+              rebootedByChange:
+                description: >-
+                  ID of the last change after which the machine rebooted unexpectedly. For other
+                  machines, this change requires a reboot.
+                maxLength: 128
+                type: string
               stage:
                 description: Machine stage as reported by Talos.
                 maxLength: 32
@@ -555,6 +561,35 @@ spec:
                 description: Last observed Talos version.
                 maxLength: 64
                 type: string
+              trial:
+                description: Last change of the configuration, until the machine has remained ready with it.
+                properties:
+                  alone:
+                    description: "Whether the machine changes alone: it is the first one, is a control plane, or reboots."
+                    type: boolean
+                  bootID:
+                    description: >-
+                      Boot ID before the change. Present only while another boot would show that the
+                      change causes a reboot.
+                    maxLength: 64
+                    type: string
+                  change:
+                    description: ID of the change. It is the same for all machines that get the change.
+                    maxLength: 128
+                    type: string
+                  repairs:
+                    description: >-
+                      Whether the machine is one of several stopped control planes, which do not wait
+                      for each other.
+                    type: boolean
+                  startedAt:
+                    description: Time when the change began.
+                    format: date-time
+                    type: string
+                  wasReady:
+                    description: Whether Talos reported that the machine was ready before the change.
+                    type: boolean
+                type: object
             type: object
         required:
         - spec
