@@ -1,6 +1,6 @@
 //! Follows one machine from its change until it has remained ready. `status.trial` has everything that another process needs to continue.
 
-use super::rollout::Turn;
+use super::turn::Turn;
 use crate::machines::reboot::{Phase, is_active, record};
 use crate::machines::record::as_stored;
 use crate::machines::{Facts, Settings, Trial, rules};

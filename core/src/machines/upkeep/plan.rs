@@ -2,8 +2,8 @@
 
 use super::obstacle::{Obstacle, report_obstacle, with_health};
 use super::record::RebootPlan;
-use super::rollout::Turn;
 use super::rules::{Step, changes, has_no_vote, reboot_required, recorded, step};
+use super::turn::Turn;
 use crate::Next;
 use crate::configuration::{Rendered, Update};
 use crate::machines::hold::Hold;

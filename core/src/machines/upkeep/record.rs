@@ -2,7 +2,7 @@
 //! send the request, and only once for each boot [at-most-once].
 
 use super::obstacle::{Obstacle, report_obstacle};
-use super::rollout::Turn;
+use super::turn::Turn;
 use crate::configuration::Rendered;
 use crate::machine::Answer;
 use crate::machines::reboot::{is_active, record};

@@ -6,6 +6,7 @@
 //! not recorded, so another process begins with a single machine again.
 
 use super::current::Current;
+use super::turn::Turn;
 use super::waiting::Waiting;
 use crate::machines::reboot::Phase;
 use crate::machines::{Facts, Outcome, Settings, Trial};
@@ -19,23 +20,6 @@ use std::time::{Duration, Instant};
 const OUTCOMES_MAX: usize = 1024;
 /// Number of machines after the first one that must keep running with a change before all workers get it.
 const BATCH: usize = 21;
-
-/// A machine that changes, or is about to.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Turn {
-    /// Its name.
-    pub machine: String,
-    /// Its boot ID before the change.
-    pub boot: Option<String>,
-    /// Whether Talos reported that it is ready before the change. Without a pod network, no machine is.
-    pub was_ready: bool,
-    /// Identifies the change.
-    pub change: String,
-    /// Whether it must be the only one, because it is a control plane or reboots.
-    pub alone: bool,
-    /// Whether it may need the change to run again, and other machines wait for it. Then it waits for none of them.
-    pub repairs: bool,
-}
 
 /// The changes of the machines of one cluster.
 #[derive(Debug, Default)]

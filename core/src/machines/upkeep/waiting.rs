@@ -1,6 +1,6 @@
 //! Determines which of the machines that wait for their turn are woken.
 
-use super::rollout::Turn;
+use super::turn::Turn;
 use std::collections::BTreeSet;
 
 /// Maximum number of released workers in the queue of the reconciler. With thousands, other machines would not be read for minutes.
