@@ -5,7 +5,8 @@
 //! their most restrictive value.
 
 use ichor_crds::{
-    MachineReclaim, TalosCluster, TalosConfigPatch, TalosMachine, TalosOperation, TalosStorage,
+    MachineReclaim, REQUEST_ID, REQUESTED_BY, REQUESTED_BY_UID, TalosCluster, TalosConfigPatch,
+    TalosMachine, TalosOperation, TalosStorage,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::{Resource, ResourceExt};
@@ -20,6 +21,8 @@ use std::ops::Deref;
 pub struct Parsed<K> {
     object: K,
     complete: bool,
+    /// The request ID, after it was taken out of the annotations.
+    request_id: Option<Box<str>>,
 }
 
 /// A kind whose objects can be read partially.
@@ -43,6 +46,7 @@ impl<K> From<K> for Parsed<K> {
         Self {
             object,
             complete: true,
+            request_id: None,
         }
     }
 }
@@ -68,7 +72,24 @@ impl<K: InPart> Parsed<K> {
         Some(Self {
             object: in_part(stored)?,
             complete: false,
+            request_id: None,
         })
+    }
+
+    /// Removes the annotations that admission adds to every object, which need almost 1 kB of memory. [`Self::request_id`] still works.
+    pub fn forget_requester(&mut self) {
+        self.request_id = self.request_id().map(Box::from);
+        self.meta_mut().annotations.take_if(|annotations| {
+            for name in [REQUEST_ID, REQUESTED_BY, REQUESTED_BY_UID] {
+                annotations.remove(name);
+            }
+            annotations.is_empty()
+        });
+    }
+
+    /// Returns the ID of the last request that created the object or changed its spec.
+    pub fn request_id(&self) -> Option<&str> {
+        ichor_crds::request_id(self).or(self.request_id.as_deref())
     }
 
     /// Returns a text for error messages that explains the unreadable fields; empty if there are none.
@@ -239,5 +260,21 @@ mod tests {
         assert!(!read::<TalosConfigPatch>(&nothing).is_complete());
         assert!(!read::<TalosStorage>(&nothing).is_complete());
         assert!(Parsed::<TalosMachine>::read(&json!({"spec": 1})).is_none());
+    }
+
+    #[test]
+    fn an_object_without_its_requester_keeps_the_request_id_and_other_annotations() {
+        let id = "4c4c4544-0042-3510-8052-b4c04f463133";
+        for (annotations, left) in [
+            (json!({REQUEST_ID: id, REQUESTED_BY: "alice"}), None),
+            (json!({REQUEST_ID: id, "other": "yes"}), Some(1)),
+        ] {
+            let stored = json!({"metadata": {"name": "a", "annotations": annotations}});
+            let mut machine = Parsed::<TalosMachine>::read(&stored).expect("a name");
+            machine.forget_requester();
+            assert_eq!(machine.request_id(), Some(id));
+            let annotations = machine.metadata.annotations.as_ref();
+            assert_eq!(annotations.map(std::collections::BTreeMap::len), left);
+        }
     }
 }

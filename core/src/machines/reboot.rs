@@ -47,7 +47,7 @@ impl Phase {
 }
 
 pub(super) fn record(machine: &TalosMachine) -> Option<&RebootRecord> {
-    machine.status.as_ref()?.reboot.as_ref()
+    machine.status.as_ref()?.reboot.as_deref()
 }
 
 /// Whether Ichor drains the machine or waits for its return.

@@ -69,11 +69,11 @@ mod tests {
             entry.recorded_at.clone_from(&recorded_at);
             operation.status.get_or_insert_default().machines = vec![entry];
             let mut machine = machine("cp-1", "cp-1", "controlplane");
-            machine.status.get_or_insert_default().reboot = Some(RebootRecord {
+            machine.status.get_or_insert_default().reboot = Some(Box::new(RebootRecord {
                 drain_started_at: Some(Time(at(90))),
                 recorded_at,
                 ..RebootRecord::default()
-            });
+            }));
 
             let object = |stored: Value| serde_json::from_value(stored).expect("an object");
             let operation = object(json!(operation));

@@ -60,7 +60,7 @@ pub struct TalosMachineStatus {
     pub applied_at: Option<Time>,
     /// Reboot after a change of the configuration. It is recorded before the request is sent, and a recorded request is never sent again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reboot: Option<RebootRecord>,
+    pub reboot: Option<Box<RebootRecord>>,
     /// Last change of the configuration, until the machine has remained ready with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trial: Option<Box<TrialRecord>>,

@@ -17,6 +17,8 @@ pub trait Kind:
 {
     /// The kind in lower case, for logs and metrics.
     const NAME: &'static str;
+    /// Whether the store keeps the annotations about the requester.
+    const KEEPS_REQUESTER: bool = true;
 
     /// Returns the keys of the object.
     fn keys(&self) -> Vec<Key> {
@@ -74,6 +76,8 @@ impl Kind for TalosStorage {
 
 impl Kind for TalosMachine {
     const NAME: &'static str = "talosmachine";
+    // There may be thousands of machines, and no rule reads who created them.
+    const KEEPS_REQUESTER: bool = false;
 
     fn keys(&self) -> Vec<Key> {
         let spec = &self.spec;

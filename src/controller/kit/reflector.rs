@@ -138,6 +138,9 @@ impl<K: Kind> Reflector<K> {
                     listed.insert(object.name_any());
                 }
                 trim(&mut object);
+                if !K::KEEPS_REQUESTER {
+                    object.forget_requester();
+                }
                 // A reconciler requests another list before it reads the store. Until then, only the webhook reads it.
                 let is_for_webhook = self.number == 1 && object.is_complete();
                 let reduced = is_for_webhook.then(|| object.reduced()).flatten();

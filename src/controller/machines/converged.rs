@@ -35,7 +35,6 @@ impl Converged {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ichor_crds::RebootRecord;
 
     #[test]
     fn a_machine_is_compared_again_until_its_status_was_written() {
@@ -48,7 +47,7 @@ mod tests {
             ..TalosMachineStatus::default()
         };
         let reboots = TalosMachineStatus {
-            reboot: Some(RebootRecord::default()),
+            reboot: Some(Box::default()),
             ..applied("hash")
         };
         for (what, state, status, want) in [

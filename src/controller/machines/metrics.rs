@@ -141,9 +141,11 @@ mod tests {
         let mut machine = TalosMachine::new("a", spec);
         let mut status = TalosMachineStatus {
             node_name: node.map(str::to_owned),
-            reboot: since.map(|second| RebootRecord {
-                drain_started_at: Some(Time(at(second))),
-                ..RebootRecord::default()
+            reboot: since.map(|second| {
+                Box::new(RebootRecord {
+                    drain_started_at: Some(Time(at(second))),
+                    ..RebootRecord::default()
+                })
             }),
             ..TalosMachineStatus::default()
         };

@@ -140,7 +140,7 @@ impl Reconciler for Machines {
         if machine.status.is_none() && context.services.registrations.is_recent(name) {
             return Ok(Next::After(context.settings.watch));
         }
-        let request_id = ichor_crds::request_id(&**machine);
+        let request_id = machine.request_id();
         let span = tracing::info_span!("machine", request_id, machine = name);
         async {
             let (mut facts, connection) = Box::pin(gather::facts(context, &machine)).await?;

@@ -49,7 +49,7 @@ pub fn with_trial(
 ) -> TalosMachineStatus {
     let name = facts.machine.name_any();
     context.rollout(&facts.machine, |it| {
-        it.record(&name, &mut status, facts.now)
+        it.record(&name, &mut status, facts.now);
     });
     status
 }

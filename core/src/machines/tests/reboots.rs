@@ -11,13 +11,13 @@ use ichor_crds::{EtcdMemberView, RebootPolicy, RebootRecord};
 fn rebooting(runs: &str, wanted: &str, boot: &str) -> Facts {
     let mut facts = member(joined("worker"), runs, wanted);
     let status = facts.machine.status.get_or_insert_default();
-    status.reboot = Some(RebootRecord {
+    status.reboot = Some(Box::new(RebootRecord {
         drain_started_at: ago(Duration::from_mins(2)),
         recorded_at: ago(Duration::from_mins(1)),
         boot_id: Some(boot.to_owned()),
         cordoned: Some(true),
         ..RebootRecord::default()
-    });
+    }));
     spec(&mut facts).reboot_policy = Some(RebootPolicy::Rolling);
     facts
 }
@@ -88,10 +88,10 @@ fn a_person_must_reboot_a_machine_only_after_it_has_accepted_its_configuration()
     ] {
         let mut facts = member(joined("worker"), "", ENV);
         let rendered = update(&facts.machine, "", ENV).rendered;
-        facts.machine.status.get_or_insert_default().reboot = Some(RebootRecord {
+        facts.machine.status.get_or_insert_default().reboot = Some(Box::new(RebootRecord {
             config_hash: Some(rendered.hash().to_owned()),
             ..record
-        });
+        }));
         let required = reason::REBOOT_REQUIRED.to_owned();
         assert_eq!(outcome(&facts), (want, required), "{what}");
     }

@@ -320,11 +320,11 @@ fn a_new_leader_does_not_count_a_long_drain_as_a_failure() {
         assert!(all.begin(turn(1, "a"), 0));
         let mut first = machine(1, "worker");
         let status = first.status.insert(TalosMachineStatus::default());
-        status.reboot = Some(RebootRecord {
+        status.reboot = Some(Box::new(RebootRecord {
             drain_started_at: ago(SETTINGS.overdue),
             recorded_at,
             ..RebootRecord::default()
-        });
+        }));
         all.0.record(&uuid(1), status, now() - SETTINGS.overdue);
         all.0 = Rollout::resumed([&first], now(), all.1);
         assert_eq!(all.outcome("a", 0).is_some(), is_lost, "{what}");

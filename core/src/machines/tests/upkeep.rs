@@ -178,7 +178,7 @@ const WAITS: [(&str, Change, &str, bool, Next); 11] = [
                 config_hash: Some(hash.clone()),
                 ..RebootRecord::default()
             };
-            it.machine.status.get_or_insert_default().reboot = Some(record);
+            it.machine.status.get_or_insert_default().reboot = Some(Box::new(record));
             upkeep(it).comparison = Comparison::Update(Box::new(update));
             upkeep(it).staged = Some(hash);
         },

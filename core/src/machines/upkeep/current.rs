@@ -83,7 +83,7 @@ impl Current {
         let before = status.trial.as_ref().filter(|it| it.change == change);
         let started_at = before.and_then(|it| it.started_at.clone());
         let is_suspect =
-            self.would_explain_reboot() && !status.reboot.as_ref().is_some_and(is_active);
+            self.would_explain_reboot() && !status.reboot.as_deref().is_some_and(is_active);
         TrialRecord {
             change,
             started_at: started_at.or_else(|| Some(Time(as_stored(at)))),

@@ -204,7 +204,7 @@ fn note_staged(status: &mut TalosMachineStatus, hash: &str, boot: Option<String>
 pub fn end_reboot(facts: &Facts, settings: &Settings) -> EndPlan {
     let record = record(&facts.machine);
     let mut status = facts.machine.status.clone().unwrap_or_default();
-    status.reboot = ended(facts);
+    status.reboot = ended(facts).map(Box::new);
     let is_ready = facts.running().is_some_and(|seen| seen.is_ready);
     EndPlan {
         uncordon: record.is_some_and(|record| record.cordoned == Some(true)),

@@ -59,12 +59,12 @@ impl<C> RebootPlan<C> {
         let text = "the machine is being drained before its reboot".to_owned();
         let obstacle = Obstacle::Draining(text);
         let mut report = report_obstacle(facts, obstacle, settings);
-        report.status.reboot = Some(RebootRecord {
+        report.status.reboot = Some(Box::new(RebootRecord {
             drain_started_at: Some(Time(self.now)),
             config_hash: Some(self.configuration.hash().to_owned()),
             cordoned: Some(true),
             ..RebootRecord::default()
-        });
+        }));
         Some(report)
     }
 
@@ -84,7 +84,7 @@ impl<C> RebootPlan<C> {
         status.config_hash = Some(hash.to_owned());
         status.applied_hash = Some(hash.to_owned());
         status.applied_at = Some(Time(self.now));
-        status.reboot = Some(self.request());
+        status.reboot = Some(Box::new(self.request()));
         let text = "Ichor requests the reboot only once, and waits until the machine has rebooted";
         set_ready(&mut status, live, false, reason::REBOOTING, text, self.now);
         Some(status)
