@@ -134,6 +134,14 @@ impl SecretsBundle {
         })
     }
 
+    /// Returns the cluster ID of a bundle, or the same error as [`Self::parse`]. It is faster, because it skips the
+    /// Kubernetes CA, which is optional.
+    pub fn validate(text: &[u8]) -> Result<String, BundleError> {
+        let layout = Layout::read(text)?;
+        authority(Part::TalosApi, layout.os.as_ref())?;
+        layout.cluster_id.ok_or(BundleError::NoClusterId)
+    }
+
     /// The cluster ID, as nodes report it.
     pub fn cluster_id(&self) -> &str {
         &self.cluster_id

@@ -166,10 +166,8 @@ impl References for LiveCluster {
             return Ok(BundleLookup::NoKey);
         };
         // The controller checks repeatedly whether the CA is valid now.
-        Ok(match SecretsBundle::parse(&text) {
-            Ok(bundle) => BundleLookup::Sound {
-                cluster_id: bundle.cluster_id().to_owned(),
-            },
+        Ok(match SecretsBundle::validate(&text) {
+            Ok(cluster_id) => BundleLookup::Sound { cluster_id },
             Err(defect) => BundleLookup::Defect(defect),
         })
     }

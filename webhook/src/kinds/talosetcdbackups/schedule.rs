@@ -41,6 +41,10 @@ pub(super) fn schedule(facts: &Facts) -> Vec<FieldError> {
 /// Warns about frequent snapshots: each reads all of etcd from a control plane.
 pub(super) fn often(snapshot: &Snapshot) -> Option<String> {
     let text = &snapshot.facts.spec()?.schedule;
+    // With a single minute, snapshots are at least an hour apart.
+    if text.split_whitespace().next()?.parse::<u8>().is_ok() {
+        return None;
+    }
     let shortest = shortest_minutes(text).filter(|minutes| *minutes < OFTEN)?;
     Some(format!(
         "spec.schedule {text:?} takes a snapshot every {shortest}m; each one reads all of etcd, and the next one waits for it"
