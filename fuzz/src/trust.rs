@@ -16,7 +16,8 @@ pub fn bundle(data: &[u8]) {
     match SecretsBundle::parse(data) {
         Ok(bundle) => {
             // The debug output may appear in a log. The cluster ID is not secret.
-            let shown = format!("{bundle:?}").replace(bundle.cluster_id(), "");
+            let id = format!("{:?}", bundle.cluster_id());
+            let shown = format!("{bundle:?}").replace(&id, "");
             keeps_secrets(&shown, data);
             match bundle.os_ca(now()) {
                 Ok(ca) => match mint_client(ca, Role::Reader, now()) {
