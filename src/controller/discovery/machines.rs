@@ -127,6 +127,8 @@ async fn register(
     machine: TalosMachine,
 ) -> Result<TalosMachine, kube::Error> {
     let (name, registrations) = (machine.name_any(), &context.services.registrations);
+    // The semaphore is never closed.
+    let _permit = context.creating.acquire().await.ok();
     registrations.begin(name.clone());
     let created = Box::pin(create(context, round, machine)).await;
     created.inspect_err(|_| registrations.cancel(&name))

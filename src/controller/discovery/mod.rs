@@ -43,6 +43,9 @@ pub const NAME: &str = "discovery";
 const WORKERS: u16 = 8;
 /// Number of machines that are read and registered at the same time. Each may need a megabyte.
 const MACHINES: usize = 64;
+/// Number of TalosMachines that are created at the same time. The API server limits the concurrent requests of ServiceAccounts, to about 25 after
+/// a quiet period. Each creation waits for the webhook, whose own requests must not wait for the creations.
+const CREATIONS: usize = 16;
 /// The interval between two rounds, if the cluster has none, and the shortest one.
 const INTERVAL: Duration = Duration::from_mins(5);
 const MIN_INTERVAL: Duration = Duration::from_secs(30);
@@ -87,6 +90,8 @@ struct Context {
     connecting: Semaphore,
     /// Limits the machines that all rounds read.
     reading: Semaphore,
+    /// Limits the TalosMachines that are created at the same time.
+    creating: Semaphore,
     stop: CancellationToken,
 }
 
@@ -111,6 +116,7 @@ impl Context {
             concurrency,
             connecting: Semaphore::new(concurrency),
             reading: Semaphore::new(MACHINES),
+            creating: Semaphore::new(CREATIONS),
             stop: manager.stop(),
         }
     }
