@@ -54,7 +54,7 @@ pub struct TalosClusterSpec {
     #[schemars(length(max = 512))]
     #[x_kube(validation = Rule::new("isURL(self) && url(self).getScheme() == 'https'").message("must be an https URL such as https://10.5.0.2:6443"))]
     pub endpoint: String,
-    /// Talos version for the machines, such as v1.14.3.
+    /// Talos version that the machines should run, such as v1.14.3. It does not select the installer image.
     #[schemars(length(max = 64))]
     #[x_kube(validation = crate::rules::version("v1.14.3"))]
     pub talos_version: String,

@@ -281,7 +281,9 @@ spec:
                 - message: the secrets bundle of a cluster cannot change; create another cluster
                   rule: self == oldSelf
               talosVersion:
-                description: Talos version for the machines, such as v1.14.3.
+                description: >-
+                  Talos version that the machines should run, such as v1.14.3. It does not select
+                  the installer image.
                 maxLength: 64
                 type: string
                 x-kubernetes-validations:
