@@ -6,7 +6,7 @@ use crate::terminal::{check_output, run};
 use anyhow::{Context, Result, ensure};
 use ichor::runtime::clock;
 use ichor_ground::kubectl::CommandOutput;
-use ichor_ground::{ClusterSetup, GroundCluster};
+use ichor_ground::{ClusterSetup, GroundCluster, eventually};
 use ichor_simulator::NodeHandle;
 use ichor_talos::{ApplyMode, Dialer, DialerOptions, Talosconfig};
 use serde_json::{Value, json};
@@ -122,6 +122,17 @@ async fn a_configuration_is_compared_with_that_of_the_machine() -> Result<()> {
     check_output(&output, 0, &["secrets are not compared"])?;
     ensure!(output.out.is_empty(), "{output:?}");
 
+    // The machine keeps its installer image.
+    let kubectl = cluster.kubectl();
+    let image = "example.com/other-installer";
+    let change = json!({"spec": {"installImage": format!("{image}:v1.14.0")}});
+    let edited = kubectl
+        .merge("taloscluster", "unequal", &change, &[])
+        .await?;
+    ensure!(edited.ok, "{edited:?}");
+    let output = run(&dora, &render, "").await?;
+    ensure!(output.out == rendered.out, "{output:?}");
+
     let patch = folder.path().join("patch.yaml");
     std::fs::write(&patch, "machine: {certSANs: [a.example.com]}")?;
     let patch = patch.to_str().context("UTF-8")?;
@@ -136,16 +147,33 @@ async fn a_configuration_is_compared_with_that_of_the_machine() -> Result<()> {
     check_output(&output, 2, &["it may not change machine.token"])?;
 
     node.power_off();
+    let output = run(&dora, &render, "").await?;
+    check_output(&output, 0, &["no configuration was read", image])?;
     let output = run(&dora, &diff, "").await?;
     let address = node.address().to_string();
     check_output(&output, 2, &[&address, "port 50000"])?;
     let orphan = cluster.node("orphan-1")?.address().to_string();
     let moved = json!({"spec": {"endpoint": orphan}});
-    let kubectl = cluster.kubectl();
     let moved = kubectl.merge("talosmachine", &name, &moved, &[]).await?;
     ensure!(moved.ok, "{moved:?}");
     let output = run(&dora, &diff, "").await?;
-    check_output(&output, 2, &["is the address of another machine"])
+    check_output(&output, 2, &["is the address of another machine"])?;
+
+    // The address at which the machine was found takes precedence (record 0086).
+    let found = json!({"status": {"observedEndpoint": address, "observedEndpointFor": orphan}});
+    let flags = [
+        "--subresource=status",
+        "--as=system:serviceaccount:ichor-system:ichor-controller",
+        "--as-group=system:masters",
+    ];
+    // The controller writes this status as well.
+    eventually("the observed address to be dialled", async || {
+        let merged = kubectl.merge("talosmachine", &name, &found, &flags).await?;
+        ensure!(merged.ok, "{merged:?}");
+        let output = run(&dora, &diff, "").await?;
+        check_output(&output, 2, &[&address, "port 50000"]).map(Some)
+    })
+    .await
 }
 
 /// The API server tests the patch, but does not store it.

@@ -9,8 +9,20 @@ use ichor_machineconfig::{Config, Difference, Secrets, SecretsError, diff, prote
 use serde_json::json;
 
 /// Renders the configuration of a machine. `current` is the one that it runs, if it was read. Without `secrets`, placeholders take their
-/// place.
+/// place. Like the controller, it keeps documents that Ichor does not know [keep-unknown-documents].
 pub fn render(
+    objects: &Objects,
+    current: Option<&Config>,
+    secrets: Option<&Secrets>,
+) -> Result<Config, ConfigError> {
+    let config = render_known(objects, current, secrets)?;
+    Ok(match current {
+        Some(current) => config.keep_unknown(current),
+        None => config,
+    })
+}
+
+fn render_known(
     objects: &Objects,
     current: Option<&Config>,
     secrets: Option<&Secrets>,
@@ -39,7 +51,7 @@ pub fn compare(
     current: &Config,
     secrets: Option<&Secrets>,
 ) -> Result<Vec<Difference>, ConfigError> {
-    let rendered = render(objects, Some(current), secrets)?;
+    let rendered = render_known(objects, Some(current), secrets)?;
     let mut found = diff(current, &rendered);
     if secrets.is_none() {
         let secret = protected_changes(&rendered, &public(objects, Some(current))?);

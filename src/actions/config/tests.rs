@@ -5,7 +5,7 @@ use ichor_core::configuration::Objects;
 use ichor_crds::{
     LocalReference, TalosCluster, TalosConfigPatch, TalosMachine, TalosMachineStatus,
 };
-use ichor_machineconfig::{CONTRACTS, Secrets};
+use ichor_machineconfig::{CONTRACTS, Config, Secrets};
 use ichor_simulator::Bundle;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
@@ -124,6 +124,18 @@ fn a_machine_keeps_the_versions_that_it_runs() {
         });
         assert!(text(&objects).contains("kubelet:v1.35.4"), "{contract}");
     }
+}
+
+#[test]
+fn unknown_documents_of_a_machine_are_rendered_with_hidden_texts() {
+    let objects = objects("v1.14", "worker");
+    let text = "machine: {type: worker}\n---\n{apiVersion: v2, kind: NewConfig, password: hunter2}";
+    let current = Config::parse(text).expect("a configuration");
+    let config = render(&objects, Some(&current), None).expect("rendered");
+    assert!(config.to_yaml().contains("hunter2"));
+    let shown = redacted(&config, &objects, Some(&current)).expect("redacted");
+    assert!(shown.contains("NewConfig"), "{shown}");
+    assert!(!shown.contains("hunter2"), "{shown}");
 }
 
 #[test]

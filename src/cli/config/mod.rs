@@ -39,10 +39,17 @@ pub fn main(command: &ConfigCommand) -> ExitCode {
 async fn render(args: &RenderArgs) -> anyhow::Result<ExitCode> {
     let (objects, access) = read(&args.name, &args.common).await?;
     let secrets = access.secrets.as_ref();
-    // Without the bundle, only the machine can tell whether the user may see its configuration.
-    let current = match secrets {
-        Some(_) => None,
-        None => Some(read_current(&objects, &access).await?),
+    let current = match read_current(&objects, &access).await {
+        Ok(current) => Some(current),
+        // Without the bundle, only the machine can tell whether the user may see its configuration.
+        Err(error) if secrets.is_none() => return Err(error.into()),
+        Err(error) => {
+            let note = format!(
+                "no configuration was read from the machine, so the versions and the installer image are those of its objects: {error}"
+            );
+            writeln!(std::io::stderr(), "{}", escape_lines(&note)).ok();
+            None
+        }
     };
     let config = config::render(&objects, current.as_ref(), secrets)?;
     let text = match args.output {
