@@ -188,6 +188,10 @@ async fn an_existing_bundle_is_stored_unchanged() -> Result<()> {
     let output = create(&agnes, "unreadable", &["--bundle", "-"], &key).await?;
     check_output(&output, 1, &["has no Talos API CA"])?;
     ensure_no_secrets(&output, &own)?;
+    let partial = own.replace("etcd:", "other:");
+    let flags = ["--bundle", "-", "--bootstrap"];
+    let output = create(&agnes, "unreadable", &flags, &partial).await?;
+    check_output(&output, 1, &["has no certs.etcd.crt"])?;
     let missing = ["--bundle", "/nonexistent"];
     let output = create(&agnes, "unreadable", &missing, "").await?;
     check_output(

@@ -18,6 +18,7 @@ use crate::runtime::clock;
 use anyhow::{Context as _, anyhow};
 use ichor_certs::{SecretsBundle, bundle};
 use ichor_crds::TalosCluster;
+use ichor_machineconfig::Secrets;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client, ResourceExt as _};
 use std::path::Path;
@@ -78,6 +79,10 @@ fn new_secret(args: &CreateArgs) -> anyhow::Result<Secret> {
     };
     let text = text.with_context(|| format!("reading the secrets bundle from {source}"))?;
     SecretsBundle::parse(text.as_bytes()).with_context(|| format!("{source} cannot be used"))?;
+    // Configurations require more secrets than the access to a cluster.
+    if args.is_new() {
+        Secrets::parse(&text).with_context(|| format!("{source} cannot be used"))?;
+    }
     Ok(bundle_secret(name, namespace, &text))
 }
 
