@@ -130,6 +130,16 @@ const SHOWN: [&str; 38] = [
     "validSubnets",
 ];
 
+/// Fields below which users choose the names, and may store secrets. A name of [`SHOWN`] means nothing there.
+const FREE_FORM: [&str; 6] = [
+    "configuration",
+    "credentialProviderConfig",
+    "env",
+    "extraArgs",
+    "registries",
+    "webhook",
+];
+
 fn compare_documents(old: &Document, new: &Document, found: &mut Vec<Difference>) {
     let [before, after] = [old, new].map(|it| Some(normalize::of(it)).filter(|it| !it.is_null()));
     let mut comparison = Comparison::of(new, found);
@@ -165,9 +175,14 @@ impl Place {
     fn field(&self, key: &str) -> Self {
         Self {
             path: below(&self.path, key),
-            shown: self.shown || is_shown(key),
+            shown: self.shown || (is_shown(key) && !self.is_free_form()),
             effect: self.effect,
         }
+    }
+
+    fn is_free_form(&self) -> bool {
+        let mut names = self.path.split(['.', '[']);
+        names.any(|name| FREE_FORM.contains(&name))
     }
 
     fn item(&self, index: usize) -> Self {

@@ -93,6 +93,8 @@ fn texts_that_may_be_secret_are_hidden() {
         "machine: {files: [{path: /var/a, content: SECRET}]}",
         "machine: {registries: {config: {a: {auth: {password: SECRET}}}}}",
         "machine: {kubelet: {extraArgs: {x: SECRET}, extraConfig: {y: [SECRET]}}}",
+        "machine: {registries: {config: {image: {auth: {password: SECRET}}}}}",
+        "machine: {env: {servers: SECRET}, kubelet: {extraArgs: {servers: SECRET}}}",
         "cluster: {inlineManifests: [{name: a, contents: SECRET}]}",
         "cluster: {network: {cni: {name: custom, urls: ['https://a/?token=SECRET']}}}",
         "{apiVersion: v1alpha1, kind: ExtensionServiceConfig, name: a, environment: [TOKEN=SECRET]}",
