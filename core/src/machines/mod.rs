@@ -38,7 +38,7 @@ pub use record::{
 };
 pub use report::Report;
 pub use rivals::addresses;
-pub use rules::{is_same, is_stopped};
+pub use rules::{is_same, is_stopped, needs_edit};
 pub use status::{first_status, notices};
 pub use trial::Trial;
 pub use upkeep::{

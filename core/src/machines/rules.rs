@@ -54,6 +54,14 @@ pub fn is_stopped(facts: &Facts, settings: &Settings) -> bool {
     facts.running().is_some() && health(facts, settings).is_some()
 }
 
+/// Whether a reason remains until a person changes an object or a disk. Its rule is retried (record 0060), so the machine is not `Stalled`.
+pub fn needs_edit(why: &str) -> bool {
+    matches!(
+        why,
+        reason::CONTROL_PLANE_OVER_CAP | reason::RENDER_FAILED | reason::INSTALL_DISK_REFUSED
+    )
+}
+
 fn approval(facts: &Facts, _: &Settings) -> Option<Hold> {
     match facts.machine.spec.approval {
         Approval::Approved => None,

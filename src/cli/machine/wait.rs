@@ -6,8 +6,8 @@ use crate::cli::outcome::Outcome;
 use crate::cli::output::resource_name;
 use crate::cli::screen::{Label, Line, Screen};
 use anyhow::bail;
+use ichor_core::machines::needs_edit;
 use ichor_crds::TalosMachine;
-use ichor_crds::conditions::machine::{CONTROL_PLANE_OVER_CAP, RENDER_FAILED};
 use ichor_crds::conditions::{READY, STALLED};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Client, ResourceExt as _};
@@ -65,11 +65,9 @@ fn progress(machine: &TalosMachine) -> Option<(&Condition, Option<Outcome>)> {
     let conditions = &machine.status.as_ref()?.conditions;
     let ready = conditions.iter().find(|one| one.type_ == READY)?;
     let is_stalled = conditions.iter().any(|one| one.type_ == STALLED);
-    // The controller retries these (record 0060), so they are not `Stalled`. But they remain until an object is changed.
-    let needs_edit = [CONTROL_PLANE_OVER_CAP, RENDER_FAILED].contains(&ready.reason.as_str());
     let ended = match ready.status.as_str() {
         "True" => Some(Outcome::Done),
-        _ => (is_stalled || needs_edit).then_some(Outcome::Waiting),
+        _ => (is_stalled || needs_edit(&ready.reason)).then_some(Outcome::Waiting),
     };
     (ready.observed_generation >= machine.metadata.generation).then_some((ready, ended))
 }
@@ -85,8 +83,9 @@ mod tests {
         let waits = || Some(Some(Outcome::Waiting));
         for (kinds, ready, reason, generation, want) in [
             (retried, "False", "Installing", 2, Some(None)),
-            (retried, "False", CONTROL_PLANE_OVER_CAP, 2, waits()),
-            (retried, "False", RENDER_FAILED, 2, waits()),
+            (retried, "False", "ControlPlaneOverCap", 2, waits()),
+            (retried, "False", "RenderFailed", 2, waits()),
+            (retried, "False", "InstallDiskRefused", 2, waits()),
             (stalled, "False", "Conflict", 2, waits()),
             (
                 &["Ready"][..],
