@@ -4,6 +4,7 @@ use super::reasons::{NAME, create, objects, start};
 use super::set_spec;
 use crate::{NewCluster, common};
 use anyhow::{Result, ensure};
+use ichor_core::configuration::hash;
 use ichor_crds::conditions::machine::{
     CLUSTER_NOT_FOUND, CONVERGED, INSTALL_DISK_REFUSED, PAUSED, RENDER_FAILED,
     SECRETS_BUNDLE_UNAVAILABLE, TALOS_CLIENT_NOT_CONFIGURED,
@@ -53,6 +54,15 @@ async fn record_0060_a_machine_is_requeued_by_its_reason_and_then_not_written() 
     controller.kill_with_lease(&plane).await?;
     controller = Controller::start(&plane, &fast).await?;
     let checked = Box::pin(machine.check_steady_state(&controller)).await;
+    checked.map_err(|error| controller.explain(&error))?;
+
+    let other = fast
+        .with("--machine-probe-interval", "2ms")
+        .with("--machine-concurrency", "3")
+        .with("--machine-settle-time", "2s");
+    controller.kill_with_lease(&plane).await?;
+    controller = Controller::start(&plane, &other).await?;
+    let checked = Box::pin(machine.check_same_configuration(&controller)).await;
     checked.map_err(|error| controller.explain(&error))
 }
 
@@ -150,6 +160,17 @@ impl OnlyMachine {
         let after = cluster.stored(node).await?;
         let is_unchanged = after.resource_version() == before.resource_version();
         ensure!(is_unchanged, "{before:?} became {after:?}");
+        ensure_eq!(cluster.calls("ApplyConfiguration"), [1]);
+        Ok(())
+    }
+
+    /// Checks that a new process with other flags renders the text that the machine runs [same-input-same-bytes].
+    async fn check_same_configuration(&self, controller: &Controller) -> Result<()> {
+        let Self { cluster, node, .. } = self;
+        wait_for_requeues(controller, BATCH).await?;
+        cluster.gets_reason(node, CONVERGED).await?;
+        let status = cluster.stored(node).await?.status.unwrap_or_default();
+        ensure_eq!(status.config_hash, node.config().as_deref().map(hash));
         ensure_eq!(cluster.calls("ApplyConfiguration"), [1]);
         Ok(())
     }
