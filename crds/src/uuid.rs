@@ -13,9 +13,8 @@ pub struct SystemUuid([u8; 16]);
 pub struct UuidError(String);
 
 /// Default values of vendors that many boards share (talos#8804, omni#1241) [distrust-shared-uuids].
-const FILLERS: [&str; 3] = [
+const FILLERS: [&str; 2] = [
     "03000200-0400-0500-0006-000700080009",
-    "00020003-0004-0005-0006-000700080009",
     "12345678-1234-5678-90ab-cddeefaabbcc",
 ];
 
@@ -37,7 +36,9 @@ impl SystemUuid {
 
     /// Whether the UUID identifies a board. All zeros, all F and default values of vendors do not.
     pub fn is_distinctive(self) -> bool {
-        let filler = FILLERS.iter().any(|text| text.parse() == Ok(self));
+        let filler = FILLERS
+            .iter()
+            .any(|text| text.parse::<Self>().is_ok_and(|it| self.same_board(it)));
         !filler && self.0 != [0; 16] && self.0 != [0xff; 16]
     }
 }
@@ -126,6 +127,9 @@ mod tests {
             ("00000000-0000-0000-0000-000000000000", false),
             ("ffffffff-ffff-ffff-ffff-ffffffffffff", false),
             ("03000200-0400-0500-0006-000700080009", false),
+            ("00020003-0004-0005-0006-000700080009", false),
+            ("12345678-1234-5678-90ab-cddeefaabbcc", false),
+            ("78563412-3412-7856-90ab-cddeefaabbcc", false),
             ("4c4c4544-0042-3510-8052-b4c04f463133", true),
         ] {
             assert_eq!(uuid(text).is_distinctive(), distinctive, "{text}");
