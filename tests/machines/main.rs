@@ -171,6 +171,17 @@ async fn event(object: &str, reason: &str) -> Result<String> {
     written.await.map_err(|error| controller.explain(&error))
 }
 
+/// Waits until a series that an alert uses is above zero.
+async fn metric(series: &str) -> Result<()> {
+    let controller = &ground().await?.controller;
+    eventually(series, async || {
+        let (_, metrics) = controller.get("/metrics").await?;
+        let value = metrics.lines().find_map(|line| line.strip_prefix(series));
+        Ok(value.is_some_and(|it| it.trim() != "0").then_some(()))
+    })
+    .await
+}
+
 fn machine(cluster: &str, node: &NodeHandle) -> Value {
     let uuid = node.uuid().to_lowercase();
     let is_control_plane = node.name().contains("cp");
@@ -245,6 +256,7 @@ async fn approve_with_slow_promotion(cluster: &NewCluster) -> Result<()> {
     })
     .await?;
     ensure_eq!(learner.reason.as_str(), JOINING);
+    metric(r#"ichor_machine_wait_seconds{reason="Joining",joined="false"}"#).await?;
     for node in cluster.fleet.nodes() {
         node.hold_promotion(false);
     }
@@ -280,6 +292,7 @@ async fn a_lost_bootstrap_is_sent_again_only_on_request() -> Result<()> {
     })
     .await?;
     ensure_eq!(cluster.calls("Bootstrap"), [1]);
+    metric(r#"ichor_clusters{reason="BootstrapLost"}"#).await?;
 
     node.set_etcd_files(true);
     let change = json!({"metadata": {"annotations": {RETRY: "true"}}});

@@ -63,6 +63,9 @@ async fn check_outputs(cluster: &NewCluster, machine: &str) -> Result<()> {
     let kinds = "talosclusters,talosmachines,events";
     let objects = ["get", kinds, "-n", NAMESPACE, "-o", "yaml"];
     let objects = ground.plane.kubectl().run(&objects).await?;
+    let statuses = "jsonpath={.items[*].status}";
+    let patches = ["get", "talosconfigpatches", "-n", NAMESPACE, "-o", statuses];
+    let patches = ground.plane.kubectl().run(&patches).await?;
     let (_, metrics) = ground.controller.get("/metrics").await?;
     let machine = cluster.machines.get(machine).await?;
     let admin = ground.plane.client().await?;
@@ -70,6 +73,7 @@ async fn check_outputs(cluster: &NewCluster, machine: &str) -> Result<()> {
     let shown = shown.lines().join("\n");
     for (place, text) in [
         ("statuses and Events", &objects),
+        ("the statuses of patches", &patches),
         ("the controller's log", &ground.controller.log()),
         ("the metrics", &metrics),
         ("the view of the machine", &shown),

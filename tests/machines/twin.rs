@@ -1,6 +1,6 @@
 //! Tests that another machine with the identity of a member gets nothing.
 
-use super::{NewCluster, event, ground};
+use super::{NewCluster, event, ground, metric};
 use anyhow::{Result, ensure};
 use ichor_core::discovery::{DISCOVER_NOW, Reason};
 use ichor_crds::conditions::machine::CURRENT_CONFIG_UNAVAILABLE;
@@ -40,6 +40,7 @@ async fn record_0086_a_twin_gets_nothing_and_the_member_keeps_its_address() -> R
     discover(&cluster, &twin).await?;
     let text = event("twin", Reason::Conflict.as_str()).await?;
     ensure!(text.contains(&twin), "{text}");
+    metric(r#"ichor_discovery_reported_addresses{reason="Conflict"}"#).await?;
 
     // Now only the twin answers.
     member.power_off();
