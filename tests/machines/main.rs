@@ -228,6 +228,10 @@ async fn machines_approved_in_the_same_second_all_join_with_one_bootstrap() -> R
     ensure_eq!(worker.calls_of("ApplyConfiguration").len(), 1);
     let change = json!({"spec": {"maintenanceFingerprint": worker.fingerprint()}});
     let name = worker.uuid().to_lowercase();
+    // The person sees its present disks, although discovery does not cover its address.
+    let status = cluster.machines.get(&name).await?.status;
+    let hardware = status.and_then(|it| it.hardware).context("no hardware")?;
+    ensure_eq!(hardware.disks.len(), worker.disks().len());
     let approved = kubectl.merge("talosmachine", &name, &change, &[]).await?;
     ensure!(approved.ok, "{approved:?}");
     cluster.joined().await?;

@@ -9,8 +9,8 @@ use crate::machine::ReadFailure;
 use crate::operation::{is_over, may_act_on};
 use crate::reclaim::CompetingReclaim;
 use ichor_crds::{
-    MachineIdentity, MachineReclaim, MachineRole, NodeAddress, TalosCluster, TalosMachine,
-    TalosOperation, node_name,
+    Hardware, MachineIdentity, MachineReclaim, MachineRole, NodeAddress, TalosCluster,
+    TalosMachine, TalosOperation, node_name,
 };
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -132,6 +132,8 @@ pub struct Waiting {
     pub boot_id: Option<String>,
     /// Version of Talos; empty if the machine does not report it.
     pub talos_version: String,
+    /// Board, disks and links, as in a status.
+    pub hardware: Hardware,
     /// Its disks.
     pub disks: Vec<Disk>,
 }

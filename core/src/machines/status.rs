@@ -122,6 +122,8 @@ fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
             status.stage = Some(MAINTENANCE.to_owned());
             status.talos_version = field(&seen.talos_version, 64);
             status.maintenance_fingerprint = Some(seen.fingerprint.clone());
+            // A person confirms a disk together with the fingerprint, so both are from the same reading.
+            status.hardware = Some(seen.hardware.clone());
             status.kubernetes_version = None;
         }
         Reading::Running(seen) => {

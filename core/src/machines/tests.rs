@@ -109,6 +109,7 @@ fn in_maintenance(number: u8) -> Reading {
         fingerprint: PIN.to_owned(),
         boot_id: Some("boot-1".to_owned()),
         talos_version: "v1.13.2".to_owned(),
+        hardware: ichor_crds::Hardware::default(),
         disks: vec![disk("/dev/sda"), disk("/dev/sdb")],
     }))
 }

@@ -307,6 +307,7 @@ fn in_maintenance(seen: &Maintenance) -> Reading {
         fingerprint: seen.fingerprint.clone(),
         boot_id: seen.boot_id.clone(),
         talos_version: seen.talos_version.clone(),
+        hardware: seen.hardware.clone(),
         disks: seen.disks.clone(),
     }))
 }
