@@ -11,6 +11,7 @@ use ichor_simulator::{ClusterSpec, Fleet, FleetSpec, NodeHandle, NodeSpec, Subne
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 use std::net::SocketAddr;
+use std::time::Instant;
 use tokio::net::TcpSocket;
 
 /// The host names of the machines. Those with "cp" become control planes.
@@ -18,6 +19,7 @@ const HOSTS: [&str; 4] = ["edge-cp-1", "edge-cp-2", "edge-cp-3", "edge-worker-1"
 
 /// Runs the steps, and fails at the first one with an unexpected result. The machines run until the returned fleet is dropped.
 pub(crate) async fn run(alice: &Person, plane: &ControlPlane) -> Result<Fleet> {
+    let begun = Instant::now();
     let subnet = Subnet::claim()?;
     // The socket refuses connections until the cluster has a Kubernetes API. A cluster whose API answers gets no Bootstrap.
     let socket = TcpSocket::new_v4()?;
@@ -71,6 +73,9 @@ pub(crate) async fn run(alice: &Person, plane: &ControlPlane) -> Result<Fleet> {
     print(
         "\nThe cluster has three control planes and a worker. Its machines got exactly one Bootstrap.",
     );
+    let took = begun.elapsed().as_secs();
+    print(&format!("This took {took} s."));
+    ensure!(took < 60, "the new cluster took a minute or more");
     let ca = fleet.secrets("edge")?.kubernetes_ca()?;
     kubernetes::serve(socket.listen(64)?, &ca, plane)?;
     let kubeconfig = kubernetes::kubeconfig(&ca, endpoint, plane.folder())?;
