@@ -107,6 +107,15 @@ pub fn stable_selector(disk: &Disk, disks: &[Disk]) -> Option<BTreeMap<String, S
     })
 }
 
+/// Whether `install` names a disk by something that no other disk has, also after a reboot or a change of the hardware.
+pub fn is_pinned(install: &Install) -> bool {
+    if let Some(path) = &install.disk {
+        return path.starts_with("/dev/disk/by-id/");
+    }
+    let mut selector = install.disk_selector.iter().flatten();
+    selector.any(|(key, value)| matches!(key.as_str(), "serial" | "wwid") && is_literal(value))
+}
+
 /// Whether a selector can contain the text. It has no wildcard, and it was stored without escapes and complete.
 fn is_literal(text: &str) -> bool {
     !text.is_empty() && !text.contains(['*', '\\', '…', char::REPLACEMENT_CHARACTER])

@@ -46,11 +46,20 @@ pub struct NotApprovable(String);
 
 impl Approval {
     /// The name by which a person confirms the disk, with its kind. The path may be that of another disk after a reboot, so it is used only if
-    /// there is no other name.
+    /// the disk is not selected by another name. Several disks may have the same serial number.
     pub fn disk_name(&self) -> (&'static str, &str) {
+        let install = self.spec.install.as_ref();
+        let selector = install.and_then(|install| install.disk_selector.as_ref());
+        let selects = |key: &str| selector.is_none_or(|selector| selector.contains_key(key));
         let names = [
-            ("serial number", self.disk.serial.as_deref()),
-            ("WWID", self.disk.wwid.as_deref()),
+            (
+                "serial number",
+                self.disk.serial.as_deref().filter(|_| selects("serial")),
+            ),
+            (
+                "WWID",
+                self.disk.wwid.as_deref().filter(|_| selects("wwid")),
+            ),
         ];
         let mut names = names.into_iter();
         names
@@ -158,17 +167,15 @@ impl ApprovalRequest {
         stored: Option<Install>,
         all: &'a [Disk],
     ) -> Result<(&'a Disk, Install), String> {
-        let is_stable = |install: &Install| {
-            let path = install.disk.as_ref();
-            path.is_none_or(|path| path.starts_with("/dev/disk/by-id/"))
-        };
         let disk = match (&self.disk, &stored) {
             (Some(name), _) => named(name, all)?,
             (None, Some(install)) => disks::select(install, all)?,
             (None, None) => only_usable(all)?,
         };
         match stored {
-            Some(install) if self.disk.is_none() && is_stable(&install) => Ok((disk, install)),
+            Some(install) if self.disk.is_none() && disks::is_pinned(&install) => {
+                Ok((disk, install))
+            }
             stored => {
                 let selector = disks::stable_selector(disk, all).ok_or_else(|| {
                     format!(

@@ -185,11 +185,41 @@ fn what_is_missing_or_ambiguous_is_named() {
     assert_eq!(json!(selector), json!({"wwid": "naa.2"}));
 }
 
+/// [one-certain-disk]
+#[test]
+fn the_confirmed_disk_is_pinned_and_named_by_what_only_it_has() {
+    let (kind, serial) = (json!({"type": "hdd"}), json!({"serial": "S1"}));
+    let (wwid, size) = (json!({"wwid": "naa.1"}), json!({"size": "1000"}));
+    let pattern = json!({"serial": "*1"});
+    for (stored, own, other_wwid, want, name) in [
+        (&kind, "S1", "naa.2", &serial, "S1"),
+        (&pattern, "S1", "naa.2", &serial, "S1"),
+        (&wwid, "S1", "naa.2", &wwid, "naa.1"),
+        // It is no UTF-8.
+        (&kind, "S\u{fffd}", "naa.2", &wwid, "naa.1"),
+        // The other disk has the same one.
+        (&kind, "S2", "naa.2", &wwid, "naa.1"),
+        (&kind, "S2", "naa.1", &size, "/dev/sda"),
+    ] {
+        let seen = machine(&json!({
+            "spec": {"install": {"diskSelector": stored}},
+            "status": {"hardware": {"disks": [
+                {"path": "/dev/sda", "transport": "sata", "size": 1000, "serial": own, "wwid": "naa.1", "rotational": true},
+                {"path": "/dev/sdb", "transport": "sata", "size": 2000, "serial": "S2", "wwid": other_wwid},
+            ]}},
+        }));
+        let approval = worker().plan(&seen).expect("an approval");
+        assert_eq!(approval.disk_name().1, name, "{stored} {own}");
+        let install = json!(approval.spec.install);
+        assert_eq!(&install["diskSelector"], want, "{stored} {own}");
+    }
+}
+
 /// A new certificate needs a new approval [pin-maintenance-certificate]. Until the machine has its configuration, the rest can be corrected.
 #[test]
 fn an_approval_can_be_renewed_or_corrected() {
     let approved = json!({"spec": {
-        "approval": "Approved", "role": "worker", "install": {"diskSelector": {"serial": "S*"}},
+        "approval": "Approved", "role": "worker", "install": {"diskSelector": {"serial": "S1"}},
         "maintenanceFingerprint": "6MyYvGEYNLhaDCqSeI9zIZPmSsO3a7hQnaMsmcjM2aU=",
     }});
     let seen = machine(&approved);

@@ -2,7 +2,7 @@
 
 use super::wait::until_ready;
 use crate::actions::approval::{self, Approval, ApprovalRequest, Installation, hardware_rows};
-use crate::actions::rows::{Row, row};
+use crate::actions::rows::{Row, row, visible};
 use crate::actions::text::{WIDTH, ichor_command, lay_out};
 use crate::cli::answers::Answers;
 use crate::cli::connect::KubeArgs;
@@ -242,6 +242,9 @@ impl Dialogue {
         self.screen.print(&[Line::Plain(format!("\n{text}"))])?;
         if is_disk_named {
             return Ok(None);
+        }
+        if !disks.contains(name) {
+            self.show(&[row(kind, visible(name))])?;
         }
         let question = format!("Type the {kind} of this disk: ");
         let wrong = format!("this is not the {kind} of the disk");
