@@ -3,14 +3,14 @@
 use super::error::{ActionError, bounded};
 use super::object;
 use ichor_core::Parsed;
-use ichor_core::discovery::{DISCOVER_NOW, ENDPOINT};
+use ichor_core::discovery::{DISCOVER_NOW, ENDPOINT, Reason};
 use ichor_crds::{Approval, MachineRole, NodeAddress, TalosCluster, TalosMachine, YES};
 use k8s_openapi::api::core::v1::Event;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{ListParams, Patch};
 use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 
 /// The result of a discovery.
 #[derive(Debug)]
@@ -69,8 +69,13 @@ fn notes(events: &[Event], machines: &[Parsed<TalosMachine>]) -> Vec<String> {
     let current = machines
         .iter()
         .filter(|machine| machine.spec.approval != Approval::Rejected);
-    let current: HashSet<NodeAddress> = current
-        .filter_map(|machine| machine.dial_endpoint()?.parse().ok())
+    let current: HashMap<NodeAddress, &Parsed<TalosMachine>> = current
+        .filter_map(|machine| {
+            Some((
+                machine.dial_endpoint()?.parse::<NodeAddress>().ok()?,
+                machine,
+            ))
+        })
         .collect();
     let mut latest: BTreeMap<NodeAddress, &Event> = BTreeMap::new();
     for event in events {
@@ -83,9 +88,24 @@ fn notes(events: &[Event], machines: &[Parsed<TalosMachine>]) -> Vec<String> {
             *known = event;
         }
     }
-    latest.retain(|address, _| !current.contains(address));
+    latest.retain(|address, event| {
+        current
+            .get(address)
+            .is_none_or(|machine| contradicts(event, machine))
+    });
     let notes = latest.into_values();
     notes.filter_map(|event| event.message.clone()).collect()
+}
+
+/// Whether an Event reports another machine at the address where a pending machine was registered. Only approved machines report this in their
+/// status. If the machine was created, edited or followed since then, the conflict may be over.
+fn contradicts(event: &Event, machine: &TalosMachine) -> bool {
+    let meta = &machine.metadata;
+    event.reason.as_deref() == Some(Reason::Conflict.as_str())
+        && !machine.is_approved()
+        && meta.generation == Some(1)
+        && machine.dial_endpoint() == machine.spec.endpoint.as_deref()
+        && time(event) > meta.creation_timestamp.as_ref().map(|at| at.0)
 }
 
 /// The time of an Event, or of its last repetition.
@@ -114,10 +134,26 @@ mod tests {
 
     fn machine(address: &str, approval: &str) -> Parsed<TalosMachine> {
         let machine = json!({
-            "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosMachine", "metadata": {"name": address},
+            "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosMachine",
+            "metadata": {"name": address, "generation": 1, "creationTimestamp": "2026-12-01T12:10:00Z"},
             "spec": {"approval": approval, "identity": {"uuid": address}, "endpoint": address},
         });
         Parsed::read(&machine).expect("a machine")
+    }
+
+    #[test]
+    fn a_conflict_at_the_address_of_a_pending_machine_is_shown() {
+        for (reason, minute, approval, want) in [
+            ("Conflict", 11, "Pending", 1),
+            ("Conflict", 9, "Pending", 0),
+            ("Conflict", 11, "Approved", 0),
+            ("Orphan", 11, "Pending", 0),
+        ] {
+            let mut event = event("10.5.0.7", minute, None, "note");
+            event.reason = Some(reason.to_owned());
+            let shown = notes(&[event], &[machine("10.5.0.7", approval)]);
+            assert_eq!(shown.len(), want, "{reason} {minute} {approval}");
+        }
     }
 
     #[test]
