@@ -4,10 +4,14 @@ use crate::clusters::bind;
 use crate::common::{alice, ichor, world};
 use crate::terminal::{check_order, check_output, run};
 use anyhow::{Context, Result, ensure};
+use ichor::actions::approval::{self, ApprovalRequest};
+use ichor::actions::error::ActionError;
+use ichor_crds::{MachineRole, TalosMachine};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::kubectl::CommandOutput;
 use ichor_ground::{ClusterSetup, Kubectl};
 use ichor_simulator::StartMode;
+use kube::Api;
 use serde_json::{Value, json};
 use tokio::process::Command;
 
@@ -154,6 +158,45 @@ async fn a_script_gives_the_whole_fingerprint_and_the_disk() -> Result<()> {
     check_output(&output, 1, &["cannot be revoked without the annotation"])
 }
 
+/// [approve-what-was-shown]: the status changes while a person types.
+#[tokio::test]
+async fn only_the_certificate_and_the_disk_that_were_shown_are_approved() -> Result<()> {
+    let uuid = "5c1f0000-0042-3510-8052-b4c04f463105";
+    pending(uuid, &["S1"]).await?;
+    let client = world().await?.plane.client().await?;
+    let machines: Api<TalosMachine> = Api::namespaced(client.clone(), NAMESPACE);
+    let shown = Box::new(machines.get(uuid).await?);
+    let request = ApprovalRequest {
+        role: Some(MachineRole::Worker),
+        ..ApprovalRequest::default()
+    };
+    let confirmed = request.plan(&shown)?;
+    let other = "6MyYvGEYNLhaDCqSeI9zIZPmSsO3a7hQnaMsmcjM2aU=";
+    for (fingerprint, serial, want) in [
+        (other, "S1", "Pending"),
+        (PRINT, "S2", "Pending"),
+        (PRINT, "S1", "Approved"),
+    ] {
+        let mut disk = confirmed.disk.clone();
+        disk.serial = Some(serial.to_owned());
+        let status = json!({"maintenanceFingerprint": fingerprint, "hardware": {"disks": [disk]}});
+        set_status("talosmachine", uuid, &json!({"status": status})).await?;
+        let written = Box::pin(approval::approve(&client, &shown, &request, &confirmed));
+        let error = written.await.err();
+        ensure!(
+            matches!(error, None | Some(ActionError::Changed(_))),
+            "{error:?}"
+        );
+        let stored = spec(uuid).await?;
+        ensure!(
+            stored["approval"] == want,
+            "{fingerprint} {serial}: {stored}"
+        );
+    }
+    ensure!(spec(uuid).await?["maintenanceFingerprint"] == PRINT);
+    Ok(())
+}
+
 /// [one-certain-disk]: volumes may be on other disks.
 #[tokio::test]
 async fn disks_for_volumes_are_shown_before_an_approval() -> Result<()> {
@@ -222,6 +265,8 @@ async fn an_added_address_is_probed_at_once() -> Result<()> {
         adjust: |node| {
             if node.name.ends_with("orphan-1") {
                 node.mode = StartMode::Maintenance;
+                // U+FFFD is sent as a byte that is no UTF-8.
+                node.serial = Some("SN\u{fffd}1".to_owned());
             }
         },
         ..ClusterSetup::new("sought")
@@ -262,6 +307,10 @@ async fn an_added_address_is_probed_at_once() -> Result<()> {
     let output = run(&alice, &add, "").await?;
     let reclaim = format!("ichor machine reclaim {orphan} --cluster sought");
     check_order(&output, &["warning", "has no TalosMachine", &reclaim])?;
+    let about = "--field-selector=involvedObject.name=sought,reason=Orphan";
+    let get = ["get", "events", "-n", NAMESPACE, about, "-o", "json"];
+    let events = cluster.kubectl().run(&get).await?;
+    ensure!(events.contains(&reclaim), "{events}");
 
     // Ichor did not create this cluster, so a person has to configure the machine.
     let disks = node.disks();

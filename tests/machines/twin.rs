@@ -5,7 +5,7 @@ use anyhow::{Result, ensure};
 use ichor_core::discovery::{DISCOVER_NOW, Reason};
 use ichor_crds::conditions::machine::CURRENT_CONFIG_UNAVAILABLE;
 use ichor_ground::{ensure_eq, eventually};
-use ichor_simulator::Subnet;
+use ichor_simulator::{ClusterSpec, Fleet, FleetSpec, NodeSpec, Role, Subnet};
 use kube::ResourceExt as _;
 use serde_json::json;
 
@@ -53,5 +53,27 @@ async fn record_0086_a_twin_gets_nothing_and_the_member_keeps_its_address() -> R
     member.power_on();
     cluster.joined().await?;
     ensure_eq!(cluster.calls("ApplyConfiguration"), [1, 0]);
+    Box::pin(check_foreign(&cluster)).await
+}
+
+/// A machine of an unknown cluster is reported, and gets no TalosMachine (record 0136, amendment).
+async fn check_foreign(cluster: &NewCluster) -> Result<()> {
+    let subnet = Subnet::claim()?;
+    let address = subnet.address(1).to_string();
+    let node = NodeSpec::member("foreign-cp", &address, "foreign", Role::ControlPlane)?;
+    let fleet = Fleet::start(FleetSpec {
+        clusters: vec![ClusterSpec {
+            name: "foreign".to_owned(),
+            ..ClusterSpec::default()
+        }],
+        nodes: vec![node],
+        ..FleetSpec::default()
+    });
+    let fleet = fleet.await?;
+    discover(cluster, &address).await?;
+    let text = event(cluster.name, Reason::AlreadyConfigured.as_str()).await?;
+    ensure!(text.contains(&format!("{address} --talosconfig")), "{text}");
+    let name = fleet.node("foreign-cp")?.uuid().to_lowercase();
+    ensure!(cluster.machines.get_opt(&name).await?.is_none());
     Ok(())
 }

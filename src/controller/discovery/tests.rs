@@ -288,6 +288,16 @@ async fn a_twin_does_not_replace_a_machine_that_was_just_registered() {
     ground.round().await.expect("a round");
     assert_eq!(ground.server.state().events, ["Conflict"]);
     assert_eq!(ground.server.status(&first), Value::Null);
+
+    // The Event is repeated after half an hour, and not in every round.
+    ground.server.state().request_round();
+    ground.round().await.expect("a round");
+    assert_eq!(ground.server.state().events, ["Conflict"]);
+    let earlier = clock::monotonic().checked_sub(Duration::from_mins(30));
+    let (history, reason) = (&ground.context.history, discovery::Reason::Conflict);
+    history.report("prod", twin.address(), reason, earlier.expect("a time"));
+    ground.round().await.expect("a round");
+    assert_eq!(ground.server.state().events, ["Conflict"; 2]);
 }
 
 #[tokio::test]
@@ -328,6 +338,20 @@ async fn a_requested_round_covers_the_present_addresses() {
     let round = steps(&ground.context, "prod", outdated).await;
     round.expect("a round");
     assert!(ground.server.status(node).is_object());
+}
+
+#[tokio::test]
+async fn record_0086_a_pending_machine_is_followed_to_its_new_address() {
+    let ground = Ground::start(1).await;
+    let node = &ground.fleet.nodes()[0];
+    ground.server.register(node);
+    let (old, new) = (node.address(), ground.subnet.address(9));
+    node.move_to(new).await.expect("a new address");
+    ground.server.probe(&[new]);
+    ground.round().await.expect("a round");
+    let status = ground.server.status(node);
+    assert_eq!(status["observedEndpoint"], json!(new));
+    assert_eq!(status["observedEndpointFor"], json!(old));
 }
 
 #[derive(Parser)]
