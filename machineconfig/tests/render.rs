@@ -110,6 +110,28 @@ fn the_same_objects_give_the_same_bytes_in_every_release() {
     );
 }
 
+/// The same for every contract and role, also with defaults, DHCP, and the stable name of a disk. A new contract gets a
+/// hash of its own.
+#[test]
+fn every_contract_and_role_keeps_its_bytes() {
+    let mut hash = Sha256::new();
+    for contract in &CONTRACTS[..6] {
+        for role in ROLES {
+            let usual = Objects::new(contract, role)
+                .cluster(json!({"cni": {"provider": "none"}, "network": {"podCIDRs": ["10.1.0.0/16"]}}))
+                .machine(json!({"network": {"interface": MAC}, "install": {"disk": "/dev/disk/by-id/ata-1"}}));
+            for objects in &[
+                Objects::new(contract, role),
+                usual,
+                complete(contract, role),
+            ] {
+                hash.update(objects.render().unwrap().to_yaml());
+            }
+        }
+    }
+    assert_eq!(format!("{:.16x}", hash.finalize()), "0000000000000000");
+}
+
 #[test]
 fn a_worker_gets_no_key_of_a_ca() {
     for contract in CONTRACTS {
