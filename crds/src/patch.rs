@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
     shortname = "tcp",
     category = "ichor",
     derive = "PartialEq",
-    doc = "A patch of the machine configuration that Ichor renders for the target machines of a cluster. Patches are applied by priority, then by name. A patch can give root access to these machines. This version of Ichor does not change the machines of existing clusters, whose TalosCluster has no bootstrap: true.",
+    doc = "A patch of the machine configuration that Ichor renders for the target machines of a cluster. Patches are applied by priority, then by name. A patch can give root access to these machines. It has no effect in an existing cluster, whose TalosCluster does not have bootstrap: true.",
     printcolumn(
         name = "Cluster",
         type_ = "string",

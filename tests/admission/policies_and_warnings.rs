@@ -274,9 +274,9 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     ),
     (
         "TalosConfigPatch",
-        "no_controller",
+        "existing_cluster",
         "on create, and on every change of the spec, unless the cluster has bootstrap: true",
-        "this version of Ichor has no controller for TalosConfigPatch in existing clusters: a patch changes machines only if their TalosCluster has bootstrap: true",
+        "a TalosConfigPatch has no effect in an existing cluster: it changes machines only if their TalosCluster has bootstrap: true",
     ),
     (
         "TalosConfigPatch",
@@ -354,7 +354,7 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
         "TalosStorage",
         "existing_cluster",
         "on create, and on every change of the spec, unless the cluster has bootstrap: true",
-        "this version of Ichor has no controller for new volumes in existing clusters: machines get volumes only if their TalosCluster has bootstrap: true",
+        "a TalosStorage has no effect in an existing cluster: machines get volumes only if their TalosCluster has bootstrap: true",
     ),
     (
         "TalosStorage",

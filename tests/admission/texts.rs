@@ -70,11 +70,10 @@ fn kinds_without_a_controller_have_a_warning_and_a_note_in_the_crd() -> Result<(
         let schema = crd.spec.versions[0].schema.as_ref();
         let schema = schema.and_then(|schema| schema.open_api_v3_schema.as_ref());
         let text = schema.and_then(|schema| schema.description.as_deref());
-        let text = text.with_context(|| format!("{file} has no description"))?;
-        // A kind that has a controller may still have no effect in existing clusters.
-        let is_general = |note: &str| !note.contains("existing clusters");
-        let described = text.contains("This version of Ichor does not ") && is_general(text);
-        let mut warnings = WARNINGS.iter().filter(|row| is_general(row.3));
+        let described = text
+            .with_context(|| format!("{file} has no description"))?
+            .contains("This version of Ichor does not ");
+        let mut warnings = WARNINGS.iter();
         let warned = warnings.any(|row| row.0 == kind && row.1 == "no_controller");
         let without = !reconciled.contains(kind);
         ensure!(warned == without, "{kind}: warning {warned}");

@@ -38,14 +38,17 @@ impl TestResponse {
         }
     }
 
-    /// Asserts that the request was allowed with `want` in a warning. If `want` is empty, only the warning about the
-    /// missing controller may occur.
+    /// Asserts that the request was allowed with `want` in a warning. If `want` is empty, only the warning about a
+    /// missing controller or an existing cluster may occur.
     #[track_caller]
     pub(crate) fn check_warning(&self, want: &str) {
         assert!(self.allowed, "refused: {}", self.message);
         let response = if want.is_empty() {
             let mut warnings = self.warnings.iter();
-            warnings.all(|warning| warning.contains("has no controller for"))
+            warnings.all(|warning| {
+                warning.contains("has no controller for")
+                    || warning.contains("has no effect in an existing cluster")
+            })
         } else {
             self.warnings.iter().any(|warning| warning.contains(want))
         };

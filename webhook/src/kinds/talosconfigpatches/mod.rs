@@ -29,7 +29,7 @@ impl AdmissionKind for TalosConfigPatch {
     const FIELDS: &'static [FieldRule<Self>] = &[references, target];
     const RULES: &'static [Rule<Self>] = &[trial::patch];
     const WARNINGS: &'static [Warning<Self>] = &[
-        no_controller,
+        existing_cluster,
         trial::still_broken,
         installer::installer,
         cluster_missing,
@@ -62,12 +62,12 @@ impl AdmissionKind for TalosConfigPatch {
     }
 }
 
-/// Like [`common::no_controller`], but only for clusters that Ichor did not create.
-fn no_controller(snapshot: &Snapshot) -> Option<String> {
+/// Warns that the machines of clusters that Ichor did not create are not patched.
+fn existing_cluster(snapshot: &Snapshot) -> Option<String> {
     snapshot.facts.spec()?;
     let cluster = snapshot.findings.as_ref().and_then(ClusterLookup::found);
     let has_effect = cluster.is_some_and(|cluster| cluster.spec.bootstrap);
-    (!has_effect).then(|| "this version of Ichor has no controller for TalosConfigPatch in existing clusters: a patch changes machines only if their TalosCluster has bootstrap: true".to_owned())
+    (!has_effect).then(|| "a TalosConfigPatch has no effect in an existing cluster: it changes machines only if their TalosCluster has bootstrap: true".to_owned())
 }
 
 fn references(facts: &Facts) -> Vec<FieldError> {

@@ -106,7 +106,7 @@ fn existing_cluster(snapshot: &Snapshot) -> Option<String> {
         .as_ref()
         .and_then(ClusterLookup::found);
     let has_effect = cluster.is_some_and(|cluster| cluster.spec.bootstrap);
-    (!has_effect).then(|| "this version of Ichor has no controller for new volumes in existing clusters: machines get volumes only if their TalosCluster has bootstrap: true".to_owned())
+    (!has_effect).then(|| "a TalosStorage has no effect in an existing cluster: machines get volumes only if their TalosCluster has bootstrap: true".to_owned())
 }
 
 fn references(facts: &Facts) -> Vec<FieldError> {
