@@ -5,7 +5,7 @@ use crate::runtime::test_api_server::TestApiServer;
 use kube::api::ListParams;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 
 /// Returns the listener of an API server, and access to it.
 async fn listen() -> (TcpListener, Nodes) {
@@ -142,5 +142,61 @@ async fn nothing_is_changed_without_a_lease() {
         let nodes = Nodes::new(server.client(), "other", leases);
         let request = Request::new(NODES).get("worker-1", &GetParams::default());
         assert_eq!(nodes.change(request).await.is_ok(), may);
+    }
+}
+
+/// Runs a search until its request has arrived.
+async fn requested(listener: &TcpListener, search: impl Future) -> TcpStream {
+    let server = async {
+        let (mut stream, _) = listener.accept().await.expect("a connection");
+        let mut head = Vec::new();
+        while !head.ends_with(b"\r\n\r\n") {
+            head.push(stream.read_u8().await.expect("a head"));
+        }
+        stream
+    };
+    let stream = tokio::select! {
+        stream = server => Some(stream),
+        _ = search => None,
+    };
+    stream.expect("a request before the end of the search")
+}
+
+async fn send_list(mut stream: TcpStream, status: StatusCode, items: &[Value]) {
+    let body = json!({"items": items}).to_string();
+    let length = body.len();
+    let text =
+        format!("HTTP/1.1 {status}\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n{body}");
+    stream.write_all(text.as_bytes()).await.expect("sent");
+}
+
+/// [read-live-before-acting]
+#[tokio::test]
+async fn searches_for_twins_share_a_later_list_even_if_its_caller_is_cancelled() {
+    let uuid = "4c4c4544-0042-3510-8052-b4c04f463133";
+    let items = [json!({"metadata": {"name": "a"}, "status": {"nodeInfo": {"systemUUID": uuid}}})];
+    for (status, want) in [
+        (StatusCode::OK, [Some(None), Some(Some("\"a\"".to_owned()))]),
+        (StatusCode::FORBIDDEN, [None, None]),
+    ] {
+        let (listener, nodes) = listen().await;
+        let machine = uuid.parse().expect("a UUID");
+        let [mut first, mut cancelled, mut own, mut other] =
+            ["a", "a", "a", "b"].map(|name| Box::pin(nodes.find_twin(name, machine)));
+        let stream = requested(&listener, &mut first).await;
+        for search in [&mut cancelled, &mut own, &mut other] {
+            assert!(futures::poll!(search).is_pending());
+        }
+        // This list began before the other searches.
+        send_list(stream, StatusCode::OK, &[]).await;
+        assert_eq!(first.await.expect("a list"), None);
+
+        let _unanswered = requested(&listener, &mut cancelled).await;
+        drop(cancelled);
+        let stream = requested(&listener, &mut own).await;
+        // Another list would fail.
+        drop(listener);
+        send_list(stream, status, &items).await;
+        assert_eq!([own.await.ok(), other.await.ok()], want, "{status}");
     }
 }

@@ -16,8 +16,8 @@ use tokio::sync::oneshot::{self, error::TryRecvError};
 pub(super) struct Searches {
     /// Those that wait for the next list.
     pending: Mutex<Vec<Search>>,
-    /// Locked during a list.
-    listing: Mutex<()>,
+    /// Those of the current list, which holds the lock. If its caller is cancelled, they remain for the next list.
+    listing: Mutex<Vec<Search>>,
 }
 
 struct Search {
@@ -41,29 +41,32 @@ impl Nodes {
             twin: None,
             result,
         });
-        let _listing = self.searches.listing.lock().await;
+        let mut listing = self.searches.listing.lock().await;
         let mut twin = found.try_recv();
         if matches!(twin, Err(TryRecvError::Empty)) {
-            self.search_all().await?;
+            self.search_all(&mut listing).await?;
             twin = found.try_recv();
         }
         twin.map_err(|_| self.unavailable("a shared list of Nodes failed"))
     }
 
     /// Completes all pending searches with one list. If it fails, they all fail.
-    async fn search_all(&self) -> Result<(), AccessRefused> {
-        let mut searches = std::mem::take(&mut *self.searches.pending.lock().await);
+    async fn search_all(&self, searches: &mut Vec<Search>) -> Result<(), AccessRefused> {
+        searches.extend(std::mem::take(&mut *self.searches.pending.lock().await));
+        searches.retain(|search| !search.result.is_closed());
         let compare = |other: Node| {
             let (name, uuid) = (other.metadata.name, other.status.node_info.system_uuid);
-            for search in &mut searches {
+            for search in &mut *searches {
                 if name != search.node && has_uuid_of(&uuid, Some(search.machine)) {
                     search.twin.get_or_insert_with(|| quoted(&name, NAME_MAX));
                 }
             }
             searches.iter().all(|it| it.twin.is_some()).then_some(())
         };
-        self.list(NODES, ListParams::default(), 1, compare).await?;
-        for search in searches {
+        let outcome = self.list(NODES, ListParams::default(), 1, compare).await;
+        let ended = std::mem::take(searches);
+        outcome?;
+        for search in ended {
             // The caller may have stopped waiting.
             search.result.send(search.twin).ok();
         }
