@@ -14,7 +14,7 @@ use ichor_core::machines::{
     report_obstacle,
 };
 use ichor_core::node_settings::NodeSettings;
-use ichor_crds::MachineRole;
+use ichor_crds::{MachineRole, TalosMachineStatus};
 use kube::ResourceExt;
 
 /// Sends a changed configuration when the machine has its turn.
@@ -24,24 +24,31 @@ pub async fn apply(
     plan: ApplyPlan<Machine>,
 ) -> anyhow::Result<Next> {
     let settings = &context.settings;
+    let (name, has_turn) = (facts.machine.name_any(), plan.turn.is_some());
     if let Some(turn) = plan.turn
         && let Err(waited) = context.begin(facts, turn)
     {
         let waits = report_obstacle(facts, Obstacle::Turn(waited), settings);
         return report(context, facts, waits).await;
     }
-    if !plan.staged {
-        Box::pin(record_trial(context, facts)).await?;
+    let recorded = Box::pin(record(context, facts, plan.staged, plan.announced)).await;
+    let answer = match recorded {
+        Ok(()) => Ok(plan
+            .connection
+            .apply(&plan.configuration, plan.staged)
+            .await),
+        Err(error) => Err(error),
+    };
+    if has_turn {
+        context.rollout(&facts.machine, |it| match &answer {
+            Ok(Answer::Accepted | Answer::Unknown) => it.mark_sent(&name, clock::monotonic()),
+            Ok(Answer::NotCarriedOut { .. }) | Err(_) => it.withdraw(&name),
+        });
     }
-    if let Some(announced) = plan.announced {
-        facts.machine = status::put(&context.statuses, &facts.machine, announced).await?;
-    }
-    let sent = plan.connection.apply(&plan.configuration, plan.staged);
-    match sent.await {
+    match answer? {
         Answer::Accepted => {
             remember_replaced(context, facts);
             let next = report(context, facts, plan.report).await?;
-            let name = facts.machine.name_any();
             if context.rollout(&facts.machine, |it| it.is_follower(&name)) {
                 return Ok(Next::After(settings.probe));
             }
@@ -50,24 +57,28 @@ pub async fn apply(
         // The next reading shows what the machine runs.
         Answer::Unknown => Ok(Next::After(settings.watch)),
         Answer::NotCarriedOut { why, .. } => {
-            context.leave(&facts.machine);
             let refused = report_obstacle(facts, Obstacle::Refused(why), settings);
             report(context, facts, refused).await
         }
     }
 }
 
-/// Stores the record of a machine that changes alone. The change may stop this process, and the next one must not pass it on.
-async fn record_trial(context: &Context, facts: &mut Facts) -> Result<(), kube::Error> {
+/// Stores the record of a machine that changes alone, and the `announced` status. The change may stop this process, and the next one
+/// must not pass it on.
+async fn record(
+    context: &Context,
+    facts: &mut Facts,
+    staged: bool,
+    announced: Option<TalosMachineStatus>,
+) -> Result<(), kube::Error> {
     let name = facts.machine.name_any();
-    if context.rollout(&facts.machine, |it| it.is_alone(&name)) {
+    if !staged && context.rollout(&facts.machine, |it| it.is_alone(&name)) {
         let stored = facts.machine.status.clone().unwrap_or_default();
         let changed = with_trial(context, facts, stored);
-        let written = status::put(&context.statuses, &facts.machine, changed).await;
-        if written.is_err() {
-            context.rollout(&facts.machine, |it| it.withdraw(&name));
-        }
-        facts.machine = written?;
+        facts.machine = status::put(&context.statuses, &facts.machine, changed).await?;
+    }
+    if let Some(announced) = announced {
+        facts.machine = status::put(&context.statuses, &facts.machine, announced).await?;
     }
     Ok(())
 }

@@ -73,7 +73,7 @@ async fn may_begin(
     };
     if obstacle.is_some() {
         // Meanwhile, others may change.
-        context.leave(machine);
+        context.rollout(machine, |it| it.withdraw(&machine.name_any()));
     }
     Ok(obstacle)
 }

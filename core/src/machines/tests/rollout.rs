@@ -347,3 +347,38 @@ fn a_change_that_was_not_sent_proves_nothing_and_ends_no_earlier_trial() {
         assert!(all.begin(turn(2, "a and b"), 65), "{has_earlier}");
     }
 }
+
+#[test]
+fn refused_changes_neither_end_nor_extend_an_earlier_trial() {
+    for (is_ready, want) in [(true, Trial::Passed), (false, Trial::Failed)] {
+        let mut all = Changes::new();
+        assert!(all.begin(turn(1, "a"), 0));
+        for second in [20, 50] {
+            assert!(all.begin(turn(1, "b"), second));
+            all.0.withdraw(&uuid(1));
+            assert!(!all.begin(turn(2, "a"), second), "{second}");
+        }
+        assert_eq!(all.read(&seen(1, "boot-1", is_ready), 60), want);
+        assert_eq!(
+            all.begin(turn(2, "a"), SETTINGS.overdue.as_secs()),
+            is_ready
+        );
+    }
+}
+
+/// The status is written first, and the API server may be slow.
+#[test]
+fn a_trial_starts_when_the_change_is_sent() {
+    for (boot, want) in [
+        ("boot-1", Outcome::KeptRunning(1)),
+        ("boot-2", Outcome::Rebooted),
+    ] {
+        let mut all = Changes::new();
+        assert!(all.begin(turn(1, "a"), 0));
+        all.0.mark_sent(&uuid(1), all.1 + Duration::from_secs(20));
+        assert_eq!(all.read(&seen(1, "boot-1", true), 21), WATCHED, "{boot}");
+        assert_eq!(all.read(&seen(1, boot, true), 79), WATCHED, "{boot}");
+        assert_eq!(all.read(&seen(1, boot, true), 139), Trial::Passed, "{boot}");
+        assert_eq!(all.outcome("a", 139), Some(want), "{boot}");
+    }
+}

@@ -31,8 +31,10 @@ pub(super) struct Current {
     pub(super) ready_since: Option<Instant>,
     /// Whether a reboot would have another reason than the change, such as a request.
     is_rebooted: bool,
-    /// Whether the change may not have been sent: another process began it, or its record was not stored.
+    /// Whether the change may not have been sent: another process began it, or the next attempt was withdrawn.
     pub(super) may_be_unsent: bool,
+    /// The earlier change of the machine, until this one is sent.
+    pub(super) replaced: Option<Box<Self>>,
 }
 
 impl Current {
@@ -47,6 +49,7 @@ impl Current {
             ready_since: Some(now),
             is_rebooted: false,
             may_be_unsent: false,
+            replaced: None,
         }
     }
 
@@ -94,9 +97,11 @@ impl Current {
         }
     }
 
-    /// Whether the machine was still changing when this change began.
-    pub(super) fn follows_another(&self) -> bool {
-        self.began < self.last
+    /// Notes that the change was sent. The time before that proves nothing.
+    pub(super) fn mark_sent(&mut self, now: Instant) {
+        self.last = now;
+        self.ready_since = self.ready_since.map(|_| now);
+        self.replaced = None;
     }
 
     /// Whether the change made the machine reboot.

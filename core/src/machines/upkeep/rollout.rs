@@ -102,11 +102,13 @@ impl Rollout {
         let before = self.current.remove(&turn.machine);
         let name = turn.machine.clone();
         let mut current = Current::new(turn, now);
-        if let Some(before) = before {
+        if let Some(mut before) = before {
             current.began = before.began;
             current.turn.was_ready |= before.turn.was_ready;
             // A failure that was seen counts until the machine is ready again.
             current.ready_since = before.ready_since.map(|_| now);
+            before.replaced = None;
+            current.replaced = Some(Box::new(before));
         }
         if kept > BATCH && !current.turn.alone && current.ready_since.is_some() {
             self.followers.insert(name, current);
@@ -203,11 +205,22 @@ impl Rollout {
         }
     }
 
-    /// Notes that a change was not sent. If an earlier change of the machine has not proved itself, others still wait for it.
+    /// Notes that the change that has just begun was sent. Its settle time starts now.
+    pub fn mark_sent(&mut self, machine: &str, now: Instant) {
+        let current = self.current.get_mut(machine);
+        if let Some(current) = current.or_else(|| self.followers.get_mut(machine)) {
+            current.mark_sent(now);
+        }
+    }
+
+    /// Notes that the change that has just begun was refused or not sent. The trial of an earlier change of the machine continues.
     pub fn withdraw(&mut self, machine: &str) {
-        match self.current.get_mut(machine) {
-            Some(current) if current.follows_another() => current.may_be_unsent = true,
-            _ => self.leave(machine),
+        let current = self.current.remove(machine);
+        let current = current.or_else(|| self.followers.remove(machine));
+        if let Some(mut earlier) = current.and_then(|it| it.replaced) {
+            // It may be an unanswered attempt at the same change.
+            earlier.may_be_unsent = true;
+            self.current.insert(machine.to_owned(), *earlier);
         }
     }
 
