@@ -2,6 +2,7 @@
 
 use crate::machine::{Cause, EtcdAnswer, ReadFailure};
 use crate::quorum::majority;
+use crate::text::namespace_flag;
 use ichor_crds::EtcdMemberView;
 use ichor_crds::text::bounded;
 use std::collections::BTreeSet;
@@ -66,7 +67,7 @@ pub struct Etcd {
 
 impl Etcd {
     /// Explains why a control plane may not reboot: another member is not healthy, or its health is not known [unknown-is-unhealthy].
-    pub fn unhealthy_other(&self) -> Option<String> {
+    pub fn unhealthy_other(&self, namespace: Option<&str>) -> Option<String> {
         if self.members.is_empty() && !self.alone {
             return Some("the health of the other members of etcd is not known".to_owned());
         }
@@ -75,10 +76,11 @@ impl Etcd {
         ill.map(|it| {
             let name = Some(it.hostname.as_str()).filter(|name| !name.is_empty());
             format!(
-                "etcd member {} ({}) is not healthy, or its health is not known. If its machine is gone: ichor node remove {} --unreachable",
+                "etcd member {} ({}) is not healthy, or its health is not known. If its machine is gone: ichor node remove {} --unreachable{}",
                 it.id,
                 it.hostname,
-                name.unwrap_or("NAME")
+                name.unwrap_or("NAME"),
+                namespace_flag(namespace)
             )
         })
     }
@@ -96,8 +98,8 @@ impl Etcd {
     }
 
     /// Explains why Ichor may not reboot a control plane without a person. One that is alone stops its cluster in any case.
-    pub fn forbids_reboot(&self) -> Option<String> {
-        self.unhealthy_other().or_else(|| {
+    pub fn forbids_reboot(&self, namespace: Option<&str>) -> Option<String> {
+        self.unhealthy_other(namespace).or_else(|| {
             let (healthy, voters) = self.loses_quorum().filter(|(_, voters)| *voters > 1)?;
             Some(format!(
                 "etcd would lose its quorum: only {healthy} of its {voters} voting members would run"

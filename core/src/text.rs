@@ -1,9 +1,17 @@
-//! Shortens texts to the limits of a status.
+//! Shortens texts to the limits of a status, and formats parts of messages.
 
 use ichor_crds::text::{bounded, escape};
 
 /// Maximum length of a warning or refusal in the CRD.
 pub const LINE_MAX: usize = 1024;
+
+/// Returns ` -n NAMESPACE` for an `ichor` command in a message; nothing for the default namespace of the CLI.
+pub fn namespace_flag(namespace: Option<&str>) -> String {
+    match namespace {
+        None | Some("ichor-system") => String::new(),
+        Some(other) => format!(" -n {other}"),
+    }
+}
 
 /// Shortens warnings or refusals for a status.
 pub fn lines(texts: &[String]) -> Vec<String> {

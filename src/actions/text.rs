@@ -1,5 +1,6 @@
 //! Formats texts for people. Long lines are wrapped, but commands are not, and hidden characters are escaped.
 
+use ichor_core::text::namespace_flag;
 use ichor_crds::text::escape_lines;
 use std::time::Duration;
 
@@ -80,10 +81,7 @@ pub fn join(parts: &[&str], width: usize) -> String {
 
 /// Returns the command `ichor …` for objects in this namespace. The default namespace is omitted.
 pub fn ichor_command(arguments: &str, namespace: &str) -> String {
-    match namespace {
-        "ichor-system" => format!("ichor {arguments}"),
-        other => format!("ichor {arguments} -n {other}"),
-    }
+    format!("ichor {arguments}{}", namespace_flag(Some(namespace)))
 }
 
 /// Returns the width of a text. Every character of these texts has a width of one column.

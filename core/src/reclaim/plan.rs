@@ -210,6 +210,7 @@ fn waiting(snapshot: &Snapshot, wait: Wait, settings: &Settings) -> Report {
 fn judge(snapshot: &Snapshot, findings: &Findings) -> Assessment {
     assess(&Case {
         spec: &snapshot.request.spec,
+        namespace: snapshot.request.metadata.namespace.as_deref(),
         facts: &findings.facts,
         approved: &findings.approved,
     })

@@ -5,7 +5,7 @@ use super::facts::{ApprovedMachine, Facts};
 use crate::identity::Sign;
 use crate::machine::{EtcdAnswer, LinkDefect, OtherLink, PROXY_NOT_USED};
 use crate::quorum::{self, Effect};
-use crate::text::listed;
+use crate::text::{listed, namespace_flag};
 use ichor_crds::text::{bounded, quoted};
 use ichor_crds::{ABANDON, IdentityMatch, MachineReclaimSpec, MachineRole};
 
@@ -14,6 +14,8 @@ use ichor_crds::{ABANDON, IdentityMatch, MachineReclaimSpec, MachineRole};
 pub struct Case<'a> {
     /// The request.
     pub spec: &'a MachineReclaimSpec,
+    /// The namespace of the request.
+    pub namespace: Option<&'a str>,
     /// The machine.
     pub facts: &'a Facts,
     /// The approved machines that this one is or may be. Pending and rejected ones are not among them: "A pending or rejected
@@ -151,6 +153,7 @@ fn approved_machine_uses_remove_node(case: &Case) -> Option<Verdict> {
     let mut approved = case.approved.iter();
     let machine = approved.find(|it| matches!(it.sign, Sign::Uuid | Sign::Hardware))?;
     let (address, name, cluster) = (&case.spec.address, &machine.name, &machine.cluster);
+    let flag = namespace_flag(case.namespace);
     let instead = if machine.sign == Sign::Hardware {
         format!(
             ": the serial number and a MAC address match, and only the UUID has changed. Remove node (ichor node remove {name}) does not recognize it \
@@ -158,7 +161,7 @@ fn approved_machine_uses_remove_node(case: &Case) -> Option<Verdict> {
             abandon()
         )
     } else {
-        format!(". Use Remove node: ichor node remove {name}")
+        format!(". Use Remove node: ichor node remove {name}{flag}")
     };
     Some(Verdict::Refuse(format!(
         "{address} is the approved machine {} ({name}) of cluster {cluster}{instead}",
@@ -276,8 +279,9 @@ fn node_of_another_managed_cluster(case: &Case) -> Option<Verdict> {
         return None;
     }
     let address = &case.spec.address;
+    let flag = namespace_flag(case.namespace);
     Some(Verdict::Refuse(format!(
-        "{address} is a machine of cluster {actual}, not of {named}. Use its own cluster: ichor machine reclaim {address} --cluster {actual}"
+        "{address} is a machine of cluster {actual}, not of {named}. Use its own cluster: ichor machine reclaim {address} --cluster {actual}{flag}"
     )))
 }
 
@@ -421,8 +425,9 @@ fn orphan_may_be_adopted(case: &Case) -> Option<Verdict> {
         return None;
     }
     let address = &case.spec.address;
+    let flag = namespace_flag(case.namespace);
     Some(Verdict::Hint(format!(
-        "this machine still runs the configuration of {cluster}. To keep it instead: ichor adopt --cluster {cluster} --add-machine {address}"
+        "this machine still runs the configuration of {cluster}. To keep it instead: ichor adopt --cluster {cluster} --add-machine {address}{flag}"
     )))
 }
 

@@ -69,6 +69,7 @@ fn approved(uuid: &str, sign: Sign) -> ApprovedMachine {
 fn judge(spec: &MachineReclaimSpec, facts: &Facts, approved: &[ApprovedMachine]) -> Assessment {
     assess(&Case {
         spec,
+        namespace: None,
         facts,
         approved,
     })

@@ -157,7 +157,7 @@ async fn etcd_needs(
         etcd.await
     };
     match Box::pin(asked).await {
-        Ok(etcd) => Ok(etcd.forbids_reboot()),
+        Ok(etcd) => Ok(etcd.forbids_reboot(machine.metadata.namespace.as_deref())),
         Err(ReadError::Machine(failure)) => Ok(Some(failure.message)),
         Err(ReadError::Transient(error)) => Err(error),
     }

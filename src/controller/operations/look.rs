@@ -11,6 +11,7 @@ use ichor_core::machine::{Cause, ReadFailure};
 use ichor_core::machines::{is_same, other_addresses};
 use ichor_core::operations::shutdown::is_superseded;
 use ichor_core::operations::{Presence, Snapshot, has_other_parts, known_since};
+use ichor_core::text::namespace_flag;
 use ichor_crds::{
     ABANDON, AccessMode, NodeAddress, OperationKind, TalosCluster, TalosMachine, TalosOperation,
 };
@@ -176,8 +177,9 @@ pub async fn read(
         let text = format!(
             "the machine at {address} has only a part of the identity of TalosMachine {name}. If it is another machine, correct spec.endpoint. If its \
              board or a network card was replaced, set the annotation {ABANDON}=true on the TalosMachine and delete that object. Then you can wipe \
-             the machine: ichor machine reclaim {address} --cluster {}",
-            cluster.name
+             the machine: ichor machine reclaim {address} --cluster {}{}",
+            cluster.name,
+            namespace_flag(machine.metadata.namespace.as_deref())
         );
         return Err(ReadError::Machine(ReadFailure::new(
             Cause::InvalidAddress,

@@ -273,7 +273,7 @@ fn a_control_plane_reboots_only_if_etcd_keeps_its_quorum() {
             members,
             ..etcd::Etcd::default()
         };
-        let why = [etcd.unhealthy_other(), etcd.forbids_reboot()];
+        let why = [etcd.unhealthy_other(None), etcd.forbids_reboot(None)];
         assert_eq!(why.each_ref().map(Option::is_none), may, "{what}: {why:?}");
     }
 }

@@ -4,25 +4,26 @@ use crate::etcd::Etcd;
 use crate::machine::EtcdAnswer;
 use crate::operations::Halt;
 use crate::quorum::{self, Effect};
-use crate::text::listed;
+use crate::text::{listed, namespace_flag};
 use ichor_crds::conditions::{machine::CLUSTER_TRANSITIONING, reclaim::NOT_READY};
 
 /// A control plane reboots only while all other members are healthy.
-pub(super) fn may_reboot(etcd: &Etcd) -> Result<(), Halt> {
-    match etcd.unhealthy_other() {
+pub(super) fn may_reboot(etcd: &Etcd, namespace: Option<&str>) -> Result<(), Halt> {
+    match etcd.unhealthy_other(namespace) {
         Some(why) => Err(Halt::wait(CLUSTER_TRANSITIONING, why)),
         None => Ok(()),
     }
 }
 
 /// A control plane may be switched off if etcd keeps its quorum without it.
-pub(super) fn may_power_off(etcd: &Etcd) -> Result<(), Halt> {
+pub(super) fn may_power_off(etcd: &Etcd, namespace: Option<&str>) -> Result<(), Halt> {
     let Some((healthy, voters)) = etcd.loses_quorum() else {
         return Ok(());
     };
     let text = format!(
         "etcd would lose its quorum: only {healthy} of its {voters} voting members would run. To switch off the whole cluster, use: ichor cluster \
-         shutdown"
+         shutdown NAME{}",
+        namespace_flag(namespace)
     );
     Err(Halt::Fail(text))
 }
@@ -139,15 +140,28 @@ mod tests {
     #[test]
     fn a_control_plane_reboots_while_all_others_are_healthy() {
         for (kinds, may) in [("v", true), ("vvv", true), ("dvv", true), ("vvd", false)] {
-            assert_eq!(may_reboot(&etcd(kinds)).is_ok(), may, "{kinds}");
+            assert_eq!(may_reboot(&etcd(kinds), None).is_ok(), may, "{kinds}");
         }
-        assert!(may_reboot(&Etcd::default()).is_err(), "unknown");
+        assert!(may_reboot(&Etcd::default(), None).is_err(), "unknown");
+    }
+
+    #[test]
+    fn a_suggested_command_has_the_namespace_unless_it_is_the_default() {
+        for (namespace, end) in [
+            ("ichor-system", "--unreachable"),
+            ("lab", "--unreachable -n lab"),
+        ] {
+            let why = etcd("vvd")
+                .forbids_reboot(Some(namespace))
+                .expect("a reason");
+            assert!(why.ends_with(end), "{why}");
+        }
     }
 
     #[test]
     fn a_control_plane_is_switched_off_only_if_etcd_keeps_its_quorum() {
         for (kinds, may) in [("v", false), ("vv", false), ("vvv", true), ("vvd", false)] {
-            assert_eq!(may_power_off(&etcd(kinds)).is_ok(), may, "{kinds}");
+            assert_eq!(may_power_off(&etcd(kinds), None).is_ok(), may, "{kinds}");
         }
     }
 
@@ -218,6 +232,6 @@ mod tests {
             ..etcd("vv")
         };
         assert_eq!(member_to_remove(&gone, false), Ok(None));
-        assert!(may_power_off(&gone).is_ok());
+        assert!(may_power_off(&gone, None).is_ok());
     }
 }

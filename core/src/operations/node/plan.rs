@@ -248,9 +248,10 @@ fn running<F>(snapshot: &Snapshot, step: Step, seen: &Running, fresh: F) -> Resu
 
 /// Whether etcd allows that a control plane stops or leaves.
 fn may_continue(snapshot: &Snapshot, etcd: &Etcd) -> Result<(), Halt> {
+    let namespace = snapshot.operation.metadata.namespace.as_deref();
     match snapshot.operation.spec.kind {
-        OperationKind::Reboot => may_reboot(etcd),
-        OperationKind::PowerOff => may_power_off(etcd),
+        OperationKind::Reboot => may_reboot(etcd, namespace),
+        OperationKind::PowerOff => may_power_off(etcd, namespace),
         _ => member_to_remove(etcd, force(snapshot)).map(drop),
     }
 }

@@ -6,7 +6,7 @@ use crate::drain::Drain;
 use crate::machines::record_address;
 use crate::operations::status::Draft;
 use crate::operations::{Halt, Report, Settings, Snapshot};
-use crate::text::{LINE_MAX, shorten};
+use crate::text::{LINE_MAX, namespace_flag, shorten};
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
 use ichor_crds::conditions::{COMPLETE, REMOVAL};
 use ichor_crds::{
@@ -111,8 +111,9 @@ fn result(snapshot: &Snapshot) -> String {
         OperationKind::Reboot => format!("{name} has rebooted"),
         OperationKind::PowerOff => format!("{name} is powered off"),
         OperationKind::Reset => format!(
-            "{name} is wiped and in maintenance mode. To configure it again, approve its new certificate: ichor machine approve {}",
-            target(&snapshot.operation).unwrap_or_default()
+            "{name} is wiped and in maintenance mode. To configure it again, approve its new certificate: ichor machine approve {}{}",
+            target(&snapshot.operation).unwrap_or_default(),
+            namespace_flag(snapshot.operation.metadata.namespace.as_deref())
         ),
         _ if is_gone(spec) => format!(
             "{name} is removed, but not wiped: its disk still contains the keys of the cluster. Keep the machine off until the disk is wiped"

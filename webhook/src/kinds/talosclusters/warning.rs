@@ -5,6 +5,7 @@ use crate::common::short;
 use crate::installer_image::unpublished_image_warning;
 use crate::kinds::talosconfigpatches::trial::broken_by;
 use ichor_core::discovery::DISCOVER_NOW;
+use ichor_core::text::namespace_flag;
 use ichor_crds::{ABANDON, CniHandover, CniProvider, RETRY, TalosClusterSpec};
 use kube::ResourceExt;
 
@@ -63,7 +64,8 @@ pub(super) fn retry(snapshot: &Snapshot) -> Option<String> {
 pub(super) fn discover_now(snapshot: &Snapshot) -> Option<String> {
     snapshot.facts.applied_annotations.contains(DISCOVER_NOW).then(|| {
         format!(
-            "{DISCOVER_NOW} is set in an applied file, so every apply starts a discovery. Remove it from the file and use: ichor machine discover --cluster NAME"
+            "{DISCOVER_NOW} is set in an applied file, so every apply starts a discovery. Remove it from the file and use: ichor machine discover --cluster NAME{}",
+            namespace_flag(Some(&snapshot.facts.namespace))
         )
     })
 }

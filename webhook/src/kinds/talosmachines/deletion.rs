@@ -7,6 +7,7 @@ use crate::lookups::Lookups;
 use crate::ports::Selector;
 use crate::request::Change;
 use ichor_core::operation::is_over;
+use ichor_core::text::namespace_flag;
 use ichor_crds::{ABANDON, OperationKind, TalosMachineSpec, TalosOperation};
 use tokio::try_join;
 
@@ -55,13 +56,14 @@ pub(super) fn deny_deletion(snapshot: &Snapshot) -> Option<String> {
             "this version of Ichor cannot read TalosMachine {name:?} and treats it as approved, so it cannot be deleted: upgrade Ichor, or correct it with kubectl edit talosmachine {name} -n {namespace}. To delete it and leave the machine running: kubectl annotate talosmachine {name} -n {namespace} {ABANDON}=true, then delete it"
         ));
     };
+    let flag = namespace_flag(Some(namespace));
     let called = called(old, name);
     let cluster = old
         .cluster_ref
         .as_ref()
         .map_or("no cluster", |cluster| &cluster.name);
     Some(format!(
-        "TalosMachine {name:?} ({called}) is an approved machine of cluster {cluster} and cannot be deleted: it would keep running with the keys of the cluster. To remove it: ichor node remove {called}. To delete only the TalosMachine: kubectl annotate talosmachine {name} -n {namespace} {ABANDON}=true, then delete it"
+        "TalosMachine {name:?} ({called}) is an approved machine of cluster {cluster} and cannot be deleted: it would keep running with the keys of the cluster. To remove it: ichor node remove {called}{flag}. To delete only the TalosMachine: kubectl annotate talosmachine {name} -n {namespace} {ABANDON}=true, then delete it"
     ))
 }
 

@@ -8,6 +8,7 @@ use crate::lookups::ClusterLookup;
 use crate::machine_state::is_configured;
 use crate::object_names::validate_reference;
 use crate::target::{label_key, label_value};
+use ichor_core::text::namespace_flag;
 use ichor_core::version::too_old;
 use ichor_crds::{
     MachineRole, NODE_ROLE, NodeAddress, Taint, TalosMachineSpec, is_worker_role, kubelet_may_set,
@@ -241,8 +242,9 @@ pub(super) fn immutable_fields(facts: &Facts) -> Vec<FieldError> {
     let (approved, configured) = (is_approved(old), is_configured(status));
     let approve_again = |other: &str| {
         format!(
-            "cannot change after the machine is approved; remove the machine with ichor node remove {}, then approve it in the other {other}",
-            facts.name
+            "cannot change after the machine is approved; remove the machine with ichor node remove {}{}, then approve it in the other {other}",
+            facts.name,
+            namespace_flag(Some(&facts.namespace))
         )
     };
     [

@@ -5,6 +5,7 @@ use crate::field::FieldError;
 use crate::kinds::machinereclaims::{Snapshot, inspected, matched, typed};
 use crate::request::Change;
 use ichor_core::Parsed;
+use ichor_core::text::namespace_flag;
 use ichor_crds::{MachineReclaim, NodeAddress, is_copied};
 use std::sync::Arc;
 
@@ -57,8 +58,9 @@ fn name(reclaim: &MachineReclaim) -> &str {
 
 fn wait(other: &Parsed<MachineReclaim>, namespace: &str) -> String {
     let name = name(other);
+    let flag = namespace_flag(Some(namespace));
     format!(
-        "MachineReclaim {name:?} is not finished; continue it with ichor machine reclaim --request {name}, or delete it with kubectl delete machinereclaim {name} -n {namespace}{}",
+        "MachineReclaim {name:?} is not finished; continue it with ichor machine reclaim --request {name}{flag}, or delete it with kubectl delete machinereclaim {name} -n {namespace}{}",
         other.note()
     )
 }
