@@ -2,6 +2,7 @@
 
 use super::finding::{Finding, Place, Reason};
 use super::known::Known;
+use crate::text::namespace_flag;
 use ichor_crds::SystemUuid;
 
 /// Whether a machine belongs to a managed cluster [ca-decides].
@@ -92,7 +93,8 @@ fn own(place: Place<'_>, reason: Reason, uuid: Option<SystemUuid>) -> Finding {
 fn finding(place: Place<'_>, reason: Reason, text: &str, credentials: &str) -> Finding {
     let (cluster, address) = (place.cluster, place.address);
     let note = format!(
-        "the machine at {address} {text}: ichor machine reclaim {address}{credentials} --cluster {cluster}"
+        "the machine at {address} {text}: ichor machine reclaim {address}{credentials} --cluster {cluster}{}",
+        namespace_flag(place.namespace)
     );
     Finding { reason, note }
 }

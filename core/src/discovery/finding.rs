@@ -14,6 +14,8 @@ pub const CONFIGURED: [Reason; 2] = [Reason::AlreadyConfigured, Reason::Orphan];
 pub struct Place<'a> {
     /// Name of the TalosCluster.
     pub cluster: &'a str,
+    /// Its namespace.
+    pub namespace: Option<&'a str>,
     /// The address.
     pub address: IpAddr,
     /// Whether it is the address of the cluster's endpoint, which may be a virtual one or that of a load balancer.

@@ -4,6 +4,7 @@
 use super::finding::{Finding, Place, Reason};
 use crate::machines::is_same;
 use crate::status::same;
+use crate::text::namespace_flag;
 use ichor_crds::text::quoted;
 use ichor_crds::{
     Approval, Hardware, IdentityMatch, LocalReference, MachineIdentity, NodeAddress, TalosMachine,
@@ -207,7 +208,8 @@ fn registered(place: Place<'_>, seen: &Sighting) -> TalosMachine {
 fn too_many_pending(place: Place<'_>) -> Finding {
     let (address, cluster) = (place.address, place.cluster);
     let note = format!(
-        "the machine in maintenance mode at {address} is not registered, because {MAX_PENDING} machines of cluster {cluster} wait for approval. Approve or reject some of them: ichor machine list --cluster {cluster}"
+        "the machine in maintenance mode at {address} is not registered, because {MAX_PENDING} machines of cluster {cluster} wait for approval. Approve or reject some of them: ichor machine list --cluster {cluster}{}",
+        namespace_flag(place.namespace)
     );
     Finding {
         reason: Reason::TooManyPending,

@@ -2,6 +2,7 @@
 
 use crate::actions::rows::{visible, volume};
 use ichor_core::disks::{self, Disk};
+use ichor_core::text::namespace_flag;
 use ichor_crds::{
     Approval as State, Hardware, HardwareDisk, Install, LocalReference, MachineAddressing,
     MachineNetwork, MachineRole, NodeAddress, Route, TalosMachine, TalosMachineSpec,
@@ -76,10 +77,11 @@ impl ApprovalRequest {
 
     fn build(&self, machine: &TalosMachine) -> Result<Approval, String> {
         let status = machine.status.clone().unwrap_or_default();
-        let fingerprint = status.maintenance_fingerprint.ok_or(if machine.is_approved() {
-            APPROVED
+        let flag = namespace_flag(machine.metadata.namespace.as_deref());
+        let fingerprint = status.maintenance_fingerprint.ok_or_else(|| if machine.is_approved() {
+            APPROVED.to_owned()
         } else {
-            "Ichor has not seen this machine in maintenance mode yet. Boot it with Talos and without a configuration, then add its address: ichor machine add ADDRESS --cluster NAME"
+            format!("Ichor has not seen this machine in maintenance mode yet. Boot it with Talos and without a configuration, then add its address: ichor machine add ADDRESS --cluster NAME{flag}")
         })?;
         let mut spec = machine.spec.clone();
         // After an approval, only the certificate can change, or whatever has not been used yet.

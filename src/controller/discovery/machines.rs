@@ -8,7 +8,7 @@ use crate::runtime::clock;
 use ichor_core::Notice;
 use ichor_core::discovery::{Decision, Finding, Incumbent, Place, Sighting, decide, expected_at};
 use ichor_core::machines::first_status;
-use ichor_core::text::field;
+use ichor_core::text::{field, namespace_flag};
 use ichor_crds::{TalosCluster, TalosMachine};
 use kube::api::PostParams;
 use kube::{Resource, ResourceExt};
@@ -71,7 +71,8 @@ pub async fn summarize(context: &Context, round: &Round<'_>) {
         warning: false,
         reason: "MachinesDiscovered".to_owned(),
         note: format!(
-            "{number} new machines wait for approval: ichor machine list --cluster {name}"
+            "{number} new machines wait for approval: ichor machine list --cluster {name}{}",
+            namespace_flag(round.cluster.metadata.namespace.as_deref())
         ),
     };
     let cluster: &TalosCluster = &round.cluster;

@@ -50,9 +50,10 @@ impl<'a> Round<'a> {
     }
 
     /// Returns an address as seen by the decisions.
-    pub fn place(&self, address: IpAddr) -> Place<'a> {
+    pub fn place(&self, address: IpAddr) -> Place<'_> {
         Place {
             cluster: self.name,
+            namespace: self.cluster.metadata.namespace.as_deref(),
             address,
             is_endpoint: self.endpoint.contains(&address),
             is_new_cluster: self.cluster.spec.bootstrap,

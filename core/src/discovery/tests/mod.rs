@@ -18,6 +18,7 @@ const SECOND: &str = "tXH9mqNnwn9Tj0RkSt5Zk6bXkHn1QW2jHrmSmBhwNzA=";
 fn place(address: &str) -> Place<'static> {
     Place {
         cluster: "prod",
+        namespace: None,
         address: address.parse().expect("an address"),
         is_endpoint: address == "10.5.0.2",
         is_new_cluster: true,
