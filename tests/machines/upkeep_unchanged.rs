@@ -4,6 +4,7 @@ use crate::{NewCluster, ground};
 use anyhow::{Context as _, Result, ensure};
 use ichor_crds::conditions::machine::{CONVERGED, DRAIN_BLOCKED};
 use ichor_ground::{ensure_eq, eventually};
+use ichor_simulator::NodeHandle;
 use k8s_openapi::api::core::v1::Node;
 use kube::Api;
 use serde_json::{Value, json};
@@ -88,6 +89,53 @@ async fn a_blocked_drain_names_the_pod_and_ends_when_the_change_is_reverted() ->
     cluster.has_reason(&node, CONVERGED).await?;
     ensure!(!is_cordoned(node.name()).await?, "it is still cordoned");
     ensure_eq!(cluster.calls("Reboot"), [0]);
+    Box::pin(reboot_after_budget(&cluster, &node)).await
+}
+
+/// Reboots a machine that a person has cordoned. It runs the pod of a DaemonSet, and the pod `bare`, which a budget protects at first.
+async fn reboot_after_budget(cluster: &NewCluster, node: &NodeHandle) -> Result<()> {
+    let kubectl = ground().await?.plane.kubectl();
+    let run = async |line: &str| {
+        let words: Vec<_> = line.split(' ').chain(["-n", "default"]).collect();
+        kubectl.run(&words).await
+    };
+    let labels = json!({"blocked": "agent"});
+    let set = json!({
+        "apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "agent", "namespace": "default"},
+        "spec": {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": {
+            "nodeName": node.name(), "tolerations": [{"operator": "Exists"}],
+            "containers": [{"name": "main", "image": "example.com/agent"}],
+        }}},
+    });
+    kubectl.apply(&set.to_string()).await?;
+    run("label pod bare blocked=bare").await?;
+    run("create pdb needed --selector=blocked=bare --min-available=1").await?;
+    run("wait pdb needed --for=jsonpath={.status.currentHealthy}=1 --timeout=60s").await?;
+    run("wait daemonset agent --for=jsonpath={.status.numberReady}=1 --timeout=60s").await?;
+    let agent = run("get pods -l blocked=agent -o name").await?;
+    kubectl.run(&["cordon", node.name()]).await?;
+
+    cluster.set(&json!({"drain": {"force": true}})).await?;
+    cluster.patch("machine: {env: {BUDGET: \"yes\"}}").await?;
+    eventually("the drain to name the budget", async || {
+        let ready = cluster.ready(node).await?.context("a condition Ready")?;
+        ensure!(
+            ready.message.contains("PodDisruptionBudget needed"),
+            "{ready:?}"
+        );
+        Ok(Some(()))
+    })
+    .await?;
+    ensure_eq!(cluster.calls("Reboot"), [0]);
+
+    run("delete pdb needed").await?;
+    cluster.all_have("BUDGET").await?;
+    cluster.has_reason(node, CONVERGED).await?;
+    ensure_eq!(cluster.calls("Reboot"), [1]);
+    // An evicted pod of the DaemonSet would come back with another name.
+    let left = run("get pods -l blocked -o name").await?;
+    ensure_eq!(left, agent);
+    ensure!(is_cordoned(node.name()).await?, "the cordon was removed");
     Ok(())
 }
 
