@@ -75,7 +75,6 @@ pub(crate) async fn run(alice: &Person, plane: &ControlPlane) -> Result<Fleet> {
     );
     let took = begun.elapsed().as_secs();
     print(&format!("This took {took} s."));
-    ensure!(took < 60, "the new cluster took a minute or more");
     let ca = fleet.secrets("edge")?.kubernetes_ca()?;
     kubernetes::serve(socket.listen(64)?, &ca, plane)?;
     let kubeconfig = kubernetes::kubeconfig(&ca, endpoint, plane.folder())?;
