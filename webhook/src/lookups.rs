@@ -225,8 +225,16 @@ impl<'a> Lookups<'a> {
             self.used_caches.store(true, Ordering::Relaxed);
             return Ok(Some(cluster));
         }
-        let found: Option<TalosCluster> = self.get(name).await?;
-        Ok(found.map(|cluster| Arc::new(cluster.into())))
+        let read_at = Instant::now();
+        let Some(live) = self.get::<TalosCluster>(name).await? else {
+            return Ok(None);
+        };
+        let cached: Found<TalosCluster> = self.cached(&Selector::name(name)).unwrap_or_default();
+        let version = cached.first().and_then(|it| it.resource_version());
+        if version.is_some() && version == live.resource_version() {
+            self.state.recent.confirm("talosclusters", name, read_at);
+        }
+        Ok(Some(Arc::new(live.into())))
     }
 
     /// Looks up the type of the Secret of a reference. The content is `Some(None)` if the Secret does not exist.

@@ -84,6 +84,18 @@ impl RecentAdmissions {
         has(ANY) && fields.into_iter().any(has)
     }
 
+    /// Notes that the cache has the version of an object that a live read found, which began at `read_at`. The cache
+    /// then answers lookups by this name again. The watch of a quiet kind may need a minute to show the same.
+    pub(crate) fn confirm(&self, resource: &str, name: &str, read_at: Instant) {
+        let object = ObjectId::new(resource, name);
+        let slot = slot(resource, ("metadata.name", name));
+        let mut slots = self.lock();
+        let last = slots.get(&slot);
+        if last.is_some_and(|last| !last.is_of_another(object) && !last.may_be_missing(read_at)) {
+            slots.remove(&slot);
+        }
+    }
+
     fn lock(&self) -> MutexGuard<'_, BTreeMap<usize, Admission>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

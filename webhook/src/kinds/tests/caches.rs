@@ -5,7 +5,7 @@ use crate::stub::{Stub, caches, cluster};
 use crate::test_webhook::{TestResponse, TestWebhook, create, object, with};
 use crate::{Cache, Selector};
 use ichor_core::Parsed;
-use ichor_crds::MachineReclaim;
+use ichor_crds::{MachineReclaim, TalosCluster};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -183,6 +183,44 @@ async fn duplicates_are_refused_while_the_cache_is_silent() {
     tokio::time::sleep(Duration::from_mins(1)).await;
     let second = webhook.create(&reclaim("b", &[])).await;
     second.check("MachineReclaim \"a\" is not finished");
+}
+
+/// A cache with one cluster that has heard nothing since this time.
+struct Quiet(Instant, Value);
+
+impl Cache<TalosCluster> for Quiet {
+    fn complete_until(&self) -> Option<Instant> {
+        Some(self.0)
+    }
+
+    fn find(&self, _: &Selector) -> Option<Vec<Arc<Parsed<TalosCluster>>>> {
+        Some(vec![Arc::new(Parsed::read(&self.1)?)])
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_cluster_is_read_live_until_the_cache_is_seen_to_have_it() {
+    let lab = |version: &str| {
+        with(
+            cluster("lab"),
+            &[("/metadata/resourceVersion", json!(version))],
+        )
+    };
+    let patch = with(patch(), &[("/spec/clusterRef/name", json!("lab"))]);
+    for (cached, seconds, want) in [("2", 4, 3), ("1", 5, 3), ("2", 5, 1)] {
+        let mut live = stub();
+        live.objects.insert("talosclusters", vec![lab("2")]);
+        let quiet = caches(&stub().objects).with(Quiet(Instant::now(), lab(cached)));
+        let webhook = TestWebhook::with_caches(live, quiet);
+        webhook.create(&cluster("lab")).await.check("");
+        tokio::time::sleep(Duration::from_secs(seconds)).await;
+        let before = webhook.stub.traffic.all();
+        for _ in 0..3 {
+            webhook.create(&patch).await.check("");
+        }
+        let reads = webhook.stub.traffic.all() - before;
+        assert_eq!(reads, want, "version {cached} after {seconds} s");
+    }
 }
 
 /// Access reviews and the Secret take most of the time for lookups. The caches contain conflicts that no longer exist.
