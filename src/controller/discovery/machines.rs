@@ -42,6 +42,12 @@ pub async fn settle(
             Decision::Nothing => return Ok(None),
             Decision::Report(finding) => return Ok(Some(finding)),
             Decision::Register(machine) => {
+                // The semaphore is never closed.
+                let _permit = context.creating.acquire().await.ok();
+                anyhow::ensure!(
+                    !is_registering_swapped(context, &machine),
+                    "a machine with the other byte order of its UUID is being registered"
+                );
                 (machine.name_any(), register(context, round, *machine).await)
             }
             Decision::Update(machine) => {
@@ -121,6 +127,15 @@ async fn incumbent(context: &Context, address: IpAddr) -> anyhow::Result<Incumbe
     })
 }
 
+/// Whether a machine with the other byte order of this UUID was just registered. The store may not have it yet, and the API server would accept
+/// both, because their names differ [distrust-shared-uuids].
+fn is_registering_swapped(context: &Context, machine: &TalosMachine) -> bool {
+    let uuid = machine.spec.identity.system_uuid();
+    let uuid = uuid.filter(|uuid| *uuid != uuid.swapped());
+    let registrations = &context.services.registrations;
+    uuid.is_some_and(|uuid| registrations.is_recent(&uuid.swapped().to_string()))
+}
+
 /// Registers a machine. The machine reconciler waits meanwhile.
 async fn register(
     context: &Context,
@@ -128,8 +143,6 @@ async fn register(
     machine: TalosMachine,
 ) -> Result<TalosMachine, kube::Error> {
     let (name, registrations) = (machine.name_any(), &context.services.registrations);
-    // The semaphore is never closed.
-    let _permit = context.creating.acquire().await.ok();
     registrations.begin(name.clone());
     let created = Box::pin(create(context, round, machine)).await;
     created.inspect_err(|_| registrations.cancel(&name))
@@ -157,6 +170,8 @@ async fn create(
         .stored
         .find(&Key::ControlPlane(round.name.to_owned()));
     let has_control_plane = control_planes.iter().any(|other| other.is_approved());
+    // It ignores these in a write of the status, but would decode them.
+    created.metadata.managed_fields = None;
     created.status = seen;
     created.status = Some(first_status(&created, has_control_plane, clock::now()));
     let written = write_status(context, &created).await?;
