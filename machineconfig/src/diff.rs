@@ -11,7 +11,7 @@ use std::collections::HashMap;
 use std::fmt;
 
 /// Maximum number of differences that are listed. A machine can have any configuration, and each difference has several texts.
-const DIFFERENCES_MAX: usize = 1_000;
+pub const DIFFERENCES_MAX: usize = 1_000;
 
 /// A difference between two configurations. Texts that may be secret are hidden [never-show-secrets].
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -25,7 +25,7 @@ mod secrets;
 mod yaml;
 
 pub use config::{Config, Document};
-pub use diff::{Difference, diff, effect};
+pub use diff::{DIFFERENCES_MAX, Difference, diff, effect};
 pub use effects::Effect;
 pub use error::Error;
 pub use node::NodeChanges;

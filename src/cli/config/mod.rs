@@ -17,6 +17,7 @@ use ichor_core::target::applies;
 use ichor_crds::TalosMachine;
 use ichor_crds::text::escape_lines;
 use ichor_machineconfig::Config;
+use ichor_machineconfig::DIFFERENCES_MAX;
 use ichor_talos::{Dialer, DialerOptions};
 use kube::ResourceExt as _;
 use std::io::Write as _;
@@ -81,6 +82,13 @@ async fn compare(machine: &str, args: &CommonArgs) -> anyhow::Result<ExitCode> {
     }
     let lines: String = found.iter().map(|it| it.to_string() + "\n").collect();
     print(&lines)?;
+    if found.len() >= DIFFERENCES_MAX {
+        writeln!(
+            std::io::stderr(),
+            "there may be more differences than these"
+        )
+        .ok();
+    }
     Ok(ExitCode::from(u8::from(!found.is_empty())))
 }
 
