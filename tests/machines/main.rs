@@ -135,6 +135,27 @@ impl NewCluster {
         reported.await.map_err(|error| controller.explain(&error))
     }
 
+    /// Waits until the message of the condition `Ready` of a machine contains a text.
+    async fn says(&self, node: &NodeHandle, text: &str) -> Result<()> {
+        eventually(text, async || {
+            let ready = self.ready(node).await?.context("a condition Ready")?;
+            ensure!(ready.message.contains(text), "{ready:?}");
+            Ok(Some(()))
+        })
+        .await
+    }
+
+    /// Requests another Bootstrap.
+    async fn retry(&self) -> Result<()> {
+        let change = json!({"metadata": {"annotations": {RETRY: "true"}}});
+        let kubectl = ground().await?.plane.kubectl();
+        let merged = kubectl
+            .merge("taloscluster", self.name, &change, &[])
+            .await?;
+        ensure!(merged.ok, "{merged:?}");
+        Ok(())
+    }
+
     /// Waits until all machines run as members of the cluster.
     async fn joined(&self) -> Result<()> {
         let joined = eventually("all machines to be ready", async || {
@@ -156,6 +177,16 @@ impl NewCluster {
         let nodes = self.fleet.nodes().iter();
         nodes.map(|node| node.calls_of(method).len()).collect()
     }
+}
+
+/// Sets `spec.paused` of a machine.
+async fn set_paused(node: &NodeHandle, paused: bool) -> Result<()> {
+    let name = node.uuid().to_lowercase();
+    let change = json!({"spec": {"paused": paused}});
+    let kubectl = ground().await?.plane.kubectl();
+    let merged = kubectl.merge("talosmachine", &name, &change, &[]).await?;
+    ensure!(merged.ok, "{merged:?}");
+    Ok(())
 }
 
 /// Waits for an Event about an object, and returns its text.
@@ -299,17 +330,25 @@ async fn a_lost_bootstrap_is_sent_again_only_on_request() -> Result<()> {
     metric(r#"ichor_clusters{reason="BootstrapLost"}"#).await?;
 
     node.set_etcd_files(true);
-    let change = json!({"metadata": {"annotations": {RETRY: "true"}}});
-    let kubectl = ground().await?.plane.kubectl();
-    let requested = kubectl.merge("taloscluster", "lost", &change, &[]).await?;
-    ensure!(requested.ok, "{requested:?}");
-    eventually("the data of etcd to be reported", async || {
-        let ready = cluster.ready(&node).await?;
-        Ok(ready.filter(|ready| ready.message.contains("/var/lib/etcd")))
+    cluster.retry().await?;
+    cluster.says(&node, "/var/lib/etcd").await?;
+    ensure_eq!(cluster.calls("Bootstrap"), [1]);
+
+    // A person pauses the machine during the last reading before the Bootstrap [read-live-before-acting].
+    let members = "Members.cluster.talos.dev";
+    node.fault(Fault::always(Action::Hold).resource(members));
+    eventually("the reading to be held", async || {
+        let mut open = node.calls().into_iter().filter(|it| it.code.is_none());
+        Ok(open.any(|it| it.request["type"] == members).then_some(()))
     })
     .await?;
-    ensure_eq!(cluster.calls("Bootstrap"), [1]);
+    set_paused(&node, true).await?;
     node.set_etcd_files(false);
+    node.clear_faults();
+    cluster.says(&node, "does not bootstrap etcd").await?;
+    ensure_eq!(cluster.calls("Bootstrap"), [1]);
+
+    set_paused(&node, false).await?;
     cluster.joined().await?;
     ensure_eq!(cluster.calls("Bootstrap"), [2]);
     eventually("the end of the request", async || {

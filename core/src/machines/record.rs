@@ -144,6 +144,8 @@ pub struct BootstrapPlan<C> {
     connection: C,
     /// The cluster for which this was decided.
     cluster: TalosCluster,
+    /// The machine for which this was decided.
+    machine: TalosMachine,
     record: BootstrapRecord,
 }
 
@@ -167,6 +169,7 @@ impl<C> BootstrapPlan<C> {
         Self {
             connection,
             cluster,
+            machine: facts.machine.clone(),
             record,
         }
     }
@@ -174,6 +177,12 @@ impl<C> BootstrapPlan<C> {
     /// Returns the name of the cluster.
     pub fn cluster(&self) -> String {
         self.cluster.name_any()
+    }
+
+    /// Whether the machine, as read from the API server, may still get the Bootstrap [read-live-before-acting]. A person may have paused or
+    /// deleted it while the other control planes were read.
+    pub fn is_for(&self, live: &TalosMachine) -> bool {
+        is_as_decided(live, &self.machine)
     }
 
     /// Whether a person has requested this Bootstrap. The request is removed before the record is written, so that it applies once.

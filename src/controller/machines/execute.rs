@@ -29,7 +29,7 @@ pub async fn carry_out(
         }
         Plan::Report(plan) => report(context, facts, *plan).await,
         Plan::Configure(plan) => Box::pin(configure(context, facts, *plan)).await,
-        Plan::Bootstrap(plan) => Box::pin(bootstrap(context, *plan)).await,
+        Plan::Bootstrap(plan) => Box::pin(bootstrap(context, facts, *plan)).await,
         Plan::Apply(plan) => Box::pin(apply::apply(context, facts, *plan)).await,
         Plan::Reboot(plan) => Box::pin(reboot::advance(context, facts, *plan)).await,
         Plan::EndReboot(plan) => Box::pin(reboot::end(context, facts, *plan)).await,
@@ -81,8 +81,18 @@ async fn configure(
 }
 
 /// Writes the record of the Bootstrap, then sends it at most once, as [`configure`] does.
-async fn bootstrap(context: &Context, plan: BootstrapPlan<Machine>) -> anyhow::Result<Next> {
+async fn bootstrap(
+    context: &Context,
+    facts: &Facts,
+    plan: BootstrapPlan<Machine>,
+) -> anyhow::Result<Next> {
     let next = Next::After(context.settings.watch);
+    let name = facts.machine.name_any();
+    let machine = context.machines_live.get_opt(&name).await?;
+    let machine = machine.and_then(Parsed::into_complete);
+    if machine.is_none_or(|machine| !plan.is_for(&machine)) {
+        return Ok(next);
+    }
     let live = context.clusters_live.get_opt(&plan.cluster()).await?;
     let live = live.and_then(Parsed::into_complete);
     let changed = live.and_then(|live| Some((plan.status(&live)?, live)));

@@ -129,3 +129,39 @@ fn a_bootstrap_that_was_not_carried_out_leaves_the_previous_record() {
         }
     }
 }
+
+/// [read-live-before-acting]
+#[test]
+fn a_bootstrap_is_not_recorded_if_a_store_was_late() {
+    type Change<K> = (&'static str, fn(&mut K));
+    let facts = without_etcd();
+    let Plan::Bootstrap(decided) = plan(&facts) else {
+        panic!("no Bootstrap");
+    };
+    assert!(decided.is_for(&facts.machine) && decided.status(&cluster()).is_some());
+    let machines: [Change<TalosMachine>; 3] = [
+        ("another object", |it| it.metadata.uid = None),
+        ("deleted", |it| {
+            it.metadata.deletion_timestamp = ago(Duration::ZERO);
+        }),
+        ("paused", |it| it.spec.paused = Some(true)),
+    ];
+    for (what, change) in machines {
+        let mut live = facts.machine.clone();
+        change(&mut live);
+        assert!(!decided.is_for(&live), "{what}");
+    }
+    let clusters: [Change<TalosCluster>; 4] = [
+        ("another object", |it| it.metadata.uid = Some(uuid(9))),
+        ("deleted", |it| {
+            it.metadata.deletion_timestamp = ago(Duration::ZERO);
+        }),
+        ("paused", |it| it.spec.paused = Some(true)),
+        ("recorded", |it| *it = recorded(2, "boot-9", false)),
+    ];
+    for (what, change) in clusters {
+        let mut live = cluster();
+        change(&mut live);
+        assert_eq!(decided.status(&live), None, "{what}");
+    }
+}
