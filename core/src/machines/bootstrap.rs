@@ -6,6 +6,7 @@ use super::facts::{Discovered, Etcd, Evidence, Facts, Reading, Stored, Trace};
 use super::hold::Hold;
 use super::order::{etcd_reason, has_joined, is_joining, is_new, precedes};
 use super::rivals::{addresses, named_node};
+use super::rules::is_same;
 use ichor_crds::conditions::{BOOTSTRAP_LOST, cluster as cluster_reason, machine as reason};
 use ichor_crds::text::quoted;
 use ichor_crds::{
@@ -55,7 +56,10 @@ fn is_lost(
     facts: &Facts,
     settings: &Settings,
 ) -> bool {
-    let boot = facts.running().and_then(|seen| seen.boot_id.as_ref());
+    // Another machine of the cluster may answer at the address.
+    let seen = facts.running();
+    let seen = seen.filter(|seen| is_same(&facts.machine, &seen.identity));
+    let boot = seen.and_then(|seen| seen.boot_id.as_ref());
     let boots = record.boot_id.as_ref().zip(boot);
     let is_own = record.machine == facts.machine.name_any();
     let has_rebooted = is_own && boots.is_some_and(|(then, now)| then != now);
@@ -127,7 +131,9 @@ fn obstacle(facts: &Facts, cluster: &TalosCluster, settings: &Settings) -> Optio
     let is_first = |other: &&Stored| {
         is_joining(other, facts.now, settings.overdue) && precedes(other, &facts.machine)
     };
-    if let Some(first) = facts.control_planes.iter().find(is_first) {
+    // The others wait for the machine that got the last Bootstrap, so it must not wait for them.
+    let got_last = record(cluster).is_some_and(|it| it.machine == facts.machine.name_any());
+    if !got_last && let Some(first) = facts.control_planes.iter().find(is_first) {
         let text = format!("{} bootstraps etcd first", first.name_any());
         return wait(text);
     }

@@ -304,3 +304,31 @@ fn etcd_data_on_any_control_plane_prevents_a_retry() {
         assert!(message.contains("/var/lib/etcd"), "{message}");
     }
 }
+
+#[test]
+fn the_boot_of_another_machine_does_not_make_a_bootstrap_lost() {
+    for (number, lost) in [(1, true), (2, false)] {
+        let mut facts = without_etcd();
+        facts.cluster = Ok(recorded(1, "boot-1", false));
+        facts.reading = runs(number, Etcd::Absent);
+        assert_eq!(reported(&facts).cluster.is_some(), lost, "{number}");
+    }
+}
+
+#[test]
+fn the_oldest_control_plane_bootstraps_unless_another_one_got_the_last_attempt() {
+    let mut facts = without_etcd();
+    let mut older = machine(2, "controlplane");
+    older.metadata.creation_timestamp = ago(Duration::from_hours(2));
+    older.status = configured(Duration::from_mins(1), None);
+    witness(&mut facts, older.status.clone(), Trace::Idle);
+    facts.control_planes = vec![stored(older)];
+    let status = reported(&facts).status;
+    assert!(ready(&status).2.contains("bootstraps etcd first"));
+
+    let mut cluster = recorded(1, "boot-1", false);
+    let retry = (RETRY.to_owned(), "true".to_owned());
+    cluster.annotations_mut().extend([retry]);
+    facts.cluster = Ok(cluster);
+    assert!(matches!(plan(&facts), Plan::Bootstrap(_)));
+}
