@@ -66,7 +66,15 @@ pub(super) fn is_joining(machine: &TalosMachine, now: Timestamp, overdue: Durati
 pub(super) fn is_next(machine: &TalosMachine) -> bool {
     let reason = ready(machine).map(|ready| ready.reason.as_str());
     let waits = [reason::AWAITING_APPROVAL, reason::CLUSTER_TRANSITIONING];
-    !is_configured(machine) && reason.is_none_or(|reason| waits.contains(&reason))
+    let status = machine.status.as_ref();
+    let seen = status.and_then(|status| status.maintenance_fingerprint.as_ref());
+    let is_approved_again = reason == Some(reason::MAINTENANCE_CERTIFICATE_CHANGED)
+        && seen.is_some()
+        && seen == machine.spec.maintenance_fingerprint.as_ref();
+    // A machine that was wiped still has the record of its earlier configuration.
+    let needs_configuration = !is_configured(machine) || is_in_maintenance(machine);
+    needs_configuration
+        && (is_approved_again || reason.is_none_or(|reason| waits.contains(&reason)))
 }
 
 /// Whether the machine runs as a part of its cluster, and has the configuration that the objects demand.

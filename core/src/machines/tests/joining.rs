@@ -234,3 +234,25 @@ fn all_machines_join_one_after_the_other_with_one_bootstrap() {
         assert_ne!(story.configured[0], 0, "the worker waits: {order:?}");
     }
 }
+
+#[test]
+fn wiped_control_planes_that_are_approved_together_join_one_after_the_other() {
+    let [mut first, mut second] = [1, 2].map(|number| {
+        let mut facts = facts(machine(number, "controlplane"), in_maintenance(number));
+        facts.machine.status = configured(Duration::from_hours(1), Some("node"));
+        waiting(&mut facts).fingerprint = OTHER_PIN.to_owned();
+        waiting(&mut facts).boot_id = Some("boot-3".to_owned());
+        facts.machine.status = Some(reported(&facts).status);
+        facts
+    });
+    second.machine.spec.maintenance_fingerprint = Some(OTHER_PIN.to_owned());
+    second.control_planes = vec![stored(first.machine.clone())];
+    assert!(matches!(plan(&second), Plan::Configure(_)), "only one");
+
+    first.machine.spec.maintenance_fingerprint = Some(OTHER_PIN.to_owned());
+    first.control_planes = vec![stored(second.machine.clone())];
+    second.control_planes = vec![stored(first.machine.clone())];
+    assert!(matches!(plan(&first), Plan::Configure(_)));
+    let status = reported(&second).status;
+    assert_eq!(ready(&status).1, reason::CLUSTER_TRANSITIONING);
+}
