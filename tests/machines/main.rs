@@ -179,6 +179,20 @@ impl NewCluster {
     }
 }
 
+/// Changes a status with the account of the controller [only-controller-writes-status].
+async fn set_status(kind: &str, name: &str, status: &Value) -> Result<()> {
+    let flags = [
+        "--subresource=status",
+        "--as=system:serviceaccount:ichor-system:ichor-controller",
+        "--as-group=system:masters",
+    ];
+    let kubectl = ground().await?.plane.kubectl();
+    let change = json!({"status": status});
+    let merged = kubectl.merge(kind, name, &change, &flags).await?;
+    ensure!(merged.ok, "{merged:?}");
+    Ok(())
+}
+
 /// Sets `spec.paused` of a machine.
 async fn set_paused(node: &NodeHandle, paused: bool) -> Result<()> {
     let name = node.uuid().to_lowercase();
@@ -270,6 +284,30 @@ async fn machines_approved_in_the_same_second_all_join_with_one_bootstrap() -> R
     let status = cluster.machines.get(&name).await?.status;
     let version = status.and_then(|status| status.kubernetes_version);
     ensure_eq!(version.as_deref(), Some("v1.37.2"));
+    restore_while_etcd_is_down(&cluster).await
+}
+
+/// Only the disks show that the cluster has etcd. It gets no Bootstrap, even on request [do-not-trust-status].
+async fn restore_while_etcd_is_down(cluster: &NewCluster) -> Result<()> {
+    let changes = ["ApplyConfiguration", "Bootstrap"];
+    let before = changes.map(|method| cluster.calls(method));
+    let control_planes = &cluster.fleet.nodes()[..3];
+    control_planes.iter().for_each(NodeHandle::stop_etcd);
+    for node in control_planes {
+        cluster.says(node, "etcd does not run").await?;
+    }
+    for node in control_planes {
+        set_status("talosmachine", &node.uuid().to_lowercase(), &Value::Null).await?;
+    }
+    set_status("taloscluster", cluster.name, &json!({"bootstrap": null})).await?;
+    cluster.retry().await?;
+    for node in control_planes {
+        cluster.says(node, "/var/lib/etcd").await?;
+    }
+    control_planes[1..].iter().for_each(NodeHandle::power_off);
+    let silent = "does not answer, so it may have etcd data";
+    cluster.says(&control_planes[0], silent).await?;
+    ensure_eq!(changes.map(|method| cluster.calls(method)), before);
     Ok(())
 }
 

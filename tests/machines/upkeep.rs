@@ -1,5 +1,7 @@
 //! Tests how machines that run are kept at what the objects say.
 
+#[path = "upkeep_addresses.rs"]
+mod addresses;
 #[path = "upkeep_conflicts.rs"]
 mod conflicts;
 #[path = "upkeep_reasons.rs"]
@@ -372,7 +374,7 @@ async fn machines_reboot_one_after_the_other() -> Result<()> {
 /// [ipv6-everywhere] (record 0086)
 #[tokio::test]
 async fn a_machine_is_followed_through_its_node() -> Result<()> {
-    let cluster = NewCluster::with_kubernetes("moved", &["moved-cp", "moved-unnamed"]).await?;
+    let mut cluster = NewCluster::with_kubernetes("moved", &["moved-cp", "moved-unnamed"]).await?;
     let worker = cluster.fleet.node("moved-unnamed")?;
     // Only the status has the name of its Node.
     let stored = cluster.stored(&worker).await?;
@@ -399,7 +401,8 @@ async fn a_machine_is_followed_through_its_node() -> Result<()> {
     }
     cluster.patch(&sysctl("vm.moved")).await?;
     cluster.all_have("vm.moved").await?;
-    taint(&cluster, &worker).await
+    taint(&cluster, &worker).await?;
+    addresses::move_during_installation(&mut cluster).await
 }
 
 /// The pause is that of the cluster, so that its end does not change the generation of the machine.

@@ -1,6 +1,6 @@
 //! Tests that a machine keeps running as it is if its status is lost, or if it cannot be drained.
 
-use crate::{NewCluster, ground};
+use crate::{NewCluster, ground, set_status};
 use anyhow::{Context as _, Result, ensure};
 use ichor_crds::conditions::machine::{CONVERGED, DRAIN_BLOCKED};
 use ichor_ground::{ensure_eq, eventually};
@@ -42,20 +42,6 @@ async fn machines_without_a_status_keep_what_they_run() -> Result<()> {
         ensure_eq!(status.kubernetes_version.as_deref(), Some("v1.37.2"));
     }
     ensure_eq!(changes.map(|method| cluster.calls(method)), before);
-    Ok(())
-}
-
-/// Changes a status with the account of the controller [only-controller-writes-status].
-async fn set_status(kind: &str, name: &str, status: &Value) -> Result<()> {
-    let flags = [
-        "--subresource=status",
-        "--as=system:serviceaccount:ichor-system:ichor-controller",
-        "--as-group=system:masters",
-    ];
-    let kubectl = ground().await?.plane.kubectl();
-    let change = json!({"status": status});
-    let merged = kubectl.merge(kind, name, &change, &flags).await?;
-    ensure!(merged.ok, "{merged:?}");
     Ok(())
 }
 
