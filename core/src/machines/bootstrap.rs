@@ -4,9 +4,9 @@
 use super::Settings;
 use super::facts::{Discovered, Etcd, Evidence, Facts, Reading, Stored, Trace};
 use super::hold::Hold;
+use super::identity::is_same;
 use super::order::{etcd_reason, has_joined, is_joining, is_new, precedes};
 use super::rivals::{addresses, named_node};
-use super::rules::is_same;
 use ichor_crds::conditions::{BOOTSTRAP_LOST, cluster as cluster_reason, machine as reason};
 use ichor_crds::text::quoted;
 use ichor_crds::{

@@ -7,6 +7,7 @@ mod bootstrap;
 mod comparison;
 mod facts;
 mod hold;
+mod identity;
 mod moved;
 mod order;
 mod plan;
@@ -28,6 +29,7 @@ pub use facts::{
     Discovered, Etcd, Evidence, Facts, Reading, Running, RunningConfiguration, Stored, Trace,
     Waiting, configures_machines, lacks_configuration, replaces, request,
 };
+pub use identity::is_same;
 pub(crate) use moved::record_address;
 pub use moved::{is_spec_endpoint, may_have_moved, other_addresses};
 pub use order::{affects_others, is_waiting, may_be_joining};
@@ -38,7 +40,7 @@ pub use record::{
 };
 pub use report::Report;
 pub use rivals::addresses;
-pub use rules::{is_same, is_stopped, needs_edit};
+pub use rules::{is_stopped, needs_edit};
 pub use status::{first_status, notices};
 pub use trial::Trial;
 pub use upkeep::{

@@ -1,8 +1,8 @@
 //! Decides where to look for a machine that is not at its address (record 0086). It may get another one when it starts with its configuration.
 
 use super::facts::{Facts, Reading};
+use super::identity::is_same;
 use super::rivals::addresses;
-use super::rules::is_same;
 use crate::machine::Cause;
 use ichor_crds::{NodeAddress, TalosMachine, TalosMachineStatus};
 

@@ -3,6 +3,7 @@
 
 use super::facts::{Etcd, Facts, Reading, Stored, configures_machines};
 use super::hold::Hold;
+use super::identity::compare;
 use super::order::{etcd_reason, has_joined, is_joining, is_next, is_running, precedes};
 use super::reboot::{has_begun, is_rebooting};
 use super::trial::Trial;
@@ -11,7 +12,7 @@ use crate::disks;
 use crate::machine::Cause;
 use crate::version::{Minor, too_old};
 use ichor_crds::conditions::machine as reason;
-use ichor_crds::{Approval, IdentityMatch, MachineIdentity, TalosMachine};
+use ichor_crds::{Approval, IdentityMatch, TalosMachine};
 use kube::ResourceExt;
 use std::time::Duration;
 
@@ -229,27 +230,6 @@ fn identity(facts: &Facts, settings: &Settings) -> Option<Hold> {
         ),
     };
     Some(Hold::person(reason, text).and_looks_again(settings.probe))
-}
-
-/// Whether a machine that reports this identity is the one of a TalosMachine.
-pub fn is_same(machine: &TalosMachine, seen: &MachineIdentity) -> bool {
-    compare(&machine.spec.identity, seen) == IdentityMatch::Same
-}
-
-/// A TalosMachine that a person wrote may have only the UUID. That is enough if no other board has it. A board may report its UUID in either
-/// byte order [accept-both-byte-orders].
-fn compare(own: &MachineIdentity, seen: &MachineIdentity) -> IdentityMatch {
-    let uuids = own.system_uuid().zip(seen.system_uuid());
-    let Some((uuid, _)) = uuids.filter(|(own, seen)| own.same_board(*seen)) else {
-        return IdentityMatch::Different;
-    };
-    if own.serial.is_empty() && own.macs.is_empty() && uuid.is_distinctive() {
-        return IdentityMatch::Same;
-    }
-    own.compare(&MachineIdentity {
-        uuid: own.uuid.clone(),
-        ..seen.clone()
-    })
 }
 
 /// `MaintenanceCertificateChanged`: the configuration contains keys, and anybody can pretend to be this machine

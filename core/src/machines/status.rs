@@ -3,9 +3,10 @@
 use super::comparison::Upkeep;
 use super::facts::{Facts, Reading};
 use super::hold::Hold;
+use super::identity::is_same;
 use super::moved::record_address;
 use super::order::{MAINTENANCE, ready};
-use super::rules::{is_same, pending};
+use super::rules::pending;
 use super::trial::Trial;
 use super::versions::other_image;
 use crate::Notice;
