@@ -128,8 +128,7 @@ async fn member(connection: &Connection) -> Result<Etcd, TalosError> {
         return Ok(match local {
             // It was a member a moment ago.
             Some(_) => Etcd::Unhealthy,
-            // Talos accepts a Bootstrap as soon as its container runtime runs [talos-etcd].
-            None if runs("cri") => Etcd::Absent,
+            None if may_start_etcd(runs) => Etcd::Absent,
             None => Etcd::Starting,
         });
     }
@@ -141,9 +140,21 @@ async fn member(connection: &Connection) -> Result<Etcd, TalosError> {
     }
 }
 
+/// Talos accepts a Bootstrap as soon as its container runtime runs. Only trustd shows that the data of etcd is mounted [talos-etcd].
+fn may_start_etcd(runs: impl Fn(&str) -> bool) -> bool {
+    runs("cri") && runs("trustd")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn etcd_is_not_absent_before_its_volume_is_mounted() {
+        for (running, want) in [("cri", false), ("trustd", false), ("cri trustd", true)] {
+            assert_eq!(may_start_etcd(|id| running.contains(id)), want, "{running}");
+        }
+    }
 
     /// A configuration may have 80,000 lines, and each machine is read every two minutes.
     #[test]
