@@ -301,6 +301,19 @@ async fn a_twin_does_not_replace_a_machine_that_was_just_registered() {
 }
 
 #[tokio::test]
+async fn only_one_byte_order_of_a_uuid_is_registered_in_a_round() {
+    let mut ground = Ground::start(1).await;
+    let first = ground.fleet.nodes()[0].clone();
+    let uuid: ichor_crds::SystemUuid = first.uuid().parse().expect("a UUID");
+    let mut twin = first.twin("twin", ground.subnet.address(9));
+    twin.uuid = Some(uuid.swapped().to_string());
+    let twin = ground.fleet.add(twin).await.expect("a twin");
+    ground.server.probe(&[first.address(), twin.address()]);
+    ground.round().await.expect_err("one is probed again");
+    assert_eq!(ground.server.state().machines.len(), 1);
+}
+
+#[tokio::test]
 async fn a_machine_whose_registration_failed_is_probed_again_at_once() {
     let ground = Ground::start(2).await;
     ground.server.state().failures = 1;
