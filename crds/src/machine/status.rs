@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 /// Observed state of a machine.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
+// Only the controller writes it. Otherwise, the API server would record an owner for each field of each disk.
+#[schemars(extend("x-kubernetes-map-type" = "atomic"))]
 pub struct TalosMachineStatus {
     /// Generation of the spec that was last processed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
