@@ -3,7 +3,7 @@
 use super::turn::Turn;
 use crate::machines::reboot::{Phase, is_active, record};
 use crate::machines::record::as_stored;
-use crate::machines::{Facts, Settings, Trial, rules};
+use crate::machines::{Facts, Settings, Trial, is_same, rules};
 use crate::time::elapsed;
 use ichor_crds::{TalosMachine, TalosMachineStatus, TrialRecord};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -121,7 +121,7 @@ impl Current {
         let runs = phase != Phase::Requested && rules::health(facts, settings).is_none();
         // Another machine may have taken over the address [match-whole-identity].
         let seen = facts.running();
-        let seen = seen.filter(|seen| rules::is_same(&facts.machine, &seen.identity));
+        let seen = seen.filter(|seen| is_same(&facts.machine, &seen.identity));
         let boot = seen.and_then(|seen| seen.boot_id.as_ref());
         self.is_rebooted |= facts.request.is_some() || !phase.is_idle();
         if seen.is_some() && runs && boot == self.turn.boot.as_ref() {
