@@ -301,7 +301,10 @@ fn turn(facts: &Facts, settings: &Settings) -> Option<Hold> {
         return waits.then(|| Hold::time(reason::AWAITING_CONTROL_PLANE, text, settings.recheck));
     }
     let joins = |other: &&Stored| is_joining(other, facts.now, settings.overdue);
-    let is_before = |other: &&Stored| is_next(other) && precedes(other, &facts.machine);
+    // After a failed installation, the others still wait for this machine, so it must not wait for them.
+    let has_turn = is_joining(&facts.machine, facts.now, settings.overdue);
+    let is_before =
+        |other: &&Stored| !has_turn && is_next(other) && precedes(other, &facts.machine);
     let first = others.iter().find(joins);
     let first = first.or_else(|| others.iter().find(is_before))?;
     let text = format!(

@@ -256,3 +256,23 @@ fn wiped_control_planes_that_are_approved_together_join_one_after_the_other() {
     let status = reported(&second).status;
     assert_eq!(ready(&status).1, reason::CLUSTER_TRANSITIONING);
 }
+
+#[test]
+fn a_control_plane_keeps_its_turn_after_a_failed_installation() {
+    let rows = [(1, 60, Some("node")), (2, 5, None)];
+    let [mut wiped, mut failed] = rows.map(|(number, minutes, node)| {
+        let mut facts = facts(machine(number, "controlplane"), in_maintenance(number));
+        facts.machine.status = configured(Duration::from_mins(minutes), node);
+        waiting(&mut facts).fingerprint = OTHER_PIN.to_owned();
+        waiting(&mut facts).boot_id = Some("boot-3".to_owned());
+        facts.machine.status = Some(reported(&facts).status);
+        facts.machine.spec.maintenance_fingerprint = Some(OTHER_PIN.to_owned());
+        facts
+    });
+    wiped.control_planes = vec![stored(failed.machine.clone())];
+    let status = reported(&wiped).status;
+    assert_eq!(ready(&status).1, reason::CLUSTER_TRANSITIONING);
+    wiped.machine.status = Some(status);
+    failed.control_planes = vec![stored(wiped.machine)];
+    assert!(matches!(plan(&failed), Plan::Configure(_)));
+}
