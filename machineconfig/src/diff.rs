@@ -131,12 +131,15 @@ const SHOWN: [&str; 38] = [
 ];
 
 /// Fields below which users choose the names, and may store secrets. A name of [`SHOWN`] means nothing there.
-const FREE_FORM: [&str; 6] = [
+const FREE_FORM: [&str; 9] = [
     "configuration",
     "credentialProviderConfig",
     "env",
     "extraArgs",
+    "extraManifestHeaders",
+    "headers",
     "registries",
+    "variables",
     "webhook",
 ];
 
