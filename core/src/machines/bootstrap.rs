@@ -57,12 +57,15 @@ fn is_lost(
     settings: &Settings,
 ) -> bool {
     // Another machine of the cluster may answer at the address.
-    let seen = facts.running();
-    let seen = seen.filter(|seen| is_same(&facts.machine, &seen.identity));
-    let boot = seen.and_then(|seen| seen.boot_id.as_ref());
+    let answers = facts
+        .identity()
+        .is_some_and(|seen| is_same(&facts.machine, seen));
+    let boot = facts.running().and_then(|seen| seen.boot_id.as_ref());
     let boots = record.boot_id.as_ref().zip(boot);
     let is_own = record.machine == facts.machine.name_any();
-    let has_rebooted = is_own && boots.is_some_and(|(then, now)| then != now);
+    // Only a new boot leads back to maintenance mode, where older versions of Talos report no boot ID.
+    let is_new_boot = facts.waiting().is_some() || boots.is_some_and(|(then, now)| then != now);
+    let has_rebooted = is_own && answers && is_new_boot;
     let is_late = facts.bootstrap_for >= settings.bootstrap;
     let mut conditions = cluster.status.iter().flat_map(|status| &status.conditions);
     let is_reported = conditions.any(|one| one.type_ == BOOTSTRAP_LOST);

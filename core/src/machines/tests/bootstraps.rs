@@ -316,6 +316,26 @@ fn the_boot_of_another_machine_does_not_make_a_bootstrap_lost() {
 }
 
 #[test]
+fn a_bootstrap_is_lost_at_once_if_its_machine_is_in_maintenance_mode() {
+    for (what, recipient, answering, completed, lost) in [
+        ("its machine", 1, 1, false, true),
+        ("another machine at its address", 1, 2, false, false),
+        ("another control plane", 2, 1, false, false),
+        ("etcd has started before", 1, 1, true, false),
+    ] {
+        let mut facts = without_etcd();
+        facts.cluster = Ok(recorded(recipient, "boot-2", completed));
+        facts.reading = in_maintenance(answering);
+        let seen = waiting(&mut facts);
+        seen.boot_id = None;
+        OTHER_PIN.clone_into(&mut seen.fingerprint);
+        let conditions = reported(&facts).cluster.unwrap_or_default().conditions;
+        let is_reported = conditions.iter().any(|one| one.type_ == BOOTSTRAP_LOST);
+        assert_eq!(is_reported, lost, "{what}");
+    }
+}
+
+#[test]
 fn the_oldest_control_plane_bootstraps_unless_another_one_got_the_last_attempt() {
     let mut facts = without_etcd();
     let mut older = machine(2, "controlplane");
