@@ -149,6 +149,11 @@ async fn a_configuration_is_compared_with_that_of_the_machine() -> Result<()> {
     node.power_off();
     let output = run(&dora, &render, "").await?;
     check_output(&output, 0, &["no configuration was read", image])?;
+    ensure!(!output.err.contains("would not send"), "{output:?}");
+    let selector = "{apiVersion: v1alpha1, kind: UnattendedInstallConfig, provisioning: {diskSelector: {match: disk.rotational}}}";
+    std::fs::write(patch, selector)?;
+    let output = run(&dora, &[&render[..], &["--patch", patch]].concat(), "").await?;
+    check_output(&output, 0, &["would not send", "installation disk"])?;
     let output = run(&dora, &diff, "").await?;
     let address = node.address().to_string();
     check_output(&output, 2, &[&address, "port 50000"])?;

@@ -53,6 +53,13 @@ async fn render(args: &RenderArgs) -> anyhow::Result<ExitCode> {
         }
     };
     let config = config::render(&objects, current.as_ref(), secrets)?;
+    // Only a warning, because a machine that cannot be read may have its first configuration already.
+    if current.is_none()
+        && let Some(Err(error)) = secrets.map(|secrets| objects.render_first(secrets))
+    {
+        let note = format!("Ichor would not send this as a first configuration: {error}");
+        writeln!(std::io::stderr(), "{}", escape_lines(&note)).ok();
+    }
     let text = match args.output {
         Format::Yaml if args.show_secrets => config.to_yaml(),
         Format::Yaml => {
