@@ -13,9 +13,11 @@ mod steady;
 mod takeover;
 mod watches;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use ichor_ground::cluster::WITHOUT_WEBHOOK;
-use ichor_ground::{Kubectl, Replicas};
+use ichor_ground::controller::NAMESPACE;
+use ichor_ground::{GroundCluster, Kubectl, Replicas, eventually};
+use ichor_simulator::NodeHandle;
 use serde_json::{Value, json};
 
 /// Long leases for tests that are not about leases, so that a busy machine does not end them.
@@ -60,6 +62,21 @@ async fn exclude_from_webhooks(kubectl: &Kubectl, out: bool) -> Result<()> {
         kubectl.run(&args).await?;
     }
     Ok(())
+}
+
+/// Makes discovery probe a machine in maintenance mode at the shortest interval, and waits until the machine is registered.
+async fn discover(cluster: &GroundCluster, node: &NodeHandle) -> Result<()> {
+    let kubectl = cluster.kubectl();
+    let change = json!({"spec": {"discovery": {"addresses": [node.address()], "interval": "30s"}}});
+    let merged = kubectl.merge("taloscluster", &cluster.name, &change, &[]);
+    let merged = merged.await?;
+    ensure!(merged.ok, "{merged:?}");
+    let name = node.uuid().to_lowercase();
+    let get = ["get", "talosmachine", &name, "-n", NAMESPACE];
+    eventually("the machine to be registered", async || {
+        kubectl.run(&get).await.map(|_| Some(()))
+    })
+    .await
 }
 
 /// Returns whether a condition has this reason.

@@ -1,17 +1,17 @@
 //! Tests that only the leader acts, and that a new leader continues from the stored state.
 
-use crate::replicas;
+use crate::{discover, replicas};
 use anyhow::{Context, Result, ensure};
 use ichor_crds::ReclaimPhase;
 use ichor_crds::conditions::machine::CLUSTER_TRANSITIONING;
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::wait::within;
-use ichor_ground::{ClusterSetup, Request, ensure_eq, eventually, promptly};
-use ichor_simulator::{Action, Fault, NodeHandle, Stage};
+use ichor_ground::{ClusterSetup, Controller, Request, ensure_eq, eventually, promptly};
+use ichor_simulator::{Action, Fault, NodeHandle, Stage, StartMode};
 use std::time::Duration;
 
 /// [admission-on-every-replica]: one replica is the leader, and all answer admission requests. After the leader is killed, the other
-/// replica admits the confirmation, becomes leader and completes the reclaim.
+/// replica admits the confirmation, becomes leader and completes the reclaim. Only the leader runs discovery.
 #[tokio::test]
 async fn another_replica_takes_over_after_the_leader_is_killed() -> Result<()> {
     let replicas = replicas(&[]).await?;
@@ -19,7 +19,17 @@ async fn another_replica_takes_over_after_the_leader_is_killed() -> Result<()> {
     let first = replicas.replica().await?;
     first.leads().await?;
     let second = replicas.replica().await?;
-    let cluster = replicas.cluster(&ClusterSetup::new("killed")).await?;
+    let setup = ClusterSetup {
+        orphans: 2,
+        adjust: |node| {
+            if node.name.ends_with("orphan-2") {
+                node.mode = StartMode::Maintenance;
+            }
+        },
+        ..ClusterSetup::new("killed")
+    };
+    let cluster = replicas.cluster(&setup).await?;
+    discover(&cluster, &cluster.node("orphan-2")?).await?;
     let orphan = cluster.node("orphan-1")?;
     let request = Request::create(&alice, orphan.address(), "killed").await?;
     request.inspected().await?;
@@ -30,6 +40,8 @@ async fn another_replica_takes_over_after_the_leader_is_killed() -> Result<()> {
         "the other replica wrote {:?}",
         second.interceptor.steps()
     );
+    ensure!(has_probed(&first.controller).await?);
+    ensure!(!has_probed(&second.controller).await?);
 
     replicas.kill(first).await?;
     eventually("the webhook of the second replica", async || {
@@ -39,7 +51,17 @@ async fn another_replica_takes_over_after_the_leader_is_killed() -> Result<()> {
     request.reaches(ReclaimPhase::Done).await?;
     ensure!(second.controller.leads().await?);
     ensure_eq!((orphan.in_maintenance(), cluster.resets()), (true, 1));
-    Ok(())
+    eventually("the new leader to run discovery", async || {
+        Ok(has_probed(&second.controller).await?.then_some(()))
+    })
+    .await
+}
+
+/// Whether the discovery of a replica has probed any address.
+async fn has_probed(controller: &Controller) -> Result<bool> {
+    let (_, metrics) = controller.get("/metrics").await?;
+    let mut lines = metrics.lines();
+    Ok(lines.any(|line| line.starts_with("ichor_discovery_probes_total") && !line.ends_with(" 0")))
 }
 
 /// A leader that receives SIGTERM releases its lease. The next one does not wait until the lease expires, which takes a minute here.
