@@ -1,7 +1,7 @@
 //! [steady-state-writes-nothing] (kube#354): nothing is written in a steady state. [isolate-undecodable-objects] (kube#774,
 //! linkerd2#14844): an object that cannot be decoded does not affect others.
 
-use crate::{LONG_LEASES, replicas};
+use crate::{LONG_LEASES, discover, replicas};
 use anyhow::{Result, ensure};
 use ichor::runtime::clock;
 use ichor_crds::ReclaimPhase;
@@ -42,7 +42,8 @@ async fn waiting(
 const SETTLED: Duration = Duration::from_secs(5);
 
 /// There is one request for each reason to wait: a user, a machine without power, a wrong UUID, the disruption lock, a machine that does
-/// not return, and a Kubernetes API. For a minute, only the leader's lease is written.
+/// not return, and a Kubernetes API. Approved machines are read again, and discovery finds a pending one again.
+/// For a minute, only the leader's lease is written.
 #[tokio::test]
 async fn only_the_lease_is_written_in_a_steady_state() -> Result<()> {
     let flags = [&LONG_LEASES[..], &[("--reclaim-overdue", "3s")]].concat();
@@ -78,6 +79,7 @@ async fn only_the_lease_is_written_in_a_steady_state() -> Result<()> {
     // A request that waits for a Kubernetes API ends when it is overdue, so the time is extended from here on.
     replicas.terminate(&mut leader).await?;
     replicas.options = replicas.options.with("--reclaim-overdue", "1h");
+    replicas.options = replicas.options.with("--machine-probe-interval", "10s");
     let leader = replicas.replica().await?;
     leader.leads().await?;
 
@@ -86,6 +88,7 @@ async fn only_the_lease_is_written_in_a_steady_state() -> Result<()> {
         .await?
         .confirm_and_finish(done.uuid())
         .await?;
+    discover(&cluster, &done).await?;
     let dark = cluster.node("orphan-3")?;
     dark.power_off();
     take_lock(&replicas.plane.kubectl(), "steady").await?;
@@ -135,7 +138,9 @@ async fn only_the_lease_is_written_in_a_steady_state() -> Result<()> {
     })
     .await?;
     leader.interceptor.set(None);
+    done.forget_calls();
     tokio::time::sleep(IDLE).await;
+    ensure!(!done.calls().is_empty(), "discovery did not run");
     let (renewals, others): (Vec<_>, Vec<_>) = leader
         .interceptor
         .writes()
