@@ -23,10 +23,13 @@ use ichor_ground::{ControlPlane, Kubectl, ensure_eq, eventually};
 use ichor_simulator::pki::{Algorithm, Authority, Bundle};
 use ichor_simulator::{ClusterSpec, Fault, NodeHandle, Subnet};
 use k8s_openapi::api::core::v1::Node;
-use kube::Api;
+use kube::{Api, ResourceExt as _};
 use reasons::{PERMISSION_DENIED, refuse};
 use serde_json::{Value, json};
 use std::net::{IpAddr, Ipv6Addr};
+
+/// A label that the kubelet of a worker may not set.
+const ROLE: &str = "node-role.kubernetes.io/gpu";
 
 impl NewCluster {
     /// Starts a cluster whose machines have joined it.
@@ -414,7 +417,7 @@ async fn the_last_taint_removed_during_a_pause_leaves_the_node_afterwards() -> R
     cluster.set(&json!({"paused": true})).await?;
     let Ground { plane, controller } = ground().await?;
     let name = worker.uuid().to_lowercase();
-    let change = json!({"spec": {"taints": null}});
+    let change = json!({"spec": {"taints": null, "labels": null}});
     let kubectl = plane.kubectl();
     let changed = kubectl.merge("talosmachine", &name, &change, &[]).await?;
     ensure!(changed.ok, "{changed:?}");
@@ -429,6 +432,8 @@ async fn the_last_taint_removed_during_a_pause_leaves_the_node_afterwards() -> R
     ensure!(is_kept, "the Node was changed during the pause");
     cluster.set(&json!({"paused": null})).await?;
     let removed = eventually("the Node to lose its taint", async || {
+        let node = nodes.get(worker.name()).await?;
+        ensure!(!node.labels().contains_key(ROLE), "it still has its role");
         Ok((!is_tainted(&nodes, &worker).await?).then_some(()))
     });
     removed.await.map_err(|error| controller.explain(&error))
@@ -439,17 +444,20 @@ async fn is_tainted(nodes: &Api<Node>, worker: &NodeHandle) -> Result<bool> {
     Ok(spec.taints.iter().flatten().any(|taint| taint.key == "gpu"))
 }
 
-/// The kubelet of a worker may not change its taints, so Ichor does. It uses its own account if it runs in the cluster.
+/// The kubelet of a worker may not change its taints and roles, so Ichor does. It uses its own account if it runs in the cluster.
 async fn taint(cluster: &NewCluster, worker: &NodeHandle) -> Result<()> {
     cluster.set(&json!({"kubernetesAccess": "self"})).await?;
     let Ground { plane, controller } = ground().await?;
     let name = worker.uuid().to_lowercase();
-    let change = json!({"spec": {"taints": [{"key": "gpu", "effect": "NoSchedule"}]}});
+    let change =
+        json!({"spec": {"taints": [{"key": "gpu", "effect": "NoSchedule"}], "labels": {ROLE: ""}}});
     let kubectl = plane.kubectl();
     let changed = kubectl.merge("talosmachine", &name, &change, &[]).await?;
     ensure!(changed.ok, "{changed:?}");
     let nodes: Api<Node> = Api::all(plane.client().await?);
     let tainted = eventually("the taint of the Node", async || {
+        let node = nodes.get(worker.name()).await?;
+        ensure!(node.labels().contains_key(ROLE), "it has no role");
         Ok(is_tainted(&nodes, worker).await?.then_some(()))
     });
     tainted.await.map_err(|error| controller.explain(&error))
