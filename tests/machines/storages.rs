@@ -1,12 +1,12 @@
 //! Tests that the status of a TalosStorage shows the volumes of machines.
 
 use super::{NewCluster, ground};
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use ichor_crds::conditions::reclaim::UNREACHABLE;
 use ichor_crds::conditions::{READY, WAITING};
 use ichor_crds::{TalosStorage, TalosStorageStatus, VolumePhase};
 use ichor_ground::controller::NAMESPACE;
-use ichor_ground::{ensure_eq, eventually};
+use ichor_ground::{ensure_eq, eventually, oracle};
 use kube::Api;
 use serde_json::json;
 
@@ -26,11 +26,17 @@ async fn status_with(reason: &str) -> Result<TalosStorageStatus> {
         .map_err(|error| ground.controller.explain(&error))
 }
 
+/// The cluster has contract v1.13, so that Talos's validator can check what its machines receive [let-talos-judge].
 #[tokio::test]
 async fn volumes_are_shown_as_machines_report_them() -> Result<()> {
     let cluster = NewCluster::start("storage", &["storage-cp", "storage-worker"]).await?;
-    cluster.approve().await?;
+    let older =
+        json!({"bootstrap": true, "versionContract": "v1.13", "kubernetesVersion": "v1.36.1"});
+    cluster.approve_in(&older).await?;
     cluster.joined().await?;
+    for node in cluster.fleet.nodes() {
+        oracle::validate(&node.config().context("a configuration")?).await?;
+    }
     let storage = json!({
         "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosStorage",
         "metadata": {"name": "storage", "namespace": NAMESPACE},
@@ -45,6 +51,11 @@ async fn volumes_are_shown_as_machines_report_them() -> Result<()> {
     ensure_eq!((status.provisioned, status.waiting), (Some(0), Some(1)));
 
     let worker = cluster.fleet.node("storage-worker")?;
+    let changed = eventually("the volume in the configuration", async || {
+        Ok(worker.config().filter(|it| it.contains("UserVolumeConfig")))
+    })
+    .await?;
+    oracle::validate(&changed).await?;
     worker.set_user_directories(vec!["data".to_owned()]);
     let status = status_with(READY).await?;
     ensure_eq!((status.provisioned, status.waiting), (Some(1), Some(0)));

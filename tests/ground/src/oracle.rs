@@ -37,6 +37,17 @@ pub async fn apply(address: IpAddr, config: &str) -> Result<()> {
     .map(drop)
 }
 
+/// Fails unless Talos's validator accepts a configuration. It knows the contracts up to v1.13.
+pub async fn validate(config: &str) -> Result<()> {
+    let file = tempfile::NamedTempFile::new()?;
+    std::fs::write(file.path(), config)?;
+    let (ok, reply) = run(&["validate", "--file", text(file.path())?]).await?;
+    if !ok {
+        bail!("Talos rejects the configuration: {reply}");
+    }
+    Ok(())
+}
+
 /// Dials a node with Talos's own client.
 pub async fn dial(credential: &[&str], address: IpAddr, action: &[&str]) -> Result<Value> {
     let address = address.to_string();
