@@ -112,6 +112,22 @@ fn an_edit_of_the_objects_is_an_update() {
     }
 }
 
+/// [contract-changes-by-hand] (terraform-provider-talos#157)
+#[test]
+fn a_newer_talos_changes_no_byte_until_the_contract_is_edited() {
+    let render = |objects: &Objects| objects.render_first(&secrets()).expect("rendered");
+    for role in ROLES {
+        let mut objects = objects("v1.11", role);
+        let before = render(&objects);
+        "v1.14.0".clone_into(&mut objects.cluster.spec.talos_version);
+        let status = objects.machine.status.get_or_insert_default();
+        status.talos_version = Some("v1.14.0".to_owned());
+        assert_eq!(render(&objects), before, "{role}");
+        objects.cluster.spec.version_contract = Some("v1.14".to_owned());
+        assert_ne!(render(&objects), before, "{role}");
+    }
+}
+
 /// A person has confirmed the disk that is overwritten.
 #[test]
 fn patches_cannot_select_another_disk_for_the_first_configuration() {
