@@ -107,7 +107,7 @@ pub fn stable_selector(disk: &Disk, disks: &[Disk]) -> Option<BTreeMap<String, S
     })
 }
 
-/// Whether `install` names a disk by something that no other disk has, also after a reboot or a change of the hardware.
+/// Whether `install` identifies a disk uniquely, even after a reboot or a hardware change.
 pub fn is_pinned(install: &Install) -> bool {
     if let Some(path) = &install.disk {
         return path.starts_with("/dev/disk/by-id/");

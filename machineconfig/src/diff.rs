@@ -130,7 +130,7 @@ const SHOWN: [&str; 38] = [
     "validSubnets",
 ];
 
-/// Fields below which users choose the names, and may store secrets. A name of [`SHOWN`] means nothing there.
+/// Fields with user-defined keys, whose values may be secret. [`SHOWN`] does not apply inside them.
 const FREE_FORM: [&str; 9] = [
     "configuration",
     "credentialProviderConfig",

@@ -110,10 +110,10 @@ fn the_same_objects_give_the_same_bytes_in_every_release() {
     );
 }
 
-/// The same for every contract and role, also with defaults, DHCP, and the stable name of a disk. A new contract gets a
+/// The output is stable for every contract and role, including defaults, DHCP and a by-id disk path. A new contract gets a
 /// hash of its own.
 #[test]
-fn every_contract_and_role_keeps_its_bytes() {
+fn rendering_is_stable_for_every_contract_and_role() {
     let mut hash = Sha256::new();
     for contract in &CONTRACTS[..6] {
         for role in ROLES {

@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, HashMap};
 pub struct Found {
     /// The machines that wait for approval.
     pub pending: Vec<Parsed<TalosMachine>>,
-    /// What discovery reported about other machines, with what to do.
+    /// Findings about other machines, with remedies.
     pub notes: Vec<String>,
     /// Whether a control plane of the cluster is approved.
     pub has_control_plane: bool,
@@ -36,7 +36,7 @@ pub async fn request(
     bounded("requesting the discovery", patched).await
 }
 
-/// Whether the controller has not finished the request yet.
+/// Whether the request is still pending.
 pub fn is_requested(cluster: &TalosCluster) -> bool {
     cluster.annotations().contains_key(DISCOVER_NOW)
 }

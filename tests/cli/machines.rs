@@ -265,7 +265,7 @@ async fn an_added_address_is_probed_at_once() -> Result<()> {
         adjust: |node| {
             if node.name.ends_with("orphan-1") {
                 node.mode = StartMode::Maintenance;
-                // U+FFFD is sent as a byte that is no UTF-8.
+                // U+FFFD is sent as a byte that is not valid UTF-8.
                 node.serial = Some("SN\u{fffd}1".to_owned());
             }
         },

@@ -135,8 +135,8 @@ impl NewCluster {
         reported.await.map_err(|error| controller.explain(&error))
     }
 
-    /// Waits until the message of the condition `Ready` of a machine contains a text.
-    async fn says(&self, node: &NodeHandle, text: &str) -> Result<()> {
+    /// Waits until a machine's `Ready` message contains `text`.
+    async fn wait_for_message(&self, node: &NodeHandle, text: &str) -> Result<()> {
         eventually(text, async || {
             let ready = self.ready(node).await?.context("a condition Ready")?;
             ensure!(ready.message.contains(text), "{ready:?}");
@@ -273,7 +273,7 @@ async fn machines_approved_in_the_same_second_all_join_with_one_bootstrap() -> R
     ensure_eq!(worker.calls_of("ApplyConfiguration").len(), 1);
     let change = json!({"spec": {"maintenanceFingerprint": worker.fingerprint()}});
     let name = worker.uuid().to_lowercase();
-    // The person sees its present disks, although discovery does not cover its address.
+    // The approver sees its current disks, although discovery does not cover its address.
     let status = cluster.machines.get(&name).await?.status;
     let hardware = status.and_then(|it| it.hardware).context("no hardware")?;
     ensure_eq!(hardware.disks.len(), worker.disks().len());
@@ -294,7 +294,7 @@ async fn restore_while_etcd_is_down(cluster: &NewCluster) -> Result<()> {
     let control_planes = &cluster.fleet.nodes()[..3];
     control_planes.iter().for_each(NodeHandle::stop_etcd);
     for node in control_planes {
-        cluster.says(node, "etcd does not run").await?;
+        cluster.wait_for_message(node, "etcd does not run").await?;
     }
     for node in control_planes {
         set_status("talosmachine", &node.uuid().to_lowercase(), &Value::Null).await?;
@@ -302,11 +302,11 @@ async fn restore_while_etcd_is_down(cluster: &NewCluster) -> Result<()> {
     set_status("taloscluster", cluster.name, &json!({"bootstrap": null})).await?;
     cluster.retry().await?;
     for node in control_planes {
-        cluster.says(node, "/var/lib/etcd").await?;
+        cluster.wait_for_message(node, "/var/lib/etcd").await?;
     }
     control_planes[1..].iter().for_each(NodeHandle::power_off);
     let silent = "does not answer, so it may have etcd data";
-    cluster.says(&control_planes[0], silent).await?;
+    cluster.wait_for_message(&control_planes[0], silent).await?;
     ensure_eq!(changes.map(|method| cluster.calls(method)), before);
     Ok(())
 }
@@ -369,7 +369,7 @@ async fn a_lost_bootstrap_is_sent_again_only_on_request() -> Result<()> {
 
     node.set_etcd_files(true);
     cluster.retry().await?;
-    cluster.says(&node, "/var/lib/etcd").await?;
+    cluster.wait_for_message(&node, "/var/lib/etcd").await?;
     ensure_eq!(cluster.calls("Bootstrap"), [1]);
 
     // A person pauses the machine during the last reading before the Bootstrap [read-live-before-acting].
@@ -383,7 +383,9 @@ async fn a_lost_bootstrap_is_sent_again_only_on_request() -> Result<()> {
     set_paused(&node, true).await?;
     node.set_etcd_files(false);
     node.clear_faults();
-    cluster.says(&node, "does not bootstrap etcd").await?;
+    cluster
+        .wait_for_message(&node, "does not bootstrap etcd")
+        .await?;
     ensure_eq!(cluster.calls("Bootstrap"), [1]);
 
     set_paused(&node, false).await?;

@@ -1,4 +1,4 @@
-//! Tests to which addresses a machine is followed.
+//! Tests for following a machine to a new address.
 
 use crate::{NewCluster, ground, machine, set_paused};
 use anyhow::{Result, ensure};
@@ -45,7 +45,7 @@ async fn wait_for_node_address(node: &NodeHandle) -> Result<()> {
     .await
 }
 
-/// Returns `status.observedEndpoint` after a whole reconcile, which a change of the spec starts.
+/// Changes the spec to trigger a full reconcile, then returns `status.observedEndpoint`.
 async fn observe_address(cluster: &NewCluster, node: &NodeHandle) -> Result<Option<String>> {
     let paused = cluster.stored(node).await?.spec.paused;
     set_paused(node, paused != Some(true)).await?;

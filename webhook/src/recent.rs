@@ -84,8 +84,8 @@ impl RecentAdmissions {
         has(ANY) && fields.into_iter().any(has)
     }
 
-    /// Notes that the cache has the version of an object that a live read found, which began at `read_at`. The cache
-    /// then answers lookups by this name again. The watch of a quiet kind may need a minute to show the same.
+    /// Notes that the cache agrees with a live read of the object that began at `read_at`. The cache
+    /// then answers lookups by this name again. For a kind that rarely changes, the watch may take a minute to confirm this.
     pub(crate) fn confirm(&self, resource: &str, name: &str, read_at: Instant) {
         let object = ObjectId::new(resource, name);
         let slot = slot(resource, ("metadata.name", name));

@@ -1,4 +1,4 @@
-//! Decides what is reported about a machine that requires a client certificate (record 0136, amendment). Nothing is done to the machine.
+//! Decides how to report a machine that requires a client certificate (record 0136, amendment). Nothing is done to the machine.
 
 use super::finding::{Finding, Place, Reason};
 use super::known::Known;
@@ -10,7 +10,7 @@ use ichor_crds::SystemUuid;
 pub enum Membership {
     /// No managed cluster's CA issued its certificate.
     Foreign,
-    /// The CA of the cluster that looks for machines issued its certificate.
+    /// Its certificate was issued by the CA of the cluster that is running discovery.
     Own {
         /// UUID of the machine.
         uuid: Option<SystemUuid>,
@@ -35,7 +35,7 @@ pub enum KubernetesNode {
     Unclear,
 }
 
-/// Returns what is reported about a machine whose address no TalosMachine names.
+/// Returns the finding for a machine whose address is not in any TalosMachine.
 pub fn report_configured(
     place: Place<'_>,
     membership: &Membership,
@@ -46,7 +46,7 @@ pub fn report_configured(
         Membership::Foreign => return Some(foreign(place)),
         Membership::Own { uuid, node } => (*uuid, node),
     };
-    // A member may have several addresses, and share that of the endpoint with others.
+    // A member may have several addresses, and may share the endpoint address with others.
     if place.is_endpoint || uuid.is_some_and(|uuid| known.has_uuid(uuid)) {
         return None;
     }
@@ -76,7 +76,7 @@ fn foreign(place: Place<'_>) -> Finding {
     )
 }
 
-/// Reports a machine of the cluster. The machines of a cluster that exists for longer than its TalosCluster are probably in use.
+/// Reports a machine of the cluster. If the cluster predates its TalosCluster, the machine is probably in use.
 fn own(place: Place<'_>, reason: Reason, uuid: Option<SystemUuid>) -> Finding {
     let keep = uuid
         .filter(|_| !place.is_new_cluster)
@@ -89,7 +89,7 @@ fn own(place: Place<'_>, reason: Reason, uuid: Option<SystemUuid>) -> Finding {
     finding(place, reason, &text, "")
 }
 
-/// `text` ends with the purpose of the command, and `credentials` are its flags for them.
+/// `text` ends with the purpose of the suggested command. `credentials` holds that command's credential flags.
 fn finding(place: Place<'_>, reason: Reason, text: &str, credentials: &str) -> Finding {
     let (cluster, address) = (place.cluster, place.address);
     let note = format!(

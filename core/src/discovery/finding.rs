@@ -1,4 +1,4 @@
-//! What users are told about an address, and how often.
+//! Findings about an address, and how often they are reported.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -9,7 +9,7 @@ pub const REPEAT: Duration = Duration::from_mins(30);
 /// The reasons for machines that require a client certificate.
 pub const CONFIGURED: [Reason; 2] = [Reason::AlreadyConfigured, Reason::Orphan];
 
-/// An address, as discovery of a cluster sees it.
+/// An address, with the cluster whose discovery probes it.
 #[derive(Clone, Copy, Debug)]
 pub struct Place<'a> {
     /// Name of the TalosCluster.
@@ -24,10 +24,10 @@ pub struct Place<'a> {
     pub is_new_cluster: bool,
 }
 
-/// The reason of an Event about an address.
+/// The reason for an Event about an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Reason {
-    /// A machine that is no member of the cluster requires a client certificate.
+    /// A machine that is not a member of the cluster requires a client certificate.
     AlreadyConfigured,
     /// A node of the cluster has no TalosMachine (record 0136).
     Orphan,
@@ -61,12 +61,12 @@ impl Reason {
     }
 }
 
-/// Something that users want to know about an address.
+/// A finding to report to users about an address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     /// The reason.
     pub reason: Reason,
-    /// What was found, and what a user can do.
+    /// A description of the finding, with a remedy.
     pub note: String,
 }
 

@@ -1,5 +1,5 @@
-//! Decides about a machine in maintenance mode: it is registered, followed to another address (record 0086), or in conflict with another
-//! machine. What a machine reports about itself proves nothing, so this decision never sends anything to it.
+//! Decides whether to register a machine in maintenance mode, follow it to a new address (record 0086), or report a conflict. The machine's own
+//! claims cannot be trusted, so nothing is ever sent to it as a result.
 
 use super::finding::{Finding, Place, Reason};
 use crate::machines::is_same;
@@ -14,11 +14,10 @@ use kube::ResourceExt;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-/// Number of machines of a cluster that may wait for approval. Beyond it, no more are registered, because anybody in the network can pretend
-/// to be any number of machines.
+/// Maximum number of pending machines per cluster. There is a limit because anybody on the network can pretend to be any number of machines.
 pub const MAX_PENDING: usize = 4096;
 
-/// A machine in maintenance mode. Its texts have the form of a status.
+/// A machine in maintenance mode. Strings are formatted for the status.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Sighting {
     /// UUID, serial number and MAC addresses.
@@ -31,7 +30,7 @@ pub struct Sighting {
     pub talos_version: Option<String>,
 }
 
-/// What answers at the address where a machine was found before.
+/// The result of probing a machine's previous address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Incumbent {
     /// A machine in maintenance mode.
@@ -47,7 +46,7 @@ pub enum Incumbent {
     Nothing,
 }
 
-/// What to do about a machine in maintenance mode.
+/// The action to take for a machine in maintenance mode.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Decision {
     /// Nothing changes.
@@ -60,7 +59,7 @@ pub enum Decision {
     Report(Finding),
 }
 
-/// Returns another address where the machine is expected. Find out what answers there before you [`decide`].
+/// Returns another address where the machine is expected. Probe it before calling [`decide`].
 pub fn expected_at(
     place: Place<'_>,
     seen: &Sighting,
@@ -70,7 +69,7 @@ pub fn expected_at(
     dialled(machine).filter(|address| *address != place.address)
 }
 
-/// Decides about a machine. `machines` are all TalosMachines with its UUID in either byte order [accept-both-byte-orders], and `pending` is the
+/// Decides how to handle a machine. `machines` are all TalosMachines with its UUID in either byte order [accept-both-byte-orders], and `pending` is the
 /// number of machines of the cluster that wait for approval.
 pub fn decide(
     place: Place<'_>,
@@ -123,7 +122,7 @@ fn follow(
             }
             true
         }
-        // It may run the configuration of Ichor, although its status was lost.
+        // It may be running a configuration from Ichor even though its status was lost.
         Incumbent::Configured => machine.is_approved() || is_configured(machine),
         Incumbent::Maintenance { .. } | Incumbent::Nothing => false,
     };
@@ -134,7 +133,7 @@ fn follow(
         return Decision::Nothing;
     }
     let is_pinned = machine.spec.maintenance_fingerprint.as_ref() == Some(&seen.fingerprint);
-    // An approved machine is only followed with the certificate that a person has compared.
+    // An approved machine is followed only if it presents the certificate that a person verified.
     if (stays || machine.is_approved()) && !is_pinned {
         return Decision::Report(twin(place, machine));
     }
@@ -184,7 +183,7 @@ fn observed(place: Place<'_>, seen: &Sighting, machine: &TalosMachine) -> TalosM
     machine
 }
 
-/// Returns a new TalosMachine, which waits for a person.
+/// Returns a new TalosMachine that awaits approval.
 fn registered(place: Place<'_>, seen: &Sighting) -> TalosMachine {
     let spec = TalosMachineSpec {
         cluster_ref: Some(LocalReference::new(place.cluster)),

@@ -24,8 +24,8 @@ pub struct LastRound {
     pub age: Duration,
 }
 
-/// Whether a round must cover all addresses of a cluster. Otherwise it covers only those where something failed, and those with Events, which
-/// are repeated more often if the interval is long.
+/// Whether a round must cover all addresses of a cluster. Other rounds cover only addresses that failed or have Events. With a long interval, Events
+/// must be repeated between full rounds.
 pub fn covers_all(
     last: Option<&LastRound>,
     settings: &Discovery,
@@ -35,7 +35,7 @@ pub fn covers_all(
     requested || last.is_none_or(|last| last.settings != *settings || last.age >= interval)
 }
 
-/// Returns the time until the next round. `reported` is the age of the oldest Event whose cause lasts.
+/// Returns the time until the next round. `reported` is the age of the oldest Event whose cause persists.
 pub fn next_round(interval: Duration, age: Duration, reported: Option<Duration>) -> Duration {
     let next = interval.saturating_sub(age);
     reported.map_or(next, |reported| next.min(REPEAT.saturating_sub(reported)))

@@ -4,8 +4,8 @@ use ichor_crds::{Cidr, CidrError, Discovery, NodeAddress, is_local_network};
 use std::collections::HashSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// Maximum number of addresses of a cluster. Admission accepts 65,536 in networks and 1,024 in the list, but a cluster may have been stored
-/// without it.
+/// Maximum number of addresses per cluster. Admission allows 65,536 in networks and 1,024 in the list, but a stored cluster may have bypassed
+/// admission.
 const MAX: u32 = 65_536 + 1_024;
 
 /// Returns the addresses of a cluster's discovery. Local ones require `--allow-local-addresses` [no-local-addresses].

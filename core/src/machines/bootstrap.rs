@@ -16,10 +16,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::SignedDuration;
 use kube::ResourceExt;
 
-/// The Bootstrap of a cluster, as a control plane without etcd sees it.
+/// The state of a cluster's Bootstrap, as seen by a control plane without etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// A control plane may get it.
+    /// It may be sent to a control plane.
     Due,
     /// It was recorded a short time ago.
     Recorded,
@@ -49,7 +49,7 @@ fn record(cluster: &TalosCluster) -> Option<&BootstrapRecord> {
     cluster.status.as_ref()?.bootstrap.as_ref()
 }
 
-/// Whether a recorded Bootstrap did not start etcd in time, or its machine has rebooted before. This process may have started since then.
+/// Whether a recorded Bootstrap did not start etcd in time, or its machine rebooted before etcd started. The record may be older than this process.
 fn is_lost(
     record: &BootstrapRecord,
     cluster: &TalosCluster,
@@ -90,7 +90,7 @@ pub fn needs_evidence(facts: &Facts, settings: &Settings) -> bool {
     is_absent && cluster.is_some_and(is_due)
 }
 
-/// Returns what a control plane without etcd waits for; `None` if it must bootstrap etcd now.
+/// Returns the hold for a control plane without etcd; `None` if it must bootstrap etcd now.
 pub(super) fn wait(facts: &Facts, cluster: &TalosCluster, settings: &Settings) -> Option<Hold> {
     let soon = |reason, text: &str| Some(Hold::time(reason, text, settings.watch));
     if !cluster.spec.bootstrap {
@@ -119,12 +119,12 @@ pub(super) fn wait(facts: &Facts, cluster: &TalosCluster, settings: &Settings) -
                 cluster.name_any()
             );
             let hold = Hold::person(reason::BOOTSTRAP_LOST, text);
-            Some(hold.and_looks_again(settings.recheck))
+            Some(hold.with_recheck(settings.recheck))
         }
     }
 }
 
-/// Finds out why the machine may not bootstrap etcd.
+/// Returns the reason why the machine must not bootstrap etcd, if any.
 fn obstacle(facts: &Facts, cluster: &TalosCluster, settings: &Settings) -> Option<Hold> {
     let name = cluster.name_any();
     let wait = |text: String| Some(Hold::time(reason::AWAITING_BOOTSTRAP, text, settings.watch));
@@ -153,22 +153,26 @@ fn obstacle(facts: &Facts, cluster: &TalosCluster, settings: &Settings) -> Optio
         );
         return Some(Hold::time(reason::JOINING, text, settings.watch));
     }
-    let text = unclear(evidence, record(cluster));
-    let text = text.or_else(|| evidence.may_have_data.then(|| has_files("the machine")));
+    let text = peer_with_etcd(evidence, record(cluster));
+    let text = text.or_else(|| {
+        evidence
+            .may_have_data
+            .then(|| etcd_data_message("the machine"))
+    });
     let text = text.or_else(|| undeclared(facts, evidence, settings));
     let text = text.or_else(|| own_data(facts, cluster));
     wait(text.or_else(|| old_secrets(evidence, cluster))?)
 }
 
 /// Describes a control plane whose disk may have etcd data. A request for another Bootstrap does not override this.
-fn has_files(name: &str) -> String {
+fn etcd_data_message(name: &str) -> String {
     format!(
         "{name} may have etcd data: /var/lib/etcd is not empty, or cannot be read yet. If this does not change, repair the machine, or delete its \
          TalosMachine and wipe it"
     )
 }
 
-/// If the machine is not new, its etcd may still be starting. Talos refuses a Bootstrap only if the data of etcd is on the same machine.
+/// If the machine is not new, its etcd may still be starting. Talos refuses a Bootstrap only if the etcd data is on the same machine.
 fn own_data(facts: &Facts, cluster: &TalosCluster) -> Option<String> {
     let is_certain = is_new(&facts.machine) || has_retry(cluster);
     (!is_certain).then(|| {
@@ -179,7 +183,7 @@ fn own_data(facts: &Facts, cluster: &TalosCluster) -> Option<String> {
     })
 }
 
-/// Finds a control plane without a TalosMachine among those that Talos has discovered. After a start, Talos needs some seconds to discover them.
+/// Finds a control plane without a TalosMachine among those that Talos has discovered. Discovery takes a few seconds after a boot.
 fn undeclared(facts: &Facts, evidence: &Evidence, settings: &Settings) -> Option<String> {
     let mut discovered = evidence.discovered.iter();
     let other = discovered.find(|it| !is_itself(facts, it) && !is_declared(evidence, it));
@@ -193,8 +197,8 @@ fn undeclared(facts: &Facts, evidence: &Evidence, settings: &Settings) -> Option
     is_early.then(|| "Talos is looking for other control planes of the cluster".to_owned())
 }
 
-/// Whether Talos has discovered the machine itself. Behind NAT or a virtual address, only its name shows this. Talos lists one machine for each
-/// name of a Node.
+/// Whether the discovered control plane is this machine. Behind NAT or a virtual address, only the name identifies it. Talos lists one machine per
+/// Node name.
 fn is_itself(facts: &Facts, other: &Discovered) -> bool {
     let known = facts.machine.dial_endpoint();
     let address = facts.moved_to.or_else(|| known?.parse().ok());
@@ -212,8 +216,8 @@ fn is_declared(evidence: &Evidence, other: &Discovered) -> bool {
     })
 }
 
-/// If the objects of a cluster were restored, its control planes may have no TalosMachine. Its secrets are much older than its TalosCluster then,
-/// and those of a new cluster are not.
+/// After a restore, control planes may be missing their TalosMachines. A restored cluster is recognized by secrets that are much older than its
+/// TalosCluster.
 fn old_secrets(evidence: &Evidence, cluster: &TalosCluster) -> Option<String> {
     /// Maximum time between the creation of the secrets and of the TalosCluster of a new cluster, in either order.
     const APART: SignedDuration = SignedDuration::from_hours(1);
@@ -230,8 +234,8 @@ fn old_secrets(evidence: &Evidence, cluster: &TalosCluster) -> Option<String> {
     })
 }
 
-/// Finds a control plane that has etcd, or may have its data. One that does not answer is taken to have data.
-fn unclear(evidence: &Evidence, record: Option<&BootstrapRecord>) -> Option<String> {
+/// Finds a control plane that has etcd, or may have its data. One that does not answer is assumed to have data.
+fn peer_with_etcd(evidence: &Evidence, record: Option<&BootstrapRecord>) -> Option<String> {
     evidence.control_planes.iter().find_map(|(machine, trace)| {
         let name = machine.name_any();
         let was_member = has_joined(machine) || record.is_some_and(|it| it.machine == name);
@@ -241,7 +245,7 @@ fn unclear(evidence: &Evidence, record: Option<&BootstrapRecord>) -> Option<Stri
             Trace::Unknown => Some(format!(
                 "{name} does not answer, so it may have etcd data. Start it, or delete its TalosMachine if it is gone"
             )),
-            Trace::Data => Some(has_files(&name)),
+            Trace::Data => Some(etcd_data_message(&name)),
             Trace::Idle if !is_new => Some(format!(
                 "{name} may have etcd data, but its etcd does not run. Repair it, or delete its TalosMachine and wipe it"
             )),

@@ -1,21 +1,21 @@
-//! What is known about the configuration of a machine that runs.
+//! Compares the configuration of a running machine with the rendered one.
 
 use crate::configuration::{Rendered, Update, hash};
 use ichor_machineconfig::{Effect, effect};
 use std::time::Duration;
 
-/// What is known about the configuration of a machine that runs.
+/// Facts about the configuration of a running machine.
 #[derive(Clone, Debug)]
 pub struct Upkeep {
     /// How the configuration differs from the rendered one.
     pub comparison: Comparison,
-    /// Identifies everything on which the comparison depends. While this is the same, so is the result.
+    /// Identifies all inputs of the comparison. The same inputs give the same result.
     pub state: String,
     /// Identifies the change, which other machines of the cluster may get, too.
     pub change: String,
-    /// What the change did to the machines that got it.
+    /// The outcome of the change on the machines that received it.
     pub outcome: Option<Outcome>,
-    /// Hash of the configuration with which the machine boots the next time. `None` if it was not read, or if Talos does not return it.
+    /// Hash of the configuration for the next boot. `None` if it was not read, or if Talos does not return it.
     pub staged: Option<String>,
     /// Whether Talos would reboot the machine for the change, or why it rejects the change. `None` if it was not asked.
     pub dry_run: Option<Result<bool, String>>,
@@ -24,14 +24,14 @@ pub struct Upkeep {
 /// The configuration that a machine runs, compared with the rendered one.
 #[derive(Clone, Debug)]
 pub enum Comparison {
-    /// They had the same meaning, and neither the machine nor the objects have changed since then.
+    /// They were equivalent, and neither the machine nor the objects have changed since then.
     Unchanged,
-    /// They differed, and neither the machine nor the objects have changed since then. Another machine, which must run first, began to change
-    /// before this time.
+    /// They differed, and neither the machine nor the objects have changed since then. The machine is waiting for another one, whose change began
+    /// this long ago.
     Waits(Duration),
     /// They were compared.
     Update(Box<Update>),
-    /// The machine returned no configuration that can be read. This may happen while it boots.
+    /// The machine returned no readable configuration. This may happen while it boots.
     Unreadable,
     /// The configuration cannot be rendered, for this reason.
     NotRendered(String),
@@ -52,7 +52,7 @@ impl Upkeep {
         is_equal.then_some(&update.rendered)
     }
 
-    /// Returns when the change takes effect. What Talos and another machine have shown is more certain than the table of effects.
+    /// Returns when the change takes effect. The dry run and the outcome on another machine take precedence over the table of effects.
     pub(super) fn effect(&self) -> Effect {
         let differences = self.update().map(|update| &update.differences);
         let listed = effect(differences.map(Vec::as_slice).unwrap_or_default());
@@ -65,10 +65,10 @@ impl Upkeep {
     }
 }
 
-/// What a change did to the machines that got it.
+/// The outcome of a change on the machines that received it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// So many machines got it one after the other or in batches, and kept running.
+    /// This many machines received it, one at a time or in batches, and kept running.
     KeptRunning(usize),
     /// The first machine rebooted by itself.
     Rebooted,

@@ -20,14 +20,14 @@ use std::time::Duration;
 /// A stored TalosMachine.
 pub type Stored = Arc<Parsed<TalosMachine>>;
 
-/// A machine, the objects that matter for it, and what was read from it.
+/// A machine, its related objects, and the state read from it.
 #[derive(Clone, Debug)]
 pub struct Facts {
-    /// The time.
+    /// The current time.
     pub now: Timestamp,
     /// The machine.
     pub machine: TalosMachine,
-    /// For how long this process has known `status.appliedAt`.
+    /// Time since this process first saw `status.appliedAt`.
     pub applied_for: Duration,
     /// Other approved machines that may have its UUID, its host name or one of its addresses.
     pub rivals: Vec<Stored>,
@@ -37,42 +37,42 @@ pub struct Facts {
     pub replaces: bool,
     /// Its cluster, or why the cluster or its secrets cannot be used.
     pub cluster: Result<TalosCluster, ReadFailure>,
-    /// For how long this process has known the time of `status.bootstrap` of the cluster.
+    /// Time since this process first saw the timestamp in the cluster's `status.bootstrap`.
     pub bootstrap_for: Duration,
     /// The other approved control planes of the cluster.
     pub control_planes: Vec<Stored>,
     /// The first configuration of the machine, or why it cannot be rendered. `None` if it has one, or if its Kubernetes version is not known yet.
     pub configuration: Option<Result<Rendered, String>>,
-    /// What was read from the machine.
+    /// The state read from the machine.
     pub reading: Reading,
-    /// What its last change did to it.
+    /// The result of its last change.
     pub trial: Trial,
-    /// For how long it has answered without running as a part of its cluster, as far as this process knows.
+    /// How long this process has seen it answer without running as part of its cluster.
     pub stopped_for: Duration,
-    /// What is known about the configuration that it runs. `None` if Ichor does not change it.
+    /// Facts about its current configuration. `None` if Ichor does not change it.
     pub upkeep: Option<Upkeep>,
-    /// For how long this process has known the last step of its reboot.
+    /// Time since this process first saw the latest step of its reboot.
     pub reboot_for: Duration,
-    /// The address where it was read, if it was not at its own (record 0086).
+    /// The address where it was found, if it has moved (record 0086).
     pub moved_to: Option<NodeAddress>,
-    /// What shows whether the cluster has etcd. It is only read before a Bootstrap.
+    /// Evidence of etcd in the cluster. It is gathered only before a Bootstrap.
     pub evidence: Option<Evidence>,
 }
 
-/// What shows whether a cluster has etcd.
+/// Evidence of etcd in a cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Evidence {
-    /// Whether the Kubernetes API of the cluster answers, which requires etcd. Without an answer, the cluster may have etcd as well.
+    /// Whether the Kubernetes API of the cluster answers, which requires etcd. Without an answer, the cluster may still have etcd.
     pub kubernetes_answers: bool,
-    /// Whether the data directory of etcd on the machine itself has files or cannot be read.
+    /// Whether the etcd data directory on the machine itself has files or cannot be read.
     pub may_have_data: bool,
-    /// Start of the validity of the CA in the secrets of the cluster.
+    /// The time from which the CA in the cluster's secrets is valid.
     pub secrets_since: Option<Timestamp>,
-    /// The other approved control planes, as just read from the API server, and what each of them shows.
+    /// The other approved control planes, as just read from the API server, each with its etcd state.
     pub control_planes: Vec<(Stored, Trace)>,
     /// The control planes that Talos has discovered, which include the machine itself. They may have no TalosMachine.
     pub discovered: Vec<Discovered>,
-    /// For how long this process has read them since the machine started.
+    /// How long this process has been reading that list since the machine booted.
     pub discovering_for: Duration,
 }
 
@@ -86,29 +86,29 @@ pub struct Discovered {
 }
 
 impl Discovered {
-    /// Whether it has the Kubernetes Node with this name. A kubelet may register with the full host name.
+    /// Whether its Kubernetes Node has this name. A kubelet may register with the full host name.
     pub(super) fn has_node(&self, name: &str) -> bool {
         let has_full_name = self.hostname.eq_ignore_ascii_case(name);
         has_full_name || node_name(&self.hostname).as_deref() == Some(name)
     }
 }
 
-/// What a control plane shows about etcd.
+/// The etcd state found on a control plane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trace {
     /// It does not answer, or another machine answers at its address.
     Unknown,
     /// It is in maintenance mode.
     Maintenance,
-    /// It runs a configuration of the cluster, but no etcd, and the data directory of etcd is empty.
+    /// It runs a configuration of the cluster, but no etcd, and the etcd data directory is empty.
     Idle,
-    /// It runs no etcd, but the data directory of etcd has files or cannot be read yet.
+    /// It runs no etcd, but the etcd data directory has files or cannot be read yet.
     Data,
     /// It runs etcd, or is a member.
     Etcd,
 }
 
-/// What was read from a machine.
+/// The state read from a machine.
 #[derive(Clone, Debug)]
 pub enum Reading {
     /// Nothing: it is not approved, or its cluster cannot be used.
@@ -121,7 +121,7 @@ pub enum Reading {
     Running(Box<Running>),
 }
 
-/// A machine in maintenance mode. Texts have the form of a status.
+/// A machine in maintenance mode. Strings are formatted for the status.
 #[derive(Clone, Debug, Default)]
 pub struct Waiting {
     /// Its identity.
@@ -139,7 +139,7 @@ pub struct Waiting {
 }
 
 impl Waiting {
-    /// Returns the text that identifies the boot in a status. Each boot has another certificate.
+    /// Returns the text that identifies the boot in a status. Each boot has a new certificate.
     pub(super) fn boot(&self) -> &str {
         self.boot_id.as_deref().unwrap_or(&self.fingerprint)
     }
@@ -151,7 +151,7 @@ impl Waiting {
     }
 }
 
-/// A machine that runs a configuration of its cluster. Texts have the form of a status.
+/// A machine that runs a configuration of its cluster. Strings are formatted for the status.
 #[derive(Clone, Debug, Default)]
 pub struct Running {
     /// Its identity.
@@ -168,7 +168,7 @@ pub struct Running {
     pub is_ready: bool,
     /// Its configuration.
     pub configuration: Option<RunningConfiguration>,
-    /// Its member of etcd.
+    /// The state of its etcd member.
     pub etcd: Etcd,
 }
 
@@ -183,21 +183,21 @@ pub struct RunningConfiguration {
     pub install_image: Option<String>,
 }
 
-/// The member of etcd on a machine.
+/// The state of a machine's etcd member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Etcd {
     /// The machine is a worker.
     #[default]
     NotRead,
-    /// Services that etcd requires do not run yet.
+    /// Services that etcd requires are not running yet.
     Starting,
-    /// etcd does not run. It waits for a Bootstrap, or for the members that it joins.
+    /// etcd is not running. It is waiting for a Bootstrap, or to join the existing members.
     Absent,
     /// It is a learner, which copies the data before it may vote.
     Learner,
     /// It has no leader, or does not answer.
     Unhealthy,
-    /// It votes.
+    /// It is a voting member.
     Member,
 }
 
@@ -216,7 +216,7 @@ impl Facts {
         }
     }
 
-    /// Returns the identity that the machine at the address of this one reports.
+    /// Returns the identity reported at this machine's address.
     pub(super) fn identity(&self) -> Option<&MachineIdentity> {
         let waiting = self.waiting().map(|seen| &seen.identity);
         waiting.or_else(|| self.running().map(|seen| &seen.identity))
@@ -232,7 +232,7 @@ impl Facts {
         first.or_else(|| Some(&self.upkeep.as_ref()?.update()?.rendered))
     }
 
-    /// Returns which setting pauses the work on the machine. What has begun is completed.
+    /// Names the setting that pauses the machine. Work in progress is still completed.
     pub(super) fn paused(&self) -> Option<String> {
         let machine = &self.machine;
         if machine.spec.paused == Some(true) {
@@ -246,7 +246,7 @@ impl Facts {
     }
 }
 
-/// Whether the machine needs its first configuration. `reading` is more certain than its status, which may be lost or old.
+/// Whether the machine needs its first configuration. `reading` takes precedence over its status, which may be lost or stale.
 pub fn lacks_configuration(machine: &TalosMachine, reading: &Reading) -> bool {
     let status = machine.status.as_ref();
     match reading {
@@ -258,8 +258,8 @@ pub fn lacks_configuration(machine: &TalosMachine, reading: &Reading) -> bool {
     }
 }
 
-/// Whether Ichor configures the machines of a cluster. The TalosCluster of any other one may be incomplete, and a machine with such a
-/// configuration could harm the cluster. So these machines are only read.
+/// Whether Ichor configures the machines of a cluster. If Ichor did not create the cluster, its TalosCluster may be incomplete, and a configuration
+/// rendered from it could do harm. Such machines are only monitored.
 pub fn configures_machines(cluster: &TalosCluster) -> bool {
     cluster.spec.bootstrap
 }
@@ -277,7 +277,7 @@ pub fn replaces<'a>(
     })
 }
 
-/// Finds the request that acts on a machine [one-actor-per-machine]. The reclaims are those of its UUID and its addresses.
+/// Finds the request that acts on a machine [one-actor-per-machine]. The caller passes the reclaims for its UUID and addresses.
 pub fn request<'a>(
     machine: &TalosMachine,
     reclaims: impl IntoIterator<Item = &'a Parsed<MachineReclaim>>,

@@ -1,4 +1,4 @@
-//! What a machine waits for.
+//! The reason why a machine is not ready, and when to check it again.
 
 use crate::Next;
 use std::time::Duration;
@@ -17,7 +17,7 @@ pub struct Hold {
 }
 
 impl Hold {
-    /// Waits for something that time can fix (record 0060).
+    /// Waits for a problem that may resolve itself (record 0060).
     pub fn time(reason: &'static str, message: impl Into<String>, again: Duration) -> Self {
         Self {
             reason,
@@ -27,7 +27,7 @@ impl Hold {
         }
     }
 
-    /// Waits for a person, whose change of the TalosMachine is an event.
+    /// Waits for a person to edit the TalosMachine, which triggers a reconcile.
     pub fn person(reason: &'static str, message: impl Into<String>) -> Self {
         Self {
             reason,
@@ -37,9 +37,9 @@ impl Hold {
         }
     }
 
-    /// Adds what the machine waits for while it does not run. The reason stays, because others must not rely on the machine.
+    /// Appends the message of another hold. The reason is kept, because others must not rely on a machine that is not running.
     #[must_use]
-    pub fn and_waits(self, other: &Self) -> Self {
+    pub fn with_message_from(self, other: &Self) -> Self {
         Self {
             message: format!("{}; {}", self.message, other.message),
             needs_person: other.needs_person,
@@ -47,9 +47,9 @@ impl Hold {
         }
     }
 
-    /// Waits for a person who may change something that is not watched, such as the machine itself.
+    /// Also checks again after an interval, because a person may change something that is not watched, such as the machine itself.
     #[must_use]
-    pub fn and_looks_again(self, again: Duration) -> Self {
+    pub fn with_recheck(self, again: Duration) -> Self {
         Self {
             next: Next::After(again),
             ..self

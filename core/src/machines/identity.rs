@@ -2,12 +2,12 @@
 
 use ichor_crds::{IdentityMatch, MachineIdentity, TalosMachine};
 
-/// Whether a machine that reports this identity is the one of a TalosMachine.
+/// Whether the reported identity matches the TalosMachine.
 pub fn is_same(machine: &TalosMachine, seen: &MachineIdentity) -> bool {
     compare(&machine.spec.identity, seen) == IdentityMatch::Same
 }
 
-/// A TalosMachine that a person wrote may have only the UUID. That is enough if no other board has it. A board may report its UUID in either
+/// A handwritten TalosMachine may have only the UUID. That is enough if no other board has it. A board may report its UUID in either
 /// byte order [accept-both-byte-orders].
 pub(super) fn compare(own: &MachineIdentity, seen: &MachineIdentity) -> IdentityMatch {
     let uuids = own.system_uuid().zip(seen.system_uuid());

@@ -1,5 +1,5 @@
-//! Decides about TalosMachines: when a machine gets its first configuration, which control plane bootstraps etcd, how a machine that runs is kept
-//! up to date, and what a machine waits for.
+//! Decisions for TalosMachines: when a machine gets its first configuration, which control plane bootstraps etcd, how a running machine is kept up to
+//! date, and why a machine is not ready.
 //!
 //! [`decide`] turns the [`Facts`] into one [`Plan`], which leaves no choice to its executor.
 
@@ -52,22 +52,22 @@ pub use versions::{install_image, kubernetes_version};
 
 use std::time::Duration;
 
-/// The durations of the machine reconciler.
+/// The intervals and timeouts of the machine reconciler.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
-    /// Time between two attempts if time can fix a failure (record 0060).
+    /// Retry interval for transient failures (record 0060).
     pub recheck: Duration,
-    /// Time between two readings of a machine that joins its cluster.
+    /// Polling interval for a machine that is joining its cluster.
     pub watch: Duration,
-    /// Time between two readings of a machine that runs (record 0086).
+    /// Polling interval for a running machine (record 0086).
     pub probe: Duration,
-    /// Time for which a machine must remain ready after a change before others follow.
+    /// How long a machine must remain ready after a change before others follow.
     pub settle: Duration,
     /// Maximum time that a machine may stay in maintenance mode after its configuration was sent, or run after its reboot was requested.
     pub observe: Duration,
     /// Time after which a machine that has not joined its cluster, or has not come back to it, no longer delays others
     /// [dead-machines-do-not-block].
     pub overdue: Duration,
-    /// Time after which a Bootstrap without etcd is lost.
+    /// Time after which a Bootstrap that has not started etcd is considered lost.
     pub bootstrap: Duration,
 }

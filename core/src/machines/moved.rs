@@ -6,7 +6,7 @@ use super::rivals::addresses;
 use crate::machine::Cause;
 use ichor_crds::{NodeAddress, TalosMachine, TalosMachineStatus};
 
-/// Whether the machine may have another address: nothing answers at the known one, or another machine does.
+/// Whether the machine may have moved: nothing answers at its known address, or another machine does.
 pub fn may_have_moved(facts: &Facts) -> bool {
     match &facts.reading {
         Reading::Failed(failure) => matches!(

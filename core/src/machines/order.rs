@@ -1,4 +1,4 @@
-//! Determines in which order machines join their cluster.
+//! Determines the order in which machines join their cluster.
 
 use crate::time::elapsed;
 use ichor_crds::conditions::{READY, machine as reason, reclaim};
@@ -34,7 +34,7 @@ pub(super) fn is_new(machine: &TalosMachine) -> bool {
     status.is_some_and(|status| status.applied_at.is_some()) && !has_joined(machine)
 }
 
-/// Whether the member of etcd on a control plane may have no name yet: the machine is younger than ten minutes, or has not joined since its first
+/// Whether a control plane's etcd member may still be unnamed: the machine is less than ten minutes old, or has not joined since its first
 /// configuration.
 pub fn may_be_joining(machine: &TalosMachine, now: Timestamp) -> bool {
     const YOUNG: Duration = Duration::from_mins(10);
@@ -55,14 +55,14 @@ pub(super) fn etcd_reason(machine: &TalosMachine) -> &'static str {
     }
 }
 
-/// Whether the machine is joining its cluster. One that needs longer than `overdue` no longer delays others [dead-machines-do-not-block].
+/// Whether the machine is joining its cluster. One that takes longer than `overdue` no longer delays others [dead-machines-do-not-block].
 pub(super) fn is_joining(machine: &TalosMachine, now: Timestamp, overdue: Duration) -> bool {
     let status = machine.status.as_ref();
     let applied = status.and_then(|status| status.applied_at.as_ref());
     applied.is_some_and(|at| elapsed(at.0, now) < overdue) && !has_joined(machine)
 }
 
-/// Whether the machine gets its first configuration as soon as it may: it was just approved, or waits for its turn.
+/// Whether the machine is in line for its first configuration: it was just approved, or is waiting for its turn.
 pub(super) fn is_next(machine: &TalosMachine) -> bool {
     let reason = ready(machine).map(|ready| ready.reason.as_str());
     let waits = [reason::AWAITING_APPROVAL, reason::CLUSTER_TRANSITIONING];
@@ -77,12 +77,12 @@ pub(super) fn is_next(machine: &TalosMachine) -> bool {
         && (is_approved_again || reason.is_none_or(|reason| waits.contains(&reason)))
 }
 
-/// Whether the machine runs as a part of its cluster, and has the configuration that the objects demand.
+/// Whether the machine runs as part of its cluster, and has the desired configuration.
 fn is_ready(machine: &TalosMachine) -> bool {
     ready(machine).is_some_and(|ready| ready.status == "True")
 }
 
-/// The reasons why a machine that runs as a part of its cluster is not ready: it must change, or cannot be compared.
+/// The reasons why a machine that runs as part of its cluster is not ready: it must change, or cannot be compared.
 const OUTDATED: [&str; 16] = [
     reason::APPLY_FAILED,
     reason::CLUSTER_LOCK_HELD,
@@ -102,7 +102,7 @@ const OUTDATED: [&str; 16] = [
     reclaim::KUBERNETES_UNAVAILABLE,
 ];
 
-/// Whether the machine runs as a part of its cluster. Its configuration may be outdated.
+/// Whether the machine runs as part of its cluster. Its configuration may be outdated.
 pub(super) fn is_running(machine: &TalosMachine) -> bool {
     let stage = machine.status.as_ref().and_then(|it| it.stage.as_deref());
     let is_outdated = || {
@@ -118,7 +118,7 @@ pub(super) fn ready(machine: &TalosMachine) -> Option<&Condition> {
     conditions.find(|condition| condition.type_ == READY)
 }
 
-/// Whether one approved machine has priority over another: the one with a configuration, then the oldest one, then the order of names decides.
+/// Whether one approved machine has priority over another. Configured machines come first, then older ones. Names break ties.
 pub(super) fn precedes(one: &TalosMachine, other: &TalosMachine) -> bool {
     rank(one) < rank(other)
 }
@@ -129,12 +129,12 @@ fn rank(machine: &TalosMachine) -> (bool, Option<Timestamp>, Option<&str>) {
     (!is_configured(machine), created, meta.name.as_deref())
 }
 
-/// Whether a machine may wait for another one of its cluster.
+/// Whether a machine may be waiting for another one in its cluster.
 pub fn is_waiting(machine: &TalosMachine) -> bool {
     machine.is_approved() && !is_ready(machine)
 }
 
-/// Whether a change of a machine may end the wait of others in its cluster.
+/// Whether a change to a machine may unblock others in its cluster.
 pub fn affects_others(before: &TalosMachine, now: &TalosMachine) -> bool {
     let progress = |machine: &TalosMachine| {
         [

@@ -19,7 +19,7 @@ pub enum Connection<M, C> {
     Running(C),
 }
 
-/// What to carry out for a machine.
+/// The action to take for a machine.
 #[derive(Debug)]
 pub enum Plan<M, C> {
     /// Write the status.
@@ -30,13 +30,13 @@ pub enum Plan<M, C> {
     Bootstrap(Box<BootstrapPlan<C>>),
     /// Send a changed configuration, then write the status.
     Apply(Box<ApplyPlan<C>>),
-    /// Make the next step of a reboot: drain the machine, or record the reboot and request it.
+    /// Take the next step of a reboot: drain the machine, or record the reboot and request it.
     Reboot(Box<RebootPlan<C>>),
     /// Uncordon the Node of the machine, then write the status.
     EndReboot(Box<EndPlan>),
 }
 
-/// Decides about a machine.
+/// Decides the next action for a machine.
 pub fn decide<M, C>(
     facts: &Facts,
     connection: Connection<M, C>,

@@ -1,5 +1,4 @@
-//! Determines how far the reboot of a machine is, from its record in `status.reboot`. The record begins with the drain, and ends when the machine
-//! runs again.
+//! Determines the phase of a machine's reboot from `status.reboot`. This record lasts from the start of the drain until the machine is running again.
 
 use super::Settings;
 use super::facts::Facts;
@@ -8,14 +7,14 @@ use ichor_crds::{RebootRecord, TalosMachine, TalosMachineStatus};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
-/// How far a reboot is.
+/// The phase of a reboot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
-    /// There is none. A changed configuration may wait for the next boot.
+    /// No reboot is in progress. A changed configuration may be staged for the next boot.
     None,
-    /// Pods are evicted.
+    /// Pods are being evicted.
     Draining,
-    /// It was recorded, and the machine still runs.
+    /// It was recorded, and the machine is still running.
     Requested,
     /// It was recorded on this boot, and the machine kept running. It is not requested again before the next boot [at-most-once].
     Ignored,
@@ -50,7 +49,7 @@ pub(super) fn record(machine: &TalosMachine) -> Option<&RebootRecord> {
     machine.status.as_ref()?.reboot.as_deref()
 }
 
-/// Whether Ichor drains the machine or waits for its return.
+/// Whether Ichor is draining the machine or waiting for it to return.
 pub(super) fn is_active(record: &RebootRecord) -> bool {
     record.drain_started_at.is_some()
 }
@@ -60,7 +59,7 @@ fn has_rebooted(record: &RebootRecord, facts: &Facts) -> bool {
     record.recorded_at.is_some() && boot.is_some_and(|boot| *boot != record.boot_id)
 }
 
-/// Returns the record after the end of a reboot. If the machine has not rebooted, its configuration may still wait for the next boot.
+/// Returns the record after the end of a reboot. If the machine has not rebooted, its configuration may still be staged for the next boot.
 pub(super) fn ended(facts: &Facts) -> Option<RebootRecord> {
     let record = record(&facts.machine)?;
     (!has_rebooted(record, facts)).then(|| RebootRecord {
@@ -82,14 +81,14 @@ pub(super) fn has_begun(facts: &Facts) -> bool {
     !Phase::of(facts).is_idle()
 }
 
-/// Whether the machine reboots at the request of Ichor, and is not overdue.
+/// Whether the machine is rebooting at Ichor's request, and is not overdue.
 pub(super) fn is_rebooting(facts: &Facts, settings: &Settings) -> bool {
     let record = record(&facts.machine);
     let is_requested = record.is_some_and(|it| is_active(it) && it.recorded_at.is_some());
     is_requested && facts.reboot_for < settings.overdue
 }
 
-/// Ends the drain of a machine that does not reboot now. Its Node stays cordoned until the machine runs.
+/// Ends the drain of a machine that will not reboot now. Its Node stays cordoned until the machine runs.
 pub(super) fn suspend(status: &mut TalosMachineStatus, facts: &Facts) {
     if Phase::of(facts) == Phase::Draining
         && let Some(record) = &mut status.reboot
@@ -109,7 +108,7 @@ pub(super) fn expire(status: &mut TalosMachineStatus, facts: &Facts, settings: &
 }
 
 impl Transition for TalosMachine {
-    /// Returns the cluster from the record of a reboot until the machine runs again.
+    /// Returns the cluster while a recorded reboot is in progress, until the machine is running again.
     fn cluster(&self) -> Option<String> {
         let is_away = record(self).is_some_and(|it| is_active(it) && it.recorded_at.is_some());
         let cluster = self.spec.cluster_ref.as_ref().filter(|_| is_away)?;

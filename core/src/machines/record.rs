@@ -54,12 +54,11 @@ impl<M> ConfigurationPlan<M> {
         }
     }
 
-    /// Returns the status of the machine with the record; `None` if the machine or its configuration has changed since the decision. `live` is
-    /// the machine as read from the API server, and `rendered` its configuration from objects that were read there, too
-    /// [read-live-before-acting]. Discovery may have written what it saw.
+    /// Returns the machine's status with the record added; `None` if the machine or its configuration has changed since the decision. `live` and the
+    /// inputs of `rendered` come straight from the API server [read-live-before-acting]. Discovery may have updated the status in the meantime.
     pub fn status(&self, live: &TalosMachine, rendered: &Rendered) -> Option<TalosMachineStatus> {
         let decided = &self.machine;
-        let is_unchanged = is_as_decided(live, decided)
+        let is_unchanged = is_unchanged_since(live, decided)
             && record(live) == record(decided)
             && *rendered == self.configuration;
         if !is_unchanged {
@@ -89,8 +88,8 @@ impl<M> ConfigurationPlan<M> {
     }
 }
 
-/// Whether the machine, as read from the API server, is still the one for which something was decided. Its status may have changed.
-pub(super) fn is_as_decided(live: &TalosMachine, decided: &TalosMachine) -> bool {
+/// Whether the live machine is unchanged since the decision, apart from its status.
+pub(super) fn is_unchanged_since(live: &TalosMachine, decided: &TalosMachine) -> bool {
     live.metadata.uid == decided.metadata.uid
         && live.metadata.deletion_timestamp.is_none()
         && live.spec == decided.spec
@@ -113,7 +112,7 @@ pub(super) fn as_stored(time: Timestamp) -> Timestamp {
     Timestamp::from_second(time.as_second()).unwrap_or(time)
 }
 
-/// Returns the status after the answer to a configuration: without the record if the machine certainly did not take it
+/// Returns the status to write after sending a configuration. The record is removed only if the machine definitely did not accept it
 /// [keep-uncertain-records]. `None` if nothing changes, or if `live` no longer has the record of `recorded`.
 pub fn configured(
     live: &TalosMachine,
@@ -180,9 +179,9 @@ impl<C> BootstrapPlan<C> {
     }
 
     /// Whether the machine, as read from the API server, may still get the Bootstrap [read-live-before-acting]. A person may have paused or
-    /// deleted it while the other control planes were read.
+    /// deleted it while the other control planes were being read.
     pub fn is_for(&self, live: &TalosMachine) -> bool {
-        is_as_decided(live, &self.machine)
+        is_unchanged_since(live, &self.machine)
     }
 
     /// Whether a person has requested this Bootstrap. The request is removed before the record is written, so that it applies once.
@@ -217,9 +216,9 @@ fn bootstrap(cluster: &TalosCluster) -> Option<&BootstrapRecord> {
     cluster.status.as_ref()?.bootstrap.as_ref()
 }
 
-/// Returns the status after the answer to a Bootstrap. If the machine certainly did not carry it out, and may do so later, the record of
-/// `before` returns: an earlier Bootstrap may have created etcd [keep-uncertain-records]. A machine with data of etcd refuses it for good.
-/// `None` if nothing changes, or if `live` no longer has the record of `recorded`.
+/// Returns the status to write after sending a Bootstrap. If the machine definitely did not carry it out, but might accept one later, the record in
+/// `before` is restored: an earlier Bootstrap may have created etcd [keep-uncertain-records]. A machine with etcd data refuses permanently. `None` if
+/// nothing changes, or if `live` no longer has the record of `recorded`.
 pub fn bootstrapped(
     live: &TalosCluster,
     recorded: &TalosCluster,

@@ -1,4 +1,4 @@
-//! What to write for a machine and its cluster.
+//! The status updates for a machine and its cluster.
 
 use super::facts::Facts;
 use super::hold::Hold;
@@ -9,7 +9,7 @@ use ichor_crds::conditions::STALLED;
 use ichor_crds::{TalosClusterStatus, TalosMachineStatus};
 use std::time::Duration;
 
-/// What to write, and when the machine is reconciled again.
+/// The statuses to write, and when to reconcile the machine again.
 #[derive(Clone, Debug)]
 pub struct Report {
     /// The status of the machine.
@@ -20,7 +20,7 @@ pub struct Report {
     pub removes_retry: bool,
     /// Whether only a person can make the machine ready.
     pub needs_person: bool,
-    /// Whether the machine runs as a part of its cluster, and does not reboot.
+    /// Whether the machine runs as part of its cluster, and is not rebooting.
     pub is_settled: bool,
     /// When the machine is reconciled again.
     pub next: Next,
@@ -41,7 +41,7 @@ impl Report {
     }
 }
 
-/// Returns what to write for a machine. Without a `hold`, it is ready. `runs` says whether it runs as a part of its cluster.
+/// Builds the report for a machine. Without a `hold`, it is ready. `runs` says whether it runs as part of its cluster.
 pub(super) fn report(
     facts: &Facts,
     hold: Option<&Hold>,

@@ -1,10 +1,10 @@
-//! Finds what two approved machines share although it must be unique [unique-approved-machines]. As at admission, the spec of each machine is
-//! compared with the spec of the other one, and with the address and the Kubernetes Node of the other one.
+//! Finds values that must be unique but are shared by two approved machines [unique-approved-machines]. As in admission, each machine's spec is
+//! compared with the other's spec, address and Kubernetes Node.
 
 use super::order::is_configured;
 use ichor_crds::{NodeAddress, TalosMachine, node_name};
 
-/// Returns what two machines share, such as `UUID`.
+/// Names the value that two machines share, such as `UUID`.
 pub(super) fn shared(one: &TalosMachine, other: &TalosMachine) -> Option<String> {
     let uuid = |machine: &TalosMachine| machine.spec.identity.system_uuid();
     let uuids = uuid(one).zip(uuid(other));
@@ -15,7 +15,7 @@ pub(super) fn shared(one: &TalosMachine, other: &TalosMachine) -> Option<String>
     if let Some(name) = node {
         return Some(format!("name of its Kubernetes Node ({name})"));
     }
-    // Machines with a configuration may exchange their DHCP leases, and are followed.
+    // Configured machines may swap DHCP leases. Ichor follows them to their new addresses.
     let observed = !is_configured(one);
     let address = taken_address(one, other, observed);
     let address = address.or_else(|| taken_address(other, one, observed))?;
@@ -30,12 +30,12 @@ fn taken_node(one: &TalosMachine, other: &TalosMachine) -> Option<String> {
     named_node(one).filter(|name| theirs.iter().flatten().any(|its| its == name))
 }
 
-/// Returns the name of the Kubernetes Node that the spec of a machine determines.
+/// Returns the Kubernetes Node name that follows from a machine's spec.
 pub(super) fn named_node(machine: &TalosMachine) -> Option<String> {
     machine.spec.hostname.as_deref().and_then(node_name)
 }
 
-/// Returns an address in the spec of `one` that `other` has in its spec or, with `observed`, where it was found.
+/// Returns an address that is in the specs of both machines. With `observed`, the observed address of `other` is compared too.
 fn taken_address(one: &TalosMachine, other: &TalosMachine, observed: bool) -> Option<NodeAddress> {
     let found = found_at(other).filter(|_| observed);
     let theirs: Vec<_> = declared(other).chain(found).collect();

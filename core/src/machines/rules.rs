@@ -1,5 +1,5 @@
 //! The rules that keep a machine from being ready, in the order in which they apply: approval, cluster, secrets, identity, versions, number
-//! of control planes, configuration, connection, and then what the machine needs next. The reasons are those of record 0060.
+//! of control planes, configuration, connection, and then the machine's next step. The reasons are those of record 0060.
 
 use super::facts::{Etcd, Facts, Reading, Stored, configures_machines};
 use super::hold::Hold;
@@ -16,7 +16,7 @@ use ichor_crds::{Approval, IdentityMatch, TalosMachine};
 use kube::ResourceExt;
 use std::time::Duration;
 
-/// Returns what the machine waits for; `None` if the rule does not apply.
+/// Returns the machine's hold; `None` if the rule does not apply.
 type Rule = fn(&Facts, &Settings) -> Option<Hold>;
 
 const RULES: [Rule; 17] = [
@@ -39,23 +39,23 @@ const RULES: [Rule; 17] = [
     pause,
 ];
 
-/// Returns what the machine waits for; `None` if it runs, or if nothing keeps it from its first configuration.
+/// Returns the machine's hold; `None` if it is running, or if nothing blocks its first configuration.
 pub(super) fn hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
     RULES.iter().find_map(|rule| rule(facts, settings))
 }
 
-/// Returns what keeps a machine that has a configuration from running as a part of its cluster.
+/// Returns the reason why a configured machine is not running as part of its cluster.
 pub(super) fn health(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let stopped = etcd(facts, settings).or_else(|| stage(facts, settings));
     stopped.or_else(|| readiness(facts, settings))
 }
 
-/// Whether the machine answers, but does not run as a part of its cluster.
+/// Whether the machine answers, but does not run as part of its cluster.
 pub fn is_stopped(facts: &Facts, settings: &Settings) -> bool {
     facts.running().is_some() && health(facts, settings).is_some()
 }
 
-/// Whether a reason remains until a person changes an object or a disk. Its rule is retried (record 0060), so the machine is not `Stalled`.
+/// Whether a reason persists until a person changes an object or a disk. Ichor keeps retrying (record 0060), so the machine is not `Stalled`.
 pub fn needs_edit(why: &str) -> bool {
     matches!(
         why,
@@ -74,7 +74,7 @@ fn approval(facts: &Facts, _: &Settings) -> Option<Hold> {
     }
 }
 
-/// Returns what a pending machine waits for.
+/// Returns the hold for a pending machine.
 pub(super) fn pending(machine: &TalosMachine, has_control_plane: bool) -> Hold {
     let text = format!(
         "the machine waits for approval. Approve it as controlplane or worker: {}",
@@ -106,7 +106,7 @@ fn unique(facts: &Facts, settings: &Settings) -> Option<Hold> {
         "TalosMachine {} is also approved, and has the same {shared}. So Ichor sends nothing to this machine. Correct or delete one of them",
         other.name_any()
     );
-    Some(Hold::person(reason::CONFLICT, text).and_looks_again(settings.probe))
+    Some(Hold::person(reason::CONFLICT, text).with_recheck(settings.probe))
 }
 
 /// `ClusterNotFound` and `SecretsBundleUnavailable`: "TalosCluster created later", "Secret created or synced later" (record 0060).
@@ -127,7 +127,7 @@ fn existing_cluster(facts: &Facts, settings: &Settings) -> Option<Hold> {
         "Ichor did not create cluster {}, so it does not configure its machines. Configure this machine with talosctl apply-config",
         cluster.name_any()
     );
-    let hold = Hold::person(reason::EXISTING_CLUSTER, text).and_looks_again(settings.probe);
+    let hold = Hold::person(reason::EXISTING_CLUSTER, text).with_recheck(settings.probe);
     (!configures_machines(cluster)).then_some(hold)
 }
 
@@ -150,10 +150,10 @@ fn kubernetes(facts: &Facts, settings: &Settings) -> Option<Hold> {
         "the machine was booted with Talos {booted}, which does not support Kubernetes {version} of its cluster; boot another version of Talos"
     );
     let hold = Hold::person(reason::UNSUPPORTED_TALOS_VERSION, text);
-    (!booted.runs(version)).then(|| hold.and_looks_again(settings.probe))
+    (!booted.runs(version)).then(|| hold.with_recheck(settings.probe))
 }
 
-/// `ControlPlaneOverCap`: a further control plane only joins as the replacement of another one.
+/// `ControlPlaneOverCap`: an extra control plane may join only to replace another one.
 fn control_planes(facts: &Facts, settings: &Settings) -> Option<Hold> {
     /// The default of `spec.controlPlane.max`.
     const MAX: i32 = 3;
@@ -229,7 +229,7 @@ fn identity(facts: &Facts, settings: &Settings) -> Option<Hold> {
             "another machine answers at this address. Correct spec.endpoint",
         ),
     };
-    Some(Hold::person(reason, text).and_looks_again(settings.probe))
+    Some(Hold::person(reason, text).with_recheck(settings.probe))
 }
 
 /// `MaintenanceCertificateChanged`: the configuration contains keys, and anybody can pretend to be this machine
@@ -245,7 +245,7 @@ fn certificate(facts: &Facts, settings: &Settings) -> Option<Hold> {
         approve(&facts.machine, !facts.control_planes.is_empty())
     );
     let hold = Hold::person(reason::MAINTENANCE_CERTIFICATE_CHANGED, text);
-    Some(hold.and_looks_again(settings.probe))
+    Some(hold.with_recheck(settings.probe))
 }
 
 /// A configuration is sent at most once per boot [at-most-once]. A machine that accepted it leaves maintenance mode.
@@ -265,7 +265,7 @@ fn once_per_boot(facts: &Facts, settings: &Settings) -> Option<Hold> {
         approve(&facts.machine, !facts.control_planes.is_empty())
     );
     let hold = Hold::person(reason::RECORDED_NOT_OBSERVED, text);
-    Some(hold.and_looks_again(settings.recheck))
+    Some(hold.with_recheck(settings.recheck))
 }
 
 /// `OperationInProgress`: nothing is sent while a request acts on the machine [one-actor-per-machine].
@@ -337,11 +337,11 @@ fn pause(facts: &Facts, settings: &Settings) -> Option<Hold> {
         "{}, so Ichor does not configure the machine",
         facts.paused()?
     );
-    let hold = Hold::person(reason::PAUSED, text).and_looks_again(settings.probe);
+    let hold = Hold::person(reason::PAUSED, text).with_recheck(settings.probe);
     Some(hold)
 }
 
-/// A promotion may take minutes. It is a reason to wait, and not a failure.
+/// Promoting a learner may take minutes, so the delay is not a failure.
 fn etcd(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let text = match facts.running()?.etcd {
         Etcd::NotRead | Etcd::Starting | Etcd::Member => return None,
@@ -382,7 +382,7 @@ fn readiness(facts: &Facts, settings: &Settings) -> Option<Hold> {
     (facts.trial == Trial::Failed && !has_begun(facts)).then_some(hold)
 }
 
-/// Returns the time until a machine that does not run yet is read again. A member that has just begun to answer usually runs within seconds.
+/// Returns the polling interval for a machine that is not running yet. A member that has just started to answer is usually running within seconds.
 fn pace(facts: &Facts, settings: &Settings) -> Duration {
     let may_be_starting = facts.stopped_for < settings.settle && facts.trial != Trial::Failed;
     if has_joined(&facts.machine) && !is_rebooting(facts, settings) && !may_be_starting {

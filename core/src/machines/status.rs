@@ -18,8 +18,8 @@ use ichor_crds::{TalosMachine, TalosMachineStatus, condition};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 
-/// Returns the status of a machine: what was read from it, and what it waits for. Without a `hold`, it is ready. `runs` says whether it runs as a
-/// part of its cluster.
+/// Builds the status of a machine from its reading and its `hold`. Without a hold, it is ready. `runs` says whether it is running as part of its
+/// cluster.
 pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMachineStatus {
     let machine = &facts.machine;
     let mut status = machine.status.clone().unwrap_or_default();
@@ -30,7 +30,7 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
     if let Some(configuration) = facts.upkeep.as_ref().and_then(Upkeep::converged) {
         status.applied_hash = Some(configuration.hash().to_owned());
     }
-    // What another machine reports says nothing about this one.
+    // Ignore readings that came from a different machine.
     if facts.identity().is_some_and(|seen| is_same(machine, seen)) {
         add_reading(&mut status, &facts.reading, runs);
         show_image(&mut status, facts);
@@ -70,7 +70,7 @@ pub fn first_status(
     status
 }
 
-/// Returns the condition `Ready` of a machine that was just changed. It stays until the change has proved itself.
+/// Returns the condition `Ready` of a machine that was just changed. It stays until the change has passed its trial.
 fn unproven(facts: &Facts) -> Option<&Condition> {
     let changed = ready(&facts.machine).filter(|ready| ready.status == "True");
     changed.filter(|_| matches!(facts.trial, Trial::Watched(_)))
@@ -80,7 +80,7 @@ fn unproven(facts: &Facts) -> Option<&Condition> {
 fn show_pause(status: &mut TalosMachineStatus, facts: &Facts) {
     let conditions = &mut status.conditions;
     let Some(why) = facts.paused() else {
-        // The cluster may only be unknown at the moment.
+        // The cluster may just be temporarily unavailable.
         let is_known = facts.cluster.is_ok();
         return conditions.retain(|one| !is_known || one.type_ != PAUSED);
     };
@@ -91,7 +91,8 @@ fn show_pause(status: &mut TalosMachineStatus, facts: &Facts) {
     );
 }
 
-/// Sets or removes the condition `VersionsDiffer`: the specs have another installer image than the machine. It stays while this is not known.
+/// Sets or removes the condition `VersionsDiffer`, which means that the machine's installer image differs from the specs. If this is unknown, the
+/// condition is left unchanged.
 fn show_image(status: &mut TalosMachineStatus, facts: &Facts) {
     let machine = &facts.machine;
     let text = match (&facts.reading, &facts.cluster) {
@@ -135,7 +136,7 @@ fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
                 if let Some(version) = &configuration.kubernetes_version {
                     status.kubernetes_version = Some(version.clone());
                 }
-                // An approved machine without a status, for example after a restore, is taken for what it runs.
+                // If an approved machine has no status, for example after a restore, its current configuration is recorded as applied.
                 let applied = &mut status.applied_hash;
                 applied.get_or_insert_with(|| configuration.hash.clone());
             }

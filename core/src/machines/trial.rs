@@ -1,8 +1,8 @@
-//! What the last change of a machine did to it.
+//! The result of the last change to a machine.
 
 use std::time::Duration;
 
-/// What the last change of a machine did to it. The change may be a new configuration or a reboot.
+/// The result of the last change to a machine. The change may be a new configuration or a reboot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Trial {
     /// The machine remained ready for long enough, or it did not change.

@@ -45,7 +45,7 @@ impl Facts {
 }
 
 /// Returns the installer image for the first configuration of a machine: that of the specs, with the lowest Talos version that the other approved
-/// control planes run. `None` if the image of the specs is used as it is: no control plane runs, the tag is no version, a digest determines the
+/// control planes run. `None` if the image of the specs is used as it is: no control plane runs, the tag is not a version, a digest determines the
 /// content, or the version does not support the contract of the cluster.
 pub fn install_image<'a>(
     machine: &TalosMachine,
@@ -53,7 +53,7 @@ pub fn install_image<'a>(
     machines: impl Iterator<Item = &'a TalosMachine>,
 ) -> Option<String> {
     let (repository, _) = tagged(wanted_image(machine, cluster)?)?;
-    // While a machine is installed, it reports the version with which it was booted.
+    // During installation, a machine reports the version that it booted.
     let running = other_control_planes(machine, machines).filter(|other| !is_new(other));
     let running = running.filter(|other| version(other).is_some());
     let versions = running.filter_map(|other| other.status.as_ref()?.talos_version.as_deref());
@@ -62,7 +62,7 @@ pub fn install_image<'a>(
     is_supported.then(|| format!("{repository}:{lowest}"))
 }
 
-/// Returns how the installer image in the specs of a machine that runs differs from its own one, and how to upgrade it.
+/// Describes how a running machine's installer image differs from the specs, and how to upgrade it.
 pub(super) fn other_image(
     machine: &TalosMachine,
     cluster: &TalosCluster,
@@ -80,7 +80,7 @@ pub(super) fn other_image(
     ))
 }
 
-/// Whether a machine runs the content of an image. An upgrade with another version does not change the image in its configuration.
+/// Whether the wanted image is installed. An upgrade to another version does not change the image in the machine's configuration.
 fn is_installed(wanted: &str, own: Option<&str>, talos_version: Option<&str>) -> bool {
     let both = tagged(wanted).zip(own.and_then(tagged));
     let is_upgraded = both.is_some_and(|((repository, version), (current, _))| {
@@ -120,7 +120,7 @@ fn lowest<'a>(versions: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     versions.min_by(|one, other| parts(one).cmp(&parts(other)))
 }
 
-/// Whether a control plane without a known version may run. It does not if it is in maintenance mode, or if it has not joined its cluster since
+/// Whether a control plane without a known version may be running. This is ruled out if it is in maintenance mode, or if it has not joined its cluster since
 /// its first configuration.
 fn may_run_unseen(machine: &TalosMachine) -> bool {
     !is_running(machine) && !is_new(machine) && !is_in_maintenance(machine)

@@ -20,7 +20,7 @@ pub enum Installation {
     ByUser,
 }
 
-/// What a configuration contains in addition to the specs of the machine and its cluster.
+/// The parts of a configuration that come from patches and storages.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Additions {
     /// The names of the patches.
@@ -171,7 +171,7 @@ fn volumes(config: &Config) -> Vec<(String, String)> {
         Some((name.to_owned(), selector.to_owned()))
     });
     let disks = documents.filter_map(|it| it.value().pointer("/machine/disks")?.as_array());
-    // The path may be that of another disk after the next boot. It is no selector, so it may match every disk.
+    // The path may refer to a different disk after the next boot. It is not a selector, so it is treated as matching every disk.
     let paths = disks.flatten().filter_map(|disk| disk["device"].as_str());
     own.chain(paths.map(|path| (path.to_owned(), path.to_owned())))
         .collect()

@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 /// Maximum number of attempts while the status of the machine changes.
 const ATTEMPTS: u32 = 10;
 
-/// Writes an approval that a person has confirmed. Fails if the machine or its hardware is no longer what the person has seen
+/// Writes an approval that a person has confirmed. Fails if the machine or its hardware has changed since it was shown
 /// [approve-what-was-shown].
 pub async fn approve(
     client: &Client,

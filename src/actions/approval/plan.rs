@@ -1,4 +1,4 @@
-//! What an approval changes. A person confirms the fingerprint and the disk before it is written.
+//! Plans an approval. A person confirms the fingerprint and the disk before it is written.
 
 use crate::actions::rows::{visible, volume};
 use ichor_core::disks::{self, Disk};
@@ -10,7 +10,7 @@ use ichor_crds::{
 
 const APPROVED: &str = "this machine is already approved, and was not changed";
 
-/// What a person wants for a machine. Everything else remains as in the object.
+/// The settings requested for a machine. All other fields keep their values.
 #[derive(Clone, Debug, Default)]
 pub struct ApprovalRequest {
     /// The cluster that the machine joins.
@@ -46,8 +46,8 @@ pub struct Approval {
 pub struct NotApprovable(String);
 
 impl Approval {
-    /// The name by which a person confirms the disk, with its kind. The path may be that of another disk after a reboot, so it is used only if
-    /// the disk is not selected by another name. Several disks may have the same serial number.
+    /// The kind and value of the identifier that a person types to confirm the disk. It follows the selector, because disks may share a serial
+    /// number. The path is the last resort, because it may change after a reboot.
     pub fn disk_name(&self) -> (&'static str, &str) {
         let install = self.spec.install.as_ref();
         let selector = install.and_then(|install| install.disk_selector.as_ref());
@@ -84,7 +84,7 @@ impl ApprovalRequest {
             format!("Ichor has not seen this machine in maintenance mode yet. Boot it with Talos and without a configuration, then add its address: ichor machine add ADDRESS --cluster NAME{flag}")
         })?;
         let mut spec = machine.spec.clone();
-        // After an approval, only the certificate can change, or whatever has not been used yet.
+        // After an approval, only the certificate and settings that have not been used yet can change.
         let is_approved =
             machine.is_approved() && spec.maintenance_fingerprint.as_ref() == Some(&fingerprint);
         if is_approved && status.applied_hash.is_some() {
@@ -120,7 +120,7 @@ impl ApprovalRequest {
         })
     }
 
-    /// Returns the network if the person wants another one.
+    /// Returns the new network settings, if any were requested.
     fn network(
         &self,
         spec: &TalosMachineSpec,
@@ -163,7 +163,7 @@ impl ApprovalRequest {
         }))
     }
 
-    /// Chooses the disk, and selects it by what it keeps after a reboot [one-certain-disk].
+    /// Chooses the disk, and selects it by a property that survives a reboot [one-certain-disk].
     fn install<'a>(
         &self,
         stored: Option<Install>,
@@ -221,7 +221,7 @@ fn named<'a>(name: &str, all: &'a [Disk]) -> Result<&'a Disk, String> {
     }
 }
 
-/// Returns the disk if there is no choice.
+/// Returns the only usable disk.
 fn only_usable(all: &[Disk]) -> Result<&Disk, String> {
     let usable = all
         .iter()

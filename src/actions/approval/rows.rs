@@ -1,4 +1,4 @@
-//! Shows a person what an approval is about. The fingerprint is not included [compare-at-the-console].
+//! Shows the details of an approval. The fingerprint is not included [compare-at-the-console].
 
 use super::plan::{Approval, describe};
 use crate::actions::inspection::role_name;
@@ -31,7 +31,7 @@ pub fn hardware_rows(machine: &TalosMachine) -> Vec<Row> {
 }
 
 impl Approval {
-    /// What the machine becomes. Other users may have written a part of it before the approval.
+    /// The settings being approved. Other users may have set some of them.
     pub fn rows(&self) -> Vec<Row> {
         let spec = &self.spec;
         let role = spec.role.map(role_name).unwrap_or_default();

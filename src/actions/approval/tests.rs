@@ -187,7 +187,7 @@ fn what_is_missing_or_ambiguous_is_named() {
 
 /// [one-certain-disk]
 #[test]
-fn the_confirmed_disk_is_pinned_and_named_by_what_only_it_has() {
+fn the_confirmed_disk_is_pinned_by_a_unique_property() {
     let (kind, serial) = (json!({"type": "hdd"}), json!({"serial": "S1"}));
     let (wwid, size) = (json!({"wwid": "naa.1"}), json!({"size": "1000"}));
     let pattern = json!({"serial": "*1"});
@@ -195,9 +195,9 @@ fn the_confirmed_disk_is_pinned_and_named_by_what_only_it_has() {
         (&kind, "S1", "naa.2", &serial, "S1"),
         (&pattern, "S1", "naa.2", &serial, "S1"),
         (&wwid, "S1", "naa.2", &wwid, "naa.1"),
-        // It is no UTF-8.
+        // The serial number is not valid UTF-8.
         (&kind, "S\u{fffd}", "naa.2", &wwid, "naa.1"),
-        // The other disk has the same one.
+        // The other disk has the same serial number.
         (&kind, "S2", "naa.2", &wwid, "naa.1"),
         (&kind, "S2", "naa.1", &size, "/dev/sda"),
     ] {

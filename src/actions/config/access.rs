@@ -1,4 +1,4 @@
-//! What a user needs to see configurations: the right to get the secrets bundle of the cluster, or a talosconfig.
+//! Access to configurations. A user needs either permission to get the cluster's secrets bundle, or a talosconfig.
 
 use super::error::ConfigError;
 use crate::actions::error::{ActionError, bounded};

@@ -19,10 +19,10 @@ pub enum ConfigError {
     /// The cluster does not exist yet, but patches or storages for it do.
     #[error("TalosCluster {0} does not exist yet; create it first")]
     ClusterNotFound(String),
-    /// A TalosConfigPatch of a file belongs to another cluster.
+    /// A TalosConfigPatch from a file belongs to another cluster.
     #[error("the TalosConfigPatch is for cluster {0}, so it does not apply")]
     OtherCluster(String),
-    /// A TalosConfigPatch of a file cannot be read.
+    /// A TalosConfigPatch from a file cannot be read.
     #[error("the TalosConfigPatch is not valid")]
     Patch(#[from] serde_json::Error),
     /// The user may not read the secrets of the cluster.

@@ -23,7 +23,7 @@ pub struct ClusterObjects {
     pub storages: Vec<TalosStorage>,
 }
 
-/// What a patch would change on some machines.
+/// The effect of a patch on a group of machines.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Preview {
     /// The host names of the machines, or their names.

@@ -44,7 +44,7 @@ pub fn redacted(
     Ok(redact::write(config, &public(objects, current)?))
 }
 
-/// Lists the differences between the configuration that a machine runs and the rendered one. Without `secrets`, fields that contain some
+/// Lists the differences between the configuration that a machine runs and the rendered one. Without `secrets`, fields that contain secrets
 /// are not compared.
 pub fn compare(
     objects: &Objects,
@@ -61,7 +61,7 @@ pub fn compare(
     Ok(found)
 }
 
-/// Whether a path is that of the field, or of a part of it.
+/// Whether a path refers to the field or to something inside it.
 fn is_within(path: &str, field: &str) -> bool {
     let rest = path.strip_prefix(field);
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[', ':']))

@@ -1,5 +1,5 @@
-//! `ichor cluster create`: stores the secrets bundle, and creates the TalosCluster. The Secret is first, because admission reads it. If there
-//! is no cluster for it in the end, the command deletes the Secret again.
+//! `ichor cluster create`: stores the secrets bundle, and creates the TalosCluster. The Secret is created first, because admission reads it. If the
+//! TalosCluster is not created, the command deletes the Secret.
 
 use super::args::CreateArgs;
 use crate::actions::bundle::{CONTENT, bundle_secret};
@@ -31,7 +31,7 @@ pub async fn create(args: &CreateArgs) -> anyhow::Result<Outcome> {
     }
     let client = args.kube.client().await?;
     refuse_existing(&client, args).await?;
-    // Until here, nothing was created, so signals still end the process directly.
+    // Nothing has been created so far, so signals still end the process directly.
     let secret = new_secret(args)?;
     let cluster = args.cluster(&secret);
     if args.dry_run == DryRun::Server {
@@ -79,14 +79,14 @@ fn new_secret(args: &CreateArgs) -> anyhow::Result<Secret> {
     };
     let text = text.with_context(|| format!("reading the secrets bundle from {source}"))?;
     SecretsBundle::parse(text.as_bytes()).with_context(|| format!("{source} cannot be used"))?;
-    // Configurations require more secrets than the access to a cluster.
+    // Rendering configurations requires more secrets than connecting to a cluster does.
     if args.is_new() {
         Secrets::parse(&text).with_context(|| format!("{source} cannot be used"))?;
     }
     Ok(bundle_secret(name, namespace, &text))
 }
 
-/// Creates both objects, so that a failure or a signal leaves nothing behind that is not reported.
+/// Creates both objects, and reports anything that a failure or a signal leaves behind.
 struct Creator<'a> {
     args: &'a CreateArgs,
     client: &'a Client,

@@ -181,7 +181,7 @@ impl ApproveArgs {
     }
 }
 
-/// Questions to the person who approves. Each returns the outcome of the command if there is no right answer.
+/// Prompts for the approver. Each returns the outcome of the command unless it is answered correctly.
 struct Dialogue {
     screen: Screen,
     answers: Answers,
@@ -193,7 +193,7 @@ impl Dialogue {
         self.screen.print(&lines.collect::<Vec<_>>())
     }
 
-    /// Flags replace the questions if they contain the whole texts. `disks` says what happens to the disks.
+    /// A flag with the complete answer replaces its prompt. `disks` describes the effect on the disks.
     async fn confirm(
         &mut self,
         args: &ApproveArgs,
@@ -228,7 +228,7 @@ impl Dialogue {
             let wrong = format!(
                 "these are not the first {TYPED} characters of the fingerprint that Ichor has seen. If the machine's console shows them, another machine may answer at its address"
             );
-            let right = |typed: &str| is_start(typed, &approval.fingerprint);
+            let right = |typed: &str| confirms_fingerprint(typed, &approval.fingerprint);
             let ended = self
                 .answers
                 .ask(&mut self.screen, &question, &wrong, right)
@@ -248,7 +248,7 @@ impl Dialogue {
         }
         let question = format!("Type the {kind} of this disk: ");
         let wrong = format!("this is not the {kind} of the disk");
-        // Disks of one delivery often have serial numbers with the same start.
+        // Serial numbers of disks from the same batch often share a prefix.
         self.answers
             .ask(&mut self.screen, &question, &wrong, |typed| typed == name)
             .await
@@ -256,7 +256,7 @@ impl Dialogue {
 }
 
 /// Whether a person typed enough of the fingerprint to confirm it.
-fn is_start(typed: &str, fingerprint: &str) -> bool {
+fn confirms_fingerprint(typed: &str, fingerprint: &str) -> bool {
     typed.len() >= TYPED && fingerprint.starts_with(typed)
 }
 
@@ -281,7 +281,7 @@ mod tests {
             (&format!("{PRINT}x"), false),
             ("", false),
         ] {
-            assert_eq!(is_start(typed, PRINT), want, "{typed:?}");
+            assert_eq!(confirms_fingerprint(typed, PRINT), want, "{typed:?}");
         }
     }
 
@@ -295,7 +295,7 @@ mod tests {
                 None,
             ),
             ("x --role init", Some(ErrorKind::ValueValidation)),
-            // A script that copies the start from somewhere confirms nothing.
+            // A script that copies a prefix from somewhere confirms nothing.
             (
                 "x --fingerprint 5MyYvGEYNLhaDCqS",
                 Some(ErrorKind::ValueValidation),

@@ -170,7 +170,7 @@ async fn create(
         .stored
         .find(&Key::ControlPlane(round.name.to_owned()));
     let has_control_plane = control_planes.iter().any(|other| other.is_approved());
-    // It ignores these in a write of the status, but would decode them.
+    // The API server ignores managed fields in a status update, but would still decode them.
     created.metadata.managed_fields = None;
     created.status = seen;
     created.status = Some(first_status(&created, has_control_plane, clock::now()));

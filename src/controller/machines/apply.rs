@@ -63,8 +63,8 @@ pub async fn apply(
     }
 }
 
-/// Stores the record of a machine that changes alone, and the `announced` status. The change may stop this process, and the next one
-/// must not pass it on.
+/// Stores the record of a machine that changes alone, and the `announced` status. The change may stop this process, and its successor
+/// must not roll the change out to other machines.
 async fn record(
     context: &Context,
     facts: &mut Facts,

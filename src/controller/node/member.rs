@@ -140,7 +140,7 @@ async fn member(connection: &Connection) -> Result<Etcd, TalosError> {
     }
 }
 
-/// Talos accepts a Bootstrap as soon as its container runtime runs. Only trustd shows that the data of etcd is mounted [talos-etcd].
+/// Talos accepts a Bootstrap as soon as its container runtime is up. Only a running trustd proves that the etcd volume is mounted [talos-etcd].
 fn may_start_etcd(runs: impl Fn(&str) -> bool) -> bool {
     runs("cri") && runs("trustd")
 }
@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn etcd_is_not_absent_before_its_volume_is_mounted() {
+    fn etcd_is_not_reported_absent_until_its_volume_is_mounted() {
         for (running, want) in [("cri", false), ("trustd", false), ("cri trustd", true)] {
             assert_eq!(may_start_etcd(|id| running.contains(id)), want, "{running}");
         }

@@ -306,7 +306,7 @@ fn etcd_data_on_any_control_plane_prevents_a_retry() {
 }
 
 #[test]
-fn the_boot_of_another_machine_does_not_make_a_bootstrap_lost() {
+fn a_bootstrap_is_not_lost_when_another_machine_answers() {
     for (number, lost) in [(1, true), (2, false)] {
         let mut facts = without_etcd();
         facts.cluster = Ok(recorded(1, "boot-1", false));

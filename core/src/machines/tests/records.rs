@@ -132,7 +132,7 @@ fn a_bootstrap_that_was_not_carried_out_leaves_the_previous_record() {
 
 /// [read-live-before-acting]
 #[test]
-fn a_bootstrap_is_not_recorded_if_a_store_was_late() {
+fn a_bootstrap_is_not_recorded_if_a_cache_was_stale() {
     type Change<K> = (&'static str, fn(&mut K));
     let facts = without_etcd();
     let Plan::Bootstrap(decided) = plan(&facts) else {

@@ -1,4 +1,4 @@
-//! Follows one machine from its change until it has remained ready. `status.trial` has everything that another process needs to continue.
+//! Tracks a changed machine until it has stayed ready for the settle time. Another process can resume from `status.trial`.
 
 use super::turn::Turn;
 use crate::machines::reboot::{Phase, is_active, record};
@@ -11,10 +11,10 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use std::time::{Duration, Instant};
 
-/// Maximum time between a change and the end of the boot if the change was the reason.
+/// A reboot is attributed to a change only if the machine goes down within this time.
 const AT_ONCE: Duration = Duration::from_secs(15);
 
-/// A machine that changes.
+/// A machine that is being changed.
 #[derive(Debug)]
 pub(super) struct Current {
     pub(super) turn: Turn,
@@ -25,15 +25,15 @@ pub(super) struct Current {
     earlier: Duration,
     /// The boot ID that was read last.
     boot: Option<String>,
-    /// When it last ran on the boot before the change.
+    /// When it was last seen running with the boot ID from before the change.
     ran_until: Instant,
-    /// Since when it has been ready without a break. `None` if it was not ready when it was read last.
+    /// Start of its current period of readiness. `None` if it was not ready at the last reading.
     pub(super) ready_since: Option<Instant>,
-    /// Whether a reboot would have another reason than the change, such as a request.
+    /// Whether something other than the change, such as a request, would explain a reboot.
     is_rebooted: bool,
     /// Whether the change may not have been sent: another process began it, or the next attempt was withdrawn.
     pub(super) may_be_unsent: bool,
-    /// The earlier change of the machine, until this one is sent.
+    /// The machine's previous change, kept until this one is sent.
     pub(super) replaced: Option<Box<Self>>,
 }
 
@@ -97,7 +97,7 @@ impl Current {
         }
     }
 
-    /// Notes that the change was sent. The time before that proves nothing.
+    /// Notes that the change was sent. The trial starts now.
     pub(super) fn mark_sent(&mut self, now: Instant) {
         self.last = now;
         self.ready_since = self.ready_since.map(|_| now);
@@ -109,13 +109,13 @@ impl Current {
         self.boot != self.turn.boot && self.would_explain_reboot()
     }
 
-    /// Whether the change would be the reason of another boot. In a batch, a reboot may be a coincidence.
+    /// Whether a reboot would be attributed to the change. In a batch, a reboot may be a coincidence.
     fn would_explain_reboot(&self) -> bool {
         let ran_for = self.ran_until.saturating_duration_since(self.last);
         self.turn.alone && !self.is_rebooted && ran_for < AT_ONCE
     }
 
-    /// Notes what was read from the machine.
+    /// Updates the trial with the latest reading.
     pub(super) fn observe(&mut self, facts: &Facts, now: Instant, settings: &Settings) -> Trial {
         let phase = Phase::of(facts);
         let runs = phase != Phase::Requested && rules::health(facts, settings).is_none();
@@ -137,9 +137,9 @@ impl Current {
         match self.ready_since.map(age) {
             Some(ready) if ready >= settings.settle => Trial::Passed,
             Some(_) if self.turn.alone => Trial::Watched(settings.watch),
-            // There may be thousands.
+            // There may be thousands of workers, so they are not polled while they settle.
             Some(ready) => Trial::Watched(settings.settle.saturating_sub(ready)),
-            // For example, the kubelet starts with its new settings.
+            // For example, the kubelet is restarting with its new settings.
             None if age(self.last) < settings.settle && !self.may_be_unsent => {
                 Trial::Watched(settings.watch)
             }

@@ -1,5 +1,5 @@
-//! Decides how Ichor changes the Kubernetes Node of a machine that runs: it sets labels and taints that the kubelet of a worker may not set, and
-//! removes its own cordon if nothing explains it any more.
+//! Decides how to update a running machine's Kubernetes Node. Ichor sets the labels and taints that a worker's kubelet is not allowed to set, and
+//! removes its own stale cordons.
 
 use crate::machines::reboot::has_begun;
 use crate::machines::{Facts, configures_machines};
@@ -19,8 +19,8 @@ pub fn node_settings(facts: &Facts) -> Option<NodeSettings> {
     (may_change && !is_done).then_some(settings)
 }
 
-/// Whether a cordon of Ichor may be removed from the Node of a machine that runs and does not reboot. Its record may have been lost, or its
-/// operation deleted.
+/// Whether Ichor may remove its cordon from the Node of a machine that is running and not rebooting. A cordon is left behind if its record is lost or
+/// its operation is deleted.
 pub fn may_uncordon(facts: &Facts) -> bool {
     let cluster = facts.cluster.as_ref();
     let is_kept = cluster.is_ok_and(configures_machines) && facts.paused().is_none();

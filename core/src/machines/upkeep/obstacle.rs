@@ -1,4 +1,4 @@
-//! What prevented a change of a machine when it was about to be carried out.
+//! Obstacles that block a planned change to a machine.
 
 use crate::machine::{Cause, ReadFailure};
 use crate::machines::hold::Hold;
@@ -8,24 +8,24 @@ use crate::machines::{Facts, Report, Settings, rules};
 use ichor_crds::conditions::{machine as reason, reclaim};
 use std::time::Duration;
 
-/// What prevented a change of a machine when it was about to be carried out.
+/// An obstacle found just before a change was to be carried out.
 #[derive(Clone, Debug)]
 pub enum Obstacle {
-    /// Another machine must run first. It began to change before this time.
+    /// Another machine must be running first. Its change began this long ago.
     Turn(Duration),
     /// The disruption lock of the cluster cannot be acquired.
     Lock(ReadFailure),
-    /// Pods are evicted from the Node, as this text says.
+    /// Pods are being evicted from the Node. The message has the details.
     Draining(String),
-    /// Pods cannot be evicted without a person, for this reason.
+    /// Pods cannot be evicted until a person acts. The message says why.
     DrainBlocked(String),
     /// The Node is not ready after a reboot.
     NodeNotReady,
     /// The Node cannot be read or changed, for this reason.
     Kubernetes(String),
-    /// etcd needs the machine, as this text says.
+    /// etcd cannot spare the machine. The message says why.
     Etcd(String),
-    /// The machine did not take the configuration, for this reason.
+    /// The machine did not accept the configuration, for this reason.
     Refused(String),
 }
 
@@ -34,7 +34,7 @@ impl Obstacle {
         let recheck = settings.recheck;
         match self {
             Self::Turn(_) => {
-                // The name of the other machine would change often.
+                // The other machine is not named, because the message would change too often.
                 let text = "Ichor changes another machine of the cluster first";
                 Hold::time(reason::CLUSTER_TRANSITIONING, text, recheck)
             }
@@ -49,7 +49,7 @@ impl Obstacle {
             Self::Draining(text) => Hold::time(reason::DRAINING, text, settings.watch),
             // Pods and budgets are not watched.
             Self::DrainBlocked(text) => {
-                Hold::person(reason::DRAIN_BLOCKED, text).and_looks_again(recheck)
+                Hold::person(reason::DRAIN_BLOCKED, text).with_recheck(recheck)
             }
             Self::NodeNotReady => {
                 let text = "the machine has rebooted, and its Kubernetes Node is not ready yet";
@@ -66,7 +66,7 @@ impl Obstacle {
     }
 }
 
-/// Returns what to write for a machine that cannot change now.
+/// Builds the report for a machine that cannot change now.
 pub fn report_obstacle(facts: &Facts, obstacle: Obstacle, settings: &Settings) -> Report {
     let health = rules::health(facts, settings);
     let runs = health.is_none();
@@ -75,9 +75,9 @@ pub fn report_obstacle(facts: &Facts, obstacle: Obstacle, settings: &Settings) -
         && runs
         && ready(&facts.machine).is_some()
     {
-        // Usually, the machine can go on then. It would be shown as not ready for nothing.
+        // The wait is usually short, so the machine is not marked as not ready yet.
         let status = facts.machine.status.clone().unwrap_or_default();
-        // A machine is woken when it has its turn. Thousands of workers would keep the controller busy with shorter intervals.
+        // A machine is woken when its turn comes. Thousands of workers would keep the controller busy with shorter intervals.
         let mut again = settings.recheck;
         if !facts.is_control_plane() {
             again += settings.settle;
@@ -89,10 +89,10 @@ pub fn report_obstacle(facts: &Facts, obstacle: Obstacle, settings: &Settings) -
     report(facts, Some(&hold), runs, settings)
 }
 
-/// Adds what a machine waits for to the reason why it does not run.
+/// Appends the hold to the machine's health problem, if it has one.
 pub(super) fn with_health(health: Option<&Hold>, hold: Hold) -> Hold {
     match health {
-        Some(health) => health.clone().and_waits(&hold),
+        Some(health) => health.clone().with_message_from(&hold),
         None => hold,
     }
 }

@@ -1,4 +1,4 @@
-//! Turns the next step for a machine that runs into a plan.
+//! Turns the next step for a running machine into a plan.
 
 use super::obstacle::{Obstacle, report_obstacle, with_health};
 use super::record::RebootPlan;
@@ -18,14 +18,14 @@ use ichor_crds::conditions::machine as reason;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 
-/// What to carry out for a machine that runs.
+/// The action to take for a running machine.
 #[derive(Debug)]
 pub enum Change<C> {
     /// Only write the status.
     None(Box<Report>),
     /// Send a changed configuration.
     Apply(Box<ApplyPlan<C>>),
-    /// Make the next step of a reboot.
+    /// Take the next step of a reboot.
     Reboot(Box<RebootPlan<C>>),
     /// End a reboot.
     EndReboot(Box<EndPlan>),
@@ -40,11 +40,11 @@ pub struct ApplyPlan<C> {
     pub configuration: Rendered,
     /// Whether the machine must use it only after its next boot.
     pub staged: bool,
-    /// The status to write before the configuration is sent for the next boot. Otherwise, nobody would replace it if it is reverted after a crash.
+    /// The status to write before the configuration is staged. Without it, a change that is reverted after a crash would stay staged.
     pub announced: Option<TalosMachineStatus>,
     /// The turn that the machine needs for a change that takes effect at once.
     pub turn: Option<Turn>,
-    /// What to write if the machine takes the configuration.
+    /// The report to write if the machine accepts the configuration.
     pub report: Report,
 }
 
@@ -55,11 +55,11 @@ pub struct EndPlan {
     pub uncordon: bool,
     /// Whether the Node must be ready first, as it was before the reboot.
     pub needs_ready_node: bool,
-    /// What to write afterwards.
+    /// The report to write afterwards.
     pub report: Report,
 }
 
-/// Decides about a machine that runs. `health` is what keeps it from running as a part of its cluster.
+/// Decides the next action for a configured machine. `health` is the reason why it is not running as part of its cluster, if any.
 pub(in crate::machines) fn decide<C>(
     facts: &Facts,
     to: C,
@@ -100,14 +100,14 @@ pub(in crate::machines) fn decide<C>(
     }
 }
 
-/// Returns what to write for a machine that does not reboot now.
+/// Builds the report for a machine that will not reboot now.
 fn draft(facts: &Facts, hold: Option<&Hold>, runs: bool, settings: &Settings) -> Report {
     let mut report = report(facts, hold, runs, settings);
     suspend(&mut report.status, facts);
     report
 }
 
-/// Whether a machine that does not run properly may need another configuration for that. One that has never joined its cluster is not changed.
+/// Whether a new configuration might repair an unhealthy machine. A machine that has never joined its cluster is not changed.
 fn may_be_repaired(facts: &Facts) -> bool {
     let stage = facts.running().and_then(|seen| seen.stage.as_deref());
     has_joined(&facts.machine) && matches!(stage, Some("running" | "booting"))
@@ -177,7 +177,7 @@ fn stage<C>(
     note_staged(&mut report.status, hash, boot);
     let announced = (recorded(facts) != Some(hash)).then(|| {
         let mut status = facts.machine.status.clone().unwrap_or_default();
-        // Without a boot, it does not count as accepted.
+        // Without a boot ID, the record does not mark the configuration as accepted.
         note_staged(&mut status, hash, None);
         status
     });
@@ -208,13 +208,13 @@ pub fn end_reboot(facts: &Facts, settings: &Settings) -> EndPlan {
     let is_ready = facts.running().is_some_and(|seen| seen.is_ready);
     EndPlan {
         uncordon: record.is_some_and(|record| record.cordoned == Some(true)),
-        // Talos is ready only with its Node. Without a pod network, neither is.
+        // Talos is ready only if its Node is ready. Without a pod network, neither becomes ready.
         needs_ready_node: is_ready && is_rebooting(facts, settings),
         report: Report::unread(status, settings.watch),
     }
 }
 
-/// A machine that runs what the objects say needs no reboot.
+/// A machine that runs the desired configuration needs no reboot.
 fn settle(status: &mut TalosMachineStatus, facts: &Facts) {
     let converged = facts.upkeep.as_ref().and_then(Upkeep::converged);
     if converged.is_some() {
@@ -222,7 +222,7 @@ fn settle(status: &mut TalosMachineStatus, facts: &Facts) {
     }
 }
 
-/// No configuration waits for the next boot any more.
+/// Records that no configuration is staged for the next boot.
 fn unstage(status: &mut TalosMachineStatus, facts: &Facts) {
     if Phase::of(facts) == Phase::None {
         status.reboot = None;

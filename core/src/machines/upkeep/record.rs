@@ -6,7 +6,7 @@ use super::turn::Turn;
 use crate::configuration::Rendered;
 use crate::machine::Answer;
 use crate::machines::reboot::{is_active, record};
-use crate::machines::record::{as_stored, is_as_decided};
+use crate::machines::record::{as_stored, is_unchanged_since};
 use crate::machines::status::set_ready;
 use crate::machines::{Facts, Report, Settings};
 use ichor_crds::conditions::machine as reason;
@@ -73,7 +73,7 @@ impl<C> RebootPlan<C> {
     /// [read-live-before-acting].
     pub fn status(&self, live: &TalosMachine, rendered: &Rendered) -> Option<TalosMachineStatus> {
         let decided = &self.machine;
-        let is_unchanged = is_as_decided(live, decided)
+        let is_unchanged = is_unchanged_since(live, decided)
             && record(live) == record(decided)
             && *rendered == self.configuration;
         if !is_unchanged {
@@ -111,8 +111,8 @@ impl<C> RebootPlan<C> {
     }
 }
 
-/// Returns the status after the answer to the request: without the record if the machine certainly does not reboot [keep-uncertain-records].
-/// `None` if nothing changes, or if `live` no longer has the record of `recorded`.
+/// Returns the status to write after requesting a reboot. The record is removed only if the machine definitely will not reboot
+/// [keep-uncertain-records]. `None` if nothing changes, or if `live` no longer has the record of `recorded`.
 pub fn reboot_answered(
     live: &TalosMachine,
     recorded: &TalosMachine,

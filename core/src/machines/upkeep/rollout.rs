@@ -1,5 +1,5 @@
 //! Lets the machines of a cluster change one after the other. The first machine that gets a change must remain ready for a while before others
-//! follow, because the change may have another effect than expected. Then a batch of workers must do the same, and then all other workers
+//! follow, because the change may have unexpected effects. Then a batch of workers must do the same, and then all other workers
 //! follow. Control planes change one at a time.
 //!
 //! The statuses of the machines record which of them are changing, and which change caused a reboot. The number of machines that kept running is
@@ -21,18 +21,19 @@ const OUTCOMES_MAX: usize = 1024;
 /// Number of machines after the first one that must keep running with a change before all workers get it.
 const BATCH: usize = 21;
 
-/// The changes of the machines of one cluster.
+/// The rollout state of one cluster.
 #[derive(Debug, Default)]
 pub struct Rollout {
-    /// The machines that change, by name.
+    /// The machines that are being changed, by name.
     current: HashMap<String, Current>,
-    /// The workers that got a proven change and were not read since then. They delay no machine, and are too many to search.
+    /// Workers that received a proven change and have not been read since. They block no other machine, and are kept separately because there are too
+    /// many to scan.
     followers: HashMap<String, Current>,
     /// The outcomes of changes by their IDs.
     outcomes: HashMap<String, Outcome>,
     /// The machines that had to wait.
     waiting: Waiting,
-    /// The changes after which machines rebooted by themselves, by the names of the machines.
+    /// The changes that caused unexpected reboots, by machine name.
     rebooted: HashMap<String, String>,
 }
 
@@ -56,7 +57,7 @@ impl Rollout {
         rollout
     }
 
-    /// Adds to the status of a machine what another process needs to continue.
+    /// Saves the rollout state in a machine's status, so that another process can resume.
     pub fn record(&self, machine: &str, status: &mut TalosMachineStatus, at: Timestamp) {
         let current = self.current.get(machine);
         let current = current.or_else(|| self.followers.get(machine));
@@ -66,17 +67,17 @@ impl Rollout {
         }
     }
 
-    /// Whether a machine changes alone. Then its record must be stored before the change is sent.
+    /// Whether a machine is being changed on its own. If so, its record must be stored before the change is sent.
     pub fn is_alone(&self, machine: &str) -> bool {
         self.current.get(machine).is_some_and(|it| it.turn.alone)
     }
 
-    /// Whether a worker has just got a proven change. No machine waits for it, so its next regular check is soon enough.
+    /// Whether a worker has just received a proven change. No machine waits for it, so its next regular check is soon enough.
     pub fn is_follower(&self, machine: &str) -> bool {
         self.followers.contains_key(machine)
     }
 
-    /// Returns what a change did to the machines that got it.
+    /// Returns the outcome of a change on the machines that received it.
     pub fn outcome(&self, change: &str, now: Instant, overdue: Duration) -> Option<Outcome> {
         let mut current = self.current.values();
         let lost = current.find(|it| {
@@ -105,7 +106,7 @@ impl Rollout {
         if let Some(mut before) = before {
             current.began = before.began;
             current.turn.was_ready |= before.turn.was_ready;
-            // A failure that was seen counts until the machine is ready again.
+            // An observed failure is remembered until the machine is ready again.
             current.ready_since = before.ready_since.map(|_| now);
             before.replaced = None;
             current.replaced = Some(Box::new(before));
@@ -118,7 +119,7 @@ impl Rollout {
         Ok(())
     }
 
-    /// Returns the time since another machine, which must run first, began to change; `None` if the machine may change now.
+    /// Returns how long ago the blocking machine began its change; `None` if this machine may change now.
     pub fn wait(&mut self, turn: &Turn, now: Instant, overdue: Duration) -> Option<Duration> {
         self.waiting.remove(&turn.machine);
         let kept = self.kept(&turn.change);
@@ -145,7 +146,7 @@ impl Rollout {
         Some(waited)
     }
 
-    /// Notes what was read from a machine. Returns what its last change did to it.
+    /// Updates the rollout with a machine's latest reading. Returns the result of its last change.
     pub fn observe(&mut self, facts: &Facts, now: Instant, settings: &Settings) -> Trial {
         let (name, phase) = (facts.machine.name_any(), Phase::of(facts));
         self.waiting.dequeue(&name);
@@ -173,13 +174,13 @@ impl Rollout {
         if self.outcomes.len() >= OUTCOMES_MAX {
             self.outcomes.retain(|_, it| *it == Outcome::Rebooted);
         }
-        // A change may have another effect on control planes than on workers.
+        // A change may have a different effect on control planes than on workers.
         if done.has_rebooted_by_itself() {
             self.outcomes
                 .insert(done.turn.change.clone(), Outcome::Rebooted);
             self.rebooted.insert(done.turn.machine, done.turn.change);
         } else if !done.may_be_unsent {
-            // Another process may have ended before it sent the change, so only own changes are proof.
+            // Another process may have ended before it sent the change, so only changes sent by this process prove anything.
             let outcome = self.outcomes.entry(done.turn.change);
             if let Outcome::KeptRunning(number) = outcome.or_insert(Outcome::KeptRunning(0)) {
                 *number = kept + 1;
@@ -196,7 +197,7 @@ impl Rollout {
         }
     }
 
-    /// Notes that a machine does not change now. One that is not ready after an earlier change still delays others.
+    /// Notes that a machine will not change now. One that is not ready after an earlier change still delays others.
     pub fn leave(&mut self, machine: &str) {
         self.followers.remove(machine);
         let current = self.current.get(machine);
@@ -205,7 +206,7 @@ impl Rollout {
         }
     }
 
-    /// Notes that the change that has just begun was sent. Its settle time starts now.
+    /// Notes that the machine's latest change was sent. Its settle time starts now.
     pub fn mark_sent(&mut self, machine: &str, now: Instant) {
         let current = self.current.get_mut(machine);
         if let Some(current) = current.or_else(|| self.followers.get_mut(machine)) {
@@ -213,12 +214,12 @@ impl Rollout {
         }
     }
 
-    /// Notes that the change that has just begun was refused or not sent. The trial of an earlier change of the machine continues.
+    /// Notes that the machine's latest change was refused or not sent. The trial of an earlier change of the machine continues.
     pub fn withdraw(&mut self, machine: &str) {
         let current = self.current.remove(machine);
         let current = current.or_else(|| self.followers.remove(machine));
         if let Some(mut earlier) = current.and_then(|it| it.replaced) {
-            // It may be an unanswered attempt at the same change.
+            // The earlier change may be an unanswered attempt at the same change.
             earlier.may_be_unsent = true;
             self.current.insert(machine.to_owned(), *earlier);
         }

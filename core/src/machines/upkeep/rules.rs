@@ -1,4 +1,4 @@
-//! The rules about the configuration of a machine that runs, in their order. Most reasons are those of record 0060.
+//! The rules for the configuration of a running machine, in the order in which they apply. Most reasons come from record 0060.
 
 use crate::configuration::{Rendered, Update};
 use crate::machines::hold::Hold;
@@ -18,11 +18,11 @@ use std::time::Duration;
 /// The next step for a machine that has joined its cluster.
 #[derive(Debug)]
 pub(super) enum Step<'a> {
-    /// It runs what the objects say.
+    /// It runs the desired configuration.
     Nothing,
     /// It waits.
     Wait(Hold),
-    /// It waits for another machine, which began to change before this time.
+    /// It is waiting for another machine, whose change began this long ago.
     Turn(Duration),
     /// It gets a configuration that takes effect at once.
     Apply(&'a Update),
@@ -34,7 +34,7 @@ pub(super) enum Step<'a> {
     EndReboot,
 }
 
-/// Determines the next step. `is_healthy` says whether the machine runs as a part of its cluster.
+/// Determines the next step. `is_healthy` says whether the machine runs as part of its cluster.
 pub(super) fn step<'a>(facts: &'a Facts, is_healthy: bool, settings: &Settings) -> Step<'a> {
     let phase = Phase::of(facts);
     let wait = |text: &str| Step::Wait(Hold::time(reason::REBOOTING, text, settings.watch));
@@ -92,7 +92,7 @@ fn change<'a>(facts: &'a Facts, phase: Phase, settings: &Settings) -> Step<'a> {
     if let Some(hold) = obstacle(&RULES, facts, upkeep, settings) {
         return Step::Wait(hold);
     }
-    // It was found before that the change needs a reboot.
+    // The change is already known to need a reboot.
     let is_staged = is_staged(facts, upkeep, update);
     if upkeep.effect() == Effect::Immediate && !is_staged {
         return Step::Apply(update);
@@ -121,7 +121,7 @@ fn compared<'a>(upkeep: &'a Upkeep, settings: &Settings) -> Result<Option<&'a Up
     }
 }
 
-/// Returns what a machine with another configuration waits for; `None` if the rule does not apply.
+/// Returns the hold for a machine whose configuration differs; `None` if the rule does not apply.
 type Rule = fn(&Facts, &Upkeep, &Settings) -> Option<Hold>;
 
 const RULES: [Rule; 8] = [
@@ -195,7 +195,7 @@ fn has_accepted(facts: &Facts) -> bool {
     })
 }
 
-/// Whether the next boot would apply another configuration than the rendered one, which the machine runs.
+/// Whether the machine runs the rendered configuration, but has a different one staged for its next boot.
 fn waits_for_boot(facts: &Facts, upkeep: &Upkeep, rendered: &Rendered) -> bool {
     let runs = facts
         .running()
@@ -232,18 +232,18 @@ fn drift_policy(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<H
         "the configuration of the machine differs from the rendered one, and driftPolicy is warnOnly: {}",
         changes(upkeep.update()?)
     );
-    let hold = Hold::person(reason::NODE_DRIFTED, text).and_looks_again(settings.probe);
+    let hold = Hold::person(reason::NODE_DRIFTED, text).with_recheck(settings.probe);
     (policy == Some(DriftPolicy::WarnOnly)).then_some(hold)
 }
 
-/// A drain that has begun is completed with its reboot. A difference after the reboot is another change.
+/// Once a drain has begun, a pause does not stop it or its reboot. Any difference after the reboot is a new change.
 fn paused(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let why = facts.paused()?;
     let text = format!(
         "{why}, so the configuration of the machine is not changed: {}",
         changes(upkeep.update()?)
     );
-    let hold = Hold::person(reason::PAUSED, text).and_looks_again(settings.probe);
+    let hold = Hold::person(reason::PAUSED, text).with_recheck(settings.probe);
     (Phase::of(facts) != Phase::Draining).then_some(hold)
 }
 
@@ -268,7 +268,7 @@ fn talos_version(facts: &Facts, _: &Upkeep, settings: &Settings) -> Option<Hold>
         )
     };
     let hold = Hold::person(reason::UNSUPPORTED_TALOS_VERSION, text);
-    Some(hold.and_looks_again(settings.probe))
+    Some(hold.with_recheck(settings.probe))
 }
 
 /// `InstallTimeOnlyChange`: "needs reset and reinstall" (record 0060).
@@ -281,7 +281,7 @@ fn installation(_: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold>
         shorten(&listed(&paths), LINE_MAX)
     );
     let hold = Hold::person(reason::INSTALL_TIME_ONLY_CHANGE, text);
-    (!paths.is_empty()).then(|| hold.and_looks_again(settings.probe))
+    (!paths.is_empty()).then(|| hold.with_recheck(settings.probe))
 }
 
 /// `DryRunFailed`: "node API error; dry run has no side effect" (record 0060).
@@ -291,7 +291,7 @@ fn dry_run(_: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     Some(Hold::time(reason::DRY_RUN_FAILED, text, settings.recheck))
 }
 
-/// A change after which a machine did not come back is not made on others.
+/// If a machine did not come back after a change, no other machine gets that change.
 fn lost_machine(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let Some(Outcome::Lost(other)) = &upkeep.outcome else {
         return None;
@@ -304,7 +304,7 @@ fn lost_machine(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<H
     (*other != facts.machine.name_any()).then_some(hold)
 }
 
-/// `ClusterTransitioning`: etcd loses its quorum if two of three control planes stop, and a change may have another effect than expected.
+/// `ClusterTransitioning`: etcd loses its quorum if two of three control planes stop, and a change may have unexpected effects.
 fn control_planes(facts: &Facts, _: &Upkeep, settings: &Settings) -> Option<Hold> {
     let stopped = stopped_control_plane(facts).filter(|_| !has_no_vote(facts, settings))?;
     let name = stopped.name_any();
@@ -316,7 +316,7 @@ fn control_planes(facts: &Facts, _: &Upkeep, settings: &Settings) -> Option<Hold
     Some(hold)
 }
 
-/// Returns another control plane that does not run, if the machine is one, too.
+/// For a control plane, returns another control plane that is not running.
 fn stopped_control_plane(facts: &Facts) -> Option<&Stored> {
     let mut others = facts.control_planes.iter();
     // After a restore, nothing is known about it.
@@ -325,8 +325,8 @@ fn stopped_control_plane(facts: &Facts) -> Option<&Stored> {
     stopped.filter(|_| facts.is_control_plane())
 }
 
-/// Whether neither this control plane nor another one has run for a while. They may need the change to run, and each would wait for the other.
-/// etcd loses no vote by it.
+/// Whether this control plane has been down for a while, and another one is down too. Both may need the change to recover, and would otherwise wait
+/// for each other. Changing this one costs etcd no vote.
 pub(super) fn has_no_vote(facts: &Facts, settings: &Settings) -> bool {
     facts.stopped_for >= settings.settle && stopped_control_plane(facts).is_some()
 }
@@ -349,7 +349,7 @@ fn if_gone(facts: &Facts, name: &str) -> String {
     format!("If it is gone: ichor node remove {name} --unreachable -n {namespace}")
 }
 
-/// `RebootRequired` (record 0060). The configuration waits for the next boot.
+/// `RebootRequired` (record 0060). The configuration is staged for the next boot.
 pub(super) fn reboot_required(facts: &Facts, update: &Update, settings: &Settings) -> Hold {
     let why = if Phase::of(facts) == Phase::Ignored {
         "Ichor requested a reboot, but the machine kept running. Reboot it"
@@ -364,5 +364,5 @@ pub(super) fn reboot_required(facts: &Facts, update: &Update, settings: &Setting
         "{why}: ichor node reboot {name} -n {namespace}. Changed settings: {}",
         changes(update)
     );
-    Hold::person(reason::REBOOT_REQUIRED, text).and_looks_again(settings.probe)
+    Hold::person(reason::REBOOT_REQUIRED, text).with_recheck(settings.probe)
 }

@@ -1,18 +1,18 @@
 //! The place of one machine in a rollout.
 
-/// A machine that changes, or is about to.
+/// A machine that is being changed, or is about to be.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Turn {
     /// Its name.
     pub machine: String,
     /// Its boot ID before the change.
     pub boot: Option<String>,
-    /// Whether Talos reported that it is ready before the change. Without a pod network, no machine is.
+    /// Whether Talos reported it as ready before the change. Without a pod network, no machine is ready.
     pub was_ready: bool,
     /// Identifies the change.
     pub change: String,
-    /// Whether it must be the only one, because it is a control plane or reboots.
+    /// Whether it must be changed on its own, because it is a control plane or will reboot.
     pub alone: bool,
-    /// Whether it may need the change to run again, and other machines wait for it. Then it waits for none of them.
+    /// Whether it may need the change to recover while other machines are waiting for it. If so, it does not wait for them.
     pub repairs: bool,
 }

@@ -1,4 +1,4 @@
-//! Determines which of the machines that wait for their turn are woken.
+//! Decides which waiting machines to wake.
 
 use super::turn::Turn;
 use std::collections::BTreeSet;
@@ -13,9 +13,9 @@ pub(super) struct Waiting {
     alone: BTreeSet<String>,
     /// The others.
     workers: BTreeSet<String>,
-    /// Workers that may go on, and were not woken yet.
+    /// Workers that may proceed, but have not been woken yet.
     released: BTreeSet<String>,
-    /// Released workers that were woken, and were not read yet.
+    /// Released workers that have been woken, but not read yet.
     queued: BTreeSet<String>,
     /// Those to wake now.
     next: Vec<String>,
@@ -43,7 +43,7 @@ impl Waiting {
         self.queued.remove(machine);
     }
 
-    /// Wakes some of the machines that must change alone, and as many others.
+    /// Wakes up to `number` machines that must change alone, and up to `number` others.
     pub(super) fn wake(&mut self, number: usize) {
         let first = std::iter::from_fn(|| self.alone.pop_first());
         self.next.extend(first.take(number));

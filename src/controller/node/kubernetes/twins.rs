@@ -14,9 +14,9 @@ use tokio::sync::oneshot::{self, error::TryRecvError};
 /// The searches in one cluster.
 #[derive(Default)]
 pub(super) struct Searches {
-    /// Those that wait for the next list.
+    /// Searches waiting for the next list request.
     pending: Mutex<Vec<Search>>,
-    /// Those of the current list, which holds the lock. If its caller is cancelled, they remain for the next list.
+    /// Searches served by the current list request, whose caller holds the lock. If that caller is cancelled, the next request serves them.
     listing: Mutex<Vec<Search>>,
 }
 

@@ -62,7 +62,7 @@ impl AdmissionKind for TalosConfigPatch {
     }
 }
 
-/// Warns that the machines of clusters that Ichor did not create are not patched.
+/// Warns that a patch has no effect unless Ichor created the cluster.
 fn existing_cluster(snapshot: &Snapshot) -> Option<String> {
     snapshot.facts.spec()?;
     let cluster = snapshot.findings.as_ref().and_then(ClusterLookup::found);

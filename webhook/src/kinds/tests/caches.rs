@@ -185,7 +185,7 @@ async fn duplicates_are_refused_while_the_cache_is_silent() {
     second.check("MachineReclaim \"a\" is not finished");
 }
 
-/// A cache with one cluster that has heard nothing since this time.
+/// A cache that holds one cluster and has had no watch events since this time.
 struct Quiet(Instant, Value);
 
 impl Cache<TalosCluster> for Quiet {
