@@ -130,7 +130,11 @@ async fn is_allowed(client: &Client, namespace: &str, verb: &str) -> Result<bool
     };
     let reviews: Api<SelfSubjectAccessReview> = Api::all(client.clone());
     let params = PostParams::default();
-    let answer = bounded("asking for your rights", reviews.create(&params, &review)).await?;
+    let answer = bounded(
+        "checking your permissions",
+        reviews.create(&params, &review),
+    )
+    .await?;
     Ok(answer.status.is_some_and(|status| status.allowed))
 }
 

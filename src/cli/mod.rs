@@ -95,9 +95,9 @@ pub enum MachineCommand {
     /// Show a machine, its state, and the next step.
     #[command(mut_arg("name", |name| name.help("Name of the machine: its UUID, its host name, or the name or address of its Kubernetes Node")))]
     Show(objects::ShowArgs),
-    /// Look for new machines at the addresses and in the networks of a cluster.
+    /// Look for new machines in a cluster's discovery addresses and networks.
     Discover(Box<machine::DiscoverArgs>),
-    /// Add the address of a machine to the discovery of a cluster, and look for it.
+    /// Add an address to a cluster's discovery list, and look for a machine there.
     Add(Box<machine::AddArgs>),
     /// Approve a machine, so that Ichor installs Talos on it and adds it to its cluster.
     #[command(long_about = machine::APPROVE_ABOUT)]

@@ -294,7 +294,9 @@ async fn restore_while_etcd_is_down(cluster: &NewCluster) -> Result<()> {
     let control_planes = &cluster.fleet.nodes()[..3];
     control_planes.iter().for_each(NodeHandle::stop_etcd);
     for node in control_planes {
-        cluster.wait_for_message(node, "etcd does not run").await?;
+        cluster
+            .wait_for_message(node, "etcd is not running")
+            .await?;
     }
     for node in control_planes {
         set_status("talosmachine", &node.uuid().to_lowercase(), &Value::Null).await?;
@@ -320,7 +322,7 @@ async fn approve_with_slow_promotion(cluster: &NewCluster) -> Result<()> {
     let learner = eventually("a control plane to be a learner", async || {
         for node in cluster.fleet.nodes() {
             if let Some(ready) = cluster.ready(node).await?
-                && ready.message.contains("copying the data of etcd")
+                && ready.message.contains("copying etcd data")
             {
                 return Ok(Some(ready));
             }

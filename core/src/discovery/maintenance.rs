@@ -207,7 +207,7 @@ fn registered(place: Place<'_>, seen: &Sighting) -> TalosMachine {
 fn too_many_pending(place: Place<'_>) -> Finding {
     let (address, cluster) = (place.address, place.cluster);
     let note = format!(
-        "the machine in maintenance mode at {address} is not registered, because {MAX_PENDING} machines of cluster {cluster} wait for approval. Approve or reject some of them: ichor machine list --cluster {cluster}{}",
+        "the machine in maintenance mode at {address} is not registered, because {MAX_PENDING} machines of cluster {cluster} are waiting for approval. Approve or reject some of them: ichor machine list --cluster {cluster}{}",
         namespace_flag(place.namespace)
     );
     Finding {
@@ -230,7 +230,7 @@ fn unidentified(place: Place<'_>, seen: &Sighting) -> Finding {
 
 fn other_board(place: Place<'_>, seen: &Sighting, known: &TalosMachine) -> Finding {
     let note = format!(
-        "the machine in maintenance mode at {} is not registered, because it has the UUID of TalosMachine {}, but is another machine. Found: {}. Known: {}. If parts of the known machine were replaced, delete its TalosMachine, and discovery creates a new one",
+        "the machine in maintenance mode at {} is not registered, because it has the UUID of TalosMachine {}, but is a different machine. Found: {}. Known: {}. If parts of the known machine were replaced, delete its TalosMachine, and discovery will create a new one",
         place.address,
         known.name_any(),
         described(&seen.identity),

@@ -95,7 +95,7 @@ pub(super) fn wait(facts: &Facts, cluster: &TalosCluster, settings: &Settings) -
     let soon = |reason, text: &str| Some(Hold::time(reason, text, settings.watch));
     if !cluster.spec.bootstrap {
         let text = format!(
-            "etcd does not run on the machine yet. Ichor did not create cluster {}, so the machine must join its existing etcd",
+            "etcd is not running on the machine yet. Ichor did not create cluster {}, so the machine must join its existing etcd",
             cluster.name_any()
         );
         return Some(Hold::time(reason::JOINING, text, settings.recheck));
@@ -104,11 +104,11 @@ pub(super) fn wait(facts: &Facts, cluster: &TalosCluster, settings: &Settings) -
         State::Due => obstacle(facts, cluster, settings),
         State::Recorded => soon(
             reason::BOOTSTRAPPING,
-            "Ichor requests the bootstrap of etcd only once, and waits until etcd runs",
+            "Ichor requests the etcd bootstrap only once, and is waiting for etcd to start",
         ),
         State::Done => {
             let text = format!(
-                "etcd does not run on the machine yet. If no control plane of the cluster has etcd any more, request another bootstrap: {}",
+                "etcd is not running on the machine yet. If no control plane of the cluster has etcd any more, request another bootstrap: {}",
                 retry(cluster)
             );
             soon(etcd_reason(&facts.machine), &text)
@@ -137,7 +137,7 @@ fn obstacle(facts: &Facts, cluster: &TalosCluster, settings: &Settings) -> Optio
     // The others wait for the machine that got the last Bootstrap, so it must not wait for them.
     let got_last = record(cluster).is_some_and(|it| it.machine == facts.machine.name_any());
     if !got_last && let Some(first) = facts.control_planes.iter().find(is_first) {
-        let text = format!("{} bootstraps etcd first", first.name_any());
+        let text = format!("{} will bootstrap etcd first", first.name_any());
         return wait(text);
     }
     let Some(evidence) = &facts.evidence else {
@@ -247,7 +247,7 @@ fn peer_with_etcd(evidence: &Evidence, record: Option<&BootstrapRecord>) -> Opti
             )),
             Trace::Data => Some(etcd_data_message(&name)),
             Trace::Idle if !is_new => Some(format!(
-                "{name} may have etcd data, but its etcd does not run. Repair it, or delete its TalosMachine and wipe it"
+                "{name} may have etcd data, but its etcd is not running. Repair it, or delete its TalosMachine and wipe it"
             )),
             Trace::Maintenance if was_member => Some(format!(
                 "{name} may have etcd data, but is in maintenance mode. Repair it, or delete its TalosMachine and wipe it"
@@ -297,7 +297,7 @@ fn lost(record: &BootstrapRecord, cluster: &TalosCluster) -> String {
         None => "It is not known whether Talos accepted the request",
     };
     format!(
-        "Ichor requested the bootstrap of etcd on {} at {}, but etcd does not run. {answer}. To request it again: {}. Ichor sends it only if every \
+        "Ichor requested the etcd bootstrap on {} at {}, but etcd is not running. {answer}. To request it again: {}. Ichor sends it only if every \
          approved control plane answers, and none is a member of etcd or has etcd data",
         record.machine,
         at.unwrap_or_default(),

@@ -72,7 +72,7 @@ impl<M> ConfigurationPlan<M> {
         status.boot_id = Some(self.boot.clone());
         status.stage = Some("installing".to_owned());
         status.node_name = None;
-        let text = "Ichor sends the configuration only once, and waits until the machine leaves maintenance mode";
+        let text = "Ichor sends the configuration only once, and is waiting for the machine to leave maintenance mode";
         set_ready(&mut status, live, false, reason::INSTALLING, text, self.now);
         Some(status)
     }

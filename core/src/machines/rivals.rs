@@ -13,7 +13,7 @@ pub(super) fn shared(one: &TalosMachine, other: &TalosMachine) -> Option<String>
     }
     let node = taken_node(one, other).or_else(|| taken_node(other, one));
     if let Some(name) = node {
-        return Some(format!("name of its Kubernetes Node ({name})"));
+        return Some(format!("Kubernetes Node name ({name})"));
     }
     // Configured machines may swap DHCP leases. Ichor follows them to their new addresses.
     let observed = !is_configured(one);

@@ -77,7 +77,7 @@ fn approval(facts: &Facts, _: &Settings) -> Option<Hold> {
 /// Returns the hold for a pending machine.
 pub(super) fn pending(machine: &TalosMachine, has_control_plane: bool) -> Hold {
     let text = format!(
-        "the machine waits for approval. Approve it as controlplane or worker: {}",
+        "the machine is waiting for approval. Approve it as controlplane or worker: {}",
         approve(machine, has_control_plane)
     );
     Hold::person(reason::AWAITING_APPROVAL, text)
@@ -103,7 +103,7 @@ fn unique(facts: &Facts, settings: &Settings) -> Option<Hold> {
         precedes(other, machine).then_some((other, shared))
     })?;
     let text = format!(
-        "TalosMachine {} is also approved, and has the same {shared}. So Ichor sends nothing to this machine. Correct or delete one of them",
+        "TalosMachine {} is also approved and has the same {shared}, so Ichor sends nothing to this machine. Correct or delete one of them",
         other.name_any()
     );
     Some(Hold::person(reason::CONFLICT, text).with_recheck(settings.probe))
@@ -222,7 +222,7 @@ fn identity(facts: &Facts, settings: &Settings) -> Option<Hold> {
         IdentityMatch::Conflict => (
             reason::CONFLICT,
             "the machine at this address has the same UUID, but a different serial number or different MAC addresses. If parts were replaced, \
-             delete the TalosMachine, and discovery creates a new one",
+             delete the TalosMachine, and discovery will create a new one",
         ),
         IdentityMatch::Different => (
             reason::IDENTITY_MISMATCH,
@@ -256,7 +256,7 @@ fn once_per_boot(facts: &Facts, settings: &Settings) -> Option<Hold> {
         return None;
     }
     if facts.applied_for < settings.observe {
-        let text = "Ichor sends the configuration only once, and waits until the machine leaves maintenance mode";
+        let text = "Ichor sends the configuration only once, and is waiting for the machine to leave maintenance mode";
         return Some(Hold::time(reason::INSTALLING, text, settings.watch));
     }
     let text = format!(
@@ -274,7 +274,7 @@ fn one_actor(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let needs_bootstrap = facts
         .running()
         .is_some_and(|seen| seen.etcd == Etcd::Absent);
-    let text = format!("{request} acts on the machine");
+    let text = format!("{request} is in progress on the machine");
     (facts.waiting().is_some() || needs_bootstrap)
         .then(|| Hold::time(reason::OPERATION_IN_PROGRESS, text, settings.recheck))
 }
@@ -297,7 +297,7 @@ fn turn(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let others = &facts.control_planes;
     if !facts.is_control_plane() {
         let waits = !others.iter().any(|other| is_running(other));
-        let text = "no approved control plane of the cluster runs yet";
+        let text = "no approved control plane of the cluster is running yet";
         return waits.then(|| Hold::time(reason::AWAITING_CONTROL_PLANE, text, settings.recheck));
     }
     let joins = |other: &&Stored| is_joining(other, facts.now, settings.overdue);
@@ -308,7 +308,7 @@ fn turn(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let first = others.iter().find(joins);
     let first = first.or_else(|| others.iter().find(is_before))?;
     let text = format!(
-        "{} joins the cluster first, because etcd accepts one new member at a time",
+        "{} must join the cluster first, because etcd accepts one new member at a time",
         first.name_any()
     );
     Some(Hold::time(
@@ -350,7 +350,7 @@ fn etcd(facts: &Facts, settings: &Settings) -> Option<Hold> {
             return bootstrap::wait(facts, cluster, settings);
         }
         Etcd::Learner => {
-            "the machine is copying the data of etcd before it gets a vote, which may take minutes"
+            "the machine is copying etcd data before it becomes a voting member, which may take minutes"
         }
         Etcd::Unhealthy => "the etcd member on the machine has no leader",
     };
@@ -364,7 +364,7 @@ fn stage(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let text = match seen.etcd {
         // It starts after the Bootstrap.
         Etcd::Absent => return None,
-        Etcd::Starting => format!("the services of the machine are starting (stage {stage})"),
+        Etcd::Starting => format!("the machine's services are starting (stage {stage})"),
         _ if stage == "running" => return None,
         _ => format!("the machine is at stage {stage}"),
     };
@@ -377,7 +377,8 @@ fn stage(facts: &Facts, settings: &Settings) -> Option<Hold> {
 
 /// Talos is not ready if, for example, the API server does not start. After a reboot, this is a part of [`has_begun`].
 fn readiness(facts: &Facts, settings: &Settings) -> Option<Hold> {
-    let text = "Talos reports that the machine is not ready, which it was before its last change";
+    let text =
+        "Talos reports that the machine is not ready, although it was ready before its last change";
     let hold = Hold::time(reason::NOT_RUNNING, text, pace(facts, settings));
     (facts.trial == Trial::Failed && !has_begun(facts)).then_some(hold)
 }

@@ -21,7 +21,7 @@ Secret. Then it creates the TalosCluster, whose machines Ichor configures after 
 
 For an existing cluster, --bundle stores its secrets instead. Ichor then only monitors its machines.
 
-You need the role ichor-admin. If the TalosCluster is refused, the Secret is deleted again. If a cluster with
+You need the role ichor-admin. If the TalosCluster is refused, the Secret is deleted. If a cluster with
 this name exists, nothing is changed.
 
 No secret is printed. With -o, the output contains only the TalosCluster.";
@@ -39,7 +39,7 @@ No secret is printed. With -o, the output contains only the TalosCluster.";
   ichor cluster create prod --endpoint https://10.5.0.10:6443 --dry-run=client -o yaml
 
 Exit codes: 0 created, 1 refused or failed, or the cluster exists, 2 wrong usage.
-129, 130, 143: stopped by a signal (HUP, Ctrl-C, TERM); the output names what is left, and how to delete it.")]
+129, 130, 143: stopped by a signal (HUP, Ctrl-C, TERM); the output lists anything left behind, and how to delete it.")]
 pub struct CreateArgs {
     /// Name of the cluster.
     #[arg(value_name = "NAME", value_parser = names::object)]
@@ -48,10 +48,10 @@ pub struct CreateArgs {
     /// requires a TalosConfigPatch (see docs/install.md).
     #[arg(long, value_name = "URL")]
     endpoint: String,
-    /// Use this secrets bundle instead of a new one: a file of "talosctl gen secrets", or "-" for standard input.
+    /// Use this secrets bundle instead of a new one: a file from "talosctl gen secrets", or "-" for standard input.
     #[arg(long, value_name = "FILE")]
     pub bundle: Option<PathBuf>,
-    /// Create the cluster from nothing, although the secrets already exist. Never use this for a running cluster.
+    /// Create the cluster from scratch, even though the secrets already exist. Never use this for a running cluster.
     #[arg(long)]
     bootstrap: bool,
     /// Expected Talos version. Without an installer image, a machine installs the version it booted.
@@ -66,13 +66,13 @@ pub struct CreateArgs {
     /// Additional names and addresses in the certificate of the Kubernetes API.
     #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
     cert_sans: Vec<String>,
-    /// Pod networks. They cannot change once the cluster has machines [default: the one of Talos, 10.244.0.0/16].
+    /// Pod networks. They cannot change once the cluster has machines [default: 10.244.0.0/16, as in Talos].
     #[arg(long, value_name = "CIDR,...", value_delimiter = ',')]
     pod_cidrs: Vec<Cidr>,
-    /// Service networks. They cannot change once the cluster has machines [default: the one of Talos, 10.96.0.0/12].
+    /// Service networks. They cannot change once the cluster has machines [default: 10.96.0.0/12, as in Talos].
     #[arg(long, value_name = "CIDR,...", value_delimiter = ',')]
     service_cidrs: Vec<Cidr>,
-    /// DNS domain of the cluster [default: the one of Talos, cluster.local].
+    /// DNS domain of the cluster [default: cluster.local, as in Talos].
     #[arg(long, value_name = "DOMAIN")]
     dns_domain: Option<String>,
     /// Let workloads run on control planes.
@@ -84,7 +84,7 @@ pub struct CreateArgs {
     /// Networks where Ichor looks for new machines.
     #[arg(long, value_name = "CIDR,...", value_delimiter = ',')]
     discovery_cidrs: Vec<Cidr>,
-    /// "self" if Ichor runs in this cluster; "bundle" if not: Ichor then uses the endpoint, with a certificate from the secrets bundle.
+    /// "self" if Ichor runs in this cluster; otherwise "bundle", which connects to the endpoint with a certificate from the secrets bundle.
     #[arg(
         long,
         value_enum,
@@ -120,7 +120,7 @@ enum Access {
 }
 
 impl CreateArgs {
-    /// Whether Ichor creates the cluster from nothing.
+    /// Whether Ichor creates the cluster from scratch.
     pub fn is_new(&self) -> bool {
         self.bootstrap || self.bundle.is_none()
     }

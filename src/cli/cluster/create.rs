@@ -210,7 +210,7 @@ fn report(args: &CreateArgs, secret: &Secret, cluster: &TalosCluster) -> anyhow:
 fn next(args: &CreateArgs, secret: &str) -> String {
     let (name, namespace) = (&args.name, args.kube.namespace());
     let copy = format!(
-        "\nThe Secret is the only copy of the cluster's keys. To save another one:\n  \
+        "\nThe Secret is the only copy of the cluster's keys. To back them up:\n  \
          kubectl get secret {secret} -n {namespace} -o jsonpath='{{.data.bundle}}' | base64 -d > {name}.yaml\n"
     );
     let about = if args.bundle.is_none() {

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 pub enum ConfigCommand {
     /// Print the configuration that Ichor renders for a machine.
     #[command(after_long_help = "Examples:
-  # Secrets, and the texts of patches, are hidden
+  # Secrets and strings from patches are hidden
   ichor config render worker-7
 
   # With a patch that is not stored yet
@@ -21,21 +21,21 @@ pub enum ConfigCommand {
     Render(RenderArgs),
     /// Compare the configuration that a machine runs with the rendered one, or preview a patch.
     ///
-    /// Each line has a field, its value on the machine, and the rendered value. Texts that may be secret are hidden. Ichor keeps the
+    /// Each line has a field, its value on the machine, and the rendered value. Strings that may be secret are hidden. Ichor keeps the
     /// versions and the installer image that the machine runs, because only operations change them.
     ///
-    /// With --cluster, the patch is tested like a new TalosConfigPatch, without storing it. You need the right to create one. For each machine
+    /// With --cluster, the patch is tested like a new TalosConfigPatch, without storing it. You need permission to create one. For each machine
     /// to which it applies, the output shows what it would change, and whether this requires a reboot. No machine is read.
     #[command(after_long_help = "Examples:
   ichor config diff worker-7
   ichor config diff worker-7 --patch patch.yaml
   ichor config diff worker-7 --talosconfig ~/.talos/config --context prod
 
-  # What would change on all machines, and on two of them
+  # Preview a patch on all machines, or on just two
   ichor config diff --patch patch.yaml --cluster prod
   ichor config diff --patch patch.yaml --cluster prod --machine worker-7 --machine worker-8
 
-Exit codes, as of kubectl diff:
+Exit codes, as for kubectl diff:
   0  no difference
   1  there are differences
   2  wrong usage, or an error")]
@@ -48,7 +48,7 @@ pub struct RenderArgs {
     /// Format of the output.
     #[arg(short, long, value_enum, default_value_t)]
     pub output: Format,
-    /// Also print secrets and the texts of patches. You must be allowed to get the secrets bundle of the cluster.
+    /// Also print secrets and strings from patches. You must be allowed to get the secrets bundle of the cluster.
     #[arg(long, conflicts_with = "talosconfig")]
     pub show_secrets: bool,
     /// Name or hostname of a TalosMachine.
@@ -99,7 +99,7 @@ pub enum Format {
 /// Flags of all commands that render a configuration.
 #[derive(Debug, Args)]
 pub struct CommonArgs {
-    /// Also apply the patch in this file, or "-" for standard input. The file has a TalosConfigPatch, which replaces the stored one with the
+    /// Also apply the patch in this file, or "-" for standard input. The file contains a TalosConfigPatch, which replaces the stored one with the
     /// same name, or only the text of spec.patch, which is applied after all stored patches.
     #[arg(long, value_name = "FILE")]
     pub patch: Option<PathBuf>,

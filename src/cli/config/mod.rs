@@ -46,7 +46,7 @@ async fn render(args: &RenderArgs) -> anyhow::Result<ExitCode> {
         Err(error) if secrets.is_none() => return Err(error.into()),
         Err(error) => {
             let note = format!(
-                "no configuration was read from the machine, so the versions and the installer image are those of its objects: {error}"
+                "no configuration was read from the machine, so the versions and the installer image come from its Kubernetes objects: {error}"
             );
             writeln!(std::io::stderr(), "{}", escape_lines(&note)).ok();
             None
@@ -92,7 +92,7 @@ async fn compare(machine: &str, args: &CommonArgs) -> anyhow::Result<ExitCode> {
     if found.len() >= DIFFERENCES_MAX {
         writeln!(
             std::io::stderr(),
-            "there may be more differences than these"
+            "there may be more differences than are shown"
         )
         .ok();
     }

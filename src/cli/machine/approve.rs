@@ -23,17 +23,17 @@ Approve a machine, so that Ichor installs Talos on it and adds it to its cluster
 Before you start, open the console of the machine. It shows the fingerprint of the machine's certificate.
 
 Steps:
-  1. The command shows the machine, and what determines its configuration. Check everything, because other
-     users may have written a part of it.
+  1. The command shows the machine and the settings for its configuration. Check everything, because other
+     users may have set some of them.
   2. Type at least the first 16 characters of the fingerprint from the console. This proves that the cluster's
      keys go to this machine.
   3. The command shows the disk to install Talos on, and other disks on which Talos may create volumes.
   4. Type the serial number of the disk to install Talos on. Everything on it will be destroyed.
-  5. The command writes the approval with your rights. You need the verb \"approve\" on
+  5. The command writes the approval with your permissions. You need the verb \"approve\" on
      talosmachines.ichor.maesh.dev, which the role ichor-approver has.
 
 Nothing is changed before the last step. Scripts pass --fingerprint and --disk instead of typing. With --wait,
-the command then prints what the machine waits for, until it is a member of its cluster.";
+the command then prints the machine's progress until it is a member of its cluster.";
 
 /// Number of characters of the fingerprint that a person types: 96 bits. A key whose fingerprint starts with 48 given bits can be computed
 /// within hours [compare-at-the-console].
@@ -55,7 +55,7 @@ const TYPED: usize = 16;
   ichor machine approve NAME --role worker --wait
 
 Exit codes: 0 approved, 1 refused or failed, 2 wrong usage, 3 the fingerprint or the disk was not confirmed.
-With --wait: 0 a member of its cluster, 3 you have to act, 4 --timeout passed, but Ichor continues.")]
+With --wait: 0 the machine has joined, 3 you have to act, 4 --timeout passed, but Ichor continues.")]
 pub struct ApproveArgs {
     /// Name of the machine, which is its UUID. Its host name works as well.
     #[arg(value_name = "NAME", value_parser = names::object)]
@@ -72,7 +72,7 @@ pub struct ApproveArgs {
     /// Disk to install Talos on, by its serial number, WWID or path. Required if the machine has several.
     #[arg(long, value_name = "DISK")]
     disk: Option<String>,
-    /// Link for the addresses, by its name or MAC address. Required for them if the machine has several.
+    /// Name or MAC address of the link to configure. Static addresses require it if the machine has several links.
     #[arg(long, value_name = "LINK")]
     link: Option<String>,
     /// Static addresses with their prefix lengths, instead of DHCP.
@@ -87,7 +87,7 @@ pub struct ApproveArgs {
     /// Follow the machine until it is a member of its cluster.
     #[arg(long)]
     wait: bool,
-    /// Maximum time for --wait.
+    /// Time limit for --wait.
     #[arg(long, value_name = "DURATION", default_value = "30m", value_parser = duration::parse)]
     timeout: Duration,
     #[command(flatten)]
@@ -205,7 +205,7 @@ impl Dialogue {
         if let Some(typed) = &args.fingerprint {
             anyhow::ensure!(
                 *typed == approval.fingerprint,
-                "this is not the fingerprint of the machine that answers now, so nothing was changed. Compare it with the machine's console again"
+                "this is not the fingerprint of the machine that is answering now, so nothing was changed. Compare it with the machine's console again"
             );
         }
         if !(self.answers.on_terminal() || args.fingerprint.is_some() && is_disk_named) {
@@ -226,7 +226,7 @@ impl Dialogue {
                 "\nType the fingerprint that the machine's console shows, at least {TYPED} characters: "
             );
             let wrong = format!(
-                "these are not the first {TYPED} characters of the fingerprint that Ichor has seen. If the machine's console shows them, another machine may answer at its address"
+                "these are not the first {TYPED} characters of the fingerprint that Ichor has seen. If the machine's console shows them, another machine may be answering at its address"
             );
             let right = |typed: &str| confirms_fingerprint(typed, &approval.fingerprint);
             let ended = self

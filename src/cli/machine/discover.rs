@@ -96,7 +96,10 @@ fn report(found: &Found, cluster: &TalosCluster, added: Option<NodeAddress>) -> 
     let notes = notes.map(|note| Line::step(Label::Warning, note.as_str()));
     let mut lines: Vec<_> = found.pending.iter().map(machine).chain(notes).collect();
     if found.pending.is_empty() {
-        lines.push(Line::step(Label::Done, "no machine waits for approval"));
+        lines.push(Line::step(
+            Label::Done,
+            "no machine is waiting for approval",
+        ));
     }
     let (what, command) = next(found, cluster, added);
     let command = ichor_command(&command, &cluster.namespace().unwrap_or_default());
@@ -121,7 +124,7 @@ fn next(found: &Found, cluster: &TalosCluster, added: Option<NodeAddress>) -> (S
     let add = format!("machine add ADDRESS --cluster {name}");
     let discovery = cluster.spec.discovery.clone().unwrap_or_default();
     if discovery.addresses.is_empty() && discovery.cidrs.is_empty() {
-        let what = "The cluster has no addresses for discovery. To add that of a machine";
+        let what = "The cluster has no addresses for discovery. To add one";
         return (what.to_owned(), add);
     }
     if settings(cluster).is_none() {
@@ -212,7 +215,7 @@ To approve a machine:
     fn a_missing_machine_has_a_next_step() {
         let want = "\
 warning   the machine at 10.5.1.19 has a configuration
-done      no machine waits for approval
+done      no machine is waiting for approval
 
 If a machine is missing, check that it is in maintenance mode, and add its address:
   ichor machine add ADDRESS --cluster prod";

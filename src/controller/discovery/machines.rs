@@ -46,7 +46,7 @@ pub async fn settle(
                 let _permit = context.creating.acquire().await.ok();
                 anyhow::ensure!(
                     !is_registering_swapped(context, &machine),
-                    "a machine with the other byte order of its UUID is being registered"
+                    "a machine with the same UUID in the other byte order is being registered"
                 );
                 (machine.name_any(), register(context, round, *machine).await)
             }
@@ -77,7 +77,7 @@ pub async fn summarize(context: &Context, round: &Round<'_>) {
         warning: false,
         reason: "MachinesDiscovered".to_owned(),
         note: format!(
-            "{number} new machines wait for approval: ichor machine list --cluster {name}{}",
+            "{number} new machines are waiting for approval: ichor machine list --cluster {name}{}",
             namespace_flag(round.cluster.metadata.namespace.as_deref())
         ),
     };

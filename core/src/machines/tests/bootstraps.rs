@@ -344,7 +344,7 @@ fn the_oldest_control_plane_bootstraps_unless_another_one_got_the_last_attempt()
     witness(&mut facts, older.status.clone(), Trace::Idle);
     facts.control_planes = vec![stored(older)];
     let status = reported(&facts).status;
-    assert!(ready(&status).2.contains("bootstraps etcd first"));
+    assert!(ready(&status).2.contains("will bootstrap etcd first"));
 
     let mut cluster = recorded(1, "boot-1", false);
     let retry = (RETRY.to_owned(), "true".to_owned());

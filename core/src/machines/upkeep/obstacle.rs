@@ -35,7 +35,7 @@ impl Obstacle {
         match self {
             Self::Turn(_) => {
                 // The other machine is not named, because the message would change too often.
-                let text = "Ichor changes another machine of the cluster first";
+                let text = "Ichor is changing another machine in the cluster first";
                 Hold::time(reason::CLUSTER_TRANSITIONING, text, recheck)
             }
             Self::Lock(failure) => {

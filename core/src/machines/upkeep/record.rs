@@ -85,7 +85,7 @@ impl<C> RebootPlan<C> {
         status.applied_hash = Some(hash.to_owned());
         status.applied_at = Some(Time(self.now));
         status.reboot = Some(Box::new(self.request()));
-        let text = "Ichor requests the reboot only once, and waits until the machine has rebooted";
+        let text = "Ichor requests the reboot only once, and is waiting for the machine to restart";
         set_ready(&mut status, live, false, reason::REBOOTING, text, self.now);
         Some(status)
     }

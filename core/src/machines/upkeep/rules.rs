@@ -41,7 +41,7 @@ pub(super) fn step<'a>(facts: &'a Facts, is_healthy: bool, settings: &Settings) 
     match phase {
         Phase::Requested if facts.reboot_for < settings.observe => {
             return wait(
-                "Ichor requests the reboot only once, and waits until the machine has rebooted",
+                "Ichor requests the reboot only once, and is waiting for the machine to restart",
             );
         }
         Phase::Requested => return Step::EndReboot,
@@ -249,7 +249,7 @@ fn paused(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
 
 /// `OperationInProgress`: nothing is sent while a request acts on the machine [one-actor-per-machine].
 fn one_actor(facts: &Facts, _: &Upkeep, settings: &Settings) -> Option<Hold> {
-    let text = format!("{} acts on the machine", facts.request.as_ref()?);
+    let text = format!("{} is in progress on the machine", facts.request.as_ref()?);
     let hold = Hold::time(reason::OPERATION_IN_PROGRESS, text, settings.recheck);
     Some(hold)
 }
@@ -309,7 +309,7 @@ fn control_planes(facts: &Facts, _: &Upkeep, settings: &Settings) -> Option<Hold
     let stopped = stopped_control_plane(facts).filter(|_| !has_no_vote(facts, settings))?;
     let name = stopped.name_any();
     let text = format!(
-        "control plane {name} must run first. {}",
+        "control plane {name} must be running first. {}",
         if_gone(facts, &name)
     );
     let hold = Hold::time(reason::CLUSTER_TRANSITIONING, text, settings.recheck);
