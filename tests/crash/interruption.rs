@@ -74,21 +74,23 @@ pub async fn run(
 }
 
 /// Waits for the end of `work`. If the leader ends because it lost its lease on a busy machine, a new one is started, as by a Deployment.
-pub async fn with_leader(
+pub async fn with_leader<T>(
     replicas: &Replicas,
     mut leader: Replica,
-    work: impl Future<Output = Result<()>>,
-) -> Result<Replica> {
+    work: impl Future<Output = Result<T>>,
+) -> Result<(Replica, T)> {
     let mut work = std::pin::pin!(work);
     loop {
         let ended = tokio::select! {
             result = &mut work => {
-                result.map_err(|error| leader.controller.explain(&error))?;
-                return Ok(leader);
+                let value = result.map_err(|error| leader.controller.explain(&error))?;
+                return Ok((leader, value));
             }
             ended = leader.controller.wait_without_timeout() => ended,
         };
-        println!("     a replica ended unexpectedly: {}", ended?);
+        let log = leader.controller.log();
+        let last = log.lines().last().unwrap_or_default();
+        println!("     a replica ended unexpectedly: {}: {last}", ended?);
         leader = replicas.replica().await?;
     }
 }

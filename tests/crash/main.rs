@@ -25,6 +25,7 @@ use futures::future::try_join_all;
 use ichor_crds::OperationKind;
 use ichor_ground::{Kubectl, Replica, Replicas, ensure_eq};
 use ichor_simulator::NodeHandle;
+use interruption::with_leader;
 use new_machine::NewMachine;
 use operation::Operation;
 use points::{Point, Scenario};
@@ -164,7 +165,8 @@ impl Runner {
     async fn record(&self, scenarios: &[Scenario]) -> Result<Vec<Point>> {
         let mut points = Vec::new();
         for &scenario in scenarios {
-            let work = prepare(&self.replicas, &self.alice, scenario, &self.leader).await?;
+            let work = prepare(&self.replicas, &self.alice, scenario).await?;
+            begin(work.as_ref(), &self.leader).await?;
             let end = work.run().await?;
             ensure_eq!(end, End::Done);
             work.check(end).await?;
@@ -227,21 +229,21 @@ impl Runner {
 async fn run(
     replicas: &Replicas,
     alice: &Kubectl,
-    mut leader: Replica,
+    leader: Replica,
     point: &Point,
 ) -> Result<(Replica, bool, End)> {
-    if leader.controller.ended()?.is_some() {
-        leader = replicas.replica().await?;
-    }
-    let work = prepare(replicas, alice, point.scenario, &leader).await?;
+    let preparing = prepare(replicas, alice, point.scenario);
+    let (leader, work) = Box::pin(with_leader(replicas, leader, preparing)).await?;
+    begin(work.as_ref(), &leader).await?;
     let outcome = Box::pin(interruption::run(replicas, work.as_ref(), leader, point)).await?;
     work.check(outcome.end).await?;
     let mut leader = outcome.leader;
     if let End::Lost(reason) = outcome.end {
         let again = work.start_again(reason);
-        leader = Box::pin(interruption::with_leader(replicas, leader, again)).await?;
+        (leader, ()) = Box::pin(with_leader(replicas, leader, again)).await?;
     }
-    clean_up(work, &replicas.plane.kubectl()).await?;
+    let admin = replicas.plane.kubectl();
+    (leader, ()) = Box::pin(with_leader(replicas, leader, clean_up(work, &admin))).await?;
     Ok((leader, outcome.reached, outcome.end))
 }
 
@@ -250,12 +252,10 @@ async fn prepare(
     replicas: &Replicas,
     alice: &Kubectl,
     scenario: Scenario,
-    leader: &Replica,
 ) -> Result<Box<dyn Work>> {
     static NUMBER: AtomicUsize = AtomicUsize::new(0);
     let name = format!("crash-{}", NUMBER.fetch_add(1, Ordering::SeqCst));
-    leader.leads().await?;
-    let work: Box<dyn Work> = match scenario {
+    Ok(match scenario {
         Scenario::Worker | Scenario::ControlPlane | Scenario::Busy => {
             Box::new(Reclaim::prepare(replicas, alice, scenario, &name).await?)
         }
@@ -266,9 +266,14 @@ async fn prepare(
             Box::new(Upkeep::prepare(replicas, scenario, &name).await?)
         }
         Scenario::Operation(kind) => Box::new(Operation::prepare(replicas, kind, &name).await?),
-    };
+    })
+}
+
+/// Forgets the calls and writes of the preparation.
+async fn begin(work: &dyn Work, leader: &Replica) -> Result<()> {
+    leader.leads().await?;
     let nodes = work.fleet().nodes();
     nodes.iter().for_each(NodeHandle::forget_calls);
     leader.interceptor.set(None);
-    Ok(work)
+    Ok(())
 }

@@ -310,7 +310,12 @@ async fn only_one_byte_order_of_a_uuid_is_registered_in_a_round() {
     let twin = ground.fleet.add(twin).await.expect("a twin");
     ground.server.probe(&[first.address(), twin.address()]);
     ground.round().await.expect_err("one is probed again");
-    assert_eq!(ground.server.state().machines.len(), 1);
+    let state = ground.server.state();
+    let machines = state
+        .objects
+        .keys()
+        .filter(|it| it.contains("talosmachines"));
+    assert_eq!(machines.count(), 1);
 }
 
 #[tokio::test]
