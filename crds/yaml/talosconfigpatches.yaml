@@ -40,7 +40,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "A patch of the machine configuration that Ichor renders for the target machines of a cluster. Patches are applied by priority, then by name. A patch can give root access to these machines. This version of Ichor does not change the machines of existing clusters, whose TalosCluster has no bootstrap: true."
+        description: "A patch of the machine configuration that Ichor renders for the target machines of a cluster. Patches are applied by priority, then by name. A patch can give root access to these machines. It has no effect in an existing cluster, whose TalosCluster does not have bootstrap: true."
         properties:
           spec:
             description: A patch of the rendered machine configuration.

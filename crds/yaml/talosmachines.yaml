@@ -591,6 +591,7 @@ spec:
                     type: boolean
                 type: object
             type: object
+            x-kubernetes-map-type: atomic
         required:
         - spec
         title: TalosMachine

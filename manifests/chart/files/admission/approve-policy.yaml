@@ -37,8 +37,8 @@ spec:
       !(request.operation == 'UPDATE' && oldObject.metadata.?annotations[?'ichor.maesh.dev/abandon'].orValue('') == 'true')
   - name: now
     expression: dyn(object.spec)
-  - name: was # creation changes nothing
-    expression: "request.operation == 'UPDATE' ? dyn(oldObject.spec) : dyn(object.spec)"
+  - name: was # only for an update
+    expression: dyn(oldObject.spec)
   - name: labels
     expression: "'labels' in variables.now ? variables.now.labels : {}"
   - name: oldLabels
@@ -59,7 +59,7 @@ spec:
     expression: >-
       variables.approves ? 'approve machines' :
       variables.revokes ? 'revoke the approval of machines' :
-      variables.changes ? 'change clusterRef, role, endpoint, hostname, network, install, maintenanceFingerprint, taints or node-role labels of machines' :
+      request.operation == 'UPDATE' && variables.changes ? 'change clusterRef, role, endpoint, hostname, network, install, maintenanceFingerprint, taints or node-role labels of machines' :
       variables.relabels ? 'change metadata.labels of machines' :
       variables.abandons ? 'abandon machines' : ''
   validations:
