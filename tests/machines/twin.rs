@@ -10,7 +10,7 @@ use kube::ResourceExt as _;
 use serde_json::json;
 
 /// Lets the controller look for machines at an address, and waits until it has.
-async fn discover(cluster: &NewCluster, address: &str) -> Result<()> {
+pub(crate) async fn discover(cluster: &NewCluster, address: &str) -> Result<()> {
     let request = json!({
         "metadata": {"annotations": {DISCOVER_NOW: "true"}},
         "spec": {"discovery": {"addresses": [address]}},

@@ -387,12 +387,7 @@ async fn a_machine_is_followed_through_its_node() -> Result<()> {
     let declared = worker.address().to_string();
     // ::1 is the only IPv6 loopback address. Other suites use it as well, so the machine leaves it soon.
     for address in [IpAddr::V6(Ipv6Addr::LOCALHOST), Subnet::claim()?.address(7)] {
-        if worker.move_to(address).await.is_err() {
-            eventually("the machine to listen at its new address", async || {
-                worker.drop_connections().await.map(Some)
-            })
-            .await?;
-        }
+        addresses::move_when_free(&worker, address).await?;
         let followed = eventually("the new address of the machine", async || {
             let machine = cluster.stored(&worker).await?;
             ensure_eq!(machine.spec.endpoint.as_deref(), Some(declared.as_str()));
@@ -405,7 +400,8 @@ async fn a_machine_is_followed_through_its_node() -> Result<()> {
     cluster.patch(&sysctl("vm.moved")).await?;
     cluster.all_have("vm.moved").await?;
     taint(&cluster, &worker).await?;
-    addresses::move_during_installation(&mut cluster).await
+    addresses::move_during_installation(&mut cluster).await?;
+    addresses::discover_and_install_over_ipv6(&mut cluster).await
 }
 
 /// The pause is that of the cluster, so that its end does not change the generation of the machine.

@@ -1,13 +1,15 @@
 //! Tests for following a machine to a new address.
 
+use crate::twin::discover;
 use crate::{NewCluster, ground, machine, set_paused};
 use anyhow::{Result, ensure};
 use ichor_crds::conditions::machine::{CONVERGED, IDENTITY_MISMATCH};
 use ichor_ground::{ensure_eq, eventually};
 use ichor_simulator::{KubernetesNode, NodeHandle, NodeSpec, Subnet};
 use k8s_openapi::api::core::v1::Node;
-use kube::Api;
+use kube::{Api, ResourceExt as _};
 use serde_json::json;
+use std::net::{IpAddr, Ipv6Addr};
 
 /// These addresses may move to another machine.
 #[tokio::test]
@@ -86,4 +88,40 @@ pub(super) async fn move_during_installation(cluster: &mut NewCluster) -> Result
     ensure_eq!(status.observed_endpoint, Some(new.to_string()));
     ensure_eq!(stranger.calls_of("ApplyConfiguration").len(), 0);
     Ok(())
+}
+
+/// [ipv6-everywhere]
+pub(super) async fn discover_and_install_over_ipv6(cluster: &mut NewCluster) -> Result<()> {
+    // Other suites use the only IPv6 loopback address as well.
+    let address = Subnet::claim()?.address(1).to_string();
+    let worker = NodeSpec::maintenance("moved-six", &address)?;
+    let worker = cluster.fleet.add(worker).await?;
+    move_when_free(&worker, Ipv6Addr::LOCALHOST.into()).await?;
+    discover(cluster, "::1").await?;
+    let pending = cluster.stored(&worker).await?;
+    ensure_eq!(pending.spec.endpoint.as_deref(), Some("::1"));
+    let approved = machine(cluster.name, &worker).to_string();
+    ground().await?.plane.kubectl().apply(&approved).await?;
+    cluster.has_reason(&worker, CONVERGED).await?;
+    ensure_eq!(worker.calls_of("ApplyConfiguration").len(), 1);
+
+    // The controller must not dial the machines of those suites.
+    cluster.set(&json!({"discovery": null})).await?;
+    let (kubectl, name) = (ground().await?.plane.kubectl(), pending.name_any());
+    let change = json!({"spec": {"endpoint": address}});
+    worker.move_to(address.parse()?).await?;
+    let merged = kubectl.merge("talosmachine", &name, &change, &[]).await?;
+    ensure!(merged.ok, "{merged:?}");
+    wait_for_node_address(&worker).await
+}
+
+/// Moves a machine to an address as soon as nothing else listens there.
+pub(super) async fn move_when_free(node: &NodeHandle, address: IpAddr) -> Result<()> {
+    if node.move_to(address).await.is_ok() {
+        return Ok(());
+    }
+    eventually("the machine to listen at its new address", async || {
+        node.drop_connections().await.map(Some)
+    })
+    .await
 }
