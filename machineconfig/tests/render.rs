@@ -129,7 +129,7 @@ fn rendering_is_stable_for_every_contract_and_role() {
             }
         }
     }
-    assert_eq!(format!("{:.16x}", hash.finalize()), "0000000000000000");
+    assert_eq!(format!("{:.16x}", hash.finalize()), "999ebb7e2b124dd0");
 }
 
 #[test]

@@ -16,17 +16,17 @@ fn approved_machines_share_no_uuid_node_or_address() {
         (
             "a host name",
             |_, other| other.spec.hostname = Some("Node-1.example.com".to_owned()),
-            Some("Node (node-1)"),
+            Some("Node name (node-1)"),
         ),
         (
             "its host name is another Node",
             |_, other| other.status = configured(Duration::ZERO, Some("node-1")),
-            Some("Node (node-1)"),
+            Some("Node name (node-1)"),
         ),
         (
             "its Node has the host name of another machine",
             |own, _| own.status.get_or_insert_default().node_name = Some("node-9".to_owned()),
-            Some("Node (node-9)"),
+            Some("Node name (node-9)"),
         ),
         (
             "a static address",

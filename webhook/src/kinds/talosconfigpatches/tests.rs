@@ -353,7 +353,7 @@ async fn a_patch_that_changes_no_machine_causes_a_warning() {
         stub.objects.insert("talosclusters", vec![prod]);
         let response = create(stub, &patch(GOOD)).await;
         let mut warnings = response.warnings.iter();
-        let warned = warnings.any(|it| it.contains("a patch changes machines only if"));
+        let warned = warnings.any(|it| it.contains("has no effect in an existing cluster"));
         assert_eq!(warned, is_warned, "{:?}", response.warnings);
     }
 }
