@@ -72,7 +72,10 @@ pub(super) async fn move_during_installation(cluster: &mut NewCluster) -> Result
         skip: true,
         ..KubernetesNode::default()
     });
-    let approved = machine(cluster.name, &worker).to_string();
+    let mut approved = machine(cluster.name, &worker);
+    // Without an image, Talos does not reboot after the installation.
+    approved["spec"]["install"]["image"] = json!("example.com/installer:v1.14.0");
+    let approved = approved.to_string();
     ground().await?.plane.kubectl().apply(&approved).await?;
     eventually("the machine to start at its new address", async || {
         Ok((worker.address() == new && worker.serving()).then_some(()))
