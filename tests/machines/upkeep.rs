@@ -23,6 +23,7 @@ use ichor_ground::{ControlPlane, Kubectl, ensure_eq, eventually};
 use ichor_simulator::pki::{Algorithm, Authority, Bundle};
 use ichor_simulator::{ClusterSpec, Fault, NodeHandle, Subnet};
 use k8s_openapi::api::core::v1::Node;
+use kube::api::{DeleteParams, PostParams};
 use kube::{Api, ResourceExt as _};
 use reasons::{PERMISSION_DENIED, refuse};
 use serde_json::{Value, json};
@@ -426,7 +427,16 @@ async fn the_last_taint_removed_during_a_pause_leaves_the_node_afterwards() -> R
     let nodes: Api<Node> = Api::all(plane.client().await?);
     let is_kept = is_tainted(&nodes, &worker).await?;
     ensure!(is_kept, "the Node was changed during the pause");
+    // The first attempts fail, because a second Node has the same UUID.
+    let twin =
+        json!({"metadata": {"name": "untaint-twin"}, "status": {"nodeInfo": {"systemUUID": name}}});
+    let twin = serde_json::from_value(twin)?;
+    nodes.create(&PostParams::default(), &twin).await?;
     cluster.set(&json!({"paused": null})).await?;
+    cluster.wait_for_message(&worker, "is not changed").await?;
+    nodes
+        .delete("untaint-twin", &DeleteParams::default())
+        .await?;
     let removed = eventually("the Node to lose its taint", async || {
         let node = nodes.get(worker.name()).await?;
         ensure!(!node.labels().contains_key(ROLE), "it still has its role");

@@ -124,24 +124,22 @@ async fn set_node(context: &Context, facts: &Facts) -> Result<(), AccessRefused>
     if last.is_some_and(|last| !last.is_due(&state, wanted.is_some(), now)) {
         return Ok(());
     }
-    let changed = async {
-        let (nodes, node) = own_node(context, facts, None).await?;
-        if let Some(wanted) = &wanted {
-            nodes.set(&node, wanted).await?;
-        } else if facts.machine.spec.role == Some(MachineRole::Worker) {
-            // The last label or taint may have been removed while the machine was paused or did not answer.
-            nodes.set(&node, &NodeSettings::default()).await?;
-        }
-        // The record of a reboot may have been lost.
-        let is_clean = may_uncordon(facts);
-        if is_clean {
-            nodes.uncordon(&node).await?;
-        }
-        Ok::<_, AccessRefused>(is_clean)
-    };
-    let is_clean = match changed.await {
+    let is_clean = match own_node(context, facts, None).await {
         Err(refused) if wanted.is_some() => return Err(refused),
-        changed => changed.unwrap_or_default(),
+        Err(_) => false,
+        Ok((nodes, node)) => {
+            // The last label or taint may have been removed while the machine was paused or did not answer.
+            let is_worker = facts.machine.spec.role == Some(MachineRole::Worker);
+            if let Some(wanted) = wanted.or_else(|| is_worker.then(NodeSettings::default)) {
+                nodes.set(&node, &wanted).await?;
+            }
+            // The record of a reboot may have been lost.
+            let is_clean = may_uncordon(facts);
+            if is_clean {
+                nodes.uncordon(&node).await?;
+            }
+            is_clean
+        }
     };
     let look = Look {
         state,
