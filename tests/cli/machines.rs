@@ -307,6 +307,7 @@ async fn an_added_address_is_probed_at_once() -> Result<()> {
     let output = run(&alice, &add, "").await?;
     let reclaim = format!("ichor machine reclaim {orphan} --cluster sought");
     check_order(&output, &["warning", "has no TalosMachine", &reclaim])?;
+    check_output(&output, 0, &[&format!("no machine at {orphan} is waiting")])?;
     let about = "--field-selector=involvedObject.name=sought,reason=Orphan";
     let get = ["get", "events", "-n", NAMESPACE, about, "-o", "json"];
     let events = cluster.kubectl().run(&get).await?;

@@ -86,7 +86,12 @@ async fn run(
             Update::Unreachable(error) => screen.print(&[still_trying(error)])?,
         }
     }
-    let found = discovery::found(client, namespace, cluster).await?;
+    let mut found = discovery::found(client, namespace, cluster).await?;
+    // If the address was mistyped, other pending machines would look like a success.
+    found.pending.retain(|machine| {
+        let address = machine.dial_endpoint().and_then(|it| it.parse().ok());
+        added.is_none() || address == added
+    });
     screen.print(&report(&found, &seen, added))?;
     Ok(Outcome::Done)
 }
@@ -96,10 +101,9 @@ fn report(found: &Found, cluster: &TalosCluster, added: Option<NodeAddress>) -> 
     let notes = notes.map(|note| Line::step(Label::Warning, note.as_str()));
     let mut lines: Vec<_> = found.pending.iter().map(machine).chain(notes).collect();
     if found.pending.is_empty() {
-        lines.push(Line::step(
-            Label::Done,
-            "no machine is waiting for approval",
-        ));
+        let at = added.map(|it| format!(" at {it}")).unwrap_or_default();
+        let text = format!("no machine{at} is waiting for approval");
+        lines.push(Line::step(Label::Done, text));
     }
     let (what, command) = next(found, cluster, added);
     let command = ichor_command(&command, &cluster.namespace().unwrap_or_default());
