@@ -21,7 +21,7 @@ use ichor_crds::{TalosConfigPatch, TalosMachine, conditions};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{ControlPlane, Kubectl, ensure_eq, eventually};
 use ichor_simulator::pki::{Algorithm, Authority, Bundle};
-use ichor_simulator::{ClusterSpec, Fault, NodeHandle, Subnet};
+use ichor_simulator::{Action, ClusterSpec, Fault, NodeHandle, Subnet};
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{DeleteParams, PostParams};
 use kube::{Api, ResourceExt as _};
@@ -403,6 +403,27 @@ async fn a_machine_is_followed_through_its_node() -> Result<()> {
     taint(&cluster, &worker).await?;
     addresses::move_during_installation(&mut cluster).await?;
     addresses::discover_and_install_over_ipv6(&mut cluster).await
+}
+
+/// [read-live-before-acting]
+#[tokio::test]
+async fn a_pause_during_a_reading_prevents_the_change() -> Result<()> {
+    let cluster = NewCluster::joined_with("late", &["late-cp"]).await?;
+    let node = cluster.fleet.node("late-cp")?;
+    // The dry run is the last call before the change.
+    node.forget_calls();
+    node.fault(Fault::on("ApplyConfiguration", Action::Hold));
+    cluster.patch(&sysctl("vm.late")).await?;
+    eventually("the dry run to be held", async || {
+        Ok(node.calls_of("ApplyConfiguration").first().map(|_| ()))
+    })
+    .await?;
+    cluster.set(&json!({"paused": true})).await?;
+    node.clear_faults();
+    cluster.has_reason(&node, PAUSED).await?;
+    ensure!(!has(&node, "vm.late")?, "it was changed during the pause");
+    cluster.set(&json!({"paused": null})).await?;
+    cluster.all_have("vm.late").await
 }
 
 /// The pause is that of the cluster, so that its end does not change the generation of the machine.

@@ -1,11 +1,11 @@
 //! Changes the configuration of a machine that runs, and its Kubernetes Node.
 
-use super::context::Context;
+use super::context::{Context, cluster_of};
 use super::converged::Converged;
 use super::look::Look;
 use super::node::own_node;
 use super::report::{report, with_trial};
-use crate::controller::kit::{Next, status};
+use crate::controller::kit::{Next, spec_changed, status};
 use crate::controller::node::{AccessRefused, Machine};
 use crate::runtime::clock;
 use ichor_core::machine::Answer;
@@ -30,6 +30,13 @@ pub async fn apply(
     {
         let waits = report_obstacle(facts, Obstacle::Turn(waited), settings);
         return report(context, facts, waits).await;
+    }
+    if has_turn && context.rollout(&facts.machine, |it| it.is_alone(&name)) {
+        let is_current = Box::pin(is_cluster_current(context, facts)).await;
+        if !matches!(is_current, Ok(true)) {
+            context.rollout(&facts.machine, |it| it.withdraw(&name));
+            return is_current.map(|_| Next::After(settings.watch));
+        }
     }
     let recorded = Box::pin(record(context, facts, plan.staged, plan.announced)).await;
     let answer = match recorded {
@@ -61,6 +68,15 @@ pub async fn apply(
             report(context, facts, refused).await
         }
     }
+}
+
+/// Whether the API server has the spec of the cluster on which the decision rests [read-live-before-acting]. The stores may have a new patch
+/// before they have an earlier pause. Only machines that change alone ask, because the others follow them later.
+async fn is_cluster_current(context: &Context, facts: &Facts) -> anyhow::Result<bool> {
+    let name = cluster_of(&facts.machine);
+    let live = context.clusters_live.get_opt(name).await?;
+    let clusters = facts.cluster.as_ref().ok().zip(live);
+    Ok(clusters.is_some_and(|(before, live)| !spec_changed(before, &*live)))
 }
 
 /// Stores the record of a machine that changes alone, and the `announced` status. The change may stop this process, and its successor

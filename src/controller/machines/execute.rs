@@ -1,11 +1,11 @@
 //! Carries out plans: writes statuses, and sends the first configuration or the Bootstrap after its record was stored. What follows from the
 //! answers is decided in core.
 
-use super::context::Context;
+use super::context::{Context, cluster_of};
 use super::report::{remove_retry, report};
 use super::sources::Sources;
 use super::{apply, reboot};
-use crate::controller::kit::{Next, status};
+use crate::controller::kit::{Next, spec_changed, status};
 use crate::controller::node::{Machine, Maintenance};
 use crate::runtime::clock;
 use ichor_core::Parsed;
@@ -22,6 +22,9 @@ pub async fn carry_out(
     facts: &mut Facts,
     plan: Plan<Maintenance, Machine>,
 ) -> anyhow::Result<Next> {
+    if matches!(plan, Plan::Apply(_) | Plan::Reboot(_)) && is_outdated(context, facts) {
+        return Ok(Next::After(context.settings.watch));
+    }
     match plan {
         Plan::Report(plan) if plan.is_settled => {
             let settled = Box::pin(apply::settle(context, facts, *plan)).await;
@@ -34,6 +37,15 @@ pub async fn carry_out(
         Plan::Reboot(plan) => Box::pin(reboot::advance(context, facts, *plan)).await,
         Plan::EndReboot(plan) => Box::pin(reboot::end(context, facts, *plan)).await,
     }
+}
+
+/// Whether the machine or its cluster was edited or deleted while the machine was read. For example, a person may have paused it.
+fn is_outdated(context: &Context, facts: &Facts) -> bool {
+    let machine = context.machines.get(&facts.machine.name_any());
+    let cluster = context.services.clusters.named(cluster_of(&facts.machine));
+    let clusters = facts.cluster.as_ref().ok().zip(cluster);
+    machine.is_none_or(|now| spec_changed(&facts.machine, &**now))
+        || clusters.is_none_or(|(before, now)| spec_changed(before, &**now))
 }
 
 /// Writes the record of the first configuration, then sends it at most once [at-most-once]. After the record was written, no failure is
