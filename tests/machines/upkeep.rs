@@ -408,12 +408,12 @@ async fn a_machine_is_followed_through_its_node() -> Result<()> {
 /// [read-live-before-acting]
 #[tokio::test]
 async fn a_pause_during_a_reading_prevents_the_change() -> Result<()> {
-    let cluster = NewCluster::joined_with("late", &["late-cp"]).await?;
-    let node = cluster.fleet.node("late-cp")?;
+    let cluster = NewCluster::joined_with("midway", &["midway-cp"]).await?;
+    let node = cluster.fleet.node("midway-cp")?;
     // The dry run is the last call before the change.
     node.forget_calls();
     node.fault(Fault::on("ApplyConfiguration", Action::Hold));
-    cluster.patch(&sysctl("vm.late")).await?;
+    cluster.patch(&sysctl("vm.midway")).await?;
     eventually("the dry run to be held", async || {
         Ok(node.calls_of("ApplyConfiguration").first().map(|_| ()))
     })
@@ -421,9 +421,9 @@ async fn a_pause_during_a_reading_prevents_the_change() -> Result<()> {
     cluster.set(&json!({"paused": true})).await?;
     node.clear_faults();
     cluster.has_reason(&node, PAUSED).await?;
-    ensure!(!has(&node, "vm.late")?, "it was changed during the pause");
+    ensure!(!has(&node, "vm.midway")?, "it was changed during the pause");
     cluster.set(&json!({"paused": null})).await?;
-    cluster.all_have("vm.late").await
+    cluster.all_have("vm.midway").await
 }
 
 /// The pause is that of the cluster, so that its end does not change the generation of the machine.
