@@ -284,7 +284,7 @@ async fn describable<K: Namespaced + InPart>(
 }
 
 /// Prints a text on standard error. If that is closed, the text is lost.
-fn remark(text: &str) {
+pub(super) fn remark(text: &str) {
     writeln!(std::io::stderr(), "{text}").ok();
 }
 

@@ -6,7 +6,7 @@ mod args;
 pub use args::ConfigCommand;
 
 use super::errors;
-use super::objects::find_machine;
+use super::objects::{find_machine, remark};
 use crate::actions::config::{self, Access, ClusterObjects, ConfigError};
 use crate::actions::object::random_name;
 use crate::runtime::clock;
@@ -16,8 +16,7 @@ use ichor_core::configuration::Objects;
 use ichor_core::target::applies;
 use ichor_crds::TalosMachine;
 use ichor_crds::text::escape_lines;
-use ichor_machineconfig::Config;
-use ichor_machineconfig::DIFFERENCES_MAX;
+use ichor_machineconfig::{Config, DIFFERENCES_MAX};
 use ichor_talos::{Dialer, DialerOptions};
 use kube::ResourceExt as _;
 use std::io::Write as _;
@@ -48,7 +47,7 @@ async fn render(args: &RenderArgs) -> anyhow::Result<ExitCode> {
             let note = format!(
                 "no configuration was read from the machine, so the versions and the installer image come from its Kubernetes objects: {error}"
             );
-            writeln!(std::io::stderr(), "{}", escape_lines(&note)).ok();
+            remark(&escape_lines(&note));
             None
         }
     };
@@ -58,7 +57,7 @@ async fn render(args: &RenderArgs) -> anyhow::Result<ExitCode> {
         && let Some(Err(error)) = secrets.map(|secrets| objects.render_first(secrets))
     {
         let note = format!("Ichor would not send this as a first configuration: {error}");
-        writeln!(std::io::stderr(), "{}", escape_lines(&note)).ok();
+        remark(&escape_lines(&note));
     }
     let text = match args.output {
         Format::Yaml if args.show_secrets => config.to_yaml(),
@@ -84,17 +83,12 @@ async fn compare(machine: &str, args: &CommonArgs) -> anyhow::Result<ExitCode> {
     let current = read_current(&objects, &access).await?;
     let found = config::compare(&objects, &current, access.secrets.as_ref())?;
     if access.secrets.is_none() {
-        let note = "secrets are not compared, because --talosconfig is used";
-        writeln!(std::io::stderr(), "{note}").ok();
+        remark("secrets are not compared, because --talosconfig is used");
     }
     let lines: String = found.iter().map(|it| it.to_string() + "\n").collect();
     print(&lines)?;
     if found.len() >= DIFFERENCES_MAX {
-        writeln!(
-            std::io::stderr(),
-            "there may be more differences than are shown"
-        )
-        .ok();
+        remark("there may be more differences than are shown");
     }
     Ok(ExitCode::from(u8::from(!found.is_empty())))
 }
@@ -113,8 +107,7 @@ async fn preview(args: &DiffArgs, cluster: &str, patch: &Path) -> anyhow::Result
     config::test_patch(&client, &patch).await?;
     let previews = objects.preview(&patch)?;
     if previews.is_empty() {
-        let note = "the patch applies to none of these machines";
-        writeln!(std::io::stderr(), "{note}").ok();
+        remark("the patch applies to none of these machines");
     }
     let text: String = previews.iter().map(ToString::to_string).collect();
     print(&escape_lines(&text))?;
