@@ -26,22 +26,22 @@ test: ground helm ## Run all tests: unit tests, real API server, simulated nodes
 crash: ground ## Interrupt the controller at every point of reclaims, discovery, provisioning, corrections, reboots and operations (`make test` runs only a sample)
 	@cargo build --quiet --locked --release -p ichor
 	@ICHOR_CRASH_POINTS=all ICHOR_CRASH_RUNNERS=8 ICHOR_CRASH_PROGRAM="$$(realpath "$${CARGO_TARGET_DIR:-target}/release/ichor")" \
-		cargo test --locked --workspace --test crash -- --nocapture
+		cargo test --locked --workspace --test integration crash:: -- --nocapture
 
 .PHONY: limits
 limits: ground ## Attack the release build with 256 MiB of memory, and apply the strict limits for an idle machine
 	@cargo build --quiet --locked --release -p ichor
-	@ICHOR_LIMITS_STRICT=1 cargo test --locked --workspace --test limits -- --nocapture
+	@ICHOR_LIMITS_STRICT=1 cargo test --locked --workspace --test integration limits:: -- --ignored --nocapture
 
 .PHONY: soak
 soak: ground ## Run load and certificate rotations for ICHOR_SOAK_SECONDS (600); memory and file descriptors must not grow
-	@cargo test --locked --workspace --test rotation -- --ignored --nocapture soak
+	@cargo test --locked --workspace --test integration -- --ignored --nocapture soak
 
 .PHONY: check
 check: tools ## Check format, lints, import cycles, each crate alone, documentation and dependencies; warnings are errors
 	@cargo fmt --all --check
 	@cargo clippy --locked --workspace --all-targets -- -D warnings
-	@cargo test --quiet --locked --workspace --test documents no_import_cycles
+	@cargo test --quiet --locked --workspace --test integration no_import_cycles
 	@for crate in crds certs talos machineconfig core webhook; do cargo check --quiet --locked -p ichor-$$crate; done
 	@# ichor-core must not depend on clients or an async runtime [pure-crates]. This prints forbidden dependencies.
 	@tree=$$(cargo tree --locked -p ichor-core -e normal --prefix none); ! grep -E '^(kube-client|tokio|hyper|tonic)[- ]' <<<"$$tree"
@@ -56,7 +56,7 @@ generate: ## Write the generated files: CRDs with the list of their fields, file
 	@cargo run --quiet --locked -p ichor-crds --example generate
 	@ICHOR_GENERATE=1 cargo test --quiet --locked -p ichor-webhook --lib the_webhook_configurations
 	@scripts/chart-files
-	@ICHOR_GENERATE=1 cargo test --quiet --locked -p ichor-crds --test schema no_field
+	@ICHOR_GENERATE=1 cargo test --quiet --locked -p ichor-crds --test integration no_field
 	@ICHOR_GENERATE=1 cargo test --quiet --locked --lib the_alert_tests_use_the_series
 	@$$(tests/oracle/build.sh) schema >machineconfig/data/talos.json
 	@cargo run --quiet --locked --example cli_reference
@@ -73,7 +73,7 @@ fuzz: ## Fuzz all parsers of untrusted input, ten minutes each (FUZZ_SECONDS, FU
 
 .PHONY: conformance
 conformance: ground helm ## Install the chart and test every rule, on the cluster in CONFORMANCE_KUBECONFIG, or on a control plane for tests
-	@cargo test --locked --workspace --test conformance -- --nocapture
+	@cargo test --locked --workspace --test integration conformance:: -- --nocapture
 
 .PHONY: image-check
 image-check: ## Build the static program of the image and run it without any other files (needs musl-gcc)

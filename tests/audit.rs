@@ -1,7 +1,7 @@
 //! Compares the rights of the controller's roles with its requests in the whole test run [least-privilege]: no request was forbidden, and
 //! every right was used.
 //!
-//! This is the last step of `scripts/test`. The other tests write the audit logs of their API servers to the folder `ICHOR_AUDIT_DIR`.
+//! This is the last step of `make test`. The other tests write the audit logs of their API servers to the folder `ICHOR_AUDIT_DIR`.
 //! Tests that act as the controller's account write theirs elsewhere (`ControlPlane::start_unaudited`).
 
 use anyhow::{Context, Result, ensure};
@@ -176,6 +176,7 @@ fn for_each_controller_event(mut handle: impl FnMut(Event)) -> Result<()> {
 }
 
 #[test]
+#[ignore = "reads the audit logs of all other tests: the last step of make test"]
 fn the_controller_has_exactly_the_rights_that_it_uses() -> Result<()> {
     let mut unused: BTreeSet<Right> = rights()?.into_iter().collect();
     let (mut forbidden, mut count) = (BTreeMap::<String, u32>::new(), 0_u64);

@@ -5,9 +5,7 @@
     reason = "a test fails by panicking"
 )]
 
-mod common;
-
-use common::{base64, base64_of_pem, bundle_with, encode, golden, golden_os, now};
+use crate::common::{base64, base64_of_pem, bundle_with, encode, golden, golden_os, now};
 use ichor_certs::bundle::Part;
 use ichor_certs::keys::KeyError;
 use ichor_certs::{AuthorityError, BundleError, SecretsBundle};

@@ -5,11 +5,9 @@
     reason = "a test fails by panicking"
 )]
 
-mod common;
-
+use crate::common::{golden, now};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use common::{golden, now};
 use ichor_certs::mint::mint_client;
 use ichor_certs::{Role, SecretsBundle, bundle, keys};
 use std::collections::BTreeSet;

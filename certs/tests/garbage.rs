@@ -5,9 +5,7 @@
     reason = "a test fails by panicking"
 )]
 
-mod common;
-
-use common::{base64_of_pem, bundle_with, encode, golden, now};
+use crate::common::{base64_of_pem, bundle_with, encode, golden, now};
 use ichor_certs::mint::{Role, mint_client};
 use ichor_certs::pinned::Fingerprint;
 use ichor_certs::serving::ServingSecret;

@@ -5,9 +5,7 @@
     reason = "a test fails by panicking"
 )]
 
-mod common;
-
-use common::{bundle_with, golden, golden_os, now};
+use crate::common::{bundle_with, golden, golden_os, now};
 use ichor_certs::mint::{BACKDATE, LIFE, kubernetes_admin, mint_client};
 use ichor_certs::{CertificateAuthority, CertificateCache, ClientCertificate, Role, SecretsBundle};
 use jiff::{SignedDuration, Timestamp};

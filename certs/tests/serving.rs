@@ -5,9 +5,7 @@
     reason = "a test fails by panicking"
 )]
 
-mod common;
-
-use common::now;
+use crate::common::now;
 use ichor_certs::serving::{
     Injected, Lifetimes, Offer, OfferError, Rejection, ServedCertificate, ServingError,
     ServingSecret, Step, Wanted, carry_out, plan,

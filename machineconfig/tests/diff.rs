@@ -5,9 +5,7 @@
     reason = "lints treat test helpers as product code"
 )]
 
-mod common;
-
-use common::{Objects, ROLES, golden};
+use crate::common::{Objects, ROLES, golden};
 use ichor_machineconfig::{CONTRACTS, Config, diff};
 
 fn differences(current: &str, rendered: &str) -> Vec<String> {

@@ -5,9 +5,7 @@
     reason = "lints treat test helpers as product code"
 )]
 
-mod common;
-
-use common::{Objects, ROLES};
+use crate::common::{Objects, ROLES};
 use ichor_machineconfig::Effect::{Immediate, Installation, Reboot};
 use ichor_machineconfig::{CONTRACTS, Config, Effect, Patch, diff, effect};
 use serde_json::json;

@@ -6,9 +6,7 @@
     reason = "lints treat test helpers as product code"
 )]
 
-mod common;
-
-use common::{MAC, Objects, ROLES, document, oracle, validate};
+use crate::common::{MAC, Objects, ROLES, document, oracle, validate};
 use ichor_machineconfig::{CONTRACTS, Config, Running, diff};
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};

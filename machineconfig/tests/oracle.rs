@@ -6,9 +6,7 @@
     reason = "the lints treat test helpers as product code"
 )]
 
-mod common;
-
-use common::oracle;
+use crate::common::oracle;
 use ichor_machineconfig::{Config, Error, Patch, diff};
 use serde_json::Value;
 use std::collections::BTreeMap;

@@ -5,9 +5,7 @@
     reason = "lints treat test helpers as product code"
 )]
 
-mod common;
-
-use common::{MAC, Objects, ROLES, document, golden};
+use crate::common::{MAC, Objects, ROLES, document, golden};
 use ichor_machineconfig::{CONTRACTS, Config, Running, Secrets, diff, kubernetes_version};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};

@@ -5,9 +5,7 @@
     reason = "lints treat test helpers as product code"
 )]
 
-mod common;
-
-use common::{Objects, golden};
+use crate::common::{Objects, golden};
 use ichor_machineconfig::Secrets;
 
 /// Other tools write the same fields with capitals, underscores or `cert`.

@@ -5,9 +5,8 @@
     reason = "a test fails by panicking"
 )]
 
-mod common;
-
-use common::{PATIENT, clock, dialer, eventually, fleet, minted, options, start};
+use crate::common;
+use crate::common::{PATIENT, clock, dialer, eventually, fleet, minted, options, start};
 use ichor_certs::Role as ClientRole;
 use ichor_simulator::{Action, DiskSpec, Fault, NodeSpec, Role, Subnet};
 use ichor_talos::{

@@ -5,9 +5,7 @@
     reason = "a test fails by panicking"
 )]
 
-mod common;
-
-use common::{dialer, eventually, minted, start};
+use crate::common::{dialer, eventually, minted, start};
 use ichor_certs::Role as ClientRole;
 use ichor_simulator::{Action, Fault, Fleet, NodeHandle, NodeSpec, Role, Stage, Subnet};
 use ichor_talos::{ApplyMode, Class, Connection, Kind, Outcome};

@@ -5,9 +5,7 @@
     reason = "a test fails by panicking"
 )]
 
-mod common;
-
-use common::{
+use crate::common::{
     PATIENT, address, bundle, clock, dialer, eventually, fleet, minted, now, odd, options, start,
     stranger,
 };

@@ -5,9 +5,7 @@
     reason = "a test fails by panicking"
 )]
 
-mod common;
-
-use common::{dialer, eventually, fleet, minted, options};
+use crate::common::{dialer, eventually, fleet, minted, options};
 use ichor_certs::Role as ClientRole;
 use ichor_simulator::{Action, Fault, Fleet, NodeHandle, Stage};
 use ichor_talos::{Class, Connection, Dialer, DialerOptions, Kind, Outcome, TalosError};

@@ -5,9 +5,7 @@
     reason = "a test fails by panicking"
 )]
 
-mod common;
-
-use common::{Ground, dialer, eventually, fleet, minted, start};
+use crate::common::{Ground, dialer, eventually, fleet, minted, start};
 use ichor_certs::Role as ClientRole;
 use ichor_simulator::{
     Action, DataSpec, DiskSpec, Fault, MirrorSpec, NodeHandle, NodeSpec, Role, Stage, Subnet,

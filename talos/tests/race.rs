@@ -5,9 +5,7 @@
     reason = "a test fails by panicking"
 )]
 
-mod common;
-
-use common::{dialer, minted, start};
+use crate::common::{dialer, minted, start};
 use ichor_certs::Role as ClientRole;
 use ichor_simulator::pki::{Algorithm, Authority, LeafOptions, Usage};
 use ichor_simulator::{Fleet, Subnet};

@@ -1,10 +1,10 @@
 //! Tests of admission with CRD rules, policies, the webhook and a running controller.
 
-use crate::common::{alice, world};
-use crate::rules::{Attempt, attempt, fixtures};
-use crate::webhook_only::{
+use crate::admission::rules::{Attempt, attempt, fixtures};
+use crate::admission::webhook_only::{
     CAROL, EDITOR, WEBHOOK, accepted, audited, create, create_users, refused,
 };
+use crate::common::{alice, world};
 use anyhow::{Context, Result, ensure};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{ClusterSetup, Request};

@@ -1,10 +1,10 @@
 //! Tests which callers may reclaim, and how the requester is recorded [check-the-whole-caller] [expect-empty-names].
 
-use crate::common::ichor;
-use crate::webhook_only::{
+use crate::admission::webhook_only::{
     CAROL, EDITOR, WEBHOOK, accepted, add_cluster, audited, create, object, orphan, patch, refused,
     stored, webhook_only,
 };
+use crate::common::ichor;
 use anyhow::{Result, ensure};
 use ichor_crds::REQUESTED_BY;
 use ichor_ground::controller::NAMESPACE;

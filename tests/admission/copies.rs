@@ -1,8 +1,8 @@
 //! Requests from a backup or an export start nothing [copies-start-nothing]. Requests that another mutating webhook changes are no copies.
 
+use crate::admission::rules::fixtures::add_cluster;
+use crate::admission::webhook_only::accepted;
 use crate::common::{alice, world};
-use crate::rules::fixtures::add_cluster;
-use crate::webhook_only::accepted;
 use anyhow::{Result, ensure};
 use axum::routing::post;
 use axum::{Json, Router};

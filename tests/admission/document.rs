@@ -1,7 +1,7 @@
 //! Tests every rule with kubectl against the webhook alone, and generates the table of `docs/admission.md`.
 
-use crate::rules::{Attempt, Row, fixtures, table, try_all};
-use crate::webhook_only::{refused, webhook_only};
+use crate::admission::rules::{Attempt, Row, fixtures, table, try_all};
+use crate::admission::webhook_only::{refused, webhook_only};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
@@ -62,7 +62,7 @@ fn text() -> String {
         }
         text.push_str(&line(&row));
     }
-    text + &crate::policies_and_warnings::text()
+    text + &crate::admission::policies_and_warnings::text()
 }
 
 fn section(kind: &str) -> String {

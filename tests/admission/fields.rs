@@ -1,6 +1,6 @@
 //! Tests the fields of a request: credentials, addresses, namespaces, and one active request per machine.
 
-use crate::webhook_only::{
+use crate::admission::webhook_only::{
     CAROL, accepted, create, object, orphan, patch, refused, stored, webhook_only,
 };
 use anyhow::{Result, ensure};

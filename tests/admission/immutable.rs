@@ -1,6 +1,6 @@
 //! Tests immutable fields, and changes of metadata after references were deleted [immutable-until-gone] [let-finalizers-go].
 
-use crate::webhook_only::{
+use crate::admission::webhook_only::{
     EDITOR, accepted, add_cluster, create, object, orphan, patch, refused, webhook_only,
 };
 use anyhow::Result;

@@ -1,10 +1,10 @@
 //! Rules of all kinds on the real API server: [immutable-until-gone], [let-finalizers-go] and [check-the-whole-caller] for kinds other than
 //! MachineReclaim, and who may write a status.
 
+use crate::admission::rules::users::{RECORDER, create_users};
+use crate::admission::rules::{Attempt, attempt, fixtures, spec};
+use crate::admission::webhook_only::{EDITOR, accepted, add_cluster, refused, webhook_only};
 use crate::common::world;
-use crate::rules::users::{RECORDER, create_users};
-use crate::rules::{Attempt, attempt, fixtures, spec};
-use crate::webhook_only::{EDITOR, accepted, add_cluster, refused, webhook_only};
 use anyhow::{Context, Result, ensure};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{ClusterSetup, eventually};

@@ -1,9 +1,9 @@
 //! A user with only the role `ichor-operator` cannot get a machine in use reclaimed by changing its spec or metadata. The policies and the
 //! CRDs alone prevent this as well.
 
+use crate::admission::rules::{Attempt, attempt};
+use crate::admission::webhook_only::{accepted, refused};
 use crate::common::{ichor, world};
-use crate::rules::{Attempt, attempt};
-use crate::webhook_only::{accepted, refused};
 use anyhow::{Result, ensure};
 use ichor_crds::{REQUESTED_BY, ReclaimPhase};
 use ichor_ground::controller::NAMESPACE;

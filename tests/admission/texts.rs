@@ -1,6 +1,6 @@
 //! Tests that messages, CRDs and manifests name only existing commands, and mark kinds without a controller.
 
-use crate::policies_and_warnings::{WARNINGS, files};
+use crate::admission::policies_and_warnings::{WARNINGS, files};
 use anyhow::{Context, Result, ensure};
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,8 +1,8 @@
 //! A world where only the webhook checks requests, and helpers to send them.
 
+pub use crate::admission::rules::fixtures::add_cluster;
+pub use crate::admission::rules::users::{CAROL, EDITOR, accepted, create_users, refused};
 use crate::common::ichor;
-pub use crate::rules::fixtures::add_cluster;
-pub use crate::rules::users::{CAROL, EDITOR, accepted, create_users, refused};
 use anyhow::{Result, ensure};
 use ichor_ground::control_plane::requester;
 use ichor_ground::controller::NAMESPACE;

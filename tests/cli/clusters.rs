@@ -1,9 +1,9 @@
 //! Tests `ichor cluster` and the lists of machines. The message about an unknown cluster names the first clusters in alphabetical order, which
 //! another test checks. Therefore, the names of these clusters start with S or a later letter.
 
+use crate::cli::running::{Held, RequestFilter, Running, find_word, is_post, program};
+use crate::cli::terminal::{check_order, check_output, one_line, run};
 use crate::common::{ichor, world};
-use crate::running::{Held, RequestFilter, Running, find_word, is_post, program};
-use crate::terminal::{check_order, check_output, one_line, run};
 use anyhow::{Context, Result, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

@@ -1,8 +1,8 @@
 //! Tests `ichor config render` and `ichor config diff`.
 
+use crate::cli::talosconfig::{operator_with, talosconfig};
+use crate::cli::terminal::{check_output, run};
 use crate::common::{alice, world};
-use crate::talosconfig::{operator_with, talosconfig};
-use crate::terminal::{check_output, run};
 use anyhow::{Context, Result, ensure};
 use ichor::runtime::clock;
 use ichor_ground::kubectl::CommandOutput;

@@ -1,7 +1,7 @@
 //! Tests that the program accepts every command in the documentation.
 
+use crate::cli::terminal::{check_output, kubectl, plugins, run};
 use crate::common::world;
-use crate::terminal::{check_output, kubectl, plugins, run};
 use anyhow::{Result, ensure};
 
 #[tokio::test]

@@ -1,8 +1,8 @@
 //! Tests the exit codes of the command line [scriptable-exit-codes].
 
+use crate::cli::running::Running;
+use crate::cli::terminal::{check_order, check_output, one_line, reclaim, run};
 use crate::common::{alice, world};
-use crate::running::Running;
-use crate::terminal::{check_order, check_output, one_line, reclaim, run};
 use anyhow::{Context, Result, ensure};
 use ichor_ground::{ClusterSetup, Request, ensure_eq};
 use serde_json::Value;

@@ -1,9 +1,9 @@
 //! Tests names of machines and clusters with invisible or bidirectional control characters. The characters are escaped before the names are
 //! stored, logged or printed.
 
+use crate::cli::talosconfig::operator_with;
+use crate::cli::terminal::{check_output, one_line, reclaim, run};
 use crate::common::world;
-use crate::talosconfig::operator_with;
-use crate::terminal::{check_output, one_line, reclaim, run};
 use anyhow::{Context, Result, ensure};
 use ichor_crds::text::is_hidden;
 use ichor_ground::controller::NAMESPACE;

@@ -1,9 +1,9 @@
 //! Secrets of `--talosconfig` contain an administrator's key of another cluster. The command deletes or reports each of them, even if
 //! responses of the API server are lost.
 
+use crate::cli::running::{Running, find_word, is_post, lab, lab_of, secret, user_behind_proxy};
+use crate::cli::terminal::{check_output, one_line, run};
 use crate::common::world;
-use crate::running::{Running, find_word, is_post, lab, lab_of, secret, user_behind_proxy};
-use crate::terminal::{check_output, one_line, run};
 use anyhow::{Result, ensure};
 use ichor_ground::ClusterSetup;
 use ichor_ground::controller::NAMESPACE;

@@ -1,8 +1,8 @@
 //! Tests the commands for new machines: discover, add, approve and reject.
 
-use crate::clusters::bind;
+use crate::cli::clusters::bind;
+use crate::cli::terminal::{check_order, check_output, run};
 use crate::common::{alice, ichor, world};
-use crate::terminal::{check_order, check_output, run};
 use anyhow::{Context, Result, ensure};
 use ichor::actions::approval::{self, ApprovalRequest};
 use ichor::actions::error::ActionError;

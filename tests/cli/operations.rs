@@ -1,9 +1,9 @@
 //! Tests the commands for operations, for the machines of a cluster, and for its shutdown (records 0067 and 0095).
 
+use crate::cli::machines::set_status;
+use crate::cli::running::{Running, program, user_behind_proxy};
+use crate::cli::terminal::{check_order, check_output, run};
 use crate::common::{alice, ichor, world};
-use crate::machines::set_status;
-use crate::running::{Running, program, user_behind_proxy};
-use crate::terminal::{check_order, check_output, run};
 use anyhow::{Result, ensure};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::kubectl::CommandOutput;

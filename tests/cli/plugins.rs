@@ -1,7 +1,7 @@
 //! Tests the program under the names of its kubectl plugins.
 
+use crate::cli::terminal::{check_output, kubectl, plugins};
 use crate::common::{alice, world};
-use crate::terminal::{check_output, kubectl, plugins};
 use anyhow::{Result, ensure};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{ClusterSetup, eventually};

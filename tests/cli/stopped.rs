@@ -1,9 +1,9 @@
 //! A signal stops a command. The command then deletes the objects that it created, or prints the commands that delete them. The tests send
 //! real signals to the program while a proxy holds the response of the API server.
 
+use crate::cli::running::{Held, RequestFilter, Running, find_word, is_post, lab, program, secret};
+use crate::cli::terminal::plugins;
 use crate::common::world;
-use crate::running::{Held, RequestFilter, Running, find_word, is_post, lab, program, secret};
-use crate::terminal::plugins;
 use anyhow::{Context, Result, ensure};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::proxy::{Seen, Verdict, When};

@@ -1,7 +1,7 @@
 //! Tests `ichor machine reclaim` from the request to the registered address.
 
+use crate::cli::terminal::{check_order, check_output, reclaim, run};
 use crate::common::{alice, world};
-use crate::terminal::{check_order, check_output, reclaim, run};
 use anyhow::{Context, Result, ensure};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{ClusterSetup, GroundCluster, Request, ensure_eq, eventually, promptly};

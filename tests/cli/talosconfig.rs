@@ -1,7 +1,7 @@
 //! Tests reclaims of machines in unmanaged clusters with a talosconfig.
 
+use crate::cli::terminal::{check_output, one_line, run};
 use crate::common::{alice, world};
-use crate::terminal::{check_output, one_line, run};
 use anyhow::{Context, Result, ensure};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::kubectl::CommandOutput;

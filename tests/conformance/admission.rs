@@ -1,9 +1,9 @@
 //! Tests the rules of admission with everything that the chart installs: CRDs, policies, webhook and roles.
 
-use crate::cluster::report_unchecked;
-use crate::release::Release;
-use crate::rules::users::{CAROL, EDITOR, accepted, refused};
-use crate::rules::{Attempt, attempt, fixtures, spec, try_all};
+use crate::admission::rules::users::{CAROL, EDITOR, accepted, refused};
+use crate::admission::rules::{Attempt, attempt, fixtures, spec, try_all};
+use crate::conformance::cluster::report_unchecked;
+use crate::conformance::release::Release;
 use anyhow::{Result, ensure};
 use ichor_ground::control_plane::requester;
 use ichor_ground::{ControlPlane, eventually};

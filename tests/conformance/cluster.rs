@@ -1,8 +1,8 @@
 //! The cluster of the suite: a control plane of the tests, or the cluster of `CONFORMANCE_KUBECONFIG`. Only one test uses it at a time, and
 //! each starts without Ichor.
 
-use crate::egress::Egress;
-use crate::removal;
+use crate::conformance::egress::Egress;
+use crate::conformance::removal;
 use anyhow::{Context, Result, bail, ensure};
 use ichor_ground::kubectl::CommandOutput;
 use ichor_ground::pki::KubernetesCa;

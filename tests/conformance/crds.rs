@@ -1,7 +1,7 @@
 //! Tests the committed CRDs.
 
-use crate::cluster::Cluster;
-use crate::removal::delete_crds;
+use crate::conformance::cluster::Cluster;
+use crate::conformance::removal::delete_crds;
 use anyhow::{Context, Result, ensure};
 use ichor_ground::eventually;
 

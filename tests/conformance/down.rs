@@ -1,8 +1,8 @@
 //! Tests admission while the webhook is down [rules-hold-without-webhook].
 
-use crate::release::Release;
-use crate::rules::users::{CAROL, RECORDER, accepted, refused};
-use crate::rules::{Attempt, attempt, table};
+use crate::admission::rules::users::{CAROL, RECORDER, accepted, refused};
+use crate::admission::rules::{Attempt, attempt, table};
+use crate::conformance::release::Release;
 use anyhow::Result;
 use ichor_ground::kubectl::CommandOutput;
 use serde_json::json;

@@ -4,8 +4,8 @@
 //!
 //! Additional flags set only what a process outside a Pod needs: its own listen addresses and a kubeconfig.
 
-use crate::cluster::Ground;
 use crate::common;
+use crate::conformance::cluster::Ground;
 use anyhow::{Context, Result, ensure};
 use ichor_ground::controller::{NAMESPACE, free_address};
 use ichor_ground::{Balancer, Controller, ControllerOptions};

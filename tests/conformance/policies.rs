@@ -1,7 +1,7 @@
 //! Tests the rules of the CRDs and the admission policies without the webhook [rules-hold-without-webhook].
 
-use crate::release::Release;
-use crate::rules::users::{CAROL, EDITOR, accepted, refused};
+use crate::admission::rules::users::{CAROL, EDITOR, accepted, refused};
+use crate::conformance::release::Release;
 use anyhow::Result;
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::kubectl::CommandOutput;

@@ -1,8 +1,8 @@
 //! Tests the reclaim of an orphan by an operator (record 0136), with the program and the roles that the chart installs.
 
-use crate::admission::annotated;
-use crate::cluster::report_unchecked;
-use crate::release::Release;
+use crate::conformance::admission::annotated;
+use crate::conformance::cluster::report_unchecked;
+use crate::conformance::release::Release;
 use anyhow::{Result, ensure};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::world::operator;

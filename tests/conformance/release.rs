@@ -1,9 +1,9 @@
 //! An installed release of the chart.
 
-use crate::cluster::{Cluster, environment_variable};
-use crate::pods::{DEPLOYMENT, Pods, SERVICE};
-use crate::rules::fixtures;
-use crate::rules::users::create_users;
+use crate::admission::rules::fixtures;
+use crate::admission::rules::users::create_users;
+use crate::conformance::cluster::{Cluster, environment_variable};
+use crate::conformance::pods::{DEPLOYMENT, Pods, SERVICE};
 use anyhow::{Context, Result, bail, ensure};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{Kubectl, eventually, paths};

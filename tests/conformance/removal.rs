@@ -1,8 +1,8 @@
 //! Tests the uninstallation as docs/install.md describes it: the objects outlive the release. Then the namespace is deleted, and then the
 //! CRDs.
 
-use crate::cluster::Cluster;
-use crate::release::Release;
+use crate::conformance::cluster::Cluster;
+use crate::conformance::release::Release;
 use anyhow::{Result, ensure};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{Kubectl, eventually};

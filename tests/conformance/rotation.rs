@@ -1,8 +1,8 @@
 //! Tests an upgrade and certificate rotations under constant load [rotate-without-loss] [trust-before-serving].
 
-use crate::release::Release;
-use crate::rules::fixtures;
-use crate::serving::{bundles, check_certificates, connect};
+use crate::admission::rules::fixtures;
+use crate::conformance::release::Release;
+use crate::conformance::serving::{bundles, check_certificates, connect};
 use anyhow::{Context, Result, ensure};
 use ichor_certs::keys;
 use ichor_crds::MachineReclaim;

@@ -1,7 +1,7 @@
 //! Tests the certificates that the Service presents to the API server.
 
-use crate::pods::SERVICE;
-use crate::release::Release;
+use crate::conformance::pods::SERVICE;
+use crate::conformance::release::Release;
 use anyhow::{Context, Result, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

@@ -2,8 +2,8 @@
 //! controller. The outputs are logs, traces, Events, statuses, metrics, admission responses, the audit log, and what kubectl and the
 //! command line print. The reclaims succeed, are refused, or fail because a bundle is malformed.
 
-use crate::collector::Collector;
 use crate::common;
+use crate::common::collector::Collector;
 use anyhow::{Context, Result, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

@@ -1,7 +1,7 @@
 //! Interrupts the leader at a point while it works.
 
-use crate::points::{Interruption, Point, Site, changes_machine, describe, plain};
-use crate::work::{End, Work};
+use crate::crash::points::{Interruption, Point, Site, changes_machine, describe, plain};
+use crate::crash::work::{End, Work};
 use anyhow::Result;
 use ichor_ground::interceptor::{Breakpoint, Interceptor};
 use ichor_ground::{Replica, Replicas, eventually, proxy::When};

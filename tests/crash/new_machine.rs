@@ -1,9 +1,9 @@
 //! A machine in maintenance mode. Either discovery finds it, or a person approves it, and it becomes a control plane. If its configuration or
 //! the Bootstrap is lost, the person does what the condition says.
 
-use crate::objects::{apply, configure, control_plane, secret};
-use crate::points::Scenario;
-use crate::work::{End, Work};
+use crate::crash::objects::{apply, configure, control_plane, secret};
+use crate::crash::points::Scenario;
+use crate::crash::work::{End, Work};
 use anyhow::{Result, bail, ensure};
 use async_trait::async_trait;
 use ichor_crds::conditions::{BOOTSTRAP_LOST, READY, machine as reason};

@@ -1,10 +1,10 @@
 //! An operation that a person requests. If a call was lost, the operation fails, and the person resumes it. If the last calls of a shutdown were
 //! lost, the person deletes it and creates it again, as its condition says.
 
-use crate::new_machine::timings;
-use crate::objects::{apply, merge, wait_until_unlocked};
-use crate::points::changes_machine;
-use crate::work::{End, Work, is_rejected, reject_next};
+use crate::crash::new_machine::timings;
+use crate::crash::objects::{apply, merge, wait_until_unlocked};
+use crate::crash::points::changes_machine;
+use crate::crash::work::{End, Work, is_rejected, reject_next};
 use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
 use ichor_crds::conditions::operation as reason;

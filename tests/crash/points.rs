@@ -54,7 +54,7 @@ pub enum Site {
         /// Number of the call to this node, from zero. If it changes the machine, only the calls of its method are counted, because its
         /// position among the others may vary.
         number: usize,
-        /// Method of the call, as in [`describe`](crate::work::describe).
+        /// Method of the call, as in [`describe`](crate::crash::work::describe).
         method: String,
     },
 }

@@ -1,7 +1,7 @@
 //! The reclaim that is interrupted: a user requests it, confirms the UUID, and creates another request if the result says so.
 
-use crate::points::Scenario;
-use crate::work::{End, Work, is_rejected, reject_next};
+use crate::crash::points::Scenario;
+use crate::crash::work::{End, Work, is_rejected, reject_next};
 use anyhow::{Context, Result, ensure};
 use async_trait::async_trait;
 use ichor_crds::conditions::reclaim as reason;

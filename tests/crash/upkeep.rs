@@ -1,10 +1,10 @@
 //! A control plane that Ichor keeps at what the objects say. Either somebody has changed its configuration by hand, or a patch needs a reboot. If
 //! the reboot is lost, a person reboots the machine, as its condition says.
 
-use crate::new_machine::timings;
-use crate::objects::{apply, configure, control_plane, merge, secret, wait_until_unlocked};
-use crate::points::Scenario;
-use crate::work::{End, Work, describe};
+use crate::crash::new_machine::timings;
+use crate::crash::objects::{apply, configure, control_plane, merge, secret, wait_until_unlocked};
+use crate::crash::points::Scenario;
+use crate::crash::work::{End, Work, describe};
 use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
 use ichor_crds::conditions::{READY, machine as reason};

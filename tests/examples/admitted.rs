@@ -1,8 +1,8 @@
 //! Applies the examples twice with the webhook. The second time changes nothing.
 
 use crate::common::ichor;
-use crate::folders::apply;
-use crate::ground::{NAMESPACE, examples, is_request};
+use crate::examples::folders::apply;
+use crate::examples::ground::{NAMESPACE, examples, is_request};
 use anyhow::{Result, ensure};
 use ichor_ground::{Controller, World};
 use ichor_simulator::pki::Bundle;

@@ -1,6 +1,6 @@
 //! Tests the examples with the API server alone: apply, list and explain.
 
-use crate::ground::{Ground, examples, folder};
+use crate::examples::ground::{Ground, examples, folder};
 use anyhow::{Context, Result, ensure};
 use ichor_ground::eventually;
 
@@ -49,16 +49,23 @@ async fn check_columns(ground: &Ground) -> Result<()> {
     ] {
         let output = ground
             .kubectl
-            .run(&["get", short, "-n", crate::ground::NAMESPACE])
+            .run(&["get", short, "-n", crate::examples::ground::NAMESPACE])
             .await?;
         let header = output.lines().next().unwrap_or_default();
         let header: Vec<&str> = header.split_whitespace().collect();
         ensure!(header.join(" ") == columns, "{short}: {output}");
     }
-    let all = ["get", "ichor", "-n", crate::ground::NAMESPACE, "-o", "name"];
+    let all = [
+        "get",
+        "ichor",
+        "-n",
+        crate::examples::ground::NAMESPACE,
+        "-o",
+        "name",
+    ];
     let output = ground.kubectl.run(&all).await?;
     ensure!(output.lines().count() == examples()?.len(), "{output}");
-    let upgrades = ["get", "to", "-n", crate::ground::NAMESPACE];
+    let upgrades = ["get", "to", "-n", crate::examples::ground::NAMESPACE];
     let output = ground.kubectl.run(&upgrades).await?;
     ensure!(
         output.contains("v1.14.3") && output.contains("v1.36.1"),
@@ -138,7 +145,7 @@ async fn check_field_selectors(ground: &Ground) -> Result<()> {
             "get",
             kind,
             "-n",
-            crate::ground::NAMESPACE,
+            crate::examples::ground::NAMESPACE,
             "-o",
             "name",
             &selector,

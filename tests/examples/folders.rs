@@ -2,7 +2,7 @@
 //! webhook admits objects before the objects that they refer to exist. The user has only the role `ichor-admin`.
 
 use crate::common::{ichor, world};
-use crate::ground::{NAMESPACE, examples, is_request};
+use crate::examples::ground::{NAMESPACE, examples, is_request};
 use anyhow::{Context, Result, ensure};
 use ichor_crds::conditions::{cluster, reclaim};
 use ichor_ground::kubectl::CommandOutput;

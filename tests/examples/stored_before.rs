@@ -2,7 +2,7 @@
 //! never removed, and rules apply only to changes.
 
 use crate::common::ichor;
-use crate::ground::{Ground, NAMESPACE, example, folder};
+use crate::examples::ground::{Ground, NAMESPACE, example, folder};
 use anyhow::{Context, Result, ensure};
 use ichor_crds::{MachineReclaim, TalosCluster, TalosMachine};
 use ichor_ground::controller::{free_address, install};

@@ -1,7 +1,7 @@
 //! [one-bundle-per-cluster] [one-actor-per-machine]: two replicas may admit objects at the same moment that contradict each other. The
 //! controller lets only one of them act, and the other one reports a conflict.
 
-use crate::{LONG_LEASES, exclude_from_webhooks, has_reason, replicas};
+use crate::leadership::{LONG_LEASES, exclude_from_webhooks, has_reason, replicas};
 use anyhow::{Context, Result, ensure};
 use ichor_crds::conditions::{READY, cluster, reclaim};
 use ichor_crds::{ReclaimPhase, TalosCluster};

@@ -1,7 +1,7 @@
 //! [fenced-by-lease] (cilium#42920, kyverno#14984): if the leader cannot renew its lease, it sends no call to a node after the deadline,
 //! and the process ends.
 
-use crate::replicas;
+use crate::leadership::replicas;
 use anyhow::{Context, Result, ensure};
 use ichor::runtime::clock;
 use ichor_crds::ReclaimPhase;

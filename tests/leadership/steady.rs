@@ -1,7 +1,7 @@
 //! [steady-state-writes-nothing] (kube#354): nothing is written in a steady state. [isolate-undecodable-objects] (kube#774,
 //! linkerd2#14844): an object that cannot be decoded does not affect others.
 
-use crate::{LONG_LEASES, discover, replicas};
+use crate::leadership::{LONG_LEASES, discover, replicas};
 use anyhow::{Result, ensure};
 use ichor::runtime::clock;
 use ichor_crds::ReclaimPhase;
@@ -33,7 +33,9 @@ async fn waiting(
     }
     let what = format!("{short} to be at {reason}");
     request
-        .until(&what, |status| crate::has_reason(status, reason))
+        .until(&what, |status| {
+            crate::leadership::has_reason(status, reason)
+        })
         .await?;
     Ok(request)
 }
@@ -73,7 +75,7 @@ async fn only_the_lease_is_written_in_a_steady_state() -> Result<()> {
     away.power_off();
     overdue
         .until("the condition Overdue", |status| {
-            crate::has_reason(status, reason::OVERDUE)
+            crate::leadership::has_reason(status, reason::OVERDUE)
         })
         .await?;
     // A request that waits for a Kubernetes API ends when it is overdue, so the time is extended from here on.
@@ -197,7 +199,7 @@ async fn widen(kubectl: &Kubectl) -> Result<Vec<(&'static str, Value)>> {
         before.push((kind, schema));
         replace_schema(kubectl, kind, &anything).await?;
     }
-    crate::exclude_from_webhooks(kubectl, true).await?;
+    crate::leadership::exclude_from_webhooks(kubectl, true).await?;
     Ok(before)
 }
 
@@ -206,7 +208,7 @@ async fn narrow(kubectl: &Kubectl, before: &[(&str, Value)]) -> Result<()> {
     for (kind, schema) in before {
         replace_schema(kubectl, kind, schema).await?;
     }
-    crate::exclude_from_webhooks(kubectl, false).await
+    crate::leadership::exclude_from_webhooks(kubectl, false).await
 }
 
 async fn replace_schema(kubectl: &Kubectl, kind: &str, schema: &Value) -> Result<()> {

@@ -1,6 +1,6 @@
 //! Tests that only the leader acts, and that a new leader continues from the stored state.
 
-use crate::{discover, replicas};
+use crate::leadership::{discover, replicas};
 use anyhow::{Context, Result, ensure};
 use ichor_crds::ReclaimPhase;
 use ichor_crds::conditions::machine::CLUSTER_TRANSITIONING;
@@ -174,7 +174,7 @@ async fn the_lock_is_held_after_its_request_is_deleted() -> Result<()> {
         leader.leads().await?;
         second
             .until("the condition that a control plane is leaving", |status| {
-                crate::has_reason(status, CLUSTER_TRANSITIONING)
+                crate::leadership::has_reason(status, CLUSTER_TRANSITIONING)
             })
             .await?;
         second.reaches(ReclaimPhase::Done).await?;

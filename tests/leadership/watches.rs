@@ -1,7 +1,7 @@
 //! [read-every-page] [recover-watches] (kube#1524, #1882): lists with many pages are complete, and the controller recovers from broken and
 //! expired watches.
 
-use crate::{LONG_LEASES, replicas};
+use crate::leadership::{LONG_LEASES, replicas};
 use anyhow::{Result, ensure};
 use futures::{StreamExt, TryStreamExt};
 use ichor_crds::{ReclaimPhase, TalosCluster};
@@ -85,7 +85,7 @@ async fn a_list_of_1200_objects_is_complete() -> Result<()> {
     const COUNT: usize = 1200;
     let replicas = replicas(&[&LONG_LEASES[..], &[("--recheck-interval", "1h")]].concat()).await?;
     let clusters: Api<TalosCluster> = Api::namespaced(replicas.plane.client().await?, NAMESPACE);
-    crate::exclude_from_webhooks(&replicas.plane.kubectl(), true).await?;
+    crate::leadership::exclude_from_webhooks(&replicas.plane.kubectl(), true).await?;
     let store = |number: usize| {
         let clusters = clusters.clone();
         async move {
@@ -129,7 +129,7 @@ async fn a_list_of_1200_objects_is_complete() -> Result<()> {
         Ok(clusters.list(&many).await?.items.is_empty().then_some(()))
     })
     .await?;
-    crate::exclude_from_webhooks(&replicas.plane.kubectl(), false).await
+    crate::leadership::exclude_from_webhooks(&replicas.plane.kubectl(), false).await
 }
 
 /// [read-live-before-acting] (CACPPT e0041f6, k0smotron#1535, omni 5c67c7c9): the caches are five seconds behind. A machine that was just
@@ -155,7 +155,7 @@ async fn decisions_do_not_rely_on_an_outdated_cache() -> Result<()> {
     leader.cut();
     // During a reclaim, admission refuses the approval. It is stored without the webhook.
     let kubectl = replicas.plane.kubectl();
-    crate::exclude_from_webhooks(&kubectl, true).await?;
+    crate::leadership::exclude_from_webhooks(&kubectl, true).await?;
     eventually("the approval to be stored", async || {
         cluster
             .approve_without_webhook("orphan-2", "worker")
@@ -163,7 +163,7 @@ async fn decisions_do_not_rely_on_an_outdated_cache() -> Result<()> {
             .map(Some)
     })
     .await?;
-    crate::exclude_from_webhooks(&kubectl, false).await?;
+    crate::leadership::exclude_from_webhooks(&kubectl, false).await?;
     kept.confirm(two.uuid()).await?;
     wiped.confirm(one.uuid()).await?;
     let refused = kept.reaches(ReclaimPhase::Refused).await?;

@@ -1,6 +1,6 @@
 //! Clients that attack the webhook and the admin port, and a managed API server with endless responses.
 
-use crate::probe::{cluster, post, review};
+use crate::limits::probe::{cluster, post, review};
 use anyhow::{Context, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use http_body_util::Empty;

@@ -1,7 +1,7 @@
 //! Tests for following a machine to a new address.
 
-use crate::twin::discover;
-use crate::{NewCluster, ground, machine, set_paused};
+use crate::machines::twin::discover;
+use crate::machines::{NewCluster, ground, machine, set_paused};
 use anyhow::{Result, ensure};
 use ichor_crds::conditions::machine::{CONVERGED, IDENTITY_MISMATCH};
 use ichor_ground::{ensure_eq, eventually};

@@ -3,7 +3,8 @@
 
 use super::reasons::{NAME, PATCH, create, edit, objects, start, wait_for_readings};
 use super::{has, is_tainted, registered_in, set_spec};
-use crate::{NewCluster, common, machine};
+use crate::common;
+use crate::machines::{NewCluster, machine};
 use anyhow::{Result, ensure};
 use ichor_core::configuration::hash;
 use ichor_crds::conditions::VERSIONS_DIFFER;

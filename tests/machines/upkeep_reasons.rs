@@ -1,7 +1,8 @@
 //! Tests which failures end by themselves, and which need a person (record 0060).
 
 use super::has;
-use crate::{NewCluster, common, ground, machine};
+use crate::common;
+use crate::machines::{NewCluster, ground, machine};
 use anyhow::{Context as _, Result, ensure};
 use ichor_crds::conditions::machine::{
     APPLY_FAILED, CLUSTER_LOCK_HELD, CLUSTER_NOT_FOUND, CLUSTER_TRANSITIONING, CONFIG_DIFF_FAILED,

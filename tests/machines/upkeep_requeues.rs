@@ -2,7 +2,8 @@
 
 use super::reasons::{NAME, create, objects, start};
 use super::set_spec;
-use crate::{NewCluster, common};
+use crate::common;
+use crate::machines::NewCluster;
 use anyhow::{Result, ensure};
 use ichor_core::configuration::hash;
 use ichor_crds::conditions::machine::{

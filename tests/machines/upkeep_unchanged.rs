@@ -1,6 +1,6 @@
 //! Tests that a machine keeps running as it is if its status is lost, or if it cannot be drained.
 
-use crate::{NewCluster, ground, set_status};
+use crate::machines::{NewCluster, ground, set_status};
 use anyhow::{Context as _, Result, ensure};
 use ichor_crds::conditions::machine::{CONVERGED, DRAIN_BLOCKED};
 use ichor_ground::{ensure_eq, eventually};

@@ -1,6 +1,7 @@
 //! Tests the shutdown of a cluster whose worker cannot be drained. It needs a controller with a short time limit for workers.
 
-use crate::{Target, common, failure, phase};
+use crate::common;
+use crate::operations::{Target, failure, phase};
 use anyhow::{Result, ensure};
 use ichor_crds::{OperationPhase, TalosOperation};
 use ichor_ground::controller::NAMESPACE;

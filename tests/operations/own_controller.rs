@@ -1,6 +1,7 @@
 //! Tests that hold the requests of a controller or kill it, so each of them needs its own one.
 
-use crate::{Target, common, condition, failure, phase};
+use crate::common;
+use crate::operations::{Target, condition, failure, phase};
 use anyhow::{Context as _, Result, bail, ensure};
 use ichor_core::operations::{Entry, Snapshot, entry};
 use ichor_crds::conditions::machine::CLUSTER_SHUTTING_DOWN;

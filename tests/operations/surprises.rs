@@ -1,6 +1,6 @@
 //! Tests operations on machines that are not as their objects say.
 
-use crate::{Target, condition, failure, phase};
+use crate::operations::{Target, condition, failure, phase};
 use anyhow::{Result, ensure};
 use ichor_crds::conditions::WAITING;
 use ichor_crds::conditions::operation::COPIED;

@@ -1,7 +1,7 @@
 //! [trust-before-serving] (cert-controller#342, #305; gatekeeper#462): tests rotations with a wall clock that the test changes, because the
 //! processes have no setting for it.
 
-use crate::fleet::{Fleet, Replica, first, is_signed_by};
+use crate::rotation::fleet::{Fleet, Replica, first, is_signed_by};
 use anyhow::{Result, ensure};
 use ichor_certs::keys;
 use ichor_ground::handshake::{TlsSettings, connect};

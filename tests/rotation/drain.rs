@@ -1,8 +1,8 @@
 //! Tests the shutdown of a replica: it reports that it is not ready, and serves until the API servers know. Then it closes each connection
 //! after answering its requests.
 
-use crate::fleet::{Fleet, Replica};
-use crate::load::{Load, Rates, request};
+use crate::rotation::fleet::{Fleet, Replica};
+use crate::rotation::load::{Load, Rates, request};
 use anyhow::{Result, ensure};
 use ichor_ground::handshake::{TlsSettings, connect};
 use ichor_ground::{ClusterSetup, GroundCluster, eventually};

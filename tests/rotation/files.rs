@@ -1,8 +1,8 @@
 //! Certificates in mounted files (`--tls-cert-file`, `--tls-key-file`, `--client-ca-file`). They change like those of a kubelet: it creates
 //! a new folder and replaces one symbolic link.
 
-use crate::fleet::{Fleet, first};
-use crate::load::request;
+use crate::rotation::fleet::{Fleet, first};
+use crate::rotation::load::request;
 use anyhow::{Result, ensure};
 use ichor_certs::serving::{Injected, Lifetimes, ServingSecret, Step, Wanted, carry_out};
 use ichor_crds::MachineReclaim;
@@ -103,7 +103,7 @@ async fn mounted_certificates_are_served_and_reloaded() -> Result<()> {
         .with("--tls-cert-file", &mount.path("tls.crt"))
         .with("--tls-key-file", &mount.path("tls.key"));
     let mut replica = fleet.spawn().await?;
-    let unready = async |replica: &crate::fleet::Replica, text: &str| {
+    let unready = async |replica: &crate::rotation::fleet::Replica, text: &str| {
         eventually(text, async || {
             let (code, why) = replica.controller.get("/readyz").await?;
             Ok((code == 503 && why.contains(text)).then_some(()))
@@ -114,7 +114,7 @@ async fn mounted_certificates_are_served_and_reloaded() -> Result<()> {
     let pair = Pair::new()?;
     mount.write(&[("tls.crt", &pair.crt()), ("tls.key", &pair.key())])?;
     unready(&replica, "does not verify").await?;
-    crate::secret::inject(&fleet, &pair.0.ca_bundle()).await?;
+    crate::rotation::secret::inject(&fleet, &pair.0.ca_bundle()).await?;
     replica.controller.ready().await?;
     ensure!(
         fleet.stored("tls.crt").await?.is_empty(),
@@ -161,9 +161,9 @@ async fn mounted_certificates_are_served_and_reloaded() -> Result<()> {
 
     // The injector of cert-manager adds the new CA to the old one or replaces it.
     let both = [next.0.ca_bundle(), old].concat();
-    crate::secret::inject(&fleet, &both).await?;
+    crate::rotation::secret::inject(&fleet, &both).await?;
     serves(&next, both).await?;
-    crate::secret::inject(&fleet, &next.0.ca_bundle()).await?;
+    crate::rotation::secret::inject(&fleet, &next.0.ca_bundle()).await?;
     replica.controller.ready().await?;
     ensure!(replica.controller.ended()?.is_none());
     Ok(())
@@ -250,7 +250,7 @@ async fn only_the_client_certificate_of_the_api_server_is_accepted() -> Result<(
 }
 
 /// Returns whether a client gets a response. In TLS 1.3, the client learns only after its part of the handshake that it was rejected.
-async fn is_answered(replica: &crate::fleet::Replica, tls: &TlsSettings) -> bool {
+async fn is_answered(replica: &crate::rotation::fleet::Replica, tls: &TlsSettings) -> bool {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let Ok((mut stream, _)) = connect(replica.webhook, tls, "http/1.1").await else {
         return false;

@@ -1,8 +1,8 @@
 //! Constant load during certificate rotations: reviews that are sent directly to the webhooks of all replicas, on new and old connections,
 //! and dry runs through the API server, which reuses its connections. Every failure is recorded.
 
-use crate::client::Connection;
-use crate::fleet::{Fleet, bundle};
+use crate::rotation::client::Connection;
+use crate::rotation::fleet::{Fleet, bundle};
 use anyhow::{Context, Result, ensure};
 use hyper::body::Bytes;
 use ichor_crds::MachineReclaim;

@@ -1,7 +1,7 @@
 //! [rotate-without-loss] (brupop#280, cert-manager#1340, gatekeeper#1045): certificates rotate under load, and no request fails.
 
-use crate::fleet::{Fleet, Replica, first, is_signed_by};
-use crate::load::{Load, Rates, request};
+use crate::rotation::fleet::{Fleet, Replica, first, is_signed_by};
+use crate::rotation::load::{Load, Rates, request};
 use anyhow::{Context, Result, ensure};
 use ichor_certs::keys;
 use ichor_ground::controller::FAST_ROTATION;

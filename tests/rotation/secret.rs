@@ -1,7 +1,7 @@
 //! [stay-up-when-unready] (tuppr#93, #95): if the Secret or a webhook configuration is deleted or invalid, the process keeps running. It is
 //! not ready while its certificate does not verify, and becomes ready again without help.
 
-use crate::fleet::{Fleet, Replica, SECRET, first};
+use crate::rotation::fleet::{Fleet, Replica, SECRET, first};
 use anyhow::{Result, ensure};
 use ichor_certs::keys;
 use ichor_certs::serving::{Injected, Lifetimes, Step, Wanted, carry_out};

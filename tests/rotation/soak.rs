@@ -1,7 +1,7 @@
 //! `make soak`: constant load while certificates rotate every few seconds. Memory and open file descriptors must not grow.
 
-use crate::fleet::{Fleet, Replica};
-use crate::load::{Load, Rates, request};
+use crate::rotation::fleet::{Fleet, Replica};
+use crate::rotation::load::{Load, Rates, request};
 use anyhow::{Context, Result, ensure};
 use ichor_ground::controller::FAST_ROTATION;
 use ichor_ground::{ClusterSetup, GroundCluster};

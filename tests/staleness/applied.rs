@@ -1,8 +1,8 @@
 //! A file with a cluster, its patches and ten machines is applied through two replicas behind one Service. Two of the machines are
 //! duplicates.
 
-use crate::objects::{Pair, cluster, list, machine, patch, same, same_board};
-use crate::{Ground, in_conflict};
+use crate::staleness::objects::{Pair, cluster, list, machine, patch, same, same_board};
+use crate::staleness::{Ground, in_conflict};
 use anyhow::{Context, Result, ensure};
 use ichor_ground::Kubectl;
 use ichor_ground::controller::NAMESPACE;

@@ -1,7 +1,7 @@
 //! The second replica receives no events, but still uses its stores.
 
-use crate::objects::{Pair, ambiguous, cluster, known, list, machine, reclaim};
-use crate::{Ground, in_conflict};
+use crate::staleness::objects::{Pair, ambiguous, cluster, known, list, machine, reclaim};
+use crate::staleness::{Ground, in_conflict};
 use anyhow::{Context, Result, ensure};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{ClusterSetup, Request, eventually};

@@ -1,8 +1,8 @@
 //! Outages that last as long as `--cache-timeout`. The first replica admits some objects. Then the second one, which may not have received
 //! their events, must refuse objects that contradict them.
 
-use crate::objects::{Pair, known, list, pairs};
-use crate::{Ground, watches_all};
+use crate::staleness::objects::{Pair, known, list, pairs};
+use crate::staleness::{Ground, watches_all};
 use anyhow::{Result, ensure};
 use ichor_ground::Replica;
 use ichor_ground::controller::signal;

@@ -1,5 +1,4 @@
 //! Helpers for the tests of this crate.
-#![allow(dead_code, reason = "each test binary uses its part")]
 
 use base64::Engine;
 use jiff::Timestamp;

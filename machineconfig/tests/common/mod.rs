@@ -1,11 +1,10 @@
 //! Inputs for the tests of rendered configurations.
 
 #![allow(
-    dead_code,
     clippy::needless_pass_by_value,
     clippy::unwrap_used,
     clippy::panic,
-    reason = "every test uses a part of this, and lints treat test helpers as product code"
+    reason = "lints treat test helpers as product code"
 )]
 
 use ichor_crds::{TalosCluster, TalosMachineSpec, UserVolume};

@@ -1,5 +1,4 @@
 //! Simulated nodes and a dialer for them.
-#![allow(dead_code, reason = "each test binary uses its part")]
 
 use ichor_certs::{CertificateAuthority, Role as ClientRole, SecretsBundle, mint};
 use ichor_simulator::pki::ClientOptions;

@@ -6,8 +6,8 @@ mod metrics;
 mod silent;
 mod traces;
 
-use crate::collector::Collector;
 use crate::common;
+use crate::common::collector::Collector;
 use anyhow::{Context, Result};
 use ichor_crds::REQUEST_ID;
 use ichor_ground::{ClusterSetup, Controller, GroundCluster, Request, World, eventually, promptly};

@@ -1,6 +1,6 @@
 //! A test case for one rule.
 
-use crate::ground::{Ground, example};
+use crate::examples::ground::{Ground, example};
 use anyhow::{Context, Result, bail};
 use kube::api::{DynamicObject, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};

@@ -10,7 +10,7 @@ mod patch;
 mod reclaim;
 mod storage;
 
-use crate::ground::Ground;
+use crate::examples::ground::Ground;
 use anyhow::{Result, ensure};
 use case::{Case, Rule};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{

@@ -1,13 +1,11 @@
 //! Tests how a running machine changes its configuration, and when it reboots.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
-mod support;
-
 use std::net::IpAddr;
 
+use crate::support::{admin, call, eventually};
 use prost::Message;
 use serde_json::{Value, json};
-use support::{admin, call, eventually};
 
 use ichor_simulator::proto::machine::apply_configuration_request::Mode;
 use ichor_simulator::proto::{cosi, machine, specs};

@@ -1,13 +1,12 @@
 //! Tests complete operations over real connections: TLS, roles, apply, reset, faults and IPv6.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
-mod support;
-
+use crate::support;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use crate::support::{Caller, Client, TIMEOUT, admin, call, caller, eventually, socket};
 use prost::Message;
-use support::{Caller, Client, TIMEOUT, admin, call, caller, eventually, socket};
 
 use ichor_simulator::pki::{ClientOptions, Usage};
 use ichor_simulator::proto::{cosi, machine, specs};

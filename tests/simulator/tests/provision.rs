@@ -1,9 +1,7 @@
 //! Tests the way of a machine from maintenance mode to a member of a cluster.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
-mod support;
-
-use support::{Caller, Outcome, admin, call, eventually};
+use crate::support::{Caller, Outcome, admin, call, eventually};
 
 use ichor_simulator::proto::machine;
 use ichor_simulator::{

@@ -4,8 +4,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
-use crate::compare::{Answer, differences};
-use crate::record::{Call, Line, read};
+use crate::replay::compare::{Answer, differences};
+use crate::replay::record::{Call, Line, read};
 
 /// Returns the recorded response as the simulator's response.
 fn echo(call: &Call) -> Answer {

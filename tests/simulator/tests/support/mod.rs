@@ -1,5 +1,5 @@
 //! A minimal gRPC client with TLS, so that the tests see exactly what is sent.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, dead_code)]
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,9 +1,6 @@
 //! Tests the command line on a terminal (record 0136, "UI API, UI, CLI"): the program runs with a kubeconfig and standard input, a real API
 //! server and simulated nodes.
 
-#[path = "../common/mod.rs"]
-mod common;
-
 mod clusters;
 mod config;
 mod documentation;

@@ -6,8 +6,6 @@
 
 mod client;
 mod clock;
-#[path = "../common/mod.rs"]
-mod common;
 mod drain;
 mod files;
 mod fleet;

@@ -1,11 +1,10 @@
 //! Tests operations that stop or remove machines (records 0067 and 0095).
 
 mod budget;
-#[path = "../common/mod.rs"]
-mod common;
 mod own_controller;
 mod surprises;
 
+use crate::common;
 use anyhow::{Context as _, Result, ensure};
 use ichor_crds::conditions::machine::{CLUSTER_SHUTTING_DOWN, CLUSTER_TRANSITIONING};
 use ichor_crds::conditions::{SHUTDOWN, WAITING};

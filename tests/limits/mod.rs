@@ -247,6 +247,7 @@ fn raise_descriptors() -> Result<()> {
 static ALONE: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the release build and an idle machine: make limits"]
 async fn expensive_and_large_reviews() -> Result<()> {
     let _alone = ALONE.lock().await;
     let mut target = Target::start("reviews", 1_024).await?;
@@ -294,6 +295,7 @@ async fn expensive_and_large_reviews() -> Result<()> {
 
 /// Small reviews for which the controller lists 1,000 machines.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the release build and an idle machine: make limits"]
 async fn reviews_that_list_a_large_cluster() -> Result<()> {
     let _alone = ALONE.lock().await;
     let mut target = Target::start("machines", 1_024).await?;
@@ -309,6 +311,7 @@ async fn reviews_that_list_a_large_cluster() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the release build and an idle machine: make limits"]
 async fn half_sent_requests_on_the_admin_port() -> Result<()> {
     let _alone = ALONE.lock().await;
     raise_descriptors()?;
@@ -326,6 +329,7 @@ async fn half_sent_requests_on_the_admin_port() -> Result<()> {
 
 /// Rustls keeps what it has received of a ClientHello.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the release build and an idle machine: make limits"]
 async fn half_sent_handshakes() -> Result<()> {
     let _alone = ALONE.lock().await;
     raise_descriptors()?;
@@ -341,6 +345,7 @@ async fn half_sent_handshakes() -> Result<()> {
 
 /// One client has more connections than the webhook accepts by default. They answer pings and send nothing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the release build and an idle machine: make limits"]
 async fn idle_connections_of_one_client() -> Result<()> {
     const CONNECTIONS: u16 = 5_000;
     let _alone = ALONE.lock().await;
@@ -362,6 +367,7 @@ async fn idle_connections_of_one_client() -> Result<()> {
 
 /// Ten machines with known credentials, which the controller dials repeatedly.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the release build and an idle machine: make limits"]
 async fn endless_responses_of_nodes() -> Result<()> {
     let _alone = ALONE.lock().await;
     let mut target = Target::start("nodes", 1_024).await?;
@@ -443,6 +449,7 @@ async fn endless_responses_of_nodes() -> Result<()> {
 
 /// Ten machines that are in maintenance mode after a reset, where the controller accepts any certificate.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the release build and an idle machine: make limits"]
 async fn endless_responses_of_machines_in_maintenance_mode() -> Result<()> {
     let _alone = ALONE.lock().await;
     let mut target = Target::start("maintenance", 1_024).await?;
@@ -497,6 +504,7 @@ async fn endless_responses_of_machines_in_maintenance_mode() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the release build and an idle machine: make limits"]
 async fn endless_responses_of_a_managed_api_server() -> Result<()> {
     let _alone = ALONE.lock().await;
     let mut target = Target::start("managed", 1_024).await?;

@@ -4,15 +4,13 @@
 //! [dead-task-ends-process] is tested in `src/runtime/supervisor.rs` and `src/controller/workers.rs`, because no external request ends a
 //! task.
 
-#[path = "../common/mod.rs"]
-mod common;
-
 mod conflict;
 mod lease;
 mod steady;
 mod takeover;
 mod watches;
 
+use crate::common;
 use anyhow::{Result, ensure};
 use ichor_ground::cluster::WITHOUT_WEBHOOK;
 use ichor_ground::controller::NAMESPACE;

@@ -4,11 +4,6 @@
 //! An error names its step. Checks that are not possible on a cluster are printed. After a failure, the cluster is left unchanged for
 //! inspection.
 
-#[path = "../common/mod.rs"]
-mod common;
-#[path = "../admission/rules/mod.rs"]
-mod rules;
-
 mod admission;
 mod cluster;
 mod crds;

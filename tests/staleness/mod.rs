@@ -3,14 +3,12 @@
 //!
 //! `ICHOR_APPLY_ROUNDS` sets how often the test `applied` applies its file.
 
-#[path = "../common/mod.rs"]
-mod common;
-
 mod applied;
 mod held_back;
 mod objects;
 mod outages;
 
+use crate::common;
 use anyhow::{Context, Result};
 use ichor_crds::{GROUP, VERSION};
 use ichor_ground::controller::NAMESPACE;

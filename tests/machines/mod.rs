@@ -1,12 +1,11 @@
 //! Tests the way of machines from maintenance mode into a new cluster, and how they are kept there.
 
-#[path = "../common/mod.rs"]
-mod common;
 mod secrets;
 mod storages;
 mod twin;
 mod upkeep;
 
+use crate::common;
 use anyhow::{Context as _, Result, bail, ensure};
 use ichor_crds::conditions::machine::{EXISTING_CLUSTER, JOINING, MAINTENANCE_CERTIFICATE_CHANGED};
 use ichor_crds::conditions::{BOOTSTRAP_LOST, READY};

@@ -1,9 +1,6 @@
 //! Tests the examples in `manifests/examples` and the rules of the CRDs on a real API server, with and without the webhook
 //! [rules-hold-without-webhook] [apply-both-ways].
 
-#[path = "../common/mod.rs"]
-mod common;
-
 mod admitted;
 mod applied;
 mod folders;

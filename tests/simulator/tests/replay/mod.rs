@@ -2,9 +2,6 @@
 //! `reasons.rs`.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
-#[path = "../support/mod.rs"]
-mod support;
-
 mod callers;
 mod compare;
 mod compare_tests;

@@ -2,11 +2,10 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 mod drain;
-#[path = "../support/mod.rs"]
-mod support;
 
+use crate::support;
+use crate::support::{Client, TIMEOUT, admin, call, eventually, socket};
 use prost::Message;
-use support::{Client, TIMEOUT, admin, call, eventually, socket};
 
 use ichor_simulator::proto::machine;
 use ichor_simulator::{

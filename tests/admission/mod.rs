@@ -3,9 +3,6 @@
 //! Most rules exist three times: as CEL in the CRD, in a policy, and in the webhook. Most tests here remove the first two, to test the
 //! webhook. The tests in `all_layers` keep all three.
 
-#[path = "../common/mod.rs"]
-mod common;
-
 mod all_layers;
 mod caller;
 mod copies;
@@ -15,6 +12,6 @@ mod immutable;
 mod kinds;
 mod operator;
 mod policies_and_warnings;
-mod rules;
+pub mod rules;
 mod texts;
 mod webhook_only;

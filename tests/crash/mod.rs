@@ -9,8 +9,6 @@
 //! points. Any other value selects the points whose description contains it, such as `Discovery`. Separate several texts with `|`.
 //! `ICHOR_CRASH_PROGRAM` is the path of another build of Ichor, and `ICHOR_CRASH_RUNNERS` the number of control planes.
 
-#[path = "../common/mod.rs"]
-mod common;
 mod interruption;
 mod new_machine;
 mod objects;
@@ -20,6 +18,7 @@ mod reclaim;
 mod upkeep;
 mod work;
 
+use crate::common;
 use anyhow::{Result, bail, ensure};
 use futures::future::try_join_all;
 use ichor_crds::OperationKind;

@@ -1,0 +1,8 @@
+//! The integration tests of this crate. They are one program, which is linked once.
+
+mod bundle;
+mod common;
+mod create;
+mod garbage;
+mod mint;
+mod serving;

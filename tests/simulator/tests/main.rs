@@ -1,0 +1,8 @@
+//! The integration tests of this crate. They are one program, which is linked once.
+
+mod configuration;
+mod engine;
+mod power;
+mod provision;
+mod replay;
+mod support;
