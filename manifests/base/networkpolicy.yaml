@@ -12,7 +12,7 @@ spec:
   policyTypes: [Ingress, Egress]
   ingress:
   - ports:
-    - {port: webhook, protocol: TCP} # the API servers; docs/install.md has a patch to restrict their addresses
+    - {port: webhook, protocol: TCP} # the API servers; docs/guides/restrict-webhook.md has a patch to restrict their addresses
   - ports:
     - {port: admin, protocol: TCP} # probes and metrics
   egress:

@@ -22,11 +22,11 @@ tracing:
   # OpenTelemetry collector (gRPC), such as http://otel-collector.monitoring:4317. Its port must be in
   # networkPolicy.egressPorts. If empty, traces are disabled.
   endpoint: ""
-# Additional flags of `ichor controller` (docs/cli.md), such as --reclaim-history=30d. Flags that the chart sets are not
+# Additional flags of `ichor controller` (docs/reference/cli.md), such as --reclaim-history=30d. Flags that the chart sets are not
 # allowed.
 extraArgs: []
 # Additional environment variables, as in a Pod (name with value or valueFrom), such as OTEL_TRACES_SAMPLER
-# (docs/operations.md). Variables that the chart sets are not allowed.
+# (docs/reference/runtime.md#traces). Variables that the chart sets are not allowed.
 extraEnv: []
 
 crds:
@@ -57,7 +57,7 @@ networkPolicy:
   # TCP ports that the controller may connect to: API servers (including the endpoints of the clusters) and machines.
   egressPorts: [443, 6443, 50000]
   # Address blocks from which the API servers reach the webhook, such as 10.5.0.2/32. All other addresses are then
-  # blocked. If empty, every Pod can connect. docs/install.md explains how to find the addresses.
+  # blocked. If empty, every Pod can connect. docs/guides/restrict-webhook.md explains how to find the addresses.
   apiServers: []
 
 # Resources for the Prometheus operator and Grafana's sidecar, with the labels that they select.

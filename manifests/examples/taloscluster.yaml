@@ -12,7 +12,7 @@ metadata:
   namespace: ichor-system
 spec:
   # A load balancer for the control planes, or a virtual IP address, which requires a TalosConfigPatch in a new cluster
-  # (docs/install.md).
+  # (docs/guides/create-cluster.md).
   endpoint: https://10.5.0.10:6443
   talosVersion: v1.13.5
   # Set from talosVersion on create. An upgrade of Talos does not change the rendered configuration; editing this field

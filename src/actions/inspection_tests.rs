@@ -15,7 +15,7 @@ fn volume_view(name: &str, size: Option<i64>, description: Option<&str>) -> Volu
     }
 }
 
-/// The orphan of docs/reclaim.md.
+/// The orphan of docs/guides/reclaim.md.
 pub fn orphan() -> ReclaimInspection {
     ReclaimInspection {
         identity: MachineIdentity {

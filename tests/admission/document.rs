@@ -1,4 +1,4 @@
-//! Tests every rule with kubectl against the webhook alone, and generates the table of `docs/admission.md`.
+//! Tests every rule with kubectl against the webhook alone, and generates the table of `docs/reference/admission.md`.
 
 use crate::admission::rules::{Attempt, Row, fixtures, table, try_all};
 use crate::admission::webhook_only::{refused, webhook_only};
@@ -14,18 +14,18 @@ async fn every_rule_accepts_and_refuses_its_examples() -> Result<()> {
     Ok(())
 }
 
-/// `docs/admission.md` is generated from the table. `ICHOR_GENERATE=1` writes it.
+/// `docs/reference/admission.md` is generated from the table. `ICHOR_GENERATE=1` writes it.
 #[test]
 fn the_document_matches_the_table() -> Result<()> {
-    let path = ichor_ground::paths::workspace().join("docs/admission.md");
+    let path = ichor_ground::paths::workspace().join("docs/reference/admission.md");
     let want = text();
     if std::env::var_os("ICHOR_GENERATE").is_some() {
         std::fs::write(&path, &want)?;
     }
-    let stored = std::fs::read_to_string(&path).context("docs/admission.md")?;
+    let stored = std::fs::read_to_string(&path).context("docs/reference/admission.md")?;
     ensure!(
         stored == want,
-        "docs/admission.md is not current: run ICHOR_GENERATE=1 cargo test --test admission the_document"
+        "docs/reference/admission.md is not current: run `make generate`"
     );
     Ok(())
 }
@@ -33,8 +33,7 @@ fn the_document_matches_the_table() -> Result<()> {
 const HEAD: &str = "# What admission accepts and refuses
 
 The rules of Ichor's webhook by kind, each with an accepted example, a rejected one and its message. A test runs every row with
-kubectl on a real API server (`tests/admission/rules`). This page is generated from the same table:
-`ICHOR_GENERATE=1 cargo test --test admission the_document`.
+kubectl on a real API server (`tests/admission/rules`). `make generate` writes this page from the same table.
 
 *create* means to create the example above the table, with the given change. The user *editor* may write every object of Ichor but has
 none of its verbs, *carol* has the role `ichor-operator`, *dave* has the role `ichor-approver`, and *bob* has every permission. If the CRD

@@ -1,4 +1,4 @@
-//! The lists of policies and warnings in `docs/admission.md`. Tests compare them with the manifests and the sources.
+//! The lists of policies and warnings in `docs/reference/admission.md`. Tests compare them with the manifests and the sources.
 
 use anyhow::{Context, Result, ensure};
 use std::collections::BTreeSet;

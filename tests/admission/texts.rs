@@ -9,7 +9,7 @@ use std::fs;
 #[test]
 fn messages_name_only_existing_commands() -> Result<()> {
     let root = ichor_ground::paths::workspace();
-    let reference = fs::read_to_string(root.join("docs/cli.md"))?;
+    let reference = fs::read_to_string(root.join("docs/reference/cli.md"))?;
     let headings: BTreeSet<&str> = reference
         .lines()
         .filter_map(|line| line.strip_prefix("## "))

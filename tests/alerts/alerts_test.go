@@ -279,11 +279,11 @@ func TestEveryReasonOfAMemberHasOneAlert(t *testing.T) {
 }
 
 func TestAlertsSayWhatToDo(t *testing.T) {
-	guide, commands := string(read(t, "docs/operations.md")), string(read(t, "docs/cli.md"))
+	guide, commands := string(read(t, "docs/guides/alerts.md")), string(read(t, "docs/reference/cli.md"))
 	command := regexp.MustCompile(`\bichor (?:cluster|machine|operation) [a-z]+`)
 	for name, rule := range alerts(t) {
 		if !strings.Contains(guide, "\n### "+name+"\n") {
-			t.Errorf("docs/operations.md has no section about %s", name)
+			t.Errorf("docs/guides/alerts.md has no section about %s", name)
 		}
 		description := rule.Annotations["description"]
 		if rule.Annotations["summary"] == "" || description == "" || rule.Labels["severity"] == "" {

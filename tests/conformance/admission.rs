@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 const ACCOUNT: &str = "system:serviceaccount:ichor-system:ichor-controller";
 const KIND: &str = "MachineReclaim";
 
-/// Tries every row of docs/admission.md with kubectl. If a CRD or a policy has the same rule, its message may come first.
+/// Tries every row of docs/reference/admission.md with kubectl. If a CRD or a policy has the same rule, its message may come first.
 pub async fn every_rule(ichor: &Release<'_>) -> Result<()> {
     for cluster in ["prod", "other"] {
         fixtures::add_cluster(ichor.kubectl(), cluster).await?;

@@ -29,7 +29,7 @@ pub struct ServiceAddress {
 }
 
 impl<'a> Release<'a> {
-    /// Installs the chart as docs/install.md describes, and waits until the webhook responds.
+    /// Installs the chart as docs/guides/install.md describes, and waits until the webhook responds.
     pub async fn install(cluster: &'a Cluster) -> Result<Self> {
         let pods = match cluster.ground {
             Some(_) => Some(Pods::new()?),

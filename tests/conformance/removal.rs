@@ -1,4 +1,4 @@
-//! Tests the uninstallation as docs/install.md describes it: the objects outlive the release. Then the namespace is deleted, and then the
+//! Tests the uninstallation as docs/guides/upgrade-ichor.md describes it: the objects outlive the release. Then the namespace is deleted, and then the
 //! CRDs.
 
 use crate::conformance::cluster::Cluster;

@@ -1,30 +1,54 @@
-//! Every test that the documents cite must exist, so that a renamed test is noticed. docs/operations.md must list exactly the existing
-//! metrics and alerts.
+//! Tests that the documents agree with the code. Every test that they cite must exist, so that a renamed test is noticed.
 
 mod cycles;
+mod links;
+mod objects;
+mod reference;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-/// Adds the sources in `folder` with one of the extensions, without build output.
-fn sources(folder: &Path, found: &mut Vec<PathBuf>) -> Result<()> {
+/// Adds the files in `folder`, without build output and hidden folders.
+fn files(folder: &Path, found: &mut Vec<PathBuf>) -> Result<()> {
     for entry in std::fs::read_dir(folder)? {
-        let path = entry?.path();
-        let name = path
-            .file_name()
-            .unwrap_or_default()
-            .to_string_lossy()
-            .into_owned();
-        if path.is_dir() {
-            if name != "target" && !name.starts_with('.') {
-                sources(&path, found)?;
-            }
-        } else if path.extension().is_some_and(|kind| kind == "rs") || name.ends_with("_test.go") {
-            found.push(path);
+        let entry = entry?;
+        let name = entry.file_name();
+        if !entry.file_type()?.is_dir() {
+            found.push(entry.path());
+        } else if name != "target" && !name.to_string_lossy().starts_with('.') {
+            files(&entry.path(), found)?;
         }
     }
     Ok(())
+}
+
+fn has_extension(file: &Path, extension: &str) -> bool {
+    file.extension().is_some_and(|found| found == extension)
+}
+
+/// Adds the Rust sources and the Go tests in `folder`.
+fn sources(folder: &Path, found: &mut Vec<PathBuf>) -> Result<()> {
+    let mut all = Vec::new();
+    files(folder, &mut all)?;
+    all.retain(|file| has_extension(file, "rs") || file.to_string_lossy().ends_with("_test.go"));
+    found.append(&mut all);
+    Ok(())
+}
+
+/// Returns README.md and all pages in the folder `docs`.
+pub fn pages() -> Result<Vec<PathBuf>> {
+    let root = ichor_ground::paths::workspace();
+    let mut pages = vec![root.join("README.md")];
+    files(&root.join("docs"), &mut pages)?;
+    pages.retain(|file| has_extension(file, "md"));
+    Ok(pages)
+}
+
+/// Reads a file of the repository.
+fn read(path: &str) -> Result<String> {
+    let file = ichor_ground::paths::workspace().join(path);
+    std::fs::read_to_string(file).with_context(|| format!("reading {path}"))
 }
 
 /// Returns the names of all Rust and Go tests.
@@ -69,7 +93,7 @@ fn is_name(word: &str) -> bool {
 #[test]
 fn every_row_of_records_and_security_cites_an_existing_test() -> Result<()> {
     let known = tests()?;
-    for (document, rows_at_least) in [("docs/records.md", 40), ("docs/security.md", 30)] {
+    for (document, rows_at_least) in [("docs/records.md", 40), ("docs/reference/security.md", 30)] {
         let text = std::fs::read_to_string(ichor_ground::paths::workspace().join(document))?;
         // Other tables have no column with tests.
         let tables = text.split("\n\n").filter(|block| {
@@ -122,9 +146,10 @@ fn between<'a>(text: &'a str, before: &str, after: char) -> BTreeSet<&'a str> {
 
 /// The types, labels and descriptions are compared with a running process in tests/controller/observability.
 #[test]
-fn operations_lists_exactly_the_existing_metrics_and_alerts() -> Result<()> {
+fn the_pages_list_exactly_the_existing_metrics_and_alerts() -> Result<()> {
     let root = ichor_ground::paths::workspace();
-    let operations = std::fs::read_to_string(root.join("docs/operations.md"))?;
+    let metrics = read("docs/reference/metrics.md")?;
+    let guide = read("docs/guides/alerts.md")?;
     let mut files = Vec::new();
     sources(&root.join("src"), &mut files)?;
     sources(&root.join("webhook/src"), &mut files)?;
@@ -136,13 +161,11 @@ fn operations_lists_exactly_the_existing_metrics_and_alerts() -> Result<()> {
             registered.extend(name.and_then(|rest| Some(rest.split_once('"')?.0.to_owned())));
         }
     }
-    let metrics = operations.split("## Metrics").nth(1).unwrap_or_default();
-    let metrics = metrics.split("## Alerts").next().unwrap_or_default();
     let suffix = |name: &str| {
         let base = name.strip_suffix("_total").or(name.strip_suffix("_info"));
         base.unwrap_or(name).to_owned()
     };
-    let documented = between(metrics, "\n| `", '`').into_iter().map(suffix);
+    let documented = between(&metrics, "\n| `", '`').into_iter().map(suffix);
     let documented: BTreeSet<String> = documented.collect();
     ensure!(registered.len() > 30, "only {registered:?} were found");
     let differ: Vec<_> = registered.symmetric_difference(&documented).collect();
@@ -154,7 +177,7 @@ fn operations_lists_exactly_the_existing_metrics_and_alerts() -> Result<()> {
     let rules = std::fs::read_to_string(root.join("manifests/monitoring/alerts.yaml"))?;
     let (alerts, remedies) = (
         between(&rules, "- alert: ", '\n'),
-        between(&operations, "\n### Ichor", '\n'),
+        between(&guide, "\n### Ichor", '\n'),
     );
     let remedies: BTreeSet<String> = remedies
         .into_iter()

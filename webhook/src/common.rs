@@ -111,7 +111,7 @@ pub(crate) fn cluster_missing<K: AdmissionKind>(snapshot: &Snapshot<K>) -> Optio
 }
 
 /// Warns that this version has no controller for the kind, so that nobody relies on backups that are not taken. Remove
-/// the warning when the kind gets a controller (a test of `docs/admission.md` checks the list), and the sentence in the
+/// the warning when the kind gets a controller (a test of `docs/reference/admission.md` checks the list), and the sentence in the
 /// description of its CRD.
 pub(crate) fn no_controller<K: AdmissionKind>(snapshot: &Snapshot<K>) -> Option<String> {
     snapshot.facts.spec()?;

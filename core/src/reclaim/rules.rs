@@ -347,7 +347,7 @@ fn no_member_of_etcd(case: &Case) -> Option<Verdict> {
 }
 
 /// A hint for managed clusters: Ichor finds their other control planes by their TalosMachines.
-const MISSING_MACHINES: &str = "Ichor can ask only control planes with an approved TalosMachine: create those that are missing (docs/install.md, \"Protect machines in use\")";
+const MISSING_MACHINES: &str = "Ichor can ask only control planes with an approved TalosMachine: create those that are missing (docs/guides/add-existing-cluster.md#protect-machines-in-use)";
 
 /// "a removal that would … remove the last control plane is refused unless --force and the typed cluster name".
 fn last_control_plane(case: &Case) -> Option<Verdict> {

@@ -1,4 +1,4 @@
-//! After one reclaim, all metrics are exposed, valid, and as docs/operations.md describes them.
+//! After one reclaim, all metrics are exposed, valid, and as docs/reference/metrics.md describes them.
 
 use super::exposition::{self, Metric};
 use super::observed;
@@ -6,9 +6,9 @@ use anyhow::{Context, Result, ensure};
 use ichor_ground::ensure_eq;
 use std::collections::BTreeMap;
 
-/// Returns the metrics in docs/operations.md.
+/// Returns the metrics in docs/reference/metrics.md.
 fn documented() -> Result<BTreeMap<String, Metric>> {
-    let file = ichor_ground::paths::workspace().join("docs/operations.md");
+    let file = ichor_ground::paths::workspace().join("docs/reference/metrics.md");
     let text = std::fs::read_to_string(file)?;
     let rows = text.lines().filter_map(|line| {
         let mut cells = line.strip_prefix("| `")?.split(" | ");

@@ -172,9 +172,9 @@ func TestNotesWarnIfEveryPodCanConnect(t *testing.T) {
 	}
 }
 
-// The patch in docs/install.md has the same effect as networkPolicy.apiServers.
+// The patch in docs/guides/restrict-webhook.md has the same effect as networkPolicy.apiServers.
 func TestAPIServersWithKustomize(t *testing.T) {
-	guide := string(file(t, "docs/install.md"))
+	guide := string(file(t, "docs/guides/restrict-webhook.md"))
 	patch := regexp.MustCompile(`(?s)- target: \{kind: NetworkPolicy, name: ichor-controller\}\n.*?\n\x60\x60\x60`).FindString(guide)
 	folder := filepath.Join(planetest.Root(), "target", "kustomize-guide")
 	if err := os.MkdirAll(folder, 0o700); err != nil {
@@ -194,7 +194,7 @@ func TestAPIServersWithKustomize(t *testing.T) {
 	}
 }
 
-// docs/install.md lists every value with its default.
+// docs/reference/chart-values.md lists every value with its default.
 func TestValuesAreDocumented(t *testing.T) {
 	var values map[string]any
 	if err := yaml.Unmarshal(file(t, "manifests/chart/values.yaml"), &values); err != nil {
@@ -218,12 +218,12 @@ func TestValuesAreDocumented(t *testing.T) {
 	walk("", values)
 	slices.Sort(want)
 	var found []string
-	for _, row := range regexp.MustCompile("(?m)^\\| (`[a-zA-Z._]+`) \\| ([^|]*?) \\| .+ \\|$").FindAllStringSubmatch(string(file(t, "docs/install.md")), -1) {
+	for _, row := range regexp.MustCompile("(?m)^\\| (`[a-zA-Z._]+`) \\| ([^|]*?) \\| .+ \\|$").FindAllStringSubmatch(string(file(t, "docs/reference/chart-values.md")), -1) {
 		found = append(found, row[1]+" | "+strings.Trim(row[2], "`"))
 	}
 	slices.Sort(found)
 	if !slices.Equal(want, found) {
-		t.Errorf("docs/install.md lists\n%s\nvalues.yaml has\n%s", strings.Join(found, "\n"), strings.Join(want, "\n"))
+		t.Errorf("docs/reference/chart-values.md lists\n%s\nvalues.yaml has\n%s", strings.Join(found, "\n"), strings.Join(want, "\n"))
 	}
 }
 
@@ -242,7 +242,7 @@ func TestVersions(t *testing.T) {
 
 // The program has every flag that the chart uses. Its reference is generated.
 func TestFlagsExist(t *testing.T) {
-	reference := string(file(t, "docs/cli.md"))
+	reference := string(file(t, "docs/reference/cli.md"))
 	all := rendered(t, "--set=certManager.enabled=true,clientCA.configMap=a,tracing.endpoint=http://a", "--show-only=templates/controller.yaml")
 	flags := regexp.MustCompile(`- "?(--[a-z-]+)=`).FindAllStringSubmatch(all, -1)
 	if len(flags) < 6 {
@@ -250,7 +250,7 @@ func TestFlagsExist(t *testing.T) {
 	}
 	for _, flag := range flags {
 		if !strings.Contains(reference, "      "+flag[1]+" <") {
-			t.Errorf("docs/cli.md does not contain %s", flag[1])
+			t.Errorf("docs/reference/cli.md does not contain %s", flag[1])
 		}
 	}
 }

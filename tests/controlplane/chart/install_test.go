@@ -26,7 +26,7 @@ func release(t *testing.T, plane *planetest.Plane, args ...string) string {
 	return out
 }
 
-// withNamespace returns the control plane with the namespace that docs/install.md creates before the installation.
+// withNamespace returns the control plane with the namespace that docs/guides/install.md creates before the installation.
 func withNamespace(t *testing.T) *planetest.Plane {
 	t.Helper()
 	plane := planetest.Shared(t)
@@ -125,7 +125,7 @@ func TestInstallUpgradeUninstall(t *testing.T) {
 	})
 	t.Run("the namespace can be deleted", func(t *testing.T) { gone(t, plane) })
 	t.Run("the CRDs can be deleted", func(t *testing.T) {
-		plane.Kubectl(t, "get", "ichor", "-A") // as docs/install.md describes for Kubernetes 1.37
+		plane.Kubectl(t, "get", "ichor", "-A") // as docs/guides/upgrade-ichor.md describes for Kubernetes 1.37
 		plane.Kubectl(t, "delete", "crd", "-l", "app.kubernetes.io/name=ichor", "--timeout=120s")
 	})
 }

@@ -2,7 +2,7 @@ package manifests
 
 import "testing"
 
-// Uninstalls Ichor as docs/install.md describes for kustomize, and in the wrong order, with the namespace before the webhook
+// Uninstalls Ichor as docs/guides/upgrade-ichor.md describes for kustomize, and in the wrong order, with the namespace before the webhook
 // configurations.
 func TestUninstallWithKustomize(t *testing.T) {
 	t.Parallel() // runs after all other tests, so that none of them has to install Ichor again

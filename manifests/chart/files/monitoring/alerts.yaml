@@ -1,4 +1,4 @@
-# Alerts that require a person. docs/operations.md has the remedies. The ServiceMonitor sets job="ichor".
+# Alerts that require a person. docs/guides/alerts.md has the remedies. The ServiceMonitor sets job="ichor".
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:

@@ -90,7 +90,7 @@ rules:
 # Full access to Ichor, which includes root access to the machines and the keys of the clusters: patches, install
 # images, destinations of backups, and bundles. Only this role contains "wipe", because reset, remove,
 # replaceControlPlane and etcdRestore affect machines in use. To grant only this verb, create a separate role
-# (docs/install.md).
+# (docs/guides/grant-access.md).
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
