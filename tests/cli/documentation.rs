@@ -54,7 +54,7 @@ async fn every_documented_command_is_valid() -> Result<()> {
     }
     ensure!(wrong.is_empty(), "{}", wrong.join("\n"));
     ensure!(
-        tried > 10,
+        tried > 50,
         "only {tried} commands were found in the documentation"
     );
     Ok(())
@@ -63,17 +63,9 @@ async fn every_documented_command_is_valid() -> Result<()> {
 /// Returns the commands `ichor …`, `kubectl ichor …` and `kubectl create machinereclaim …` in README.md and docs/. Placeholders in capitals
 /// are replaced with values.
 fn documented() -> Result<Vec<String>> {
-    let root = ichor_ground::paths::workspace();
-    let mut files = vec![root.join("README.md")];
-    for entry in std::fs::read_dir(root.join("docs"))? {
-        files.push(entry?.path());
-    }
     let mut commands = Vec::new();
-    for file in files
-        .iter()
-        .filter(|file| file.extension().is_some_and(|kind| kind == "md"))
-    {
-        let text = std::fs::read_to_string(file)?;
+    for file in crate::documents::pages()? {
+        let text = std::fs::read_to_string(&file)?;
         let quoted = text.split('`').skip(1).step_by(2).map(str::trim);
         let lines = text
             .lines()
@@ -109,6 +101,7 @@ fn filled_in(line: &str) -> String {
             .map(|word| match word.trim_matches(['"', ',', '.', ':', ';']) {
                 "ADDRESS" => "10.5.0.7",
                 "NAME" => "prod",
+                "UUID" => "4c4c4544-0042-3510-8052-b4c04f463133",
                 "DURATION" => "30m",
                 "FORMAT" => "json",
                 word => word,

@@ -1,10 +1,10 @@
-//! Applies the examples twice with the webhook. The second time changes nothing.
+//! Applies the examples twice with the webhook. The second time changes nothing. Then tries the manifests of the documentation.
 
 use crate::common::ichor;
 use crate::examples::folders::apply;
 use crate::examples::ground::{NAMESPACE, examples, is_request};
 use anyhow::{Result, ensure};
-use ichor_ground::{Controller, World};
+use ichor_ground::{Controller, Kubectl, World};
 use ichor_simulator::pki::Bundle;
 use serde_json::{Value, json};
 
@@ -39,6 +39,37 @@ async fn every_example_is_admitted_and_can_be_applied_again() -> Result<()> {
     ensure!(
         output.split_whitespace().eq(vec!["1"; objects.len()]),
         "something changed: {output}"
+    );
+    check_documentation(&admin).await
+}
+
+/// Sends the objects in the documentation, and its patches of cluster prod, as dry runs. They may refer to the examples.
+async fn check_documentation(admin: &Kubectl) -> Result<()> {
+    let (mut objects, mut patches) = (0, 0);
+    for page in crate::documents::pages()? {
+        let text = std::fs::read_to_string(&page)?;
+        let blocks = text.split("```yaml\n").skip(1);
+        let blocks = blocks.filter_map(|rest| rest.split("```").next());
+        for object in blocks.filter(|block| block.contains("apiVersion: ichor.maesh.dev/")) {
+            let create = ["create", "--dry-run=server", "-f", "-"];
+            let output = admin.pipe(&create, object).await?;
+            ensure!(output.ok, "{}: {}", page.display(), output.err);
+            objects += 1;
+        }
+        let lines = text.lines();
+        for line in lines.filter(|line| line.starts_with("kubectl patch taloscluster prod ")) {
+            let mut parts = line.split('\'');
+            let words = parts.next().unwrap_or_default().split_whitespace();
+            let args = words.skip(1).chain(parts.next());
+            let args: Vec<&str> = args.chain(["--dry-run=server"]).collect();
+            let output = admin.try_run(&args).await?;
+            ensure!(output.ok, "{}: {line}: {}", page.display(), output.err);
+            patches += 1;
+        }
+    }
+    ensure!(
+        objects > 3 && patches > 1,
+        "only {objects} objects and {patches} patches were found"
     );
     Ok(())
 }
