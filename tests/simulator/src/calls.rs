@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tonic::Code;
 
-use crate::lock;
+use crate::{Mode, lock};
 
 /// A received call and its result.
 #[derive(Clone, Debug, Serialize)]
@@ -32,6 +32,18 @@ impl Call {
     /// Returns the method without its service.
     pub fn name(&self) -> &str {
         self.method.rsplit('/').next().unwrap_or_default()
+    }
+
+    /// Returns the mode that an ApplyConfiguration requested, and `None` for other methods.
+    pub fn apply_mode(&self) -> Option<Mode> {
+        // Protobuf omits the value 0.
+        let mode = self.request["mode"].as_str().unwrap_or("REBOOT");
+        Mode::from_str_name(mode).filter(|_| self.name() == "ApplyConfiguration")
+    }
+
+    /// Returns whether the request is a dry run.
+    pub fn is_dry_run(&self) -> bool {
+        self.request["dry_run"] == true
     }
 }
 

@@ -195,7 +195,7 @@ impl Fleet {
             anyhow::bail!("the generated configuration has no v1alpha1 document");
         };
         node.change(|state| {
-            state.persistent = Some((*config).clone());
+            state.save(Some((*config).clone()));
             state.config = Some(*config);
         });
         let bootstrapped = self.cluster(name)?.spec.bootstrapped.unwrap_or(true);

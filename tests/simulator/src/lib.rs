@@ -57,6 +57,7 @@ pub use etcd::Member;
 pub use fleet::{Fleet, PORT};
 pub use node::{NodeHandle, Stage};
 pub use pki::{Bundle, Defect};
+pub use proto::machine::apply_configuration_request::Mode;
 pub use spec::{
     ClusterSpec, DataSpec, DiskSpec, FleetSpec, KubernetesNode, MirrorSpec, NodeSpec, Role,
     StartMode, Timings,

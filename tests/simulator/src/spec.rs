@@ -239,10 +239,14 @@ pub struct MirrorSpec {
 pub struct Timings {
     /// From the response of ApplyConfiguration in maintenance mode until the API stops.
     pub apply: u64,
+    /// From a change of the active configuration until the address and the firewall follow.
+    pub network: u64,
     /// Duration of the installation of Talos.
     pub install: u64,
     /// From power on or restart until the API starts.
     pub boot: u64,
+    /// Time for which a boot that cannot write its files waits before the machine reboots.
+    pub boot_pause: u64,
     /// From the start of the configured API until the container runtime is healthy. Bootstrap is accepted then.
     pub runtime: u64,
     /// From the start of the services until the machine has discovered the others of its cluster.
@@ -293,8 +297,10 @@ impl Default for Timings {
     fn default() -> Self {
         Self {
             apply: 60,
+            network: 100,
             install: 200,
             boot: 150,
+            boot_pause: 60_000,
             runtime: 100,
             discovery: 300,
             ready: 50,
@@ -326,8 +332,10 @@ impl Timings {
     pub fn real() -> Self {
         Self {
             apply: 250,
+            network: 250,
             install: 40_000,
             boot: 1600,
+            boot_pause: 2_100_000,
             runtime: 1000,
             discovery: 3000,
             ready: 3000,

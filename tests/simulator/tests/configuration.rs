@@ -11,12 +11,17 @@ use ichor_simulator::proto::machine::apply_configuration_request::Mode;
 use ichor_simulator::proto::{cosi, machine, specs};
 use ichor_simulator::{
     Action, ClusterSpec, Fault, Fleet, FleetSpec, NodeHandle, NodeSpec, Role, Stage, Subnet,
+    Timings,
 };
 
 const CONFIGS: &str = "MachineConfigs.config.talos.dev";
 
 /// Starts a worker whose control planes are elsewhere.
-async fn worker(version: &str) -> (Fleet, NodeHandle) {
+pub async fn worker(version: &str) -> (Fleet, NodeHandle) {
+    worker_with(version, Timings::default()).await
+}
+
+pub async fn worker_with(version: &str, timings: Timings) -> (Fleet, NodeHandle) {
     let address = Subnet::claim().unwrap().address(1).to_string();
     let worker = NodeSpec {
         talos_version: version.to_owned(),
@@ -28,6 +33,7 @@ async fn worker(version: &str) -> (Fleet, NodeHandle) {
             ..ClusterSpec::default()
         }],
         nodes: vec![worker],
+        timings,
         ..FleetSpec::default()
     });
     let fleet = fleet.await.unwrap();
@@ -36,14 +42,14 @@ async fn worker(version: &str) -> (Fleet, NodeHandle) {
 }
 
 /// Returns the active configuration with another setting.
-fn with(node: &NodeHandle, setting: &str, value: Value) -> String {
+pub fn with(node: &NodeHandle, setting: &str, value: Value) -> String {
     let mut config: Value = serde_saphyr::from_str(&node.config().unwrap()).unwrap();
     config["machine"][setting] = value;
     serde_saphyr::to_string(&config).unwrap()
 }
 
 /// Returns the mode and its details, or the code and the message of the error.
-async fn apply(
+pub async fn apply(
     fleet: &Fleet,
     config: &str,
     mode: Mode,
@@ -53,11 +59,22 @@ async fn apply(
         data: config.into(),
         mode: mode.into(),
         dry_run,
-        ..machine::ApplyConfigurationRequest::default()
+        // No test runs for so long.
+        try_mode_timeout: Some(prost_types::Duration {
+            seconds: 1800,
+            nanos: 0,
+        }),
     };
+    send(fleet, &request).await
+}
+
+pub async fn send(
+    fleet: &Fleet,
+    request: &machine::ApplyConfigurationRequest,
+) -> Result<(Mode, String), (i32, String)> {
     let node = fleet.node("worker").unwrap();
     let path = "/machine.MachineService/ApplyConfiguration";
-    let answer = call(&node, &admin(fleet), path, &request).await;
+    let answer = call(&node, &admin(fleet), path, request).await;
     if answer.code != 0 {
         return Err((answer.code, answer.message));
     }
@@ -66,7 +83,7 @@ async fn apply(
     Ok((message.mode(), message.mode_details))
 }
 
-async fn reboot(fleet: &Fleet, node: &NodeHandle) {
+pub async fn reboot(fleet: &Fleet, node: &NodeHandle) {
     let before = node.boot_id();
     let path = "/machine.MachineService/Reboot";
     let request = machine::RebootRequest::default();
@@ -81,7 +98,7 @@ async fn rebooted(node: &NodeHandle, before: &str) {
     .await;
 }
 
-async fn serves_at(node: &NodeHandle, address: IpAddr) {
+pub async fn serves_at(node: &NodeHandle, address: IpAddr) {
     eventually("the machine to change its address", async || {
         node.serving() && node.address() == address
     })
@@ -89,7 +106,7 @@ async fn serves_at(node: &NodeHandle, address: IpAddr) {
 }
 
 /// Reads a configuration like a client.
-async fn read(fleet: &Fleet, id: &str) -> Result<String, i32> {
+pub async fn read(fleet: &Fleet, id: &str) -> Result<String, i32> {
     let request = cosi::GetRequest {
         namespace: "config".into(),
         r#type: CONFIGS.into(),
@@ -126,6 +143,11 @@ async fn a_staged_configuration_becomes_active_at_the_next_boot() {
 
     reboot(&fleet, &node).await;
     assert_eq!(read(&fleet, "v1alpha1").await.unwrap(), changed);
+    assert_eq!(
+        read(&fleet, "persistent").await,
+        Err(5),
+        "nothing was saved during this boot"
+    );
     assert!(node.waits_for_boot().is_empty());
 }
 
@@ -213,6 +235,71 @@ async fn impossible_changes_are_refused_in_every_mode() {
         assert!(code == 3 && text.starts_with(want), "{code} {text}");
     }
     assert_eq!(read(&fleet, "persistent").await.unwrap(), config);
+}
+
+#[tokio::test]
+async fn invalid_labels_and_sizes_are_refused() {
+    let (fleet, node) = worker("v1.14.0").await;
+    let config = node.config().unwrap();
+    let document = |text: &str| format!("{config}\n---\napiVersion: v1alpha1\n{text}\n");
+    let volume = |sizes: &str| {
+        document(&format!(
+            "kind: UserVolumeConfig\nname: data\nprovisioning: {{{sizes}}}"
+        ))
+    };
+    for (invalid, want) in [
+        (
+            with(&node, "nodeLabels", json!({"a": "b c"})),
+            "invalid machine node labels",
+        ),
+        (
+            document("kind: KubeNodeConfig\nlabels: {a b: c}"),
+            "name \"a b\" is invalid",
+        ),
+        (
+            volume("maxSize: 250%"),
+            "percentage must be between 0 and 100, got 250",
+        ),
+        (
+            volume("minSize: 2GB, maxSize: 1GB"),
+            "UserVolumeConfig/data: min size is greater",
+        ),
+    ] {
+        let (code, text) = apply(&fleet, &invalid, Mode::Auto, false)
+            .await
+            .unwrap_err();
+        assert!(code == 3 && text.contains(want), "{code} {text}");
+    }
+    assert_eq!(node.config(), Some(config));
+}
+
+#[tokio::test]
+async fn a_file_in_the_wrong_place_fails_every_boot() {
+    let timings = Timings {
+        boot_pause: 200,
+        runtime: 0,
+        ready: 0,
+        ..Timings::default()
+    };
+    let (fleet, node) = worker_with("v1.14.0", timings).await;
+    let good = node.config().unwrap();
+    let bad = with(
+        &node,
+        "files",
+        json!([{"op": "create", "path": "/srv/a", "content": "a"}]),
+    );
+    apply(&fleet, &bad, Mode::Staged, false).await.unwrap();
+    node.power_off();
+    node.power_on();
+    let first = node.boot_id();
+    eventually("another boot", async || {
+        assert_ne!(node.stage(), Stage::Running);
+        node.boot_id() != first && node.serving()
+    })
+    .await;
+    let before = node.boot_id();
+    node.edit_config(&good).unwrap();
+    rebooted(&node, &before).await;
 }
 
 #[tokio::test]

@@ -5,7 +5,7 @@ use crate::support;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::support::{Caller, Client, TIMEOUT, admin, call, caller, eventually, socket};
+use crate::support::{Caller, Client, TIMEOUT, admin, call, caller, eventually, skip, socket};
 use prost::Message;
 
 use ichor_simulator::pki::{ClientOptions, Usage};
@@ -260,7 +260,11 @@ async fn refusal(node: &NodeHandle, caller: &Caller) -> String {
 
 #[tokio::test]
 async fn a_graceful_reset_leaves_etcd_and_ends_in_maintenance_mode() {
-    let fleet = cluster().await;
+    let fleet = cluster_with(Timings {
+        reset_serve: 3_600_000,
+        ..Timings::default()
+    });
+    let fleet = fleet.await;
     let node = fleet.node("cp-3").unwrap();
     let before = (node.boot_id(), node.node_identity());
     let answer = call(&node, &admin(&fleet), RESET, &wipe(true)).await;
@@ -270,9 +274,10 @@ async fn a_graceful_reset_leaves_etcd_and_ends_in_maintenance_mode() {
     })
     .await;
     assert!(
-        !node.in_maintenance(),
+        node.serving() && node.stage() == Stage::Resetting,
         "the member was not removed before the machine stopped"
     );
+    skip(Duration::from_hours(1)).await;
     eventually("maintenance mode", async || node.in_maintenance()).await;
     assert_ne!(before.0, node.boot_id());
     assert_ne!(before.1, node.node_identity());
@@ -439,8 +444,11 @@ async fn faults_apply_and_calls_are_recorded() {
     assert_eq!(call(&node, &admin, VERSION, &()).await.code, 0);
     node.fault(Fault::on("Version", Action::Hang).times(1));
     let mut client = Client::connect(socket(&node), &admin).await.unwrap();
-    let moment = Duration::from_millis(300);
-    assert!(client.call(VERSION, &(), moment).await.unwrap().deadline);
+    let (hanging, ()) = tokio::join!(client.call(VERSION, &(), TIMEOUT), async {
+        eventually("the call", async || node.faults().is_empty()).await;
+        skip(TIMEOUT).await;
+    });
+    assert!(hanging.unwrap().deadline);
     node.fault(Fault::on("Version", Action::DropBefore).times(1));
     let mut client = Client::connect(socket(&node), &admin).await.unwrap();
     assert!(client.call(VERSION, &(), TIMEOUT).await.is_err());
@@ -481,20 +489,23 @@ async fn faults_apply_and_calls_are_recorded() {
 
 #[tokio::test]
 async fn ipv6_and_changed_addresses() {
+    // There is only one ::1, so the port is that of a listener which this test holds elsewhere.
+    let subnet = Subnet::claim().unwrap();
+    let held = std::net::TcpListener::bind((subnet.address(2), 0)).unwrap();
+    let port = held.local_addr().unwrap().port();
     let fleet = Fleet::start(FleetSpec {
         nodes: vec![NodeSpec::maintenance("six", "::1").unwrap()],
-        port: Some(50_010),
+        port: Some(port),
         ..FleetSpec::default()
     })
     .await
     .unwrap();
     let node = fleet.node("six").unwrap();
-    let at = |address| SocketAddr::new(address, 50_010);
+    let at = |address| SocketAddr::new(address, port);
     let mut client = Client::connect(at(node.address()), &Caller::anonymous())
         .await
         .unwrap();
     assert_eq!(client.call(VERSION, &(), TIMEOUT).await.unwrap().code, 0);
-    let subnet = Subnet::claim().unwrap();
     node.move_to(subnet.address(1)).await.unwrap();
     let mut client = Client::connect(at(node.address()), &Caller::anonymous())
         .await

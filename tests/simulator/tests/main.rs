@@ -2,7 +2,9 @@
 
 mod configuration;
 mod engine;
+mod network;
 mod power;
 mod provision;
 mod replay;
 mod support;
+mod try_mode;

@@ -119,7 +119,7 @@ async fn a_new_cluster_is_bootstrapped_once_and_joined_one_after_the_other() {
 #[tokio::test]
 async fn the_installation_is_reported_with_the_certificate_of_the_cluster() {
     let timings = Timings {
-        install: 3000,
+        install: 3_600_000,
         ..Timings::default()
     };
     let fleet = machines(&["cp-1"], |_| {}, timings).await;

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::install::Install;
+use super::network::{Firewall, static_address};
 use super::registration::Registration;
+use super::values::can_write;
 use crate::pki::Authority;
 use crate::spec::Role;
 
@@ -25,8 +27,12 @@ pub struct MachineConfig {
     pub cert_sans: Vec<String>,
     /// Hostname, if one is set.
     pub hostname: Option<String>,
-    /// The static address of its first link, if one is set.
+    /// The static address of the link with the API, if one is set.
     pub address: Option<IpAddr>,
+    /// The ingress firewall.
+    pub firewall: Firewall,
+    /// Whether a boot can write `machine.files`.
+    pub boots: bool,
     /// Cluster ID.
     pub cluster_id: String,
     /// Cluster name.
@@ -79,11 +85,9 @@ impl MachineConfig {
                 &machine["network"]["hostname"],
                 &kind("HostnameConfig")["hostname"],
             ]),
-            address: first_text(&[
-                &machine["network"]["interfaces"][0]["addresses"][0],
-                &kind("LinkConfig")["addresses"][0]["address"],
-            ])
-            .and_then(|prefix| prefix.split('/').next()?.parse().ok()),
+            address: static_address(main, documents),
+            firewall: Firewall::read(documents),
+            boots: can_write(&machine["files"]),
             cluster_id: first_text(&[
                 &main["cluster"]["id"],
                 &kind("DiscoveryIdentityConfig")["clusterID"],
@@ -131,11 +135,13 @@ fn first_text(candidates: &[&Value]) -> Option<String> {
         .map(str::to_owned)
 }
 
+/// Returns the entries of a list, which may be absent.
+pub(super) fn list(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
+}
+
 fn strings(value: &Value) -> Vec<String> {
-    value
-        .as_array()
-        .into_iter()
-        .flatten()
+    list(value)
         .filter_map(Value::as_str)
         .map(str::to_owned)
         .collect()

@@ -6,14 +6,17 @@ mod documents;
 mod generate;
 mod install;
 mod kinds;
+mod network;
 mod registration;
 mod text;
 mod validate;
+mod values;
 
 pub use change::Change;
 pub use diff::unified;
 pub use documents::MachineConfig;
 pub use generate::generate;
 pub use install::Install;
+pub use network::Firewall;
 pub use registration::Registration;
 pub use validate::{Loaded, Partial, load};

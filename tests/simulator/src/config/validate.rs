@@ -7,6 +7,7 @@ use serde_json::Value;
 use super::documents::{MachineConfig, pem};
 use super::kinds::{CLUSTER_KEYS, CONTROL_PLANE_KINDS, KINDS, MACHINE_KEYS};
 use super::text::{decode_error, split};
+use super::values::{Sizes, label_errors};
 
 /// A decoded configuration: complete, or only partial documents.
 pub enum Loaded {
@@ -146,7 +147,7 @@ fn decode(document: &Value, line: usize) -> Result<(), String> {
         let known = ["apiVersion", "kind", "hostname", "auto"];
         return refuse(&unknown_keys(document, &known)).or_else(|reason| fail(&reason));
     }
-    Ok(())
+    Sizes::decode(document).map_or_else(|reason| fail(&reason), |_| Ok(()))
 }
 
 fn decode_v1alpha1(document: &Value) -> Result<(), String> {
@@ -250,6 +251,16 @@ fn errors(documents: &[Value], container: bool) -> Vec<Fault> {
             "KubeClusterConfig: cluster endpoint is invalid: hostname must not be blank".to_owned(),
         ));
     }
+    if let Some(labels) = find("KubeNodeConfig").and_then(|node| label_errors(&node["labels"])) {
+        errors.push(Fault::Plain(format!(
+            "KubeNodeConfig: invalid node labels: {labels}"
+        )));
+    }
+    errors.extend(documents.iter().filter_map(|volume| {
+        let error = Sizes::decode(volume).ok()?.error()?;
+        let (kind, name) = (volume["kind"].as_str()?, volume["name"].as_str()?);
+        Some(Fault::Plain(format!("{kind}/{name}: {error}")))
+    }));
     let host_dns = find("ResolverConfig")
         .is_some_and(|resolver| resolver["hostDNS"]["enabled"] == Value::Bool(true));
     if container && !host_dns {
@@ -302,6 +313,9 @@ fn v1alpha1_errors(main: &Value, container: bool) -> Vec<String> {
             "unknown machine type {:?}",
             other.unwrap_or_default()
         )),
+    }
+    if let Some(labels) = label_errors(&machine["nodeLabels"]) {
+        errors.push(format!("invalid machine node labels: {labels}"));
     }
     errors
 }

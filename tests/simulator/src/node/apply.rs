@@ -1,6 +1,5 @@
 //! ApplyConfiguration: in maintenance mode, on a running node, staged, and with a timeout.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -57,6 +56,10 @@ impl Node {
         if leaving {
             return Err(Status::permission_denied("not authorized"));
         }
+        // Talos does this first, so also for a dry run and for a configuration that it refuses.
+        if request.mode() != Mode::Try {
+            self.change(|state| state.rollback = None);
+        }
         let partial_allowed = maintenance;
         let loaded = load(&request.data, self.machine.spec.container, partial_allowed)
             .map_err(Status::invalid_argument)?;
@@ -92,7 +95,9 @@ impl Node {
     /// change, or reboot in mode AUTO [talos-changed-settings].
     fn chosen_mode(&self, wanted: Mode, change: Option<&Change>) -> Result<Mode, Status> {
         let Some(change) = change else {
-            let decides = matches!(wanted, Mode::Reboot | Mode::Auto);
+            // Talos 1.12 and earlier have a separate server for maintenance mode, which keeps a tried configuration.
+            let ignores = wanted == Mode::Try && self.machine.minor_version() < 13;
+            let decides = ignores || matches!(wanted, Mode::Reboot | Mode::Auto);
             return Ok(if decides { Mode::NoReboot } else { wanted });
         };
         if self.machine.minor_version() < 14 {
@@ -128,39 +133,17 @@ impl Node {
         trial: Duration,
     ) -> Result<(), Status> {
         if matches!(mode, Mode::Staged | Mode::Reboot) {
-            self.change(|state| state.persistent = Some(config.clone()));
+            self.change(|state| state.save(Some(config.clone())));
             return Ok(());
         }
-        let (before, was_maintenance) =
-            self.change(|state| (state.config.clone(), state.config.is_none()));
-        if was_maintenance {
+        let Some(before) = self.read(|state| state.config.clone()) else {
             return self.leave_maintenance(config, mode, trial);
-        }
-        self.change(|state| {
-            state.config = Some(config.clone());
-            if mode != Mode::Try {
-                state.persistent = Some(config.clone());
-            }
-        });
-        let address = config.address;
-        if mode != Mode::Try && before.as_ref().is_some_and(|it| it.address != address) {
-            self.follow_config_address(address);
-        }
-        let sans_changed = before
-            .as_ref()
-            .is_some_and(|before| before.cert_sans != config.cert_sans);
-        if sans_changed {
-            self.renew_leaf();
-        }
+        };
+        self.activate(config);
         if mode == Mode::Try {
-            let node = Arc::clone(self);
-            self.spawn(async move {
-                tokio::time::sleep(trial).await;
-                node.change(|state| state.config = before);
-                if sans_changed {
-                    node.renew_leaf();
-                }
-            });
+            self.roll_back_after(trial, Some(before));
+        } else {
+            self.change(|state| state.save(Some(config.clone())));
         }
         Ok(())
     }
@@ -187,50 +170,27 @@ impl Node {
                 state.partial = None;
                 state.address = config.address.unwrap_or(state.address);
                 state.config = Some(config.clone());
-                state.persistent = (installed && persist).then_some(config);
+                state.save((installed && persist).then_some(config));
                 installed
             });
+            node.load_firewall();
             tokio::time::sleep(ms(node.shared.timings.stop)).await;
             if !installed {
                 return node.install(persist).await;
             }
             node.start_services().await;
             if mode == Mode::Try {
-                // If mode TRY times out in maintenance mode, the machine hangs until it is wiped.
-                tokio::time::sleep(trial).await;
-                node.api_down();
+                node.roll_back_after(trial, None);
             }
         });
         Ok(())
     }
-
-    /// Changes the address of the API soon after the response. Without a static address, the machine uses that from DHCP.
-    fn follow_config_address(self: &Arc<Self>, address: Option<IpAddr>) {
-        let address = address.unwrap_or_else(|| self.read(|state| state.dhcp_address));
-        let node = Arc::clone(self);
-        self.spawn(async move {
-            tokio::time::sleep(ms(node.shared.timings.apply)).await;
-            if let Err(error) = node.change_address(address).await {
-                tracing::warn!(node = node.machine.name, %error, "address was not changed");
-            }
-        });
-    }
-
-    /// If certSANs change, the server gets a new key and certificate at once.
-    fn renew_leaf(&self) {
-        if let Err(error) = self.renew_tls() {
-            tracing::warn!(node = self.machine.name, %error, "certificate was not renewed");
-        }
-    }
 }
 
+/// A timeout that is zero or negative expires at once.
 fn timeout(request: &ApplyConfigurationRequest) -> Duration {
-    let seconds = request
-        .try_mode_timeout
-        .and_then(|timeout| Duration::try_from(timeout).ok());
-    seconds
-        .filter(|timeout| !timeout.is_zero())
-        .unwrap_or(DEFAULT_TRIAL)
+    let requested = request.try_mode_timeout.map(Duration::try_from);
+    requested.map_or(DEFAULT_TRIAL, Result::unwrap_or_default)
 }
 
 fn details(mode: Mode, request: &ApplyConfigurationRequest, diff: &str) -> String {
@@ -243,9 +203,12 @@ fn details(mode: Mode, request: &ApplyConfigurationRequest, diff: &str) -> Strin
         return format!("Dry run summary:\n{done} (skipped in dry-run).\nConfig diff:\n\n{diff}");
     }
     if mode == Mode::Try {
-        let seconds = timeout(request).as_secs();
+        let time = match timeout(request).as_secs() {
+            seconds @ ..60 => format!("{seconds}s"),
+            seconds => format!("{}m{}s", seconds / 60, seconds % 60),
+        };
         return format!(
-            "{done}\nThe config is applied in 'try' mode and will be automatically reverted back in {seconds}s"
+            "{done}\nThe config is applied in 'try' mode and will be automatically reverted back in {time}"
         );
     }
     done.to_owned()

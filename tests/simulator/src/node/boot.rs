@@ -72,10 +72,12 @@ impl Node {
             state.sequence = Some(Sequence::Boot);
             state.stage = Stage::Booting;
             state.config = state.persistent.clone();
+            state.saved = false;
             let configured = state.config.as_ref().and_then(|config| config.address);
             state.address = configured.unwrap_or(state.dhcp_address);
             state.renew_boot()
         });
+        self.load_firewall();
         if let Err(error) = renewed {
             warn!(node = self.machine.name, %error, "boot failed");
             return;
@@ -103,6 +105,12 @@ impl Node {
         self.serve_api().await;
         if maintenance {
             return;
+        }
+        if self.read(|state| state.config.as_ref().is_some_and(|config| !config.boots)) {
+            // Meanwhile, the API accepts a better configuration.
+            tokio::time::sleep(ms(self.shared.timings.boot_pause)).await;
+            self.stop(Stage::Rebooting).await;
+            return self.restart().await;
         }
         tokio::time::sleep(ms(self.shared.timings.runtime)).await;
         self.change(|state| {

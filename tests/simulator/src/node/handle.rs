@@ -64,6 +64,11 @@ impl NodeHandle {
         self.node.read(|state| state.serving)
     }
 
+    /// Returns whether a new connection gets an answer. The kernel gives all local callers the address 127.0.0.1.
+    pub fn is_reachable(&self) -> bool {
+        self.node.is_reachable_from([127, 0, 0, 1].into())
+    }
+
     /// Returns whether the machine runs without a configuration.
     pub fn in_maintenance(&self) -> bool {
         self.node
@@ -122,6 +127,12 @@ impl NodeHandle {
             .into_iter()
             .filter(|call| call.name() == method)
             .collect()
+    }
+
+    /// Returns the mode of each ApplyConfiguration, and whether it was a dry run.
+    pub fn applies(&self) -> Vec<(Mode, bool)> {
+        let apply = |call: &Call| Some((call.apply_mode()?, call.is_dry_run()));
+        self.calls().iter().filter_map(apply).collect()
     }
 
     /// Deletes the recorded calls.
@@ -219,6 +230,22 @@ impl NodeHandle {
     pub fn config(&self) -> Option<String> {
         let config = self.node.read(super::State::config_text);
         config.map(|config| config.to_string())
+    }
+
+    /// Returns the configuration on disk, with which the machine boots the next time.
+    pub fn persistent_config(&self) -> Option<String> {
+        self.node
+            .read(|state| Some(state.persistent.as_ref()?.text.to_string()))
+    }
+
+    /// Returns whether the timer of mode TRY runs.
+    pub fn is_trying(&self) -> bool {
+        self.node.read(|state| state.rollback.is_some())
+    }
+
+    /// Lets the timer of mode TRY expire now, if it runs.
+    pub fn end_try(&self) {
+        self.node.roll_back(None);
     }
 
     /// Applies a configuration without a reboot, like an administrator with `talosctl`. The call is not recorded.

@@ -72,7 +72,7 @@ impl Node {
                 found.system = found.name == disk;
             }
             state.identity = node_identity();
-            state.persistent = state.config.clone().filter(|_| persist);
+            state.save(state.config.clone().filter(|_| persist));
         });
         next
     }

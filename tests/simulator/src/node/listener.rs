@@ -23,6 +23,11 @@ impl Node {
         self.api_down();
         self.renew_tls()?;
         let address = SocketAddr::new(self.read(|state| state.address), self.machine.port);
+        if !address.ip().is_loopback() {
+            // The API runs in a network that no caller can reach.
+            self.change(|state| state.serving = true);
+            return Ok(());
+        }
         let listener = bind(address).await?;
         let token = self.shared.root.child_token();
         *lock(&self.api) = token.clone();
@@ -49,7 +54,19 @@ impl Node {
         let serving = self.read(|state| state.serving);
         self.api_down();
         self.change(|state| state.address = address);
-        if serving { self.api_up().await } else { Ok(()) }
+        if !serving {
+            return Ok(());
+        }
+        let listening = self.api_up().await;
+        // If another machine has the address, the API is unreachable until the next change.
+        self.change(|state| state.serving = true);
+        listening
+    }
+
+    /// Returns whether a new connection from this address gets an answer.
+    pub(crate) fn is_reachable_from(&self, source: IpAddr) -> bool {
+        let listens = self.read(|state| state.serving) && !lock(&self.api).is_cancelled();
+        listens && self.firewall.borrow().admits(source, self.machine.port)
     }
 
     /// Creates a new key and certificate. Existing connections continue with the old one.
@@ -116,7 +133,7 @@ async fn bind(address: SocketAddr) -> Result<TcpListener> {
 
 async fn accept(node: &Arc<Node>, listener: TcpListener, api: &CancellationToken) {
     loop {
-        let Ok((stream, _)) = listener.accept().await else {
+        let Ok((stream, peer)) = listener.accept().await else {
             continue;
         };
         let Some(config) = lock(&node.tls).clone() else {
@@ -124,12 +141,34 @@ async fn accept(node: &Arc<Node>, listener: TcpListener, api: &CancellationToken
         };
         let token = api.child_token();
         let connection = handshake(Arc::clone(node), stream, config, token.clone());
+        let connection = behind_firewall(Arc::clone(node), peer.ip(), Box::pin(connection));
         tokio::spawn(async move {
             tokio::select! {
                 () = token.cancelled() => {}
                 () = connection => {}
             }
         });
+    }
+}
+
+/// Drives a connection only while the firewall passes its packets. TCP repeats those that were dropped, so it continues afterwards.
+///
+/// The kernel has already accepted the connection. A blocked caller therefore waits for the TLS handshake, and not for that of TCP.
+async fn behind_firewall(
+    node: Arc<Node>,
+    source: IpAddr,
+    mut connection: impl Future<Output = ()> + Unpin,
+) {
+    let (mut firewall, port) = (node.firewall.subscribe(), node.machine.port);
+    let mut established = false;
+    loop {
+        established |= firewall.borrow_and_update().admits(source, port);
+        let passes = established && firewall.borrow().keeps(source, port);
+        tokio::select! {
+            biased;
+            _changed = firewall.changed() => {}
+            () = &mut connection, if passes => return,
+        }
     }
 }
 

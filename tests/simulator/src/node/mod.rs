@@ -1,5 +1,6 @@
 //! One simulated machine: its state, its API and its sequences.
 
+mod activate;
 mod apply;
 mod boot;
 mod handle;
@@ -18,9 +19,11 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, Weak};
 
 use rustls::ServerConfig;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::calls::Ledger;
+use crate::config::Firewall;
 use crate::fleet::Shared;
 use crate::lock;
 use crate::resources::Versions;
@@ -44,6 +47,10 @@ pub struct Node {
     api: Mutex<CancellationToken>,
     /// TLS settings for new connections.
     tls: Mutex<Option<Arc<ServerConfig>>>,
+    /// The firewall that is in effect.
+    firewall: watch::Sender<Firewall>,
+    /// Held while the address follows the configuration.
+    moving: tokio::sync::Mutex<()>,
 }
 
 impl Node {
@@ -58,6 +65,8 @@ impl Node {
             power: token(),
             api: token(),
             tls: Mutex::default(),
+            firewall: watch::Sender::default(),
+            moving: tokio::sync::Mutex::default(),
             machine,
             shared,
         })
@@ -86,6 +95,7 @@ impl Node {
 
     /// Ends every task of this power cycle and starts the next one.
     fn end_power_cycle(&self) {
+        self.change(|state| state.rollback = None);
         let mut power = lock(&self.power);
         power.cancel();
         *power = self.shared.root.child_token();

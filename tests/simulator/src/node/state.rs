@@ -8,6 +8,7 @@ use anyhow::{Context, Result};
 use sha2::{Digest, Sha256};
 use time::{Duration, OffsetDateTime};
 
+use super::activate::Rollback;
 use crate::config::{MachineConfig, Partial};
 use crate::pki::{Algorithm, Authority};
 use crate::spec::{DiskSpec, NodeSpec, Role, StartMode};
@@ -103,6 +104,10 @@ pub struct State {
     pub config: Option<MachineConfig>,
     /// Configuration on disk.
     pub persistent: Option<MachineConfig>,
+    /// Whether the configuration on disk was saved during this boot. Only then does Talos show it.
+    pub saved: bool,
+    /// The timer of a try.
+    pub rollback: Option<Rollback>,
     /// The configuration with which it booted. Some settings take effect only at the next boot.
     pub booted: Option<Arc<str>>,
     /// Time at which the services of the configuration started; `None` if they ran before the fleet was started.
@@ -183,6 +188,8 @@ impl State {
             serving: false,
             config: None,
             persistent: None,
+            saved: false,
+            rollback: None,
             booted: None,
             started: None,
             reboots_for: Vec::new(),
@@ -250,6 +257,12 @@ impl State {
         self.config.as_ref().map(|config| Arc::clone(&config.text))
     }
 
+    /// Writes the configuration on disk.
+    pub(crate) fn save(&mut self, config: Option<MachineConfig>) {
+        self.persistent = config;
+        self.saved = true;
+    }
+
     /// Deletes the configuration and the node identity.
     pub(super) fn wipe_state(&mut self) {
         self.config = None;
@@ -301,6 +314,8 @@ impl Machine {
     }
 
     pub(crate) fn new(spec: NodeSpec, port: u16) -> Result<Self> {
+        let address = spec.address;
+        anyhow::ensure!(address.is_loopback(), "{address} is not a loopback address");
         let digest = Sha256::digest(spec.name.as_bytes());
         let uuid = spec.uuid.clone().unwrap_or_else(|| uuid_from(&digest));
         let macs = match &spec.macs {

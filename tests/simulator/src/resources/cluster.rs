@@ -25,7 +25,7 @@ pub fn drafts(node: &Node, kind: &str) -> Vec<Draft> {
 
 fn configs(node: &Node) -> Vec<Draft> {
     let (mut active, persistent) = node.read(|state| {
-        let persistent = state.persistent.as_ref();
+        let persistent = state.persistent.as_ref().filter(|_| state.saved);
         let persistent = persistent.map(|config| Arc::clone(&config.text));
         (state.config_text(), persistent)
     });

@@ -89,9 +89,10 @@ async fn find(node: &Arc<Node>, target: &str) -> Result<Arc<Node>, Status> {
             "dns: A record lookup error: lookup {target}: no such host"
         )));
     };
+    let source = node.read(|state| state.address);
     match node.shared.at(address) {
-        Some(other) if other.read(|state| state.serving) => Ok(other),
-        // A machine without power does not respond.
+        Some(other) if other.is_reachable_from(source) => Ok(other),
+        // A machine without power, or behind its firewall, does not respond.
         Some(_) => std::future::pending().await,
         None => Err(Status::unavailable(format!(
             "connection error: desc = \"transport: Error while dialing: dial tcp {address}:{}: connect: no route to host\"",

@@ -3,7 +3,6 @@
 
 mod drain;
 
-use crate::support;
 use crate::support::{Client, TIMEOUT, admin, call, eventually, socket};
 use prost::Message;
 

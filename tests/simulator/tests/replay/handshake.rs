@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use rustls_pki_types::ServerName;
 use tokio::io::AsyncReadExt;
@@ -13,7 +12,7 @@ use tokio_rustls::TlsConnector;
 use super::reasons::Report;
 use super::record::{Line, Tls, host};
 use super::scene::Scene;
-use crate::support::{Client, config};
+use crate::support::{Client, TIMEOUT, config};
 
 /// Replays the handshakes of a file with the recorded callers.
 pub async fn replay(scene: &Scene, file: &str, lines: &[Line], report: &mut Report) {
@@ -99,14 +98,13 @@ async fn attempt(scene: &Scene, tls: &Tls, address: SocketAddr) -> String {
     {
         Err(error) => format!("{error:?}"),
         Ok(mut stream) => {
-            let first = tokio::time::timeout(Duration::from_secs(5), stream.read_u8()).await;
+            let first = tokio::time::timeout(TIMEOUT, stream.read_u8()).await;
             if let Ok(Err(error)) = first {
                 format!("{error:?}")
             } else {
                 let mut client = Client::connect(address, &caller).await.unwrap();
-                let deadline = Duration::from_secs(5);
                 let outcome = client
-                    .call("/machine.MachineService/Version", &(), deadline)
+                    .call("/machine.MachineService/Version", &(), TIMEOUT)
                     .await;
                 let outcome = outcome.unwrap();
                 if outcome.code == 0 {

@@ -166,7 +166,11 @@ async fn try_look(probe: &str, at: SocketAddr, caller: &Caller) -> anyhow::Resul
     }
     if probe.starts_with("version") {
         let outcome = client
-            .call("/machine.MachineService/Version", &(), second)
+            .call(
+                "/machine.MachineService/Version",
+                &(),
+                crate::support::TIMEOUT,
+            )
             .await?;
         anyhow::ensure!(outcome.code == 0, "{}", outcome.message);
         let version = machine::VersionResponse::decode(outcome.messages[0].clone())?;
@@ -218,7 +222,11 @@ async fn yaml(
         options: None,
     };
     let outcome = client
-        .call("/cosi.resource.State/Get", &request, Duration::from_secs(1))
+        .call(
+            "/cosi.resource.State/Get",
+            &request,
+            crate::support::TIMEOUT,
+        )
         .await?;
     anyhow::ensure!(outcome.code == 0, "{}", outcome.message);
     let resource = cosi::GetResponse::decode(outcome.messages[0].clone())?

@@ -118,7 +118,7 @@ pub async fn bootstrap(report: &mut Report) {
     expected.retain(|outcome| !outcome.starts_with("Unavailable"));
     expected.dedup();
     let mut got: Vec<String> = Vec::new();
-    let ends = tokio::time::Instant::now() + Duration::from_secs(20);
+    let ends = tokio::time::Instant::now() + support::TIMEOUT;
     while got.last() != expected.last() && tokio::time::Instant::now() < ends {
         let answer = scene.send(asked[asked.len() - 1]).await;
         if answer.code != "Unavailable" {

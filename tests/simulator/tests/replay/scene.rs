@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use super::callers::recorded_authority;
 use super::compare::Answer;
 use super::record::{Call, input};
-use crate::support::{Caller, Client, eventually};
+use crate::support::{Caller, Client, TIMEOUT, eventually};
 
 /// Machines at 127.X.Y.N, which represent the recorded 10.5.0.N.
 pub struct Scene {
@@ -41,7 +41,8 @@ impl Scene {
             quorum_hang: 4000,
             member_gone: 3800,
             failure: 300,
-            trial_factor: 6,
+            // The replay ends each try where the recording has its timeout.
+            trial_factor: 1000,
             ..Timings::default()
         };
         Self::with(hosts, timings).await
@@ -118,10 +119,7 @@ impl Scene {
             .await
             .unwrap();
         let path = "/machine.MachineService/ApplyConfiguration";
-        let outcome = client
-            .call(path, &request, Duration::from_secs(5))
-            .await
-            .unwrap();
+        let outcome = client.call(path, &request, TIMEOUT).await.unwrap();
         assert_eq!(
             (outcome.code, outcome.message.as_str()),
             (0, ""),
@@ -146,11 +144,7 @@ impl Scene {
             .unwrap();
         let path = "/machine.MachineService/Bootstrap";
         let outcome = client
-            .call(
-                path,
-                &proto::machine::BootstrapRequest::default(),
-                Duration::from_secs(5),
-            )
+            .call(path, &proto::machine::BootstrapRequest::default(), TIMEOUT)
             .await
             .unwrap();
         assert_eq!(outcome.code, 0, "{}", outcome.message);
@@ -163,14 +157,7 @@ impl Scene {
             .await
             .unwrap();
         let path = "/machine.MachineService/EtcdForfeitLeadership";
-        assert_eq!(
-            client
-                .call(path, &(), Duration::from_secs(5))
-                .await
-                .unwrap()
-                .code,
-            0
-        );
+        assert_eq!(client.call(path, &(), TIMEOUT).await.unwrap().code, 0);
     }
 
     /// Stores the member list that a machine returns, because a machine may no longer know its own ID later.
@@ -180,10 +167,7 @@ impl Scene {
             .unwrap();
         let request = proto::machine::EtcdMemberListRequest::default();
         let path = "/machine.MachineService/EtcdMemberList";
-        let outcome = client
-            .call(path, &request, Duration::from_secs(5))
-            .await
-            .unwrap();
+        let outcome = client.call(path, &request, TIMEOUT).await.unwrap();
         let list =
             proto::machine::EtcdMemberListResponse::decode(outcome.messages[0].clone()).unwrap();
         self.here = list.messages[0]
@@ -202,7 +186,7 @@ impl Scene {
             let Ok(mut client) = Client::connect(self.socket(host), &caller).await else {
                 return false;
             };
-            let outcome = client.call(path, &request, Duration::from_secs(10)).await;
+            let outcome = client.call(path, &request, TIMEOUT).await;
             outcome.is_ok_and(|outcome| outcome.message.contains("no leader"))
         })
         .await;
@@ -258,7 +242,11 @@ impl Scene {
         let watched = call.stream_count.filter(|count| *count > 0);
         let hangs = call.deadline_hit && watched.is_none();
         let history = call.note.as_deref() == Some("tail events");
-        let deadline = Duration::from_millis(if hangs || history { 250 } else { 10_000 });
+        let deadline = if hangs || history {
+            Duration::from_millis(250)
+        } else {
+            TIMEOUT
+        };
         let mut client =
             match Client::connect(self.socket(call.host()), &self.caller(&call.caller)).await {
                 Ok(client) => client,

@@ -1,12 +1,10 @@
 //! Shared functions for replaying states and runs.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
 use super::compare::differences;
 use super::reasons::{Report, left_out};
 use super::record::{Call, Line};
 use super::scene::Scene;
+use std::collections::BTreeMap;
 
 /// Replays consecutive calls that do not belong to a timeline.
 pub async fn replay(scene: &Scene, file: &str, calls: &[&Call], report: &mut Report) {
@@ -15,17 +13,11 @@ pub async fn replay(scene: &Scene, file: &str, calls: &[&Call], report: &mut Rep
             report.left_out += 1;
             continue;
         }
-        let mut answer = scene.send(call).await;
         let note = call.note.as_deref().unwrap_or_default();
-        let patience = tokio::time::Instant::now() + Duration::from_secs(30);
-        // These responses need time, so the call is repeated.
-        while note.contains("try timed out")
-            && !differences(call, &answer).is_empty()
-            && tokio::time::Instant::now() < patience
-        {
-            tokio::time::sleep(Duration::from_millis(100)).await;
-            answer = scene.send(call).await;
+        if note.contains("try timed out") {
+            scene.node(call.host()).end_try();
         }
+        let answer = scene.send(call).await;
         report.compared += 1;
         report.add(file, call, differences(call, &answer));
     }

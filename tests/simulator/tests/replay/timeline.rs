@@ -116,7 +116,7 @@ pub async fn play(
             .collect()
     };
     let goal = last(&expected);
-    let ends = tokio::time::Instant::now() + Duration::from_secs(15);
+    let ends = tokio::time::Instant::now() + crate::support::TIMEOUT;
     while last(&clean(&seen.lock().unwrap())) != goal && tokio::time::Instant::now() < ends {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
@@ -147,7 +147,7 @@ pub async fn play(
 }
 
 async fn until(mut condition: impl FnMut() -> bool) {
-    let ends = tokio::time::Instant::now() + Duration::from_secs(15);
+    let ends = tokio::time::Instant::now() + crate::support::TIMEOUT;
     while !condition() && tokio::time::Instant::now() < ends {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }

@@ -23,7 +23,7 @@ use ichor_simulator::pki::{ClientOptions, Leaf};
 use ichor_simulator::{Fleet, NodeHandle, PORT};
 
 /// Time limit for a response on a busy machine.
-pub const TIMEOUT: Duration = Duration::from_secs(20);
+pub const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The result of a call.
 #[derive(Debug, Clone)]
@@ -37,7 +37,6 @@ pub struct Outcome {
 
 pub struct Client {
     sender: SendRequest<Full<Bytes>>,
-    pub peer: Vec<u8>,
 }
 
 /// The certificate and the trusted CA of a caller.
@@ -144,10 +143,9 @@ impl Client {
         let stream = TlsConnector::from(Arc::new(config(caller)))
             .connect(name, stream)
             .await?;
-        let peer = stream.get_ref().1.peer_certificates().unwrap()[0].to_vec();
         let (sender, connection) = handshake(TokioExecutor::new(), TokioIo::new(stream)).await?;
         tokio::spawn(connection);
-        Ok(Self { sender, peer })
+        Ok(Self { sender })
     }
 
     pub async fn call(
@@ -306,6 +304,15 @@ pub async fn eventually(what: &str, mut condition: impl AsyncFnMut() -> bool) {
         );
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
+}
+
+/// Moves the clock of the runtime forward.
+pub async fn skip(time: Duration) {
+    tokio::time::pause();
+    tokio::time::advance(time).await;
+    tokio::time::resume();
+    // The timers that are due expire before this one.
+    tokio::time::sleep(Duration::from_millis(1)).await;
 }
 
 #[derive(Debug)]
