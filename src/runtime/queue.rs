@@ -224,7 +224,7 @@ mod tests {
         assert_eq!((queue.len(), queue.due()), (1, 0));
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_busy_key_is_not_taken_twice_and_is_queued_again_if_it_was_added() {
         let queue = Arc::new(Queue::default());
         queue.add("a");

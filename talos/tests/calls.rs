@@ -6,13 +6,17 @@
 )]
 
 use crate::common;
-use crate::common::{PATIENT, clock, dialer, eventually, fleet, minted, options, start};
+use crate::common::{
+    LIMIT, dialer, eventually, fleet, hanging, minted, options, send, skip, start,
+};
+use futures::FutureExt;
 use ichor_certs::Role as ClientRole;
 use ichor_simulator::{Action, DiskSpec, Fault, NodeSpec, Role, Subnet};
 use ichor_talos::{
     ApplyMode, Class, Connection, Dialer, DialerOptions, Kind, LeaseLost, MachineType, Outcome,
     ResetRequest, Stage, Talosconfig,
 };
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -270,19 +274,16 @@ async fn the_outcome_of_a_reset_that_failed_is_known_or_unknown() {
         ),
     ] {
         let node = fleet.node("cp-1").expect("node");
+        let hangs = action == Action::Hang;
         node.fault(Fault::on("Reset", action).times(1));
-        let quick = Dialer::new(DialerOptions {
-            call_timeout: Duration::from_secs(2),
-            ..options()
-        });
-        let connection = quick
-            .connect(node.address(), &minted(&fleet, ClientRole::Admin))
-            .await
-            .expect("connected");
-        let fault = connection
-            .reset(ResetRequest { graceful: true })
-            .await
-            .expect_err(what);
+        let connection = connected(&fleet, "cp-1", ClientRole::Admin).await;
+        let reset = connection.reset(ResetRequest { graceful: true });
+        let result = if hangs {
+            hanging(&node, LIMIT, reset).await
+        } else {
+            reset.await
+        };
+        let fault = result.expect_err(what);
         assert_eq!(
             (fault.class(), fault.outcome()),
             (class, outcome),
@@ -331,31 +332,31 @@ async fn every_call_ends_by_its_deadline() {
     for method in ["Version", "Get", "List", "EtcdMemberList"] {
         node.fault(Fault::on(method, Action::Hang));
     }
-    let quick = Dialer::new(DialerOptions {
-        call_timeout: Duration::from_millis(200),
-        ..options()
-    });
-    let began = Instant::now();
     for call in 0..4 {
-        let connection = quick
-            .connect(node.address(), &minted(&fleet, ClientRole::Admin))
-            .await
-            .expect("connected");
-        let fault = match call {
-            0 => connection.version().await.map(|_| ()),
-            1 => connection.identity().await.map(|_| ()),
-            2 => connection.volumes().await.map(|_| ()),
-            _ => connection.etcd_members().await.map(|_| ()),
-        }
-        .expect_err("hangs");
+        let connection = connected(&fleet, "cp-1", ClientRole::Admin).await;
+        let read = async {
+            match call {
+                0 => connection.version().await.map(|_| ()),
+                1 => connection.identity().await.map(|_| ()),
+                2 => connection.volumes().await.map(|_| ()),
+                _ => connection.etcd_members().await.map(|_| ()),
+            }
+        };
+        let fault = hanging(&node, LIMIT, read).await.expect_err("hangs");
         assert_eq!(
             (fault.class(), fault.kind()),
             (Class::NotReady, Kind::Deadline),
             "{call}"
         );
     }
-    assert!(began.elapsed() < PATIENT);
 }
+
+/// Returns the end of a lease that is renewed now, long before the time limit of a call.
+fn renewed() -> Instant {
+    tokio::time::Instant::now().into_std() + LEASE
+}
+
+const LEASE: Duration = Duration::from_mins(2);
 
 /// [fenced-by-lease]: nothing is sent after the lease has expired, and running calls are cancelled.
 #[tokio::test]
@@ -363,7 +364,7 @@ async fn the_lease_bounds_every_call() {
     let fleet = fleet().await;
     let node = fleet.node("cp-1").expect("node");
     let held = Arc::new(AtomicBool::new(true));
-    let until = Arc::new(Mutex::new(Instant::now() + Duration::from_mins(1)));
+    let until = Arc::new(Mutex::new(renewed()));
     let guard = {
         let (held, until) = (Arc::clone(&held), Arc::clone(&until));
         move || {
@@ -386,14 +387,13 @@ async fn the_lease_bounds_every_call() {
     connection.version().await.expect("under the lease");
 
     node.fault(Fault::on("Version", Action::Hang));
-    *until.lock().expect("lock") = Instant::now() + Duration::from_millis(200);
-    let began = Instant::now();
-    let fault = connection.version().await.expect_err("broken off");
+    *until.lock().expect("lock") = renewed();
+    let broken = hanging(&node, LEASE, connection.version()).await;
+    let fault = broken.expect_err("broken off");
     assert_eq!(
         (fault.kind(), fault.outcome()),
         (Kind::LeaseLost, Outcome::Unknown)
     );
-    assert!(began.elapsed() < PATIENT);
 
     let before = node.calls().len();
     for lost in [false, true] {
@@ -422,18 +422,25 @@ async fn a_renewed_lease_extends_a_running_call() {
     let fleet = fleet().await;
     let node = fleet.node("cp-1").expect("node");
     let dialer = Dialer::new(DialerOptions {
-        guard: Arc::new(|| Ok(Instant::now() + Duration::from_millis(150))),
-        call_timeout: Duration::from_secs(2),
+        guard: Arc::new(|| Ok(renewed())),
         ..options()
     });
     let connection = dialer
         .connect(node.address(), &minted(&fleet, ClientRole::Admin))
         .await
         .expect("connected");
-    node.fault(Fault::on("Version", Action::Slow { ms: 600 }).times(1));
-    connection.version().await.expect("slow");
+    node.fault(Fault::on("Version", Action::Hold));
+    let mut slow = pin!(connection.version());
+    send(slow.as_mut(), || !node.calls().is_empty()).await;
+    for _ in 0..3 {
+        skip(LEASE).await;
+        assert!(slow.as_mut().now_or_never().is_none(), "it has ended");
+    }
+    node.clear_faults();
+    slow.await.expect("slow");
     node.fault(Fault::on("Version", Action::Hang));
-    let fault = connection.version().await.expect_err("hangs");
+    let hangs = hanging(&node, LIMIT, connection.version()).await;
+    let fault = hangs.expect_err("hangs");
     assert_eq!(
         (fault.class(), fault.kind()),
         (Class::NotReady, Kind::Deadline)
@@ -472,11 +479,7 @@ async fn a_pasted_talosconfig_dials() {
         .expect("parses")
         .context(None)
         .expect("credential");
-    let strict = Dialer::new(DialerOptions {
-        allow_local_addresses: true,
-        ..DialerOptions::new(clock())
-    });
-    let connection = strict
+    let connection = dialer()
         .connect(fleet.subnet.address(2), &credential)
         .await
         .expect("connected");

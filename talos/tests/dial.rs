@@ -6,16 +6,17 @@
 )]
 
 use crate::common::{
-    PATIENT, address, bundle, clock, dialer, eventually, fleet, minted, now, odd, options, start,
-    stranger,
+    LIMIT, address, bundle, clock, dialer, ends_after, eventually, fleet, minted, now, odd,
+    options, send, start, stranger,
 };
 use ichor_certs::{Role as ClientRole, mint};
 use ichor_simulator::pki::{Algorithm, ClientOptions, Usage};
 use ichor_simulator::{Action, Bundle, Fault, NodeSpec, Role, Subnet};
 use ichor_talos::{Class, Credential, Dialer, DialerOptions, Kind, Stage};
 use std::net::IpAddr;
+use std::pin::pin;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 async fn refused(address: IpAddr, credential: &Credential) -> (Class, Kind, String) {
     let fault = dialer()
@@ -283,21 +284,15 @@ async fn silent_nodes_are_unreachable_or_not_ready() {
     assert_eq!((class, kind), (Class::Unreachable, Kind::Closed));
 
     let node = fleet.node("cp-2").expect("node");
-    node.fault(Fault::always(Action::BlackHole));
-    let quick = Dialer::new(DialerOptions {
-        connect_timeout: Duration::from_millis(300),
-        ..options()
-    });
-    let began = Instant::now();
-    let fault = quick
-        .connect(node.address(), &credential)
-        .await
-        .expect_err("hangs");
+    node.fault(Fault::always(Action::BlackHole).times(1));
+    let dialer = dialer();
+    let mut dial = pin!(dialer.connect(node.address(), &credential));
+    send(dial.as_mut(), || node.faults().is_empty()).await;
+    let fault = ends_after(LIMIT, dial).await.expect_err("hangs");
     assert_eq!(
         (fault.class(), fault.kind()),
         (Class::NotReady, Kind::Deadline)
     );
-    assert!(began.elapsed() < PATIENT);
 }
 
 #[tokio::test]

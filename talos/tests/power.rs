@@ -5,11 +5,10 @@
     reason = "a test fails by panicking"
 )]
 
-use crate::common::{dialer, eventually, fleet, minted, options};
+use crate::common::{LIMIT, dialer, eventually, fleet, hanging, minted};
 use ichor_certs::Role as ClientRole;
 use ichor_simulator::{Action, Fault, Fleet, NodeHandle, Stage};
-use ichor_talos::{Class, Connection, Dialer, DialerOptions, Kind, Outcome, TalosError};
-use std::time::Duration;
+use ichor_talos::{Class, Connection, Kind, Outcome, TalosError};
 
 async fn connected(fleet: &Fleet, node: &NodeHandle) -> Connection {
     let admin = minted(fleet, ClientRole::Admin);
@@ -104,13 +103,8 @@ async fn a_member_is_removed_by_its_id_through_another_one() {
     let want = (Class::Gone, Kind::Answer, Outcome::NotCarriedOut);
     assert_eq!(reason(&again.expect_err("no member")), want);
 
-    let quick = Dialer::new(DialerOptions {
-        call_timeout: Duration::from_secs(1),
-        ..options()
-    });
-    let admin = minted(&fleet, ClientRole::Admin);
-    let removed = quick.connect(third.address(), &admin).await;
-    let hangs = removed.expect("connected").etcd_members().await;
+    let removed = connected(&fleet, &third).await;
+    let hangs = hanging(&third, LIMIT, removed.etcd_members()).await;
     assert_eq!(hangs.expect_err("no etcd").kind(), Kind::Deadline);
 
     let leaving = connected(&fleet, &second).await;

@@ -96,7 +96,7 @@ fn machine(approval: &str, addresses: &[String]) -> Value {
 }
 
 /// Requests that exceed the limits of a CRD are rejected before any lookup, as the API server would reject them.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_object_over_a_limit_is_rejected() {
     let cluster = json!({
         "metadata": {"name": "edge"},
@@ -150,7 +150,7 @@ async fn an_object_over_a_limit_is_rejected() {
 }
 
 /// The size of userInfo (groups, extra attributes) is checked before it is parsed.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_caller_with_too_many_groups_is_rejected() {
     for (groups, want) in [
         (vec![""; 2_200_000], "userInfo is longer than 262144 bytes"),
@@ -175,7 +175,7 @@ async fn a_caller_with_too_many_groups_is_rejected() {
 }
 
 /// The lookups of one review, and of all reviews together, are limited, to protect the API server.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn lookups_of_reviews_are_limited() {
     let webhook = TestWebhook::new(Duration::from_millis(20), Settings::new("ichor-system"));
     let object = machine("Approved", &addresses(16, "/8"));
@@ -192,7 +192,7 @@ async fn lookups_of_reviews_are_limited() {
 }
 
 /// Each large review makes one lookup, so concurrent lookups equal concurrent reviews.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn large_reviews_are_judged_two_at_a_time() {
     let webhook = TestWebhook::new(Duration::from_millis(20), Settings::new("ichor-system"));
     let mut object = machine("Pending", &addresses(1, "/8"));
@@ -209,7 +209,7 @@ async fn large_reviews_are_judged_two_at_a_time() {
 }
 
 /// Patches are slow to validate, whatever their size. They wait for each other and do not delay other reviews.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn patches_are_judged_two_at_a_time() {
     let webhook = TestWebhook::new(Duration::from_millis(20), Settings::new("ichor-system"));
     let patch = json!({
@@ -236,7 +236,7 @@ async fn patches_are_judged_two_at_a_time() {
 }
 
 /// A review that takes too long is rejected with an answer that has its uid.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_review_that_times_out_is_rejected_with_its_uid() {
     let mut settings = Settings::new("ichor-system");
     settings.request_timeout = Duration::from_millis(400);
@@ -252,7 +252,7 @@ async fn a_review_that_times_out_is_rejected_with_its_uid() {
 }
 
 /// Stalled bodies are evicted and do not block other requests.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn slow_bodies_make_room_for_other_requests() {
     let mut settings = Settings::new("ichor-system");
     settings.request_timeout = Duration::from_secs(2);

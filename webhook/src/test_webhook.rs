@@ -111,6 +111,14 @@ pub(crate) async fn send(
     webhook.send(operation, object, old, user).await
 }
 
+/// Lifts the time limit of reviews if the stub has no delay, because then only a busy machine would reach it.
+pub(crate) fn patient(stub: &Stub, mut settings: Settings) -> Settings {
+    if stub.delay.is_zero() {
+        settings.request_timeout = std::time::Duration::from_hours(1);
+    }
+    settings
+}
+
 /// The webhook with an in-memory API server.
 pub(crate) struct TestWebhook {
     pub(crate) stub: Arc<Stub>,
@@ -128,7 +136,7 @@ impl TestWebhook {
         stub.log = Some(std::sync::Mutex::default());
         let stub = Arc::new(stub);
         let metrics = Metrics::register(&mut Registry::default());
-        let settings = Settings::new("ichor-system");
+        let settings = patient(&stub, Settings::new("ichor-system"));
         let state = WebhookState::new(settings, stub.clone(), stub.clone(), caches, metrics);
         let router = router(state);
         Self {

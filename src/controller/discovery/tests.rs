@@ -188,6 +188,7 @@ struct Ground {
 
 impl Ground {
     async fn start(machines: u8) -> Self {
+        slow_down_with_the_test();
         let subnet = Subnet::claim().expect("a subnet");
         let nodes = (1..=machines).map(|host| {
             let address = subnet.address(host).to_string();
@@ -217,6 +218,24 @@ impl Ground {
     fn is_requested(&self) -> bool {
         is_requested(&self.server.cluster())
     }
+}
+
+/// Lets the clock advance by at most a millisecond for each turn of the runtime. On a busy machine, the time limits of a probe then stretch
+/// with the test.
+fn slow_down_with_the_test() {
+    tokio::time::pause();
+    let (tick, mut ticks) = tokio::sync::mpsc::channel(1);
+    // While a blocking task runs, the paused clock does not jump to the next timer.
+    tokio::task::spawn_blocking(move || {
+        while tick.blocking_send(()).is_ok() {
+            std::thread::sleep(Duration::from_millis(1));
+        }
+    });
+    tokio::spawn(async move {
+        while ticks.recv().await.is_some() {
+            tokio::time::advance(Duration::from_millis(1)).await;
+        }
+    });
 }
 
 fn leader(server: &Server, supervisor: &mut Supervisor) -> Context {

@@ -188,7 +188,7 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_panic_in_a_reconcile_ends_the_workers() {
         let workers = workers();
         workers.queue.add("a".to_owned());

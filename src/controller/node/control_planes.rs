@@ -113,6 +113,7 @@ mod tests {
 
     #[tokio::test]
     async fn control_planes_that_hang_do_not_delay_the_others() {
+        const HOUR: Duration = Duration::from_hours(1);
         let subnet = Subnet::claim().expect("a subnet");
         // They accept connections and say nothing.
         let listen = |host| TcpListener::bind((subnet.address(host), PORT)).expect("a port");
@@ -133,6 +134,8 @@ mod tests {
         let credential = config.context(None).expect("a credential");
         let control_planes = ControlPlanes::new(Dialer::new(DialerOptions {
             allow_local_addresses: true,
+            connect_timeout: HOUR,
+            call_timeout: HOUR,
             ..DialerOptions::new(Arc::new(clock::now))
         }));
         let addresses: BTreeSet<IpAddr> = (1..=25).map(|host| subnet.address(host)).collect();
@@ -142,6 +145,8 @@ mod tests {
         let first = replies.next().await.expect("a reply");
         assert!(first.healthy && first.members.len() == 1, "{first:?}");
         assert!(control_planes.hanging().is_empty(), "the others still hang");
+        // A paused clock jumps to the next timeout.
+        tokio::time::pause();
         assert!(replies.next().await.is_none());
         assert_eq!(control_planes.hanging().len(), 24);
         let own = BTreeSet::from([at]);
@@ -150,6 +155,7 @@ mod tests {
         let until = clock::monotonic() + PAUSE;
         control_planes.hanging().insert(at, until);
         assert!(control_planes.without_hanging(own.clone()).is_empty());
+        tokio::time::resume();
         let replies = control_planes.ask(&own, &credential);
         assert_eq!(replies.count().await, 1);
     }

@@ -1,11 +1,16 @@
 //! Simulated nodes and a dialer for them.
+#![allow(
+    clippy::expect_used,
+    reason = "lints treat test helpers as product code"
+)]
 
 use ichor_certs::{CertificateAuthority, Role as ClientRole, SecretsBundle, mint};
 use ichor_simulator::pki::ClientOptions;
-use ichor_simulator::{ClusterSpec, Fleet, FleetSpec, NodeSpec, Role, Subnet};
+use ichor_simulator::{ClusterSpec, Fleet, FleetSpec, NodeHandle, NodeSpec, Role, Subnet};
 use ichor_talos::{Clock, Credential, Dialer, DialerOptions};
 use jiff::Timestamp;
 use std::net::IpAddr;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,14 +26,14 @@ pub fn clock() -> Clock {
     Arc::new(now)
 }
 
-/// How long a dial or a call may take: longer than a busy computer needs.
-pub const PATIENT: Duration = Duration::from_secs(20);
+/// The time limit of dials and calls. Only [`skip`] reaches it.
+pub const LIMIT: Duration = Duration::from_mins(10);
 
 pub fn options() -> DialerOptions {
     DialerOptions {
         allow_local_addresses: true,
-        connect_timeout: PATIENT,
-        call_timeout: PATIENT,
+        connect_timeout: LIMIT,
+        call_timeout: LIMIT,
         ..DialerOptions::new(clock())
     }
 }
@@ -135,4 +140,37 @@ pub async fn eventually(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
         assert!(tokio::time::Instant::now() < deadline, "never: {what}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
+}
+
+/// Moves the clock of the runtime forward.
+pub async fn skip(time: Duration) {
+    tokio::time::pause();
+    tokio::time::advance(time).await;
+    tokio::time::resume();
+    // The timers that are due expire before this one.
+    tokio::time::sleep(Duration::from_millis(1)).await;
+}
+
+/// Drives a call until it has arrived at the node. It must not end before.
+pub async fn send<F: Future>(call: Pin<&mut F>, has_arrived: impl Fn() -> bool) {
+    let is_open = tokio::select! {
+        biased;
+        _ = call => false,
+        () = eventually("the arrival", async || has_arrived()) => true,
+    };
+    assert!(is_open, "the call has ended");
+}
+
+/// Lets `time` pass as soon as a call hangs at the node, and returns its result.
+pub async fn hanging<F: Future>(node: &NodeHandle, time: Duration, call: F) -> F::Output {
+    let (mut call, before) = (pin!(call), node.calls().len());
+    send(call.as_mut(), || node.calls().len() > before).await;
+    ends_after(time, call).await
+}
+
+/// Lets `time` pass, and returns the result of a call that must end then.
+pub async fn ends_after<F: Future>(time: Duration, call: F) -> F::Output {
+    skip(time).await;
+    let ended = tokio::time::timeout(Duration::from_mins(1), call).await;
+    ended.expect("the call ends by its deadline")
 }

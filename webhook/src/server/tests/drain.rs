@@ -122,7 +122,7 @@ async fn connections_are_closed_after_the_drain_timeout() {
 #[tokio::test]
 async fn new_connections_are_served_during_the_grace_period() {
     let mut options = options();
-    options.shutdown_grace = Duration::from_secs(10);
+    options.shutdown_grace = Duration::from_hours(1);
     let server = TestServer::start(options).await;
     server.shutdown.cancel();
     let mut client = Client::over(server.connect("h2").await.expect("a handshake")).await;
@@ -137,7 +137,7 @@ async fn new_connections_are_served_during_the_grace_period() {
 #[tokio::test]
 async fn http_1_connections_close_during_the_grace_period() {
     let mut options = options();
-    options.shutdown_grace = Duration::from_secs(10);
+    options.shutdown_grace = Duration::from_hours(1);
     let server = TestServer::start(options).await;
     let mut stream = server.connect("http/1.1").await.expect("a handshake");
     let request = b"POST /fast HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n";

@@ -98,6 +98,9 @@ async fn a_thousand_silent_clients_block_nobody() {
 async fn one_client_cannot_use_all_connections() {
     let mut options = options();
     options.max_connections = 50;
+    // No connection makes room by timing out.
+    options.header_timeout = Duration::from_hours(1);
+    options.idle_timeout = Duration::from_hours(1);
     let server = TestServer::start(options).await;
     let mut first = Client::over(server.connect("http/1.1").await.expect("a handshake")).await;
     assert_eq!(first.post("/fast").await.ok(), Some(StatusCode::OK));
@@ -110,7 +113,7 @@ async fn one_client_cannot_use_all_connections() {
         let stream = server.connect("http/1.1").await.expect("a handshake");
         Client::over(stream).await.post("/fast").await.ok()
     };
-    let answered = tokio::time::timeout(Duration::from_secs(1), review).await;
+    let answered = tokio::time::timeout(Duration::from_secs(20), review).await;
     assert_eq!(answered, Ok(Some(StatusCode::OK)));
     assert_eq!(first.post("/fast").await.ok(), Some(StatusCode::OK));
     server

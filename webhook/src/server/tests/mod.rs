@@ -99,20 +99,29 @@ async fn a_new_certificate_is_served_without_a_restart() {
     server.stop().await.expect("a clean end");
 }
 
+/// Moves the clock of the runtime forward.
+async fn skip(time: Duration) {
+    tokio::time::pause();
+    tokio::time::advance(time).await;
+    tokio::time::resume();
+    // The timers that are due expire before this one.
+    tokio::time::sleep(Duration::from_millis(1)).await;
+}
+
 /// API servers use their connections again.
 #[tokio::test]
 async fn a_used_connection_outlives_the_header_timeout() {
     let mut options = options();
-    options.header_timeout = Duration::from_secs(1);
-    options.idle_timeout = Duration::from_mins(1);
+    let header_timeout = options.header_timeout;
+    options.idle_timeout = Duration::from_hours(1);
     let server = TestServer::start(options).await;
     for alpn in ["h2", "http/1.1"] {
+        let mut unused =
+            test_server::Client::over(server.connect(alpn).await.expect("a handshake")).await;
         let mut used =
             test_server::Client::over(server.connect(alpn).await.expect("a handshake")).await;
         assert_eq!(used.post("/fast").await.ok(), Some(StatusCode::OK));
-        // This connection is newer, so the timeout of the other one passes first.
-        let mut unused =
-            test_server::Client::over(server.connect(alpn).await.expect("a handshake")).await;
+        skip(header_timeout).await;
         unused.ended().await;
         assert_eq!(used.post("/fast").await.ok(), Some(StatusCode::OK));
     }
@@ -123,7 +132,7 @@ async fn a_used_connection_outlives_the_header_timeout() {
 async fn an_idle_connection_is_closed() {
     let mut options = options();
     options.idle_timeout = Duration::from_millis(100);
-    options.header_timeout = Duration::from_secs(1);
+    let header_timeout = options.header_timeout;
     let server = TestServer::start(options).await;
     let mut client =
         test_server::Client::over(server.connect("h2").await.expect("a handshake")).await;
@@ -131,6 +140,8 @@ async fn an_idle_connection_is_closed() {
         client.post("/fast").await.expect("an answer"),
         StatusCode::OK
     );
+    // The idle timeout applies after this one.
+    skip(header_timeout).await;
     client.ended().await;
     server.eventually("ichor_webhook_connections_open 0").await;
     server.stop().await.expect("a clean end");

@@ -65,7 +65,7 @@ pub(super) fn webhook(mut stub: Stub, settings: Settings) -> LoggedWebhook {
     let mut registry = Registry::default();
     let metrics = Metrics::register(&mut registry);
     let state = WebhookState::new(
-        settings,
+        crate::test_webhook::patient(&stub, settings),
         stub.clone(),
         stub.clone(),
         Caches::default(),
