@@ -1,15 +1,18 @@
 //! The secrets bundle of a cluster in the format of `talosctl gen secrets`. Only the parts that Ichor signs with are
-//! read.
+//! kept.
 
 mod create;
 mod layout;
+mod values;
 
 pub use create::{CreateError, create};
+pub use values::ValueError;
 
 use crate::authority::{AuthorityError, CertificateAuthority};
+use crate::file;
 use base64::Engine;
 use jiff::Timestamp;
-use layout::{Layout, Pair};
+use layout::Layout;
 use sha2::{Digest, Sha256};
 use std::fmt;
 use zeroize::Zeroizing;
@@ -116,6 +119,7 @@ pub struct SecretsBundle {
     fingerprint: BundleFingerprint,
     os: CertificateAuthority,
     kubernetes: Result<CertificateAuthority, BundleError>,
+    values: Result<(), ValueError>,
 }
 
 impl SecretsBundle {
@@ -123,14 +127,15 @@ impl SecretsBundle {
     /// is used.
     pub fn parse(text: &[u8]) -> Result<Self, BundleError> {
         let layout = Layout::read(text)?;
-        let os = authority(Part::TalosApi, layout.os.as_ref())?;
-        let kubernetes = authority(Part::Kubernetes, layout.kubernetes.as_ref());
-        let cluster_id = layout.cluster_id.ok_or(BundleError::NoClusterId)?;
+        let os = authority(Part::TalosApi, &layout)?;
+        let kubernetes = authority(Part::Kubernetes, &layout);
+        let cluster_id = cluster_id(&layout)?;
         Ok(Self {
             cluster_id,
             fingerprint: BundleFingerprint(Sha256::digest(text).into()),
             os,
             kubernetes,
+            values: values::check(&layout),
         })
     }
 
@@ -138,8 +143,14 @@ impl SecretsBundle {
     /// Kubernetes CA, which is optional.
     pub fn validate(text: &[u8]) -> Result<String, BundleError> {
         let layout = Layout::read(text)?;
-        authority(Part::TalosApi, layout.os.as_ref())?;
-        layout.cluster_id.ok_or(BundleError::NoClusterId)
+        authority(Part::TalosApi, &layout)?;
+        cluster_id(&layout)
+    }
+
+    /// Checks the tokens and keys that a new machine would get. A cluster that already runs with wrong ones can still be
+    /// dialled, so [`Self::parse`] accepts them.
+    pub fn check_values(&self) -> Result<(), ValueError> {
+        self.values.clone()
     }
 
     /// The cluster ID, as nodes report it.
@@ -174,12 +185,30 @@ impl fmt::Debug for SecretsBundle {
     }
 }
 
-fn authority(part: Part, pair: Option<&Pair>) -> Result<CertificateAuthority, BundleError> {
-    let (crt, key) = match pair.map(Pair::values) {
-        None | Some((None, None)) => return Err(BundleError::NoAuthority(part)),
-        Some((Some(_), None)) => return Err(BundleError::NoKey(part)),
-        Some((None, Some(_))) => return Err(BundleError::NoCertificate(part)),
-        Some((Some(crt), Some(key))) => (crt, key),
+/// Does the same as [`SecretsBundle::check_values`] for a file that may not be a valid bundle. A file without the structure
+/// of a bundle passes: that is an error of [`SecretsBundle::parse`].
+pub fn check_values(text: &[u8]) -> Result<(), ValueError> {
+    match Layout::read(text) {
+        Ok(layout) => values::check(&layout),
+        Err(_) => file::read(text).map(drop).map_err(ValueError::File),
+    }
+}
+
+fn cluster_id(layout: &Layout) -> Result<String, BundleError> {
+    let id = layout.value("cluster.id").ok_or(BundleError::NoClusterId)?;
+    Ok(id.to_owned())
+}
+
+fn authority(part: Part, layout: &Layout) -> Result<CertificateAuthority, BundleError> {
+    let fields = match part {
+        Part::TalosApi => ["certs.os.crt", "certs.os.key"],
+        Part::Kubernetes => ["certs.k8s.crt", "certs.k8s.key"],
+    };
+    let (crt, key) = match fields.map(|field| layout.value(field)) {
+        [None, None] => return Err(BundleError::NoAuthority(part)),
+        [Some(_), None] => return Err(BundleError::NoKey(part)),
+        [None, Some(_)] => return Err(BundleError::NoCertificate(part)),
+        [Some(crt), Some(key)] => (crt, key),
     };
     let crt = decode(part, "crt", crt)?;
     let key = decode(part, "key", key)?;

@@ -3,6 +3,8 @@
 mod bundle;
 mod common;
 mod create;
+mod file;
 mod garbage;
 mod mint;
 mod serving;
+mod values;

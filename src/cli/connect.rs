@@ -6,7 +6,6 @@ use crate::runtime::{api_server, names};
 use anyhow::Context as _;
 use http::HeaderValue;
 use http::header::USER_AGENT;
-use kube::client::ClientBuilder;
 use kube::{Client, Config};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -74,13 +73,14 @@ impl ConnectArgs {
     /// Creates a client for the named context, or for the current one.
     pub async fn client(&self, context: Option<&str>) -> anyhow::Result<Client> {
         let config = self.impersonating(context).await?;
-        Client::try_from(config).context("the kubeconfig cannot be used")
+        let builder = api_server::builder(config).context("the kubeconfig cannot be used")?;
+        Ok(builder.build())
     }
 
     /// Creates a client that prints the warnings of admission, like kubectl.
     pub async fn warning_client(&self, context: Option<&str>) -> anyhow::Result<Client> {
         let config = self.impersonating(context).await?;
-        let builder = ClientBuilder::try_from(config).context("the kubeconfig cannot be used")?;
+        let builder = api_server::builder(config).context("the kubeconfig cannot be used")?;
         let warnings = Arc::new(Warnings::default());
         let layer = MapResponseLayer::new(move |response| warnings.print(response));
         Ok(builder.with_layer(&layer).build())

@@ -90,7 +90,7 @@ pub struct ShowArgs {
 pub fn machine_name(name: &str) -> Result<String, String> {
     match name.parse::<NodeAddress>() {
         Ok(address) => Ok(address.to_string()),
-        Err(_) => names::object(name),
+        Err(_) => names::machine(name),
     }
 }
 

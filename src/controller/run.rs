@@ -15,7 +15,6 @@ use crate::runtime::{api_server, lease, shutdown};
 use anyhow::Context as _;
 use http::HeaderValue;
 use http::header::USER_AGENT;
-use kube::client::ClientBuilder;
 use kube::{Api, Client, Config};
 use prometheus_client::registry::Registry;
 use std::net::SocketAddr;
@@ -150,7 +149,7 @@ async fn config(args: &WebhookArgs) -> anyhow::Result<(Config, Vec<Vec<u8>>)> {
 
 /// Builds a client whose requests are counted. Build it on the runtime that uses it, because that runtime drives its connections.
 fn client(config: Config, metrics: &Metrics) -> anyhow::Result<Client> {
-    let builder = ClientBuilder::try_from(config).map_err(api_server::explain_client)?;
+    let builder = api_server::builder(config).map_err(api_server::explain_client)?;
     let logged = builder.with_layer(&MapErrLayer::new(api_server::without_credentials));
     Ok(logged.with_layer(&metrics.requests()).build())
 }

@@ -1,19 +1,22 @@
 //! Connects to the API server of a kubeconfig like kubectl. Only this connection may use a proxy. Machines are dialled directly, and so is
 //! the API server of a Pod with a service account, because it is in the same cluster.
 
+mod kubeconfig;
+mod login;
+mod oidc;
 mod proxy;
+
+pub use login::builder;
 
 use anyhow::anyhow;
 use http::Uri;
 use kube::Config;
 use kube::client::AuthError;
 use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError};
-use std::ffi::{OsStr, OsString};
-use std::path::Path;
+use kubeconfig::{CHOOSE, Kubeconfigs};
+use std::fs::File;
+use std::path::{Path, PathBuf};
 use tower::BoxError;
-
-/// The remedy for a missing kubeconfig.
-const CHOOSE: &str = "Choose a file with --kubeconfig FILE or in KUBECONFIG";
 
 /// Returns the client configuration for the named context, or for the current one. It is read from `file`, or else from the default
 /// kubeconfig. If there is no kubeconfig, the service account of the Pod is used, as kubectl does.
@@ -21,43 +24,30 @@ const CHOOSE: &str = "Choose a file with --kubeconfig FILE or in KUBECONFIG";
 /// # Errors
 /// If there is no configuration, or it cannot be used. The text has no line of a kubeconfig, because a line may contain keys and tokens.
 pub async fn config(file: Option<&Path>, context: Option<&str>) -> anyhow::Result<Config> {
-    let (source, read) = match (file, kubeconfig_variable()) {
-        (Some(file), _) => (Some(OsString::from(file)), Kubeconfig::read_from(file)),
-        (None, Some(list)) => {
-            let read = read_list(&list);
-            (Some(list), read)
+    let mut files = file.map_or_else(listed_files, |file| vec![file.to_owned()]);
+    if files.is_empty() {
+        files.extend(std::env::home_dir().map(|home| home.join(".kube/config")));
+        let in_pod = std::env::var_os("KUBERNETES_SERVICE_HOST").is_some();
+        // The home folder of a container is often not readable.
+        if in_pod && context.is_none() && !files.iter().any(|it| File::open(it).is_ok()) {
+            return Config::incluster()
+                .map_err(|pod| anyhow!("the service account of this Pod cannot be used: {pod}"));
         }
-        (None, None) => (None, Kubeconfig::read()),
-    };
-    let kubeconfig = match read {
-        Err(error @ (KubeconfigError::ReadConfig(..) | KubeconfigError::FindPath))
-            if source.is_none() && context.is_none() =>
-        {
-            let in_pod = std::env::var_os("KUBERNETES_SERVICE_HOST").is_some();
-            return Config::incluster().map_err(|pod| {
-                if in_pod {
-                    anyhow!("the service account of this Pod cannot be used: {pod}")
-                } else {
-                    explain(&error, None)
-                }
-            });
-        }
-        read => read.map_err(|error| explain(&error, source.as_deref()))?,
-    };
-    let config = with_proxy(kubeconfig, context).await;
-    config.map_err(|error| explain(&error, source.as_deref()))
+    }
+    anyhow::ensure!(!files.is_empty(), "no kubeconfig was found. {CHOOSE}");
+    let names: Vec<_> = files.iter().map(|it| it.display().to_string()).collect();
+    let name = format!("the kubeconfig {}", names.join(":"));
+    let selected = Kubeconfigs::read(&files)?.select(context);
+    let selected = selected.map_err(|defect| anyhow!("{name} {defect}"))?;
+    let config = with_proxy(selected).await;
+    config.map_err(|error| explain(&error, &name))
 }
 
 /// The client library compares `NO_PROXY` with the address of the proxy and not of the API server, so the proxy is selected here.
-async fn with_proxy(
-    kubeconfig: Kubeconfig,
-    context: Option<&str>,
-) -> Result<Config, KubeconfigError> {
-    let own = proxy::of_kubeconfig(&kubeconfig, context);
-    let options = KubeConfigOptions {
-        context: context.map(str::to_owned),
-        ..KubeConfigOptions::default()
-    };
+async fn with_proxy(kubeconfig: Kubeconfig) -> Result<Config, KubeconfigError> {
+    let cluster = kubeconfig.clusters.first();
+    let own = cluster.and_then(|it| it.cluster.as_ref()?.proxy_url.clone());
+    let options = KubeConfigOptions::default();
     let mut config = Config::from_custom_kubeconfig(kubeconfig, &options).await?;
     let chosen = proxy::choose(own, &config.cluster_url, |name| std::env::var(name).ok());
     let chosen = chosen.map(|url| url.parse()).transpose();
@@ -66,50 +56,15 @@ async fn with_proxy(
 }
 
 /// Returns the files in `KUBECONFIG`.
-fn kubeconfig_variable() -> Option<OsString> {
-    std::env::var_os("KUBECONFIG").filter(|files| !files.is_empty())
+fn listed_files() -> Vec<PathBuf> {
+    let list = std::env::var_os("KUBECONFIG").unwrap_or_default();
+    let files = std::env::split_paths(&list);
+    files.filter(|it| !it.as_os_str().is_empty()).collect()
 }
 
-/// Reads and merges a list of kubeconfigs. Missing files are skipped like in kubectl. If all are missing, the error names the first one.
-fn read_list(list: &OsStr) -> Result<Kubeconfig, KubeconfigError> {
-    let files = std::env::split_paths(list).filter(|file| !file.as_os_str().is_empty());
-    let (missing, found): (Vec<_>, Vec<_>) =
-        files.partition(|file| matches!(file.try_exists(), Ok(false)));
-    let files = if found.is_empty() { missing } else { found };
-    if files.is_empty() {
-        return Kubeconfig::read();
-    }
-    let mut merged = Kubeconfig::default();
-    for file in files {
-        merged = merged.merge(Kubeconfig::read_from(file)?)?;
-    }
-    Ok(merged)
-}
-
-/// Describes a defect of a kubeconfig without any of its lines, which may contain keys and tokens. `source` is the file or files that the
-/// user specified.
-fn explain(error: &KubeconfigError, source: Option<&OsStr>) -> anyhow::Error {
-    let kubeconfig = source.map_or_else(
-        || "the kubeconfig".to_owned(),
-        |source| format!("the kubeconfig {}", source.display()),
-    );
+/// Describes a defect of a kubeconfig without any of its lines, which may contain keys and tokens.
+fn explain(error: &KubeconfigError, kubeconfig: &str) -> anyhow::Error {
     match error {
-        KubeconfigError::ReadConfig(cause, file) => anyhow!(
-            "the kubeconfig {} cannot be read: {cause}. {CHOOSE}",
-            file.display()
-        ),
-        KubeconfigError::FindPath => anyhow!("no kubeconfig was found. {CHOOSE}"),
-        KubeconfigError::Parse(_) => {
-            anyhow!("{kubeconfig} is not valid YAML, or not a kubeconfig")
-        }
-        KubeconfigError::LoadContext(name) => {
-            anyhow!("{kubeconfig} has no context \"{name}\"")
-        }
-        KubeconfigError::CurrentContextNotSet => {
-            anyhow!(
-                "{kubeconfig} has no current context: choose one (kubectl config use-context NAME)"
-            )
-        }
         // The URL is not shown, because it may contain a password.
         KubeconfigError::ParseProxyUrl(cause) => {
             anyhow!(
@@ -137,6 +92,7 @@ pub fn describe_auth(error: &AuthError) -> String {
         AuthError::ReadTokenFile(cause, file) => {
             format!("the token file {} cannot be read: {cause}", file.display())
         }
+        AuthError::AuthExec(text) if text.starts_with(login::NOT_RENEWED) => text.clone(),
         _ => "the kubeconfig or its credentials plugin gave no credentials that can be used. Run the plugin separately to see the cause"
             .to_owned(),
     }
@@ -164,35 +120,5 @@ pub fn without_credentials(error: BoxError) -> BoxError {
     match error.downcast::<AuthError>() {
         Ok(auth) => describe_auth(&auth).into(),
         Err(other) => other,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn missing_files_of_a_list_are_skipped() {
-        let folder = tempfile::TempDir::new().expect("a folder");
-        let path = |name: &str| folder.path().join(name);
-        for name in ["a", "b"] {
-            std::fs::write(path(name), format!("current-context: {name}")).expect(name);
-        }
-        for (names, want) in [
-            ("a", Ok("a")),
-            ("b a", Ok("b")),
-            ("a missing", Ok("a")),
-            ("missing b a", Ok("b")),
-            ("missing", Err("missing")),
-            ("missing gone", Err("missing")),
-        ] {
-            let list = std::env::join_paths(names.split(' ').map(path)).expect("a list");
-            let read = match read_list(&list) {
-                Ok(kubeconfig) => Ok(kubeconfig.current_context.unwrap_or_default()),
-                Err(KubeconfigError::ReadConfig(_, file)) => Err(file),
-                Err(other) => panic!("{names}: {other}"),
-            };
-            assert_eq!(read, want.map(str::to_owned).map_err(path), "{names}");
-        }
     }
 }

@@ -8,6 +8,7 @@ pub mod dedicated;
 pub mod duration;
 pub mod elector;
 pub mod fence;
+pub mod file;
 pub mod lease;
 pub mod metrics;
 pub mod names;

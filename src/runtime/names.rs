@@ -1,6 +1,6 @@
 //! Validates names on the command line. They become parts of URLs, so each is checked before a request is sent.
 
-use ichor_crds::{is_namespace_name, is_object_name};
+use ichor_crds::{SystemUuid, is_namespace_name, is_object_name};
 
 /// Parses the name of an object.
 pub fn object(name: &str) -> Result<String, String> {
@@ -11,6 +11,14 @@ pub fn object(name: &str) -> Result<String, String> {
         "not a valid object name: use lower-case letters, digits, \"-\" and \".\", at most 253 characters"
             .to_owned(),
     )
+}
+
+/// Parses the name or the host name of a machine. Firmware shows a UUID in capitals, and Windows in braces.
+pub fn machine(name: &str) -> Result<String, String> {
+    match name.trim_matches(['{', '}']).parse::<SystemUuid>() {
+        Ok(uuid) => Ok(uuid.to_string()),
+        Err(_) => object(name),
+    }
 }
 
 /// Parses the name of a namespace.
@@ -24,6 +32,21 @@ pub fn namespace(name: &str) -> Result<String, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_uuid_is_converted_to_the_name_of_its_machine() {
+        let name = "4c4c4544-0042-3510-8052-b4c04f463133";
+        for (typed, want) in [
+            (name, Some(name)),
+            ("4C4C4544-0042-3510-8052-B4C04F463133", Some(name)),
+            ("{4C4C4544-0042-3510-8052-b4c04f463133}", Some(name)),
+            ("worker-7", Some("worker-7")),
+            ("4C4C4544-0042-3510-8052", None),
+            ("{worker-7}", None),
+        ] {
+            assert_eq!(machine(typed).ok().as_deref(), want, "{typed}");
+        }
+    }
 
     #[test]
     fn only_valid_names_are_accepted() {

@@ -2,6 +2,7 @@
 
 use crate::credential::{Credential, CredentialError};
 use base64::Engine;
+use ichor_certs::file;
 use ichor_crds::text::bounded;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -99,7 +100,9 @@ impl From<String> for Secret {
 impl Talosconfig {
     /// Parses the text. The error of the YAML parser is dropped, because it quotes the text.
     pub fn parse(text: &str) -> Result<Self, TalosconfigError> {
-        let parsed: Self = serde_saphyr::from_str(text).map_err(|fault| {
+        let text = file::decode(text.as_bytes());
+        let text = text.map_err(|_| TalosconfigError::NotATalosconfig { line: None })?;
+        let parsed: Self = serde_saphyr::from_str(&text).map_err(|fault| {
             let line = fault.location().map(|location| location.line());
             TalosconfigError::NotATalosconfig { line }
         })?;

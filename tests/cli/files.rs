@@ -1,5 +1,6 @@
 //! Tests of unusable files: the message names the file and contains no secret. No API server is needed.
 
+use crate::cli::running::program;
 use crate::common::ichor;
 use anyhow::{Context as _, Result, ensure};
 use ichor_ground::eventually;
@@ -213,7 +214,7 @@ async fn a_credentials_plugin_that_waits_for_input_times_out() -> Result<()> {
     let folder = TempDir::new()?;
     // The plugin runs for longer than the command, so it must not keep the standard error of the command open.
     let exec = json!({"apiVersion": "client.authentication.k8s.io/v1", "command": "sh",
-        "args": ["-c", "exec cat 2>/dev/null"], "interactiveMode": "IfAvailable"});
+        "args": ["-c", "exec cat 2>/dev/null"], "interactiveMode": "Always"});
     let kubeconfig = write_kubeconfig(&folder, &json!({"exec": exec}), json!({}))?;
     let mut command = Command::new(ichor());
     command
@@ -245,7 +246,7 @@ async fn ctrl_c_ends_a_command_that_reads_a_pipe() -> Result<()> {
     let made = Command::new("mkfifo").arg(&file).status().await?;
     ensure!(made.success(), "mkfifo: {made}");
     let kubeconfig = write_kubeconfig(&folder, &json!({}), json!({}))?;
-    let mut command = Command::new(ichor());
+    let mut command = program(ichor());
     command
         .args(["machine", "reclaim", "10.5.0.7", "--talosconfig"])
         .arg(&file)

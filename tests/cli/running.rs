@@ -111,10 +111,11 @@ pub async fn user_behind_proxy(user: &str, gate: Gate) -> Result<(Kubectl, Proxy
     Ok((plane.kubectl_with(&path), proxy))
 }
 
-/// Returns a command that SIGHUP ends, as in a terminal. Tests may run under `nohup`, whose child processes ignore this signal.
+/// Returns a command that SIGHUP and SIGINT end, as in a terminal. Tests may run under `nohup` or as a background job of a shell, whose
+/// child processes ignore these signals.
 pub fn program(path: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new("env");
-    command.arg("--default-signal=HUP").arg(path);
+    command.arg("--default-signal=HUP,INT").arg(path);
     command
 }
 

@@ -5,6 +5,7 @@ use crate::ports::{
 };
 use async_trait::async_trait;
 use ichor_certs::SecretsBundle;
+use ichor_certs::bundle::{self, ValueError};
 use ichor_crds::{BUNDLE_KEY, GROUP, VERSION};
 use k8s_openapi::api::authorization::v1::{
     ResourceAttributes, SubjectAccessReview, SubjectAccessReviewSpec, SubjectAccessReviewStatus,
@@ -111,6 +112,26 @@ struct ListMeta {
     next: String,
 }
 
+impl LiveCluster {
+    /// Reads the file with the secrets bundle from a Secret, or returns what is missing.
+    async fn bundle_text(
+        &self,
+        namespace: &str,
+        name: &str,
+    ) -> Result<Result<Zeroizing<Vec<u8>>, BundleLookup>, LookupError> {
+        let api: Api<Secret> = Api::namespaced(self.client.clone(), namespace);
+        let found = api.get_opt(name).await.map_err(|e| failure("secret", &e))?;
+        let Some(secret) = found else {
+            return Ok(Err(BundleLookup::NoSecret));
+        };
+        // All values are zeroed when they are dropped.
+        let data = secret.data.unwrap_or_default().into_iter();
+        let mut data = data.map(|(key, value)| (key, Zeroizing::new(value.0)));
+        let text = data.find_map(|(key, text)| (key == BUNDLE_KEY).then_some(text));
+        Ok(text.ok_or(BundleLookup::NoKey))
+    }
+}
+
 #[async_trait]
 impl References for LiveCluster {
     async fn list(
@@ -154,22 +175,22 @@ impl References for LiveCluster {
     }
 
     async fn bundle(&self, namespace: &str, name: &str) -> Result<BundleLookup, LookupError> {
-        let api: Api<Secret> = Api::namespaced(self.client.clone(), namespace);
-        let found = api.get_opt(name).await.map_err(|e| failure("secret", &e))?;
-        let Some(secret) = found else {
-            return Ok(BundleLookup::NoSecret);
-        };
-        // All values are zeroed when they are dropped.
-        let data = secret.data.unwrap_or_default().into_iter();
-        let mut data = data.map(|(key, value)| (key, Zeroizing::new(value.0)));
-        let Some((_, text)) = data.find(|(key, _)| key == BUNDLE_KEY) else {
-            return Ok(BundleLookup::NoKey);
-        };
+        let text = self.bundle_text(namespace, name).await?;
         // The controller checks repeatedly whether the CA is valid now.
-        Ok(match SecretsBundle::validate(&text) {
-            Ok(cluster_id) => BundleLookup::Sound { cluster_id },
-            Err(defect) => BundleLookup::Defect(defect),
+        Ok(match text.map(|text| SecretsBundle::validate(&text)) {
+            Ok(Ok(cluster_id)) => BundleLookup::Sound { cluster_id },
+            Ok(Err(defect)) => BundleLookup::Defect(defect),
+            Err(missing) => missing,
         })
+    }
+
+    async fn bundle_defect(
+        &self,
+        namespace: &str,
+        name: &str,
+    ) -> Result<Option<ValueError>, LookupError> {
+        let text = self.bundle_text(namespace, name).await?.ok();
+        Ok(text.and_then(|text| bundle::check_values(&text).err()))
     }
 
     async fn node_system_uuid(&self, name: &str) -> Result<Option<String>, LookupError> {

@@ -3,6 +3,7 @@
 use crate::recent::{ANY, Field};
 use async_trait::async_trait;
 use ichor_certs::BundleError;
+use ichor_certs::bundle::ValueError;
 use k8s_openapi::api::authentication::v1::UserInfo;
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -168,6 +169,15 @@ pub trait References: Send + Sync {
 
     /// Reads the secrets bundle in the Secret `name`.
     async fn bundle(&self, namespace: &str, name: &str) -> Result<BundleLookup, LookupError>;
+
+    /// Why no machine may be installed with the secrets bundle in the Secret `name`. By default, there is no reason.
+    async fn bundle_defect(
+        &self,
+        _namespace: &str,
+        _name: &str,
+    ) -> Result<Option<ValueError>, LookupError> {
+        Ok(None)
+    }
 
     /// The system UUID in the status of Node `name` in Ichor's own cluster; `None` if the Node does not exist.
     async fn node_system_uuid(&self, name: &str) -> Result<Option<String>, LookupError>;

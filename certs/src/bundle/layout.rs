@@ -3,71 +3,38 @@
 //! without underscores, and both names of the certificate are accepted.
 
 use super::BundleError;
+use crate::file;
 use serde::Deserialize;
 use serde::de::{Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use std::collections::BTreeMap;
 use std::fmt;
 use zeroize::Zeroizing;
 
-/// The parts of a bundle that are used.
-pub(super) struct Layout {
-    pub(super) cluster_id: Option<String>,
-    pub(super) os: Option<Pair>,
-    pub(super) kubernetes: Option<Pair>,
-}
-
-/// Certificate and key as encoded in the bundle.
-pub(super) struct Pair {
-    crt: Option<Zeroizing<String>>,
-    key: Option<Zeroizing<String>>,
-}
-
-impl Pair {
-    /// Certificate and key, if they are not empty.
-    pub(super) fn values(&self) -> (Option<&str>, Option<&str>) {
-        let filled = |value| Option::map(value, |text: &Zeroizing<String>| text.trim());
-        (
-            filled(self.crt.as_ref()).filter(|text| !text.is_empty()),
-            filled(self.key.as_ref()).filter(|text| !text.is_empty()),
-        )
-    }
-}
+/// The values of a bundle.
+pub(super) struct Layout(Tree);
 
 impl Layout {
-    /// Parses the text. The error of the YAML parser is dropped, because it quotes secrets.
-    pub(super) fn read(text: &[u8]) -> Result<Self, BundleError> {
-        let mut tree: Tree = serde_saphyr::from_slice(text).map_err(|fault| {
+    /// Parses a file. The error of the YAML parser is dropped, because it quotes secrets.
+    pub(super) fn read(bytes: &[u8]) -> Result<Self, BundleError> {
+        let text = file::decode(bytes).map_err(|_| BundleError::NotABundle { line: None })?;
+        let tree: Tree = serde_saphyr::from_str(&text).map_err(|fault| {
             let line = fault.location().map(|location| location.line());
             BundleError::NotABundle { line }
         })?;
         if !matches!(tree, Tree::Map(_)) {
             return Err(BundleError::NotABundle { line: None });
         }
-        if tree.take("machine").is_some() {
+        if tree.get("machine").is_some() {
             return Err(BundleError::MachineConfiguration);
         }
-        let mut cluster = tree.take("cluster").unwrap_or(Tree::Nothing);
-        let mut certs = tree.take("certs").unwrap_or(Tree::Nothing);
-        Ok(Self {
-            cluster_id: cluster
-                .take("id")
-                .and_then(Tree::text)
-                .map(|id| id.trim().to_owned())
-                .filter(|id| !id.is_empty()),
-            os: certs.take("os").map(Pair::from),
-            kubernetes: certs.take("k8s").map(Pair::from),
-        })
+        Ok(Self(tree))
     }
-}
 
-impl From<Tree> for Pair {
-    fn from(mut tree: Tree) -> Self {
-        Self {
-            crt: tree
-                .take("crt")
-                .or_else(|| tree.take("cert"))
-                .and_then(Tree::text),
-            key: tree.take("key").and_then(Tree::text),
+    /// The text of a field such as `certs.os.crt`, if it is not empty.
+    pub(super) fn value(&self, field: &str) -> Option<&str> {
+        match field.split('.').try_fold(&self.0, Tree::get)? {
+            Tree::Text(text) => Some(text.trim()).filter(|text| !text.is_empty()),
+            Tree::Map(_) | Tree::Nothing => None,
         }
     }
 }
@@ -80,18 +47,12 @@ enum Tree {
 }
 
 impl Tree {
-    fn take(&mut self, key: &str) -> Option<Tree> {
-        match self {
-            Self::Map(entries) => entries.remove(key),
-            Self::Text(_) | Self::Nothing => None,
-        }
-    }
-
-    fn text(self) -> Option<Zeroizing<String>> {
-        match self {
-            Self::Text(text) => Some(text),
-            Self::Map(_) | Self::Nothing => None,
-        }
+    fn get(&self, key: &str) -> Option<&Tree> {
+        let Self::Map(entries) = self else {
+            return None;
+        };
+        let other_name = || entries.get("cert").filter(|_| key == "crt");
+        entries.get(key).or_else(other_name)
     }
 }
 
@@ -112,8 +73,16 @@ impl<'de> Visitor<'de> for TreeVisitor {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Tree, A::Error> {
         let mut entries = BTreeMap::new();
-        while let Some((key, value)) = map.next_entry::<String, Tree>()? {
-            entries.insert(key.replace('_', "").to_ascii_lowercase(), value);
+        while let Some(key) = map.next_key::<String>()? {
+            let key = key.replace('_', "").to_ascii_lowercase();
+            // Talos reads these as texts, even if they look like numbers.
+            let value = if key.ends_with("token") || key.ends_with("secret") {
+                let text: Option<String> = map.next_value()?;
+                Tree::Text(Zeroizing::new(text.unwrap_or_default()))
+            } else {
+                map.next_value()?
+            };
+            entries.insert(key, value);
         }
         Ok(Tree::Map(entries))
     }

@@ -2,7 +2,8 @@
 
 use super::error::ConfigError;
 use crate::actions::error::{ActionError, bounded};
-use ichor_certs::{MintError, Role, SecretsBundle, mint};
+use ichor_certs::bundle::ValueError;
+use ichor_certs::{MintError, Role, SecretsBundle, file, mint};
 use ichor_crds::{BUNDLE_KEY, TalosCluster};
 use ichor_machineconfig::Secrets;
 use ichor_talos::{Credential, Talosconfig};
@@ -16,6 +17,8 @@ pub struct Access {
     pub credential: Credential,
     /// The secrets of the cluster; `None` with a talosconfig.
     pub secrets: Option<Secrets>,
+    /// Why no new machine may get these secrets.
+    pub defect: Option<ValueError>,
 }
 
 impl Access {
@@ -27,12 +30,17 @@ impl Access {
         now: Timestamp,
     ) -> Result<Self, ConfigError> {
         let text = read_bundle(client, cluster).await?;
-        let bundle = SecretsBundle::parse(&text).map_err(MintError::from)?;
+        let bundle = SecretsBundle::parse(&text).map_err(|defect| match file::read(&text) {
+            Ok(_) => ConfigError::Mint(defect.into()),
+            Err(cause) => ValueError::File(cause).into(),
+        })?;
+        let text = file::decode(&text).map_err(ValueError::File)?;
         let ca = bundle.os_ca(now).map_err(MintError::from)?;
         let certificate = mint::mint_client(ca, Role::Admin, now)?;
         Ok(Self {
             credential: Credential::minted(ca, &certificate)?,
-            secrets: Some(Secrets::parse(&String::from_utf8_lossy(&text))?),
+            secrets: Some(Secrets::parse(&text)?),
+            defect: bundle.check_values().err(),
         })
     }
 
@@ -41,6 +49,7 @@ impl Access {
         Ok(Self {
             credential: Talosconfig::parse(text)?.context(context)?,
             secrets: None,
+            defect: None,
         })
     }
 }

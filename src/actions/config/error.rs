@@ -2,6 +2,7 @@
 
 use crate::actions::error::ActionError;
 use ichor_certs::MintError;
+use ichor_certs::bundle::ValueError;
 use ichor_core::configuration::ConfigurationError;
 use ichor_machineconfig::SecretsError;
 use ichor_talos::{CredentialError, TalosError, TalosconfigError};
@@ -19,12 +20,6 @@ pub enum ConfigError {
     /// The cluster does not exist yet, but patches or storages for it do.
     #[error("TalosCluster {0} does not exist yet; create it first")]
     ClusterNotFound(String),
-    /// A TalosConfigPatch from a file belongs to another cluster.
-    #[error("the TalosConfigPatch is for cluster {0}, so it does not apply")]
-    OtherCluster(String),
-    /// A TalosConfigPatch from a file cannot be read.
-    #[error("the TalosConfigPatch is not valid")]
-    Patch(#[from] serde_json::Error),
     /// The user may not read the secrets of the cluster.
     #[error(
         "you may not get Secret {secret} in namespace {namespace}, which contains the secrets of cluster {cluster}. Ask an administrator for this right, or use --talosconfig with a talosconfig of this cluster that has the role os:admin"
@@ -40,6 +35,9 @@ pub enum ConfigError {
     /// The secrets bundle cannot be used for a configuration.
     #[error(transparent)]
     Secrets(#[from] SecretsError),
+    /// The secrets bundle cannot be read.
+    #[error(transparent)]
+    Bundle(#[from] ValueError),
     /// No certificate can be made from the secrets bundle.
     #[error(transparent)]
     Mint(#[from] MintError),

@@ -16,6 +16,6 @@ pub use access::Access;
 pub use error::ConfigError;
 pub use node::read_current;
 pub use objects::{read, read_additions, read_cluster};
-pub use patch::{parse_patch, test_patch};
+pub use patch::{PatchError, parse_patches, replace_patches, test_patch};
 pub use preview::{ClusterObjects, Preview};
 pub use render::{compare, redacted, render};

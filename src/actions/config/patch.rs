@@ -1,36 +1,170 @@
 //! Reads patches that are not stored, and tests them.
 
-use super::error::ConfigError;
 use crate::actions::error::{ActionError, bounded};
 use crate::actions::object;
+use crate::runtime::names;
+use ichor_core::configuration::Objects;
+use ichor_core::target::applies;
+use ichor_crds::text::quoted;
 use ichor_crds::{
     LocalReference, MachineTarget, TalosConfigPatch, TalosConfigPatchSpec, TalosMachine,
 };
-use kube::api::PostParams;
-use kube::{Client, ResourceExt};
+use kube::api::{ObjectMeta, PostParams};
+use kube::{Client, Resource as _, ResourceExt};
+use serde_ignored::Path;
 use serde_json::Value;
 
 /// The highest priority, with which a patch is applied after the stored ones.
 const LAST: i32 = 1000;
 
-/// Reads a patch for these machines of a cluster: a TalosConfigPatch, or only the text of its `spec.patch`, which gets this name.
-pub fn parse_patch(
+/// Maximum number of characters that an error repeats of a name.
+const SHOWN: usize = 253;
+
+/// Why a file with patches cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum PatchError {
+    /// The file has no content.
+    #[error("it contains no patch")]
+    Empty,
+    /// The file has other objects, whose effect would be missing from the result.
+    #[error("object {0} is not a TalosConfigPatch of {version}; give only such objects, or only the text of one spec.patch", version = TalosConfigPatch::api_version(&()))]
+    OtherKind(usize),
+    /// An object cannot be decoded.
+    #[error("TalosConfigPatch {0} is not valid: {1}")]
+    Invalid(String, String),
+    /// An object has fields that its kind does not have.
+    #[error("TalosConfigPatch {0} is not valid: {list}", list = .1.join(", "))]
+    UnknownFields(String, Vec<String>),
+    /// One object would replace the other.
+    #[error("it contains TalosConfigPatch {0} twice; rename one of them")]
+    Twice(String),
+    /// No object belongs to the cluster.
+    #[error("the TalosConfigPatch is for cluster {0}, so it does not apply")]
+    OtherCluster(String),
+}
+
+/// Reads patches for these machines of a cluster: TalosConfigPatches, in documents or in a List, or only the text of a `spec.patch`, which
+/// gets this name. At least one of them is for the cluster.
+pub fn parse_patches(
     text: String,
     name: &str,
     cluster: &str,
     machines: &[TalosMachine],
-) -> Result<TalosConfigPatch, ConfigError> {
-    // Patches may have several documents, which are not read here.
-    let object: Option<Value> = serde_saphyr::from_str(&text).ok();
-    if let Some(object) = object.filter(|it| it["kind"] == "TalosConfigPatch") {
-        let patch: TalosConfigPatch = serde_json::from_value(object)?;
-        let own = &patch.spec.cluster_ref.name;
-        return if own == cluster {
-            Ok(patch)
-        } else {
-            Err(ConfigError::OtherCluster(own.clone()))
-        };
+) -> Result<Vec<TalosConfigPatch>, PatchError> {
+    // If the text is not YAML, the error about the patch names the line.
+    let objects = serde_saphyr::from_multiple(&text).map(items);
+    let objects = match objects {
+        Ok(objects) if objects.is_empty() => return Err(PatchError::Empty),
+        Ok(objects) if objects.iter().any(is_patch) => objects,
+        _ => return Ok(vec![unnamed(text, name, cluster, machines)]),
+    };
+    let mut patches: Vec<TalosConfigPatch> = Vec::new();
+    for (number, object) in (1..).zip(objects) {
+        let version = object["apiVersion"].as_str();
+        if !is_patch(&object) || version.is_some_and(|it| it != TalosConfigPatch::api_version(&()))
+        {
+            return Err(PatchError::OtherKind(number));
+        }
+        let patch = decode(object, name)?;
+        if patches.iter().any(|it| it.name_any() == patch.name_any()) {
+            return Err(PatchError::Twice(quoted(&patch.name_any(), SHOWN)));
+        }
+        patches.push(patch);
     }
+    let mut clusters = patches.iter().map(|it| &it.spec.cluster_ref.name);
+    match clusters.clone().next() {
+        Some(other) if !clusters.any(|it| it == cluster) => {
+            Err(PatchError::OtherCluster(other.clone()))
+        }
+        _ => Ok(patches),
+    }
+}
+
+/// Replaces the patches of a machine that have the same names as these. Returns whether any old or new one applies to the machine.
+pub fn replace_patches(objects: &mut Objects, patches: &[TalosConfigPatch]) -> bool {
+    let mut is_affected = false;
+    for patch in patches {
+        let count = objects.patches.len();
+        objects
+            .patches
+            .retain(|it| it.name_any() != patch.name_any());
+        is_affected |= objects.patches.len() < count;
+        if applies(
+            &patch.spec.cluster_ref,
+            patch.spec.target.as_ref(),
+            &objects.machine,
+        ) {
+            objects.set_patch(patch.clone());
+            is_affected = true;
+        }
+    }
+    is_affected
+}
+
+/// Replaces each list, as `kubectl get` prints it, with its items.
+fn items(documents: Vec<Value>) -> Vec<Value> {
+    let items = |document: Value| match (document["kind"].as_str(), document["items"].as_array()) {
+        (Some("List" | "TalosConfigPatchList"), Some(items)) => items.clone(),
+        _ => vec![document],
+    };
+    documents.into_iter().flat_map(items).collect()
+}
+
+fn is_patch(object: &Value) -> bool {
+    object["kind"] == "TalosConfigPatch"
+}
+
+/// Decodes an object as strictly as `kubectl apply` does. What the API server has added to it is dropped.
+fn decode(mut object: Value, default_name: &str) -> Result<TalosConfigPatch, PatchError> {
+    let name = object["metadata"]["name"]
+        .as_str()
+        .unwrap_or(default_name)
+        .to_owned();
+    // The name becomes part of a URL.
+    if let Some(Err(defect)) = object["metadata"]["name"].as_str().map(names::object) {
+        let defect = format!("metadata.name is {defect}");
+        return Err(PatchError::Invalid(quoted(&name, SHOWN), defect));
+    }
+    if let Some(fields) = object.as_object_mut() {
+        fields.retain(|field, _| !["apiVersion", "kind", "status"].contains(&field.as_str()));
+    }
+    let mut unknown = Vec::new();
+    let mut note =
+        |path: Path<'_>| unknown.push(format!("unknown field {}", quoted(&field(&path), SHOWN)));
+    let decoded =
+        serde_path_to_error::deserialize(serde_ignored::Deserializer::new(object, &mut note));
+    // A misspelled field is also a missing one, and its name says more.
+    if !unknown.is_empty() {
+        return Err(PatchError::UnknownFields(quoted(&name, SHOWN), unknown));
+    }
+    let mut patch: TalosConfigPatch =
+        decoded.map_err(|error| PatchError::Invalid(quoted(&name, SHOWN), error.to_string()))?;
+    patch.metadata = ObjectMeta {
+        name: Some(name),
+        labels: patch.metadata.labels,
+        ..ObjectMeta::default()
+    };
+    Ok(patch)
+}
+
+/// Writes the path of a field as Kubernetes does.
+fn field(path: &Path<'_>) -> String {
+    match path {
+        Path::Root => String::new(),
+        Path::Map {
+            parent: Path::Root,
+            key,
+        } => key.clone(),
+        Path::Map { parent, key } => format!("{}.{key}", field(parent)),
+        Path::Seq { parent, index } => format!("{}[{index}]", field(parent)),
+        Path::Some { parent }
+        | Path::NewtypeStruct { parent }
+        | Path::NewtypeVariant { parent } => field(parent),
+    }
+}
+
+/// Makes an object from the text of a patch.
+fn unnamed(text: String, name: &str, cluster: &str, machines: &[TalosMachine]) -> TalosConfigPatch {
     // Some settings are only for machines of one role.
     let mut roles = machines.iter().map(|machine| machine.spec.role);
     let role = roles.next().flatten();
@@ -44,7 +178,7 @@ pub fn parse_patch(
         priority: LAST,
         patch: text,
     };
-    Ok(TalosConfigPatch::new(name, spec))
+    TalosConfigPatch::new(name, spec)
 }
 
 /// Sends the patch to the API server, which tests it without storing it. So the errors and warnings are those of admission.
@@ -72,3 +206,7 @@ async fn dry_run(client: &Client, patch: &TalosConfigPatch) -> Result<(), Action
     let tested = patches.replace(&name, &params, &stored);
     bounded("testing the patch", tested).await.map(drop)
 }
+
+#[cfg(test)]
+#[path = "patch_tests.rs"]
+mod tests;

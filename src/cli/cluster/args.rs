@@ -45,7 +45,7 @@ pub struct CreateArgs {
     #[arg(value_name = "NAME", value_parser = names::object)]
     pub name: String,
     /// URL of the cluster's Kubernetes API, with the name of a load balancer or a virtual IP address. In a new cluster, a virtual IP address
-    /// requires a TalosConfigPatch (see docs/install.md).
+    /// requires a TalosConfigPatch (see docs/guides/create-cluster.md).
     #[arg(long, value_name = "URL")]
     endpoint: String,
     /// Use this secrets bundle instead of a new one: a file from "talosctl gen secrets", or "-" for standard input.
@@ -139,9 +139,9 @@ impl CreateArgs {
         };
         let spec = TalosClusterSpec {
             endpoint: self.endpoint.clone(),
-            talos_version: self.talos_version.clone(),
+            talos_version: version(&self.talos_version),
             version_contract: None,
-            kubernetes_version: self.kubernetes_version.clone(),
+            kubernetes_version: version(&self.kubernetes_version),
             secrets_bundle_ref: LocalReference::new(secret.name_any()),
             install_image: self.install_image.clone(),
             cert_sans: self.cert_sans.clone(),
@@ -154,6 +154,7 @@ impl CreateArgs {
             reboot_policy: None,
             drain: None,
             paused: None,
+            accept: Vec::new(),
             discovery: (discovery != Discovery::default()).then_some(discovery),
             cni: None,
             bootstrap: self.is_new(),
@@ -166,6 +167,15 @@ impl CreateArgs {
         cluster.metadata.namespace = secret.namespace();
         cluster
     }
+}
+
+/// Adds the "v" that objects require, and that talosctl does not.
+fn version(typed: &str) -> String {
+    let number = typed.trim().trim_start_matches(['v', 'V']);
+    if number.starts_with(|first: char| first.is_ascii_digit()) {
+        return format!("v{number}");
+    }
+    typed.to_owned()
 }
 
 fn texts(values: &[impl ToString]) -> Vec<String> {
@@ -227,6 +237,23 @@ mod tests {
         };
         assert_eq!(with("--bundle secrets.yaml"), Ok(false));
         assert_eq!(with("--bundle secrets.yaml --bootstrap"), Ok(true));
+    }
+
+    #[test]
+    fn a_version_gets_its_v() {
+        for (typed, want) in [
+            ("1.14.0", "v1.14.0"),
+            ("1.37.0-rc.1", "v1.37.0-rc.1"),
+            ("V1.13.5", "v1.13.5"),
+            ("latest", "latest"),
+        ] {
+            let flags = format!("--talos-version {typed} --kubernetes-version {typed}");
+            let spec = spec(&format!("prod --endpoint https://a {flags}")).expect(typed);
+            assert_eq!(
+                [&spec["talosVersion"], &spec["kubernetesVersion"]],
+                [want; 2]
+            );
+        }
     }
 
     #[test]

@@ -14,14 +14,13 @@ use crate::cli::outcome::Outcome;
 use crate::cli::output::{self, resource_name};
 use crate::cli::screen::{Label, Line, Screen};
 use crate::cli::secret;
-use crate::runtime::clock;
+use crate::runtime::{clock, file};
 use anyhow::{Context as _, anyhow};
 use ichor_certs::{SecretsBundle, bundle};
 use ichor_crds::TalosCluster;
 use ichor_machineconfig::Secrets;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client, ResourceExt as _};
-use std::path::Path;
 
 /// Runs the command.
 pub async fn create(args: &CreateArgs) -> anyhow::Result<Outcome> {
@@ -64,24 +63,20 @@ async fn refuse_existing(client: &Client, args: &CreateArgs) -> anyhow::Result<(
 /// Builds the Secret with the bundle of `--bundle`, or with a new one.
 fn new_secret(args: &CreateArgs) -> anyhow::Result<Secret> {
     let (name, namespace) = (&args.name, args.kube.namespace());
-    let Some(file) = &args.bundle else {
+    let Some(path) = &args.bundle else {
         let mut screen = Screen::new(true);
         screen.show_spinner("creating the keys of the cluster");
         let created = bundle::create(clock::now());
         screen.clear_spinner();
         return Ok(bundle_secret(name, namespace, &created?));
     };
-    let (source, text) = if file == Path::new("-") {
-        let text = std::io::read_to_string(std::io::stdin());
-        ("standard input".to_owned(), text)
-    } else {
-        (file.display().to_string(), std::fs::read_to_string(file))
-    };
-    let text = text.with_context(|| format!("reading the secrets bundle from {source}"))?;
-    SecretsBundle::parse(text.as_bytes()).with_context(|| format!("{source} cannot be used"))?;
+    let text = file::input(path, CONTENT)?;
+    let unusable = || format!("{} cannot be used", file::name(path));
+    let bundle = SecretsBundle::parse(text.as_bytes()).with_context(unusable)?;
     // Rendering configurations requires more secrets than connecting to a cluster does.
     if args.is_new() {
-        Secrets::parse(&text).with_context(|| format!("{source} cannot be used"))?;
+        bundle.check_values().with_context(unusable)?;
+        Secrets::parse(&text).with_context(unusable)?;
     }
     Ok(bundle_secret(name, namespace, &text))
 }

@@ -52,7 +52,7 @@ pub struct RenderArgs {
     #[arg(long, conflicts_with = "talosconfig")]
     pub show_secrets: bool,
     /// Name or hostname of a TalosMachine.
-    #[arg(value_name = "MACHINE", value_parser = names::object)]
+    #[arg(value_name = "MACHINE", value_parser = names::machine)]
     pub name: String,
     /// Flags of all commands.
     #[command(flatten)]
@@ -63,7 +63,7 @@ pub struct RenderArgs {
 #[derive(Debug, Args)]
 pub struct DiffArgs {
     /// Name or hostname of a TalosMachine.
-    #[arg(value_name = "MACHINE", value_parser = names::object, required_unless_present = "cluster")]
+    #[arg(value_name = "MACHINE", value_parser = names::machine, required_unless_present = "cluster")]
     pub name: Option<String>,
     /// Show what the patch would change on the machines of this cluster.
     #[arg(
@@ -78,7 +78,7 @@ pub struct DiffArgs {
     #[arg(
         long = "machine",
         value_name = "MACHINE",
-        value_parser = names::object,
+        value_parser = names::machine,
         requires = "cluster",
         conflicts_with = "name"
     )]
@@ -99,11 +99,11 @@ pub enum Format {
 /// Flags of all commands that render a configuration.
 #[derive(Debug, Args)]
 pub struct CommonArgs {
-    /// Also apply the patch in this file, or "-" for standard input. The file contains a TalosConfigPatch, which replaces the stored one with the
-    /// same name, or only the text of spec.patch, which is applied after all stored patches.
+    /// Also apply the patch in this file, or "-" for standard input. The file contains TalosConfigPatches, which replace the stored ones with the
+    /// same names, or only the text of spec.patch, which is applied after all stored patches.
     #[arg(long, value_name = "FILE")]
     pub patch: Option<PathBuf>,
-    /// Read the machine with this talosconfig (role os:admin), instead of reading the secrets bundle of its cluster.
+    /// Read the machine with this talosconfig (role os:admin; "-" for standard input), instead of reading the secrets bundle of its cluster.
     #[arg(long, value_name = "FILE")]
     pub talosconfig: Option<PathBuf>,
     /// Context of the talosconfig [default: its current one].

@@ -7,20 +7,19 @@ pub use args::ConfigCommand;
 
 use super::errors;
 use super::objects::{find_machine, remark};
-use crate::actions::config::{self, Access, ClusterObjects, ConfigError};
+use crate::actions::config::{self, Access, ClusterObjects, ConfigError, PatchError};
 use crate::actions::object::random_name;
-use crate::runtime::clock;
+use crate::runtime::{clock, file};
 use anyhow::Context as _;
 use args::{CommonArgs, DiffArgs, Format, RenderArgs};
 use ichor_core::configuration::Objects;
-use ichor_core::target::applies;
-use ichor_crds::TalosMachine;
 use ichor_crds::text::escape_lines;
+use ichor_crds::{TalosConfigPatch, TalosMachine};
 use ichor_machineconfig::{Config, DIFFERENCES_MAX};
 use ichor_talos::{Dialer, DialerOptions};
 use kube::ResourceExt as _;
 use std::io::Write as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 
@@ -32,12 +31,13 @@ pub fn main(command: &ConfigCommand) -> ExitCode {
     };
     ended.unwrap_or_else(|error| {
         errors::print(&error);
-        ExitCode::from(failure)
+        let is_usage = matches!(error.downcast_ref(), Some(PatchError::UnknownFields(..)));
+        ExitCode::from(if is_usage { 2 } else { failure })
     })
 }
 
 async fn render(args: &RenderArgs) -> anyhow::Result<ExitCode> {
-    let (objects, access) = read(&args.name, &args.common).await?;
+    let (objects, access, _) = read(&args.name, &args.common).await?;
     let secrets = access.secrets.as_ref();
     let current = match read_current(&objects, &access).await {
         Ok(current) => Some(current),
@@ -59,6 +59,11 @@ async fn render(args: &RenderArgs) -> anyhow::Result<ExitCode> {
         let note = format!("Ichor would not send this as a first configuration: {error}");
         remark(&escape_lines(&note));
     }
+    if let Some(defect) = &access.defect {
+        remark(&format!(
+            "Ichor installs no machine with these secrets: {defect}"
+        ));
+    }
     let text = match args.output {
         Format::Yaml if args.show_secrets => config.to_yaml(),
         Format::Yaml => {
@@ -79,7 +84,7 @@ async fn diff(args: &DiffArgs) -> anyhow::Result<ExitCode> {
 
 /// Compares the configuration that a machine runs with the rendered one.
 async fn compare(machine: &str, args: &CommonArgs) -> anyhow::Result<ExitCode> {
-    let (objects, access) = read(machine, args).await?;
+    let (objects, access, client) = read(machine, args).await?;
     let current = read_current(&objects, &access).await?;
     let found = config::compare(&objects, &current, access.secrets.as_ref())?;
     if access.secrets.is_none() {
@@ -90,6 +95,15 @@ async fn compare(machine: &str, args: &CommonArgs) -> anyhow::Result<ExitCode> {
     if found.len() >= DIFFERENCES_MAX {
         remark("there may be more differences than are shown");
     }
+    let name = objects.cluster.name_any();
+    let cluster = config::read_cluster(&client, &args.connect.namespace, &name).await?;
+    let verdict = cluster.judge(&objects, &current)?;
+    for note in verdict.notes() {
+        remark(&escape_lines(&note));
+    }
+    if let Some(refusal) = verdict.refusals.first() {
+        anyhow::bail!("Ichor would not send this configuration: {refusal}");
+    }
     Ok(ExitCode::from(u8::from(!found.is_empty())))
 }
 
@@ -98,14 +112,26 @@ async fn preview(args: &DiffArgs, cluster: &str, patch: &Path) -> anyhow::Result
     let connect = &args.common.connect;
     let context = args.common.kube_context.as_deref();
     let client = connect.warning_client(context).await?;
-    let text = read_patch(patch)?;
-    let mut objects = config::read_cluster(&client, &connect.namespace, cluster).await?;
-    select(&mut objects, &args.machines)?;
+    let text = file::input(patch, "patch")?;
+    let objects = config::read_cluster(&client, &connect.namespace, cluster).await?;
+    let machines = select(&objects, &args.machines)?;
     let name = random_name("diff-");
-    let mut patch = config::parse_patch(text, &name, cluster, &objects.machines)?;
-    patch.metadata.namespace = Some(connect.namespace.clone());
-    config::test_patch(&client, &patch).await?;
-    let previews = objects.preview(&patch)?;
+    let patches = config::parse_patches(text, &name, cluster, &machines);
+    let mut patches = of_cluster(patches, patch, cluster)?;
+    for (earlier, patch) in patches.iter_mut().enumerate() {
+        patch.metadata.namespace = Some(connect.namespace.clone());
+        match config::test_patch(&client, patch).await {
+            // Admission does not see the earlier patches of the file, on which this one may build.
+            Err(error) if earlier > 0 => {
+                let error = anyhow::Error::from(error);
+                remark(&escape_lines(&format!(
+                    "without the other patches of the file: {error:#}"
+                )));
+            }
+            tested => tested?,
+        }
+    }
+    let previews = objects.preview(&machines, &patches);
     if previews.is_empty() {
         remark("the patch applies to none of these machines");
     }
@@ -118,12 +144,12 @@ async fn preview(args: &DiffArgs, cluster: &str, patch: &Path) -> anyhow::Result
     Ok(ExitCode::from(code.max().unwrap_or_default()))
 }
 
-/// Keeps only the machines with these names or hostnames. Without any name, all are kept.
-fn select(objects: &mut ClusterObjects, names: &[String]) -> anyhow::Result<()> {
+/// Returns the machines with these names or hostnames; all without any name.
+fn select(objects: &ClusterObjects, names: &[String]) -> anyhow::Result<Vec<TalosMachine>> {
     let is = |machine: &TalosMachine, name: &String| {
         machine.name_any() == *name || machine.spec.hostname.as_ref() == Some(name)
     };
-    let machines = &mut objects.machines;
+    let mut machines = objects.machines.clone();
     let unknown = names
         .iter()
         .find(|name| !machines.iter().any(|machine| is(machine, name)));
@@ -132,49 +158,58 @@ fn select(objects: &mut ClusterObjects, names: &[String]) -> anyhow::Result<()> 
         anyhow::bail!("cluster {cluster} has no approved TalosMachine {name}");
     }
     machines.retain(|machine| names.is_empty() || names.iter().any(|name| is(machine, name)));
-    Ok(())
+    Ok(machines)
 }
 
 /// Reads the objects of the machine, and gets access to its cluster.
-async fn read(machine: &str, args: &CommonArgs) -> anyhow::Result<(Objects, Access)> {
+async fn read(machine: &str, args: &CommonArgs) -> anyhow::Result<(Objects, Access, kube::Client)> {
+    let is_piped = |path: &Option<PathBuf>| path.as_deref().is_some_and(file::is_standard_input);
+    anyhow::ensure!(
+        !(is_piped(&args.patch) && is_piped(&args.talosconfig)),
+        "only one of --patch and --talosconfig can read standard input"
+    );
     let client = args.connect.client(args.kube_context.as_deref()).await?;
     let machine = find_machine(&client, &args.connect.namespace, machine).await?;
     let mut objects = config::read(&client, machine).await?;
-    if let Some(file) = &args.patch {
-        add_patch(&mut objects, file)?;
+    if let Some(path) = &args.patch {
+        add_patches(&mut objects, path)?;
     }
     let access = match &args.talosconfig {
-        Some(file) => Access::with_talosconfig(&read_file(file)?, args.context.as_deref())
-            .with_context(|| format!("{} cannot be used", file.display()))?,
+        Some(path) => {
+            let text = file::input(path, "talosconfig")?;
+            Access::with_talosconfig(&text, args.context.as_deref())
+                .with_context(|| format!("{} cannot be used", file::name(path)))?
+        }
         None => Access::with_bundle(&client, &objects.cluster, clock::now()).await?,
     };
-    Ok((objects, access))
+    Ok((objects, access, client))
 }
 
-fn add_patch(objects: &mut Objects, file: &Path) -> anyhow::Result<()> {
-    let (name, cluster) = (file.display().to_string(), objects.cluster.name_any());
+fn add_patches(objects: &mut Objects, path: &Path) -> anyhow::Result<()> {
+    let (name, cluster) = (path.display().to_string(), objects.cluster.name_any());
     let machines = std::slice::from_ref(&objects.machine);
-    let patch = config::parse_patch(read_patch(file)?, &name, &cluster, machines)?;
-    let target = patch.spec.target.as_ref();
+    let patches = config::parse_patches(file::input(path, "patch")?, &name, &cluster, machines);
     anyhow::ensure!(
-        applies(&patch.spec.cluster_ref, target, &objects.machine),
+        config::replace_patches(objects, &of_cluster(patches, path, &cluster)?),
         "the target of the TalosConfigPatch does not include the machine"
     );
-    objects.set_patch(patch);
     Ok(())
 }
 
-/// Reads a patch from a file, or from standard input.
-fn read_patch(file: &Path) -> anyhow::Result<String> {
-    if file == Path::new("-") {
-        let text = std::io::read_to_string(std::io::stdin());
-        return text.context("reading standard input");
+/// Keeps the patches of a file that are for this cluster, and names the others.
+fn of_cluster(
+    parsed: Result<Vec<TalosConfigPatch>, PatchError>,
+    path: &Path,
+    cluster: &str,
+) -> anyhow::Result<Vec<TalosConfigPatch>> {
+    let mut patches = parsed.with_context(|| format!("{} cannot be used", file::name(path)))?;
+    for other in patches.extract_if(.., |it| it.spec.cluster_ref.name != cluster) {
+        let (name, cluster) = (other.name_any(), &other.spec.cluster_ref.name);
+        let note =
+            format!("TalosConfigPatch {name} is skipped, because it is for cluster {cluster}");
+        remark(&escape_lines(&note));
     }
-    read_file(file)
-}
-
-fn read_file(file: &Path) -> anyhow::Result<String> {
-    std::fs::read_to_string(file).with_context(|| format!("reading {}", file.display()))
+    Ok(patches)
 }
 
 /// Reads the configuration that the machine runs.

@@ -58,7 +58,7 @@ Exit codes: 0 approved, 1 refused or failed, 2 wrong usage, 3 the fingerprint or
 With --wait: 0 the machine has joined, 3 you have to act, 4 --timeout passed, but Ichor continues.")]
 pub struct ApproveArgs {
     /// Name of the machine, which is its UUID. Its host name works as well.
-    #[arg(value_name = "NAME", value_parser = names::object)]
+    #[arg(value_name = "NAME", value_parser = names::machine)]
     name: String,
     /// Cluster that the machine joins [default: the one in the TalosMachine].
     #[arg(long, value_name = "NAME", value_parser = names::object)]
@@ -98,7 +98,7 @@ pub struct ApproveArgs {
 #[derive(Debug, clap::Args)]
 pub struct RejectArgs {
     /// Name of the machine, which is its UUID. Its host name works as well.
-    #[arg(value_name = "NAME", value_parser = names::object)]
+    #[arg(value_name = "NAME", value_parser = names::machine)]
     name: String,
     #[command(flatten)]
     kube: KubeArgs,
@@ -114,11 +114,17 @@ fn role(text: &str) -> Result<MachineRole, String> {
 
 /// Parses a whole fingerprint: a SHA-256 in base64.
 fn fingerprint(text: &str) -> Result<String, String> {
+    let text = bare(text);
     let is_base64 = |byte: u8| byte.is_ascii_alphanumeric() || b"+/".contains(&byte);
     match text.strip_suffix('=') {
-        Some(digits) if digits.len() == 43 && digits.bytes().all(is_base64) => Ok(text.to_owned()),
+        Some(digits) if digits.len() == 43 && digits.bytes().all(is_base64) => Ok(text),
         _ => Err("must be the whole fingerprint: 44 characters that end with \"=\"".to_owned()),
     }
+}
+
+/// Removes the quotes that the console shows around a fingerprint, and the spaces with which people group it.
+fn bare(typed: &str) -> String {
+    typed.replace(|it: char| it.is_whitespace() || "\"'“”".contains(it), "")
 }
 
 /// Rejects a machine.
@@ -257,7 +263,8 @@ impl Dialogue {
 
 /// Whether a person typed enough of the fingerprint to confirm it.
 fn confirms_fingerprint(typed: &str, fingerprint: &str) -> bool {
-    typed.len() >= TYPED && fingerprint.starts_with(typed)
+    let typed = bare(typed);
+    typed.len() >= TYPED && fingerprint.starts_with(&typed)
 }
 
 #[cfg(test)]
@@ -275,6 +282,12 @@ mod tests {
             ("5MyYvGEYNLhaDCqS", true),
             ("5MyYvGEYNLhaDCqSeI", true),
             (PRINT, true),
+            (&format!("\"{PRINT}\""), true),
+            ("\"5MyYvGEYNLhaDCqS", true),
+            ("5MyY vGEY NLha DCqS", true),
+            ("5MyY vGEY NLha DCq", false),
+            ("5myy vgey nlha dcqs", false),
+            ("\"              \"", false),
             ("5MyYvGEYNLhaDCq", false),
             ("5myyvgeynlhadcqs", false),
             ("eI9zIZPmSsO3a7hQ", false),
@@ -282,6 +295,14 @@ mod tests {
             ("", false),
         ] {
             assert_eq!(confirms_fingerprint(typed, PRINT), want, "{typed:?}");
+        }
+    }
+
+    #[test]
+    fn the_flag_takes_a_fingerprint_as_it_is_pasted() {
+        let (start, end) = PRINT.split_at(20);
+        for pasted in [format!("\"{PRINT}\""), format!("'{start} {end}'\r")] {
+            assert_eq!(fingerprint(&pasted).as_deref(), Ok(PRINT), "{pasted}");
         }
     }
 

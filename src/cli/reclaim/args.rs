@@ -67,7 +67,7 @@ pub struct ReclaimArgs {
     /// Managed cluster of the machine. Its credentials are used unless others are given, and the address is added to its discovery.
     #[arg(long, value_name = "NAME", value_parser = names::object, required_unless_present_any = ["talosconfig", "credential_secret", "request"])]
     pub cluster: Option<String>,
-    /// Dial the machine with a talosconfig. Only the selected context is stored, in a Secret that is deleted when the request ends.
+    /// Dial the machine with a talosconfig, or "-" for standard input. Only the selected context is stored, in a Secret that is deleted when the request ends.
     #[arg(long, value_name = "FILE", conflicts_with = "credential_secret")]
     pub talosconfig: Option<PathBuf>,
     /// Context of the talosconfig [default: its current one].

@@ -12,6 +12,7 @@ use crate::actions::object::{self, random_name};
 use crate::actions::reclaim::{Credential, NAME_PREFIX, ReclaimRequest};
 use crate::actions::stored_secret::StoredSecret;
 use crate::actions::talosconfig::{self, SingleContext, check_rights, select_context};
+use crate::runtime::file;
 use anyhow::Context as _;
 use ichor_crds::text::escape;
 use ichor_crds::{MachineReclaim, REQUESTED_BY};
@@ -54,24 +55,20 @@ pub async fn connect(args: &ReclaimArgs) -> anyhow::Result<Client> {
 
 /// Reads the selected context of `--talosconfig`. The file may be a pipe without a writer, so `--timeout` limits the wait.
 pub async fn read_talosconfig(args: &ReclaimArgs) -> anyhow::Result<Option<SingleContext>> {
-    let Some(file) = &args.talosconfig else {
+    let Some(path) = &args.talosconfig else {
         return Ok(None);
     };
     let (send, read) = oneshot::channel();
-    let path = file.clone();
+    let (name, path) = (file::name(path), path.clone());
     // If the thread is blocked in a read, it ends with the process.
-    std::thread::spawn(move || send.send(std::fs::read_to_string(path)));
+    std::thread::spawn(move || send.send(file::input(&path, talosconfig::CONTENT)));
     let read = tokio::time::timeout(args.timeout, read);
     let text = match read.await {
-        Ok(read) => read.context("the thread that reads the talosconfig ended")?,
-        Err(_) => anyhow::bail!(
-            "Timed out: the talosconfig {} could not be read completely",
-            file.display()
-        ),
+        Ok(read) => read.context("the thread that reads the talosconfig ended")??,
+        Err(_) => anyhow::bail!("Timed out: the talosconfig {name} could not be read completely"),
     };
-    let text = text.with_context(|| format!("reading the talosconfig {}", file.display()))?;
     let selected = select_context(&text, args.context.as_deref())
-        .with_context(|| format!("{} cannot be used", file.display()))?;
+        .with_context(|| format!("{name} cannot be used"))?;
     Ok(Some(selected))
 }
 

@@ -5,6 +5,8 @@ use super::secrets::{Identified, before, earlier, id_of, replaced};
 use super::shared::Shared;
 use crate::controller::kit::{Store, Stored, live};
 use crate::runtime::clock;
+use ichor_certs::bundle::ValueError;
+use ichor_certs::file::{self, FileError};
 use ichor_certs::{BundleError, CertificateCache, MintError, Role, SecretsBundle};
 use ichor_core::Parsed;
 use ichor_crds::{BUNDLE_KEY, TALOSCONFIG_KEY, TALOSCONFIG_SECRET_TYPE, TalosCluster};
@@ -39,6 +41,9 @@ pub enum CredentialUnavailable {
         /// The key.
         key: &'static str,
     },
+    /// The file in the Secret cannot be read.
+    #[error("Secret {0}: {1}")]
+    File(String, FileError),
     /// The bundle is defective.
     #[error("Secret {secret}: {defect}")]
     Bundle {
@@ -108,6 +113,22 @@ pub struct Managed {
     pub bundle: Arc<SecretsBundle>,
 }
 
+/// The secrets that the configurations of a cluster contain.
+#[derive(Debug)]
+pub struct CheckedSecrets {
+    secrets: Secrets,
+    /// Why no new machine may get them.
+    pub defect: Option<ValueError>,
+}
+
+impl std::ops::Deref for CheckedSecrets {
+    type Target = Secrets;
+
+    fn deref(&self) -> &Secrets {
+        &self.secrets
+    }
+}
+
 /// Name of a cluster whose bundle cannot be used, and its cluster ID if that is known.
 pub type Unreadable = (String, Option<String>);
 
@@ -137,7 +158,7 @@ pub struct Clusters {
     /// The bundles of visits that take place now, by the name of the Secret.
     visits: Shared<SecretsBundle>,
     /// The secrets for configurations that these visits render, by the name of the cluster and the fingerprint of its bundle.
-    renderings: Shared<Secrets>,
+    renderings: Shared<CheckedSecrets>,
     versions: Versions,
     changed: OnceLock<Changed>,
 }
@@ -266,7 +287,7 @@ impl Clusters {
     pub async fn visited_secrets(
         &self,
         cluster: &Managed,
-    ) -> Result<Arc<Secrets>, CredentialUnavailable> {
+    ) -> Result<Arc<CheckedSecrets>, CredentialUnavailable> {
         let name = format!("{} {:?}", cluster.name, cluster.bundle.fingerprint());
         self.renderings
             .get(&name, self.secrets(&cluster.object))
@@ -274,10 +295,16 @@ impl Clusters {
     }
 
     /// Reads the secrets that the configurations of a cluster contain.
-    pub async fn secrets(&self, cluster: &TalosCluster) -> Result<Secrets, CredentialUnavailable> {
+    pub async fn secrets(
+        &self,
+        cluster: &TalosCluster,
+    ) -> Result<CheckedSecrets, CredentialUnavailable> {
         let text = self.bundle_text(cluster).await?;
-        self.check(cluster, &parse(cluster, &text)?).await?;
-        let secrets = Secrets::parse(&String::from_utf8_lossy(&text.0));
+        let bundle = parse(cluster, &text)?;
+        self.check(cluster, &bundle).await?;
+        let text = file::decode(&text.0).map_err(|defect| unreadable(cluster, defect))?;
+        let defect = bundle.check_values().err();
+        let secrets = Secrets::parse(&text).map(|secrets| CheckedSecrets { secrets, defect });
         secrets.map_err(|defect| CredentialUnavailable::Secrets {
             secret: cluster.spec.secrets_bundle_ref.name.clone(),
             defect,
@@ -339,7 +366,8 @@ impl Clusters {
             return Err(CredentialUnavailable::WrongType(name.to_owned()));
         }
         let text = value(&secret, name, TALOSCONFIG_KEY)?;
-        let text = String::from_utf8_lossy(&text.0);
+        let text = file::read(&text.0);
+        let text = text.map_err(|defect| CredentialUnavailable::File(name.to_owned(), defect))?;
         let credential = Talosconfig::parse(&text).and_then(|config| config.context(None));
         let credential = credential.map_err(|defect| CredentialUnavailable::Talosconfig {
             secret: name.to_owned(),
@@ -369,10 +397,17 @@ fn parse(
     cluster: &TalosCluster,
     text: &ByteString,
 ) -> Result<SecretsBundle, CredentialUnavailable> {
-    SecretsBundle::parse(&text.0).map_err(|defect| CredentialUnavailable::Bundle {
-        secret: cluster.spec.secrets_bundle_ref.name.clone(),
-        defect,
+    SecretsBundle::parse(&text.0).map_err(|defect| match file::read(&text.0) {
+        Ok(_) => CredentialUnavailable::Bundle {
+            secret: cluster.spec.secrets_bundle_ref.name.clone(),
+            defect,
+        },
+        Err(cause) => unreadable(cluster, cause),
     })
+}
+
+fn unreadable(cluster: &TalosCluster, defect: FileError) -> CredentialUnavailable {
+    CredentialUnavailable::File(cluster.spec.secrets_bundle_ref.name.clone(), defect)
 }
 
 /// Fails if the content of the Secret of a cluster was replaced.

@@ -1,6 +1,6 @@
 //! Dials and reads machines while this process is the leader.
 
-use super::clusters::{Clusters, CredentialUnavailable, Managed};
+use super::clusters::{CheckedSecrets, Clusters, CredentialUnavailable, Managed};
 use super::control_planes::ControlPlanes;
 use super::description::Description;
 use super::failure::ReadError;
@@ -13,7 +13,6 @@ use crate::runtime::metrics::Metrics;
 use ichor_certs::Role;
 use ichor_core::machine::{Cause, PROXY_NOT_USED};
 use ichor_crds::{TalosCluster, TalosMachine};
-use ichor_machineconfig::Secrets;
 use ichor_talos::{Connection, Credential, Dialer, DialerOptions, Guard, LeaseLost};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -155,12 +154,15 @@ impl Machines {
     }
 
     /// Returns the secrets that the configurations of a cluster contain.
-    pub async fn secrets(&self, cluster: &TalosCluster) -> Result<Secrets, ReadError> {
+    pub async fn secrets(&self, cluster: &TalosCluster) -> Result<CheckedSecrets, ReadError> {
         self.clusters.secrets(cluster).await.map_err(unavailable)
     }
 
     /// Does the same for one of many visits, with secrets that may be some seconds old.
-    pub async fn visited_secrets(&self, cluster: &Managed) -> Result<Arc<Secrets>, ReadError> {
+    pub async fn visited_secrets(
+        &self,
+        cluster: &Managed,
+    ) -> Result<Arc<CheckedSecrets>, ReadError> {
         self.clusters
             .visited_secrets(cluster)
             .await

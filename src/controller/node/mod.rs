@@ -27,7 +27,7 @@ mod shared;
 mod user_volumes;
 mod volumes;
 
-pub use clusters::{Clusters, CredentialUnavailable, Managed};
+pub use clusters::{CheckedSecrets, Clusters, CredentialUnavailable, Managed};
 pub use drain::drain_settings;
 pub use failure::ReadError;
 pub use kubernetes::{AccessRefused, KubernetesAccess, Nodes, OwnNode};

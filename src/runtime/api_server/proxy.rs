@@ -2,7 +2,6 @@
 
 use http::Uri;
 use ichor_crds::{Cidr, CidrError};
-use kube::config::Kubeconfig;
 use std::net::IpAddr;
 
 /// Returns the URL of the proxy for the API server at `server`: the one of the kubeconfig (`own`), or else the one of the environment,
@@ -80,17 +79,6 @@ fn split_port(entry: &str) -> (&str, Option<&str>) {
             .filter(|(_, port)| !port.contains(':')),
     };
     parts.map_or((entry, None), |(name, port)| (name, Some(port)))
-}
-
-/// Returns the `proxy-url` of the cluster in a context.
-pub(super) fn of_kubeconfig(kubeconfig: &Kubeconfig, context: Option<&str>) -> Option<String> {
-    let context = context.or(kubeconfig.current_context.as_deref())?;
-    let mut contexts = kubeconfig.contexts.iter();
-    let context = contexts.find(|one| one.name == context)?.context.as_ref()?;
-    let mut clusters = kubeconfig.clusters.iter();
-    let cluster = clusters.find(|one| one.name == context.cluster)?;
-    let proxy = cluster.cluster.as_ref()?.proxy_url.clone();
-    proxy.filter(|proxy| !proxy.is_empty())
 }
 
 #[cfg(test)]

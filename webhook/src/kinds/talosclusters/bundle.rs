@@ -10,6 +10,7 @@ use crate::field::FieldError;
 use crate::lookups::{Lookups, Secret};
 use crate::object_names::named;
 use crate::ports::{BundleLookup, LookupError, Selector};
+use ichor_certs::bundle::ValueError;
 use ichor_core::Parsed;
 use ichor_crds::{BUNDLE_KEY, TalosCluster, TalosClusterSpec};
 use kube::ResourceExt;
@@ -40,8 +41,17 @@ pub(super) async fn gather(
             .map_err(|error| error.about("whether another TalosCluster has the same cluster ID"))?,
         _ => HashMap::new(),
     };
+    let bundle_defect = match content {
+        Some(BundleLookup::Sound { .. } | BundleLookup::Defect(_)) => {
+            let name = &spec.secrets_bundle_ref.name;
+            let defect = lookups.bundle_defect(name).await;
+            defect.map_err(|error| error.about(format!("Secret {name:?}")))?
+        }
+        _ => None,
+    };
     Ok(Findings {
         bundle,
+        bundle_defect,
         clusters,
         cluster_ids,
         ..Findings::default()
@@ -85,16 +95,29 @@ pub(super) fn is_valid(snapshot: &Snapshot) -> Vec<FieldError> {
     let Some((name, content)) = known(snapshot) else {
         return Vec::new();
     };
-    let why = match content {
-        BundleLookup::Sound { .. } | BundleLookup::NoSecret => return Vec::new(),
-        BundleLookup::NoKey => format!(
+    let is_new = snapshot.facts.created().is_some_and(|spec| spec.bootstrap);
+    // The texts name the defect and contain no secret.
+    let why = match (content, &snapshot.findings.bundle_defect) {
+        (BundleLookup::NoKey, _) => format!(
             "the Secret has no key {BUNDLE_KEY:?}; create it from the output of talosctl gen secrets: kubectl create secret generic NAME -n {} --from-file={BUNDLE_KEY}=secrets.yaml",
             snapshot.facts.namespace
         ),
-        // The text names the defect and contains no secret.
-        BundleLookup::Defect(defect) => defect.to_string(),
+        (_, Some(defect @ ValueError::File(_))) => defect.to_string(),
+        (BundleLookup::Defect(defect), _) => defect.to_string(),
+        (_, Some(defect)) if is_new => format!(
+            "{defect}. To restore a cluster that already runs with this bundle, create the Secret after the TalosCluster"
+        ),
+        _ => return Vec::new(),
     };
     vec![FieldError::invalid(PATH, name, why)]
+}
+
+/// An existing cluster is only dialled, which requires none of its tokens.
+pub(super) fn malformed(snapshot: &Snapshot) -> Option<String> {
+    let defect = snapshot.findings.bundle_defect.as_ref()?;
+    let is_existing = !snapshot.facts.created()?.bootstrap;
+    (is_existing && matches!(defect, ValueError::Malformed { .. }))
+        .then(|| format!("{PATH}: {defect}"))
 }
 
 /// Warns about a cluster that is declared before its Secret.
