@@ -2,13 +2,17 @@
 
 pub use ichor_machineconfig::kubernetes_version;
 
+use crate::fleet::{Claim, Conflict, claims};
+use crate::risks::Risks;
 use ichor_crds::{MachineRole, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
 use ichor_machineconfig::{
-    Config, Difference, Input, Patch, RankedPatch, RenderError, Running, Secrets, diff, sample,
+    Config, Difference, Input, Patch, RankedPatch, RenderError, Running, Secrets, Weight, diff,
+    findings,
 };
 use kube::ResourceExt;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
+use std::collections::HashSet;
 use std::fmt;
 use std::net::IpAddr;
 
@@ -63,6 +67,12 @@ pub struct Update {
     pub rendered: Rendered,
     /// How it differs from the current one. A machine without differences needs no update, even if the texts differ.
     pub differences: Vec<Difference>,
+    /// What is risky about the differences.
+    pub risks: Risks,
+    /// The addresses that the machine does not have yet. [`crate::fleet::Fleet::shared`] compares them with those of other machines.
+    pub added: Vec<Claim>,
+    /// Those of them that other machines have too, on links that may be isolated.
+    pub shared: Vec<IpAddr>,
 }
 
 /// Returns the hash by which a status identifies the text of a configuration. Talos returns the text as it was sent.
@@ -86,6 +96,12 @@ pub enum ConfigurationError {
         "a TalosConfigPatch sets a different installation disk than spec.install of the TalosMachine; remove the disk from the patch"
     )]
     Disk,
+    /// Talos would reject the configuration, or could not use it.
+    #[error("{0}")]
+    Unusable(String),
+    /// Another machine has the same address.
+    #[error("{0}")]
+    Conflict(Conflict),
     /// The objects cannot be expressed in a configuration.
     #[error(transparent)]
     Render(#[from] RenderError),
@@ -106,33 +122,41 @@ impl Objects {
         current: Option<&Config>,
         secrets: &Secrets,
     ) -> Result<Config, ConfigurationError> {
-        let spec = &self.cluster.spec;
-        let contract = spec.version_contract.as_ref();
-        let contract = contract.unwrap_or(&spec.talos_version);
-        let control_plane = self.machine.spec.role == Some(MachineRole::ControlPlane);
-        let base = sample(contract, control_plane).ok_or_else(|| RenderError::Contract {
-            contract: contract.clone(),
-        })?;
-        let parsed = self.patches.iter().map(|it| parse(it, &base));
-        let parsed = parsed.collect::<Result<Vec<_>, _>>()?;
-        let patches = self.patches.iter().zip(&parsed);
-        let patches = patches.map(|(stored, patch)| RankedPatch {
-            priority: stored.spec.priority,
-            name: stored.metadata.name.as_deref().unwrap_or_default(),
-            patch,
-        });
-        let patches: Vec<_> = patches.collect();
+        let patches = self.parse_patches()?;
         Ok(self.render_with(current, secrets, &patches)?)
+    }
+
+    /// Like [`Self::render`], but fails if the patches do not give a complete configuration. A machine that was not read may run others with
+    /// problems, so those can be shown.
+    pub fn render_complete(
+        &self,
+        current: Option<&Config>,
+        secrets: &Secrets,
+    ) -> Result<Config, ConfigurationError> {
+        let config = self.render(current, secrets)?;
+        self.refuse(
+            |weight| weight == Weight::Incomplete,
+            current,
+            &config,
+            secrets,
+        )?;
+        Ok(config)
     }
 
     /// Renders the first configuration of the machine. A person has confirmed the disk to install Talos on, so patches may not select another
     /// one.
     pub fn render_first(&self, secrets: &Secrets) -> Result<Rendered, ConfigurationError> {
+        self.first(secrets).map(|(rendered, _)| rendered)
+    }
+
+    /// Like [`Self::render_first`], and also returns the addresses to compare with those of other machines.
+    pub fn first(&self, secrets: &Secrets) -> Result<(Rendered, Vec<Claim>), ConfigurationError> {
         let config = self.render(None, secrets)?;
         if install_disk(&config) != install_disk(&self.render_unpatched(None, secrets)?) {
             return Err(ConfigurationError::Disk);
         }
-        Ok(Rendered::new(&config))
+        let added = self.check(None, &config, secrets)?;
+        Ok((Rendered::new(&config), added))
     }
 
     /// Renders the configuration for a machine that runs `current`, and compares them.
@@ -143,9 +167,13 @@ impl Objects {
     ) -> Result<Update, ConfigurationError> {
         let config = self.render(Some(current), secrets)?;
         let config = config.keep_unknown(current);
+        let differences = diff(current, &config);
         Ok(Update {
             rendered: Rendered::new(&config),
-            differences: diff(current, &config),
+            risks: Risks::of(&self.machine, current, &config, &differences),
+            differences,
+            added: self.check(Some(current), &config, secrets)?,
+            shared: Vec::new(),
         })
     }
 
@@ -158,12 +186,103 @@ impl Objects {
         Ok(self.render_with(current, secrets, &[])?)
     }
 
+    /// Refuses problems that `config` adds to what the machine runs [check-the-render]. Returns the addresses that it adds.
+    fn check(
+        &self,
+        current: Option<&Config>,
+        config: &Config,
+        secrets: &Secrets,
+    ) -> Result<Vec<Claim>, ConfigurationError> {
+        self.refuse(|weight| weight > Weight::Advice, current, config, secrets)?;
+        let known = current
+            .map(|it| claims(&self.machine, it))
+            .unwrap_or_default();
+        Ok(claims(&self.machine, config)
+            .difference(&known)
+            .copied()
+            .collect())
+    }
+
+    fn refuse(
+        &self,
+        counts: fn(Weight) -> bool,
+        current: Option<&Config>,
+        config: &Config,
+        secrets: &Secrets,
+    ) -> Result<(), ConfigurationError> {
+        let known = current.into_iter().flat_map(findings);
+        let known: HashSet<_> = known.map(|it| it.text).collect();
+        let mut found = findings(config).into_iter();
+        let new = found.find(|it| counts(it.weight) && !known.contains(&it.text));
+        new.map_or(Ok(()), |it| Err(self.blame(it.text, current, secrets)))
+    }
+
+    /// Finds the patch with which a problem appears.
+    fn blame(
+        &self,
+        problem: String,
+        current: Option<&Config>,
+        secrets: &Secrets,
+    ) -> ConfigurationError {
+        let patches = self.parse_patches().unwrap_or_default();
+        let counts: Vec<_> = (0..patches.len()).collect();
+        let needed = counts.partition_point(|count| {
+            let config = self.render_with(current, secrets, patches.split_at(*count).0);
+            !config.is_ok_and(|config| findings(&config).iter().any(|it| it.text == problem))
+        });
+        match patches.split_at(needed).0.last() {
+            Some((stored, _)) => ConfigurationError::Patch {
+                name: stored.name_any(),
+                reason: problem,
+            },
+            None => ConfigurationError::Unusable(problem),
+        }
+    }
+
+    /// Parses the patches in the order in which they are applied. They are tested like in admission, because a patch may be older than its
+    /// cluster [declare-in-any-order] [patches-keep-trust] [patches-keep-specs].
+    fn parse_patches(&self) -> Result<Vec<(&TalosConfigPatch, Patch)>, ConfigurationError> {
+        let spec = &self.cluster.spec;
+        let contract = spec.version_contract.as_ref();
+        let contract = contract.unwrap_or(&spec.talos_version);
+        let control_plane = self.machine.spec.role == Some(MachineRole::ControlPlane);
+        let mut ordered: Vec<_> = self.patches.iter().collect();
+        ordered.sort_by_key(|it| (it.spec.priority, &it.metadata.name));
+        let mut parsed: Vec<(_, Patch)> = Vec::new();
+        for stored in ordered {
+            let rejected = |reason: String| ConfigurationError::Patch {
+                name: stored.name_any(),
+                reason,
+            };
+            let patch = Patch::parse(&stored.spec.patch);
+            let patch = patch.map_err(|error| rejected(error.to_string()))?;
+            let trial = patch.try_after(parsed.iter().map(|it| &it.1), contract, control_plane);
+            let trial = trial.ok_or_else(|| RenderError::Contract {
+                contract: contract.clone(),
+            })?;
+            let trial = trial.map_err(|error| rejected(error.to_string()))?;
+            if let Some(field) = trial.protected.first() {
+                return Err(rejected(match field.spec {
+                    Some(spec) => format!("it may not change {field}; set {spec} instead"),
+                    None => format!("it may not change {field}; remove this field"),
+                }));
+            }
+            parsed.push((stored, patch));
+        }
+        Ok(parsed)
+    }
+
     fn render_with(
         &self,
         current: Option<&Config>,
         secrets: &Secrets,
-        patches: &[RankedPatch<'_>],
+        patches: &[(&TalosConfigPatch, Patch)],
     ) -> Result<Config, RenderError> {
+        let patches = patches.iter().map(|(stored, patch)| RankedPatch {
+            priority: stored.spec.priority,
+            name: stored.metadata.name.as_deref().unwrap_or_default(),
+            patch,
+        });
         let volumes = self.storages.iter().flat_map(|it| &it.spec.volumes);
         let volumes: Vec<_> = volumes.collect();
         let status = self.machine.status.as_ref();
@@ -177,31 +296,8 @@ impl Objects {
             secrets,
             running,
             volumes: &volumes,
-            patches,
+            patches: &patches.collect::<Vec<_>>(),
         })
-    }
-}
-
-/// Parses a patch and tests it like admission, because the patch may be older than its cluster [declare-in-any-order] [patches-keep-trust]
-/// [patches-keep-specs].
-fn parse(stored: &TalosConfigPatch, base: &Config) -> Result<Patch, ConfigurationError> {
-    let rejected = |reason: String| ConfigurationError::Patch {
-        name: stored.name_any(),
-        reason,
-    };
-    let patch = Patch::parse(&stored.spec.patch);
-    let patch = patch.map_err(|error| rejected(error.to_string()))?;
-    let trial = patch.try_on(base);
-    let trial = trial.map_err(|error| rejected(error.to_string()))?;
-    if let Some(field) = trial.protected.first() {
-        return Err(rejected(match field.spec {
-            Some(spec) => format!("it may not change {field}; set {spec} instead"),
-            None => format!("it may not change {field}; remove this field"),
-        }));
-    }
-    match trial.rejections.first() {
-        Some(rejection) => Err(rejected(rejection.to_string())),
-        None => Ok(patch),
     }
 }
 
@@ -226,27 +322,6 @@ const INSTALL_IMAGE: [(&str, &str); 2] = [
 pub fn install_image(config: &Config) -> Option<&str> {
     let mut images = settings(config, &INSTALL_IMAGE).filter_map(|image| image?.as_str());
     images.find(|image| !image.is_empty())
-}
-
-/// Returns the virtual IP addresses in a configuration. Talos moves them between control planes.
-pub fn virtual_addresses(config: &Config) -> Vec<IpAddr> {
-    let mut found: Vec<&str> = Vec::new();
-    for document in config.documents() {
-        if matches!(document.kind(), "Layer2VIPConfig" | "HCloudVIPConfig") {
-            found.extend(document.name());
-        }
-        for interface in items(document.value(), "/machine/network/interfaces") {
-            let links = items(interface, "/vlans").iter().chain([interface]);
-            found.extend(links.filter_map(|link| link.pointer("/vip/ip")?.as_str()));
-        }
-    }
-    found.iter().filter_map(|text| text.parse().ok()).collect()
-}
-
-/// Returns the items of a list; empty if there is none.
-fn items<'a>(value: &'a Value, pointer: &str) -> &'a [Value] {
-    let list = value.pointer(pointer).and_then(Value::as_array);
-    list.map(Vec::as_slice).unwrap_or_default()
 }
 
 /// Returns the values of settings.

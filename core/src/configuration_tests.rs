@@ -36,7 +36,7 @@ fn complete(contract: &str, role: &str) -> Objects {
         "hostname": "node-7.example.com", "labels": {"rack": "r7"}, "taints": [{"key": "a", "effect": "NoSchedule"}],
         "network": {
             "interface": "02:00:0A:05:00:07", "addressing": "static", "addresses": ["FD00:5::17/64"],
-            "routes": [{"gateway": "10.5.0.1"}],
+            "routes": [{"gateway": "fd00:5::1"}],
         },
     });
     objects.machine.spec = serde_json::from_value(machine).expect("a spec");

@@ -2,6 +2,7 @@
 
 use crate::Error;
 use crate::decode::below;
+use crate::patch::Missing;
 use crate::schema::{self, Leaf, Type};
 use crate::yaml::{Data, Node};
 use serde_json::{Map, Value};
@@ -126,7 +127,7 @@ impl Delete {
     }
 
     /// Applies the deletion to a document of a type.
-    pub fn apply(&self, ty: &Type, document: &mut Value, name: &str) -> Result<(), Error> {
+    pub fn apply(&self, ty: &Type, document: &mut Value, name: &str) -> Result<(), Missing> {
         let item = self
             .item
             .as_ref()
@@ -135,12 +136,12 @@ impl Delete {
             return Ok(());
         }
         let path = below(name, &written(&self.path));
-        Err(Error::NothingToDelete {
-            path: match item {
-                Some((key, _)) => format!("{path} (the item with this {key})"),
-                None => path,
-            },
-        })
+        let path = match item {
+            Some((key, _)) => format!("{path} (the item with this {key})"),
+            None => path,
+        };
+        let error = Some(Error::NothingToDelete { path: path.clone() });
+        Err(Missing { path, error })
     }
 }
 

@@ -29,6 +29,14 @@ enum Step {
     Delete(Id, Delete),
 }
 
+/// A deletion of a value that does not exist.
+pub(crate) struct Missing {
+    /// The path of the value, such as `machine.nodeLabels.rack`.
+    pub path: String,
+    /// The error of a patcher that does not skip it. `None` for a missing document, which Talos skips too.
+    pub error: Option<Error>,
+}
+
 impl Patch {
     /// Parses a patch in YAML or JSON; a list is a JSON patch. Checks fields and types.
     pub fn parse(text: &str) -> Result<Self, Error> {
@@ -70,21 +78,32 @@ impl Patch {
         Ok(Self(Form::Merge(steps)))
     }
 
-    /// Applies the patch to a configuration.
+    /// Applies the patch to a configuration. As in Talos, it fails if there is nothing to delete.
     pub fn apply(&self, config: &Config) -> Result<Config, Error> {
-        self.change(config.clone())
+        let mut missing = Vec::new();
+        let changed = self.change(config.clone(), &mut missing);
+        missing
+            .into_iter()
+            .find_map(|it| it.error)
+            .map_or(changed, Err)
     }
 
-    pub(crate) fn change(&self, config: Config) -> Result<Config, Error> {
+    /// Applies the patch. Deletions of values that do not exist are skipped, and added to `missing`: the patch that sets
+    /// the value may arrive later, or be deleted first [declare-in-any-order].
+    pub(crate) fn change(
+        &self,
+        config: Config,
+        missing: &mut Vec<Missing>,
+    ) -> Result<Config, Error> {
         match &self.0 {
             Form::Merge(steps) => {
                 let mut documents = config.documents;
                 for step in steps {
-                    take_step(step, &mut documents)?;
+                    take_step(step, &mut documents, missing)?;
                 }
                 Config::new(documents)
             }
-            Form::Json(operations) => operations.apply(config),
+            Form::Json(operations) => operations.apply(config, missing),
         }
     }
 }
@@ -103,7 +122,11 @@ fn target(id: &Result<Id, Error>, delete: &Delete, line: usize) -> Result<Id, Er
     }
 }
 
-fn take_step(step: &Step, documents: &mut Vec<Document>) -> Result<(), Error> {
+fn take_step(
+    step: &Step,
+    documents: &mut Vec<Document>,
+    missing: &mut Vec<Missing>,
+) -> Result<(), Error> {
     let id = match step {
         Step::Merge(document) => &document.id,
         Step::Delete(id, _) => id,
@@ -118,15 +141,17 @@ fn take_step(step: &Step, documents: &mut Vec<Document>) -> Result<(), Error> {
                 old.value = merged.unwrap_or_default();
             }
         }
-        // Deleting from a missing document has no effect.
-        (Step::Delete(..), None) => {}
+        (Step::Delete(..), None) => missing.push(Missing {
+            path: format!("the document {id}"),
+            error: None,
+        }),
         (Step::Delete(_, delete), Some(at)) if delete.is_whole() => {
             documents.remove(at);
         }
         (Step::Delete(id, delete), Some(at)) => {
             if let Some(old) = documents.get_mut(at) {
                 let ty = schema::kind(&id.kind).map_or(&Type::Any, |it| &it.ty);
-                delete.apply(ty, &mut old.value, &id.prefix())?;
+                missing.extend(delete.apply(ty, &mut old.value, &id.prefix()).err());
             }
         }
     }

@@ -4,9 +4,10 @@
 use crate::config::Config;
 use crate::node::NodeChanges;
 use crate::reject::{Rejection, rejections};
-use crate::sample::{CONTRACTS, OLDEST_MINOR, default_config, minor};
+use crate::sample::{CONTRACTS, OLDEST_MINOR, default_config, minor, sample};
 use crate::{Error, Patch, normalize, schema};
 use serde_json::Value;
+use std::borrow::Borrow;
 use std::fmt;
 use std::sync::{LazyLock, OnceLock};
 
@@ -155,7 +156,7 @@ impl Trial {
 
 impl Patch {
     /// Applies the patch to a representative configuration (such as a [`sample`](crate::sample)), and returns the
-    /// problems of the result.
+    /// problems of the result. Like a render, it skips deletions of values that do not exist.
     pub fn try_on(&self, base: &Config) -> Result<Trial, Error> {
         self.try_with(base, &Baseline::of(base))
     }
@@ -174,15 +175,46 @@ impl Patch {
         Some(self.try_with(base, baseline.get_or_init(|| Baseline::of(base))))
     }
 
+    /// Like [`Self::try_on_sample`]. A patch that fails alone is tried after the `earlier` ones, because it may change
+    /// what they add, or require that they delete a document.
+    pub fn try_after(
+        &self,
+        earlier: impl IntoIterator<Item = impl Borrow<Self>>,
+        contract: &str,
+        control_plane: bool,
+    ) -> Option<Result<Trial, Error>> {
+        let alone = self.try_on_sample(contract, control_plane)?;
+        if alone.as_ref().is_ok_and(|it| it.rejections.is_empty()) {
+            return Some(alone);
+        }
+        let base = earlier
+            .into_iter()
+            .fold(sample(contract, control_plane)?, |base, patch| {
+                let changed = patch.borrow().change(base.clone(), &mut Vec::new());
+                changed.unwrap_or(base)
+            });
+        Some(self.try_on(&base))
+    }
+
     fn try_with(&self, base: &Config, baseline: &Baseline) -> Result<Trial, Error> {
-        let result = self.apply(base)?;
+        let mut missing = Vec::new();
+        let result = self.change(base.clone(), &mut missing)?;
         let rejections = rejections(base, &result);
         let node = NodeChanges::between(base, &result);
         let trusted = Trusted::of(&result);
         drop(result); // the next one may be as large
         let mut protected = baseline.trusted.changes(&trusted);
+        // A real configuration may have the value.
+        for field in PROTECTED.iter().filter(|_| !missing.is_empty()) {
+            let path = field.to_string();
+            let mut rests = missing.iter().filter_map(|it| it.path.strip_prefix(&path));
+            let is_deleted = rests.any(|rest| rest.is_empty() || rest.starts_with(['.', '[', ':']));
+            if is_deleted && !protected.contains(&field) {
+                protected.push(field);
+            }
+        }
         // The patch may test or move values that only the other configuration lacks. That it fails is not a change.
-        if let Ok(result) = self.apply(&baseline.other) {
+        if let Ok(result) = self.change(baseline.other.clone(), &mut Vec::new()) {
             let changes = baseline
                 .other_trusted
                 .changes(&Trusted::of(&result))

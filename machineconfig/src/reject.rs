@@ -1,16 +1,96 @@
-//! Finds reasons why Talos would reject a whole configuration: a setting in both the main document and a separate one,
-//! or a control plane document on a worker.
+//! Finds reasons why Talos would reject a whole configuration, or could not boot or use it [check-the-render]. The
+//! modules have the rules for values. This file has those for documents: a setting in both the main document and a
+//! separate one, or a control plane document on a worker.
 //!
 //! Based on Talos v1.14.0-beta.1: `pkg/machinery/config/container/validate.go` calls the method
 //! `V1Alpha1ConflictValidate` of each document and lists the kinds with `ControlplaneOnlyDocument`. The Go types for
 //! `tests/oracle` end at 1.13, so these tables contain the source files.
 
+mod addresses;
+mod files;
+mod labels;
+mod reach;
+mod volumes;
+
+pub use labels::{is_label_key, is_label_value};
+pub use volumes::size_problem;
+
 use crate::config::{Config, Document};
+use crate::network::items;
 use crate::normalize;
+use ichor_crds::text::quoted;
 use serde_json::Value;
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::fmt;
+
+/// A problem of a whole configuration.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Finding {
+    /// The setting, its problem and the remedy, without secrets. Two configurations with the same problem have the same
+    /// text.
+    pub text: String,
+    /// How certain the problem is.
+    pub weight: Weight,
+}
+
+/// How certain a problem is, in ascending order. Objects arrive in any order, so a later one may solve it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Weight {
+    /// Probably a mistake, but Talos can use the configuration.
+    Advice,
+    /// The setting requires another one that each machine usually gets separately, such as its address.
+    Dependent,
+    /// Talos rejects the configuration, unless another patch completes it or the contract is another one.
+    Incomplete,
+    /// A value is wrong.
+    Invalid,
+}
+
+impl Finding {
+    fn invalid(text: String) -> Self {
+        let weight = Weight::Invalid;
+        Self { text, weight }
+    }
+}
+
+/// Returns the problems of a configuration. It covers common mistakes, not everything that Talos validates.
+pub fn findings(config: &Config) -> Vec<Finding> {
+    let parts = Parts::of(config);
+    let rejections = parts.rejections(&parts).into_iter();
+    let rejections = rejections.map(|rejection| Finding {
+        text: rejection.to_string(),
+        weight: Weight::Incomplete,
+    });
+    let mut found: Vec<_> = rejections.collect();
+    let is_worker = parts.is_worker();
+    if let Some(main) = parts.main {
+        files::check(main, &mut found);
+        found.extend(kernel_arguments(main));
+    }
+    for document in config.documents().iter().filter(|it| it.is_known()) {
+        labels::check(document, &mut found);
+        volumes::check(document, &mut found);
+        addresses::check(document, is_worker, &mut found);
+    }
+    reach::check(config, is_worker, &mut found);
+    found
+}
+
+/// Talos rejects this before the installation, and ignores the arguments after it (`v1alpha1_validation.go`).
+fn kernel_arguments(main: &Document) -> Option<Finding> {
+    let install = at(main.value(), "machine.install")?;
+    let has_arguments = !items(&install["extraKernelArgs"]).is_empty();
+    (has_arguments && install["grubUseUKICmdline"] == true).then(|| Finding {
+        text: "Talos rejects machine.install.extraKernelArgs with grubUseUKICmdline, the default since v1.12; put the arguments into the installer image, or set machine.install.grubUseUKICmdline to false".to_owned(),
+        weight: Weight::Incomplete,
+    })
+}
+
+/// Quotes a name from a configuration for a finding.
+fn shown(name: &str) -> String {
+    quoted(name, 128)
+}
 
 /// Why Talos would reject a configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -277,13 +357,16 @@ impl<'a> Parts<'a> {
                 documented: before.documents.contains(document),
             })
         });
-        let worker = self
-            .written("machine.type")
-            .is_some_and(|it| it == "worker");
+        let worker = self.is_worker();
         let only = CONTROL_PLANE_ONLY.iter();
         let only = only.filter(|document| worker && self.documents.contains(*document));
         both.chain(only.map(|document| Rejection::ControlPlaneOnly { document }))
             .collect()
+    }
+
+    fn is_worker(&self) -> bool {
+        self.written("machine.type")
+            .is_some_and(|it| it == "worker")
     }
 
     fn written(&self, field: &str) -> Option<&Value> {

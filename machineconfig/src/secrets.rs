@@ -88,6 +88,32 @@ impl Secrets {
             service_account: bundle.pem("certs.k8sserviceaccount.key")?,
         })
     }
+
+    /// Returns secrets that all consist of the same text, for renders that are not sent.
+    pub fn placeholders(text: &str) -> Self {
+        let pem = format!("-----BEGIN {text}-----");
+        let pem = Pem {
+            base64: BASE64_STANDARD.encode(&pem),
+            text: pem,
+        };
+        let authority = || Authority {
+            crt: pem.clone(),
+            key: pem.clone(),
+        };
+        Self {
+            cluster_id: text.to_owned(),
+            cluster_secret: text.to_owned(),
+            machine_token: text.to_owned(),
+            bootstrap_token: text.to_owned(),
+            secretbox: Some(text.to_owned()),
+            aescbc: Some(text.to_owned()),
+            talos: authority(),
+            kubernetes: authority(),
+            aggregator: authority(),
+            etcd: authority(),
+            service_account: pem,
+        }
+    }
 }
 
 impl fmt::Debug for Secrets {

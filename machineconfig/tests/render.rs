@@ -563,7 +563,7 @@ fn errors_name_the_field_and_the_remedy() {
     patched.patches = vec![(
         0,
         "broken",
-        "machine: {network: {hostname: {$patch: delete}}}",
+        "- {op: add, path: /machine/sysctls, value: {}}",
     )];
     let taints = json!([{"key": "a", "effect": "NoSchedule"}, {"key": "a", "effect": "NoExecute"}]);
     for (objects, want) in vec![
@@ -608,7 +608,7 @@ fn errors_name_the_field_and_the_remedy() {
         (twice, "the document UserVolumeConfig data occurs twice"),
         (
             patched,
-            "TalosConfigPatch broken does not apply: there is nothing to delete",
+            "TalosConfigPatch broken does not apply: a JSON patch",
         ),
     ] {
         let text = objects.render().unwrap_err().to_string();

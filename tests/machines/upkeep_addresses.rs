@@ -21,6 +21,8 @@ async fn a_machine_is_not_followed_to_a_virtual_address_or_the_endpoint() -> Res
     let patch = format!("apiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: {vip}\nlink: eth0\n");
     cluster.patch(&patch).await?;
     cluster.all_have("Layer2VIPConfig").await?;
+    // Until then it is only tried.
+    cluster.patch_is_reported().await?;
     // With "self", the Node can be read although nothing answers at the endpoint.
     let url = format!("https://{endpoint}:6443");
     let spec = json!({"endpoint": url, "kubernetesAccess": "self", "paused": true});

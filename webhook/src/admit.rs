@@ -382,6 +382,8 @@ fn collect_facts<K: AdmissionKind>(
         old_annotations,
         is_started,
         applied_annotations: applied_annotations.unwrap_or_default(),
+        is_restored: old.is_none() && object.is_some_and(Stored::is_exported),
+        labels: object.map(Stored::labels).unwrap_or_default(),
         relabels: object
             .zip(old)
             .is_some_and(|(object, old)| !object.same_labels(old)),

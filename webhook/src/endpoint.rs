@@ -27,6 +27,11 @@ impl<'a> Endpoint<'a> {
         Some(Self { host, port })
     }
 
+    /// Whether the URL names a port.
+    pub(crate) fn has_port(&self) -> bool {
+        self.port.is_some()
+    }
+
     /// The address, if the host is one.
     pub(crate) fn address(&self) -> Option<IpAddr> {
         let address: IpAddr = self.host.parse().ok()?;

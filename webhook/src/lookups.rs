@@ -11,6 +11,7 @@ use crate::object_names::named;
 use crate::ports::{Access, AccessQuestion, BundleLookup, LookupError, Page, Selector};
 use crate::recent::{Field, ObjectId};
 use crate::state::Inner;
+use ichor_certs::bundle::ValueError;
 use ichor_core::{InPart, Parsed};
 use ichor_crds::{COPIED, GROUP, LocalReference, TalosCluster};
 use k8s_openapi::api::authentication::v1::UserInfo;
@@ -460,6 +461,15 @@ impl<'a> Lookups<'a> {
             .await
     }
 
+    /// Why no machine may be installed with a secrets bundle. The caller must be allowed to `get` it.
+    pub(crate) async fn bundle_defect(
+        &self,
+        name: &str,
+    ) -> Result<Option<ValueError>, LookupError> {
+        let request = self.state.references.bundle_defect(self.namespace, name);
+        self.request(request).await
+    }
+
     /// The system UUID of a Node in Ichor's own cluster.
     pub(crate) async fn node_system_uuid(&self, name: &str) -> Result<Option<String>, LookupError> {
         let request = self.state.references.node_system_uuid(name);
@@ -589,6 +599,7 @@ fn parse<K: InPart>(text: &str) -> Option<Parsed<K>> {
     *object.meta_mut() = ObjectMeta {
         name: metadata.name,
         namespace: metadata.namespace,
+        labels: metadata.labels,
         deletion_timestamp: metadata.deletion_timestamp,
         annotations: metadata.annotations.filter(|kept| !kept.is_empty()),
         ..ObjectMeta::default()

@@ -156,6 +156,10 @@ pub(crate) struct Facts<K: AdmissionKind> {
     pub(crate) is_started: bool,
     /// New annotations of Ichor that come from an applied file.
     pub(crate) applied_annotations: BTreeSet<String>,
+    /// Whether the request creates an object from a backup or an export.
+    pub(crate) is_restored: bool,
+    /// The new labels of the object.
+    pub(crate) labels: BTreeMap<String, String>,
     /// Whether the request changes the labels of the object.
     pub(crate) relabels: bool,
     /// Whether the request adds an owner reference or changes the target of one.

@@ -76,6 +76,20 @@ impl<'a> Stored<'a> {
             .collect()
     }
 
+    /// Whether the caller has sent an annotation that admission writes, as a backup or an export has it. The API server
+    /// records the fields of the caller before the mutating webhook adds its own.
+    pub(crate) fn is_exported(&self) -> bool {
+        let field = format!("\"f:{}\"", ichor_crds::REQUESTED_BY);
+        let managers = self.metadata.managed_fields;
+        managers.is_some_and(|it| it.get().contains(&field))
+    }
+
+    pub(crate) fn labels(&self) -> BTreeMap<String, String> {
+        let labels = self.metadata.labels.map(RawValue::get);
+        let labels = labels.and_then(|text| serde_json::from_str(text).ok());
+        labels.unwrap_or_default()
+    }
+
     /// Whether both objects have the same labels. The API server writes them in the order of their keys.
     pub(crate) fn same_labels(&self, other: &Self) -> bool {
         let [mine, theirs] = [self, other].map(|it| it.metadata.labels.map_or("{}", RawValue::get));

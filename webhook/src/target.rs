@@ -1,7 +1,8 @@
 //! The machines that an object targets: validates label selectors, and compares two targets.
 
 use crate::field::FieldError;
-use ichor_crds::{MachineRole, MachineSelector, MachineTarget, is_object_name};
+use ichor_crds::{MachineRole, MachineSelector, MachineTarget};
+use ichor_machineconfig::{is_label_key, is_label_value};
 use std::collections::HashSet;
 
 /// Whether two targets have a machine in common.
@@ -37,26 +38,13 @@ pub(crate) fn labels(target: Option<&MachineTarget>) -> Vec<FieldError> {
 /// Validates the key of a label or taint.
 pub(crate) fn label_key(path: String, key: &str) -> Option<FieldError> {
     let why = "is not a valid label key: at most 63 letters, digits, \"-\", \"_\" and \".\", optionally after a DNS name and \"/\"";
-    (!is_key(key)).then(|| FieldError::invalid(path, key, why))
+    (!is_label_key(key)).then(|| FieldError::invalid(path, key, why))
 }
 
 /// Validates the value of a label or taint.
 pub(crate) fn label_value(path: String, value: &str) -> Option<FieldError> {
     let why = "is not a valid label value: at most 63 letters, digits, \"-\", \"_\" and \".\", starting and ending with a letter or digit";
-    (!value.is_empty() && !is_word(value)).then(|| FieldError::invalid(path, value, why))
-}
-
-fn is_key(key: &str) -> bool {
-    match key.split_once('/') {
-        Some((prefix, name)) => is_object_name(prefix) && is_word(name),
-        None => is_word(key),
-    }
-}
-
-fn is_word(word: &str) -> bool {
-    let inner = |sign: char| sign.is_ascii_alphanumeric() || "-_.".contains(sign);
-    let ends = |sign: char| sign.is_ascii_alphanumeric();
-    word.len() <= 63 && word.starts_with(ends) && word.ends_with(ends) && word.chars().all(inner)
+    (!is_label_value(value)).then(|| FieldError::invalid(path, value, why))
 }
 
 /// A target in a comparison.
@@ -77,6 +65,12 @@ impl<'a> Target<'a> {
         }
     }
 
+    /// Limits it to the machines of a role.
+    pub(crate) fn of_role(self, role: MachineRole) -> Self {
+        let role = Some(role);
+        Self { role, ..self }
+    }
+
     /// Compares this target with another one in the same cluster.
     pub(crate) fn overlap(&self, other: Option<&MachineTarget>) -> Overlap {
         let other = Target::of(other);
@@ -94,7 +88,7 @@ impl<'a> Target<'a> {
     }
 
     /// Whether it matches every machine that `other` matches.
-    fn includes(&self, other: &Target<'_>) -> bool {
+    pub(crate) fn includes(&self, other: &Target<'_>) -> bool {
         let role = self.role.is_none() || self.role == other.role;
         let named = !other.machines.is_empty() && other.machines.is_subset(&self.machines);
         let labelled = self.selector.is_none() || self.selector == other.selector;

@@ -52,13 +52,15 @@ impl MachineAddressing {
 /// A static route.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(validation = Rule::new("has(self.gateway) || (has(self.network) && !self.network.endsWith('/0'))").message("a route requires a gateway, or a network that is on the link itself, such as 10.5.0.1/32"))]
 pub struct Route {
     /// Destination network. Absent for the default route.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     #[x_kube(validation = Rule::new("isCIDR(self)").message("must be a network such as 10.6.0.0/16"))]
     pub network: Option<String>,
-    /// IP address of the gateway.
+    /// IP address of the gateway. Absent if the network is on the link itself. A gateway outside the networks of the addresses requires such a route to it.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(length(max = 64))]
     #[x_kube(validation = Rule::new("isIP(self)").message("must be an IP address such as 10.5.0.1"))]
     pub gateway: String,

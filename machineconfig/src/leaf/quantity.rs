@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-pub(super) fn is_percentage(text: &str) -> bool {
+pub(crate) fn is_percentage(text: &str) -> bool {
     let Some(number) = text.strip_suffix('%') else {
         return false;
     };
@@ -20,7 +20,7 @@ const UNITS: [&str; 7] = ["", "k", "m", "g", "t", "p", "e"];
     clippy::cast_sign_loss,
     reason = "the value is below 2^64 and not negative, and a fraction of a byte does not matter"
 )]
-pub(super) fn bytes(text: &str) -> Option<u64> {
+pub(crate) fn bytes(text: &str) -> Option<u64> {
     let end = text
         .find(|c: char| !c.is_ascii_digit() && c != '.' && c != ',')
         .unwrap_or(text.len());

@@ -1,5 +1,6 @@
 //! The operations of a JSON patch (RFC 6902), with limits, because nested copies could grow without end.
 
+use super::Missing;
 use crate::Error;
 use crate::config::{Config, Document};
 use crate::limits::{MAP, MAX_BYTES, MAX_DEPTH, MAX_PATCH_NODES};
@@ -24,7 +25,7 @@ impl Operations {
         Ok(Self(read.collect::<Result<_, _>>()?))
     }
 
-    pub fn apply(&self, config: Config) -> Result<Config, Error> {
+    pub fn apply(&self, config: Config, missing: &mut Vec<Missing>) -> Result<Config, Error> {
         let documents = config.documents.len();
         let Ok([Document { mut value, .. }]) = <[_; 1]>::try_from(config.documents) else {
             return Err(Error::JsonPatchOnDocuments { documents });
@@ -34,11 +35,24 @@ impl Operations {
             // Parses operations separately, so that the error contains the number.
             let done = weigh(operation, &value, &mut written)
                 .and_then(|()| carry_out(operation, &mut value));
-            done.map_err(|reason| Error::Operation {
+            let Err(reason) = done else {
+                continue;
+            };
+            let path = operation.path();
+            let error = Error::Operation {
                 number,
-                path: operation.path().to_string(),
+                path: path.to_string(),
                 reason,
-            })?;
+            };
+            if !matches!(operation, PatchOperation::Remove(_)) || path.resolve(&value).is_ok() {
+                return Err(error);
+            }
+            let path: Vec<_> = path.tokens().map(|it| it.decoded().into_owned()).collect();
+            let path = path.join(".");
+            missing.push(Missing {
+                path,
+                error: Some(error),
+            });
         }
         let node = Node::from_value(&value);
         Config::new(vec![Document::read_known(&node)?])

@@ -45,9 +45,23 @@ pub struct RankedPatch<'a> {
     pub patch: &'a Patch,
 }
 
+/// A deletion in a patch that has no effect, because neither the objects nor an earlier patch set the value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Skipped {
+    /// The name of the TalosConfigPatch.
+    pub patch: String,
+    /// The path of the value.
+    pub path: String,
+}
+
 /// Renders the configuration of a machine. Without volumes, patches and settings of the machine, it is equivalent to
 /// that of Talos's own generator for the contract of the cluster [render-like-talos].
 pub fn render(input: &Input<'_>) -> Result<Config, RenderError> {
+    render_noting(input).map(|(config, _)| config)
+}
+
+/// Like [`render`], and also returns the deletions that it has skipped.
+pub fn render_noting(input: &Input<'_>) -> Result<(Config, Vec<Skipped>), RenderError> {
     let mut draft = draft(input)?;
     cluster::fill(&mut draft, input);
     machine::fill(&mut draft, input.machine)?;
@@ -60,12 +74,20 @@ pub fn render(input: &Input<'_>) -> Result<Config, RenderError> {
     }
     let mut patches: Vec<_> = input.patches.iter().collect();
     patches.sort_by_key(|it| (it.priority, it.name));
-    patches.into_iter().try_fold(draft.finish()?, |config, it| {
-        it.patch.change(config).map_err(|error| RenderError::Patch {
-            name: it.name.to_owned(),
+    let (mut config, mut skipped) = (draft.finish()?, Vec::new());
+    for RankedPatch { name, patch, .. } in patches {
+        let mut missing = Vec::new();
+        let changed = patch.change(config, &mut missing);
+        config = changed.map_err(|error| RenderError::Patch {
+            name: (*name).to_owned(),
             error,
-        })
-    })
+        })?;
+        skipped.extend(missing.into_iter().map(|it| Skipped {
+            patch: (*name).to_owned(),
+            path: it.path,
+        }));
+    }
+    Ok((config, skipped))
 }
 
 fn draft(input: &Input<'_>) -> Result<Draft, RenderError> {

@@ -2,12 +2,10 @@
 
 use super::RenderError;
 use super::draft::Draft;
+use crate::network::ALIAS;
 use crate::schema::MAIN;
 use ichor_crds::{MachineAddressing, MachineNetwork, TalosMachineSpec};
 use serde_json::{Value, json};
-
-/// The alias of the link. Patches can refer to it.
-const ALIAS: &str = "ichor0";
 
 pub(super) fn fill(draft: &mut Draft, machine: &TalosMachineSpec) -> Result<(), RenderError> {
     let Some(network) = &machine.network else {
@@ -75,7 +73,10 @@ fn documents(mac: &str, network: &MachineNetwork) -> Vec<Value> {
 /// `0.0.0.0/0` in some versions.
 fn routes(network: &MachineNetwork, destination: &str) -> Value {
     let routes = network.routes.iter().map(|route| {
-        let mut fields = json!({"gateway": route.gateway});
+        let mut fields = json!({});
+        if !route.gateway.is_empty() {
+            fields["gateway"] = route.gateway.as_str().into();
+        }
         let network = route.network.as_deref();
         if let Some(network) = network.filter(|it| !["0.0.0.0/0", "::/0"].contains(it)) {
             fields[destination] = network.into();

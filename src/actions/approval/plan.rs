@@ -7,6 +7,7 @@ use ichor_crds::{
     Approval as State, Hardware, HardwareDisk, Install, LocalReference, MachineAddressing,
     MachineNetwork, MachineRole, NodeAddress, Route, TalosMachine, TalosMachineSpec,
 };
+use ichor_machineconfig::network::is_link_local;
 
 const APPROVED: &str = "this machine is already approved, and was not changed";
 
@@ -155,11 +156,29 @@ impl ApprovalRequest {
             network: None,
             gateway: gateway.to_string(),
         });
+        // A single address, as hosting providers assign it, has no network that contains its gateway.
+        let direct = self.gateways.iter().filter_map(|gateway| {
+            let single = if gateway.ip().is_ipv4() {
+                "/32"
+            } else {
+                "/128"
+            };
+            let mut addresses = self
+                .addresses
+                .iter()
+                .filter(|it| it.contains(':') == gateway.ip().is_ipv6())
+                .peekable();
+            let is_needed = addresses.peek().is_some() && addresses.all(|it| it.ends_with(single));
+            (is_needed && !is_link_local(gateway.ip())).then(|| Route {
+                network: Some(format!("{gateway}{single}")),
+                gateway: String::new(),
+            })
+        });
         Ok(Some(MachineNetwork {
             interface: Some(interface),
             addressing: (!self.addresses.is_empty()).then_some(MachineAddressing::Static),
             addresses: self.addresses.clone(),
-            routes: routes.collect(),
+            routes: direct.chain(routes).collect(),
         }))
     }
 

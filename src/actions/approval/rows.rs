@@ -82,6 +82,7 @@ fn network(network: Option<&MachineNetwork>) -> String {
     let link = network.interface.map(|mac| format!(" on {mac}"));
     let routes = network.routes.iter().map(|route| match &route.network {
         None => format!(", gateway {}", route.gateway),
+        Some(network) if route.gateway.is_empty() => format!(", {network} on the link"),
         Some(network) => format!(", {network} through {}", route.gateway),
     });
     let routes: String = routes.collect();

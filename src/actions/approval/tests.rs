@@ -240,3 +240,31 @@ fn an_approval_can_be_renewed_or_corrected() {
     let patch = approval_patch(&seen, &approval).expect("JSON");
     assert_eq!(patch["spec"], json!({"hostname": "worker-8"}));
 }
+
+/// Hosting providers assign such addresses.
+#[test]
+fn a_single_address_gets_a_route_to_its_gateway() {
+    for (address, gateway, direct) in [
+        ("10.5.1.18/32", "10.9.0.1", Some("10.9.0.1/32")),
+        ("fd00:5::18/128", "fd00:9::1", Some("fd00:9::1/128")),
+        ("fd00:5::18/128", "fe80::1", None),
+        ("10.5.1.18/24", "10.9.0.1", None),
+    ] {
+        let wanted = ApprovalRequest {
+            addresses: vec![address.to_owned()],
+            gateways: vec![gateway.parse().expect("an address")],
+            ..worker()
+        };
+        let approval = wanted.plan(&machine(&json!({}))).expect("an approval");
+        let direct = direct.map(|network| json!({"network": network}));
+        let want: Vec<_> = direct
+            .into_iter()
+            .chain([json!({"gateway": gateway})])
+            .collect();
+        assert_eq!(
+            json!(approval.spec.network)["routes"],
+            json!(want),
+            "{address}"
+        );
+    }
+}

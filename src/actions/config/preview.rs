@@ -2,11 +2,13 @@
 //! secret is needed.
 
 use super::error::ConfigError;
-use super::render::placeholders;
+use super::patch::replace_patches;
 use ichor_core::configuration::{ConfigurationError, Objects};
+use ichor_core::fleet::{Fleet, Verdict};
+use ichor_core::risks::Risks;
 use ichor_core::target::applies;
 use ichor_crds::{TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
-use ichor_machineconfig::{Difference, Effect, Secrets, diff, effect};
+use ichor_machineconfig::{Config, Difference, Effect, Secrets, Weight, diff, effect};
 use kube::ResourceExt;
 use std::fmt;
 
@@ -30,35 +32,56 @@ pub struct Preview {
     pub machines: Vec<String>,
     /// The differences, which are the same on all of these machines, or why there is no configuration.
     pub result: Result<Vec<Difference>, ConfigurationError>,
+    /// Problems that do not keep the configuration from these machines.
+    pub warnings: Vec<String>,
 }
 
 impl ClusterObjects {
-    /// Compares the configurations with and without the patch, which replaces the stored one with the same name. Machines to which neither
-    /// applies are omitted.
-    pub fn preview(&self, patch: &TalosConfigPatch) -> Result<Vec<Preview>, ConfigError> {
-        let secrets = placeholders("unknown")?;
+    /// Compares the configurations with and without the patches, which replace the stored ones with the same names. Machines to which none of
+    /// them applies are omitted. The addresses of `machines` are compared with those of all machines.
+    pub fn preview(&self, machines: &[TalosMachine], patches: &[TalosConfigPatch]) -> Vec<Preview> {
+        let fleet = self.fleet(patches);
         let mut previews: Vec<Preview> = Vec::new();
-        for machine in &self.machines {
+        for machine in machines {
             let before = self.objects(machine);
             let mut after = before.clone();
-            after.patches.retain(|it| it.name_any() != patch.name_any());
-            if applies(&patch.spec.cluster_ref, patch.spec.target.as_ref(), machine) {
-                after.patches.push(patch.clone());
-            } else if after.patches.len() == before.patches.len() {
+            if !replace_patches(&mut after, patches) {
                 continue;
             }
-            let result = compare(&before, &after, &secrets);
+            let (result, warnings) = match compare(&fleet, &before, &after) {
+                Ok((differences, warnings)) => (Ok(differences), warnings),
+                Err(error) => (Err(error), Vec::new()),
+            };
             let name = machine.spec.hostname.clone();
             let name = name.unwrap_or_else(|| machine.name_any());
-            match previews.iter_mut().find(|it| it.result == result) {
+            match previews
+                .iter_mut()
+                .find(|it| it.result == result && it.warnings == warnings)
+            {
                 Some(same) => same.machines.push(name),
                 None => previews.push(Preview {
                     machines: vec![name],
                     result,
+                    warnings,
                 }),
             }
         }
-        Ok(previews)
+        previews
+    }
+
+    /// Judges the configuration for a machine that runs `current`, as the controller does [check-the-render].
+    pub fn judge(&self, objects: &Objects, current: &Config) -> Result<Verdict, ConfigError> {
+        let rendered = objects.render(Some(current), &Secrets::placeholders("unknown"))?;
+        let fleet = self.fleet(&objects.patches);
+        Ok(fleet.judge(&objects.machine, current, &rendered, Weight::Dependent))
+    }
+
+    /// Returns the objects with patches that replace the stored ones.
+    fn fleet<'a>(&'a self, patches: &'a [TalosConfigPatch]) -> Fleet<'a> {
+        let fleet = Fleet::new(&self.cluster, &self.machines, &self.patches, &self.storages);
+        patches.iter().fold(fleet, |fleet, it| {
+            fleet.with_patch(&it.name_any(), Some(it))
+        })
     }
 
     fn objects(&self, machine: &TalosMachine) -> Objects {
@@ -77,13 +100,28 @@ impl ClusterObjects {
     }
 }
 
+/// Returns the differences and the warnings.
 fn compare(
+    fleet: &Fleet<'_>,
     before: &Objects,
     after: &Objects,
-    secrets: &Secrets,
-) -> Result<Vec<Difference>, ConfigurationError> {
-    let before = before.render(None, secrets)?;
-    Ok(diff(&before, &after.render(None, secrets)?))
+) -> Result<(Vec<Difference>, Vec<String>), ConfigurationError> {
+    let secrets = Secrets::placeholders("unknown");
+    let (old, new) = (
+        before.render(None, &secrets)?,
+        after.render(None, &secrets)?,
+    );
+    let verdict = fleet.judge(&after.machine, &old, &new, Weight::Dependent);
+    if let Some(refusal) = verdict.refusals.first() {
+        return Err(ConfigurationError::Unusable(refusal.clone()));
+    }
+    let differences = diff(&old, &new);
+    let risks = Risks::of(&after.machine, &old, &new, &differences);
+    let entries = risks.to_accept(effect(&differences));
+    let entries =
+        entries.map(|it| format!("waits for this entry in spec.accept: {}", it.acceptance()));
+    let warnings = verdict.notes().into_iter().chain(entries).collect();
+    Ok((differences, warnings))
 }
 
 impl fmt::Display for Preview {
@@ -99,6 +137,11 @@ impl fmt::Display for Preview {
             Effect::Reboot => "requires a reboot\n",
             Effect::Installation => "requires a reset and a new installation\n",
         })?;
-        differences.iter().try_for_each(|it| writeln!(f, "  {it}"))
+        differences
+            .iter()
+            .try_for_each(|it| writeln!(f, "  {it}"))?;
+        self.warnings
+            .iter()
+            .try_for_each(|it| writeln!(f, "  warning: {it}"))
     }
 }

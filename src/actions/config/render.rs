@@ -2,11 +2,8 @@
 
 use super::error::ConfigError;
 use super::redact;
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
 use ichor_core::configuration::Objects;
-use ichor_machineconfig::{Config, Difference, Secrets, SecretsError, diff, protected_changes};
-use serde_json::json;
+use ichor_machineconfig::{Config, Difference, Secrets, diff, protected_changes};
 
 /// Renders the configuration of a machine. `current` is the one that it runs, if it was read. Without `secrets`, placeholders take their
 /// place. Like the controller, it keeps documents that Ichor does not know [keep-unknown-documents].
@@ -28,8 +25,8 @@ fn render_known(
     secrets: Option<&Secrets>,
 ) -> Result<Config, ConfigError> {
     let config = match secrets {
-        Some(secrets) => objects.render(current, secrets),
-        None => objects.render(current, &placeholders("unknown")?),
+        Some(secrets) => objects.render_complete(current, secrets),
+        None => objects.render_complete(current, &Secrets::placeholders("unknown")),
     };
     Ok(config?)
 }
@@ -69,18 +66,5 @@ fn is_within(path: &str, field: &str) -> bool {
 
 /// Renders the configuration without patches and with other secrets. Its texts may be shown.
 fn public(objects: &Objects, current: Option<&Config>) -> Result<Config, ConfigError> {
-    Ok(objects.render_unpatched(current, &placeholders("placeholder")?)?)
-}
-
-/// Returns a secrets bundle with the same text in place of every secret.
-pub(super) fn placeholders(text: &str) -> Result<Secrets, SecretsError> {
-    let pem = BASE64_STANDARD.encode(format!("-----BEGIN {text}-----"));
-    let pair = json!({"crt": pem, "key": pem});
-    let bundle = json!({
-        "cluster": {"id": text, "secret": text},
-        "trustdinfo": {"token": text},
-        "secrets": {"bootstraptoken": text, "secretboxencryptionsecret": text, "aescbcencryptionsecret": text},
-        "certs": {"os": pair, "k8s": pair, "k8saggregator": pair, "etcd": pair, "k8sserviceaccount": {"key": pem}},
-    });
-    Secrets::parse(&bundle.to_string())
+    Ok(objects.render_unpatched(current, &Secrets::placeholders("placeholder"))?)
 }

@@ -33,7 +33,8 @@ fn objects(contract: &str, role: &str) -> Objects {
 }
 
 fn patch_of(text: &str) -> TalosConfigPatch {
-    parse_patch(text.to_owned(), "p", "prod", &[]).expect("a patch")
+    let patches = parse_patches(text.to_owned(), "p", "prod", &[]);
+    patches.expect("a patch").remove(0)
 }
 
 fn secrets(bundle: &Bundle) -> Secrets {
@@ -180,13 +181,14 @@ fn a_file_has_a_patch_or_an_object() {
         (documents, &both, ("p", 1000, None)),
         ("- {op: remove, path: /machine/a}", &both, ("p", 1000, None)),
     ] {
-        let patch = parse_patch(text.to_owned(), "p", "prod", machines).expect("a patch");
+        let patches = parse_patches(text.to_owned(), "p", "prod", machines);
+        let patch = patches.expect("a patch").remove(0);
         let spec = json!(patch.spec);
         let role = spec["target"]["role"].as_str();
         assert_eq!((patch.name_any().as_str(), patch.spec.priority, role), want);
         assert_eq!(patch.spec.patch == text, patch.name_any() == "p", "{text}");
     }
-    let other = parse_patch(object.to_owned(), "p", "stage", &workers);
+    let other = parse_patches(object.to_owned(), "p", "stage", &workers);
     let error = other.err().map(|error| error.to_string());
     let want = "the TalosConfigPatch is for cluster prod, so it does not apply";
     assert_eq!(error.as_deref(), Some(want));
@@ -212,7 +214,7 @@ fn a_preview_shows_what_a_patch_changes_and_where() {
         storages: Vec::new(),
     };
     let show = |cluster: &ClusterObjects, patch: &TalosConfigPatch| {
-        let previews = cluster.preview(patch).expect("previews");
+        let previews = cluster.preview(&cluster.machines, std::slice::from_ref(patch));
         previews.iter().map(ToString::to_string).collect::<String>()
     };
     let sysctl = patch_of("machine: {sysctls: {vm.x: 1}}");
@@ -250,4 +252,60 @@ fn a_preview_shows_what_a_patch_changes_and_where() {
     cluster.patches.clear();
     cluster.machines.truncate(1);
     assert_eq!(show(&cluster, &workers), "");
+}
+
+/// [check-the-render]
+#[test]
+fn a_preview_and_a_comparison_apply_the_rules_of_the_controller() {
+    let machine = |name: &str| {
+        let mut machine = objects("v1.13", "worker").machine;
+        machine.metadata.name = Some(name.to_owned());
+        machine.spec.cluster_ref = Some(LocalReference::new("prod"));
+        machine.spec.hostname = None;
+        machine
+    };
+    let mut own = objects("v1.13", "worker");
+    own.machine = machine("a");
+    own.cluster.metadata.name = Some("prod".to_owned());
+    let cluster = ClusterObjects {
+        cluster: own.cluster.clone(),
+        machines: vec![machine("a"), machine("b")],
+        patches: Vec::new(),
+        storages: Vec::new(),
+    };
+    let current = render(&own, None, None).expect("rendered");
+    let link = |name| {
+        format!(
+            "{{apiVersion: v1alpha1, kind: LinkConfig, name: {name}, addresses: [{{address: 10.77.0.4/24}}]}}"
+        )
+    };
+    for (text, sort, want) in [
+        (
+            link("ichor0"),
+            "error",
+            "machines a and b both have address 10.77.0.4, on a link that Ichor dials",
+        ),
+        (
+            link("eth7"),
+            "warning",
+            "machines a and b both have address 10.77.0.4 (TalosConfigPatch p); if these",
+        ),
+        (
+            "machine: {files: [{op: create, path: /opt/a}]}".to_owned(),
+            "error",
+            "machine.files: Talos would not boot",
+        ),
+    ] {
+        let previews = cluster.preview(&cluster.machines[..1], &[patch_of(&text)]);
+        let shown = previews[0].to_string();
+        assert!(shown.contains(&format!("{sort}: {want}")), "{shown}");
+        own.set_patch(patch_of(&text));
+        let verdict = cluster.judge(&own, &current).expect("a verdict");
+        let said = if sort == "error" {
+            verdict.refusals
+        } else {
+            verdict.warnings
+        };
+        assert!(said[0].starts_with(want), "{said:?}");
+    }
 }

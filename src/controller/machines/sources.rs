@@ -1,15 +1,16 @@
 //! Renders configurations of machines from the objects and secrets of their cluster.
 
 use super::context::Context;
-use crate::controller::kit::{Kind, live};
-use crate::controller::node::{Managed, ReadError};
+use crate::controller::kit::{Kind, Store, live};
+use crate::controller::node::{CheckedSecrets, Managed, ReadError};
 use ichor_core::Parsed;
-use ichor_core::configuration::{Objects, Rendered, Update};
+use ichor_core::configuration::{ConfigurationError, Objects, Rendered, Update};
+use ichor_core::fleet::{Claim, Fleet, are_contested};
 use ichor_core::machines::Facts;
 use ichor_core::patches::{Verified, targets};
 use ichor_core::target::applies;
 use ichor_crds::{TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
-use ichor_machineconfig::{Config, Secrets};
+use ichor_machineconfig::Config;
 use kube::ResourceExt;
 use std::sync::Arc;
 
@@ -18,7 +19,9 @@ pub struct Sources {
     cluster: TalosCluster,
     patches: Vec<Arc<Parsed<TalosConfigPatch>>>,
     storages: Vec<Arc<Parsed<TalosStorage>>>,
-    secrets: Arc<Secrets>,
+    secrets: Arc<CheckedSecrets>,
+    /// Only read if a machine gets a new address.
+    machines: Store<TalosMachine>,
 }
 
 impl Sources {
@@ -29,6 +32,7 @@ impl Sources {
             patches: context.patches.all(),
             storages: context.storages.all(),
             cluster: (**cluster.object).clone(),
+            machines: context.machines.clone(),
         })
     }
 
@@ -59,7 +63,13 @@ impl Sources {
             patches,
             storages: storages.await?,
             secrets,
+            machines: context.machines.clone(),
         }))
+    }
+
+    /// Returns the hash of the keys in the secrets bundle.
+    pub fn keys(&self) -> String {
+        ichor_machineconfig::Keys::of_bundle(&self.secrets).hash()
     }
 
     /// Whether the cluster is paused.
@@ -70,6 +80,9 @@ impl Sources {
     /// Renders the first configuration of a machine with the versions that the control planes run; `None` if their Kubernetes version is not known
     /// yet.
     pub fn first(&self, machine: &TalosMachine, facts: &Facts) -> Option<Result<Rendered, String>> {
+        if let Some(defect) = &self.secrets.defect {
+            return Some(Err(defect.to_string()));
+        }
         let version = facts.kubernetes_version(&self.cluster).ok()?;
         let mut new = machine.clone();
         new.status.get_or_insert_default().kubernetes_version = Some(version.to_owned());
@@ -78,8 +91,12 @@ impl Sources {
             install.image = Some(image);
         }
         let rendered = self.objects(&new).and_then(|objects| {
-            let rendered = objects.render_first(&self.secrets);
-            rendered.map_err(|error| error.to_string())
+            let first = objects.first(&self.secrets);
+            let (rendered, added) = first.map_err(|error| error.to_string())?;
+            if self.are_contested(machine, &added) {
+                self.among_others(|fleet| fleet.check_first(machine, &added))?;
+            }
+            Ok(rendered)
         });
         Some(rendered)
     }
@@ -87,7 +104,11 @@ impl Sources {
     /// Renders the configuration of a machine that runs `current`, and compares them.
     pub fn update(&self, machine: &TalosMachine, current: &Config) -> Result<Update, String> {
         let update = self.objects(machine)?.update(current, &self.secrets);
-        update.map_err(|error| error.to_string())
+        let mut update = update.map_err(|error| error.to_string())?;
+        if self.are_contested(machine, &update.added) {
+            update.shared = self.among_others(|fleet| fleet.shared(machine, &update.added))?;
+        }
+        Ok(update)
     }
 
     /// Returns the record that a machine runs this configuration, which was rendered from these sources.
@@ -95,6 +116,22 @@ impl Sources {
         let patches = self.patches.iter().map(|patch| &***patch);
         let patches = patches.filter(|patch| targets(patch, machine));
         Verified::new(rendered.hash(), patches)
+    }
+
+    fn are_contested(&self, machine: &TalosMachine, added: &[Claim]) -> bool {
+        are_contested(machine, added, &self.patches.iter().map(|it| &***it))
+    }
+
+    fn among_others<T>(
+        &self,
+        check: impl FnOnce(&Fleet<'_>) -> Result<T, ConfigurationError>,
+    ) -> Result<T, String> {
+        let machines = self.machines.all();
+        let machines = machines.iter().map(|it| &***it);
+        let patches = self.patches.iter().map(|it| &***it);
+        let storages = self.storages.iter().map(|it| &***it);
+        let checked = check(&Fleet::new(&self.cluster, machines, patches, storages));
+        checked.map_err(|error| error.to_string())
     }
 
     fn objects(&self, machine: &TalosMachine) -> Result<Objects, String> {

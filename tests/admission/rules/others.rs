@@ -34,6 +34,20 @@ fn patches() -> Vec<Row> {
         ),
         row(
             kind,
+            "the rendered configuration may get no label, address, size or encryption of a volume that Talos rejects",
+            as_is(),
+            text("machine:\n  nodeLabels:\n    rack row: b\n"),
+            "spec.patch: Forbidden: machine.nodeLabels: \"rack row\" is not a valid key",
+        ),
+        row(
+            kind,
+            "a file may be created only where Talos boots with it",
+            text("machine:\n  files:\n  - {op: create, path: /var/owner}\n"),
+            text("machine:\n  files:\n  - {op: create, path: /opt/owner}\n"),
+            "spec.patch: Forbidden: machine.files: Talos would not boot, because \"/opt/owner\" is outside /var",
+        ),
+        row(
+            kind,
             "the patch may not change certificates, keys, tokens or API access",
             as_is(),
             text("machine:\n  token: x\n"),
@@ -260,6 +274,13 @@ fn storages() -> Vec<Row> {
             as_is(),
             volume("!system_disk", "90GiB"),
             "spec.volumes[0].minSize: Invalid value: \"100GiB\": must not be larger than maxSize 90GiB",
+        ),
+        row(
+            kind,
+            "maxSize may not be more than 100%",
+            as_is(),
+            volume("!system_disk", "800%"),
+            "spec.volumes[0].maxSize: Invalid value: \"800%\": must not be more than 100%",
         ),
         row(
             kind,

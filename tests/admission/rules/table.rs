@@ -320,6 +320,23 @@ fn parts_of_machines() -> Vec<Row> {
         ),
         row(
             kind,
+            "an address may not be that of its network, the broadcast address, a virtual IP or, on a worker, the endpoint of the cluster",
+            create(routed("10.50.1.0/23", &json!([]))),
+            create(routed("10.50.1.0/24", &json!([]))),
+            "spec.network: Forbidden: the link of spec.network: address 10.50.1.0/24 is the address of its network; use another address",
+        ),
+        row(
+            kind,
+            "an address or a route must reach each gateway",
+            create(routed(
+                "10.50.0.45/32",
+                &json!([{"network": "10.59.0.1/32"}, {"gateway": "10.59.0.1"}]),
+            )),
+            create(routed("10.50.0.45/32", &json!([{"gateway": "10.59.0.1"}]))),
+            "no address or route reaches gateway 10.59.0.1; correct it, or add a route to 10.59.0.1/32 without a gateway",
+        ),
+        row(
+            kind,
             "a list may contain an address only once, in any spelling",
             create(json!({"network": fixed(&["fd00::1/64", "fd00::2/64"])})),
             create(json!({"network": fixed(&["fd00::1/64", "FD00:0::1/64"])})),
@@ -368,6 +385,13 @@ fn parts_of_machines() -> Vec<Row> {
 /// Returns a network with these static addresses.
 fn fixed(addresses: &[&str]) -> Value {
     json!({"addressing": "static", "addresses": addresses})
+}
+
+/// Returns the fields of a machine with a static address and routes.
+fn routed(address: &str, routes: &Value) -> Value {
+    let mut network = fixed(&[address]);
+    network["routes"] = routes.clone();
+    json!({"network": network})
 }
 
 fn label() -> Value {

@@ -147,6 +147,12 @@ fn network() -> Vec<Case> {
         ),
         rule(
             WORKER,
+            "a route requires a gateway, or a network that is on the link itself, such as 10.5.0.1/32",
+            json!({"network": {"routes": [{"network": "0.0.0.0/0"}]}}),
+            json!({"network": {"routes": [{"network": "10.9.0.1/32"}, {"gateway": "10.9.0.1"}]}}),
+        ),
+        rule(
+            WORKER,
             "must be a network such as 10.6.0.0/16",
             json!({"network": {"routes": [{"network": "default", "gateway": "10.5.0.1"}]}}),
             json!({"network": {"routes": [{"network": "0.0.0.0/0", "gateway": "10.5.0.1"}]}}),

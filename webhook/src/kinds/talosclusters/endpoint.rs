@@ -1,8 +1,8 @@
 //! Validates `spec.endpoint`, the URL of the cluster's Kubernetes API, which the controller connects to.
 
-use super::Facts;
+use super::{Facts, Snapshot};
 use crate::common::no_credentials_in_url;
-use crate::endpoint::dial_error;
+use crate::endpoint::{Endpoint, dial_error};
 use crate::field::FieldError;
 
 /// Rejects a URL with a password, because programs print URLs, and a URL with a local host: the host must be a machine
@@ -20,4 +20,16 @@ pub(super) fn endpoint(facts: &Facts) -> Vec<FieldError> {
     let why = dial_error(endpoint, facts.allow_local_addresses);
     let error = why.map(|why| FieldError::invalid(path, endpoint, why));
     error.into_iter().collect()
+}
+
+/// Warns about a URL without a port. A load balancer may listen on port 443, but control planes do not.
+pub(super) fn default_port(snapshot: &Snapshot) -> Option<String> {
+    let endpoint = &snapshot.facts.spec()?.endpoint;
+    let is_new = snapshot
+        .facts
+        .old()
+        .is_none_or(|old| old.endpoint != *endpoint);
+    (is_new && !Endpoint::of(endpoint)?.has_port()).then(|| {
+        "spec.endpoint has no port, so it means port 443, but control planes listen on port 6443: add :6443, or :443 for a load balancer".to_owned()
+    })
 }

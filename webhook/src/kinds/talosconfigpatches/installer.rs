@@ -12,7 +12,11 @@ pub(super) fn installer(snapshot: &Snapshot) -> Option<String> {
     // Most patches set no installer, and parsing a large one takes long.
     let spec = snapshot.facts.spec();
     let spec = spec.filter(|spec| spec.patch.contains("/installer"))?;
-    let cluster = snapshot.findings.as_ref().and_then(ClusterLookup::found)?;
+    let cluster = snapshot
+        .findings
+        .cluster
+        .as_ref()
+        .and_then(ClusterLookup::found)?;
     let role = spec.target.as_ref().and_then(|target| target.role);
     let base = sample(contract(snapshot)?, role != Some(MachineRole::Worker))?;
     let patched = Patch::parse(&spec.patch).ok()?.apply(&base).ok()?;

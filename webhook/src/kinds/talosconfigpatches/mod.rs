@@ -2,6 +2,7 @@
 //! write one.
 
 mod installer;
+mod render;
 #[cfg(test)]
 mod tests;
 pub(crate) mod trial;
@@ -11,37 +12,75 @@ use crate::denial::FailedLookup;
 use crate::field::FieldError;
 use crate::lookups::{ClusterLookup, Lookups};
 use crate::paths::{Paths, paths};
+use crate::ports::Selector;
+use crate::rendered::{self, RENDERS, Sources};
 use crate::request::{AdmissionKind, FieldRule, Rule, Warning};
 use crate::target::labels;
+use ichor_core::fleet::{Verdict, may_delete};
 use ichor_crds::TalosConfigPatch;
+use std::sync::OnceLock;
+use tokio::try_join;
 
 type Facts = crate::request::Facts<TalosConfigPatch>;
 type Snapshot = crate::request::Snapshot<TalosConfigPatch>;
+
+/// The findings for the rules.
+#[derive(Default)]
+pub(crate) struct Findings {
+    cluster: Option<ClusterLookup>,
+    sources: Sources,
+    /// Set by the rule, for the warning.
+    verdict: OnceLock<Verdict>,
+}
 
 impl AdmissionKind for TalosConfigPatch {
     const KIND: &'static str = "TalosConfigPatch";
     const PATHS: Paths = paths!("talosconfigpatches");
     /// A patch is tested on whole configurations.
     const IS_SLOW: bool = true;
-    /// The cluster of the patch.
-    type Findings = Option<ClusterLookup>;
+    type Findings = Findings;
 
     const FIELDS: &'static [FieldRule<Self>] = &[references, target];
-    const RULES: &'static [Rule<Self>] = &[trial::patch];
+    const RULES: &'static [Rule<Self>] = &[render::patch];
     const WARNINGS: &'static [Warning<Self>] = &[
         existing_cluster,
         trial::still_broken,
+        render::findings,
         installer::installer,
         cluster_missing,
     ];
 
     async fn gather(facts: &Facts, lookups: &Lookups<'_>) -> Result<Self::Findings, FailedLookup> {
-        let reference = facts.spec().map(|spec| &spec.cluster_ref);
-        lookups.cluster(reference).await
+        let Some(spec) = facts.spec() else {
+            return Ok(Findings::default());
+        };
+        let patches = async {
+            // A deletion may closely follow the patch that sets the value, which a cache may not have yet.
+            if may_delete(&spec.patch) {
+                lookups.list(RENDERS, vec![Selector::All]).await
+            } else {
+                lookups.list_others(RENDERS, vec![Selector::All], &[]).await
+            }
+        };
+        let (cluster, machines, patches, storages) = try_join!(
+            lookups.cluster(Some(&spec.cluster_ref)),
+            rendered::machines(lookups, Some(&spec.cluster_ref)),
+            patches,
+            lookups.list_others(RENDERS, vec![Selector::All], &[]),
+        )?;
+        Ok(Findings {
+            cluster,
+            sources: Sources {
+                machines,
+                patches,
+                storages,
+            },
+            verdict: OnceLock::new(),
+        })
     }
 
-    fn cluster(cluster: &Self::Findings) -> Option<&ClusterLookup> {
-        cluster.as_ref()
+    fn cluster(findings: &Findings) -> Option<&ClusterLookup> {
+        findings.cluster.as_ref()
     }
 
     /// Does not include the patch, which may contain passwords.
@@ -65,7 +104,11 @@ impl AdmissionKind for TalosConfigPatch {
 /// Warns that a patch has no effect unless Ichor created the cluster.
 fn existing_cluster(snapshot: &Snapshot) -> Option<String> {
     snapshot.facts.spec()?;
-    let cluster = snapshot.findings.as_ref().and_then(ClusterLookup::found);
+    let cluster = snapshot
+        .findings
+        .cluster
+        .as_ref()
+        .and_then(ClusterLookup::found);
     let has_effect = cluster.is_some_and(|cluster| cluster.spec.bootstrap);
     (!has_effect).then(|| "a TalosConfigPatch has no effect in an existing cluster: it changes machines only if their TalosCluster has bootstrap: true".to_owned())
 }

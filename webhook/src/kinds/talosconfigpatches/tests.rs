@@ -381,7 +381,12 @@ async fn the_examples_are_valid_in_every_contract() {
         let newer = with(patch(&newer), &target);
         create(Stub::default(), &older).await.check("");
         create(newest(), &newer).await.check("");
-        create(newest(), &older).await.check("contract v1.14: ");
+        let outdated = create(newest(), &older).await;
+        if text.contains("$patch") {
+            outdated.check_warning("has nothing to delete at cluster.apiServer.admissionControl");
+        } else {
+            outdated.check("contract v1.14: ");
+        }
     }
 }
 

@@ -3,10 +3,12 @@
 //! [patches-keep-trust], nor a network or host name, which the specs of Ichor set [patches-keep-specs].
 
 use crate::field::FieldError;
+use crate::target::{Overlap, Target};
 use ichor_crds::{
     MachineRole, TalosClusterSpec, TalosConfigPatch, TalosConfigPatchSpec, kubelet_may_set,
 };
 use ichor_machineconfig::{CONTRACTS, Error, NodeChanges, Patch, Protected, Rejection, Trial};
+use std::cell::OnceCell;
 
 type Snapshot = crate::request::Snapshot<TalosConfigPatch>;
 
@@ -28,52 +30,104 @@ const ROLES: [(&str, MachineRole); 2] = [
     ("worker", MachineRole::Worker),
 ];
 
+/// Maximum size of the earlier patches in a trial, in bytes.
+const EARLIER_MAX: usize = 256 << 10;
+
 /// A parsed patch. It is parsed once for several trials, because parsing the largest patch takes longer than a trial.
-struct Candidate {
+struct Candidate<'a> {
     patch: Result<Patch, Error>,
     /// The role of the targeted machines; `None` for both.
     role: Option<MachineRole>,
+    /// The patches that a targeted machine may get before this one, in their order. Few trials require to parse them.
+    earlier: Vec<(&'a TalosConfigPatchSpec, OnceCell<Option<Patch>>)>,
 }
 
-impl Candidate {
+impl<'a> Candidate<'a> {
     fn read(spec: &TalosConfigPatchSpec) -> Self {
         Self {
             patch: Patch::parse(&spec.patch),
-            role: spec.target.as_ref().and_then(|target| target.role),
+            role: role_of(spec),
+            earlier: Vec::new(),
         }
     }
+
+    /// Reads the new or the stored spec of a request.
+    fn of_request(snapshot: &'a Snapshot, spec: &TalosConfigPatchSpec) -> Self {
+        let (name, target) = (
+            snapshot.facts.name.as_str(),
+            Target::of(spec.target.as_ref()),
+        );
+        let stored = snapshot.findings.sources.patches.iter();
+        let stored = stored.filter_map(|it| Some((it.metadata.name.as_deref()?, &it.spec)));
+        let earlier = stored.filter(|(its, other)| {
+            *its != name
+                && other.cluster_ref == spec.cluster_ref
+                && (other.priority, *its) < (spec.priority, name)
+                && target.overlap(other.target.as_ref()) != Overlap::No
+        });
+        let mut earlier: Vec<_> = earlier.collect();
+        earlier.sort_by_key(|(name, other)| (other.priority, *name));
+        let mut bytes = 0;
+        let earlier = earlier.into_iter().map_while(|(_, other)| {
+            bytes += other.patch.len();
+            (bytes <= EARLIER_MAX).then(|| (other, OnceCell::new()))
+        });
+        Self {
+            earlier: earlier.collect(),
+            ..Self::read(spec)
+        }
+    }
+
+    fn earlier(&self, role: MachineRole) -> impl Iterator<Item = &Patch> {
+        let earlier = self.earlier.iter();
+        let earlier = earlier.filter(move |(spec, _)| role_of(spec).is_none_or(|it| it == role));
+        earlier.filter_map(|(spec, parsed)| {
+            parsed
+                .get_or_init(|| Patch::parse(&spec.patch).ok())
+                .as_ref()
+        })
+    }
+}
+
+fn role_of(spec: &TalosConfigPatchSpec) -> Option<MachineRole> {
+    spec.target.as_ref().and_then(|target| target.role)
 }
 
 /// Validates the patch. If the cluster does not exist yet, its contract is unknown, so the patch is rejected only if it
 /// is invalid with every contract. A reconciler that renders configurations must test the patch again with the contract
-/// of the cluster [declare-in-any-order].
-pub(super) fn patch(snapshot: &Snapshot) -> Vec<FieldError> {
+/// of the cluster [declare-in-any-order]. Returns the contract with which it is valid, if the request has a spec.
+pub(super) fn patch(snapshot: &Snapshot) -> Result<Option<&str>, Vec<FieldError>> {
     let Some(spec) = snapshot.facts.spec() else {
-        return Vec::new();
+        return Ok(None);
     };
-    let new = Candidate::read(spec);
-    let old = snapshot.facts.old().map(Candidate::read);
+    let new = Candidate::of_request(snapshot, spec);
+    let old = snapshot.facts.old();
+    let old = old.map(|old| Candidate::of_request(snapshot, old));
     let contract = contract(snapshot);
     let contracts = contract.as_ref().map_or(CONTRACTS, std::slice::from_ref);
     // The newest contract comes first: it accepts most patches, so its errors are the most useful ones.
     let mut reasons = None;
-    for contract in contracts.iter().rev() {
+    for contract in contracts.iter().copied().rev() {
         let defects = new_defects(contract, &new, old.as_ref());
         if defects.is_empty() {
-            return Vec::new();
+            return Ok(Some(contract));
         }
         reasons.get_or_insert(defects);
     }
+    // A restored patch may build on one that follows. The controller tests it again.
+    let may_pass = |it: &Defect| matches!(it, Defect::DoesNotApply(..) | Defect::Rejected(_));
+    if snapshot.facts.is_restored && reasons.iter().flatten().all(may_pass) {
+        return Ok(contracts.last().copied());
+    }
     let errors = messages(&reasons.unwrap_or_default()).into_iter();
-    errors
-        .map(|text| FieldError::forbidden("spec.patch", text))
-        .collect()
+    let errors = errors.map(|text| FieldError::forbidden("spec.patch", text));
+    Err(errors.collect())
 }
 
 /// Returns the defects that a change introduces. A stored patch that violates a newer rule may be updated without
 /// fixing its old defects [old-defects-may-stay]. However, protected values that it already changes may not change
 /// again.
-fn new_defects(contract: &str, new: &Candidate, old: Option<&Candidate>) -> Vec<Defect> {
+fn new_defects(contract: &str, new: &Candidate<'_>, old: Option<&Candidate<'_>>) -> Vec<Defect> {
     let (mut defects, trials) = trial(contract, new);
     let Some(old) = old.filter(|_| !defects.is_empty()) else {
         return defects;
@@ -96,7 +150,7 @@ fn new_defects(contract: &str, new: &Candidate, old: Option<&Candidate>) -> Vec<
 /// Warns about defects that the stored patch already had.
 pub(super) fn still_broken(snapshot: &Snapshot) -> Option<String> {
     let (spec, _) = snapshot.facts.change_of_spec()?;
-    let defects = messages(&trial(contract(snapshot)?, &Candidate::read(spec)).0);
+    let defects = messages(&trial(contract(snapshot)?, &Candidate::of_request(snapshot, spec)).0);
     let first: String = defects.first()?.chars().take(180).collect();
     Some(format!(
         "the stored patch was already invalid and still is: {first}"
@@ -105,7 +159,7 @@ pub(super) fn still_broken(snapshot: &Snapshot) -> Option<String> {
 
 /// Tests the patch on the sample of each targeted role. Returns the defects, and the trials for the roles to which the
 /// patch applies.
-fn trial(contract: &str, candidate: &Candidate) -> (Vec<Defect>, Vec<(&'static str, Trial)>) {
+fn trial(contract: &str, candidate: &Candidate<'_>) -> (Vec<Defect>, Vec<(&'static str, Trial)>) {
     let patch = match &candidate.patch {
         Ok(patch) => patch,
         Err(error) => return (vec![Defect::Unreadable(error.to_string())], Vec::new()),
@@ -115,7 +169,11 @@ fn trial(contract: &str, candidate: &Candidate) -> (Vec<Defect>, Vec<(&'static s
         if candidate.role.is_some_and(|only| only != role) {
             continue;
         }
-        let Some(result) = patch.try_on_sample(contract, role == MachineRole::ControlPlane) else {
+        let Some(result) = patch.try_after(
+            candidate.earlier(role),
+            contract,
+            role == MachineRole::ControlPlane,
+        ) else {
             return (vec![Defect::NoSample(contract.to_owned())], Vec::new());
         };
         let trial = match result {
@@ -176,7 +234,7 @@ fn rejected_by_kubernetes(role: MachineRole, node: &NodeChanges) -> Vec<String> 
 
 /// The contract of the patch's cluster, if the cluster exists.
 pub(super) fn contract(snapshot: &Snapshot) -> Option<&str> {
-    let cluster = snapshot.findings.as_ref()?.found()?;
+    let cluster = snapshot.findings.cluster.as_ref()?.found()?;
     Some(contract_of(&cluster.spec))
 }
 

@@ -4,6 +4,7 @@ mod abandon;
 mod deletion;
 mod image;
 mod in_progress;
+mod render;
 mod shape;
 #[cfg(test)]
 mod tests;
@@ -14,12 +15,15 @@ use crate::common::{cluster_missing, keep_stored_spelling};
 use crate::denial::{Denial, FailedLookup};
 use crate::lookups::{ClusterLookup, Found, Lookups, Permission};
 use crate::paths::{Paths, paths};
+use crate::rendered::Sources;
 use crate::request::{AdmissionKind, Change, DefaultValue, DeletionRule, FieldRule, Rule, Warning};
+use ichor_core::fleet::Verdict;
 use ichor_crds::{
     ABANDON, Approval, MachineReclaim, NODE_ROLE, NodeAddress, SystemUuid, TalosMachine,
     TalosMachineSpec, TalosOperation,
 };
 use serde_json::Value;
+use std::sync::OnceLock;
 use tokio::try_join;
 
 type Facts = crate::request::Facts<TalosMachine>;
@@ -43,6 +47,10 @@ pub(crate) struct Findings {
     image: Option<Denial>,
     /// Whether the namespace is being deleted.
     terminating: bool,
+    /// The other objects for rendering the machine.
+    sources: Sources,
+    /// Set by the rule for its network, for the warning.
+    verdict: OnceLock<Verdict>,
 }
 
 impl AdmissionKind for TalosMachine {
@@ -65,7 +73,7 @@ impl AdmissionKind for TalosMachine {
     const RULES: &'static [Rule<Self>] = &[
         shape::addresses_outside_networks,
         shape::supports_contract,
-        unique::among_approved,
+        render::network,
         in_progress::no_request_in_progress,
         image::needs_update_of_cluster,
     ];
@@ -75,6 +83,7 @@ impl AdmissionKind for TalosMachine {
         warning::shared_uuid,
         warning::abandoned,
         warning::installer,
+        render::findings,
         cluster_missing,
     ];
 
@@ -93,10 +102,11 @@ impl AdmissionKind for TalosMachine {
             old.cluster_ref != spec.cluster_ref || addresses(old) != addresses(spec)
         });
         let cluster = spec.cluster_ref.as_ref();
-        let cluster = cluster.filter(|_| approves(facts) || moves || image::changes(facts));
+        let cluster =
+            cluster.filter(|_| render::is_judged(facts) || moves || image::changes(facts));
         let (reclaims, operations) = in_progress::selectors(facts);
         let values = Self::compared_values(spec);
-        let (cluster, machines, reclaims, operations, image) = try_join!(
+        let (cluster, machines, reclaims, operations, image, mut sources) = try_join!(
             lookups.cluster(cluster),
             lookups.list_others(
                 "whether another approved machine has the same UUID, hostname or address",
@@ -106,7 +116,11 @@ impl AdmissionKind for TalosMachine {
             lookups.list("whether a MachineReclaim acts on this machine", reclaims),
             lookups.list(UNDER_WAY, operations),
             image::denial(facts, lookups),
+            render::gather(facts, lookups),
         )?;
+        if render::lists_all(facts) {
+            sources.machines.clone_from(&machines);
+        }
         Ok(Findings {
             cluster,
             machines,
@@ -114,6 +128,8 @@ impl AdmissionKind for TalosMachine {
             operations,
             image,
             terminating: false,
+            sources,
+            verdict: OnceLock::new(),
         })
     }
 

@@ -1,6 +1,7 @@
 //! Admission of talosstorages.
 
 mod names;
+mod render;
 mod selector;
 #[cfg(test)]
 mod tests;
@@ -8,13 +9,17 @@ mod tests;
 use crate::common::{cluster_missing, immutable_cluster};
 use crate::denial::FailedLookup;
 use crate::field::FieldError;
-use crate::lookups::{ClusterLookup, Found, Lookups, Permission};
+use crate::lookups::{ClusterLookup, Lookups, Permission};
 use crate::paths::{Paths, paths};
 use crate::ports::Selector;
+use crate::rendered::{self, RENDERS, Sources};
 use crate::request::{AdmissionKind, FieldRule, Rule, Warning};
 use crate::target::labels;
+use ichor_core::fleet::Verdict;
 use ichor_crds::{TalosMachine, TalosStorage, TalosStorageSpec, UserVolume};
+use ichor_machineconfig::size_problem;
 use std::collections::HashSet;
+use std::sync::OnceLock;
 use tokio::try_join;
 
 type Facts = crate::request::Facts<TalosStorage>;
@@ -24,7 +29,9 @@ type Snapshot = crate::request::Snapshot<TalosStorage>;
 #[derive(Default)]
 pub(crate) struct Findings {
     cluster: Option<ClusterLookup>,
-    storages: Found<TalosStorage>,
+    sources: Sources,
+    /// Set by the rule, for the warning.
+    verdict: OnceLock<Verdict>,
 }
 
 impl AdmissionKind for TalosStorage {
@@ -33,12 +40,13 @@ impl AdmissionKind for TalosStorage {
     type Findings = Findings;
 
     const FIELDS: &'static [FieldRule<Self>] = &[references, target, selectors, sizes];
-    const RULES: &'static [Rule<Self>] = &[names::unique_volume_names];
+    const RULES: &'static [Rule<Self>] = &[render::volumes];
     const WARNINGS: &'static [Warning<Self>] = &[
         existing_cluster,
         system_disk,
         removed_volume,
         names::possible_name_conflict,
+        render::findings,
         cluster_missing,
     ];
 
@@ -62,11 +70,22 @@ impl AdmissionKind for TalosStorage {
         };
         let others = "whether another TalosStorage has a volume of the same name";
         let names = Self::compared_values(spec);
-        let (cluster, storages) = try_join!(
+        let (cluster, storages, machines, patches) = try_join!(
             lookups.cluster(Some(&spec.cluster_ref)),
-            lookups.list_others(others, vec![Selector::All], &names)
+            lookups.list_others(others, vec![Selector::All], &names),
+            rendered::machines(lookups, Some(&spec.cluster_ref)),
+            lookups.list_others(RENDERS, vec![Selector::All], &[]),
         )?;
-        Ok(Findings { cluster, storages })
+        lookups.expect_slow_rules();
+        Ok(Findings {
+            cluster,
+            sources: Sources {
+                machines,
+                patches,
+                storages,
+            },
+            verdict: OnceLock::new(),
+        })
     }
 
     /// The names of the volumes.
@@ -144,44 +163,23 @@ fn selectors(facts: &Facts) -> Vec<FieldError> {
     errors.collect()
 }
 
-/// Requires that minSize is not larger than maxSize.
+/// Validates the sizes of volumes. Stored and restored ones are not checked again.
 fn sizes(facts: &Facts) -> Vec<FieldError> {
-    let crossed = volumes(facts)
-        .iter()
-        .enumerate()
-        .filter_map(|(at, volume)| {
-            let (least, most) = (volume.min_size.as_deref()?, volume.max_size.as_deref()?);
-            (bytes(least)? > bytes(most)?).then(|| {
-                let path = format!("spec.volumes[{at}].minSize");
-                FieldError::invalid(
-                    path,
-                    least,
-                    format!("must not be larger than maxSize {most}"),
-                )
-            })
-        });
-    crossed.collect()
-}
-
-/// A size such as 100GiB in bytes; `None` for a percentage of the disk.
-fn bytes(size: &str) -> Option<f64> {
-    let digits = size.find(|sign: char| !sign.is_ascii_digit() && sign != '.')?;
-    let (number, unit) = size.split_at(digits);
-    let base = if unit.contains('i') {
-        1024_f64
-    } else {
-        1000_f64
-    };
-    let power = match unit.chars().next()? {
-        'B' => 0,
-        'k' | 'K' => 1,
-        'M' => 2,
-        'G' => 3,
-        'T' => 4,
-        'P' => 5,
-        _ => return None,
-    };
-    Some(number.parse::<f64>().ok()? * base.powi(power))
+    let stored = facts.old().map_or(&[][..], |old| &old.volumes);
+    let volumes = volumes(facts).iter().enumerate();
+    let new = volumes.filter(|(_, volume)| !facts.is_restored && !stored.contains(volume));
+    let errors = new.filter_map(|(at, volume)| {
+        let [min, max] =
+            [&volume.min_size, &volume.max_size].map(|it| it.as_deref().unwrap_or_default());
+        let (field, problem) = size_problem(min, max)?;
+        let value = if field == "minSize" { min } else { max };
+        Some(FieldError::invalid(
+            format!("spec.volumes[{at}].{field}"),
+            value,
+            problem,
+        ))
+    });
+    errors.collect()
 }
 
 fn system_disk(snapshot: &Snapshot) -> Option<String> {

@@ -57,7 +57,7 @@ fn conflicts<'a>(
 ) -> Vec<Conflict<'a>> {
     let own = &snapshot.facts.name;
     let target = Target::of(spec.target.as_ref());
-    let others = snapshot.findings.storages.iter().filter(|other| {
+    let others = snapshot.findings.sources.storages.iter().filter(|other| {
         other.metadata.name.as_ref() != Some(own)
             && other.metadata.deletion_timestamp.is_none()
             && other.spec.cluster_ref == spec.cluster_ref

@@ -4,3 +4,4 @@ mod caches;
 mod copies;
 mod lookups;
 mod manifest;
+mod rendered;

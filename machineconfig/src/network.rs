@@ -1,0 +1,232 @@
+//! The network of a configuration. The view is the same for the main document and for the documents of Talos 1.12 and
+//! later. It leaves out values that cannot be parsed.
+
+use crate::config::{Config, Document};
+use crate::schema::MAIN;
+use ipnet::IpNet;
+use serde_json::Value;
+use std::net::IpAddr;
+
+/// The alias of the link of `spec.network`, since Talos 1.12. Patches can refer to it.
+pub(crate) const ALIAS: &str = "ichor0";
+
+/// The kinds of documents that configure the link with their name.
+pub(crate) const LINKS: [&str; 8] = [
+    "BondConfig",
+    "BridgeConfig",
+    "DummyLinkConfig",
+    "LinkConfig",
+    "VLANConfig",
+    "VRFConfig",
+    "VethConfig",
+    "WireguardConfig",
+];
+
+/// The kinds of documents whose name is a virtual IP address.
+pub(crate) const VIRTUAL: [&str; 2] = ["HCloudVIPConfig", "Layer2VIPConfig"];
+
+/// A link that a configuration sets up: a physical one, a VLAN, a bond, a bridge or a tunnel.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Link {
+    /// Its name or alias, or its selector such as `driver=igb`. A VLAN of the main document is `PARENT.ID`.
+    pub name: String,
+    /// Its static addresses.
+    pub addresses: Vec<IpNet>,
+    /// Its static routes.
+    pub routes: Vec<Route>,
+    /// Whether the configuration enables DHCP on it, for IPv4 or IPv6.
+    pub dhcp: bool,
+    dummy: bool,
+    from_spec: bool,
+}
+
+/// A static route of a link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Route {
+    /// `None` for the default route.
+    pub destination: Option<IpNet>,
+    /// `None` if the destination is on the link itself.
+    pub gateway: Option<IpAddr>,
+}
+
+impl Link {
+    /// Whether it is `lo` or a dummy link, whose addresses no other machine sees.
+    pub fn is_local(&self) -> bool {
+        self.dummy || self.name == "lo"
+    }
+
+    /// Whether it is the link of `spec.network` of the TalosMachine.
+    pub fn is_from_spec(&self) -> bool {
+        self.from_spec
+    }
+}
+
+/// Returns the links that a configuration sets up, each name once.
+pub fn links(config: &Config) -> Vec<Link> {
+    let mut links: Vec<Link> = Vec::new();
+    for link in config.documents().iter().flat_map(links_of) {
+        match links.iter_mut().find(|it| it.name == link.name) {
+            Some(known) => {
+                known.addresses.extend(link.addresses);
+                known.routes.extend(link.routes);
+                known.dhcp |= link.dhcp;
+                known.dummy |= link.dummy;
+            }
+            None => links.push(link),
+        }
+    }
+    links
+}
+
+/// Returns the virtual IP addresses in a configuration. Talos moves them between control planes.
+pub fn virtual_addresses(config: &Config) -> Vec<IpAddr> {
+    virtual_links(config).into_iter().map(|it| it.0).collect()
+}
+
+/// Returns the virtual IP addresses with the names of their links.
+pub fn virtual_links(config: &Config) -> Vec<(IpAddr, String)> {
+    let mut found: Vec<(Option<&str>, String)> = Vec::new();
+    for document in config.documents() {
+        if VIRTUAL.contains(&document.kind()) {
+            let link = document.value()["link"].as_str().unwrap_or_default();
+            found.push((document.name(), link.to_owned()));
+        }
+        for interface in interfaces(document) {
+            let name = interface_name(interface);
+            for vlan in items(&interface["vlans"]) {
+                let link = format!("{name}.{}", vlan["vlanId"]);
+                found.push((vlan["vip"]["ip"].as_str(), link));
+            }
+            found.push((interface["vip"]["ip"].as_str(), name));
+        }
+    }
+    let parsed = found.into_iter();
+    let parsed = parsed.filter_map(|(text, link)| Some((text?.parse().ok()?, link)));
+    parsed.collect()
+}
+
+/// Returns the URL of the Kubernetes API.
+pub fn endpoint(config: &Config) -> Option<&str> {
+    setting(config, "KubeClusterConfig", "/endpoint")
+        .or_else(|| setting(config, MAIN, "/cluster/controlPlane/endpoint"))
+}
+
+/// Returns the static host name.
+pub fn hostname(config: &Config) -> Option<&str> {
+    setting(config, "HostnameConfig", "/hostname")
+        .or_else(|| setting(config, MAIN, "/machine/network/hostname"))
+}
+
+/// Whether an address is valid only on its link, such as `169.254.0.1` or `fe80::1`.
+pub fn is_link_local(address: IpAddr) -> bool {
+    match address {
+        IpAddr::V4(address) => address.is_link_local(),
+        IpAddr::V6(address) => address.is_unicast_link_local(),
+    }
+}
+
+fn setting<'a>(config: &'a Config, kind: &str, pointer: &str) -> Option<&'a str> {
+    let document = config.documents().iter().find(|it| it.kind() == kind)?;
+    let text = document.value().pointer(pointer)?.as_str();
+    text.filter(|it| !it.is_empty())
+}
+
+fn links_of(document: &Document) -> Vec<Link> {
+    let (kind, value) = (document.kind(), document.value());
+    if LINKS.contains(&kind) {
+        let mut link = documented(value);
+        link.dummy = kind == "DummyLinkConfig";
+        let peer = value["peer"]
+            .is_object()
+            .then(|| documented(&value["peer"]));
+        return [link].into_iter().chain(peer).collect();
+    }
+    if matches!(kind, "DHCPv4Config" | "DHCPv6Config") {
+        let mut link = documented(value);
+        link.dhcp = true;
+        return vec![link];
+    }
+    let mut links = Vec::new();
+    for (at, interface) in interfaces(document).iter().enumerate() {
+        if interface["ignore"] == true {
+            continue;
+        }
+        let name = interface_name(interface);
+        for vlan in items(&interface["vlans"]) {
+            links.push(in_main(format!("{name}.{}", vlan["vlanId"]), vlan));
+        }
+        let mut link = in_main(name, interface);
+        // A render starts with this one, and patches add theirs after it.
+        link.from_spec = at == 0 && interface["deviceSelector"]["permanentAddr"].is_string();
+        links.push(link);
+    }
+    links
+}
+
+fn documented(value: &Value) -> Link {
+    let name = value["name"].as_str().unwrap_or_default();
+    let addresses = items(&value["addresses"]).iter();
+    let addresses = addresses.filter_map(|it| address(it["address"].as_str()?));
+    Link {
+        name: name.to_owned(),
+        addresses: addresses.collect(),
+        routes: routes(value, "destination"),
+        from_spec: name == ALIAS,
+        ..Link::default()
+    }
+}
+
+fn in_main(name: String, value: &Value) -> Link {
+    let addresses = items(&value["addresses"]).iter().chain([&value["cidr"]]);
+    Link {
+        name,
+        addresses: addresses.filter_map(|it| address(it.as_str()?)).collect(),
+        routes: routes(value, "network"),
+        dhcp: value["dhcp"] == true,
+        dummy: value["dummy"] == true,
+        from_spec: false,
+    }
+}
+
+/// The name of an interface of the main document, or else its selector.
+pub(crate) fn interface_name(interface: &Value) -> String {
+    if let Some(name) = interface["interface"].as_str().filter(|it| !it.is_empty()) {
+        return name.to_owned();
+    }
+    let fields = interface["deviceSelector"]
+        .as_object()
+        .into_iter()
+        .flatten();
+    let fields = fields.map(|(key, value)| match value.as_str() {
+        Some(text) => format!("{key}={text}"),
+        None => format!("{key}={value}"),
+    });
+    fields.collect::<Vec<_>>().join(",")
+}
+
+fn routes(link: &Value, destination: &str) -> Vec<Route> {
+    let routes = items(&link["routes"]).iter().map(|route| Route {
+        destination: route[destination].as_str().and_then(|it| it.parse().ok()),
+        gateway: route["gateway"].as_str().and_then(|it| it.parse().ok()),
+    });
+    routes.collect()
+}
+
+/// Parses an address of a link. As in the main document, one without a prefix length is a single address.
+pub(crate) fn address(text: &str) -> Option<IpNet> {
+    let single = || text.parse::<IpAddr>().ok().map(IpNet::from);
+    text.parse().ok().or_else(single)
+}
+
+/// The interfaces of the main document; empty for other documents.
+pub(crate) fn interfaces(document: &Document) -> &[Value] {
+    if document.kind() != MAIN {
+        return &[];
+    }
+    items(&document.value()["machine"]["network"]["interfaces"])
+}
+
+/// The items of a list; empty for other values.
+pub(crate) fn items(value: &Value) -> &[Value] {
+    value.as_array().map(Vec::as_slice).unwrap_or_default()
+}

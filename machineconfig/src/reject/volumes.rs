@@ -1,0 +1,188 @@
+//! Names, sizes and encryption of volumes (the methods `Validate` in `pkg/machinery/config/types/block`, and
+//! `v1alpha1_validation.go`).
+
+use super::{Finding, Weight, at};
+use crate::config::Document;
+use crate::leaf::{bytes, is_percentage};
+use crate::network::items;
+use crate::schema::MAIN;
+use serde_json::Value;
+use std::collections::HashSet;
+
+/// The names of a VolumeConfig in any supported version.
+const SYSTEM_VOLUMES: [&str; 7] = [
+    "STATE",
+    "EPHEMERAL",
+    "IMAGECACHE",
+    "ETCD",
+    "CRI",
+    "KUBELET",
+    "LOG",
+];
+
+/// The label of a partition has 36 characters, and two are a prefix.
+const NAME_MAX: usize = 34;
+
+const MIN_SIZE: &str = "provisioning.minSize";
+const MAX_SIZE: &str = "provisioning.maxSize";
+const PROVISIONING: [&str; 4] = [
+    "provisioning.diskSelector.match",
+    MIN_SIZE,
+    MAX_SIZE,
+    "provisioning.grow",
+];
+
+pub(super) fn check(document: &Document, found: &mut Vec<Finding>) {
+    let mut volume = Volume { document, found };
+    match document.kind() {
+        MAIN => {
+            volume.keys("machine.systemDiskEncryption.state");
+            volume.keys("machine.systemDiskEncryption.ephemeral");
+        }
+        "VolumeConfig" => volume.system(),
+        "UserVolumeConfig" | "RawVolumeConfig" | "SwapVolumeConfig" => volume.named(),
+        _ => {}
+    }
+}
+
+/// Why Talos rejects the sizes of a volume: the field, and its problem. An empty size is not set.
+pub fn size_problem(min: &str, max: &str) -> Option<(&'static str, String)> {
+    if min.starts_with('-') {
+        return Some(("minSize", "must not be negative".to_owned()));
+    }
+    if max.ends_with('%') && !is_percentage(max) {
+        return Some(("maxSize", "must not be more than 100%".to_owned()));
+    }
+    let problem = || ("minSize", format!("must not be larger than maxSize {max}"));
+    (bytes(min)? > bytes(max)?).then(problem)
+}
+
+/// A document that configures a volume, and the findings so far.
+struct Volume<'a> {
+    document: &'a Document,
+    found: &'a mut Vec<Finding>,
+}
+
+impl<'a> Volume<'a> {
+    fn system(&mut self) {
+        let name = self.text("name");
+        if !SYSTEM_VOLUMES.contains(&name) {
+            let names = SYSTEM_VOLUMES.join(", ");
+            let problem = format!("must be one of {names}; use a UserVolumeConfig for others");
+            self.invalid("name", &problem);
+        }
+        if name == "STATE" {
+            self.forbid(&PROVISIONING, "for STATE");
+            let mut keys = self.list("encryption.keys").iter();
+            if keys.any(|key| key["lockToState"] == true) {
+                self.invalid("encryption.keys", "may not use lockToState; remove it");
+            }
+        }
+        self.sizes();
+        self.encryption();
+    }
+
+    fn named(&mut self) {
+        let name = self.text("name");
+        let is_allowed = |sign: char| sign.is_ascii_alphanumeric() || sign == '-';
+        if !(1..=NAME_MAX).contains(&name.len()) || !name.chars().all(is_allowed) {
+            let problem = format!("must be 1 to {NAME_MAX} letters, digits and dashes");
+            self.invalid("name", &problem);
+        }
+        let [selector, limits @ ..] = PROVISIONING;
+        match self.text("volumeType") {
+            "directory" => {
+                self.forbid(&PROVISIONING, "for a directory");
+                self.forbid(&["encryption.provider"], "for a directory");
+                return;
+            }
+            "disk" => self.forbid(&limits, "for a whole disk"),
+            _ if !self.has(MIN_SIZE) && !self.has(MAX_SIZE) => {
+                self.missing("provisioning", "requires minSize, maxSize or both");
+            }
+            _ => self.sizes(),
+        }
+        if !self.has(selector) {
+            self.missing(
+                selector,
+                "is required, and each patch of the volume must repeat it",
+            );
+        }
+        self.encryption();
+    }
+
+    fn sizes(&mut self) {
+        if let Some((field, problem)) = size_problem(self.text(MIN_SIZE), self.text(MAX_SIZE)) {
+            self.invalid(&format!("provisioning.{field}"), &problem);
+        }
+    }
+
+    fn encryption(&mut self) {
+        if self.text("encryption.provider") == "luks2" {
+            self.keys("encryption");
+        } else if !self.list("encryption.keys").is_empty() {
+            self.missing("encryption.provider", "is required with keys; set luks2");
+        }
+    }
+
+    /// Checks the keys of the encryption at a path, if there is one.
+    fn keys(&mut self, encryption: &str) {
+        if !self.has(encryption) {
+            return;
+        }
+        let field = format!("{encryption}.keys");
+        let keys = self.list(&field);
+        if keys.is_empty() {
+            self.missing(&field, "requires a key, such as {slot: 0, nodeID: {}}");
+        }
+        let mut slots = HashSet::new();
+        for key in keys {
+            let slot = key["slot"].as_i64().unwrap_or_default();
+            if !slots.insert(slot) {
+                let problem = format!(
+                    "has slot {slot} twice; use another slot, because the keys of patches are appended"
+                );
+                self.invalid(&field, &problem);
+            }
+            let sources = ["static", "nodeID", "kms", "tpm"];
+            if sources.iter().all(|source| key[source].is_null()) {
+                let problem = format!("requires static, nodeID, kms or tpm in slot {slot}");
+                self.invalid(&field, &problem);
+            }
+        }
+    }
+
+    fn forbid(&mut self, fields: &[&str], when: &str) {
+        for field in fields {
+            if self.has(field) {
+                self.invalid(field, &format!("is not allowed {when}; remove it"));
+            }
+        }
+    }
+
+    fn has(&self, field: &str) -> bool {
+        at(self.document.value(), field).is_some_and(|it| it != "")
+    }
+
+    fn text(&self, field: &str) -> &'a str {
+        let value = at(self.document.value(), field);
+        value.and_then(Value::as_str).unwrap_or_default()
+    }
+
+    fn list(&self, field: &str) -> &'a [Value] {
+        at(self.document.value(), field).map_or(&[], items)
+    }
+
+    fn invalid(&mut self, field: &str, problem: &str) {
+        self.report(Weight::Invalid, field, problem);
+    }
+
+    fn missing(&mut self, field: &str, problem: &str) {
+        self.report(Weight::Incomplete, field, problem);
+    }
+
+    fn report(&mut self, weight: Weight, field: &str, problem: &str) {
+        let text = format!("{}{field} {problem}", self.document.id.prefix());
+        self.found.push(Finding { text, weight });
+    }
+}

@@ -1,0 +1,90 @@
+//! Judges a patch by the configurations of the machines that it targets. Without any, it is judged by machines that may
+//! come [declare-in-any-order].
+
+use super::{Snapshot, trial};
+use crate::field::FieldError;
+use crate::lookups::ClusterLookup;
+use crate::rendered::{self, Cluster};
+use crate::target::{Overlap, Target};
+use ichor_core::fleet::{Fleet, Verdict};
+use ichor_crds::{
+    MachineRole, MachineTarget, TalosConfigPatch, TalosConfigPatchSpec, TalosMachine,
+};
+use serde_json::json;
+
+/// The patch must pass its trial, and then the rules for rendered configurations.
+pub(super) fn patch(snapshot: &Snapshot) -> Vec<FieldError> {
+    let verdict = match trial::patch(snapshot) {
+        Ok(contract) => contract.and_then(|contract| judge(snapshot, contract)),
+        Err(errors) => return errors,
+    };
+    let verdict = snapshot
+        .findings
+        .verdict
+        .get_or_init(|| rendered::excused(verdict, snapshot.facts.is_restored));
+    rendered::errors("spec.patch", verdict)
+}
+
+pub(super) fn findings(snapshot: &Snapshot) -> Option<String> {
+    rendered::warning(snapshot.findings.verdict.get()?)
+}
+
+fn judge(snapshot: &Snapshot, contract: &str) -> Option<Verdict> {
+    let (facts, findings) = (&snapshot.facts, &snapshot.findings);
+    let (spec, name) = (facts.spec()?, facts.name.as_str());
+    let found = findings.cluster.as_ref().and_then(ClusterLookup::found);
+    let cluster = Cluster::of(found, &spec.cluster_ref.name, Some(contract))?;
+    let object = |spec: &TalosConfigPatchSpec| TalosConfigPatch::new(name, spec.clone());
+    let (stored, patch) = (facts.old().map(object), object(spec));
+    let fleet = findings.sources.fleet(&cluster.object);
+    let old = fleet.clone().with_patch(name, stored.as_ref());
+    let new = fleet.with_patch(name, Some(&patch));
+    let target = spec.target.as_ref();
+    let machines = rendered::targeted(&new, &spec.cluster_ref, target);
+    if !machines.is_empty() {
+        return Some(cluster.judge([&old, &new], machines));
+    }
+    let roles = [MachineRole::ControlPlane, MachineRole::Worker].into_iter();
+    let roles = roles.filter(|role| {
+        target
+            .and_then(|it| it.role)
+            .is_none_or(|only| only == *role)
+    });
+    let verdicts = roles.filter_map(|role| judge_future(&cluster, [&old, &new], target, role));
+    verdicts.reduce(|mut all, other| {
+        all.skipped.retain(|it| other.skipped.contains(it));
+        all.merge(other);
+        all
+    })
+}
+
+/// Judges the change for a future machine, with the objects that it certainly gets. A problem counts unless the objects
+/// that it may get as well solve it.
+fn judge_future(
+    cluster: &Cluster<'_>,
+    fleets: [&Fleet<'_>; 2],
+    target: Option<&MachineTarget>,
+    role: MachineRole,
+) -> Option<Verdict> {
+    let spec = json!({
+        "approval": "Approved", "role": role, "hostname": "of this target", "identity": {"uuid": ""},
+        "install": {"disk": "/dev/sda"}, "network": {"interface": "02:00:00:00:00:01"},
+    });
+    let machine = TalosMachine::new("", serde_json::from_value(spec).ok()?);
+    let judge = |includes: &dyn Fn(Option<&MachineTarget>) -> bool| {
+        let [old, new] = fleets.map(|fleet| fleet.assuming(includes));
+        cluster.judge([&old, &new], [(&machine, &machine)])
+    };
+    let own = Target::of(target).of_role(role);
+    let mut verdict = judge(&|other| Target::of(other).includes(&own));
+    if verdict.refusals.is_empty() && verdict.warnings.is_empty() && verdict.skipped.is_empty() {
+        return Some(verdict);
+    }
+    let possible = judge(&|other| own.overlap(other) != Overlap::No);
+    if !possible.is_partial {
+        verdict.refusals.retain(|it| possible.refusals.contains(it));
+        verdict.warnings.retain(|it| possible.warnings.contains(it));
+        verdict.skipped = possible.skipped;
+    }
+    Some(verdict)
+}

@@ -1,0 +1,76 @@
+//! Judges the network of an approved machine by its rendered configuration. Problems that it gets from stored patches are
+//! warnings, because objects may be created in any order [declare-in-any-order].
+
+use super::{Facts, Snapshot, approves, is_approved, unique};
+use crate::denial::FailedLookup;
+use crate::field::FieldError;
+use crate::lookups::{ClusterLookup, Lookups};
+use crate::ports::Selector;
+use crate::rendered::{self, Cluster, RENDERS, Sources};
+use ichor_core::fleet::Verdict;
+use ichor_crds::TalosMachine;
+use tokio::try_join;
+
+/// Whether the request approves the machine, or changes the network of an approved one.
+pub(super) fn is_judged(facts: &Facts) -> bool {
+    let change = facts.change_of_spec();
+    approves(facts)
+        || change.is_some_and(|(spec, old)| is_approved(spec) && spec.network != old.network)
+}
+
+/// Looks up the other objects. The machines are left out if the rule for unique values lists all of them.
+pub(super) async fn gather(facts: &Facts, lookups: &Lookups<'_>) -> Result<Sources, FailedLookup> {
+    let Some(spec) = facts.spec().filter(|_| is_judged(facts)) else {
+        return Ok(Sources::default());
+    };
+    let cluster = spec.cluster_ref.as_ref().filter(|_| !lists_all(facts));
+    let (machines, patches, storages) = try_join!(
+        rendered::machines(lookups, cluster),
+        lookups.list_others(RENDERS, vec![Selector::All], &[]),
+        lookups.list_others(RENDERS, vec![Selector::All], &[]),
+    )?;
+    if !patches.is_empty() {
+        lookups.expect_slow_rules();
+    }
+    Ok(Sources {
+        machines,
+        patches,
+        storages,
+    })
+}
+
+pub(super) fn lists_all(facts: &Facts) -> bool {
+    unique::selectors(facts) == [Selector::All]
+}
+
+/// The values in the spec must be unique, and then those in the rendered configuration.
+pub(super) fn network(snapshot: &Snapshot) -> Vec<FieldError> {
+    let errors = unique::among_approved(snapshot);
+    if !errors.is_empty() || !is_judged(&snapshot.facts) {
+        return errors;
+    }
+    let verdict = snapshot
+        .findings
+        .verdict
+        .get_or_init(|| rendered::excused(judge(snapshot), snapshot.facts.is_restored));
+    rendered::errors("spec.network", verdict)
+}
+
+pub(super) fn findings(snapshot: &Snapshot) -> Option<String> {
+    rendered::warning(snapshot.findings.verdict.get()?)
+}
+
+fn judge(snapshot: &Snapshot) -> Option<Verdict> {
+    let (facts, findings) = (&snapshot.facts, &snapshot.findings);
+    let spec = facts.spec()?;
+    let found = findings.cluster.as_ref().and_then(ClusterLookup::found);
+    let cluster = Cluster::of(found, &spec.cluster_ref.as_ref()?.name, None)?;
+    let mut machine = TalosMachine::new(&facts.name, spec.clone());
+    machine.metadata.labels = Some(facts.labels.clone());
+    machine.status = facts.status().cloned();
+    let mut was = machine.clone();
+    let old = facts.old().filter(|old| is_approved(old));
+    was.spec.network = old.and_then(|old| old.network.clone());
+    let fleet = findings.sources.fleet(&cluster.object);
+    Some(cluster.judge([&fleet, &fleet], [(&was, &machine)]))
+}

@@ -1,0 +1,39 @@
+//! Judges a storage by the configurations of the machines that it targets, because patches may change its volumes.
+
+use super::{Snapshot, names, sizes};
+use crate::field::FieldError;
+use crate::lookups::ClusterLookup;
+use crate::rendered::{self, Cluster};
+use ichor_core::fleet::Verdict;
+use ichor_crds::{TalosStorage, TalosStorageSpec};
+
+/// The volumes must be valid by themselves, and then in the rendered configurations.
+pub(super) fn volumes(snapshot: &Snapshot) -> Vec<FieldError> {
+    let errors = names::unique_volume_names(snapshot);
+    if !errors.is_empty() || !sizes(&snapshot.facts).is_empty() {
+        return errors;
+    }
+    let verdict = snapshot
+        .findings
+        .verdict
+        .get_or_init(|| rendered::excused(judge(snapshot), snapshot.facts.is_restored));
+    rendered::errors("spec.volumes", verdict)
+}
+
+pub(super) fn findings(snapshot: &Snapshot) -> Option<String> {
+    rendered::warning(snapshot.findings.verdict.get()?)
+}
+
+fn judge(snapshot: &Snapshot) -> Option<Verdict> {
+    let (facts, findings) = (&snapshot.facts, &snapshot.findings);
+    let (spec, name) = (facts.spec()?, facts.name.as_str());
+    let found = findings.cluster.as_ref().and_then(ClusterLookup::found);
+    let cluster = Cluster::of(found, &spec.cluster_ref.name, None)?;
+    let object = |spec: &TalosStorageSpec| TalosStorage::new(name, spec.clone());
+    let (stored, storage) = (facts.old().map(object), object(spec));
+    let fleet = findings.sources.fleet(&cluster.object);
+    let old = fleet.clone().with_storage(name, stored.as_ref());
+    let new = fleet.with_storage(name, Some(&storage));
+    let machines = rendered::targeted(&new, &spec.cluster_ref, spec.target.as_ref());
+    Some(cluster.judge([&old, &new], machines))
+}
