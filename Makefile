@@ -1,70 +1,110 @@
-# `make demo` and `make test` build everything that they need. They require Rust, Go, a C compiler and make.
+# The targets build everything that they need. `make unit` requires only Rust; most others also Go and a C compiler.
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
+MAKEFLAGS += --no-print-directory
 
 CARGO_DENY_VERSION := 0.20.2
 TOOLS := $(CURDIR)/target/tools
 # The demo and the tests use only loopback addresses, so the proxy of the environment is ignored.
 DIRECT := env -u HTTP_PROXY -u HTTPS_PROXY -u ALL_PROXY -u http_proxy -u https_proxy -u all_proxy
-GO_MODULES := tests/controlplane tests/alerts tests/oracle benches/peer
-# Tests run with --workspace. For a single crate, cargo would compile the shared dependencies again.
+# For a single crate, cargo would compile the shared dependencies again.
+ALL := --locked --workspace
+INTEGRATION := cargo test $(ALL) --test integration
+DEMO := $(DIRECT) "$${CARGO_TARGET_DIR:-target}/debug/ichor-demo"
+# Most tests wait, for example for a lease or a boot, so more of them run at once than there are cores.
+THREADS ?= 8
+
+# All Go commands have the same settings, so that they share compiled packages. Without inlining and with rare garbage collections, the
+# compiler needs half the time.
+export CGO_ENABLED := 0
+GO_FLAGS := -trimpath -buildvcs=false
+GO := env GOGC=400 GOFLAGS="$(GO_FLAGS) '-gcflags=all=-l -dwarf=false' -gcflags=std=-dwarf=false"
 
 .PHONY: help
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: demo
-demo: ground ## Create a cluster, change it, run operations on it, and reclaim an orphan, with a real API server and simulated nodes, until Ctrl-C (DEMO_ONCE=1: until the last step)
-	@$(DIRECT) "$${CARGO_TARGET_DIR:-target}/debug/ichor-demo"
+demo: ## Create a cluster, change it, run operations on it, and reclaim an orphan, with a real API server and simulated nodes, until Ctrl-C (DEMO_ONCE=1: until the last step)
+	@scripts/tools cargo go cc
+	@$(GO) scripts/go-build kubernetes
+	@cargo build $(ALL) --bin ichor --bin ichor-demo
+	@$(DEMO)
+
+.PHONY: unit
+unit: ## Run the unit tests of the pure crates: API types, decisions and machine configurations
+	@cargo test --quiet --locked -p ichor-crds -p ichor-core -p ichor-machineconfig --lib
 
 .PHONY: test
-test: ground helm ## Run all tests: unit tests, real API server, simulated nodes, recordings, Go parts
-	@scripts/test
+test: ## Run what CI runs: linters, the demo, and all tests but the long ones
+	@scripts/tools cargo go cc shellcheck
+	@scripts/steps programs -- lint test-demo test-rust test-go test-rights
+
+.PHONY: test-all
+test-all: ## Run `make test`, then the attacks, the soak test and every crash point
+	@scripts/steps -- test limits soak crash
+
+.PHONY: lint
+lint: ## Check the format and the lints of Rust, Go and shell code; warnings are errors
+	@cargo fmt --all --check
+	@unformatted=$$(gofmt -l benches tests); [ -z "$$unformatted" ] || { echo "run gofmt -w $$unformatted"; exit 1; }
+	@shellcheck .ci/run scripts/*
+	@cargo clippy --quiet $(ALL) --all-targets -- -D warnings
+	@$(GO) go vet ./...
+
+# The steps of `make test`. The Rust tests keep the audit logs of their control planes for the last one.
+AUDIT := $(CURDIR)/target/audit
+.PHONY: test-demo test-rust test-go test-rights
+test-demo:
+	@DEMO_ONCE=1 $(DEMO)
+test-rust:
+	@rm -rf $(AUDIT)
+	@ICHOR_AUDIT_DIR=$(AUDIT) $(DIRECT) cargo test $(ALL) --tests --no-fail-fast -- --test-threads=$(THREADS)
+test-go:
+	@$(GO) $(DIRECT) go test -vet=off -count=1 ./...
+test-rights:
+	@ICHOR_AUDIT_DIR=$(AUDIT) $(INTEGRATION) --quiet audit:: -- --ignored
 
 .PHONY: crash
-crash: ground ## Interrupt the controller at every point of reclaims, discovery, provisioning, corrections, reboots and operations (`make test` runs only a sample)
-	@cargo build --quiet --locked --release -p ichor
+crash: programs release ## Interrupt the controller at every point of reclaims, discovery, provisioning, corrections, reboots and operations (`make test` runs only a sample)
 	@ICHOR_CRASH_POINTS=all ICHOR_CRASH_RUNNERS=8 ICHOR_CRASH_PROGRAM="$$(realpath "$${CARGO_TARGET_DIR:-target}/release/ichor")" \
-		cargo test --locked --workspace --test integration crash:: -- --nocapture
+		$(DIRECT) $(INTEGRATION) crash:: -- --nocapture
 
 .PHONY: limits
-limits: ground ## Attack the release build with 256 MiB of memory, and apply the strict limits for an idle machine
-	@cargo build --quiet --locked --release -p ichor
-	@ICHOR_LIMITS_STRICT=1 cargo test --locked --workspace --test integration limits:: -- --ignored --nocapture
+limits: programs release ## Attack the release build with 256 MiB of memory, and print how fast it still answers
+	@$(DIRECT) $(INTEGRATION) limits:: -- --ignored --nocapture
 
 .PHONY: soak
-soak: ground ## Run load and certificate rotations for ICHOR_SOAK_SECONDS (600); memory and file descriptors must not grow
-	@cargo test --locked --workspace --test integration -- --ignored --nocapture soak
+soak: programs ## Run load and certificate rotations for ICHOR_SOAK_SECONDS (600); memory and file descriptors must not grow
+	@$(DIRECT) $(INTEGRATION) rotation::soak -- --ignored --nocapture
 
 .PHONY: check
-check: tools ## Check format, lints, import cycles, each crate alone, documentation and dependencies; warnings are errors
-	@cargo fmt --all --check
-	@cargo clippy --locked --workspace --all-targets -- -D warnings
-	@cargo test --quiet --locked --workspace --test integration no_import_cycles
+check: lint ## Also check import cycles, each crate alone, documentation and dependencies
+	@$(INTEGRATION) --quiet no_import_cycles
 	@for crate in crds certs talos machineconfig core webhook; do cargo check --quiet --locked -p ichor-$$crate; done
 	@# ichor-core must not depend on clients or an async runtime [pure-crates]. This prints forbidden dependencies.
 	@tree=$$(cargo tree --locked -p ichor-core -e normal --prefix none); ! grep -E '^(kube-client|tokio|hyper|tonic)[- ]' <<<"$$tree"
 	@scripts/walk --check
-	@RUSTDOCFLAGS="-D warnings" cargo doc --locked --workspace --no-deps --quiet
-	@for module in $(GO_MODULES); do (cd $$module && test -z "$$(gofmt -l .)" && go vet ./...); done
+	@RUSTDOCFLAGS="-D warnings" cargo doc $(ALL) --no-deps --quiet
 	@scripts/need cargo-deny $(CARGO_DENY_VERSION) $(TOOLS)
 	@$(TOOLS)/bin/cargo-deny --locked check bans licenses sources
 
 .PHONY: generate
-generate: ## Write the generated files: CRDs with the list of their fields, files of the chart, command line reference, table of Talos's types, table in docs/development.md
+generate: ## Write the generated files: CRDs, files of the chart, table of Talos's types, and generated parts of the docs
+	@$(GO) scripts/go-build oracle
+	@target/go/oracle schema >machineconfig/data/talos.json
 	@cargo run --quiet --locked -p ichor-crds --example generate
-	@ICHOR_GENERATE=1 cargo test --quiet --locked -p ichor-webhook --lib the_webhook_configurations
+	@ICHOR_GENERATE=1 cargo test --quiet $(ALL) --lib -- the_webhook_configurations the_alert_tests_use_the_series
 	@scripts/chart-files
-	@ICHOR_GENERATE=1 cargo test --quiet --locked -p ichor-crds --test integration no_field
-	@ICHOR_GENERATE=1 cargo test --quiet --locked --lib the_alert_tests_use_the_series
-	@$$(tests/oracle/build.sh) schema >machineconfig/data/talos.json
+	@ICHOR_GENERATE=1 $(INTEGRATION) --quiet -- no_field the_document
 	@cargo run --quiet --locked --example cli_reference
 	@scripts/walk --write
 
 .PHONY: bench
-bench: ground ## Measure Ichor and its peers in one run
-	@benches/peer/build.sh
+bench: ## Measure Ichor and its peers in one run
+	@scripts/tools cargo go cc
+	@GOFLAGS="$(GO_FLAGS)" scripts/go-build kubernetes oracle peer # with all optimisations
 	@scripts/bench
 
 .PHONY: fuzz
@@ -72,8 +112,8 @@ fuzz: ## Fuzz all parsers of untrusted input, ten minutes each (FUZZ_SECONDS, FU
 	@scripts/fuzz
 
 .PHONY: conformance
-conformance: ground helm ## Install the chart and test every rule, on the cluster in CONFORMANCE_KUBECONFIG, or on a control plane for tests
-	@cargo test --locked --workspace --test integration conformance:: -- --nocapture
+conformance: programs ## Install the chart and test every rule, on the cluster in CONFORMANCE_KUBECONFIG, or on a control plane for tests
+	@$(INTEGRATION) conformance:: -- --nocapture
 
 .PHONY: image-check
 image-check: ## Build the static program of the image and run it without any other files (needs musl-gcc)
@@ -83,18 +123,13 @@ image-check: ## Build the static program of the image and run it without any oth
 clean: ## Remove all build output
 	@cargo clean
 
-# Builds the control plane, Talos's own library and the binaries for the demo, tests and benchmarks.
-.PHONY: ground
-ground: tools
-	@tests/controlplane/build.sh
-	@tests/oracle/build.sh >/dev/null
-	@cargo build --locked --workspace --bins
+# Builds the programs that the tests start, and the tests.
+.PHONY: programs
+programs:
+	@scripts/tools cargo go cc
+	@$(GO) scripts/go-build kubernetes helm oracle
+	@cargo build $(ALL) --bin ichor --bin ichor-demo --tests
 
-# Builds Helm, with which the tests install the chart.
-.PHONY: helm
-helm: tools
-	@scripts/helm >/dev/null
-
-.PHONY: tools
-tools:
-	@scripts/tools
+.PHONY: release
+release:
+	@cargo build --locked --release -p ichor

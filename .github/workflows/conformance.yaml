@@ -22,7 +22,6 @@ jobs:
     - uses: actions/setup-go@v5
       with:
         go-version: "1.26"
-        cache-dependency-path: "**/go.sum"
     - name: Create a cluster with Kubernetes ${{ matrix.kubernetes }}
       run: |
         go install sigs.k8s.io/kind@v0.33.0

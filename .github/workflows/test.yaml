@@ -22,15 +22,13 @@ jobs:
     - uses: actions/setup-go@v5
       with:
         go-version: "1.26"
-        cache-dependency-path: "**/go.sum"
     - uses: actions/cache@v4
       with:
         path: |
           ~/.cargo/registry
-          target/controlplane
-          target/oracle
+          target/go
           target/tools
-        key: ${{ matrix.target }}-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'tests/**/go.sum', 'scripts/*') }}
+        key: ${{ matrix.target }}-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'go.sum', 'scripts/*') }}
     - if: matrix.target == 'image-check'
       run: sudo apt-get update && sudo apt-get install --yes musl-tools
     - run: make ${{ matrix.target }}

@@ -165,6 +165,6 @@ fn the_table_matches_talos_own_types() {
     let committed: Value = serde_json::from_str(committed).unwrap();
     assert!(
         oracle(&["schema"], b"") == committed,
-        "stale: write it again with $(tests/oracle/build.sh) schema >machineconfig/data/talos.json"
+        "stale: run make generate"
     );
 }

@@ -7,17 +7,16 @@ use anyhow::{Result, ensure};
 use ichor_ground::control_plane::requester;
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::kubectl::CommandOutput;
-use ichor_ground::{Kubectl, World, eventually};
+use ichor_ground::{Kubectl, SharedWorld, World, eventually};
 use serde_json::{Value, json};
-use tokio::sync::OnceCell;
 
 pub const WEBHOOK: &str = "machinereclaims.ichor.maesh.dev";
 
 /// Returns a world without policies and without CEL rules in the CRDs, so that only the webhook checks requests. The secrets bundles of its
 /// clusters are deleted, so that no machine is dialled.
 pub async fn webhook_only() -> Result<&'static World> {
-    static BARE: OnceCell<World> = OnceCell::const_new();
-    BARE.get_or_try_init(async || {
+    static BARE: SharedWorld = SharedWorld::new();
+    BARE.get(async {
         let world = World::start_unaudited(ichor()).await?;
         let admin = world.plane.kubectl();
         create_users(&admin).await?;

@@ -3,7 +3,7 @@
 pub mod collector;
 
 use anyhow::Result;
-use ichor_ground::{Kubectl, World};
+use ichor_ground::{Kubectl, SharedWorld, World};
 use std::path::Path;
 
 /// Returns the path of the binary under test.
@@ -13,7 +13,8 @@ pub fn ichor() -> &'static Path {
 
 /// Returns the world that most tests share.
 pub async fn world() -> Result<&'static World> {
-    World::shared(ichor()).await
+    static WORLD: SharedWorld = SharedWorld::new();
+    WORLD.get(World::start(ichor())).await
 }
 
 /// Returns kubectl as alice, who has only the role `ichor-operator`.

@@ -3,7 +3,7 @@
 
 use crate::conformance::egress::Egress;
 use crate::conformance::removal;
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Result, ensure};
 use ichor_ground::kubectl::CommandOutput;
 use ichor_ground::pki::KubernetesCa;
 use ichor_ground::{ControlPlane, Kubectl, paths};
@@ -84,7 +84,7 @@ impl Cluster {
         Ok(Self {
             kubectl,
             ground,
-            helm: helm().await?,
+            helm: paths::helm()?,
             home: tempfile::Builder::new().prefix("ichor-ground-").tempdir()?,
         })
     }
@@ -109,19 +109,4 @@ pub fn report_unchecked(what: &str, why: &str) {
 /// Returns a variable of the environment that is not empty.
 pub fn environment_variable(variable: &str) -> Option<String> {
     std::env::var(variable).ok().filter(|text| !text.is_empty())
-}
-
-/// Returns the path of Helm.
-async fn helm() -> Result<PathBuf> {
-    let script = paths::workspace().join("scripts/helm");
-    let built = Command::new(&script).output().await?;
-    if !built.status.success() {
-        bail!(
-            "{}: {}",
-            script.display(),
-            String::from_utf8_lossy(&built.stderr)
-        );
-    }
-    let path = String::from_utf8(built.stdout).context("a path that is UTF-8")?;
-    Ok(PathBuf::from(path.trim()))
 }

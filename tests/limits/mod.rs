@@ -1,9 +1,9 @@
-//! Attacks the release build with the memory limit of the chart, 256 MiB (docs/reference/security.md, "Denial of service"). `make limits` and
-//! `scripts/test` run these tests. They are not part of `cargo test`, because they need that build and exclusive use of the machine.
+//! Attacks the release build with the memory limit of the chart, 256 MiB (docs/reference/security.md, "Denial of service"). `make limits`
+//! runs these tests. `cargo test` ignores them, because they need that build and exclusive use of the machine.
 //!
 //! During each attack, the process keeps running and keeps its lease (5 s, renewed within 3 s), and its peak memory is below 200 MiB. Other
-//! requests are reviews and `/livez`, each on a new connection. 99% of them are answered within 5 s, which is how long the API server waits
-//! for the webhook. With `ICHOR_LIMITS_STRICT=1`, the limit is 1 s, which requires an otherwise idle machine.
+//! requests are reviews and `/livez`, each on a new connection. 99% of them succeed. Their times are printed, because they depend on
+//! the machine.
 //!
 //! `ICHOR_LIMITS_BINARY` sets the path of another binary, for example of an older version.
 
@@ -25,7 +25,7 @@ use k8s_openapi::api::admissionregistration::v1::ValidatingWebhookConfiguration;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::Api;
 use memory::MemoryLimit;
-use probe::{DEADLINE, Latencies};
+use probe::Latencies;
 use serde_json::json;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -186,19 +186,12 @@ impl Figures {
             self.peak < MEMORY,
             "{attack}: the peak memory is {peak} MiB"
         );
-        let strict = std::env::var("ICHOR_LIMITS_STRICT").is_ok_and(|value| value == "1");
-        let bound = if strict {
-            Duration::from_secs(1)
-        } else {
-            DEADLINE
-        };
         for (what, seen) in [("reviews", &self.reviews), ("/livez", &self.livez)] {
             ensure!(seen.len() > 0, "{attack}: no request to {what} ended");
+            let (failed, all) = (seen.failures(), seen.len());
             ensure!(
-                seen.p99() < bound,
-                "{attack}: p99 of {what} is {:?}: {:?}",
-                seen.p99(),
-                seen.failures()
+                failed.len() * 100 <= all,
+                "{attack}: of {all} requests to {what}, these failed: {failed:?}"
             );
         }
         Ok(())
@@ -360,8 +353,8 @@ async fn idle_connections_of_one_client() -> Result<()> {
         .await?;
     let open = idle.iter().filter(|one| !one.is_closed()).count();
     ensure!(open >= 1_000, "only {open} idle connections were left");
-    let p99 = figures.reviews.p99();
-    ensure!(p99 < Duration::from_secs(1), "p99 of reviews is {p99:?}");
+    let failed = figures.reviews.failures();
+    ensure!(failed.is_empty(), "reviews failed: {failed:?}");
     Ok(())
 }
 

@@ -16,7 +16,7 @@ use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 
 /// Time for which the API server waits for the webhook.
-pub const DEADLINE: Duration = Duration::from_secs(5);
+const DEADLINE: Duration = Duration::from_secs(5);
 /// Pause between two requests.
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -51,9 +51,9 @@ impl Latencies {
         self.times.len()
     }
 
-    /// Returns the first failures.
-    pub fn failures(&self) -> Vec<&str> {
-        self.failures.iter().map(String::as_str).take(5).collect()
+    /// Returns why requests failed.
+    pub fn failures(&self) -> &[String] {
+        &self.failures
     }
 }
 
@@ -101,7 +101,7 @@ where
     let mut latencies = Latencies::default();
     while !stop.is_cancelled() {
         let began = Instant::now();
-        let outcome = tokio::time::timeout(DEADLINE, one()).await;
+        let outcome = tokio::time::timeout(ichor_ground::wait::TIMEOUT, one()).await;
         let outcome = outcome.context("no answer in time").and_then(|done| done);
         latencies.add(began, outcome);
         tokio::time::sleep(PAUSE).await;

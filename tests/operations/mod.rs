@@ -10,36 +10,23 @@ use ichor_crds::conditions::machine::{CLUSTER_SHUTTING_DOWN, CLUSTER_TRANSITIONI
 use ichor_crds::conditions::{SHUTDOWN, WAITING};
 use ichor_crds::{ABANDON, OperationPhase, RETRY, TalosMachine, TalosOperation};
 use ichor_ground::controller::NAMESPACE;
-use ichor_ground::{
-    ClusterSetup, ControlPlane, Controller, GroundCluster, World, ensure_eq, eventually,
-};
+use ichor_ground::{ClusterSetup, GroundCluster, SharedWorld, World, ensure_eq, eventually};
 use ichor_simulator::{Action, Fault, NodeHandle};
 use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
-use tokio::sync::OnceCell;
 
-/// A controller with short time limits, and its control plane.
-struct Ground {
-    plane: ControlPlane,
-    controller: Controller,
-}
-
-async fn ground() -> Result<&'static Ground> {
-    static GROUND: OnceCell<Ground> = OnceCell::const_new();
-    GROUND.get_or_try_init(start).await
-}
-
-async fn start() -> Result<Ground> {
-    let (plane, options) = World::without_controller(common::ichor()).await?;
-    let options = options
-        .with("--operation-watch-interval", "200ms")
-        .with("--operation-observe-timeout", "5s")
-        .with("--operation-silence", "1s")
-        .with("--operation-history", "1s");
-    let controller = Controller::start(&plane, &options).await?;
-    Ok(Ground { plane, controller })
+/// Returns a world with a controller with short time limits.
+async fn ground() -> Result<&'static World> {
+    static GROUND: SharedWorld = SharedWorld::new();
+    let flags = [
+        ("--operation-watch-interval", "200ms"),
+        ("--operation-observe-timeout", "5s"),
+        ("--operation-silence", "1s"),
+        ("--operation-history", "1s"),
+    ];
+    GROUND.get(World::start_with(common::ichor(), &flags)).await
 }
 
 /// A cluster, and the operations on it.

@@ -145,10 +145,10 @@ pub fn validate(texts: &[String]) {
 
 /// Runs the oracle and returns its JSON output.
 pub fn oracle(args: &[&str], input: &[u8]) -> Value {
-    let program = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/oracle/current/oracle");
+    let program = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/go/oracle");
     assert!(
         program.exists(),
-        "{} is missing: build it with tests/oracle/build.sh (`make test` does)",
+        "{} is missing: run make programs",
         program.display()
     );
     let mut child = Command::new(program)

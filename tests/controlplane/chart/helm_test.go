@@ -6,7 +6,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 
 	"sigs.k8s.io/yaml"
@@ -16,26 +15,15 @@ import (
 
 func chart() string { return filepath.Join(planetest.Root(), "manifests/chart") }
 
-var helmProgram = sync.OnceValues(func() (string, error) {
-	build := exec.Command(filepath.Join(planetest.Root(), "scripts/helm"))
-	build.Stderr = os.Stderr
-	path, err := build.Output()
-	return strings.TrimSpace(string(path)), err
-})
-
 // helm runs Helm without access to the cluster and to the user's own settings.
 func helm(t *testing.T, args ...string) (stdout, stderr string, ok bool) {
 	t.Helper()
-	program, err := helmProgram()
-	if err != nil {
-		t.Fatalf("scripts/helm: %v", err)
-	}
-	cmd := exec.Command(program, args...)
+	cmd := exec.Command(planetest.Built(t, "helm"), args...)
 	home := t.TempDir()
 	cmd.Env = []string{"HOME=" + home, "KUBECONFIG=/dev/null", "PATH=" + os.Getenv("PATH")}
 	var out, errors bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errors
-	err = cmd.Run()
+	err := cmd.Run()
 	return out.String(), errors.String(), err == nil
 }
 

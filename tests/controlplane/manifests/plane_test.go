@@ -43,7 +43,7 @@ func withoutWebhook(t *testing.T) *planetest.Plane {
 	plane.Kubectl(t, "delete", "mutatingwebhookconfiguration,validatingwebhookconfiguration", "ichor", "--ignore-not-found")
 	// The API server stops calling the webhooks after a short delay.
 	plane.KubectlEventually(t, named("probe"), "create", "--dry-run=server", "-f", "-")
-	// Only the controller may delete approved machines.
+	// Only the controller may delete approved machines. A bundle can be deleted soon after its cluster.
 	plane.KubectlEventually(t, "", "delete", installation.resources+",secrets", "--all", "-n", "ichor-system", controller, everyRight)
 	return plane
 }

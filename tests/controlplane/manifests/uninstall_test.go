@@ -16,6 +16,7 @@ func TestUninstallWithKustomize(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			plane := withoutWebhook(t)
 			plane.Kubectl(t, "apply", "-R", "-f", examples())
+			plane.Kubectl(t, "create", "secret", "generic", "prod-secrets", "-n", "ichor-system") // protected by the policy ichor-bundles
 			plane.Kubectl(t, "apply", "-k", base()) // with the webhook configurations
 			installation.plane = nil
 			plane.Kubectl(t, test.first...)

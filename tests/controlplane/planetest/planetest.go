@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -34,17 +33,20 @@ func Root() string {
 	return root
 }
 
-var build = sync.OnceValues(func() ([]byte, error) {
-	return exec.Command(filepath.Join(Root(), "tests/controlplane/build.sh")).CombinedOutput()
-})
+// Built returns the path of a program that `make programs` has built.
+func Built(t *testing.T, name string) string {
+	t.Helper()
+	path := filepath.Join(Root(), "target/go", name)
+	if _, err := os.Stat(path); err != nil {
+		t.Fatalf("%v: run make programs", err)
+	}
+	return path
+}
 
-// Program returns the path of the command controlplane and builds it if necessary.
+// Program returns the path of the command controlplane.
 func Program(t *testing.T) string {
 	t.Helper()
-	if output, err := build(); err != nil {
-		t.Fatalf("build.sh: %v\n%s", err, output)
-	}
-	return filepath.Join(Root(), "target/controlplane/current/controlplane")
+	return Built(t, "controlplane")
 }
 
 // Start starts a control plane in its own folder. If the test does not stop it, it is killed at the end of the test.

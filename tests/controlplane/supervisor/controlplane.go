@@ -134,9 +134,9 @@ func (c *ControlPlane) stop(timeout time.Duration) error {
 	return errors.Join(errs...)
 }
 
-// binaries returns the folder of the four programs: KUBEBUILDER_ASSETS if set, otherwise the folder of this binary.
+// binaries returns the folder of the four programs: CONTROLPLANE_PROGRAMS if set, otherwise the folder of this binary.
 func binaries() (string, error) {
-	bin, given := os.LookupEnv("KUBEBUILDER_ASSETS")
+	bin, given := os.LookupEnv("CONTROLPLANE_PROGRAMS")
 	if !given || bin == "" {
 		self, err := os.Executable()
 		if err != nil {
@@ -150,7 +150,7 @@ func binaries() (string, error) {
 	}
 	for _, name := range []string{"etcd", "kube-apiserver", "kube-controller-manager", "kubectl"} {
 		if _, err := os.Stat(filepath.Join(bin, name)); err != nil {
-			return "", fmt.Errorf("%s is missing in %s (KUBEBUILDER_ASSETS, or the build's folder): %w", name, bin, err)
+			return "", fmt.Errorf("%s is missing in %s (CONTROLPLANE_PROGRAMS, or the build's folder): %w", name, bin, err)
 		}
 	}
 	return bin, nil

@@ -116,7 +116,7 @@ func TestGivenCAAndPrograms(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	t.Setenv("KUBEBUILDER_ASSETS", assets)
+	t.Setenv("CONTROLPLANE_PROGRAMS", assets)
 	ca, err := makeCA()
 	if err != nil {
 		t.Fatal(err)
@@ -175,7 +175,7 @@ func TestInvalidArguments(t *testing.T) {
 		{"no folder", []string{"start"}, "", "--dir DIR is required"},
 		{"a folder in use", []string{"start", "--dir", full}, "", "is not empty"},
 		{"half a CA", []string{"start", "--dir", empty, "--ca-cert", "x"}, "", "--ca-cert and --ca-key belong together"},
-		{"programs missing", []string{"start", "--dir", empty}, "KUBEBUILDER_ASSETS=" + full, "etcd is missing in " + full},
+		{"programs missing", []string{"start", "--dir", empty}, "CONTROLPLANE_PROGRAMS=" + full, "etcd is missing in " + full},
 		{"another command", []string{"stop"}, "", "the only command is start"},
 	} {
 		t.Run(test.name, func(t *testing.T) {

@@ -70,7 +70,7 @@ impl ControlPlane {
         // With their small heaps, the servers would spend much of their time collecting garbage.
         command.env("GOGC", "300");
         if let Some(proxy) = proxy {
-            command.env("KUBEBUILDER_ASSETS", behind(folder.path(), proxy)?);
+            command.env("CONTROLPLANE_PROGRAMS", behind(folder.path(), proxy)?);
         }
         let mut process = command
             .arg("start")
@@ -121,9 +121,15 @@ impl ControlPlane {
         &self.ready.url
     }
 
+    /// Returns the ID of the process that starts and stops the others.
+    pub(crate) fn pid(&self) -> Result<i32> {
+        let pid = self.process.id().context("the control plane has ended")?;
+        Ok(i32::try_from(pid)?)
+    }
+
     /// Returns the process ID of the API server.
     pub fn api_server(&self) -> Result<i32> {
-        let supervisor = self.process.id().context("the control plane has ended")?;
+        let supervisor = self.pid()?;
         let threads = std::fs::read_dir(format!("/proc/{supervisor}/task"))?;
         let children = threads
             .map(|thread| std::fs::read_to_string(thread?.path().join("children")))

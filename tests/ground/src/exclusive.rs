@@ -7,6 +7,7 @@ use crate::controller::{NAMESPACE, free_address, install};
 use crate::pki::KubernetesCa;
 use crate::{ControlPlane, eventually, leftovers};
 use anyhow::Result;
+use futures::future::select_all;
 use k8s_openapi::api::admissionregistration::v1::{
     MutatingWebhookConfiguration, ValidatingWebhookConfiguration,
 };
@@ -23,8 +24,8 @@ use tokio::sync::{Mutex, MutexGuard, OnceCell};
 /// Name of both webhook configurations.
 const WEBHOOKS: &str = "ichor";
 
-/// Most of the tests wait, so two run at the same time.
-static SLOTS: [Slot; 2] = [Slot::new(), Slot::new()];
+/// Most of the tests wait, so several run at the same time.
+static SLOTS: [Slot; 5] = [const { Slot::new() }; 5];
 
 /// A control plane that is started when it is first needed.
 struct Slot {
@@ -52,12 +53,10 @@ pub struct ExclusivePlane {
 impl ExclusivePlane {
     /// Waits until a control plane is free.
     pub(crate) async fn claim() -> Result<Self> {
-        let [one, other] = &SLOTS;
-        let (slot, turn) = tokio::select! {
-            biased;
-            turn = one.turn.lock() => (one, turn),
-            turn = other.turn.lock() => (other, turn),
-        };
+        // The first free one is taken, so that the last ones are only started if they are needed.
+        let turns = SLOTS.iter().map(|slot| Box::pin(slot.turn.lock()));
+        let (turn, number, _) = select_all(turns).await;
+        let slot = &SLOTS[number];
         let installation = slot.installation.get_or_try_init(Installation::start);
         let installation = installation.await?;
         installation.reset().await?;
@@ -147,7 +146,10 @@ impl Installation {
         let leases: Api<Lease> = Api::namespaced(client.clone(), NAMESPACE);
         leases.delete_collection(&delete, &all).await?;
         let secrets: Api<Secret> = Api::namespaced(client.clone(), NAMESPACE);
-        secrets.delete_collection(&delete, &all).await?;
+        eventually("the bundles to be deletable", async || {
+            Ok(Some(secrets.delete_collection(&delete, &all).await?))
+        })
+        .await?;
         for (kind, original) in &self.configurations {
             let configurations: Api<DynamicObject> = Api::all_with(client.clone(), kind);
             let how = PostParams::default();

@@ -4,6 +4,7 @@ use crate::control_plane::client;
 use crate::controller::NAMESPACE;
 use crate::wait::eventually;
 use anyhow::{Context, Result, bail};
+use ichor_crds::ABANDON;
 use k8s_openapi::api::authorization::v1::SubjectAccessReview;
 use kube::Api;
 use kube::api::PostParams;
@@ -105,6 +106,22 @@ impl Kubectl {
             bail!("kubectl apply failed: {}", output.err);
         }
         Ok(output.out)
+    }
+
+    /// Deletes the Secret `CLUSTER-bundle`, which a policy protects unless its cluster is abandoned or gone.
+    pub async fn delete_bundle(&self, cluster: &str) -> Result<()> {
+        let abandon = async |value: Value| {
+            let change = json!({"metadata": {"annotations": {ABANDON: value}}});
+            self.merge("taloscluster", cluster, &change, &[]).await
+        };
+        abandon(json!("true")).await?;
+        let secret = format!("{cluster}-bundle");
+        let delete = ["delete", "secret", &secret, "-n", NAMESPACE];
+        eventually("the policy to see the annotation", async || {
+            self.run(&delete).await.map(Some)
+        })
+        .await?;
+        abandon(Value::Null).await.map(drop)
     }
 
     /// Merges `change` (RFC 7386) into an object in Ichor's namespace. A failure of kubectl is not an error.

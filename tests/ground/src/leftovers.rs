@@ -18,13 +18,14 @@ static ENDED: Mutex<Vec<(PathBuf, String)>> = Mutex::new(Vec::new());
 
 /// The objects of a cluster. After this is dropped, the next cluster in the same control plane deletes them.
 #[derive(Debug)]
-pub(crate) struct Objects {
+pub struct Objects {
     kubeconfig: PathBuf,
     cluster: String,
 }
 
 impl Objects {
-    pub(crate) fn new(plane: &ControlPlane, cluster: &str) -> Self {
+    /// Marks the objects of the cluster with this name.
+    pub fn new(plane: &ControlPlane, cluster: &str) -> Self {
         Self {
             kubeconfig: plane.admin_kubeconfig().to_owned(),
             cluster: cluster.to_owned(),
@@ -49,7 +50,7 @@ fn take_ended(plane: &ControlPlane) -> Vec<String> {
 }
 
 /// Deletes the objects of the clusters that have ended.
-pub(crate) async fn delete_ended(plane: &ControlPlane) -> Result<()> {
+pub async fn delete_ended(plane: &ControlPlane) -> Result<()> {
     let ended = take_ended(plane);
     if ended.is_empty() {
         return Ok(());

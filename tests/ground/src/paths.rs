@@ -14,33 +14,29 @@ pub fn target() -> PathBuf {
     workspace().join("target")
 }
 
-/// Returns the path of the control plane's binary.
+/// Returns the path of the program that starts a control plane.
 pub fn control_plane() -> Result<PathBuf> {
-    built(
-        "controlplane/current/controlplane",
-        "tests/controlplane/build.sh",
-    )
+    built("controlplane")
 }
 
-/// Returns the folder of kube-apiserver, kube-controller-manager, etcd and kubectl, which `KUBEBUILDER_ASSETS` can override.
+/// Returns the folder of kube-apiserver, kube-controller-manager, etcd and kubectl.
 pub fn kubernetes() -> Result<PathBuf> {
-    match std::env::var_os("KUBEBUILDER_ASSETS").filter(|value| !value.is_empty()) {
-        Some(folder) => Ok(std::path::absolute(folder)?),
-        None => Ok(control_plane()?.with_file_name("")),
-    }
+    Ok(built("kubectl")?.with_file_name(""))
 }
 
 /// Returns the path of the oracle.
 pub fn oracle() -> Result<PathBuf> {
-    built("oracle/current/oracle", "tests/oracle/build.sh")
+    built("oracle")
 }
 
-fn built(below_target: &str, how: &str) -> Result<PathBuf> {
-    let path = target().join(below_target);
-    ensure!(
-        path.exists(),
-        "{} is missing: build it with {how} (`make test` does)",
-        path.display()
-    );
+/// Returns the path of Helm.
+pub fn helm() -> Result<PathBuf> {
+    built("helm")
+}
+
+fn built(name: &str) -> Result<PathBuf> {
+    let path = target().join("go").join(name);
+    let shown = path.display();
+    ensure!(path.exists(), "{shown} is missing: run make programs");
     Ok(path)
 }

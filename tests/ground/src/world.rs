@@ -15,7 +15,6 @@ use serde_json::json;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use tokio::sync::OnceCell;
 
 /// A control plane with Ichor installed, and its controller.
 #[derive(Debug)]
@@ -31,13 +30,7 @@ pub struct World {
 impl World {
     /// Starts a control plane and the controller binary at `ichor`.
     pub async fn start(ichor: &Path) -> Result<Self> {
-        let (plane, options) = Self::without_controller(ichor).await?;
-        let controller = Controller::start(&plane, &options).await?;
-        Ok(Self {
-            plane,
-            controller,
-            options,
-        })
+        Self::start_with(ichor, &[]).await
     }
 
     /// Like [`Self::start`], but the audit log is not kept (see [`ControlPlane::start_unaudited`]).
@@ -69,10 +62,29 @@ impl World {
         Ok((plane, options))
     }
 
-    /// Returns the world that all tests of a test binary share. The first call starts it.
-    pub async fn shared(ichor: &Path) -> Result<&'static Self> {
-        static WORLD: OnceCell<World> = OnceCell::const_new();
-        WORLD.get_or_try_init(|| Self::start(ichor)).await
+    /// Starts a world whose controller has these flags.
+    pub async fn start_with(ichor: &Path, flags: &[(&str, &str)]) -> Result<Self> {
+        let (plane, mut options) = Self::without_controller(ichor).await?;
+        for (flag, value) in flags {
+            options = options.with(flag, value);
+        }
+        let controller = Controller::start(&plane, &options).await?;
+        Ok(Self {
+            plane,
+            controller,
+            options,
+        })
+    }
+
+    /// Ends the processes of a world that is never dropped. Those that have ended already are no error.
+    pub(crate) fn end(&self) {
+        for pid in [self.controller.pid(), self.plane.pid()]
+            .into_iter()
+            .flatten()
+        {
+            let mut kill = std::process::Command::new("kill");
+            kill.arg(pid.to_string()).output().ok();
+        }
     }
 
     /// Stops everything and waits until the processes have ended.

@@ -85,9 +85,9 @@ async fn run() -> Result<ExitCode, Failure> {
     };
     let once = std::env::var_os("DEMO_ONCE").is_some_and(|value| value == "1");
     let ended = match ended {
-        Ok(Some((alice, _machines, cluster))) => {
+        Ok(Some((alice, machines, cluster))) => {
             if !once {
-                print_hints(&alice, &cluster);
+                print_hints(&alice, &machines, &cluster);
                 stop.await;
             }
             Ok(ExitCode::SUCCESS)
@@ -142,7 +142,7 @@ async fn show(
 }
 
 /// Prints commands that the user can try.
-fn print_hints(alice: &Person, cluster: &GroundCluster) {
+fn print_hints(alice: &Person, machines: &Fleet, cluster: &GroundCluster) {
     print(
         "\nEverything keeps running. In another terminal, as alice, who has only the role ichor-admin:\n",
     );
@@ -152,7 +152,14 @@ fn print_hints(alice: &Person, cluster: &GroundCluster) {
         let address = second.address();
         print(&format!("  ichor machine reclaim {address} --cluster prod"));
     }
-    print("  ichor machine list\n\nCtrl-C ends it.");
+    print("  ichor machine list\n");
+    for node in machines.nodes().iter().filter(|it| it.in_maintenance()) {
+        let (address, fingerprint) = (node.address(), node.fingerprint());
+        print(&format!(
+            "The console of the machine at {address} shows the fingerprint {fingerprint}\n"
+        ));
+    }
+    print("Ctrl-C ends it.");
 }
 
 /// Waits for SIGINT, SIGTERM or SIGHUP.
