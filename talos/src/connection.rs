@@ -19,6 +19,7 @@ use std::fmt;
 use std::future::Future;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::io::BufReader;
 use tokio::net::TcpStream;
@@ -53,6 +54,7 @@ struct Inner {
     wire: Wire,
     _driver: Driver,
     meter: Meter,
+    failed: AtomicBool,
 }
 
 /// The certificate of a node.
@@ -128,6 +130,7 @@ impl Connection {
             wire: Wire::new(send),
             _driver: driver,
             meter,
+            failed: AtomicBool::new(false),
         })))
     }
 
@@ -158,6 +161,11 @@ impl Connection {
         let now = (self.0.options.clock)();
         roots.add(ca.certificate_der().clone()).is_ok()
             && tls::verifies(&self.0.peer.leaf, roots, self.0.address, now)
+    }
+
+    /// Whether a call has ended without an answer.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.0.failed.load(Ordering::Relaxed)
     }
 
     /// Default timeout of a call.
@@ -226,6 +234,8 @@ impl Connection {
                 class::status(address, method, &Status::new(Code::DeadlineExceeded, ""))
             }
         };
+        let is_unanswered = [Kind::Closed, Kind::Deadline, Kind::LeaseLost].contains(&error.kind());
+        self.0.failed.fetch_or(is_unanswered, Ordering::Relaxed);
         tracing::debug!(%address, method, class = ?error.class(), remote = error.remote_text(), "call failed");
         Err(error)
     }

@@ -19,6 +19,7 @@ mod observer;
 mod options;
 mod proto;
 mod reads;
+mod released;
 mod resource;
 mod talosconfig;
 mod tls;
@@ -39,4 +40,6 @@ pub use model::{
 };
 pub use observer::{Observer, Unobserved};
 pub use options::{Clock, DialerOptions, PORT};
+#[allow(deprecated)]
+pub use released::{Pool, RebootMode};
 pub use talosconfig::{Talosconfig, TalosconfigError};

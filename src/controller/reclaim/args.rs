@@ -11,13 +11,13 @@ use std::time::Duration;
 )]
 pub struct ReclaimArgs {
     /// Time between two checks of a machine that is being wiped.
-    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = duration::parse)]
+    #[arg(long, visible_alias = "watch-interval", value_name = "DURATION", default_value = "5s", value_parser = duration::parse)]
     pub reclaim_watch_interval: Duration,
     /// Time after the record of a reset at which the reclaim fails if the machine has not stopped.
-    #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = duration::parse)]
+    #[arg(long, visible_alias = "observe-timeout", value_name = "DURATION", default_value = "2m", value_parser = duration::parse)]
     pub reclaim_observe_timeout: Duration,
     /// Time after which an unfinished wipe is marked Overdue; the controller still waits for the machine.
-    #[arg(long, value_name = "DURATION", default_value = "30m", value_parser = duration::parse)]
+    #[arg(long, visible_alias = "overdue", value_name = "DURATION", default_value = "30m", value_parser = duration::parse)]
     pub reclaim_overdue: Duration,
     /// Time for which a typed UUID is valid as consent; a MachineReclaim whose machine could not be wiped by then is refused.
     #[arg(long, value_name = "DURATION", default_value = "15m", value_parser = duration::parse)]
@@ -26,6 +26,6 @@ pub struct ReclaimArgs {
     #[arg(long, value_name = "DURATION", default_value = "90d", value_parser = duration::parse)]
     pub reclaim_history: Duration,
     /// Maximum number of reclaims that are processed at the same time. Each may wait for a machine that does not answer.
-    #[arg(long, value_name = "NUMBER", default_value_t = 128, value_parser = clap::value_parser!(u16).range(1..=1024))]
+    #[arg(long, visible_alias = "concurrency", value_name = "NUMBER", default_value_t = 128, value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub reclaim_concurrency: u16,
 }

@@ -1,0 +1,18 @@
+//! Items of earlier releases that Ichor itself no longer uses.
+
+use crate::serving::ServedCertificate;
+use jiff::Timestamp;
+
+impl ServedCertificate {
+    /// The expiry of the current leaf certificate.
+    #[deprecated(since = "0.2.0", note = "use `validity`")]
+    pub fn not_after(&self) -> Option<Timestamp> {
+        Some(self.validity()?.not_after)
+    }
+
+    /// The expiry of the CA in `ca_bundle` that clients verify the current certificate with.
+    #[deprecated(since = "0.2.0", note = "use `signer_validity`")]
+    pub fn signer_not_after(&self, ca_bundle: &[u8], now: Timestamp) -> Option<Timestamp> {
+        Some(self.signer_validity(ca_bundle, now)?.not_after)
+    }
+}
