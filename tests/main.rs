@@ -15,5 +15,6 @@ mod limits;
 mod machines;
 mod operations;
 mod oracle;
+mod released;
 mod rotation;
 mod staleness;

@@ -1,0 +1,26 @@
+//! Tests what releases have promised: their names still exist, their objects open whole, and their work continues.
+//!
+//! To add a release, build its commit in a separate checkout, and record it:
+//!
+//! ```text
+//! ICHOR_RELEASE=v0.2.0 ICHOR_RELEASE_TREE=CHECKOUT ICHOR_RELEASE_PROGRAM=CHECKOUT/target/debug/ichor \
+//!     cargo test --workspace --test integration released::record -- --ignored
+//! ```
+//!
+//! This adds its commands, flags, chart values and metrics to `names/`, and writes the objects of `scenario.yaml` to a new folder in
+//! `stored/`. Add its new routes to `names/routes.txt` and its new public items to `library.rs` by hand. Then raise the version. Never
+//! remove a name or edit a recording.
+
+mod library;
+mod names;
+mod record;
+mod site;
+mod stored;
+
+use std::path::PathBuf;
+
+/// Returns the path of a file in this folder.
+fn data(path: &str) -> PathBuf {
+    let folder = ichor_ground::paths::workspace().join("tests/released");
+    folder.join(path)
+}

@@ -1,0 +1,305 @@
+//! Records a release: its names, and what its controller stores for `scenario.yaml`.
+
+use super::site::{Header, Machine, Site};
+use super::stored::{api, name};
+use super::{data, names};
+use anyhow::{Context as _, Result};
+use ichor::runtime::clock;
+use ichor_ground::controller::free_address;
+use ichor_ground::pki::KubernetesCa;
+use ichor_ground::wait::within;
+use ichor_ground::{ControlPlane, Controller, ControllerOptions, eventually, promptly};
+use ichor_simulator::{Action, Fault, NodeHandle, StartMode};
+use kube::Api;
+use kube::api::{ListParams, Patch, PatchParams};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// A cluster in `scenario.yaml`, which explains the fields.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Case {
+    machines: BTreeMap<String, Option<String>>,
+    cluster: serde_json::Map<String, Value>,
+    steps: Vec<Vec<Value>>,
+}
+
+/// A case while it is recorded.
+struct Run {
+    file: String,
+    case: Case,
+    header: Header,
+    site: Site,
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "writes files, and needs the program of a release"]
+async fn record_a_release() -> Result<()> {
+    let setting = |name: &str| std::env::var(name).with_context(|| name.to_owned());
+    let release = setting("ICHOR_RELEASE")?;
+    let tree = PathBuf::from(setting("ICHOR_RELEASE_TREE")?);
+    let program = PathBuf::from(setting("ICHOR_RELEASE_PROGRAM")?);
+    let plane = ControlPlane::start_unaudited(KubernetesCa::generate()?).await?;
+    let commands = names::commands(&program)?;
+    let flags = &commands["ichor controller"];
+    let mut options = ControllerOptions::new(&program, free_address()?)
+        .with("--lease-duration", "50s")
+        .with("--lease-renew-deadline", "40s")
+        .with("--lock-duration", "60s")
+        .with("--machine-watch-interval", "1s");
+    let mut limits = flags.clone();
+    limits.retain(|flag| flag.ends_with("observe-timeout") || flag.ends_with("overdue"));
+    // An alias may not be given together with its flag.
+    limits.retain(|flag| !flags.contains(&flag.replace("--", "--reclaim-")));
+    for flag in &limits {
+        options = options.with(flag, "1h");
+    }
+    let is_known = |flag: &String| flags.contains(flag.split('=').next().unwrap_or_default());
+    options.flags.retain(is_known);
+    install(&plane, &tree, options.webhook.port()).await?;
+    let mut controller = Controller::start(&plane, &options).await?;
+
+    let mut runs = Vec::new();
+    let cases = std::fs::read_to_string(data("scenario.yaml"))?;
+    for (file, case) in serde_saphyr::from_str::<BTreeMap<String, Case>>(&cases)? {
+        let configures = flags.contains("--machine-watch-interval");
+        if configures || !case.cluster.contains_key("bootstrap") {
+            runs.push(Box::pin(Run::start(&plane, &release, file, case)).await?);
+        }
+    }
+    settle(&plane).await?;
+    for run in &runs {
+        run.hold_calls()?;
+    }
+    let steps = runs.iter().map(|run| run.case.steps.len()).max();
+    for step in 0..steps.unwrap_or_default() {
+        for run in &runs {
+            for object in run.case.steps.get(step).into_iter().flatten() {
+                run.apply(&plane, object.clone()).await?;
+            }
+        }
+        settle(&plane).await?;
+    }
+    let (_, metrics) = controller.get("/metrics").await?;
+    controller.kill().await?;
+
+    let (objects, stopped) = (objects(&plane).await?, clock::now());
+    let folder = data(&format!("stored/{release}"));
+    std::fs::create_dir_all(&folder)?;
+    for mut run in runs {
+        run.header.stopped = stopped;
+        let text = Box::pin(run.recording(&plane, &objects)).await?;
+        std::fs::write(folder.join(format!("{}.jsonl", run.file)), text)?;
+    }
+    let version = [(names::version(&program)?, [release].into())];
+    names::add("versions", version.into())?;
+    names::add("commands", commands)?;
+    names::add("values", names::values(&tree)?)?;
+    names::add("metrics", names::metrics(&metrics))
+}
+
+impl Run {
+    /// Starts the machines, and creates the Secret, the TalosCluster and the TalosMachines.
+    async fn start(plane: &ControlPlane, release: &str, file: String, case: Case) -> Result<Self> {
+        let cluster = format!("{file}-{}", release.replace('.', "-"));
+        let machines = case.machines.keys().cloned();
+        let header = Header {
+            cluster: cluster.clone(),
+            stopped: clock::now(),
+            machines: machines.map(|short| (short, Machine::default())).collect(),
+        };
+        let mode = if case.cluster.contains_key("bootstrap") {
+            StartMode::Maintenance
+        } else {
+            StartMode::Configured
+        };
+        let site = Site::start(plane, &header, mode).await?;
+        let mut spec = json!({
+            "endpoint": "${endpoint}", "talosVersion": "v1.14.0", "kubernetesVersion": "v1.37.2",
+            "secretsBundleRef": {"name": cluster}, "kubernetesAccess": "self",
+        });
+        for (key, value) in &case.cluster {
+            spec[key] = value.clone();
+        }
+        let mut objects = vec![
+            json!({"kind": "Secret", "data": {"bundle": "${bundle}"}}),
+            json!({"kind": "TalosCluster", "spec": spec}),
+        ];
+        for short in case.machines.keys() {
+            let role = match short.as_str() {
+                "worker" => "worker",
+                short if short.starts_with("cp") => "controlplane",
+                _ => continue,
+            };
+            let node = site.node(short)?;
+            objects.push(json!({"kind": "TalosMachine", "metadata": {"name": uuid(&node)}, "spec": {
+                "approval": "Approved", "role": role, "hostname": node.name(), "endpoint": node.address(),
+                "identity": {"uuid": uuid(&node), "serial": node.serial(), "macs": node.macs()},
+                "install": {"disk": "/dev/sda"}, "maintenanceFingerprint": node.fingerprint(),
+            }}));
+        }
+        let run = Self {
+            file,
+            case,
+            header,
+            site,
+        };
+        for object in objects {
+            run.apply(plane, object).await?;
+        }
+        Ok(run)
+    }
+
+    /// Makes the machines take their calls without carrying them out.
+    fn hold_calls(&self) -> Result<()> {
+        for (short, call) in &self.case.machines {
+            let node = self.site.node(short)?;
+            node.forget_calls();
+            match call.as_deref() {
+                Some("Shutdown") => node.fault(Fault::on("Shutdown", Action::Hang)),
+                Some(method) => node.fault(Fault::on(method, Action::Ignore)),
+                None => {}
+            }
+        }
+        Ok(())
+    }
+
+    async fn apply(&self, plane: &ControlPlane, mut object: Value) -> Result<()> {
+        let is_secret = object["kind"] == "Secret";
+        object["apiVersion"] = json!(if is_secret {
+            "v1"
+        } else {
+            "ichor.maesh.dev/v1alpha1"
+        });
+        if !is_secret && object["kind"] != "TalosCluster" {
+            object["spec"]["clusterRef"] = json!({"name": "${cluster}"});
+        }
+        if name(&object).is_empty() {
+            object["metadata"]["name"] = json!("${cluster}");
+        }
+        let mut text = self.site.fill(&object.to_string());
+        for short in self.case.machines.keys() {
+            let uuid = uuid(&self.site.node(short)?);
+            text = text.replace(&format!("${{{short}.uuid}}"), &uuid);
+        }
+        let object: Value = serde_json::from_str(&text.replace("${cluster}", &self.site.cluster))?;
+        let (objects, how) = (
+            api(&plane.client().await?, &object)?,
+            PatchParams::apply("alice"),
+        );
+        let patch = Patch::Apply(&object);
+        // Admission may time out on a busy machine.
+        let applied = within(Duration::from_secs(20), name(&object), async || {
+            Ok(Some(objects.patch(name(&object), &how, &patch).await?))
+        });
+        applied.await.map(drop)
+    }
+
+    async fn recording(&mut self, plane: &ControlPlane, objects: &[Value]) -> Result<String> {
+        self.site.note(&self.header)?;
+        let nodes = Api::all(plane.client().await?);
+        for (short, machine) in &mut self.header.machines {
+            let (site, call) = (&self.site, self.case.machines[short].clone());
+            let (node, registered) = (site.node(short)?, site.registered(&nodes, short).await?);
+            let (metadata, spec) = (registered.metadata, registered.spec.unwrap_or_default());
+            let mut managers = metadata.managed_fields.unwrap_or_default();
+            managers.retain(|one| one.manager.iter().any(|name| name.starts_with("ichor")));
+            let is_configured = self.case.cluster.contains_key("bootstrap");
+            let config = || Some(site.generalize(&node.config().filter(|_| is_configured)?));
+            *machine = Machine {
+                uuid: Some(node.uuid().to_owned()),
+                serial: Some(node.serial().to_owned()),
+                macs: Some(node.macs()),
+                is_sent: call.iter().any(|call| !node.calls_of(call).is_empty()),
+                call,
+                config: config(),
+                staged: None,
+                node: json!({
+                    "metadata": {"labels": metadata.labels, "annotations": metadata.annotations, "managedFields": managers},
+                    "spec": {"unschedulable": spec.unschedulable},
+                }),
+            };
+            if is_configured {
+                node.power_off();
+                node.power_on();
+                promptly("the next boot", || node.serving()).await?;
+                machine.staged = config().filter(|next| machine.config.as_ref() != Some(next));
+            }
+        }
+        self.site.note_hashes(&self.header);
+        let cluster = self.site.cluster.as_str();
+        let own = objects.iter().filter(|object| {
+            let is_serving = self.file == "later" && name(object) == "ichor-webhook-tls";
+            is_serving
+                || name(object).contains(cluster)
+                || object["spec"]["clusterRef"]["name"] == cluster
+        });
+        let lines = std::iter::once(json!(self.header)).chain(own.cloned());
+        let lines = lines.map(|line| self.site.generalize(&line.to_string()) + "\n");
+        Ok(lines.collect())
+    }
+}
+
+fn uuid(node: &NodeHandle) -> String {
+    node.uuid().to_lowercase()
+}
+
+/// Installs the manifests of the release.
+async fn install(plane: &ControlPlane, tree: &Path, port: u16) -> Result<()> {
+    let overlay = tree.join("manifests/overlays/ground").display().to_string();
+    let kubectl = plane.kubectl();
+    let render = [
+        "kustomize",
+        "--load-restrictor=LoadRestrictionsNone",
+        &overlay,
+    ];
+    let text = kubectl.run(&render).await?;
+    let text = text.replace("port: 9443", &format!("port: {port}"));
+    eventually("the manifests", async || {
+        kubectl.apply(&text).await.map(Some)
+    })
+    .await?;
+    kubectl.established().await
+}
+
+/// Waits until the controller stops changing objects. Only Leases are renewed all the time.
+async fn settle(plane: &ControlPlane) -> Result<()> {
+    let mut before = Vec::new();
+    loop {
+        let mut now = objects(plane).await?;
+        now.retain(|object| object["kind"] != "Lease");
+        if now == before {
+            return Ok(());
+        }
+        before = now;
+        tokio::time::sleep(Duration::from_secs(10)).await;
+    }
+}
+
+/// Returns all objects as etcd has them, which is without a resourceVersion.
+async fn objects(plane: &ControlPlane) -> Result<Vec<Value>> {
+    let client = plane.client().await?;
+    let version = "ichor.maesh.dev/v1alpha1";
+    let mut own = client.list_api_group_resources(version).await?.resources;
+    own.retain(|kind| !kind.name.contains('/'));
+    let own = own.iter().map(|kind| (version, kind.kind.as_str()));
+    let mut objects = Vec::new();
+    for (version, kind) in own.chain([("v1", "Secret"), ("coordination.k8s.io/v1", "Lease")]) {
+        let all = api(&client, &json!({"apiVersion": version, "kind": kind}))?;
+        for object in all.list(&ListParams::default()).await? {
+            let mut object = json!(object);
+            (object["apiVersion"], object["kind"]) = (json!(version), json!(kind));
+            objects.push(object);
+        }
+    }
+    for metadata in objects
+        .iter_mut()
+        .filter_map(|it| it["metadata"].as_object_mut())
+    {
+        metadata.remove("resourceVersion");
+    }
+    Ok(objects)
+}

@@ -1,0 +1,195 @@
+//! A simulated cluster, and the recording of what a release stored about it.
+
+use anyhow::{Context as _, Result};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use ichor::runtime::clock;
+use ichor_ground::{ControlPlane, eventually};
+use ichor_simulator::pki::{Algorithm, Authority, Bundle};
+use ichor_simulator::{
+    ClusterSpec, Fleet, FleetSpec, NodeHandle, NodeSpec, Role, StartMode, Subnet, Timings,
+};
+use ichor_talos::{Credential, Dialer, DialerOptions, Talosconfig};
+use k8s_openapi::api::core::v1::Node;
+use k8s_openapi::jiff::Timestamp;
+use kube::Api;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use sha2::{Digest as _, Sha256};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The first line of a recording. Each other line is an object. `${name}` stands for a value that differs in each run.
+#[derive(Serialize, Deserialize)]
+pub struct Header {
+    pub cluster: String,
+    /// When the controller was killed. A test moves all times, so that this is now.
+    pub stopped: Timestamp,
+    /// The machines by name without that of the cluster. Those whose name begins with `cp` are control planes.
+    pub machines: BTreeMap<String, Machine>,
+}
+
+/// A machine at the time when the controller was killed.
+#[derive(Default, Serialize, Deserialize)]
+pub struct Machine {
+    pub uuid: Option<String>,
+    pub serial: Option<String>,
+    pub macs: Option<Vec<String>>,
+    /// The one call that the work requires.
+    pub call: Option<String>,
+    /// Whether the machine has got that call. It has not begun to carry it out.
+    pub is_sent: bool,
+    /// Its configuration, if Ichor sent it.
+    pub config: Option<String>,
+    /// The configuration for its next boot.
+    pub staged: Option<String>,
+    /// The labels, annotations and cordon of its Node, and Ichor's field managers there.
+    pub node: Value,
+}
+
+/// The machines of a cluster. Their Nodes are in the control plane where Ichor runs.
+pub struct Site {
+    pub cluster: String,
+    pub fleet: Fleet,
+    /// The values that differ in each run, by placeholder.
+    values: BTreeMap<String, String>,
+}
+
+impl Site {
+    pub async fn start(plane: &ControlPlane, header: &Header, mode: StartMode) -> Result<Self> {
+        let cluster = header.cluster.clone();
+        let kubernetes_ca = Authority {
+            certificate: plane.ca.certificate.clone(),
+            key: plane.ca.key.clone(),
+        };
+        let os_ca = Authority::new(Algorithm::Ed25519, Some("talos"))?;
+        let bundle = Bundle::around(&os_ca, &kubernetes_ca)?;
+        let subnet = Subnet::claim()?;
+        let nodes = header.machines.iter().zip(1..);
+        let nodes = nodes.map(|((short, machine), number)| NodeSpec {
+            name: format!("{cluster}-{short}"),
+            address: subnet.address(number),
+            uuid: machine.uuid.clone(),
+            serial: machine.serial.clone(),
+            macs: machine.macs.clone(),
+            mode,
+            role: if short.starts_with("cp") {
+                Role::ControlPlane
+            } else {
+                Role::Worker
+            },
+            cluster: Some(cluster.clone()),
+            ..NodeSpec::default()
+        });
+        let fleet = Fleet::start(FleetSpec {
+            clusters: vec![ClusterSpec {
+                name: cluster.clone(),
+                bundle: Some(bundle.yaml()?),
+                endpoint: Some(plane.url().to_owned()),
+                kubeconfig: Some(plane.admin_kubeconfig().display().to_string()),
+                bootstrapped: Some(mode == StartMode::Configured),
+                ..ClusterSpec::default()
+            }],
+            nodes: nodes.collect(),
+            // Many machines run at once.
+            timings: Timings {
+                heartbeat: 3000,
+                ..Timings::default()
+            },
+            ..FleetSpec::default()
+        })
+        .await?;
+        let talosconfig = fleet.admin_talosconfig(&cluster)?;
+        let mut site = Self {
+            cluster,
+            fleet,
+            values: BTreeMap::new(),
+        };
+        site.set("endpoint", plane.url().to_owned());
+        site.set("bundle", STANDARD.encode(bundle.yaml()?));
+        site.set("talosconfig", STANDARD.encode(talosconfig));
+        site.set_all("bundle", &serde_json::to_value(&bundle)?);
+        site.note(header)?;
+        site.note_hashes(header);
+        Ok(site)
+    }
+
+    /// Notes the current values of the machines.
+    pub fn note(&mut self, header: &Header) -> Result<()> {
+        for short in header.machines.keys() {
+            let node = self.node(short)?;
+            self.set(&format!("{short}.address"), node.address().to_string());
+            self.set(&format!("{short}.bootID"), node.boot_id());
+            self.set(&format!("{short}.nodeIdentity"), node.node_identity());
+            if let Some(id) = node.etcd_member_id() {
+                self.set(&format!("{short}.member"), format!("{id:x}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Notes the hashes of the configurations, which depend on the keys.
+    pub fn note_hashes(&mut self, header: &Header) {
+        for (short, machine) in &header.machines {
+            for (name, text) in [("config", &machine.config), ("staged", &machine.staged)] {
+                if let Some(text) = text {
+                    let hash = format!("{:x}", Sha256::digest(self.fill(text)));
+                    self.set(&format!("{short}.{name}Hash"), hash);
+                }
+            }
+        }
+    }
+
+    /// Replaces the placeholders in a text with their values.
+    pub fn fill(&self, text: &str) -> String {
+        let fill = |text: String, (name, value): (&String, &String)| text.replace(name, value);
+        self.values.iter().fold(text.to_owned(), fill)
+    }
+
+    /// Replaces the values in a text with their placeholders.
+    pub fn generalize(&self, text: &str) -> String {
+        let hide = |text: String, (name, value): (&String, &String)| text.replace(value, name);
+        self.values.iter().fold(text.to_owned(), hide)
+    }
+
+    pub fn node(&self, short: &str) -> Result<NodeHandle> {
+        self.fleet.node(&format!("{}-{short}", self.cluster))
+    }
+
+    /// Waits for the Kubernetes Node of a machine.
+    pub async fn registered(&self, nodes: &Api<Node>, short: &str) -> Result<Node> {
+        let name = self.node(short)?.name().to_owned();
+        let node = eventually("a Node", async || Ok(nodes.get_opt(&name).await?)).await;
+        node.context(name)
+    }
+
+    fn set(&mut self, name: &str, value: String) {
+        self.values.insert(format!("${{{name}}}"), value);
+    }
+
+    fn set_all(&mut self, name: &str, value: &Value) {
+        if let Some(text) = value.as_str() {
+            self.set(name, text.to_owned());
+            // The documents of Talos 1.14 contain certificates and keys as indented PEM.
+            let pem = STANDARD.decode(text).unwrap_or_default();
+            let pem = String::from_utf8_lossy(&pem);
+            for indent in (2..=12).step_by(2).filter(|_| pem.starts_with("-----")) {
+                let lines = pem.trim_end().replace('\n', &format!("\n{:indent$}", ""));
+                self.set(&format!("{name}.indent{indent}"), lines);
+            }
+        }
+        for (key, inner) in value.as_object().into_iter().flatten() {
+            self.set_all(&format!("{name}.{key}"), inner);
+        }
+    }
+}
+
+/// Returns what an administrator needs to connect to the machines of a cluster.
+pub fn talos_client(fleet: &Fleet, cluster: &str) -> Result<(Dialer, Credential)> {
+    let dialer = Dialer::new(DialerOptions {
+        allow_local_addresses: true,
+        ..DialerOptions::new(Arc::new(clock::now))
+    });
+    let admin = Talosconfig::parse(&fleet.admin_talosconfig(cluster)?)?;
+    Ok((dialer, admin.context(None)?))
+}
