@@ -1,4 +1,4 @@
-# An image that contains only the static program, which runs as user 65532: docker build -t ichor:v0.1.0 .
+# An image that contains only the static program, which runs as user 65532: docker build -t ichor:v0.2.0 .
 # `make image-check` builds the same program and runs it without any other files.
 FROM rust:1.95.0-alpine AS build
 # Uses the toolchain of the image, which has the version in rust-toolchain.toml, instead of downloading it again.

@@ -41,7 +41,7 @@ spec:
             app.kubernetes.io/component: controller
       containers:
       - name: controller
-        image: ichor:v0.1.0 # set name and tag with the "images" field of an overlay's kustomization
+        image: ichor:v0.2.0 # set name and tag with the "images" field of an overlay's kustomization
         imagePullPolicy: IfNotPresent
         args:
         - controller
