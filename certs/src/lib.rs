@@ -6,9 +6,11 @@
 
 pub mod authority;
 pub mod bundle;
+pub mod file;
 pub mod keys;
 pub mod mint;
 pub mod pinned;
+mod released;
 pub mod serving;
 mod x509;
 

@@ -1,8 +1,9 @@
 //! Renders the configuration of a machine from the objects of Ichor, for the controller and the command line.
 
+pub use crate::text::hash;
 pub use ichor_machineconfig::kubernetes_version;
 
-use crate::fleet::{Claim, Conflict, claims};
+use crate::claims::{Claim, Conflict, claims};
 use crate::risks::Risks;
 use ichor_crds::{MachineRole, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
 use ichor_machineconfig::{
@@ -11,7 +12,6 @@ use ichor_machineconfig::{
 };
 use kube::ResourceExt;
 use serde_json::Value;
-use sha2::{Digest as _, Sha256};
 use std::collections::HashSet;
 use std::fmt;
 use std::net::IpAddr;
@@ -73,11 +73,6 @@ pub struct Update {
     pub added: Vec<Claim>,
     /// Those of them that other machines have too, on links that may be isolated.
     pub shared: Vec<IpAddr>,
-}
-
-/// Returns the hash by which a status identifies the text of a configuration. Talos returns the text as it was sent.
-pub fn hash(text: &str) -> String {
-    format!("{:x}", Sha256::digest(text))
 }
 
 /// Why no configuration can be rendered. The texts contain no secrets.

@@ -148,7 +148,7 @@ fn member(disk: &Disk, _: &[Disk]) -> Option<String> {
 fn data(disk: &Disk, _: &[Disk]) -> Option<String> {
     (!disk.contents.is_empty() && !disk.has_talos).then(|| {
         format!(
-            "is not empty ({}). To erase it: talosctl wipe disk {} --insecure -n ADDRESS",
+            "is not empty ({}). To erase it with Talos v1.11 or later: talosctl wipe disk {} --insecure -n ADDRESS",
             listed(&disk.contents),
             disk.hardware.path.trim_start_matches("/dev/")
         )
@@ -162,7 +162,7 @@ fn earlier_cluster(_: &Disk, disks: &[Disk]) -> Option<String> {
     let old = disks.iter().find(has_ephemeral)?;
     Some(format!(
         "cannot be used while the partition EPHEMERAL on {} has data of an earlier cluster, because Talos would use it. To wipe STATE and \
-         EPHEMERAL, restart the machine and choose the reset to maintenance mode in its boot menu, or erase the partition: talosctl wipe disk \
+         EPHEMERAL, restart the machine and choose the reset to maintenance mode in its boot menu, or erase the partition with Talos v1.11 or later: talosctl wipe disk \
          PARTITION --insecure -n ADDRESS",
         old.hardware.path
     ))

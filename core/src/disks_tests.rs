@@ -40,7 +40,7 @@ fn talos_is_installed_only_on_a_disk_that_is_not_in_use() {
             disk("/dev/sda", &json!({"contents": ["EFI", "ext4"]})),
             plain(),
             Some(
-                "is not empty (EFI, ext4). To erase it: talosctl wipe disk sda --insecure -n ADDRESS",
+                "is not empty (EFI, ext4). To erase it with Talos v1.11 or later: talosctl wipe disk sda --insecure -n ADDRESS",
             ),
         ),
         // A reclaimed machine keeps its Talos.
@@ -119,7 +119,9 @@ fn a_disk_with_anything_on_it_is_refused() {
     ] {
         let disks = [disk("/dev/sda", &json!({"contents": [found]}))];
         let refused = select(&install(json!({"disk": "/dev/sda"})), &disks);
-        let want = format!("/dev/sda is not empty ({found}). To erase it: talosctl wipe disk sda");
+        let want = format!(
+            "/dev/sda is not empty ({found}). To erase it with Talos v1.11 or later: talosctl wipe disk sda"
+        );
         assert!(refused.is_err_and(|why| why.starts_with(&want)), "{found}");
     }
 }

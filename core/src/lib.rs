@@ -3,6 +3,7 @@
 //!
 //! The modules at this level are shared. A kind with its own decisions has a folder, such as `reclaim`.
 
+pub mod claims;
 pub mod cluster;
 pub mod configuration;
 pub mod discovery;
@@ -10,6 +11,7 @@ pub mod disks;
 pub mod disruption;
 pub mod drain;
 pub mod etcd;
+pub mod fleet;
 pub mod identity;
 pub mod lease;
 pub mod machine;
@@ -23,6 +25,7 @@ mod parsed;
 pub mod patches;
 pub mod quorum;
 pub mod reclaim;
+pub mod risks;
 pub mod status;
 pub mod storages;
 pub mod target;

@@ -1,6 +1,7 @@
 //! Shortens texts to the limits of a status, and formats parts of messages.
 
 use ichor_crds::text::{bounded, escape};
+use sha2::{Digest as _, Sha256};
 
 /// Maximum length of a warning or refusal in the CRD.
 pub const LINE_MAX: usize = 1024;
@@ -55,6 +56,11 @@ pub fn field(text: &str, max: usize) -> Option<String> {
 /// Returns how many entries do not fit into a list; `None` if all do.
 pub fn not_listed(count: usize) -> Option<i32> {
     i32::try_from(count).ok().filter(|count| *count > 0)
+}
+
+/// Returns the hash by which a status identifies the text of a configuration. Talos returns the text as it was sent.
+pub fn hash(text: &str) -> String {
+    format!("{:x}", Sha256::digest(text))
 }
 
 #[cfg(test)]

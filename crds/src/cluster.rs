@@ -1,6 +1,6 @@
 //! TalosCluster: one Talos cluster that Ichor manages.
 
-use crate::{CniHandoverStatus, CniSettings, LocalReference};
+use crate::{Acceptance, CniHandoverStatus, CniSettings, LocalReference};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
@@ -103,6 +103,11 @@ pub struct TalosClusterSpec {
     /// Pauses the work on the machines of the cluster (default false): Ichor starts no change of a machine, but still reads and reports its state. It completes what it has begun, such as a reboot. Reclaims continue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<bool>,
+    /// Changes that a person has accepted although they could cut off the cluster, such as another endpoint. "ichor cluster accept" shows and adds them. Requires the verb "approve".
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 1024))]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["setting".into(), "value".into()]))]
+    pub accept: Vec<Acceptance>,
     /// Discovery of new machines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub discovery: Option<Discovery>,

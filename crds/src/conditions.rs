@@ -31,6 +31,9 @@ pub const BOOTSTRAP_LOST: &str = "BootstrapLost";
 
 /// Reasons of the conditions of a MachineReclaim.
 pub mod reclaim {
+    #[allow(deprecated)]
+    pub use crate::released::MACHINE_BUSY;
+
     /// The request is a copy from a backup or an export, so nothing is sent [copies-start-nothing].
     pub const COPIED: &str = "Copied";
     /// The cluster in `clusterRef` does not exist.
@@ -118,6 +121,8 @@ pub mod cluster {
     pub const READY: &str = "Ready";
     /// The secrets bundle is missing or invalid.
     pub const SECRETS_BUNDLE_UNAVAILABLE: &str = "SecretsBundleUnavailable";
+    /// The secrets bundle has other keys than the control planes run.
+    pub const BUNDLE_DIFFERS: &str = "BundleDiffers";
     /// Another cluster used the same secrets first.
     pub const CONFLICT: &str = "Conflict";
     /// etcd did not start after its Bootstrap.
@@ -177,7 +182,15 @@ pub mod machine {
     pub const DRAIN_BLOCKED: &str = "DrainBlocked";
     /// The machine reboots to use its new configuration.
     pub const REBOOTING: &str = "Rebooting";
+    /// The machine tries a change of its network, which Ichor confirms on a new connection.
+    pub const TRYING_NETWORK: &str = "TryingNetwork";
 
+    /// A change could cut off the cluster, so a person must accept it.
+    pub const AWAITING_ACCEPTANCE: &str = "AwaitingAcceptance";
+    /// The secrets bundle has other keys than the machines run.
+    pub const BUNDLE_DIFFERS: &str = "BundleDiffers";
+    /// A change of the network was not confirmed in time, on this machine or on another one of its cluster.
+    pub const NETWORK_TRY_FAILED: &str = "NetworkTryFailed";
     /// The controller has no configuration for Talos clients.
     pub const TALOS_CLIENT_NOT_CONFIGURED: &str = "TalosClientNotConfigured";
     /// Ichor does not support the machine's Talos version.

@@ -8,6 +8,7 @@
 // ...)`; otherwise the documentation of the type would replace that of the field.
 #![allow(rustdoc::bare_urls)]
 
+mod acceptance;
 mod access;
 mod address;
 mod backup;
@@ -25,6 +26,7 @@ mod object_name;
 mod operation;
 mod patch;
 mod reclaim;
+mod released;
 mod rules;
 mod selectable;
 mod storage;
@@ -32,6 +34,7 @@ mod target;
 pub mod text;
 mod uuid;
 
+pub use acceptance::{Acceptance, RiskyChange};
 pub use access::{
     AccessApproval, TalosAccessRequest, TalosAccessRequestSpec, TalosAccessRequestStatus, TalosRole,
 };
@@ -52,7 +55,7 @@ pub use hardware::{Hardware, HardwareDisk, HardwareLink};
 pub use identity::{IdentityMatch, MachineIdentity};
 pub use machine::{
     Approval, Install, MachineAddressing, MachineNetwork, MachineRole, RebootRecord, Route, Taint,
-    TalosMachine, TalosMachineSpec, TalosMachineStatus, TrialRecord,
+    TalosMachine, TalosMachineSpec, TalosMachineStatus, TrialRecord, TryRecord,
 };
 pub use meta::{LocalReference, condition};
 pub use node_labels::{NODE_ROLE, is_worker_role, kubelet_may_set};

@@ -46,6 +46,33 @@ spec:
           spec:
             description: A Talos cluster that Ichor manages.
             properties:
+              accept:
+                description: >-
+                  Changes that a person has accepted although they could cut off the cluster,
+                  such as another endpoint. "ichor cluster accept" shows and adds them. Requires the
+                  verb "approve".
+                items:
+                  description: A setting with the new value that Ichor may send to machines.
+                  properties:
+                    setting:
+                      description: "\"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"diskEncryption\", \"hostname\", \"tryAgain\", \"nextBoot\", \"otherSettings\", or a path as \"ichor config diff\" prints it."
+                      maxLength: 512
+                      minLength: 1
+                      type: string
+                    value:
+                      description: Its new value, such as https://10.5.0.3:6443.
+                      maxLength: 512
+                      type: string
+                  required:
+                  - setting
+                  - value
+                  type: object
+                maxItems: 1024
+                type: array
+                x-kubernetes-list-map-keys:
+                - setting
+                - value
+                x-kubernetes-list-type: map
               allowSchedulingOnControlPlanes:
                 description: Whether workloads may run on control planes.
                 type: boolean

@@ -219,7 +219,9 @@ spec:
                       description: A static route.
                       properties:
                         gateway:
-                          description: IP address of the gateway.
+                          description: >-
+                            IP address of the gateway. Absent if the network is on the link itself. A
+                            gateway outside the networks of the addresses requires such a route to it.
                           maxLength: 64
                           type: string
                           x-kubernetes-validations:
@@ -232,9 +234,12 @@ spec:
                           x-kubernetes-validations:
                           - message: must be a network such as 10.6.0.0/16
                             rule: isCIDR(self)
-                      required:
-                      - gateway
                       type: object
+                      x-kubernetes-validations:
+                      - message: >-
+                          a route requires a gateway, or a network that is on the link itself, such as
+                          10.5.0.1/32
+                        rule: has(self.gateway) || (has(self.network) && !self.network.endsWith('/0'))
                     maxItems: 16
                     type: array
                 type: object
@@ -322,10 +327,57 @@ spec:
                 description: Hash of the last applied configuration.
                 maxLength: 128
                 type: string
+              awaitingAcceptance:
+                description: >-
+                  Changes that the machine gets only when spec.accept of its TalosCluster lists
+                  all of them.
+                items:
+                  description: A change of a machine that requires an acceptance.
+                  properties:
+                    current:
+                      description: The value that the machine runs, if it has one.
+                      maxLength: 512
+                      type: string
+                    setting:
+                      description: The setting, as in spec.accept of the TalosCluster.
+                      maxLength: 512
+                      type: string
+                    value:
+                      description: Its new value.
+                      maxLength: 512
+                      type: string
+                  required:
+                  - setting
+                  - value
+                  type: object
+                maxItems: 32
+                type: array
               bootID:
                 description: Last observed boot ID.
                 maxLength: 64
                 type: string
+              clusterSettings:
+                description: >-
+                  Endpoint and pod network in the configuration of a control plane. A new machine
+                  gets other ones only with an acceptance.
+                items:
+                  description: A setting with the new value that Ichor may send to machines.
+                  properties:
+                    setting:
+                      description: "\"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"diskEncryption\", \"hostname\", \"tryAgain\", \"nextBoot\", \"otherSettings\", or a path as \"ichor config diff\" prints it."
+                      maxLength: 512
+                      minLength: 1
+                      type: string
+                    value:
+                      description: Its new value, such as https://10.5.0.3:6443.
+                      maxLength: 512
+                      type: string
+                  required:
+                  - setting
+                  - value
+                  type: object
+                maxItems: 8
+                type: array
               conditions:
                 description: "Conditions: \"Ready\" and \"Removal\"."
                 items:
@@ -494,6 +546,10 @@ spec:
                     maxLength: 256
                     type: string
                 type: object
+              keysHash:
+                description: Hash of the cluster's keys in the configuration of a control plane.
+                maxLength: 128
+                type: string
               kubernetesVersion:
                 description: Last observed kubelet version.
                 maxLength: 64
@@ -502,6 +558,46 @@ spec:
                 description: Current fingerprint of the maintenance certificate.
                 maxLength: 64
                 type: string
+              matchedAt:
+                description: >-
+                  Time when the machine was first found to run the rendered configuration, if
+                  Ichor has sent it none. Without this time or appliedAt, every change requires an
+                  acceptance.
+                format: date-time
+                type: string
+              networkTry:
+                description: >-
+                  Change of links, routes or the firewall that Talos reverts unless Ichor
+                  confirms it. It is recorded before it is sent.
+                properties:
+                  address:
+                    description: Address at which the machine must answer, if the change moves it.
+                    maxLength: 64
+                    type: string
+                  configHash:
+                    description: Hash of the configuration.
+                    maxLength: 128
+                    type: string
+                  deadline:
+                    description: Time at which Talos reverts the change.
+                    format: date-time
+                    type: string
+                  failed:
+                    description: >-
+                      Whether the deadline has passed without a confirmation. Then no machine of the
+                      cluster gets a change of its network.
+                    type: boolean
+                  networkHash:
+                    description: >-
+                      Hash of its links, routes and firewall. Ichor does not try the same ones again
+                      by itself.
+                    maxLength: 128
+                    type: string
+                  recordedAt:
+                    description: Time of the record.
+                    format: date-time
+                    type: string
+                type: object
               nodeName:
                 description: Name of the machine's Kubernetes Node.
                 maxLength: 253

@@ -2,10 +2,17 @@
 
 use crate::Error;
 use crate::decode::below;
-use crate::patch::Missing;
 use crate::schema::{self, Leaf, Type};
 use crate::yaml::{Data, Node};
 use serde_json::{Map, Value};
+
+/// A deletion of a value that does not exist.
+pub(crate) struct Missing {
+    /// The path of the value, such as `machine.nodeLabels.rack`.
+    pub path: String,
+    /// The error of a patcher that does not skip it. `None` for a missing document, which Talos skips too.
+    pub error: Option<Error>,
+}
 
 /// The target of a deletion. An empty path is the whole document.
 #[derive(Clone, Debug, PartialEq, Eq)]

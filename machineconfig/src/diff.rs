@@ -89,16 +89,20 @@ const HIDDEN: &str = "(hidden)";
 
 /// Kinds and fields whose texts are shown, including everything below them. They contain no secrets, and neither may a
 /// field of the same name in any other document. All other texts are hidden.
-const SHOWN: [&str; 38] = [
+const SHOWN: [&str; 42] = [
     "DHCPv4Config",
     "HostnameConfig",
     "KubeClusterConfig",
     "KubeNetworkConfig",
     "KubeNodeConfig",
+    "Layer2VIPConfig",
     "LinkAliasConfig",
     "LinkConfig",
+    "NetworkDefaultActionConfig",
+    "NetworkRuleConfig",
     "SysctlConfig",
     "UnattendedInstallConfig",
+    "VLANConfig",
     "addresses",
     "allowedRoles",
     "certExtraSANs",

@@ -10,9 +10,11 @@ mod delete;
 mod diff;
 mod effects;
 mod error;
+mod keys;
 mod leaf;
 mod limits;
 mod merge;
+pub mod network;
 mod node;
 mod normalize;
 mod patch;
@@ -28,10 +30,15 @@ pub use config::{Config, Document};
 pub use diff::{DIFFERENCES_MAX, Difference, diff, effect};
 pub use effects::Effect;
 pub use error::Error;
+pub use keys::Keys;
 pub use node::NodeChanges;
 pub use patch::Patch;
 pub use protect::{Protected, Trial, protected_changes};
-pub use reject::Rejection;
-pub use render::{Input, RankedPatch, RenderError, Running, kubernetes_version, render};
+pub use reject::{
+    Finding, Rejection, Weight, findings, is_label_key, is_label_value, size_problem,
+};
+pub use render::{
+    Input, RankedPatch, RenderError, Running, Skipped, kubernetes_version, render, render_noting,
+};
 pub use sample::{CONTRACTS, sample};
 pub use secrets::{Secrets, SecretsError};

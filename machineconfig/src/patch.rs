@@ -4,7 +4,7 @@ mod operations;
 
 use crate::Error;
 use crate::config::{Config, Document, Id};
-use crate::delete::{self, Delete};
+use crate::delete::{self, Delete, Missing};
 use crate::limits::{MAX_DELETES, MAX_PATCH_NODES};
 use crate::merge::merge;
 use crate::schema::{self, Type};
@@ -27,14 +27,6 @@ enum Step {
     Merge(Document),
     /// Version and kind may be unknown: any document can be deleted.
     Delete(Id, Delete),
-}
-
-/// A deletion of a value that does not exist.
-pub(crate) struct Missing {
-    /// The path of the value, such as `machine.nodeLabels.rack`.
-    pub path: String,
-    /// The error of a patcher that does not skip it. `None` for a missing document, which Talos skips too.
-    pub error: Option<Error>,
 }
 
 impl Patch {

@@ -10,6 +10,7 @@ resources:
 - rbac/people.yaml
 - admission/approve-policy.yaml
 - admission/wipe-policy.yaml
+- admission/bundle-policy.yaml
 - admission/copy-policy.yaml
 - admission/used-secret-policy.yaml
 - admission/requester-policy.yaml

@@ -4,6 +4,7 @@
 //! Functions that build objects, format inspections and check addresses are pure. The others send requests to the API server, or
 //! read a machine.
 
+pub mod acceptance;
 pub mod approval;
 pub mod bundle;
 pub mod config;

@@ -83,6 +83,8 @@ pub enum ClusterCommand {
     /// Show a cluster, its state, and the next step.
     #[command(mut_arg("name", |name| name.help("Name of the cluster")))]
     Show(objects::ShowArgs),
+    /// Show the changes that could cut off a cluster, and accept them.
+    Accept(cluster::AcceptArgs),
     /// Shut down all machines of a cluster.
     Shutdown(cluster::ShutdownArgs),
 }
@@ -156,6 +158,7 @@ fn execute(command: Command) -> ExitCode {
             ClusterCommand::Create(args) => block_on(cluster::create(&args)),
             ClusterCommand::List(args) => block_on(objects::list_clusters(&args)),
             ClusterCommand::Show(args) => block_on(objects::show_cluster(&args)),
+            ClusterCommand::Accept(args) => block_on(cluster::accept(&args)),
             ClusterCommand::Shutdown(args) => block_on(cluster::shutdown(&args)),
         }),
         Command::Machine(command) => exit_code(match *command {

@@ -4,7 +4,8 @@
 use crate::class::APPLY;
 use crate::connection::{Connection, Verified};
 use crate::error::{Class, Kind, TalosError};
-use crate::proto::machine;
+use crate::proto::machine::apply_configuration_request::Mode;
+use crate::proto::machine::{self, reboot_request::Mode as RebootMode};
 use ichor_crds::WIPED_PARTITIONS;
 use std::time::Duration;
 
@@ -40,7 +41,7 @@ impl From<ResetRequest> for machine::ResetRequest {
 }
 
 /// How to apply a configuration. `REBOOT` and `AUTO` are not available for configured machines: every reboot requires
-/// the lock [reboot-under-lock]. `TRY` does not work in maintenance mode. Talos's answer does not show whether a setting
+/// the lock [reboot-under-lock]. `TRY` is [`Connection::try_configuration`]. Talos's answer does not show whether a setting
 /// needs a boot [talos-changed-settings].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ApplyMode {
@@ -85,7 +86,11 @@ impl Connection {
     /// Reboots the machine on this connection, without a drain. Returns the actor ID of the sequence. An answer means that
     /// Talos accepted the request, not that it is running: only a new boot ID shows the reboot [verify-the-effect].
     pub async fn reboot(&self) -> Result<String, TalosError> {
-        let request = machine::RebootRequest::default();
+        self.request_reboot(RebootMode::Default).await
+    }
+
+    pub(crate) async fn request_reboot(&self, mode: RebootMode) -> Result<String, TalosError> {
+        let request = machine::RebootRequest { mode: mode.into() };
         let mut machine = self.machine();
         let answer = self
             .call("Reboot", self.usual(), async {
@@ -121,7 +126,6 @@ impl Connection {
         configuration: &[u8],
         mode: ApplyMode,
     ) -> Result<ApplyReport, TalosError> {
-        use machine::apply_configuration_request::Mode;
         self.may_configure(mode)?;
         let (mode, dry_run) = match mode {
             ApplyMode::DryRun => (Mode::Auto, true),
@@ -135,6 +139,37 @@ impl Connection {
             dry_run,
             try_mode_timeout: None,
         };
+        self.apply(request).await
+    }
+
+    /// Applies a configuration without saving it. Talos reverts it after `timeout`, unless any other call of
+    /// [`Self::apply_configuration`] arrives before, even a dry run. The same text with [`ApplyMode::NoReboot`] makes it
+    /// permanent. A machine in maintenance mode would keep it or be stranded, so it is not sent to one.
+    pub async fn try_configuration(
+        &self,
+        configuration: &[u8],
+        timeout: Duration,
+    ) -> Result<ApplyReport, TalosError> {
+        if !matches!(self.verified(), Verified::Ca) {
+            let address = self.address();
+            let text =
+                format!("no configuration was tried on {address}: it is in maintenance mode");
+            let (class, kind) = (Class::Refused, Kind::Maintenance);
+            return Err(TalosError::new(address, class, kind, text));
+        }
+        let request = machine::ApplyConfigurationRequest {
+            data: configuration.to_vec(),
+            mode: Mode::Try.into(),
+            dry_run: false,
+            try_mode_timeout: timeout.try_into().ok(),
+        };
+        self.apply(request).await
+    }
+
+    async fn apply(
+        &self,
+        request: machine::ApplyConfigurationRequest,
+    ) -> Result<ApplyReport, TalosError> {
         let mut machine = self.machine().max_decoding_message_size(REPORT_LIMIT);
         let answer = self
             .call(APPLY, self.usual(), async {

@@ -31,7 +31,7 @@ const POLICIES: &[Policy] = &[
     },
     Policy {
         name: "ichor-abandon",
-        rule: "abandoning a TalosCluster, or retrying its Bootstrap, requires verb `approve` on talosclusters",
+        rule: "abandoning a TalosCluster, retrying its Bootstrap, or setting its `accept` requires verb `approve` on talosclusters",
         message: "requires verb \"approve\" on talosclusters.ichor.maesh.dev (granted by role ichor-admin)",
     },
     Policy {
@@ -43,6 +43,11 @@ const POLICIES: &[Policy] = &[
         name: "ichor-deletions",
         rule: "an approved TalosMachine cannot be deleted unless it is abandoned or its namespace is being deleted; the garbage collector cannot delete a TalosCluster",
         message: "is an approved machine of cluster",
+    },
+    Policy {
+        name: "ichor-bundles",
+        rule: "the secrets bundle of a TalosCluster cannot be deleted unless the cluster is abandoned or not ready, or the namespace is being deleted",
+        message: "and cannot be deleted",
     },
     Policy {
         name: "ichor-access",
@@ -160,6 +165,12 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     ),
     (
         "TalosMachine",
+        "findings",
+        "the rendered configuration has a problem from before or from a stored patch",
+        "… (and … more)",
+    ),
+    (
+        "TalosMachine",
         "installer",
         "an installer image that is not published for the version",
         "…: … is not published for Talos … and later; use the image factory, such as …:…",
@@ -226,6 +237,18 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     ),
     (
         "TalosCluster",
+        "malformed",
+        "an existing cluster whose bundle has a token or key of the wrong form",
+        "…: … of the secrets bundle is not …",
+    ),
+    (
+        "TalosCluster",
+        "unaccepted_endpoint",
+        "a changed endpoint of a cluster with machines that is not in accept",
+        "spec.endpoint changes, and with it the issuer of service account tokens. Machines wait until a person accepts this: ichor cluster accept …",
+    ),
+    (
+        "TalosCluster",
         "patches",
         "a new cluster or versionContract with which stored patches are invalid",
         "TalosConfigPatch … is invalid with the new contract: …",
@@ -256,6 +279,12 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     ),
     (
         "TalosCluster",
+        "default_port",
+        "an endpoint without a port",
+        "spec.endpoint has no port, so it means port 443, but control planes listen on port 6443: add :6443, or :443 for a load balancer",
+    ),
+    (
+        "TalosCluster",
         "cilium",
         "Cilium as the pod network of a cluster with bootstrap: true",
         "spec.cni.provider is cilium, but this version of Ichor does not install Cilium: the cluster has no pod network until you install it",
@@ -283,6 +312,12 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
         "still_broken",
         "a change of a patch that was already invalid",
         "the stored patch was already invalid and still is: …",
+    ),
+    (
+        "TalosConfigPatch",
+        "findings",
+        "a rendered configuration closes the port of the Talos API, has nothing to delete, shares an address on a link that may be isolated, lacks what another object may add, or has a problem from before",
+        "… (and … more)",
     ),
     (
         "TalosConfigPatch",
@@ -373,6 +408,12 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
         "possible_name_conflict",
         "a volume name of another TalosStorage whose labels or roles may match the same machines",
         "TalosStorage … also has a volume …; make sure that no machine matches both",
+    ),
+    (
+        "TalosStorage",
+        "findings",
+        "a machine cannot be rendered with the storage, or has a problem from before",
+        "… (and … more)",
     ),
     (
         "TalosStorage",
@@ -511,6 +552,8 @@ fn the_document_lists_every_warning() -> Result<()> {
         found.push(sources.join("common.rs"));
         found.push(sources.join("copies.rs"));
         found.push(sources.join("installer_image.rs"));
+        found.push(sources.join("rendered.rs"));
+        found.push(sources.join("../../certs/src/bundle/values.rs"));
         let all: Result<Vec<String>, _> = found.iter().map(fs::read_to_string).collect();
         let all = all?.concat().replace("\\\"", "\"");
         for (_, name, _, message) in WARNINGS.iter().filter(|row| row.0 == kind) {

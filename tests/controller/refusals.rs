@@ -92,10 +92,7 @@ async fn bundle_defects_are_reported_until_they_are_fixed() -> Result<()> {
             "{status:?}"
         );
     }
-    cluster
-        .kubectl()
-        .run(&["delete", "secret", "defects-bundle", "-n", NAMESPACE])
-        .await?;
+    cluster.kubectl().delete_bundle("defects").await?;
     wait_for_condition(
         &request,
         conditions::reclaim::SECRETS_BUNDLE_UNAVAILABLE,

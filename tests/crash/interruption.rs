@@ -155,7 +155,7 @@ impl Called {
         match method {
             "Reset" => is_leaving,
             "Reboot" | "Shutdown" => is_leaving || node.boot_id() != self.boot,
-            "ApplyConfiguration" => node.config() != self.config,
+            "ApplyConfiguration (try)" | "ApplyConfiguration" => node.config() != self.config,
             "Bootstrap" => node.etcd_member_id().is_some(),
             // This node shows neither a configuration for its next boot nor the removal of another member from etcd.
             _ => true,

@@ -29,6 +29,7 @@ use new_machine::NewMachine;
 use operation::Operation;
 use points::{Point, Scenario};
 use reclaim::Reclaim;
+use std::io::Write as _;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -42,6 +43,7 @@ const SCENARIOS: [&[Scenario]; 3] = [
         Scenario::Worker,
         Scenario::Discovery,
         Scenario::Reboot,
+        Scenario::Try,
         Scenario::Operation(OperationKind::Remove),
     ],
     &[
@@ -61,7 +63,7 @@ const SCENARIOS: [&[Scenario]; 3] = [
 /// The sample contains every point whose number is a multiple of this. The number is odd, so that the sample contains every kind of
 /// interruption.
 const SAMPLE: usize = 101;
-/// Number of attempts to reach an important point. On a busy machine, the process may lose its lease before that point.
+/// Number of attempts to reach a point that every run has. On a busy machine, the process may lose its lease before that point.
 const TRIES: usize = 3;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -85,6 +87,12 @@ async fn a_reclaim_interrupted_at_any_point_sends_at_most_one_reset() -> Result<
         .map(|(_, point)| point)
         .collect();
 
+    for scenario in SCENARIOS.concat() {
+        let is_covered = |point: &&Point| point.scenario == scenario && point.must_be_reached();
+        let is_covered = wanted.is_some() || chosen.iter().any(is_covered);
+        ensure!(is_covered, "the sample has no call of {scenario:?}");
+    }
+
     if let Ok(number) = std::env::var("ICHOR_CRASH_RUNNERS") {
         for _ in runners.len()..number.parse()? {
             runners.push(Runner::start().await?);
@@ -101,8 +109,10 @@ async fn a_reclaim_interrupted_at_any_point_sends_at_most_one_reset() -> Result<
     let results = try_join_all(results).await?;
     let missed: Vec<_> = results.iter().flat_map(|it| &it.missed).collect();
     let failed: Vec<_> = results.iter().flat_map(|it| &it.failed).collect();
-    println!("crash points: {}, run: {}", points.len(), chosen.len());
-    println!("not reached: {missed:#?}");
+    // Unlike println, this is shown even if the test passes.
+    let (all, run) = (points.len(), chosen.len());
+    let summary = format!("\ncrash points: {all}, run: {run}, not reached: {missed:#?}\n");
+    std::io::stderr().write_all(summary.as_bytes())?;
     ensure!(failed.is_empty(), "these points failed: {failed:#?}");
     // The number of readings of a booting machine varies between runs, so the last points may not exist.
     ensure!(
@@ -143,6 +153,8 @@ impl Runner {
             .with("--lease-duration", "5s")
             .with("--lease-renew-deadline", "4s")
             .with("--machine-watch-interval", "2s")
+            .with("--machine-try-timeout", "12s")
+            .with("--machine-try-delay", "1s")
             // Longer than a takeover. Otherwise, a call that is still being sent would be reported as lost.
             .with("--reclaim-observe-timeout", "12s")
             .with("--machine-observe-timeout", "12s")
@@ -210,13 +222,13 @@ impl Runner {
         Ok(results)
     }
 
-    /// Returns the end after an interruption at the point; `None` if an unimportant point was not reached.
+    /// Returns the end after an interruption at the point; `None` if this run had no such point.
     async fn run_point(mut self, point: &Point) -> Result<(Self, Option<End>)> {
         for _ in 0..TRIES {
             let (reached, end);
             let outcome = Box::pin(run(&self.replicas, &self.alice, self.leader, point));
             (self.leader, reached, end) = outcome.await?;
-            if reached || !point.is_important() {
+            if reached || !point.must_be_reached() {
                 return Ok((self, reached.then_some(end)));
             }
         }
@@ -261,7 +273,7 @@ async fn prepare(
         Scenario::Discovery | Scenario::FirstControlPlane | Scenario::SecondControlPlane => {
             Box::new(NewMachine::prepare(replicas, scenario, &name).await?)
         }
-        Scenario::Drift | Scenario::Reboot => {
+        Scenario::Drift | Scenario::Reboot | Scenario::Try => {
             Box::new(Upkeep::prepare(replicas, scenario, &name).await?)
         }
         Scenario::Operation(kind) => Box::new(Operation::prepare(replicas, kind, &name).await?),

@@ -27,6 +27,8 @@ pub enum Scenario {
     Drift,
     /// It reboots a control plane for a patch, under the disruption lock.
     Reboot,
+    /// It tries a firewall rule on a control plane, and confirms it.
+    Try,
     /// It carries out an operation of this kind: on a whole cluster, on a worker, or for `Remove` on a control plane. A worker rejects the first
     /// `Reboot`, so a person requests a retry.
     Operation(OperationKind),
@@ -108,6 +110,7 @@ impl Point {
             | Scenario::Reboot
             | Scenario::Operation(OperationKind::Remove) => (&[], &[KillAfter]),
             Scenario::Drift => (&[], &[StopBefore]),
+            Scenario::Try => (&[KillAfter], &[KillAfter]),
             Scenario::Operation(OperationKind::Reboot) => (&[StopBefore], &[]),
             Scenario::Operation(_) => (&[], &[]),
         };
@@ -117,6 +120,19 @@ impl Point {
             _ => &[],
         };
         interruptions.contains(&self.interruption)
+    }
+
+    /// Returns whether every run has this point: it is at a call that changes a machine, or at the write that records one. The number of reads
+    /// and of other writes varies.
+    pub fn must_be_reached(&self) -> bool {
+        match &self.site {
+            Site::Call { method, .. } => changes_machine(method),
+            Site::Write { records: true, .. } => true,
+            Site::Write { label, earlier, .. } => {
+                let state = label.rsplit(['(', ')']).nth(1);
+                *earlier == 0 && state.is_some_and(changes_machine)
+            }
+        }
     }
 }
 
@@ -176,7 +192,9 @@ pub fn describe(write: &Seen) -> String {
     let ready = conditions.find(|one| one["type"] == READY);
     let mut machines = status["machines"].as_array().into_iter().flatten();
     let recorded = machines.rfind(|machine| machine["recordedAt"].is_string());
-    let state = progress.next().or_else(|| ready?["reason"].as_str());
+    let tries = status["networkTry"].is_object().then_some("networkTry");
+    let state = progress.next().or(tries);
+    let state = state.or_else(|| ready?["reason"].as_str());
     let state = state.or_else(|| recorded?["recordedRequest"].as_str());
     let state = state.map(|state| format!(" ({state})"));
     format!("{}{}", write.label(), state.unwrap_or_default())
@@ -204,6 +222,7 @@ pub fn of(
         Scenario::SecondControlPlane => vec![first("(Installing)", 0)?],
         Scenario::Drift => Vec::new(),
         Scenario::Reboot => vec![first("(Rebooting)", 0)?],
+        Scenario::Try => vec![first("(networkTry)", 0)?],
         Scenario::Operation(kind) => match kind {
             OperationKind::Reboot => vec![first("PATCH talosoperations", 0)?],
             OperationKind::Remove => {

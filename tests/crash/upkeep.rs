@@ -1,5 +1,5 @@
-//! A control plane that Ichor keeps at what the objects say. Either somebody has changed its configuration by hand, or a patch needs a reboot. If
-//! the reboot is lost, a person reboots the machine, as its condition says.
+//! A control plane that Ichor keeps at what the objects say. Either somebody has changed its configuration by hand, or a patch needs a reboot or a
+//! try. If the reboot or the try is lost, a person repeats it, as the condition says.
 
 use crate::crash::new_machine::timings;
 use crate::crash::objects::{apply, configure, control_plane, merge, secret, wait_until_unlocked};
@@ -8,11 +8,11 @@ use crate::crash::work::{End, Work, describe};
 use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
 use ichor_crds::conditions::{READY, machine as reason};
-use ichor_crds::{TalosCluster, TalosMachine};
+use ichor_crds::{RiskyChange, TalosCluster, TalosMachine};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{ControlPlane, Kubectl, Replicas, ensure_eq, eventually};
 use ichor_simulator::pki::{Algorithm, Authority, Bundle};
-use ichor_simulator::{ClusterSpec, Fleet, FleetSpec, NodeHandle, NodeSpec, Role, Subnet};
+use ichor_simulator::{ClusterSpec, Fleet, FleetSpec, Mode, NodeHandle, NodeSpec, Role, Subnet};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Node;
 use kube::Api;
@@ -122,6 +122,7 @@ impl Upkeep {
         match self.reason().await?.as_str() {
             reason::CONVERGED if self.runs_what_is_declared() => Ok(End::Done),
             reason::REBOOT_REQUIRED => Ok(End::Lost(reason::REBOOT_REQUIRED)),
+            reason::NETWORK_TRY_FAILED => Ok(End::Lost(reason::NETWORK_TRY_FAILED)),
             other => bail!("the reason is {other}"),
         }
     }
@@ -129,10 +130,10 @@ impl Upkeep {
     fn runs_what_is_declared(&self) -> bool {
         let config = self.node.config();
         let is_patched = config.is_some_and(|config| config.contains(SETTING));
-        if self.scenario == Scenario::Drift {
-            !is_patched
-        } else {
-            is_patched && self.node.waits_for_boot().is_empty()
+        match self.scenario {
+            Scenario::Drift => !is_patched,
+            Scenario::Try => is_patched && self.node.persistent_config() == self.node.config(),
+            _ => is_patched && self.node.waits_for_boot().is_empty(),
         }
     }
 }
@@ -164,17 +165,20 @@ async fn start(plane: &ControlPlane, name: &str) -> Result<Fleet> {
     .await
 }
 
-/// Returns a patch that takes effect at once, or one that needs a reboot.
+/// Returns a patch that needs a reboot or a try, or that takes effect at once.
 fn patch(scenario: Scenario, name: &str) -> Value {
-    let setting = if scenario == Scenario::Reboot {
-        format!("env: {{{SETTING}: \"1\"}}")
-    } else {
-        format!("sysctls: {{vm.{SETTING}: \"1\"}}")
+    let patch = match scenario {
+        Scenario::Reboot => format!("machine: {{env: {{{SETTING}: \"1\"}}}}"),
+        Scenario::Try => format!(
+            "{{apiVersion: v1alpha1, kind: NetworkRuleConfig, name: {SETTING}, portSelector: {{ports: [9100], protocol: tcp}}, \
+             ingress: [{{subnet: 192.0.2.0/24}}]}}"
+        ),
+        _ => format!("machine: {{sysctls: {{vm.{SETTING}: \"1\"}}}}"),
     };
     json!({
         "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosConfigPatch",
         "metadata": {"name": name, "namespace": NAMESPACE},
-        "spec": {"clusterRef": {"name": name}, "patch": format!("machine: {{{setting}}}")},
+        "spec": {"clusterRef": {"name": name}, "patch": patch},
     })
 }
 
@@ -205,6 +209,14 @@ impl Work for Upkeep {
             reboots.len() <= 1,
             "more than one reboot was requested: {reboots:?}"
         );
+        if self.scenario == Scenario::Try {
+            let tries = self.node.applies().into_iter();
+            ensure!(tries.filter(|(mode, _)| *mode == Mode::Try).count() <= 1);
+            ensure!(!self.node.is_trying(), "the rollback is still due");
+            ensure_eq!(self.node.persistent_config(), self.node.config());
+            // The confirmation may be repeated.
+            return Ok(());
+        }
         // A process does not know whether the last one has applied the change. Each has its own certificate.
         let applied = self.node.calls_of("ApplyConfiguration").into_iter();
         let applied = applied.filter(|call| describe(call) == "ApplyConfiguration");
@@ -223,9 +235,17 @@ impl Work for Upkeep {
     async fn start_again(&self, _: &'static str) -> Result<()> {
         // The next calls are those of another boot.
         self.node.forget_calls();
-        self.node.power_off();
-        self.node.power_on();
-        self.look_again().await?;
+        if self.scenario == Scenario::Try {
+            let machine = self.machines.get(&self.node.uuid().to_lowercase()).await?;
+            let again = machine.status.unwrap_or_default().awaiting_acceptance;
+            let again: Vec<_> = again.iter().map(RiskyChange::acceptance).collect();
+            let accept = json!({"spec": {"accept": again}});
+            merge(&self.kubectl, "taloscluster", &self.cluster, &accept).await?;
+        } else {
+            self.node.power_off();
+            self.node.power_on();
+            self.look_again().await?;
+        }
         eventually("the work to be done", async || {
             ensure_eq!(self.end().await?, End::Done);
             Ok(Some(()))

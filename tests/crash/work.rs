@@ -61,6 +61,8 @@ pub fn describe(call: &Call) -> String {
         format!("{method} (dry run)")
     } else if request["mode"] == "STAGED" {
         format!("{method} (staged)")
+    } else if request["mode"] == "TRY" {
+        format!("{method} (try)")
     } else {
         method.to_owned()
     }
@@ -99,10 +101,6 @@ pub async fn clean_up(work: Box<dyn Work>, kubectl: &Kubectl) -> Result<()> {
     let all = "talosoperations,machinereclaims,talosmachines,talosclusters,talosconfigpatches";
     kubectl
         .run(&["delete", all, "--all", "-n", NAMESPACE])
-        .await?;
-    let secret = format!("{}-bundle", work.cluster());
-    kubectl
-        .run(&["delete", "secret", &secret, "-n", NAMESPACE])
         .await?;
     // The machines are stopped first, because they would register their Nodes again.
     drop(work);

@@ -174,7 +174,7 @@ fn origin<'a>(imports: &'a BTreeMap<Name, Vec<Name>>, name: &[String]) -> Option
     }
 }
 
-/// Returns the imports that form cycles between modules with the same parent, as `MODULE imports crate::documents::NAME`.
+/// Returns the imports that form cycles between modules with the same parent, as `MODULE imports crate::NAME`.
 fn cycles(modules: &BTreeMap<Name, String>) -> Vec<String> {
     let imports = modules
         .iter()
@@ -193,11 +193,7 @@ fn cycles(modules: &BTreeMap<Name, String>) -> Vec<String> {
             };
             let (from, to) = (&module[..=fork], &target[..=fork]);
             uses.entry(from).or_default().insert(to);
-            let text = format!(
-                "{} imports crate::documents::{}",
-                module.join("::"),
-                import.join("::")
-            );
+            let text = format!("{} imports crate::{}", module.join("::"), import.join("::"));
             all.push((from, to, text));
         }
     }
@@ -244,19 +240,16 @@ fn no_import_cycles_between_the_modules_of_a_crate() -> Result<()> {
 fn a_cycle_is_reported_with_its_imports() {
     let tree = [
         ("", "mod a; mod b; mod c; pub use a::A;"),
-        (
-            "a",
-            "use crate::documents::{b::{self, B}, c as d}; mod inner;",
-        ),
+        ("a", "use crate::{b::{self, B}, c as d}; mod inner;"),
         ("a::inner", "use super::{A, inner}; use super::super::c::C;"),
         (
             "b",
             r##"
-            use crate::documents::A; // use crate::documents::c::C;
-            const TEXT: &str = r#"" crate::documents::c::C "#; const QUOTE: char = '"';
-            fn b<'a>(a: &'a str) { a.find("\" crate::documents::c::C"); super::a::inner::run::<u8>() }
+            use crate::A; // use crate::c::C;
+            const TEXT: &str = r#"" crate::c::C "#; const QUOTE: char = '"';
+            fn b<'a>(a: &'a str) { a.find("\" crate::c::C"); super::a::inner::run::<u8>() }
             #[cfg(test)]
-            mod tests { use crate::documents::c::C; }
+            mod tests { use crate::c::C; }
             "##,
         ),
         ("c", "#[cfg(test)] mod tests; use std::fmt::{self};"),
@@ -271,10 +264,10 @@ fn a_cycle_is_reported_with_its_imports() {
         .map(|(module, source)| (name(module), source.to_owned()))
         .into();
     let expected = [
-        "a imports crate::documents::b",
-        "a imports crate::documents::b::B",
-        "b imports crate::documents::A",
-        "b imports crate::documents::a::inner::run",
+        "a imports crate::b",
+        "a imports crate::b::B",
+        "b imports crate::A",
+        "b imports crate::a::inner::run",
     ];
     assert_eq!(cycles(&modules), expected);
     modules.remove(&name("b"));

@@ -280,7 +280,11 @@ async fn reset(kubectl: &Kubectl) -> Result<()> {
         NAMESPACE,
         "--ignore-not-found",
     ];
-    kubectl.run(&secrets).await.map(drop)
+    // The policy for bundles may not know yet that the cluster is gone.
+    eventually("the Secrets to be deleted", async || {
+        kubectl.run(&secrets).await.map(|_| Some(()))
+    })
+    .await
 }
 
 /// Returns the declared objects and their Secrets like the export of a backup tool, sorted by kind.

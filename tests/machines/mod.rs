@@ -1,5 +1,6 @@
 //! Tests the way of machines from maintenance mode into a new cluster, and how they are kept there.
 
+mod bundle_values;
 mod secrets;
 mod storages;
 mod twin;
@@ -11,36 +12,28 @@ use ichor_crds::conditions::machine::{EXISTING_CLUSTER, JOINING, MAINTENANCE_CER
 use ichor_crds::conditions::{BOOTSTRAP_LOST, READY};
 use ichor_crds::{RETRY, TalosCluster, TalosMachine};
 use ichor_ground::controller::NAMESPACE;
-use ichor_ground::{ControlPlane, Controller, World, ensure_eq, eventually};
+use ichor_ground::leftovers::{Objects, delete_ended};
+use ichor_ground::{SharedWorld, World, ensure_eq, eventually};
 use ichor_simulator::{Action, ClusterSpec, Fault, Fleet, FleetSpec, NodeHandle, NodeSpec, Subnet};
 use k8s_openapi::api::core::v1::Event;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
-use tokio::sync::OnceCell;
 
-/// A controller that checks machines often, and its control plane.
-struct Ground {
-    plane: ControlPlane,
-    controller: Controller,
-}
-
-async fn ground() -> Result<&'static Ground> {
-    static GROUND: OnceCell<Ground> = OnceCell::const_new();
-    GROUND.get_or_try_init(start).await
-}
-
-async fn start() -> Result<Ground> {
-    let (plane, options) = World::without_controller(common::ichor()).await?;
-    let options = options
-        .with("--machine-watch-interval", "500ms")
-        .with("--machine-probe-interval", "1s")
-        .with("--machine-settle-time", "1s")
-        .with("--machine-bootstrap-timeout", "5s")
-        .with("--storage-interval", "1s");
-    let controller = Controller::start(&plane, &options).await?;
-    Ok(Ground { plane, controller })
+/// Returns a world with a controller that checks machines often.
+async fn ground() -> Result<&'static World> {
+    static GROUND: SharedWorld = SharedWorld::new();
+    let flags = [
+        ("--machine-watch-interval", "500ms"),
+        ("--machine-probe-interval", "1s"),
+        ("--machine-settle-time", "1s"),
+        ("--machine-bootstrap-timeout", "5s"),
+        ("--machine-try-timeout", "15s"),
+        ("--machine-try-delay", "1s"),
+        ("--storage-interval", "1s"),
+    ];
+    GROUND.get(World::start_with(common::ichor(), &flags)).await
 }
 
 /// Machines in maintenance mode, and the cluster that they become.
@@ -51,6 +44,7 @@ struct NewCluster {
     endpoint: String,
     machines: Api<TalosMachine>,
     clusters: Api<TalosCluster>,
+    _objects: Objects,
 }
 
 impl NewCluster {
@@ -75,8 +69,14 @@ impl NewCluster {
             nodes: nodes.collect::<Result<_>>()?,
             ..FleetSpec::default()
         });
-        let client = ground().await?.plane.client().await?;
+        let plane = &ground().await?.plane;
+        if let Err(error) = delete_ended(plane).await {
+            // They only slow down this test.
+            eprintln!("objects of ended clusters are left: {error:#}");
+        }
+        let client = plane.client().await?;
         Ok(Self {
+            _objects: Objects::new(plane, name),
             name,
             fleet: fleet.await?,
             endpoint: format!("https://{}:6443", subnet.address(200)),
@@ -204,7 +204,9 @@ async fn set_paused(node: &NodeHandle, paused: bool) -> Result<()> {
 
 /// Waits for an Event about an object, and returns its text.
 async fn event(object: &str, reason: &str) -> Result<String> {
-    let Ground { plane, controller } = ground().await?;
+    let World {
+        plane, controller, ..
+    } = ground().await?;
     let events: Api<Event> = Api::namespaced(plane.client().await?, NAMESPACE);
     let about = format!("involvedObject.name={object},reason={reason}");
     let about = ListParams::default().fields(&about);

@@ -4,14 +4,18 @@
 mod addresses;
 #[path = "upkeep_conflicts.rs"]
 mod conflicts;
+#[path = "upkeep_mistakes.rs"]
+mod mistakes;
 #[path = "upkeep_reasons.rs"]
 mod reasons;
+#[path = "upkeep_rendered.rs"]
+mod rendered;
 #[path = "upkeep_requeues.rs"]
 mod requeues;
 #[path = "upkeep_unchanged.rs"]
 mod unchanged;
 
-use super::{Ground, NewCluster, ground};
+use super::{NewCluster, ground};
 use anyhow::{Context as _, Result, bail, ensure};
 use ichor_crds::conditions::machine::{
     CLUSTER_SHUTTING_DOWN, CLUSTER_TRANSITIONING, CONVERGED, CURRENT_CONFIG_UNAVAILABLE,
@@ -19,7 +23,7 @@ use ichor_crds::conditions::machine::{
 };
 use ichor_crds::{TalosConfigPatch, TalosMachine, conditions};
 use ichor_ground::controller::NAMESPACE;
-use ichor_ground::{ControlPlane, Kubectl, ensure_eq, eventually};
+use ichor_ground::{ControlPlane, Kubectl, World, ensure_eq, eventually};
 use ichor_simulator::pki::{Algorithm, Authority, Bundle};
 use ichor_simulator::{Action, ClusterSpec, Fault, NodeHandle, Subnet};
 use k8s_openapi::api::core::v1::Node;
@@ -48,7 +52,9 @@ impl NewCluster {
         cluster.approve().await?;
         cluster.joined().await?;
         // A cluster whose API answers before would get no Bootstrap.
-        cluster.set(&json!({"endpoint": plane.url()})).await?;
+        let accept = json!([{"setting": "endpoint", "value": plane.url()}]);
+        let spec = json!({"endpoint": plane.url(), "accept": accept});
+        cluster.set(&spec).await?;
         cluster.all_have(plane.url()).await?;
         cluster.joined().await?;
         Ok(cluster)
@@ -433,7 +439,9 @@ async fn the_last_taint_removed_during_a_pause_leaves_the_node_afterwards() -> R
     let worker = cluster.fleet.node("untaint-worker")?;
     taint(&cluster, &worker).await?;
     cluster.set(&json!({"paused": true})).await?;
-    let Ground { plane, controller } = ground().await?;
+    let World {
+        plane, controller, ..
+    } = ground().await?;
     let name = worker.uuid().to_lowercase();
     let change = json!({"spec": {"taints": null, "labels": null}});
     let kubectl = plane.kubectl();
@@ -474,7 +482,9 @@ async fn is_tainted(nodes: &Api<Node>, worker: &NodeHandle) -> Result<bool> {
 /// The kubelet of a worker may not change its taints and roles, so Ichor does. It uses its own account if it runs in the cluster.
 async fn taint(cluster: &NewCluster, worker: &NodeHandle) -> Result<()> {
     cluster.set(&json!({"kubernetesAccess": "self"})).await?;
-    let Ground { plane, controller } = ground().await?;
+    let World {
+        plane, controller, ..
+    } = ground().await?;
     let name = worker.uuid().to_lowercase();
     let change =
         json!({"spec": {"taints": [{"key": "gpu", "effect": "NoSchedule"}], "labels": {ROLE: ""}}});

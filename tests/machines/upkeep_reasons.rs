@@ -288,6 +288,7 @@ pub(super) async fn start(
     });
     let client = plane.client().await?;
     Ok(NewCluster {
+        _objects: ichor_ground::leftovers::Objects::new(plane, NAME),
         name: NAME,
         fleet: fleet.await?,
         endpoint: format!("https://{}:6443", subnet.address(200)),

@@ -1,4 +1,4 @@
-//! The admission webhook of Ichor: an HTTPS server and the rules in docs/admission.md.
+//! The admission webhook of Ichor: an HTTPS server and the rules in docs/reference/admission.md.
 //!
 //! A request passes these steps, one module each:
 //!
@@ -42,6 +42,8 @@ mod owners;
 mod paths;
 mod ports;
 mod recent;
+mod released;
+mod rendered;
 mod request;
 mod review;
 mod server;
@@ -63,6 +65,11 @@ pub use live::LiveCluster;
 pub use metrics::Metrics;
 pub use ports::{
     Access, AccessQuestion, AccessReviewer, BundleLookup, LookupError, Page, References, Selector,
+};
+#[allow(deprecated)]
+pub use released::{
+    Answer, Called, Candidates, Cause, Change, ClusterLookup, Denial, Facts, FieldError, Findings,
+    Guards, Judged, Paths, Questions, Rule, Seen, Snapshot, Verb, Verdict, Warning, judge,
 };
 pub use server::{
     ClientAuthorities, ServeError, ServeOptions, TlsError, serve, serve_plain, server_config,

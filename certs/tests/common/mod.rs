@@ -1,4 +1,9 @@
 //! Helpers for the tests of this crate.
+#![allow(
+    clippy::expect_used,
+    clippy::panic,
+    reason = "lints treat test helpers as product code"
+)]
 
 use base64::Engine;
 use jiff::Timestamp;

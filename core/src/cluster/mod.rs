@@ -15,6 +15,8 @@ use k8s_openapi::jiff::Timestamp;
 pub enum Secrets {
     /// Ichor manages the cluster with them. The bundle has this cluster ID.
     Usable(String),
+    /// They have this cluster ID, but other keys than the control planes run [keys-never-change].
+    Differ(String),
     /// They are missing or invalid, or not those that the cluster had before, for this reason.
     Unavailable(String),
     /// Another cluster used them first, as this text says [one-bundle-per-cluster].
@@ -32,6 +34,14 @@ pub fn report(cluster: &TalosCluster, secrets: Secrets, now: Timestamp) -> Talos
             status.cluster_id = Some(id);
             let message = "the secrets bundle is readable".to_owned();
             (true, reason::READY, message)
+        }
+        Secrets::Differ(id) => {
+            status.cluster_id = Some(id);
+            let message = format!(
+                "Secret {} has other keys than the control planes, and Ichor sends them to no machine. Store the bundle that the cluster uses",
+                cluster.spec.secrets_bundle_ref.name
+            );
+            (false, reason::BUNDLE_DIFFERS, message)
         }
         Secrets::Unavailable(defect) => (false, reason::SECRETS_BUNDLE_UNAVAILABLE, defect),
         Secrets::Conflict(why) => {

@@ -3,17 +3,16 @@
 //! A cluster may have 10,000 machines, so few of them are rendered: one for each set of patches that a change affects, and for an address
 //! only those whose patches contain it. Patches cannot set host names [patches-keep-specs], so the specs are enough to compare those.
 
-mod claims;
 #[cfg(test)]
 mod tests;
 mod verdict;
 
-pub use claims::{Claim, Conflict, claims};
+pub use crate::claims::{Claim, Conflict, claims};
 pub use verdict::Verdict;
 
+use crate::claims::{Usage, is_declared, is_in_spec};
 use crate::configuration::ConfigurationError;
 use crate::target::applies;
-use claims::{Usage, is_declared, is_in_spec};
 use ichor_crds::{MachineTarget, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
 use ichor_machineconfig::{
     Config, Input, Patch, RankedPatch, RenderError, Running, Secrets, Skipped, render_noting,

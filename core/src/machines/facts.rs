@@ -9,7 +9,7 @@ use crate::machine::ReadFailure;
 use crate::operation::{is_over, may_act_on};
 use crate::reclaim::CompetingReclaim;
 use ichor_crds::{
-    Hardware, MachineIdentity, MachineReclaim, MachineRole, NodeAddress, TalosCluster,
+    Acceptance, Hardware, MachineIdentity, MachineReclaim, MachineRole, NodeAddress, TalosCluster,
     TalosMachine, TalosOperation, node_name,
 };
 use k8s_openapi::jiff::Timestamp;
@@ -53,6 +53,12 @@ pub struct Facts {
     pub upkeep: Option<Upkeep>,
     /// Time since this process first saw the latest step of its reboot.
     pub reboot_for: Duration,
+    /// For how long this process had known its try of a network change when it dialled the machine.
+    pub tried_for: Duration,
+    /// Another machine of its cluster whose try has failed. For a machine in maintenance mode, also one whose try is open.
+    pub other_try: Option<String>,
+    /// Hash of the keys in the secrets bundle. `None` unless the machine would get other keys than it has.
+    pub keys: Option<String>,
     /// The address where it was found, if it has moved (record 0086).
     pub moved_to: Option<NodeAddress>,
     /// Evidence of etcd in the cluster. It is gathered only before a Bootstrap.
@@ -181,6 +187,10 @@ pub struct RunningConfiguration {
     pub kubernetes_version: Option<String>,
     /// Installer image in it. Talos does not change it when it is upgraded.
     pub install_image: Option<String>,
+    /// Hash of the cluster's keys in it, if it is that of a control plane.
+    pub keys: Option<String>,
+    /// Endpoint and pod network in it, if it is that of a control plane.
+    pub cluster_settings: Vec<Acceptance>,
 }
 
 /// The state of a machine's etcd member.

@@ -1,6 +1,7 @@
 //! The reason why a machine is not ready, and when to check it again.
 
 use crate::Next;
+use ichor_crds::RiskyChange;
 use std::time::Duration;
 
 /// The reason why a machine is not ready.
@@ -14,6 +15,8 @@ pub struct Hold {
     pub needs_person: bool,
     /// When the machine is reconciled again.
     pub next: Next,
+    /// The changes that a person must accept.
+    pub awaits: Vec<RiskyChange>,
 }
 
 impl Hold {
@@ -24,6 +27,7 @@ impl Hold {
             message: message.into(),
             needs_person: false,
             next: Next::After(again),
+            awaits: Vec::new(),
         }
     }
 
@@ -34,6 +38,7 @@ impl Hold {
             message: message.into(),
             needs_person: true,
             next: Next::OnEvent,
+            awaits: Vec::new(),
         }
     }
 
@@ -43,6 +48,7 @@ impl Hold {
         Self {
             message: format!("{}; {}", self.message, other.message),
             needs_person: other.needs_person,
+            awaits: other.awaits.clone(),
             ..self
         }
     }

@@ -3,11 +3,13 @@
 //!
 //! [`decide`] turns the [`Facts`] into one [`Plan`], which leaves no choice to its executor.
 
+mod acceptance;
 mod bootstrap;
 mod comparison;
 mod facts;
 mod hold;
 mod identity;
+mod keys;
 mod moved;
 mod order;
 mod plan;
@@ -20,6 +22,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 mod trial;
+mod tries;
 mod upkeep;
 mod versions;
 
@@ -30,6 +33,7 @@ pub use facts::{
     Waiting, configures_machines, lacks_configuration, replaces, request,
 };
 pub use identity::is_same;
+pub use keys::{control_plane_keys, keys_differ, keys_hash};
 pub(crate) use moved::record_address;
 pub use moved::{is_spec_endpoint, may_have_moved, other_addresses};
 pub use order::{affects_others, is_waiting, may_be_joining};
@@ -43,10 +47,11 @@ pub use rivals::addresses;
 pub use rules::{is_stopped, needs_edit};
 pub use status::{first_status, notices};
 pub use trial::Trial;
+pub use tries::{has_failed_try, is_trying, may_miss_try, tried_address, try_record};
 pub use upkeep::{
-    ApplyPlan, Change, EndPlan, Obstacle, RebootOrder, RebootPlan, Rollout, Turn, converged,
-    end_reboot, may_uncordon, needs_comparison, needs_dry_run, needs_staged, node_settings,
-    reboot_answered, report_obstacle,
+    ApplyPlan, Change, ConfirmPlan, EndPlan, Obstacle, RebootOrder, RebootPlan, Rollout, Turn,
+    converged, end_reboot, may_uncordon, needs_comparison, needs_dry_run, needs_staged,
+    node_settings, reboot_answered, report_obstacle,
 };
 pub use versions::{install_image, kubernetes_version};
 
@@ -70,4 +75,8 @@ pub struct Settings {
     pub overdue: Duration,
     /// Time after which a Bootstrap that has not started etcd is considered lost.
     pub bootstrap: Duration,
+    /// Time after which Talos reverts a change of the network that was not confirmed.
+    pub try_timeout: Duration,
+    /// Time that Talos gets to change the network before a new connection proves anything.
+    pub try_delay: Duration,
 }

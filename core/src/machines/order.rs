@@ -83,8 +83,10 @@ fn is_ready(machine: &TalosMachine) -> bool {
 }
 
 /// The reasons why a machine that runs as part of its cluster is not ready: it must change, or cannot be compared.
-const OUTDATED: [&str; 16] = [
+const OUTDATED: [&str; 19] = [
     reason::APPLY_FAILED,
+    reason::AWAITING_ACCEPTANCE,
+    reason::BUNDLE_DIFFERS,
     reason::CLUSTER_LOCK_HELD,
     reason::CLUSTER_SHUTTING_DOWN,
     reason::CLUSTER_TRANSITIONING,
@@ -93,6 +95,7 @@ const OUTDATED: [&str; 16] = [
     reason::DRAIN_BLOCKED,
     reason::DRY_RUN_FAILED,
     reason::INSTALL_TIME_ONLY_CHANGE,
+    reason::NETWORK_TRY_FAILED,
     reason::NODE_DRIFTED,
     reason::OPERATION_IN_PROGRESS,
     reason::PAUSED,

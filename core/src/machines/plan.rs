@@ -4,8 +4,8 @@ use super::facts::{Etcd, Facts, Reading};
 use super::hold::Hold;
 use super::record::{BootstrapPlan, ConfigurationPlan};
 use super::report::{Report, report};
-use super::upkeep::{self, ApplyPlan, Change, EndPlan, RebootPlan};
-use super::{Settings, rules};
+use super::upkeep::{self, ApplyPlan, Change, ConfirmPlan, EndPlan, RebootPlan, network};
+use super::{Settings, rules, tries};
 use ichor_crds::conditions::machine::CURRENT_CONFIG_UNAVAILABLE;
 
 /// The connection on which a machine was read. It also carries the next call to the machine [same-connection].
@@ -30,6 +30,8 @@ pub enum Plan<M, C> {
     Bootstrap(Box<BootstrapPlan<C>>),
     /// Send a changed configuration, then write the status.
     Apply(Box<ApplyPlan<C>>),
+    /// Make a tried configuration permanent, then write the status.
+    Confirm(Box<ConfirmPlan<C>>),
     /// Take the next step of a reboot: drain the machine, or record the reboot and request it.
     Reboot(Box<RebootPlan<C>>),
     /// Uncordon the Node of the machine, then write the status.
@@ -42,6 +44,16 @@ pub fn decide<M, C>(
     connection: Connection<M, C>,
     settings: &Settings,
 ) -> Plan<M, C> {
+    if tries::is_open(facts) {
+        let confirmed = match connection {
+            Connection::Running(to) => network::confirm(facts, to, settings),
+            Connection::Maintenance(_) | Connection::Nothing => None,
+        };
+        return match confirmed {
+            Some(plan) => Plan::Confirm(Box::new(plan)),
+            None => Plan::Report(Box::new(network::wait(facts, settings))),
+        };
+    }
     if let Some(hold) = rules::hold(facts, settings) {
         return Plan::Report(Box::new(report(facts, Some(&hold), false, settings)));
     }

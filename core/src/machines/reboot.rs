@@ -107,6 +107,20 @@ pub(super) fn expire(status: &mut TalosMachineStatus, facts: &Facts, settings: &
     }
 }
 
+/// Records that no configuration is staged for the next boot.
+pub(super) fn unstage(status: &mut TalosMachineStatus, facts: &Facts) {
+    if Phase::of(facts) == Phase::None {
+        status.reboot = None;
+    } else if let Some(record) = &mut status.reboot {
+        record.config_hash = None;
+    }
+}
+
+/// Returns the hash of the configuration that Ichor sent for the next boot.
+pub(super) fn recorded(facts: &Facts) -> Option<&str> {
+    record(&facts.machine)?.config_hash.as_deref()
+}
+
 impl Transition for TalosMachine {
     /// Returns the cluster while a recorded reboot is in progress, until the machine is running again.
     fn cluster(&self) -> Option<String> {

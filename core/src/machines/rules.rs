@@ -7,7 +7,8 @@ use super::identity::compare;
 use super::order::{etcd_reason, has_joined, is_joining, is_next, is_running, precedes};
 use super::reboot::{has_begun, is_rebooting};
 use super::trial::Trial;
-use super::{Settings, bootstrap, rivals};
+use super::{Settings, bootstrap, keys_differ, rivals};
+use super::{acceptance, tries};
 use crate::disks;
 use crate::machine::Cause;
 use crate::version::{Minor, too_old};
@@ -19,7 +20,7 @@ use std::time::Duration;
 /// Returns the machine's hold; `None` if the rule does not apply.
 type Rule = fn(&Facts, &Settings) -> Option<Hold>;
 
-const RULES: [Rule; 17] = [
+const RULES: [Rule; 21] = [
     approval,
     unique,
     cluster,
@@ -28,7 +29,9 @@ const RULES: [Rule; 17] = [
     contract,
     kubernetes,
     control_planes,
+    keys,
     configuration,
+    tries::lost,
     connection,
     certificate,
     once_per_boot,
@@ -36,6 +39,8 @@ const RULES: [Rule; 17] = [
     disk,
     turn,
     version,
+    acceptance::of_new_machine,
+    tries::unproven,
     pause,
 ];
 
@@ -46,8 +51,12 @@ pub(super) fn hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
 
 /// Returns the reason why a configured machine is not running as part of its cluster.
 pub(super) fn health(facts: &Facts, settings: &Settings) -> Option<Hold> {
-    let stopped = etcd(facts, settings).or_else(|| stage(facts, settings));
-    stopped.or_else(|| readiness(facts, settings))
+    outage(facts, settings).or_else(|| readiness(facts, settings))
+}
+
+/// Does the same without the trial of the machine's last change.
+pub(super) fn outage(facts: &Facts, settings: &Settings) -> Option<Hold> {
+    etcd(facts, settings).or_else(|| stage(facts, settings))
 }
 
 /// Whether the machine answers, but does not run as part of its cluster.
@@ -173,6 +182,18 @@ fn control_planes(facts: &Facts, settings: &Settings) -> Option<Hold> {
     );
     let hold = Hold::time(reason::CONTROL_PLANE_OVER_CAP, text, settings.probe);
     Some(hold)
+}
+
+/// `BundleDiffers`: a new machine must get the keys that its cluster uses [keys-never-change].
+fn keys(facts: &Facts, settings: &Settings) -> Option<Hold> {
+    facts.waiting()?;
+    let text = format!(
+        "Secret {} has other keys than the control planes of the cluster. Store the bundle that they use",
+        facts.cluster.as_ref().ok()?.spec.secrets_bundle_ref.name
+    );
+    let hold = Hold::person(reason::BUNDLE_DIFFERS, text).with_recheck(settings.recheck);
+    let others = facts.control_planes.iter().map(|other| &***other);
+    keys_differ(facts.keys.as_deref(), others).then_some(hold)
 }
 
 /// `RenderFailed`: "patch, cluster or registry Secret edited" (record 0060).

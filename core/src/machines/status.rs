@@ -8,6 +8,7 @@ use super::moved::record_address;
 use super::order::{MAINTENANCE, ready};
 use super::rules::pending;
 use super::trial::Trial;
+use super::tries;
 use super::versions::other_image;
 use crate::Notice;
 use crate::status::set_progress;
@@ -30,6 +31,10 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
     if let Some(configuration) = facts.upkeep.as_ref().and_then(Upkeep::converged) {
         status.applied_hash = Some(configuration.hash().to_owned());
     }
+    if tries::is_given_up(facts) {
+        status.network_try = None;
+    }
+    status.awaiting_acceptance = hold.map(|hold| hold.awaits.clone()).unwrap_or_default();
     // Ignore readings that came from a different machine.
     if facts.identity().is_some_and(|seen| is_same(machine, seen)) {
         add_reading(&mut status, &facts.reading, runs);
@@ -127,6 +132,9 @@ fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
             // A person confirms a disk together with the fingerprint, so both are from the same reading.
             status.hardware = Some(seen.hardware.clone());
             status.kubernetes_version = None;
+            status.keys_hash = None;
+            status.cluster_settings.clear();
+            status.network_try = None;
         }
         Reading::Running(seen) => {
             status.stage.clone_from(&seen.stage);
@@ -136,7 +144,9 @@ fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
                 if let Some(version) = &configuration.kubernetes_version {
                     status.kubernetes_version = Some(version.clone());
                 }
-                // If an approved machine has no status, for example after a restore, its current configuration is recorded as applied.
+                status.keys_hash.clone_from(&configuration.keys);
+                (status.cluster_settings).clone_from(&configuration.cluster_settings);
+                // After a restore, this marks the machine as configured. It is no record that Ichor may change it [accept-risky-changes].
                 let applied = &mut status.applied_hash;
                 applied.get_or_insert_with(|| configuration.hash.clone());
             }

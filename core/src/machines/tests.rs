@@ -1,5 +1,6 @@
 //! Machines, clusters and readings for the tests of the rules.
 
+mod acceptances;
 mod addressing;
 mod bootstraps;
 mod joining;
@@ -8,6 +9,7 @@ mod reboots;
 mod records;
 mod rollout;
 mod staged;
+mod tries;
 mod upkeep;
 mod versions;
 mod waits;
@@ -36,6 +38,8 @@ const SETTINGS: Settings = Settings {
     observe: Duration::from_mins(2),
     overdue: Duration::from_mins(30),
     bootstrap: Duration::from_mins(10),
+    try_timeout: Duration::from_mins(2),
+    try_delay: Duration::from_secs(10),
 };
 const PIN: &str = "tXH9mqNnwn9Tj0RkSt5Zk6bXkHn1QW2jHrmSmBhwNzA=";
 const OTHER_PIN: &str = "6MyYvGEYNLhaDCqSeI9zIZPmSsO3a7hQnaMsmcjM2aU=";
@@ -126,6 +130,7 @@ fn runs(number: u8, etcd: Etcd) -> Reading {
             hash: "hash".to_owned(),
             kubernetes_version: Some("v1.36.1".to_owned()),
             install_image: None,
+            ..RunningConfiguration::default()
         }),
         etcd,
     }))
@@ -155,6 +160,9 @@ fn facts(machine: TalosMachine, reading: Reading) -> Facts {
         stopped_for: Duration::ZERO,
         upkeep: None,
         reboot_for: Duration::ZERO,
+        tried_for: Duration::ZERO,
+        other_try: None,
+        keys: None,
         moved_to: None,
         evidence: Some(Evidence {
             secrets_since: ago(Duration::from_hours(1)).map(|at| at.0),

@@ -1,6 +1,6 @@
 //! The status of a TalosMachine.
 
-use crate::Hardware;
+use crate::{Acceptance, Hardware, RiskyChange};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
@@ -60,6 +60,24 @@ pub struct TalosMachineStatus {
     /// Time when a configuration was last applied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub applied_at: Option<Time>,
+    /// Time when the machine was first found to run the rendered configuration, if Ichor has sent it none. Without this time or appliedAt, every change requires an acceptance.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub matched_at: Option<Time>,
+    /// Hash of the cluster's keys in the configuration of a control plane.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 128))]
+    pub keys_hash: Option<String>,
+    /// Endpoint and pod network in the configuration of a control plane. A new machine gets other ones only with an acceptance.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8))]
+    pub cluster_settings: Vec<Acceptance>,
+    /// Changes that the machine gets only when spec.accept of its TalosCluster lists all of them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 32))]
+    pub awaiting_acceptance: Vec<RiskyChange>,
+    /// Change of links, routes or the firewall that Talos reverts unless Ichor confirms it. It is recorded before it is sent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub network_try: Option<Box<TryRecord>>,
     /// Reboot after a change of the configuration. It is recorded before the request is sent, and a recorded request is never sent again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reboot: Option<Box<RebootRecord>>,
@@ -101,6 +119,33 @@ pub struct TrialRecord {
     /// Whether the machine is one of several stopped control planes, which do not wait for each other.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repairs: Option<bool>,
+}
+
+/// Record of a configuration that is sent in Talos's mode "try".
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct TryRecord {
+    /// Hash of the configuration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 128))]
+    pub config_hash: Option<String>,
+    /// Hash of its links, routes and firewall. Ichor does not try the same ones again by itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 128))]
+    pub network_hash: Option<String>,
+    /// Address at which the machine must answer, if the change moves it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub address: Option<String>,
+    /// Time of the record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recorded_at: Option<Time>,
+    /// Time at which Talos reverts the change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deadline: Option<Time>,
+    /// Whether the deadline has passed without a confirmation. Then no machine of the cluster gets a change of its network.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed: Option<bool>,
 }
 
 /// Record of a reboot, from the drain until the machine runs again.

@@ -134,7 +134,7 @@ spec:
   validationActions: [Deny, Audit]
 ---
 # Two annotations of a cluster require the verb "approve": a cluster with "abandon" can be deleted while it has machines,
-# and "retry" sends another Bootstrap to a machine.
+# and "retry" sends another Bootstrap to a machine. So does spec.accept, which lets risky changes reach machines.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -162,8 +162,13 @@ spec:
     expression: >-
       object.metadata.?annotations[?'ichor.maesh.dev/retry'].orValue('') == 'true' &&
       !(request.operation == 'UPDATE' && oldObject.metadata.?annotations[?'ichor.maesh.dev/retry'].orValue('') == 'true')
+  - name: accepts
+    expression: >-
+      size(object.spec.?accept.orValue([])) > 0 && !(request.operation == 'UPDATE' && object.spec.?accept == oldObject.spec.?accept)
   - name: doing # empty if the verb is not required
-    expression: "variables.abandons ? 'abandon clusters' : variables.retries ? 'retry the Bootstrap of clusters' : ''"
+    expression: >-
+      variables.abandons ? 'abandon clusters' : variables.retries ? 'retry the Bootstrap of clusters' :
+      variables.accepts ? 'accept changes of clusters' : ''
   validations:
   - expression: >-
       variables.doing == '' || authorizer.group('ichor.maesh.dev').resource('talosclusters')

@@ -39,6 +39,8 @@ struct Counts {
     control_planes: usize,
     workers: usize,
     pending: usize,
+    /// Those whose change needs an acceptance.
+    unaccepted: usize,
 }
 
 impl Counts {
@@ -50,7 +52,10 @@ impl Counts {
         let pending = machines
             .iter()
             .filter(|machine| machine.spec.approval == Approval::Pending);
+        let statuses = machines.iter().flat_map(|machine| &machine.status);
+        let unaccepted = statuses.filter(|it| !it.awaiting_acceptance.is_empty());
         Self {
+            unaccepted: unaccepted.count(),
             control_planes: approved(MachineRole::ControlPlane),
             workers: approved(MachineRole::Worker),
             pending: pending.count(),
@@ -75,6 +80,9 @@ impl Counts {
         if self.pending > 0 {
             text = format!("{text}, {} waiting for approval", self.pending);
         }
+        if self.unaccepted > 0 {
+            text = format!("{text}, {} waiting for an acceptance", self.unaccepted);
+        }
         text
     }
 }
@@ -88,8 +96,8 @@ fn next(cluster: &TalosCluster, conditions: &[Condition], counts: &Counts) -> St
     };
     match State::of(conditions) {
         State::Unknown => unreported(&namespace),
-        State::Trying(reasons::SECRETS_BUNDLE_UNAVAILABLE)
-        | State::Waiting(reasons::SECRETS_BUNDLE_UNAVAILABLE) => format!(
+        State::Trying(reasons::SECRETS_BUNDLE_UNAVAILABLE | reasons::BUNDLE_DIFFERS)
+        | State::Waiting(reasons::SECRETS_BUNDLE_UNAVAILABLE | reasons::BUNDLE_DIFFERS) => format!(
             "Store the secrets of the cluster again, from a copy. Ichor then uses them within a minute: \
              kubectl create secret generic {} -n {namespace} --from-file={BUNDLE_KEY}=FILE --dry-run=client -o yaml | kubectl apply -f -",
             cluster.spec.secrets_bundle_ref.name
@@ -102,6 +110,10 @@ fn next(cluster: &TalosCluster, conditions: &[Condition], counts: &Counts) -> St
         State::Ready if is_true(conditions, BOOTSTRAP_LOST) => format!(
             "Start all approved control planes, then request another bootstrap: \
              kubectl annotate taloscluster {name} -n {namespace} {RETRY}={YES}"
+        ),
+        State::Ready if counts.unaccepted > 0 => format!(
+            "Revert the changes that the machines wait with, or show and accept them: {}",
+            ichor_command(&format!("cluster accept {name}"), &namespace)
         ),
         State::Ready if counts.pending > 0 => format!(
             "Approve or reject the machines that wait. To list them: {}",

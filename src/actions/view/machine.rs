@@ -47,6 +47,10 @@ fn next(machine: &TalosMachine, state: State<'_>) -> String {
     let (name, namespace) = (machine.name_any(), machine.namespace().unwrap_or_default());
     let command = |arguments: &str| ichor_command(arguments, &namespace);
     let approve = |flags: &str| command(&format!("machine approve {name} {flags}"));
+    let cluster = machine.spec.cluster_ref.as_ref();
+    let cluster = cluster.map_or("NAME", |cluster| cluster.name.as_str());
+    let status = machine.status.as_ref();
+    let awaits_acceptance = status.is_some_and(|it| !it.awaiting_acceptance.is_empty());
     match (machine.spec.approval, state) {
         (Approval::Pending, _) => format!(
             "Open the console of the machine to compare its fingerprint, and approve the machine as worker or controlplane: {}",
@@ -65,13 +69,15 @@ fn next(machine: &TalosMachine, state: State<'_>) -> String {
             approve("--disk DISK")
         ),
         (Approval::Approved, State::Waiting(reasons::BOOTSTRAP_LOST)) => {
-            let cluster = machine.spec.cluster_ref.as_ref();
-            let cluster = cluster.map_or("NAME", |cluster| cluster.name.as_str());
             format!(
                 "To see how to request another bootstrap: {}",
                 command(&format!("cluster show {cluster}"))
             )
         }
+        (Approval::Approved, State::Waiting(_)) if awaits_acceptance => format!(
+            "Revert the change, or show and accept it: {}",
+            command(&format!("cluster accept {cluster}"))
+        ),
         (Approval::Approved, State::Waiting(reasons::REBOOT_REQUIRED)) => {
             format!("To reboot it: {}", command(&format!("node reboot {name}")))
         }

@@ -7,12 +7,14 @@ pub use metrics::ClusterMetrics as Metrics;
 use crate::controller::kit::events::Events;
 use crate::controller::kit::status::{self, Reported};
 use crate::controller::kit::{Key, Kind, Manager, Next, Reconciler, Store, Stored};
-use crate::controller::node::CredentialUnavailable;
+use crate::controller::node::{CredentialUnavailable, Managed};
 use crate::controller::services::Services;
 use crate::runtime::clock;
 use ichor_core::Notice;
 use ichor_core::cluster::{Secrets, add_versions, notices, report, versions};
+use ichor_core::machines::{configures_machines, keys_differ, keys_hash};
 use ichor_crds::{TalosCluster, TalosClusterStatus, TalosMachine};
+use ichor_machineconfig::Keys;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 use kube::{Api, ResourceExt};
@@ -49,7 +51,7 @@ pub fn add(_: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc<Se
         services: Arc::clone(services),
     };
     let waker = manager.add(Arc::new(reconciler), WORKERS);
-    manager.wake_on::<TalosMachine>(&waker, versions_changed, |machine| {
+    manager.wake_on::<TalosMachine>(&waker, running_changed, |machine| {
         // Each reconcile reads the secrets, and discovery may register thousands of machines.
         if machine.status.is_none() && !machine.is_approved() {
             return Vec::new();
@@ -76,8 +78,9 @@ pub fn add(_: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc<Se
         .on_bundle_change(move |name| waker.wake(name));
 }
 
-fn versions_changed(before: &TalosMachine, now: &TalosMachine) -> bool {
-    versions(before) != versions(now)
+/// Whether a machine runs other versions or keys.
+fn running_changed(before: &TalosMachine, now: &TalosMachine) -> bool {
+    versions(before) != versions(now) || keys_hash(before) != keys_hash(now)
 }
 
 /// Whether the cluster ID is recorded.
@@ -113,7 +116,9 @@ impl ClusterReconciler {
         let secrets = self.secrets(&cluster, now).await?;
         let next = Next::After(match secrets {
             Secrets::Usable(_) => REREAD,
-            Secrets::Unavailable(_) | Secrets::Conflict(_) => self.services.recheck,
+            Secrets::Differ(_) | Secrets::Unavailable(_) | Secrets::Conflict(_) => {
+                self.services.recheck
+            }
         });
         let mut status = report(&cluster, secrets, now);
         let machines = self.machines.find(&Key::Cluster(cluster.name_any()));
@@ -148,7 +153,24 @@ impl ClusterReconciler {
         if recorded != Some(id) {
             self.is_first(&managed.name, now).await?;
         }
+        if self.has_other_keys(&managed).await {
+            return Ok(Secrets::Differ(id.to_owned()));
+        }
         Ok(Secrets::Usable(id.to_owned()))
+    }
+
+    /// Whether the bundle has other keys than the control planes. If it is incomplete, the machines report that.
+    async fn has_other_keys(&self, cluster: &Managed) -> bool {
+        if !configures_machines(&cluster.object) {
+            return false;
+        }
+        let secrets = self.services.clusters.visited_secrets(cluster).await;
+        let bundle = secrets.ok().map(|secrets| Keys::of_bundle(&secrets).hash());
+        let machines = self.machines.find(&Key::ControlPlane(cluster.name.clone()));
+        keys_differ(
+            bundle.as_deref(),
+            machines.iter().map(|machine| &***machine),
+        )
     }
 
     /// Checks with the API server that a cluster may record its ID. Another cluster with the same secrets may have recorded it already, and

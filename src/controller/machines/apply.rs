@@ -10,8 +10,8 @@ use crate::controller::node::{AccessRefused, Machine};
 use crate::runtime::clock;
 use ichor_core::machine::Answer;
 use ichor_core::machines::{
-    ApplyPlan, Comparison, Facts, Obstacle, Reading, Report, may_uncordon, node_settings,
-    report_obstacle,
+    ApplyPlan, Comparison, ConfirmPlan, Facts, Obstacle, Reading, Report, may_uncordon,
+    node_settings, report_obstacle, try_record,
 };
 use ichor_core::node_settings::NodeSettings;
 use ichor_crds::{MachineRole, TalosMachineStatus};
@@ -38,14 +38,19 @@ pub async fn apply(
             return is_current.map(|_| Next::After(settings.watch));
         }
     }
+    let last_try = try_record(&facts.machine).cloned().map(Box::new);
     let recorded = Box::pin(record(context, facts, plan.staged, plan.announced)).await;
-    let answer = match recorded {
-        Ok(()) => Ok(plan
-            .connection
-            .apply(&plan.configuration, plan.staged)
-            .await),
-        Err(error) => Err(error),
+    let (to, configuration) = (&plan.connection, &plan.configuration);
+    let answer = match (recorded, plan.timeout) {
+        (Ok(()), Some(timeout)) => {
+            context.rollout(&facts.machine, |it| it.expect_try(&facts.machine));
+            Ok(to.try_out(configuration, timeout).await)
+        }
+        (Ok(()), None) => Ok(to.apply(configuration, plan.staged).await),
+        (Err(error), _) => Err(error),
     };
+    // The time of a try counts from the answer.
+    context.tried_for(&facts.machine);
     if has_turn {
         context.rollout(&facts.machine, |it| match &answer {
             Ok(Answer::Accepted | Answer::Unknown) => it.mark_sent(&name, clock::monotonic()),
@@ -56,7 +61,8 @@ pub async fn apply(
         Answer::Accepted => {
             remember_replaced(context, facts);
             let next = report(context, facts, plan.report).await?;
-            if context.rollout(&facts.machine, |it| it.is_follower(&name)) {
+            let is_follower = context.rollout(&facts.machine, |it| it.is_follower(&name));
+            if is_follower && plan.timeout.is_none() {
                 return Ok(Next::After(settings.probe));
             }
             Ok(next)
@@ -64,10 +70,33 @@ pub async fn apply(
         // The next reading shows what the machine runs.
         Answer::Unknown => Ok(Next::After(settings.watch)),
         Answer::NotCarriedOut { why, .. } => {
-            let refused = report_obstacle(facts, Obstacle::Refused(why), settings);
+            let mut refused = report_obstacle(facts, Obstacle::Refused(why), settings);
+            refused.status.network_try = last_try;
             report(context, facts, refused).await
         }
     }
+}
+
+/// Makes a tried configuration permanent. This may be repeated, so the record stays until the machine has accepted it.
+pub async fn confirm(
+    context: &Context,
+    facts: &mut Facts,
+    plan: ConfirmPlan<Machine>,
+) -> anyhow::Result<Next> {
+    let (name, settings) = (facts.machine.name_any(), &context.settings);
+    match plan.connection.confirm(&plan.hash).await {
+        Answer::Accepted => {
+            context.rollout(&facts.machine, |it| it.mark_sent(&name, clock::monotonic()));
+            return report(context, facts, plan.report).await;
+        }
+        Answer::NotCarriedOut { why, .. } => {
+            facts.moved_to = None;
+            let refused = report_obstacle(facts, Obstacle::Refused(why), settings);
+            report(context, facts, refused).await?;
+        }
+        Answer::Unknown => {}
+    }
+    Ok(Next::After(settings.watch))
 }
 
 /// Whether the API server has the spec of the cluster on which the decision rests [read-live-before-acting]. The stores may have a new patch
@@ -88,13 +117,11 @@ async fn record(
     announced: Option<TalosMachineStatus>,
 ) -> Result<(), kube::Error> {
     let name = facts.machine.name_any();
-    if !staged && context.rollout(&facts.machine, |it| it.is_alone(&name)) {
-        let stored = facts.machine.status.clone().unwrap_or_default();
-        let changed = with_trial(context, facts, stored);
+    let is_alone = !staged && context.rollout(&facts.machine, |it| it.is_alone(&name));
+    let stored = is_alone.then(|| facts.machine.status.clone().unwrap_or_default());
+    if let Some(status) = announced.or(stored) {
+        let changed = with_trial(context, facts, status);
         facts.machine = status::put(&context.statuses, &facts.machine, changed).await?;
-    }
-    if let Some(announced) = announced {
-        facts.machine = status::put(&context.statuses, &facts.machine, announced).await?;
     }
     Ok(())
 }
@@ -116,8 +143,14 @@ pub async fn settle(context: &Context, facts: &Facts, plan: Report) -> Report {
     let Err(refused) = set_node(context, facts).await else {
         return plan;
     };
-    let why = Obstacle::Kubernetes(refused.to_string());
-    let mut failed = report_obstacle(facts, why, &context.settings);
+    let mut failed = plan;
+    // A change that awaits acceptance stays visible: it may be what repairs the Kubernetes API.
+    if failed.status.awaiting_acceptance.is_empty() {
+        let matched_at = failed.status.matched_at;
+        let why = Obstacle::Kubernetes(refused.to_string());
+        failed = report_obstacle(facts, why, &context.settings);
+        failed.status.matched_at = matched_at;
+    }
     // The spec is not processed yet.
     let status = facts.machine.status.as_ref();
     failed.status.observed_generation = status.and_then(|status| status.observed_generation);

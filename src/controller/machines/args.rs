@@ -28,6 +28,12 @@ pub struct MachineArgs {
     /// Time after which the bootstrap of a cluster counts as lost if etcd does not run.
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse)]
     pub machine_bootstrap_timeout: Duration,
+    /// Time after which Talos reverts a change of links, routes or the firewall, unless Ichor has confirmed it on a new connection.
+    #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = duration::parse)]
+    pub machine_try_timeout: Duration,
+    /// Time that Talos gets for such a change before Ichor connects again. At most half of --machine-try-timeout is used.
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration::parse)]
+    pub machine_try_delay: Duration,
     /// Maximum number of machines that are checked at the same time. Each may need seconds if it does not answer.
     #[arg(long, value_name = "NUMBER", default_value_t = 128, value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub machine_concurrency: u16,

@@ -4,15 +4,17 @@ use super::context::Context;
 use super::converged::Converged;
 use super::sources::Sources;
 use crate::controller::node::{Machine, Managed, ReadError};
+use ichor_core::Parsed;
 use ichor_core::configuration::hash;
 use ichor_core::machine::Cause;
 use ichor_core::machines::{
-    Comparison, Facts, Reading, Upkeep, change, converged, is_stopped, needs_dry_run, needs_staged,
-    reboot_since,
+    Comparison, Facts, Reading, Upkeep, change, converged, is_stopped, is_trying, may_miss_try,
+    needs_dry_run, needs_staged, reboot_since,
 };
-use ichor_crds::LocalReference;
+use ichor_crds::{LocalReference, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::{Resource, ResourceExt};
+use std::time::Duration;
 use tokio::sync::Semaphore;
 
 /// Limits the memory for comparisons. A machine can have any configuration.
@@ -43,6 +45,9 @@ pub async fn add_upkeep(
         let change = change(update, &objects);
         upkeep.outcome = context.outcome(&facts.machine, &change);
         upkeep.change = change;
+        if !update.risks.keys.is_empty() {
+            facts.keys = Some(Sources::stored(context, cluster).await?.keys());
+        }
     }
     facts.upkeep = Some(upkeep);
     let staged = if needs_staged(facts) {
@@ -52,6 +57,13 @@ pub async fn add_upkeep(
     };
     if let Some(upkeep) = &mut facts.upkeep {
         upkeep.staged = staged;
+    }
+    if may_miss_try(facts)
+        && let Some(live) = trying(context, facts).await?
+    {
+        (facts.machine, facts.upkeep, facts.moved_to) = (live, None, None);
+        facts.tried_for = Duration::ZERO;
+        return Ok(());
     }
     if let Some(rendered) = converged(facts) {
         let hash = rendered.hash().to_owned();
@@ -66,6 +78,14 @@ pub async fn add_upkeep(
         upkeep.dry_run = Some(read.dry_run(&update.rendered).await?);
     }
     Ok(())
+}
+
+/// Returns the machine if the API server has an open try for it, which the store does not show yet.
+async fn trying(context: &Context, facts: &Facts) -> Result<Option<TalosMachine>, ReadError> {
+    let name = facts.machine.name_any();
+    let live = context.machines_live.get_opt(&name).await;
+    let live = live.map_err(|error| ReadError::Transient(error.into()))?;
+    Ok(live.and_then(Parsed::into_complete).filter(is_trying))
 }
 
 /// Returns nothing if the machine does not allow this read. Then its next configuration is not known, as with Talos 1.9.

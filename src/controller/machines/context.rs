@@ -12,7 +12,7 @@ use crate::controller::services::Services;
 use crate::runtime::clock;
 use ichor_core::Parsed;
 use ichor_core::machines::{
-    Facts, Outcome, Rollout, RunningConfiguration, Settings, Turn, is_stopped,
+    Facts, Outcome, Rollout, RunningConfiguration, Settings, Turn, is_stopped, try_record,
 };
 use ichor_crds::{
     MachineReclaim, TalosCluster, TalosConfigPatch, TalosMachine, TalosOperation, TalosStorage,
@@ -54,6 +54,8 @@ pub struct Context {
     pub first_seen: FirstSeen,
     /// Measures for how long this process has known the last step of a reboot.
     pub rebooting: FirstSeen,
+    /// Measures for how long this process has known the try of a network change.
+    pub trying: FirstSeen,
     /// Measures for how long this process has read what a machine without etcd discovers.
     pub discovering: FirstSeen,
     /// Measures for how long a machine has answered without running as a part of its cluster.
@@ -92,6 +94,7 @@ impl Context {
             operations: manager.store(),
             first_seen: FirstSeen::default(),
             rebooting: FirstSeen::default(),
+            trying: FirstSeen::default(),
             discovering: FirstSeen::default(),
             stopped: FirstSeen::default(),
             configurations: Memory::default(),
@@ -109,6 +112,8 @@ impl Context {
                 observe: args.machine_observe_timeout,
                 overdue: args.machine_overdue,
                 bootstrap: args.machine_bootstrap_timeout,
+                try_timeout: args.machine_try_timeout,
+                try_delay: args.machine_try_delay.min(args.machine_try_timeout / 2),
             },
             services: Arc::clone(services),
         }
@@ -125,6 +130,29 @@ impl Context {
             self.stopped.forget(&uid);
             Duration::ZERO
         };
+    }
+
+    /// Returns for how long this process has known the try of a machine.
+    pub fn tried_for(&self, machine: &TalosMachine) -> Duration {
+        let uid = machine.uid().unwrap_or_default();
+        let Some(record) = try_record(machine) else {
+            self.trying.forget(&uid);
+            return Duration::ZERO;
+        };
+        let recorded_at = record.recorded_at.as_ref().map(|at| at.0);
+        self.trying.age(&uid, recorded_at)
+    }
+
+    /// Returns another machine of the cluster whose try has failed.
+    pub fn failed_try(&self, machine: &TalosMachine) -> Option<String> {
+        self.first_other(machine, &Key::FailedTry(cluster_of(machine).to_owned()))
+    }
+
+    /// Returns the first name of another approved machine with this key.
+    pub fn first_other(&self, machine: &TalosMachine, key: &Key) -> Option<String> {
+        let found = self.machines.find(key).into_iter();
+        let names = found.filter(|it| it.is_approved()).map(|it| it.name_any());
+        names.filter(|name| *name != machine.name_any()).min()
     }
 
     /// Returns what a change did to other machines of the cluster.

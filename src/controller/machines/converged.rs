@@ -22,11 +22,12 @@ pub struct Converged {
 }
 
 impl Converged {
-    /// Whether nothing has changed since then. The status must contain the hash. Otherwise it was not written, for example because of a conflict,
+    /// Whether nothing has changed since then. The status must contain the hash, and say that Ichor knows the machine. Otherwise it was not written, for example because of a conflict,
     /// and a later difference would not be recognized as drift.
     pub fn is_current(&self, state: &str, status: Option<&TalosMachineStatus>) -> bool {
         // Another configuration may wait for the next boot.
         let status = status.filter(|status| status.reboot.is_none());
+        let status = status.filter(|it| it.applied_at.is_some() || it.matched_at.is_some());
         let applied = status.and_then(|status| status.applied_hash.as_ref());
         self.state == state && applied == Some(&self.hash)
     }
@@ -35,6 +36,8 @@ impl Converged {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+    use k8s_openapi::jiff::Timestamp;
 
     #[test]
     fn a_machine_is_compared_again_until_its_status_was_written() {
@@ -44,10 +47,15 @@ mod tests {
         };
         let applied = |hash: &str| TalosMachineStatus {
             applied_hash: Some(hash.to_owned()),
+            matched_at: Some(Time(Timestamp::UNIX_EPOCH)),
             ..TalosMachineStatus::default()
         };
         let reboots = TalosMachineStatus {
             reboot: Some(Box::default()),
+            ..applied("hash")
+        };
+        let copied = TalosMachineStatus {
+            matched_at: None,
             ..applied("hash")
         };
         for (what, state, status, want) in [
@@ -60,6 +68,7 @@ mod tests {
             ),
             ("a write failed", "state", Some(applied("older")), false),
             ("the status was lost", "state", None, false),
+            ("the hash is from the machine", "state", Some(copied), false),
             ("a reboot", "state", Some(reboots), false),
         ] {
             let is_current = converged.is_current(state, status.as_ref());

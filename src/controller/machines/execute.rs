@@ -34,18 +34,21 @@ pub async fn carry_out(
         Plan::Configure(plan) => Box::pin(configure(context, facts, *plan)).await,
         Plan::Bootstrap(plan) => Box::pin(bootstrap(context, facts, *plan)).await,
         Plan::Apply(plan) => Box::pin(apply::apply(context, facts, *plan)).await,
+        Plan::Confirm(plan) => Box::pin(apply::confirm(context, facts, *plan)).await,
         Plan::Reboot(plan) => Box::pin(reboot::advance(context, facts, *plan)).await,
         Plan::EndReboot(plan) => Box::pin(reboot::end(context, facts, *plan)).await,
     }
 }
 
-/// Whether the machine or its cluster was edited or deleted while the machine was read. For example, a person may have paused it.
+/// Whether the machine or its cluster was edited or deleted while the machine was read. For example, a person may have paused it. So is
+/// the decision if another machine's try has failed meanwhile.
 fn is_outdated(context: &Context, facts: &Facts) -> bool {
     let machine = context.machines.get(&facts.machine.name_any());
     let cluster = context.services.clusters.named(cluster_of(&facts.machine));
     let clusters = facts.cluster.as_ref().ok().zip(cluster);
     machine.is_none_or(|now| spec_changed(&facts.machine, &**now))
         || clusters.is_none_or(|(before, now)| spec_changed(before, &**now))
+        || context.failed_try(&facts.machine) != facts.other_try
 }
 
 /// Writes the record of the first configuration, then sends it at most once [at-most-once]. After the record was written, no failure is

@@ -10,9 +10,9 @@ use futures::future::join_all;
 use ichor_certs::CertificateAuthority;
 use ichor_core::machine::{Cause, ReadFailure};
 use ichor_core::machines::{
-    Connection, Etcd, Evidence, Facts, Reading, Running, Stored, Trace, Trial, Waiting,
-    lacks_configuration, may_have_moved, needs_comparison, needs_evidence, reboot_since, replaces,
-    request,
+    Connection, Etcd, Evidence, Facts, Reading, Running, Stored, Trace, Trial, Waiting, is_same,
+    is_trying, lacks_configuration, may_have_moved, needs_comparison, needs_evidence, reboot_since,
+    replaces, request, tried_address,
 };
 use ichor_core::text::field;
 use ichor_crds::{MachineRole, NodeAddress, TalosCluster, TalosMachine, node_name};
@@ -48,14 +48,18 @@ pub async fn facts(context: &Context, machine: &TalosMachine) -> anyhow::Result<
     };
     facts.cluster = Ok((**cluster.object).clone());
     facts.bootstrap_for = bootstrap_age(context, &cluster.object);
-    let read = visit(context, &mut cluster, machine).await;
+    // A change that moves the machine is confirmed only at the new address [try-network-changes].
+    let tried = tried_address(machine);
+    facts.moved_to = tried.filter(|_| is_trying(machine));
+    let read = visit(context, &mut cluster, machine, facts.moved_to).await;
     let mut connection = Connection::Nothing;
     match read {
         Ok(read) => (facts.reading, connection) = read,
         Err(error) => facts.reading = Reading::Failed(failure(error)?),
     }
-    if may_have_moved(&facts)
-        && let Some((address, read)) = read_elsewhere(context, &cluster, machine).await
+    if facts.moved_to.is_none()
+        && may_have_moved(&facts)
+        && let Some((address, read)) = read_elsewhere(context, &cluster, machine, tried).await
     {
         facts.moved_to = Some(address);
         (facts.reading, connection) = read;
@@ -65,8 +69,13 @@ pub async fn facts(context: &Context, machine: &TalosMachine) -> anyhow::Result<
     leads.or_else(|error| failure(error).map(drop))?;
     context.observe(&mut facts);
     if lacks_configuration(machine, &facts.reading) {
+        let open = context.first_other(machine, &Key::OpenTry(cluster.name.clone()));
+        facts.other_try = facts.other_try.or(open);
         match Sources::stored(context, &cluster).await {
-            Ok(sources) => facts.configuration = sources.first(machine, &facts),
+            Ok(sources) => {
+                facts.keys = Some(sources.keys());
+                facts.configuration = sources.first(machine, &facts);
+            }
             Err(error) => facts.cluster = Err(failure(error)?),
         }
     }
@@ -110,7 +119,7 @@ fn stored(context: &Context, machine: &TalosMachine) -> Facts {
     let cluster = machine.spec.cluster_ref.as_ref();
     let control_planes = cluster.map(|cluster| others(&Key::ControlPlane(cluster.name.clone())));
     let mut keys = machine.keys();
-    keys.retain(|key| !matches!(key, Key::Cluster(_) | Key::ControlPlane(_)));
+    keys.retain(|key| matches!(key, Key::Uuid(_) | Key::Address(_) | Key::Node(_)));
     let status = machine.status.as_ref();
     let registered = status.and_then(|status| status.node_name.clone());
     keys.extend(registered.map(Key::Node));
@@ -148,6 +157,9 @@ fn stored(context: &Context, machine: &TalosMachine) -> Facts {
         stopped_for: Duration::ZERO,
         upkeep: None,
         reboot_for: reboot.map_or(Duration::ZERO, |at| context.rebooting.age(&uid, Some(at))),
+        tried_for: context.tried_for(machine),
+        other_try: context.failed_try(machine),
+        keys: None,
         moved_to: None,
         evidence: None,
         machine: machine.clone(),
@@ -178,13 +190,15 @@ fn address(machine: &TalosMachine) -> Result<IpAddr, ReadError> {
     address.map_err(|error| invalid(error.to_string()))
 }
 
-/// Reads a machine. If it does not accept the secrets of its cluster, they may have changed, and are read again.
+/// Reads a machine, `at` another address than its own if there is one. If it does not accept the secrets of its cluster, they may have changed, and are read again.
 async fn visit(
     context: &Context,
     cluster: &mut Managed,
     machine: &TalosMachine,
+    at: Option<NodeAddress>,
 ) -> Result<(Reading, ReadOn), ReadError> {
-    let seen = read_in_time(context, cluster, machine).await;
+    let address = at.map_or_else(|| address(machine), |at| Ok(at.ip()))?;
+    let seen = read_in_time(context, cluster, machine, address).await;
     let cause = match &seen {
         Err(ReadError::Machine(failure)) => Some(failure.cause),
         _ => None,
@@ -193,7 +207,7 @@ async fn visit(
         && let Some(latest) = context.services.machines.changed(cluster).await?
     {
         *cluster = latest;
-        return read_in_time(context, cluster, machine).await;
+        return read_in_time(context, cluster, machine, address).await;
     }
     seen
 }
@@ -202,8 +216,9 @@ async fn read_in_time(
     context: &Context,
     cluster: &Managed,
     machine: &TalosMachine,
+    address: IpAddr,
 ) -> Result<(Reading, ReadOn), ReadError> {
-    let read = timeout(VISIT, Box::pin(read(context, cluster, machine)));
+    let read = timeout(VISIT, Box::pin(read(context, cluster, machine, address)));
     read.await.unwrap_or_else(|_| {
         let text = "the machine answers too slowly";
         Err(ReadError::Machine(ReadFailure::new(Cause::NotReady, text)))
@@ -215,9 +230,9 @@ async fn read(
     context: &Context,
     cluster: &Managed,
     machine: &TalosMachine,
+    address: IpAddr,
 ) -> Result<(Reading, ReadOn), ReadError> {
     let machines = &context.services.machines;
-    let address = address(machine)?;
     let access = machines.minted(cluster, address)?;
     let seen = match machine.spec.role {
         Some(MachineRole::Worker) => Box::pin(machines.read_worker(address, access)).await,
@@ -232,13 +247,20 @@ async fn read(
     }
 }
 
-/// Reads a machine at another address than its own, if it has moved there.
+/// Reads a machine at another address than its own, if it has moved there. It may have kept the address that it has `tried`.
 async fn read_elsewhere(
     context: &Context,
     cluster: &Managed,
     machine: &TalosMachine,
+    tried: Option<NodeAddress>,
 ) -> Option<(NodeAddress, (Reading, ReadOn))> {
     let read = async {
+        if let Some(address) = tried
+            && let Ok(seen) = Box::pin(read(context, cluster, machine, address.ip())).await
+            && matches!(&seen.0, Reading::Running(it) if is_same(machine, &it.identity))
+        {
+            return Some((address, seen));
+        }
         let found = context.services.machines.find(cluster, machine).await;
         let (address, seen) = found?;
         Some((address, running(context, machine, seen).await.ok()?))

@@ -156,6 +156,7 @@ impl Reconciler for Machines {
         for seen in [
             &context.first_seen,
             &context.rebooting,
+            &context.trying,
             &context.discovering,
             &context.stopped,
         ] {

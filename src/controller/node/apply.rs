@@ -6,6 +6,7 @@ use ichor_core::configuration::{Rendered, hash};
 use ichor_core::machine::Answer;
 use ichor_machineconfig::Config;
 use ichor_talos::{ApplyMode, Kind};
+use std::time::Duration;
 
 impl Machine {
     /// Reads the configuration that the machine runs; `None` if it has none that can be read.
@@ -43,5 +44,23 @@ impl Machine {
         let text = rendered.text().as_bytes();
         let sent = self.connection.apply_configuration(text, mode);
         answer(sent.await, "the changed configuration")
+    }
+
+    /// Sends a configuration that Talos reverts after `timeout` [try-network-changes].
+    pub async fn try_out(&self, rendered: &Rendered, timeout: Duration) -> Answer {
+        let text = rendered.text().as_bytes();
+        let sent = self.connection.try_configuration(text, timeout);
+        answer(sent.await, "the configuration to try")
+    }
+
+    /// Makes the configuration with this hash permanent, if the machine still runs it. The objects may have changed since it was rendered.
+    pub async fn confirm(&self, tried: &str) -> Answer {
+        let text = self.connection.configuration().await.ok().flatten();
+        let Some(text) = text.filter(|text| hash(text) == tried) else {
+            return Answer::Unknown;
+        };
+        let (text, mode) = (text.as_bytes(), ApplyMode::NoReboot);
+        let sent = self.connection.apply_configuration(text, mode);
+        answer(sent.await, "the confirmation of the tried configuration")
     }
 }

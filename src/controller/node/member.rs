@@ -9,8 +9,9 @@ use ichor_certs::Role;
 use ichor_core::configuration::{hash, install_image, kubernetes_version};
 use ichor_core::machine::Answer;
 use ichor_core::machines::{
-    BootstrapOrder, Discovered, Etcd, RunningConfiguration, Trace, is_same,
+    BootstrapOrder, Discovered, Etcd, RunningConfiguration, Trace, control_plane_keys, is_same,
 };
+use ichor_core::risks::cluster_settings;
 use ichor_core::text::field;
 use ichor_crds::{NodeAddress, TalosMachine};
 use ichor_machineconfig::Config;
@@ -113,10 +114,14 @@ fn configuration(text: &str, known: Option<RunningConfiguration>) -> RunningConf
     let config = Config::parse(text).ok();
     let version = config.as_ref().and_then(kubernetes_version);
     let image = config.as_ref().and_then(install_image);
+    let keys = config.as_ref().and_then(control_plane_keys);
+    let of_control_plane = config.as_ref().filter(|_| keys.is_some());
     RunningConfiguration {
         hash,
         kubernetes_version: version.and_then(|version| field(version, 64)),
         install_image: image.and_then(|image| field(image, 512)),
+        cluster_settings: of_control_plane.map(cluster_settings).unwrap_or_default(),
+        keys,
     }
 }
 
@@ -164,7 +169,7 @@ mod tests {
             Some(RunningConfiguration {
                 hash: hash(text),
                 kubernetes_version: Some("known".to_owned()),
-                install_image: None,
+                ..RunningConfiguration::default()
             })
         };
         for (what, known, want) in [

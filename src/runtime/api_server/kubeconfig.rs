@@ -1,7 +1,6 @@
 //! Reads and merges kubeconfigs by the rules of kubectl (`clientcmd` of client-go). The client library is stricter: it requires every entry
 //! to be complete, and takes an empty text for a value. So it gets only the entries that are used.
 
-use super::oidc;
 use crate::runtime::file;
 use anyhow::{Context as _, anyhow};
 use kube::config::Kubeconfig;
@@ -43,7 +42,7 @@ impl Kubeconfigs {
                 anyhow!("the kubeconfig {name} is not valid YAML, or not a kubeconfig{place}")
             });
             for mut document in parsed? {
-                oidc::note_origin(&mut document, file);
+                note_origin(&mut document, file);
                 documents.push(document);
             }
         }
@@ -109,6 +108,20 @@ impl Kubeconfigs {
         let mut entries = lists.flatten();
         let found = entries.find(|it| it["name"].as_str().unwrap_or_default() == name)?;
         Some(found[kind].clone())
+    }
+}
+
+/// Notes in the OIDC settings of a kubeconfig where they are stored. A pipe cannot be read again.
+fn note_origin(kubeconfig: &mut Value, file: &Path) {
+    let users = kubeconfig.get_mut("users").and_then(Value::as_array_mut);
+    for user in users.into_iter().flatten() {
+        let name = user["name"].as_str().unwrap_or_default().to_owned();
+        if let Some(Value::Object(settings)) = user.pointer_mut("/user/auth-provider/config")
+            && file.is_file()
+        {
+            settings.insert("origin-file".to_owned(), file.to_string_lossy().into());
+            settings.insert("origin-user".to_owned(), name.into());
+        }
     }
 }
 

@@ -18,20 +18,6 @@ use std::time::Duration;
 /// Time limit for the requests to the issuer.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Notes in the OIDC settings of a kubeconfig where they are stored. A pipe cannot be read again.
-pub(super) fn note_origin(kubeconfig: &mut Value, file: &Path) {
-    let users = kubeconfig.get_mut("users").and_then(Value::as_array_mut);
-    for user in users.into_iter().flatten() {
-        let name = user["name"].as_str().unwrap_or_default().to_owned();
-        if let Some(Value::Object(settings)) = user.pointer_mut("/user/auth-provider/config")
-            && file.is_file()
-        {
-            settings.insert("origin-file".to_owned(), file.to_string_lossy().into());
-            settings.insert("origin-user".to_owned(), name.into());
-        }
-    }
-}
-
 /// Returns a valid token and its expiry. The errors contain nothing that the issuer sent [never-show-secrets].
 pub(super) fn token(settings: &Value) -> anyhow::Result<(String, Option<Timestamp>)> {
     static RENEWAL: Mutex<()> = Mutex::new(());

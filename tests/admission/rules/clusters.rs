@@ -305,6 +305,13 @@ pub fn clusters() -> Vec<Row> {
         ),
         row(
             kind,
+            "accepting a change requires verb approve",
+            Attempt::Patch("prod", accept()),
+            by_editor(Attempt::Patch("prod", accept())),
+            "user \"editor\" cannot accept changes of clusters in namespace ichor-system: requires verb \"approve\" on talosclusters.ichor.maesh.dev (granted by role ichor-admin)",
+        ),
+        row(
+            kind,
             "setting the annotation abandon requires verb approve",
             Attempt::Patch("prod", abandon()),
             by_editor(Attempt::Patch("prod", abandon())),
@@ -318,4 +325,8 @@ pub fn clusters() -> Vec<Row> {
             "user \"carol\" cannot set metadata.ownerReferences (the garbage collector deletes an object with its owners) in namespace ichor-system: requires verb \"delete\" on talosclusters.ichor.maesh.dev (granted by role ichor-admin)",
         ),
     ]
+}
+
+fn accept() -> serde_json::Value {
+    json!({"spec": {"accept": [{"setting": "cni", "value": "none"}]}})
 }

@@ -183,11 +183,7 @@ pub async fn set_up(admin: &Kubectl) -> Result<()> {
 /// Creates a TalosCluster and deletes its secrets bundle, which only admission needs.
 pub async fn add_cluster(admin: &Kubectl, name: &str) -> Result<()> {
     admin.apply(&talos_cluster(name)?).await?;
-    let secret = format!("{name}-bundle");
-    admin
-        .run(&["delete", "secret", &secret, "-n", NAMESPACE])
-        .await
-        .map(drop)
+    admin.delete_bundle(name).await
 }
 
 /// Returns a TalosCluster and its Secret.

@@ -17,6 +17,7 @@ pub fn all() -> Vec<Row> {
         reclaims(),
         machines(),
         parts_of_machines(),
+        labels_and_taints(),
         clusters::operations(),
         clusters::upgrades(),
         clusters::clusters(),
@@ -256,7 +257,7 @@ fn machines() -> Vec<Row> {
     ]
 }
 
-/// Rules about values that must be unique among approved machines, and about values that must be valid on a Node.
+/// Rules about values that must be unique among approved machines, and about networks.
 fn parts_of_machines() -> Vec<Row> {
     let kind = "TalosMachine";
     vec![
@@ -349,6 +350,13 @@ fn parts_of_machines() -> Vec<Row> {
             create(json!({"upgradeHold": "a disk\nfails"})),
             "spec.upgradeHold: Invalid value: \"a disk\\nfails\": may not contain line breaks; in YAML, start a text of several lines with >-",
         ),
+    ]
+}
+
+/// Rules about values that must be valid on a Node.
+fn labels_and_taints() -> Vec<Row> {
+    let kind = "TalosMachine";
+    vec![
         row(
             kind,
             "labels must be valid on a Node",

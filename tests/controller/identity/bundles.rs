@@ -42,8 +42,7 @@ async fn a_reclaim_without_a_bundle_wakes_its_cluster() -> Result<()> {
             .await
     };
     waits_for(reason::UNREACHABLE).await?;
-    let delete = ["delete", "secret", "bundled-bundle", "-n", NAMESPACE];
-    cluster.kubectl().run(&delete).await?;
+    cluster.kubectl().delete_bundle("bundled").await?;
     waits_for(reason::SECRETS_BUNDLE_UNAVAILABLE).await?;
     is_ready(&cluster, "False").await?;
     cluster.replace_bundle(&cluster.bundle.yaml()?).await?;

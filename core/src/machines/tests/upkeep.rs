@@ -7,11 +7,11 @@ use ichor_crds::{DriftPolicy, RebootPolicy, RebootRecord, TalosConfigPatch};
 use ichor_machineconfig::Config;
 
 /// It takes effect at once.
-const SYSCTL: &str = "machine: {sysctls: {vm.x: \"1\"}}";
+pub(super) const SYSCTL: &str = "machine: {sysctls: {vm.x: \"1\"}}";
 /// It needs a reboot.
 pub(super) const ENV: &str = "machine: {env: {A: b}}";
 
-fn objects(machine: &TalosMachine, patch: &str) -> Objects {
+pub(super) fn objects(machine: &TalosMachine, patch: &str) -> Objects {
     let spec = json!({"clusterRef": {"name": "prod"}, "patch": patch});
     let spec = serde_json::from_value(spec).expect("a spec");
     let patch = Some(TalosConfigPatch::new("p", spec)).filter(|_| !patch.is_empty());
@@ -24,7 +24,7 @@ fn objects(machine: &TalosMachine, patch: &str) -> Objects {
 }
 
 /// Returns how a machine with the configuration of some objects must change for others.
-fn between(runs: &Objects, wanted: &Objects) -> Update {
+pub(super) fn between(runs: &Objects, wanted: &Objects) -> Update {
     let current = runs.render_first(&secrets()).expect("rendered");
     let current = Config::parse(current.text()).expect("a configuration");
     let update = wanted.update(&current, &secrets());

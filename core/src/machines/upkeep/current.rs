@@ -3,9 +3,10 @@
 use super::turn::Turn;
 use crate::machines::reboot::{Phase, is_active, record};
 use crate::machines::record::as_stored;
+use crate::machines::tries::{has_failed_try, is_trying, try_record};
 use crate::machines::{Facts, Settings, Trial, is_same, rules};
 use crate::time::elapsed;
-use ichor_crds::{TalosMachine, TalosMachineStatus, TrialRecord};
+use ichor_crds::{TalosMachine, TalosMachineStatus, TrialRecord, TryRecord};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -33,6 +34,8 @@ pub(super) struct Current {
     is_rebooted: bool,
     /// Whether the change may not have been sent: another process began it, or the next attempt was withdrawn.
     pub(super) may_be_unsent: bool,
+    /// The record of its try, until the store shows it.
+    pub(super) unseen_try: Option<TryRecord>,
     /// The machine's previous change, kept until this one is sent.
     pub(super) replaced: Option<Box<Self>>,
 }
@@ -49,6 +52,7 @@ impl Current {
             ready_since: Some(now),
             is_rebooted: false,
             may_be_unsent: false,
+            unseen_try: None,
             replaced: None,
         }
     }
@@ -117,6 +121,12 @@ impl Current {
 
     /// Updates the trial with the latest reading.
     pub(super) fn observe(&mut self, facts: &Facts, now: Instant, settings: &Settings) -> Trial {
+        // The trial begins with the confirmation of a tried change, and a reverted one proves nothing.
+        (self.unseen_try).take_if(|sent| Some(&*sent) == try_record(&facts.machine));
+        if self.unseen_try.is_some() || is_trying(&facts.machine) {
+            return Trial::Watched(settings.watch);
+        }
+        self.may_be_unsent |= has_failed_try(&facts.machine);
         let phase = Phase::of(facts);
         let runs = phase != Phase::Requested && rules::health(facts, settings).is_none();
         // Another machine may have taken over the address [match-whole-identity].

@@ -4,6 +4,7 @@
 //! The rules determine the next step, which becomes a plan. A reboot has a record, and the machines of a cluster change one after the other.
 
 mod current;
+pub(super) mod network;
 mod node;
 mod obstacle;
 mod plan;
@@ -13,6 +14,7 @@ mod rules;
 mod turn;
 mod waiting;
 
+pub use network::ConfirmPlan;
 pub use node::{may_uncordon, node_settings};
 pub use obstacle::{Obstacle, report_obstacle};
 pub use plan::{ApplyPlan, Change, EndPlan, end_reboot};

@@ -8,6 +8,13 @@ use crate::machines::{Facts, Report, Settings, rules};
 use ichor_crds::conditions::{machine as reason, reclaim};
 use std::time::Duration;
 
+/// Reasons that no longer hold for a machine that only waits for its turn.
+const RESOLVED: [&str; 3] = [
+    reason::AWAITING_ACCEPTANCE,
+    reason::BUNDLE_DIFFERS,
+    reason::NETWORK_TRY_FAILED,
+];
+
 /// An obstacle found just before a change was to be carried out.
 #[derive(Clone, Debug)]
 pub enum Obstacle {
@@ -73,7 +80,7 @@ pub fn report_obstacle(facts: &Facts, obstacle: Obstacle, settings: &Settings) -
     if let Obstacle::Turn(waited) = obstacle
         && waited < settings.settle + settings.recheck
         && runs
-        && ready(&facts.machine).is_some()
+        && ready(&facts.machine).is_some_and(|it| !RESOLVED.contains(&it.reason.as_str()))
     {
         // The wait is usually short, so the machine is not marked as not ready yet.
         let status = facts.machine.status.clone().unwrap_or_default();

@@ -1,14 +1,15 @@
 //! Turns the next step for a running machine into a plan.
 
+use super::network;
 use super::obstacle::{Obstacle, report_obstacle, with_health};
 use super::record::RebootPlan;
-use super::rules::{Step, changes, has_no_vote, reboot_required, recorded, step};
+use super::rules::{Step, changes, converged, has_no_vote, reboot_required, step};
 use super::turn::Turn;
 use crate::Next;
 use crate::configuration::{Rendered, Update};
 use crate::machines::hold::Hold;
 use crate::machines::order::has_joined;
-use crate::machines::reboot::{Phase, ended, is_rebooting, record, suspend};
+use crate::machines::reboot::{ended, is_rebooting, record, recorded, suspend, unstage};
 use crate::machines::record::as_stored;
 use crate::machines::report::{Report, report};
 use crate::machines::status::set_ready;
@@ -17,6 +18,7 @@ use ichor_crds::TalosMachineStatus;
 use ichor_crds::conditions::machine as reason;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
+use std::time::Duration;
 
 /// The action to take for a running machine.
 #[derive(Debug)]
@@ -40,7 +42,10 @@ pub struct ApplyPlan<C> {
     pub configuration: Rendered,
     /// Whether the machine must use it only after its next boot.
     pub staged: bool,
-    /// The status to write before the configuration is staged. Without it, a change that is reverted after a crash would stay staged.
+    /// The time after which Talos reverts it, if it is only tried.
+    pub timeout: Option<Duration>,
+    /// The status to write before the configuration is staged or tried. Without it, a change that is reverted after a crash would stay staged,
+    /// and a tried one would look permanent.
     pub announced: Option<TalosMachineStatus>,
     /// The turn that the machine needs for a change that takes effect at once.
     pub turn: Option<Turn>,
@@ -73,6 +78,9 @@ pub(in crate::machines) fn decide<C>(
         Step::Nothing
     };
     match step {
+        Step::Apply(update) if update.risks.network.is_some() => {
+            try_out(facts, to, update, health, settings)
+        }
         Step::Apply(update) => apply(facts, to, update, health, settings),
         Step::Stage(update) => stage(facts, to, update, health, settings),
         Step::Reboot(update) => Change::Reboot(Box::new(RebootPlan::new(
@@ -92,6 +100,11 @@ pub(in crate::machines) fn decide<C>(
         }
         Step::Nothing => {
             let mut report = draft(facts, health, runs, settings);
+            // From now on, a difference is a change, and not a patch that a restore has yet to bring [accept-risky-changes].
+            if converged(facts).is_some() && report.status.applied_at.is_none() {
+                let now = Time(as_stored(facts.now));
+                report.status.matched_at.get_or_insert(now);
+            }
             if runs {
                 settle(&mut report.status, facts);
             }
@@ -157,7 +170,29 @@ fn apply<C>(
         connection: to,
         configuration: update.rendered.clone(),
         staged: false,
+        timeout: None,
         announced: None,
+        turn: Some(turn(facts, false, settings)),
+        report,
+    }))
+}
+
+/// `TryingNetwork`.
+fn try_out<C>(
+    facts: &Facts,
+    to: C,
+    update: &Update,
+    health: Option<&Hold>,
+    settings: &Settings,
+) -> Change<C> {
+    let report = draft(facts, health, health.is_none(), settings);
+    let (announced, report) = network::begin(facts, update, report, settings);
+    Change::Apply(Box::new(ApplyPlan {
+        connection: to,
+        configuration: update.rendered.clone(),
+        staged: false,
+        timeout: Some(settings.try_timeout),
+        announced: Some(announced),
         turn: Some(turn(facts, false, settings)),
         report,
     }))
@@ -185,6 +220,7 @@ fn stage<C>(
         connection: to,
         configuration: update.rendered.clone(),
         staged: true,
+        timeout: None,
         announced,
         turn: None,
         report,
@@ -219,14 +255,5 @@ fn settle(status: &mut TalosMachineStatus, facts: &Facts) {
     let converged = facts.upkeep.as_ref().and_then(Upkeep::converged);
     if converged.is_some() {
         unstage(status, facts);
-    }
-}
-
-/// Records that no configuration is staged for the next boot.
-fn unstage(status: &mut TalosMachineStatus, facts: &Facts) {
-    if Phase::of(facts) == Phase::None {
-        status.reboot = None;
-    } else if let Some(record) = &mut status.reboot {
-        record.config_hash = None;
     }
 }

@@ -9,6 +9,7 @@ use super::current::Current;
 use super::turn::Turn;
 use super::waiting::Waiting;
 use crate::machines::reboot::Phase;
+use crate::machines::tries::try_record;
 use crate::machines::{Facts, Outcome, Settings, Trial};
 use ichor_crds::{TalosMachine, TalosMachineStatus};
 use k8s_openapi::jiff::Timestamp;
@@ -211,6 +212,15 @@ impl Rollout {
         let current = self.current.get_mut(machine);
         if let Some(current) = current.or_else(|| self.followers.get_mut(machine)) {
             current.mark_sent(now);
+        }
+    }
+
+    /// Notes the try that was just recorded for a machine, so that its trial does not pass with an older status.
+    pub fn expect_try(&mut self, machine: &TalosMachine) {
+        let name = machine.name_any();
+        let current = self.current.get_mut(&name);
+        if let Some(current) = current.or_else(|| self.followers.get_mut(&name)) {
+            current.unseen_try = try_record(machine).cloned();
         }
     }
 

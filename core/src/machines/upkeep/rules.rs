@@ -3,10 +3,11 @@
 use crate::configuration::{Rendered, Update};
 use crate::machines::hold::Hold;
 use crate::machines::order::{is_configured, is_running, ready};
-use crate::machines::reboot::{Phase, is_rebooting, record};
+use crate::machines::reboot::{Phase, is_rebooting, record, recorded};
 use crate::machines::{
     Comparison, Facts, Outcome, Settings, Stored, Trial, Upkeep, configures_machines, rules,
 };
+use crate::machines::{acceptance, tries};
 use crate::text::{LINE_MAX, listed, shorten};
 use crate::version::{Minor, too_old};
 use ichor_crds::conditions::machine as reason;
@@ -84,7 +85,7 @@ fn change<'a>(facts: &'a Facts, phase: Phase, settings: &Settings) -> Step<'a> {
     if update.differences.is_empty() {
         let is_reverted = waits_for_boot(facts, upkeep, &update.rendered);
         return if is_reverted && may_replace_staged(facts, upkeep, settings) {
-            Step::Apply(update)
+            acceptance::acceptance(facts, upkeep, settings).map_or(Step::Apply(update), Step::Wait)
         } else {
             Step::Nothing
         };
@@ -124,18 +125,21 @@ fn compared<'a>(upkeep: &'a Upkeep, settings: &Settings) -> Result<Option<&'a Up
 /// Returns the hold for a machine whose configuration differs; `None` if the rule does not apply.
 type Rule = fn(&Facts, &Upkeep, &Settings) -> Option<Hold>;
 
-const RULES: [Rule; 8] = [
+const RULES: [Rule; 11] = [
     drift_policy,
     paused,
     one_actor,
     talos_version,
     installation,
+    acceptance::keys,
+    acceptance::acceptance,
+    tries::failed_elsewhere,
     dry_run,
     lost_machine,
     control_planes,
 ];
 /// Number of rules before [`dry_run`].
-const BEFORE_DRY_RUN: usize = 5;
+const BEFORE_DRY_RUN: usize = 8;
 
 fn obstacle(rules: &[Rule], facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     rules.iter().find_map(|rule| rule(facts, upkeep, settings))
@@ -145,7 +149,7 @@ fn obstacle(rules: &[Rule], facts: &Facts, upkeep: &Upkeep, settings: &Settings)
 pub fn needs_comparison(facts: &Facts, settings: &Settings) -> bool {
     let cluster = facts.cluster.as_ref();
     let is_kept = facts.running().is_some() && cluster.is_ok_and(configures_machines);
-    is_kept && rules::hold(facts, settings).is_none()
+    is_kept && !tries::is_open(facts) && rules::hold(facts, settings).is_none()
 }
 
 /// Whether the configuration for the next boot must be read: the machine may need it, or may have one that was reverted. Its record may have been
@@ -209,11 +213,6 @@ fn may_replace_staged(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> bo
     let is_own = recorded(facts).is_some();
     (is_own || drift_policy(facts, upkeep, settings).is_none())
         && obstacle(&[paused, one_actor], facts, upkeep, settings).is_none()
-}
-
-/// Returns the hash of the configuration that Ichor sent for the next boot.
-pub(super) fn recorded(facts: &Facts) -> Option<&str> {
-    record(&facts.machine)?.config_hash.as_deref()
 }
 
 /// Lists the settings that differ.

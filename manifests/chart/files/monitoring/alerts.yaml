@@ -122,7 +122,7 @@ spec:
     - alert: IchorMachineNotReady
       expr: >-
         max by (reason) (ichor_machine_wait_seconds{job="ichor", joined="true",
-        reason!~"AwaitingApproval|Rejected|Drain.*|Cluster(LockHeld|ShuttingDown|Transitioning)|OperationInProgress|Paused|RebootRequired|ApplyFailed|ConfigDiffFailed|DryRunFailed|InstallTimeOnlyChange|KubernetesUnavailable|NodeDrifted|RenderFailed|UnsupportedTalosVersion"})
+        reason!~"AwaitingApproval|Rejected|Drain.*|Cluster(LockHeld|ShuttingDown|Transitioning)|OperationInProgress|Paused|RebootRequired|ApplyFailed|AwaitingAcceptance|BundleDiffers|ConfigDiffFailed|DryRunFailed|InstallTimeOnlyChange|KubernetesUnavailable|NetworkTryFailed|NodeDrifted|RenderFailed|UnsupportedTalosVersion"})
         > 3600
       labels: {severity: warning}
       annotations:
@@ -131,7 +131,7 @@ spec:
     - alert: IchorMachineDrifted
       expr: >-
         max by (reason) (ichor_machine_wait_seconds{job="ichor", joined="true",
-        reason=~"ApplyFailed|ConfigDiffFailed|DryRunFailed|InstallTimeOnlyChange|KubernetesUnavailable|NodeDrifted|RenderFailed|UnsupportedTalosVersion"})
+        reason=~"ApplyFailed|AwaitingAcceptance|BundleDiffers|ConfigDiffFailed|DryRunFailed|InstallTimeOnlyChange|KubernetesUnavailable|NetworkTryFailed|NodeDrifted|RenderFailed|UnsupportedTalosVersion"})
         > 3600
       labels: {severity: warning}
       annotations:

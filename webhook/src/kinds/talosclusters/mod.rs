@@ -20,6 +20,7 @@ use crate::paths::{Paths, paths};
 use crate::ports::{BundleLookup, Selector};
 use crate::request::{AdmissionKind, Change, DefaultValue, DeletionRule, FieldRule, Rule, Warning};
 use crate::versions::Minor;
+use ichor_certs::bundle::ValueError;
 use ichor_crds::{ABANDON, RETRY, TalosCluster, TalosConfigPatch, TalosMachine};
 use serde_json::Value;
 use std::collections::HashMap;
@@ -33,6 +34,8 @@ type Snapshot = crate::request::Snapshot<TalosCluster>;
 pub(crate) struct Findings {
     /// The secrets bundle of a new cluster.
     bundle: Option<Secret<BundleLookup>>,
+    /// Why no machine may be installed with this bundle.
+    bundle_defect: Option<ValueError>,
     /// All clusters, to compare a new one with.
     clusters: Found<TalosCluster>,
     /// The cluster IDs by cluster name.
@@ -75,26 +78,30 @@ impl AdmissionKind for TalosCluster {
     const DELETION_RULE: Option<DeletionRule<Self>> = Some(deletion::deny_deletion);
     const WARNINGS: &'static [Warning<Self>] = &[
         warning::contract,
+        warning::unaccepted_endpoint,
         warning::patches,
         warning::abandoned,
         warning::retry,
         warning::discover_now,
         bundle::missing,
+        bundle::malformed,
         warning::installer,
         warning::cilium,
+        endpoint::default_port,
         upgrade::not_upgraded,
     ];
 
     /// The annotation `ichor.maesh.dev/abandon` allows the deletion of a cluster with machines, which are then
-    /// unmanaged, and `ichor.maesh.dev/retry` sends another Bootstrap. Therefore they require the verb. The policy
-    /// `ichor-abandon` enforces the same rule when the webhook is not running.
+    /// unmanaged, and `ichor.maesh.dev/retry` sends another Bootstrap. `spec.accept` lets risky changes through
+    /// [accept-risky-changes]. Therefore they require the verb. The policy `ichor-abandon` enforces the same rule when the webhook is not running.
     fn permission(facts: &Facts) -> Option<Permission> {
         let actions = [
-            (ABANDON, "abandon clusters"),
-            (RETRY, "retry the Bootstrap of clusters"),
+            (facts.annotates(ABANDON), "abandon clusters"),
+            (facts.annotates(RETRY), "retry the Bootstrap of clusters"),
+            (accepts(facts), "accept changes of clusters"),
         ];
         let mut actions = actions.into_iter();
-        let (_, action) = actions.find(|(annotation, _)| facts.annotates(annotation))?;
+        let (_, action) = actions.find(|(is_requested, _)| *is_requested)?;
         Some(Permission {
             verb: "approve",
             resource: Self::RESOURCE,
@@ -179,6 +186,12 @@ impl AdmissionKind for TalosCluster {
         }
         audit
     }
+}
+
+/// Whether `spec.accept` is set to a new list that is not empty.
+fn accepts(facts: &Facts) -> bool {
+    let new = facts.spec().map(|spec| &spec.accept);
+    new.is_some_and(|new| !new.is_empty()) && new != facts.old().map(|spec| &spec.accept)
 }
 
 /// The machines of the cluster. They may have been created before it [declare-in-any-order].

@@ -6,7 +6,7 @@ use crate::installer_image::unpublished_image_warning;
 use crate::kinds::talosconfigpatches::trial::broken_by;
 use ichor_core::discovery::DISCOVER_NOW;
 use ichor_core::text::namespace_flag;
-use ichor_crds::{ABANDON, CniHandover, CniProvider, RETRY, TalosClusterSpec};
+use ichor_crds::{ABANDON, Acceptance, CniHandover, CniProvider, RETRY, TalosClusterSpec};
 use kube::ResourceExt;
 
 /// A new contract changes the configuration of every machine.
@@ -18,6 +18,22 @@ pub(super) fn contract(snapshot: &Snapshot) -> Option<String> {
     );
     (new != was).then(|| {
         format!("spec.versionContract changes from {was} to {new}: the configuration of every machine is rendered again, and machines may need a reboot")
+    })
+}
+
+/// Machines that run do not get another endpoint until a person accepts it [accept-risky-changes].
+pub(super) fn unaccepted_endpoint(snapshot: &Snapshot) -> Option<String> {
+    let facts = &snapshot.facts;
+    let (spec, old) = facts.change_of_spec()?;
+    let has_machines = !facts.status()?.talos_versions.is_empty();
+    let accepted = Acceptance::new(Acceptance::ENDPOINT, &spec.endpoint);
+    let waits = has_machines && spec.endpoint != old.endpoint && !spec.accept.contains(&accepted);
+    waits.then(|| {
+        format!(
+            "spec.endpoint changes, and with it the issuer of service account tokens. Machines wait until a person accepts this: ichor cluster accept {}{}",
+            facts.name,
+            namespace_flag(Some(&facts.namespace))
+        )
     })
 }
 

@@ -101,6 +101,8 @@ pub(super) fn snapshot(change: Change) -> Snapshot {
         old_annotations: by_alice.into(),
         is_started: false,
         applied_annotations: std::collections::BTreeSet::new(),
+        labels: std::collections::BTreeMap::new(),
+        is_restored: false,
         relabels: false,
         adds_owner: false,
         ichor_namespace: "ichor-system".to_owned(),

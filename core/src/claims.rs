@@ -10,12 +10,12 @@ use std::net::IpAddr;
 /// An address that a machine takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Claim {
-    pub(super) address: IpAddr,
-    pub(super) usage: Usage,
+    pub(crate) address: IpAddr,
+    pub(crate) usage: Usage,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Usage {
+pub(crate) enum Usage {
     /// A static address on the link that Ichor dials.
     Dialled,
     /// A static address on another link, which may be isolated.
@@ -64,12 +64,12 @@ fn dialled(machine: &TalosMachine) -> Option<IpAddr> {
 }
 
 /// Whether the object of a machine shows that it has the address. The address at which a control plane is dialled may be a virtual IP.
-pub(super) fn is_declared(machine: &TalosMachine, claim: Claim) -> bool {
+pub(crate) fn is_declared(machine: &TalosMachine, claim: Claim) -> bool {
     is_in_spec(machine, claim.address)
         || (claim.usage != Usage::Virtual && dialled(machine) == Some(claim.address))
 }
 
-pub(super) fn is_in_spec(machine: &TalosMachine, address: IpAddr) -> bool {
+pub(crate) fn is_in_spec(machine: &TalosMachine, address: IpAddr) -> bool {
     let mut addresses = machine.spec.network.iter().flat_map(|it| &it.addresses);
     addresses.any(|text| {
         text.split('/')
@@ -81,20 +81,20 @@ pub(super) fn is_in_spec(machine: &TalosMachine, address: IpAddr) -> bool {
 /// Two machines with the same address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Conflict {
-    pub(super) address: IpAddr,
+    pub(crate) address: IpAddr,
     /// The names of the machines with their use of the address, starting with the one that is checked.
-    pub(super) machines: [(String, Usage); 2],
+    pub(crate) machines: [(String, Usage); 2],
     /// The patch that gives the address to the first machine.
-    pub(super) patch: Option<String>,
+    pub(crate) patch: Option<String>,
 }
 
 impl Conflict {
     /// Whether a person may accept it, because both links may be isolated.
-    pub(super) fn is_acceptable(&self) -> bool {
+    pub(crate) fn is_acceptable(&self) -> bool {
         self.machines.iter().all(|(_, it)| *it == Usage::Other)
     }
 
-    pub(super) fn is_accepted(&self, cluster: &TalosCluster) -> bool {
+    pub(crate) fn is_accepted(&self, cluster: &TalosCluster) -> bool {
         let mut accepted = cluster.spec.accept.iter();
         self.is_acceptable()
             && accepted.any(|it| {

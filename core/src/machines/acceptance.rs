@@ -1,0 +1,156 @@
+//! The rules that keep a risky change from a machine: until a person accepts it [accept-risky-changes], or for good [keys-never-change].
+
+use super::reboot::recorded;
+use super::tries;
+use crate::configuration::{Update, hash};
+use crate::machines::hold::Hold;
+use crate::machines::{Facts, Settings, Upkeep, keys_differ};
+use crate::risks::{change, cluster_settings, of_difference};
+use crate::text::{LINE_MAX, listed, namespace_flag, shorten};
+use ichor_crds::conditions::machine as reason;
+use ichor_crds::{Acceptance, RiskyChange, TalosCluster};
+use ichor_machineconfig::Config;
+use kube::ResourceExt;
+
+/// Maximum number of changes in a status.
+const LISTED_MAX: usize = 32;
+
+/// Whether Ichor knows that the objects describe the machine: it has sent it a configuration, or has found it running the rendered one. After a
+/// restore, patches may still be missing.
+fn has_record(facts: &Facts) -> bool {
+    let status = facts.machine.status.as_ref();
+    let is_known = status.is_some_and(|it| it.applied_at.is_some() || it.matched_at.is_some());
+    is_known || recorded(facts).is_some()
+}
+
+/// Whether the machine had the rendered configuration before, and somebody has changed it.
+fn is_drift(facts: &Facts, update: &Update) -> bool {
+    let status = facts.machine.status.as_ref();
+    let applied = status.and_then(|status| status.applied_hash.as_deref());
+    has_record(facts) && applied == Some(update.rendered.hash())
+}
+
+/// `BundleDiffers`: with other keys, a cluster cannot read its Secrets, or its members do not trust each other. Drift is corrected only while a
+/// control plane still has the keys of the bundle.
+pub(super) fn keys(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
+    let update = upkeep.update()?;
+    let others = facts.control_planes.iter().map(|other| &***other);
+    let is_rotated = keys_differ(facts.keys.as_deref(), others.chain([&facts.machine]));
+    if update.risks.keys.is_empty() || (is_drift(facts, update) && !is_rotated) {
+        return None;
+    }
+    let text = format!(
+        "Secret {} has other values than the machine for {}. Ichor never replaces keys: store the bundle that the cluster uses",
+        facts.cluster.as_ref().ok()?.spec.secrets_bundle_ref.name,
+        update.risks.keys.join(", ")
+    );
+    // Secrets are not watched.
+    Some(Hold::person(reason::BUNDLE_DIFFERS, text).with_recheck(settings.recheck))
+}
+
+/// `AwaitingAcceptance`, and `NetworkTryFailed` for a change that was tried before.
+pub(super) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
+    let (cluster, update) = (facts.cluster.as_ref().ok()?, upkeep.update()?);
+    let again = tries::same_failed_try(facts, update);
+    let required = again.iter().cloned().chain(risky(facts, upkeep, update));
+    let required = within_limit(required.collect());
+    let is_missing = |it: &RiskyChange| !cluster.spec.accept.contains(&it.acceptance());
+    let missing = required.iter().filter(|it| is_missing(it));
+    let missing: Vec<String> = missing.map(describe).collect();
+    if missing.is_empty() {
+        return None;
+    }
+    let missing = shorten(&listed(&missing), LINE_MAX);
+    let command = accept_command(cluster);
+    let (reason, text) = if again.as_ref().is_some_and(is_missing) {
+        let staged = recorded(facts)
+            .map(|_| " Do not reboot it: an earlier change is staged, and may contain the same.");
+        let text = format!(
+            "{}, and the machine runs its earlier configuration.{} Correct the change, or try it again: {command}",
+            tries::NOT_CONFIRMED,
+            staged.unwrap_or_default()
+        );
+        (reason::NETWORK_TRY_FAILED, text)
+    } else if has_record(facts) {
+        let text = format!(
+            "this change could cut off the cluster: {missing}. Revert it, or accept it: {command}"
+        );
+        (reason::AWAITING_ACCEPTANCE, text)
+    } else {
+        let text = format!(
+            "Ichor has no record of this machine, and the objects differ from what it runs: {missing}. Restore the missing objects, or accept \
+             the difference: {command}"
+        );
+        (reason::AWAITING_ACCEPTANCE, text)
+    };
+    Some(Hold {
+        awaits: required,
+        ..Hold::person(reason, text).with_recheck(settings.probe)
+    })
+}
+
+/// `AwaitingAcceptance` for a new machine that would get another endpoint or pod network than all control planes run.
+pub(super) fn of_new_machine(facts: &Facts, settings: &Settings) -> Option<Hold> {
+    facts.waiting()?;
+    let cluster = facts.cluster.as_ref().ok()?;
+    let statuses = facts.control_planes.iter().flat_map(|other| &other.status);
+    let running: Vec<_> = statuses.flat_map(|it| &it.cluster_settings).collect();
+    let first = Config::parse(facts.rendered()?.text()).ok()?;
+    let wanted = cluster_settings(&first).into_iter();
+    let wanted = wanted.filter(|it| !running.contains(&it) && !cluster.spec.accept.contains(it));
+    let awaits = wanted.filter_map(|new| {
+        let old = running.iter().find(|it| it.setting == new.setting)?;
+        Some(change(&new.setting, &new.value, Some(&old.value)))
+    });
+    let awaits: Vec<RiskyChange> = awaits.collect();
+    let text = format!(
+        "the machine would get another setting than the control planes run: {}. Revert it, or accept it: {}",
+        describe(awaits.first()?),
+        accept_command(cluster)
+    );
+    Some(Hold {
+        awaits,
+        ..Hold::person(reason::AWAITING_ACCEPTANCE, text).with_recheck(settings.recheck)
+    })
+}
+
+fn accept_command(cluster: &TalosCluster) -> String {
+    let flag = namespace_flag(cluster.metadata.namespace.as_deref());
+    format!("ichor cluster accept {}{flag}", cluster.name_any())
+}
+
+/// Returns the changes that require an acceptance.
+fn risky(facts: &Facts, upkeep: &Upkeep, update: &Update) -> Vec<RiskyChange> {
+    // A configuration that Ichor has staged takes effect at the next boot anyway.
+    if is_drift(facts, update) || recorded(facts) == Some(update.rendered.hash()) {
+        return Vec::new();
+    }
+    let shared = update.shared.iter();
+    let shared = shared.map(|it| change(Acceptance::SHARED_ADDRESS, &it.to_string(), None));
+    let guarded = update.risks.to_accept(upkeep.effect()).cloned();
+    let mut changes: Vec<_> = guarded.chain(shared).collect();
+    if !has_record(facts) {
+        let all = update.differences.iter().map(of_difference);
+        let others: Vec<_> = all.filter(|it| !changes.contains(it)).collect();
+        changes.extend(others);
+        if changes.is_empty() {
+            changes.push(change(Acceptance::NEXT_BOOT, "running", None));
+        }
+    }
+    changes
+}
+
+/// Replaces the changes that do not fit into a status by one that identifies them.
+fn within_limit(mut changes: Vec<RiskyChange>) -> Vec<RiskyChange> {
+    if changes.len() > LISTED_MAX {
+        let others = changes.split_off(LISTED_MAX - 1);
+        let lines: Vec<String> = others.iter().map(describe).collect();
+        let value = format!("{} ({:.16})", others.len(), hash(&lines.join("\n")));
+        changes.push(change(Acceptance::OTHER_SETTINGS, &value, None));
+    }
+    changes
+}
+
+fn describe(change: &RiskyChange) -> String {
+    format!("{} = {}", change.setting, change.value)
+}

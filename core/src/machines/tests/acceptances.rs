@@ -1,0 +1,311 @@
+//! Tests which changes wait for a person [accept-risky-changes] [keys-never-change].
+
+use super::upkeep::{ENV, SYSCTL, between, joined, member, objects, outcome, spec, upkeep};
+use super::*;
+use ichor_crds::{Acceptance, RebootRecord, RiskyChange};
+use ichor_machineconfig::CONTRACTS;
+
+/// An edit of the objects.
+type Edit = fn(&mut Objects);
+
+fn patch(objects: &mut Objects, text: &str) {
+    objects.patches = self::objects(&objects.machine, text).patches;
+}
+
+fn set_network(objects: &mut Objects, network: serde_json::Value) {
+    objects.machine.spec.network = serde_json::from_value(network).expect("a network");
+}
+
+fn set_address(objects: &mut Objects, address: &str) {
+    let network = json!({"addressing": "static", "addresses": [address]});
+    set_network(objects, network);
+}
+
+/// A control plane that runs the objects after `before`, while they are as after `after`.
+fn edited(contract: &str, before: Edit, after: Edit) -> Facts {
+    let mut facts = member(joined("controlplane"), "", "");
+    let [runs, wanted] = [before, after].map(|edit| {
+        let mut objects = objects(&facts.machine, "");
+        objects.cluster.spec.version_contract = Some(contract.to_owned());
+        edit(&mut objects);
+        objects
+    });
+    upkeep(&mut facts).comparison = Comparison::Update(Box::new(between(&runs, &wanted)));
+    running(&mut facts).talos_version = Some("v1.14.0".to_owned());
+    facts
+}
+
+/// Returns what a machine waits for, as `setting=value`.
+fn awaited(facts: &Facts) -> Vec<String> {
+    let Plan::Report(report) = plan(facts) else {
+        return Vec::new();
+    };
+    let changes = report.status.awaiting_acceptance.iter();
+    let changes = changes.map(|it| format!("{}={}", it.setting, it.value));
+    changes.collect()
+}
+
+fn accept_all(facts: &mut Facts) {
+    let changes = reported(facts).status.awaiting_acceptance;
+    spec(facts).accept = changes.iter().map(RiskyChange::acceptance).collect();
+}
+
+const NOTHING: Edit = |_| {};
+
+/// Edits of the specs, and the acceptances that they need with every contract.
+const OF_SPECS: [(Edit, Edit, &[&str]); 10] = [
+    (
+        NOTHING,
+        |it| it.cluster.spec.endpoint = "https://10.5.0.7:6443".to_owned(),
+        &["endpoint=https://10.5.0.7:6443"],
+    ),
+    (
+        NOTHING,
+        |it| it.cluster.spec.cni = serde_json::from_value(json!({"provider": "none"})).ok(),
+        &["cni=none"],
+    ),
+    (
+        |it| it.cluster.spec.cni = serde_json::from_value(json!({"provider": "none"})).ok(),
+        NOTHING,
+        &["cni=flannel"],
+    ),
+    (
+        NOTHING,
+        |it| it.machine.spec.hostname = Some("Other.example.com".to_owned()),
+        &["hostname=other"],
+    ),
+    (
+        NOTHING,
+        |it| it.machine.spec.hostname = None,
+        &["hostname=(stable)"],
+    ),
+    // The Node keeps its name.
+    (
+        NOTHING,
+        |it| it.machine.spec.hostname = Some("node-1.example.com".to_owned()),
+        &[],
+    ),
+    (|it| it.machine.spec.hostname = None, NOTHING, &[]),
+    // The address from DHCP is lost, or becomes static.
+    (
+        NOTHING,
+        |it| set_address(it, "10.6.0.9/24"),
+        &["removeAddress=10.5.0.1"],
+    ),
+    (NOTHING, |it| set_address(it, "10.5.0.1/24"), &[]),
+    (
+        |it| set_address(it, "10.5.0.1/24"),
+        NOTHING,
+        &["removeAddress=10.5.0.1"],
+    ),
+];
+
+const VIP: &str =
+    "machine: {network: {interfaces: [{interface: eth0, dhcp: true, vip: {ip: 10.5.0.100}}]}}";
+const VIP_DOCUMENT: &str =
+    "{apiVersion: v1alpha1, kind: Layer2VIPConfig, name: 10.5.0.100, link: eth0}";
+
+fn encrypt(objects: &mut Objects, key: &str) {
+    let state = format!("state: {{provider: luks2, keys: [{{slot: 0, {key}}}]}}");
+    let text = format!("machine: {{systemDiskEncryption: {{{state}}}}}");
+    patch(objects, &text);
+}
+
+/// Edits of patches, and the acceptances that they need with contract v1.13.
+const OF_PATCHES: [(Edit, Edit, &[&str]); 11] = [
+    (
+        |it| patch(it, VIP_DOCUMENT),
+        |it| patch(it, &VIP_DOCUMENT.replace("eth0", "eht0")),
+        &["removeAddress=10.5.0.100"],
+    ),
+    (
+        |it| {
+            patch(
+                it,
+                "cluster: {network: {cni: {name: custom, urls: [\"https://example.com/a\"]}}}",
+            );
+        },
+        |it| {
+            patch(
+                it,
+                "cluster: {network: {cni: {name: custom, urls: [\"https://example.com/b\"]}}}",
+            );
+        },
+        &["cni=custom (60f366c3)"],
+    ),
+    (|it| patch(it, VIP), NOTHING, &["removeAddress=10.5.0.100"]),
+    (
+        |it| patch(it, VIP_DOCUMENT),
+        NOTHING,
+        &["removeAddress=10.5.0.100"],
+    ),
+    (NOTHING, |it| patch(it, VIP), &[]),
+    (|it| patch(it, VIP), |it| patch(it, VIP_DOCUMENT), &[]),
+    (
+        |it| {
+            let lo = "{apiVersion: v1alpha1, kind: LinkConfig, name: lo, addresses: [{address: 10.9.0.1/32}]}";
+            patch(it, lo);
+        },
+        NOTHING,
+        &[],
+    ),
+    (
+        |it| encrypt(it, "nodeID: {}"),
+        |it| encrypt(it, "static: {passphrase: hunter2}"),
+        &["diskEncryption=STATE=static"],
+    ),
+    (
+        NOTHING,
+        |it| {
+            patch(
+                it,
+                "cluster: {controlPlane: {endpoint: \"https://api.example.com:6443\"}}",
+            );
+        },
+        &["endpoint=https://api.example.com:6443"],
+    ),
+    // It cannot be tried.
+    (
+        NOTHING,
+        |it| patch(it, &format!("{ENV}\n---\n{VIP_DOCUMENT}")),
+        &[
+            "document Layer2VIPConfig 10.5.0.100=(present)",
+            "Layer2VIPConfig 10.5.0.100: link=eth0",
+        ],
+    ),
+    (|it| patch(it, SYSCTL), |it| patch(it, ENV), &[]),
+];
+
+#[test]
+fn a_risky_change_waits_until_exactly_its_values_are_accepted() {
+    let of_specs = CONTRACTS
+        .iter()
+        .flat_map(|it| OF_SPECS.map(|row| (*it, row)));
+    for (contract, (before, after, want)) in of_specs.chain(OF_PATCHES.map(|row| ("v1.13", row))) {
+        let mut facts = edited(contract, before, after);
+        assert_eq!(awaited(&facts), want, "{contract}");
+        if want.is_empty() {
+            assert_ne!(outcome(&facts).0, "report", "{contract}");
+            continue;
+        }
+        assert_eq!(outcome(&facts).1, reason::AWAITING_ACCEPTANCE);
+        assert!(!needs_dry_run(&facts, &SETTINGS), "{contract} {want:?}");
+        assert!(!format!("{:?}", reported(&facts)).contains("hunter2"));
+        accept_all(&mut facts);
+        assert_ne!(outcome(&facts).0, "report", "{contract} {want:?}");
+        spec(&mut facts).accept[0].value.push('0');
+        assert_eq!(awaited(&facts), want, "{contract}");
+    }
+}
+
+#[test]
+fn drift_and_what_is_already_staged_need_no_acceptance() {
+    let typo: Edit = |it| it.cluster.spec.endpoint = "https://10.5.0.7:6443".to_owned();
+    let mut drifted = edited("v1.13", typo, NOTHING);
+    let hash = drifted.rendered().map(|it| it.hash().to_owned());
+    let mut staged = drifted.clone();
+    let status = drifted.machine.status.get_or_insert_default();
+    status.applied_hash.clone_from(&hash);
+    let corrected = ("apply", reason::DRIFT_CORRECTED.to_owned());
+    assert_eq!(outcome(&drifted), corrected);
+    staged.machine.status.get_or_insert_default().reboot = Some(Box::new(RebootRecord {
+        config_hash: hash,
+        ..RebootRecord::default()
+    }));
+    assert_eq!(awaited(&staged), [""; 0]);
+}
+
+/// A machine after a restore, whose status has only what was read from it.
+fn restored(runs: &str, wanted: &str) -> Facts {
+    let mut facts = member(machine(1, "worker"), runs, wanted);
+    facts.machine.status = Some(reported(&facts).status);
+    facts
+}
+
+#[test]
+fn only_a_send_or_an_equal_render_is_a_record() {
+    let mut facts = restored(SYSCTL, "");
+    let status = facts.machine.status.as_ref().expect("a status");
+    assert!(status.applied_hash.is_some() && status.matched_at.is_none());
+    assert_eq!(awaited(&facts), ["machine.sysctls.vm.x=(none)"]);
+    assert!(!needs_dry_run(&facts, &SETTINGS));
+    accept_all(&mut facts);
+    assert_eq!(outcome(&facts).0, "apply");
+
+    let equal = restored(SYSCTL, SYSCTL);
+    assert_eq!(outcome(&member(equal.machine, SYSCTL, "")).0, "apply");
+
+    // The patch for its next boot is not restored yet.
+    let mut staged = member(machine(1, "worker"), "", "");
+    upkeep(&mut staged).staged = Some("staged".to_owned());
+    assert_eq!(reported(&staged).status.matched_at, None);
+    assert_eq!(awaited(&staged), ["nextBoot=running"]);
+    accept_all(&mut staged);
+    assert_eq!(outcome(&staged).0, "apply");
+}
+
+#[test]
+fn many_differences_fit_into_a_status_and_are_all_covered() {
+    let many = |last: u8| {
+        let sysctls = (10..60).map(|number| format!("vm.x{number}: \"1\""));
+        let sysctls = sysctls.collect::<Vec<_>>().join(", ");
+        format!("machine: {{sysctls: {{{sysctls}, vm.z: \"{last}\"}}}}")
+    };
+    let mut facts = restored("", &many(1));
+    assert_eq!(awaited(&facts).len(), 32);
+    accept_all(&mut facts);
+    assert_eq!(outcome(&facts).0, "apply");
+    let mut other = restored("", &many(2));
+    other.cluster = facts.cluster;
+    assert_eq!(outcome(&other).1, reason::AWAITING_ACCEPTANCE);
+}
+
+fn with_keys(number: u8, keys: &str) -> Stored {
+    let mut other = joined("controlplane");
+    other.metadata.name = Some(uuid(number));
+    other.status = Some(reported(&member(other.clone(), "", "")).status);
+    other.status.get_or_insert_default().keys_hash = Some(keys.to_owned());
+    stored(other)
+}
+
+#[test]
+fn other_keys_are_sent_only_to_correct_drift_of_one_machine() {
+    for (is_drift, others, want) in [
+        (false, "bundle", reason::BUNDLE_DIFFERS),
+        (false, "other", reason::BUNDLE_DIFFERS),
+        (true, "other", reason::BUNDLE_DIFFERS),
+        (true, "bundle", reason::DRIFT_CORRECTED),
+    ] {
+        let mut facts = member(joined("worker"), "", SYSCTL);
+        let Comparison::Update(update) = &mut upkeep(&mut facts).comparison else {
+            panic!("no update");
+        };
+        update.risks.keys = vec!["trustdinfo.token"];
+        let hash = update.rendered.hash().to_owned();
+        facts.machine.status.get_or_insert_default().applied_hash = is_drift.then_some(hash);
+        facts.keys = Some("bundle".to_owned());
+        facts.control_planes = vec![with_keys(2, others)];
+        assert_eq!(outcome(&facts).1, want, "{is_drift} {others}");
+    }
+}
+
+#[test]
+fn a_new_machine_gets_nothing_that_the_control_planes_do_not() {
+    let mut new = facts(machine(5, "worker"), in_maintenance(5));
+    new.keys = Some("bundle".to_owned());
+    new.control_planes = vec![with_keys(2, "other")];
+    assert_eq!(ready(&reported(&new).status).1, reason::BUNDLE_DIFFERS);
+    new.control_planes.push(with_keys(3, "bundle"));
+    assert!(matches!(plan(&new), Plan::Configure(_)));
+
+    let mut other = (**with_keys(2, "bundle")).clone();
+    let running = vec![Acceptance::new("endpoint", "https://10.5.0.7:6443")];
+    other.status.get_or_insert_default().cluster_settings = running;
+    new.control_planes = vec![stored(other)];
+    assert_eq!(awaited(&new), ["endpoint=https://10.5.0.1:6443"]);
+    accept_all(&mut new);
+    assert!(matches!(plan(&new), Plan::Configure(_)));
+
+    new.other_try = Some(uuid(2));
+    assert!(ready(&reported(&new).status).2.contains("not confirmed"));
+}

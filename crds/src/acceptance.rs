@@ -1,0 +1,76 @@
+//! Changes that could cut off a cluster, and a person's acceptance of them [accept-risky-changes].
+
+use kube::KubeSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use std::fmt;
+
+/// A setting with the new value that Ichor may send to machines.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, KubeSchema)]
+pub struct Acceptance {
+    /// "endpoint", "removeAddress", "sharedAddress", "cni", "diskEncryption", "hostname", "tryAgain", "nextBoot", "otherSettings", or a path as "ichor config diff" prints it.
+    #[schemars(length(min = 1, max = 512))]
+    pub setting: String,
+    /// Its new value, such as https://10.5.0.3:6443.
+    #[schemars(length(max = 512))]
+    pub value: String,
+}
+
+impl Acceptance {
+    /// The URL of the Kubernetes API changes to the value.
+    pub const ENDPOINT: &str = "endpoint";
+    /// A machine loses this virtual or static address.
+    pub const REMOVE_ADDRESS: &str = "removeAddress";
+    /// Several machines have this address on a link that Ichor does not dial.
+    pub const SHARED_ADDRESS: &str = "sharedAddress";
+    /// The pod network that Talos installs changes to `flannel`, `custom` or `none`.
+    pub const CNI: &str = "cni";
+    /// The encryption of a volume changes. The value names the volume and its kinds of keys, such as `STATE=nodeID,tpm`.
+    pub const DISK_ENCRYPTION: &str = "diskEncryption";
+    /// A Kubernetes Node gets this name.
+    pub const HOSTNAME: &str = "hostname";
+    /// The change of the network that was tried at this time, and not confirmed, is tried once more.
+    pub const TRY_AGAIN: &str = "tryAgain";
+    /// What a restored machine has saved for its next boot is replaced by the configuration that it runs.
+    pub const NEXT_BOOT: &str = "nextBoot";
+    /// The changes that do not fit into a status, by their number and a hash.
+    pub const OTHER_SETTINGS: &str = "otherSettings";
+
+    /// Creates an acceptance.
+    pub fn new(setting: impl Into<String>, value: impl Into<String>) -> Self {
+        Self {
+            setting: setting.into(),
+            value: value.into(),
+        }
+    }
+}
+
+impl fmt::Display for Acceptance {
+    /// Writes the entry as YAML.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (setting, value) = (json!(self.setting), json!(self.value));
+        write!(f, "{{setting: {setting}, value: {value}}}")
+    }
+}
+
+/// A change of a machine that requires an acceptance.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, KubeSchema)]
+pub struct RiskyChange {
+    /// The setting, as in spec.accept of the TalosCluster.
+    #[schemars(length(max = 512))]
+    pub setting: String,
+    /// Its new value.
+    #[schemars(length(max = 512))]
+    pub value: String,
+    /// The value that the machine runs, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 512))]
+    pub current: Option<String>,
+}
+
+impl RiskyChange {
+    /// Returns the entry of `spec.accept` that covers this change.
+    pub fn acceptance(&self) -> Acceptance {
+        Acceptance::new(&self.setting, &self.value)
+    }
+}

@@ -1,0 +1,49 @@
+# The secrets bundle of a cluster cannot be deleted: without its keys, no machine can be reached or added. The policy is
+# evaluated for each TalosCluster. It does not protect a bundle that the cluster reports as unusable, because an immutable
+# Secret can only be repaired by deleting it.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: ichor-bundles
+spec:
+  # While the CRD is missing, such as during an uninstallation, all other Secrets must remain deletable.
+  failurePolicy: Ignore
+  paramKind:
+    apiVersion: ichor.maesh.dev/v1alpha1
+    kind: TalosCluster
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector:
+      matchLabels:
+        kubernetes.io/metadata.name: ichor-system
+    objectSelector: {}
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: [v1]
+      resources: [secrets]
+      operations: [DELETE]
+      scope: Namespaced
+  variables:
+  - name: inUse
+    expression: >-
+      params.spec.secretsBundleRef.name == oldObject.metadata.name && !params.metadata.?deletionTimestamp.hasValue() &&
+      params.metadata.?annotations[?'ichor.maesh.dev/abandon'].orValue('') != 'true' &&
+      !params.?status.?conditions.orValue([]).exists(it, it.type == 'Ready' && it.status == 'False')
+  validations:
+  - expression: "!variables.inUse || namespaceObject.metadata.?deletionTimestamp.hasValue()"
+    reason: Forbidden
+    messageExpression: >-
+      'Secret "' + oldObject.metadata.name + '" has the keys of cluster ' + params.metadata.name + ' and cannot be deleted. ' +
+      'Delete the TalosCluster first. To delete only the Secret: kubectl annotate taloscluster ' + params.metadata.name + ' -n ' +
+      request.namespace + ' ichor.maesh.dev/abandon=true, then delete it'
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: ichor-bundles
+spec:
+  policyName: ichor-bundles
+  paramRef:
+    selector: {}
+    parameterNotFoundAction: Allow
+  validationActions: [Deny, Audit]

@@ -1,0 +1,120 @@
+//! Collects the changes that the machines of a cluster wait with, and accepts them [accept-risky-changes].
+
+use super::error::{ActionError, bounded};
+use super::object::{patch_params, siblings};
+use ichor_crds::conditions::READY;
+use ichor_crds::{Acceptance, RiskyChange, TalosCluster, TalosMachine};
+use kube::api::Patch;
+use kube::{Client, ResourceExt as _};
+use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What a person is asked to accept for a cluster.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Pending {
+    /// The changes that are not accepted yet, with the names of their machines.
+    pub changes: BTreeMap<RiskyChange, Vec<String>>,
+    /// The new `spec.accept`.
+    pub accept: BTreeSet<Acceptance>,
+}
+
+impl Pending {
+    /// Reads the changes from the statuses of the machines. Earlier entries are dropped, unless a machine may still need them.
+    pub fn of<'a>(
+        cluster: &TalosCluster,
+        machines: impl IntoIterator<Item = &'a TalosMachine>,
+    ) -> Self {
+        let accepted = &cluster.spec.accept;
+        let (mut changes, mut accept) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
+        for machine in machines.into_iter().filter(|it| it.is_approved()) {
+            let name = machine.spec.hostname.clone();
+            let name = name.unwrap_or_else(|| machine.name_any());
+            let awaited = machine.status.iter().flat_map(|it| &it.awaiting_acceptance);
+            for change in awaited.clone() {
+                accept.insert(change.acceptance());
+                if !accepted.contains(&change.acceptance()) {
+                    changes
+                        .entry(change.clone())
+                        .or_default()
+                        .push(name.clone());
+                }
+            }
+            if awaited.count() == 0 && !is_converged(machine) {
+                accept.extend(accepted.iter().cloned());
+            }
+        }
+        for names in changes.values_mut() {
+            names.sort();
+        }
+        Self { changes, accept }
+    }
+}
+
+fn is_converged(machine: &TalosMachine) -> bool {
+    machine.status.as_ref().is_some_and(|status| {
+        let mut conditions = status.conditions.iter();
+        let is_ready = conditions.any(|one| one.type_ == READY && one.status == "True");
+        is_ready && status.config_hash == status.applied_hash
+    })
+}
+
+/// Writes `spec.accept`, unless somebody has changed the spec since it was shown.
+pub async fn accept(
+    client: &Client,
+    cluster: &TalosCluster,
+    pending: &Pending,
+) -> Result<(), ActionError> {
+    let (clusters, name) = (siblings(client, cluster), cluster.name_any());
+    let live = bounded("reading the cluster", clusters.get(&name)).await?;
+    if live.uid() != cluster.uid() || live.spec != cluster.spec {
+        return Err(ActionError::Changed(format!("taloscluster/{name}")));
+    }
+    let change = Patch::Merge(json!({
+        "metadata": {"resourceVersion": live.resource_version()}, "spec": {"accept": pending.accept},
+    }));
+    let params = patch_params();
+    let written = clusters.patch(&name, &params, &change);
+    bounded("accepting the changes", written).await.map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::Value;
+
+    fn machine(name: &str, status: &Value) -> TalosMachine {
+        let spec = json!({"approval": "Approved", "hostname": name, "identity": {"uuid": name}});
+        let machine = json!({"metadata": {"name": name}, "spec": spec, "status": status});
+        serde_json::from_value(machine).expect("a machine")
+    }
+
+    #[test]
+    fn earlier_entries_stay_while_a_machine_may_need_them() {
+        let cluster = json!({"metadata": {}, "spec": {
+            "endpoint": "https://10.5.0.3:6443", "talosVersion": "v1.14.0", "kubernetesVersion": "v1.37.0",
+            "secretsBundleRef": {"name": "prod"}, "kubernetesAccess": "self",
+            "accept": [{"setting": "cni", "value": "none"}, {"setting": "hostname", "value": "old"}],
+        }});
+        let cluster: TalosCluster = serde_json::from_value(cluster).expect("a cluster");
+        let waits = json!({"awaitingAcceptance": [
+            {"setting": "cni", "value": "none"}, {"setting": "endpoint", "value": "https://10.5.0.3:6443"},
+        ]});
+        let ready = json!({"conditions": [{
+            "type": "Ready", "status": "True", "reason": "Converged", "message": "", "lastTransitionTime": "2026-12-01T00:00:00Z",
+        }]});
+        for (third, want) in [
+            (ready, vec!["cni", "endpoint"]),
+            (json!({}), vec!["cni", "endpoint", "hostname"]),
+        ] {
+            let machines = [("b", &waits), ("a", &waits), ("c", &third)];
+            let machines = machines.map(|(name, status)| machine(name, status));
+            let pending = Pending::of(&cluster, &machines);
+            let settings = pending.accept.iter().map(|it| it.setting.as_str());
+            assert_eq!(settings.collect::<Vec<_>>(), want);
+            let shown = pending.changes.iter();
+            let shown =
+                shown.map(|(change, names)| format!("{} {}", change.setting, names.join(",")));
+            assert_eq!(shown.collect::<Vec<_>>(), ["endpoint a,b"]);
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! `ichor cluster accept` [accept-risky-changes].
+
+use crate::actions::acceptance::{self, Pending};
+use crate::actions::error::bounded;
+use crate::actions::object::{self, of_cluster};
+use crate::actions::rows::{self, visible};
+use crate::cli::answers::Answers;
+use crate::cli::connect::KubeArgs;
+use crate::cli::outcome::Outcome;
+use crate::cli::screen::{Label, Line, Screen};
+use crate::runtime::names;
+use ichor_core::text::listed;
+use ichor_crds::{Acceptance, RiskyChange, TalosCluster, TalosMachine};
+use kube::Api;
+
+/// Arguments of `ichor cluster accept`.
+#[derive(Debug, clap::Args)]
+pub struct AcceptArgs {
+    /// Name of the cluster.
+    #[arg(value_name = "NAME", value_parser = names::object)]
+    name: String,
+    /// Do not ask for the name of the cluster.
+    #[arg(long)]
+    yes: bool,
+    /// Change nothing, and print spec.accept for the file of the TalosCluster.
+    #[arg(long, conflicts_with = "yes")]
+    print: bool,
+    #[command(flatten)]
+    kube: KubeArgs,
+}
+
+/// Shows the changes that wait, and accepts them.
+pub async fn accept(args: &AcceptArgs) -> anyhow::Result<Outcome> {
+    let (name, namespace) = (&args.name, args.kube.namespace());
+    let client = args.kube.client().await?;
+    let clusters: Api<TalosCluster> = Api::namespaced(client.clone(), namespace);
+    let cluster = bounded("reading the cluster", clusters.get(name)).await?;
+    let machines = object::list::<TalosMachine>(&client, namespace, &of_cluster(name)).await?;
+    let machines = machines.iter().filter_map(object::parsed::<TalosMachine>);
+    let machines: Vec<_> = machines.collect();
+    let pending = Pending::of(&cluster, machines.iter().map(|machine| &**machine));
+    let mut screen = Screen::new(args.print);
+    if pending.changes.is_empty() {
+        let text = format!("no machine of cluster {name} is waiting for an acceptance");
+        screen.print(&[Line::step(Label::Done, text)])?;
+        return Ok(Outcome::Done);
+    }
+    screen.print(&diff(name, &pending))?;
+    if args.print {
+        Screen::new(false).print(&manifest(&pending))?;
+        return Ok(Outcome::Done);
+    }
+    let question = format!("Type {name} to accept these changes: ");
+    let wrong = "this is not the name of the cluster";
+    if !args.yes {
+        let mut answers = Answers::new();
+        let asked = answers.ask(&mut screen, &question, wrong, |typed| typed == name);
+        if let Some(outcome) = asked.await? {
+            return Ok(outcome);
+        }
+    }
+    acceptance::accept(&client, &cluster, &pending).await?;
+    let text = format!("taloscluster/{name} lists the changes in spec.accept");
+    screen.print(&[Line::step(Label::Done, text)])?;
+    Ok(Outcome::Done)
+}
+
+/// Lists each change with its machines.
+fn diff(cluster: &str, pending: &Pending) -> Vec<Line> {
+    let mut lines = vec![format!(
+        "These changes could cut off machines of cluster {cluster}:"
+    )];
+    for (change, machines) in &pending.changes {
+        let machines = visible(&listed(machines));
+        lines.push(String::new());
+        lines.push(format!("  {}", visible(&describe(change))));
+        lines.extend(rows::paragraph("  on", &machines).lines());
+    }
+    lines.push(String::new());
+    lines.into_iter().map(Line::Plain).collect()
+}
+
+fn describe(change: &RiskyChange) -> String {
+    let (setting, value) = (change.setting.as_str(), &change.value);
+    match setting {
+        Acceptance::REMOVE_ADDRESS => format!("{setting}: the address {value} is removed"),
+        Acceptance::SHARED_ADDRESS => format!("{setting}: several machines get {value}"),
+        Acceptance::TRY_AGAIN => {
+            format!("{setting}: the network change that was reverted is tried again ({value})")
+        }
+        Acceptance::NEXT_BOOT => format!(
+            "{setting}: another configuration is saved for the next boot, and is replaced by the running one"
+        ),
+        Acceptance::OTHER_SETTINGS => {
+            format!("{setting}: {value}; to see them: ichor config diff MACHINE")
+        }
+        _ => {
+            let current = change.current.as_deref().unwrap_or("(none)");
+            format!("{setting}: {current} -> {value}")
+        }
+    }
+}
+
+fn manifest(pending: &Pending) -> Vec<Line> {
+    let entries = pending.accept.iter().map(|it| format!("  - {it}"));
+    let lines = ["spec:", "  accept:"].map(str::to_owned).into_iter();
+    lines.chain(entries).map(Line::Plain).collect()
+}
