@@ -17,7 +17,7 @@ func TestUninstallWithKustomize(t *testing.T) {
 			plane := withoutWebhook(t)
 			plane.Kubectl(t, "apply", "-R", "-f", examples())
 			plane.Kubectl(t, "create", "secret", "generic", "prod-secrets", "-n", "ichor-system") // protected by the policy ichor-bundles
-			plane.Kubectl(t, "apply", "-k", base()) // with the webhook configurations
+			plane.Kubectl(t, "apply", "-k", base())                                               // with the webhook configurations
 			installation.plane = nil
 			plane.Kubectl(t, test.first...)
 			plane.Kubectl(t, "delete", "-k", base(), "--ignore-not-found", "--timeout=120s")
