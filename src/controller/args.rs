@@ -71,9 +71,10 @@ pub struct ControllerArgs {
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration::parse)]
     pub recheck_interval: Duration,
     /// Time after which the disruption lock of a cluster expires if it is not renewed; must be longer than --lease-duration. The holder
-    /// renews it four times as often, and stops acting after two thirds of the time.
-    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration::parse)]
-    pub lock_duration: Duration,
+    /// renews it four times as often, and stops acting after two thirds of the time. The default is 60s, or twice --lease-duration if that
+    /// is 60s or more.
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    pub lock_duration: Option<Duration>,
     /// Flags of the reconcilers.
     #[command(flatten)]
     pub reconcilers: ReconcilerArgs,

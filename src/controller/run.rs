@@ -119,7 +119,7 @@ pub async fn run(
             settings: Settings {
                 roots,
                 leader,
-                lock: controller.lock_duration,
+                lock: lock_duration(controller),
                 recheck: controller.recheck_interval,
                 allow_local_addresses: args.allow_local_addresses,
             },
@@ -182,6 +182,17 @@ fn identity() -> String {
     format!("{}_{:016x}", host.trim(), rand::random::<u64>())
 }
 
+/// A Deployment that sets only a long `--lease-duration` must start.
+fn lock_duration(args: &ControllerArgs) -> Duration {
+    let (usual, lease) = (Duration::from_mins(1), args.lease_duration);
+    let default = if lease < usual {
+        usual
+    } else {
+        lease.saturating_mul(2)
+    };
+    args.lock_duration.unwrap_or(default)
+}
+
 fn lease_settings(args: &ControllerArgs) -> anyhow::Result<lease::Settings> {
     anyhow::ensure!(
         args.lease_retry < args.lease_renew_deadline
@@ -189,7 +200,7 @@ fn lease_settings(args: &ControllerArgs) -> anyhow::Result<lease::Settings> {
         "--lease-retry must be shorter than --lease-renew-deadline, which must be shorter than --lease-duration"
     );
     anyhow::ensure!(
-        args.lock_duration > args.lease_duration,
+        lock_duration(args) > args.lease_duration,
         "--lock-duration must be longer than --lease-duration, so that a new leader can continue with the disruption locks of the last one"
     );
     Ok(lease::Settings {
@@ -216,6 +227,10 @@ mod tests {
             let flags = ["ichor", "--lease-duration=15s", "--lock-duration", lock];
             let settings = lease_settings(&Flags::parse_from(flags).args);
             assert_eq!(settings.is_ok(), accepted, "{lock}");
+        }
+        for (lease, lock) in [("15s", 60), ("59s", 60), ("60s", 120), ("5m", 600)] {
+            let args = Flags::parse_from(["ichor", "--lease-duration", lease]).args;
+            assert_eq!(lock_duration(&args).as_secs(), lock, "{lease}");
         }
     }
 }
