@@ -16,6 +16,8 @@ pub struct Pending {
     pub changes: BTreeMap<RiskyChange, Vec<String>>,
     /// The new `spec.accept`.
     pub accept: BTreeSet<Acceptance>,
+    /// The entries that it no longer has.
+    pub dropped: Vec<Acceptance>,
 }
 
 impl Pending {
@@ -46,7 +48,12 @@ impl Pending {
         for names in changes.values_mut() {
             names.sort();
         }
-        Self { changes, accept }
+        let dropped = accepted.iter().filter(|it| !accept.contains(it));
+        Self {
+            dropped: dropped.cloned().collect(),
+            changes,
+            accept,
+        }
     }
 }
 
@@ -102,15 +109,20 @@ mod tests {
         let ready = json!({"conditions": [{
             "type": "Ready", "status": "True", "reason": "Converged", "message": "", "lastTransitionTime": "2026-12-01T00:00:00Z",
         }]});
-        for (third, want) in [
-            (ready, vec!["cni", "endpoint"]),
-            (json!({}), vec!["cni", "endpoint", "hostname"]),
+        for (third, want, dropped) in [
+            (
+                ready,
+                vec!["cni", "endpoint"],
+                vec![Acceptance::new("hostname", "old")],
+            ),
+            (json!({}), vec!["cni", "endpoint", "hostname"], vec![]),
         ] {
             let machines = [("b", &waits), ("a", &waits), ("c", &third)];
             let machines = machines.map(|(name, status)| machine(name, status));
             let pending = Pending::of(&cluster, &machines);
             let settings = pending.accept.iter().map(|it| it.setting.as_str());
             assert_eq!(settings.collect::<Vec<_>>(), want);
+            assert_eq!(pending.dropped, dropped);
             let shown = pending.changes.iter();
             let shown =
                 shown.map(|(change, names)| format!("{} {}", change.setting, names.join(",")));

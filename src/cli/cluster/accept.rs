@@ -76,6 +76,14 @@ fn diff(cluster: &str, pending: &Pending) -> Vec<Line> {
         lines.push(format!("  {}", visible(&describe(change))));
         lines.extend(rows::paragraph("  on", &machines).lines());
     }
+    if !pending.dropped.is_empty() {
+        lines.push(String::new());
+        lines.push(
+            "No machine waits for these entries of spec.accept, so they are removed:".to_owned(),
+        );
+        let dropped = pending.dropped.iter();
+        lines.extend(dropped.map(|it| format!("  {}", visible(&it.to_string()))));
+    }
     lines.push(String::new());
     lines.into_iter().map(Line::Plain).collect()
 }
