@@ -7,6 +7,8 @@ use super::SelectorError;
 pub(super) enum Token<'a> {
     /// An identifier. `in`, `true`, `false` and `null` are signs.
     Name(&'a str),
+    /// The name of a field in backticks.
+    Escaped(&'a str),
     /// A number such as 1.5.
     Double,
     /// A number such as 1. `only_negative` marks the one value that is valid only after a minus.
@@ -50,6 +52,8 @@ pub(super) fn next(text: &str, from: usize) -> Result<(Token<'_>, usize, usize),
         let name = &rest[..length];
         let keyword = KEYWORDS.into_iter().find(|keyword| *keyword == name);
         (keyword.map_or(Token::Name(name), Token::Sign), length)
+    } else if let Some(name) = escaped(rest) {
+        (Token::Escaped(name), name.len() + 2)
     } else if let Some(sign) = SIGNS.into_iter().find(|sign| rest.starts_with(sign)) {
         if sign == "=" {
             return Err(SelectorError::new(at, "\"=\" is not an operator: use =="));
@@ -64,6 +68,13 @@ pub(super) fn next(text: &str, from: usize) -> Result<(Token<'_>, usize, usize),
         return Err(SelectorError::new(at, why));
     };
     Ok((token, at, at + length))
+}
+
+/// The name in backticks with which the text starts.
+fn escaped(text: &str) -> Option<&str> {
+    let (name, _) = text.strip_prefix('`')?.split_once('`')?;
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_.-/ ".contains(&byte);
+    (!name.is_empty() && name.bytes().all(is_allowed)).then_some(name)
 }
 
 /// Skips white space and comments.

@@ -6,7 +6,7 @@
 //! - names in the packages `google` and `talos`, and types that depend on `dyn`, on a list of several types or on a
 //!   very long type,
 //! - chains of more than 250 operators,
-//! - fields, functions and units that are newer than the Talos of the cluster.
+//! - fields, functions, units and syntax that are newer than the Talos of the cluster.
 
 mod calls;
 mod lexer;

@@ -230,12 +230,12 @@ impl<'a> Parser<'a> {
 
     fn select(&mut self, of: Part) -> Result<Part, SelectorError> {
         self.advance()?;
-        let Token::Name(name) = self.token else {
+        let (Token::Name(name) | Token::Escaped(name)) = self.token else {
             return Err(self.unexpected());
         };
-        let at = self.at;
+        let (at, may_be_called) = (self.at, self.token == Token::Name(name));
         self.advance()?;
-        if self.next_is("(") {
+        if may_be_called && self.next_is("(") {
             self.call(name, at, Some(&of))
         } else {
             field(name, at, of)
@@ -315,7 +315,7 @@ impl<'a> Parser<'a> {
         let opened = self.at;
         if self.accept("{")? {
             self.lone_comma(self.next_is(","))?;
-            while let Token::Name(_) = self.token {
+            while let Token::Name(_) | Token::Escaped(_) = self.token {
                 self.advance()?;
                 if !self.accept(":")? {
                     return Err(self.unexpected());
