@@ -192,9 +192,9 @@ async fn lookups_of_reviews_are_limited() {
 }
 
 /// Each large review makes one lookup, so concurrent lookups equal concurrent reviews.
-#[tokio::test(start_paused = true)]
+#[tokio::test] // a paused clock does not advance while rules run on a blocking thread
 async fn large_reviews_are_judged_two_at_a_time() {
-    let webhook = TestWebhook::new(Duration::from_millis(20), Settings::new("ichor-system"));
+    let webhook = TestWebhook::new(Duration::from_millis(250), Settings::new("ichor-system"));
     let mut object = machine("Pending", &addresses(1, "/8"));
     object["metadata"]["annotations"] = json!({"note": "x".repeat(200_000)});
     object["metadata"]["managedFields"] = json!([{"note": "x".repeat(100_000)}]);
@@ -209,9 +209,9 @@ async fn large_reviews_are_judged_two_at_a_time() {
 }
 
 /// Patches are slow to validate, whatever their size. They wait for each other and do not delay other reviews.
-#[tokio::test(start_paused = true)]
+#[tokio::test] // a paused clock does not advance while rules run on a blocking thread
 async fn patches_are_judged_two_at_a_time() {
-    let webhook = TestWebhook::new(Duration::from_millis(20), Settings::new("ichor-system"));
+    let webhook = TestWebhook::new(Duration::from_millis(250), Settings::new("ichor-system"));
     let patch = json!({
         "metadata": {"name": "x", "namespace": "ichor-system"},
         "spec": {"clusterRef": {"name": "prod"}, "patch": "machine: {}"},
@@ -230,9 +230,9 @@ async fn patches_are_judged_two_at_a_time() {
     );
     assert!(patches.iter().all(|answer| answer["allowed"] == true));
     assert_eq!(machine["allowed"], true);
-    // Each review makes one lookup.
+    // The review of a patch makes four lookups at once, and that of the machine one.
     let traffic = &webhook.stub.traffic;
-    assert_eq!((traffic.all(), traffic.at_once()), (9, 3));
+    assert_eq!((traffic.all(), traffic.at_once()), (8 * 4 + 1, 2 * 4 + 1));
 }
 
 /// A review that takes too long is rejected with an answer that has its uid.
