@@ -2,18 +2,18 @@
 
 use crate::common::ichor;
 use anyhow::{Result, ensure};
-use ichor_crds::{MachineReclaim, ReclaimPhase, conditions};
+use ichor_crds::ReclaimPhase;
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::world::operator;
 use ichor_ground::{
     ClusterSetup, Controller, GroundCluster, Request, World, ensure_eq, eventually,
 };
 use ichor_simulator::Subnet;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use kube::api::ListParams;
-use kube::{Api, ResourceExt};
 use serde_json::json;
-use std::net::TcpListener;
+use std::sync::Arc;
+use tokio::io::{copy, sink};
+use tokio::net::TcpListener;
+use tokio::task::JoinSet;
 
 /// [stay-up-when-unready] (tuppr#93, #95): an incomplete serving Secret does not keep the controller from becoming ready.
 #[tokio::test]
@@ -72,37 +72,36 @@ async fn hanging_machines_do_not_delay_other_requests() -> Result<()> {
     let cluster = GroundCluster::start(&plane, &plane, &ClusterSetup::new("hanging")).await?;
     let alice = operator(&plane, "alice").await?;
     let subnet = Subnet::claim()?;
-    let (mut listeners, mut requests) = (Vec::new(), Vec::new());
+    let (mut listeners, mut requests) = (JoinSet::new(), Vec::new());
+    let open = Arc::new(());
     for number in 1..=HANGING {
         let address = subnet.address(number);
-        listeners.push(TcpListener::bind((address, 50_000))?);
+        let listener = TcpListener::bind((address, 50_000)).await?;
+        let open = Arc::downgrade(&open);
+        listeners.spawn(async move {
+            while let Ok((mut stream, _)) = listener.accept().await {
+                let _counted = open.upgrade();
+                let _closed = copy(&mut stream, &mut sink()).await;
+            }
+        });
         requests.push(json!({
             "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "MachineReclaim",
             "metadata": {"name": format!("hanging-{number}"), "namespace": NAMESPACE},
             "spec": {"address": address, "clusterRef": {"name": "hanging"}, "clusterCredentials": true},
         }));
     }
-    let reclaims: Api<MachineReclaim> = Api::namespaced(plane.client().await?, NAMESPACE);
     let list = json!({"apiVersion": "v1", "kind": "List", "items": requests});
     let created = alice
         .pipe(&["create", "-f", "-"], &list.to_string())
         .await?;
     ensure!(created.ok, "{}", created.err);
+    // A few workers that wait for one machine each would never get there.
+    eventually("most machines to be dialled at once", async || {
+        Ok((Arc::strong_count(&open) > usize::from(HANGING / 2)).then_some(()))
+    })
+    .await?;
     let ordinary = Request::create(&alice, cluster.node("orphan-1")?.address(), "hanging").await?;
-    ordinary.inspected().await?;
-    // If a few workers were blocked by these machines, most dials would have timed out before the ordinary request was processed.
-    // They are read at once, because more dials time out in the meantime.
-    let mut all = reclaims.list(&ListParams::default()).await?.items;
-    all.retain(|request| request.name_any().starts_with("hanging-"));
-    ensure_eq!(all.len(), usize::from(HANGING));
-    let mut given_up = 0;
-    for request in all {
-        let status = request.status.unwrap_or_default();
-        let waits = |condition: &Condition| condition.type_ == conditions::WAITING;
-        given_up += u8::from(status.conditions.iter().any(waits));
-    }
-    ensure!(given_up < HANGING / 2, "{given_up} of {HANGING}");
-    Ok(())
+    ordinary.inspected().await.map(drop)
 }
 
 /// Proxy variables of a Pod are meant for other programs or for traffic that leaves the network. The controller dials the API server and
