@@ -43,6 +43,19 @@ impl Connection {
     where
         S: prost::Message + Default,
     {
+        let resource = self.resource(kind, id, limit).await?.map(decode);
+        let spec = resource.map(|resource| resource.map(|(_, spec)| spec));
+        spec.transpose()
+            .map_err(|fault| self.undecodable(kind, &fault))
+    }
+
+    /// As [`Self::get_large`], with its metadata and both forms of its spec.
+    pub(crate) async fn resource(
+        &self,
+        kind: Type,
+        id: &str,
+        limit: usize,
+    ) -> Result<Option<Resource>, TalosError> {
         let request = GetRequest {
             namespace: kind.namespace.to_owned(),
             r#type: kind.name.to_owned(),
@@ -51,14 +64,11 @@ impl Connection {
         };
         let mut state = self.state().max_decoding_message_size(limit);
         let call = self.call(kind.name, self.usual(), async {
-            let answer = state.get(request).await?.into_inner();
-            Ok(answer.resource.map(decode).transpose())
+            Ok(state.get(request).await?.into_inner().resource)
         });
         match call.await {
-            Ok(Ok(resource)) => Ok(resource.map(|(_, spec)| spec)),
-            Ok(Err(fault)) => Err(self.undecodable(kind, &fault)),
             Err(fault) if is_absent(&fault) => Ok(None),
-            Err(fault) => Err(fault),
+            answer => answer,
         }
     }
 

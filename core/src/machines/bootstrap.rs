@@ -2,11 +2,12 @@
 //! already has etcd. Talos may accept a Bootstrap and lose it. Then a person decides whether Ichor sends another one.
 
 use super::Settings;
-use super::facts::{Discovered, Etcd, Evidence, Facts, Reading, Stored, Trace};
+use super::facts::{Discovered, Evidence, Facts, Reading, Stored, Trace};
 use super::hold::Hold;
 use super::identity::is_same;
-use super::order::{etcd_reason, has_joined, is_joining, is_new, precedes};
+use super::order::{etcd_reason, has_joined, is_joining, is_new, is_running, precedes};
 use super::rivals::{addresses, named_node};
+use crate::health::Etcd;
 use ichor_crds::conditions::{BOOTSTRAP_LOST, cluster as cluster_reason, machine as reason};
 use ichor_crds::text::quoted;
 use ichor_crds::{
@@ -82,7 +83,7 @@ pub(super) fn has_retry(cluster: &TalosCluster) -> bool {
 pub fn needs_evidence(facts: &Facts, settings: &Settings) -> bool {
     let is_absent = facts
         .running()
-        .is_some_and(|seen| seen.etcd == Etcd::Absent);
+        .is_some_and(|seen| seen.health.etcd == Etcd::Absent);
     let cluster = facts.cluster.as_ref().ok();
     let is_due = |cluster: &TalosCluster| {
         cluster.spec.bootstrap && state(facts, cluster, settings) == State::Due
@@ -106,6 +107,10 @@ pub(super) fn wait(facts: &Facts, cluster: &TalosCluster, settings: &Settings) -
             reason::BOOTSTRAPPING,
             "Ichor requests the etcd bootstrap only once, and is waiting for etcd to start",
         ),
+        State::Done if is_expected(facts, settings) => soon(
+            etcd_reason(&facts.machine),
+            "etcd is not running on the machine yet",
+        ),
         State::Done => {
             let text = format!(
                 "etcd is not running on the machine yet. If no control plane of the cluster has etcd any more, request another bootstrap: {}",
@@ -122,6 +127,12 @@ pub(super) fn wait(facts: &Facts, cluster: &TalosCluster, settings: &Settings) -
             Some(hold.with_recheck(settings.recheck))
         }
     }
+}
+
+/// Whether etcd can be expected to start: another control plane runs, or a member has only just booted.
+fn is_expected(facts: &Facts, settings: &Settings) -> bool {
+    let has_booted = has_joined(&facts.machine) && facts.stopped_for < settings.settle;
+    has_booted || facts.control_planes.iter().any(|other| is_running(other))
 }
 
 /// Returns the reason why the machine must not bootstrap etcd, if any.
@@ -266,7 +277,7 @@ pub(super) fn report(facts: &Facts, settings: &Settings) -> Option<TalosClusterS
     let mut status = cluster.status.clone().unwrap_or_default();
     if facts
         .running()
-        .is_some_and(|seen| seen.etcd == Etcd::Member)
+        .is_some_and(|seen| seen.health.etcd == Etcd::Member)
     {
         let record = status.bootstrap.get_or_insert_with(|| BootstrapRecord {
             machine: facts.machine.name_any(),

@@ -5,6 +5,7 @@ use super::trial::Trial;
 use crate::Parsed;
 use crate::configuration::Rendered;
 use crate::disks::Disk;
+use crate::health::Health;
 use crate::machine::ReadFailure;
 use crate::operation::{is_over, may_act_on};
 use crate::reclaim::CompetingReclaim;
@@ -47,7 +48,7 @@ pub struct Facts {
     pub reading: Reading,
     /// The result of its last change.
     pub trial: Trial,
-    /// How long this process has seen it answer without running as part of its cluster.
+    /// How long this process has seen it answer without being healthy.
     pub stopped_for: Duration,
     /// Facts about its current configuration. `None` if Ichor does not change it.
     pub upkeep: Option<Upkeep>,
@@ -170,12 +171,10 @@ pub struct Running {
     pub talos_version: Option<String>,
     /// Name with which the kubelet registers.
     pub node_name: Option<String>,
-    /// Whether Talos reports that the machine is ready.
-    pub is_ready: bool,
     /// Its configuration.
     pub configuration: Option<RunningConfiguration>,
-    /// The state of its etcd member.
-    pub etcd: Etcd,
+    /// Its health.
+    pub health: Health,
 }
 
 /// The configuration that a machine runs.
@@ -191,24 +190,6 @@ pub struct RunningConfiguration {
     pub keys: Option<String>,
     /// Endpoint and pod network in it, if it is that of a control plane.
     pub cluster_settings: Vec<Acceptance>,
-}
-
-/// The state of a machine's etcd member.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Etcd {
-    /// The machine is a worker.
-    #[default]
-    NotRead,
-    /// Services that etcd requires are not running yet.
-    Starting,
-    /// etcd is not running. It is waiting for a Bootstrap, or to join the existing members.
-    Absent,
-    /// It is a learner, which copies the data before it may vote.
-    Learner,
-    /// It has no leader, or does not answer.
-    Unhealthy,
-    /// It is a voting member.
-    Member,
 }
 
 impl Facts {

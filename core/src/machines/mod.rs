@@ -7,12 +7,14 @@ mod acceptance;
 mod bootstrap;
 mod comparison;
 mod facts;
+mod hardware;
 mod hold;
 mod identity;
 mod keys;
 mod moved;
 mod order;
 mod plan;
+mod readiness;
 mod reboot;
 mod record;
 mod report;
@@ -29,8 +31,8 @@ mod versions;
 pub use bootstrap::needs_evidence;
 pub use comparison::{Comparison, Outcome, Upkeep, change};
 pub use facts::{
-    Discovered, Etcd, Evidence, Facts, Reading, Running, RunningConfiguration, Stored, Trace,
-    Waiting, configures_machines, lacks_configuration, replaces, request,
+    Discovered, Evidence, Facts, Reading, Running, RunningConfiguration, Stored, Trace, Waiting,
+    configures_machines, lacks_configuration, replaces, request,
 };
 pub use identity::is_same;
 pub use keys::{control_plane_keys, keys_differ, keys_hash};
@@ -38,13 +40,14 @@ pub(crate) use moved::record_address;
 pub use moved::{is_spec_endpoint, may_have_moved, other_addresses};
 pub use order::{affects_others, is_waiting, may_be_joining};
 pub use plan::{Connection, Plan, decide};
+pub use readiness::{NO_POD_NETWORK, needs_node};
 pub use reboot::reboot_since;
 pub use record::{
     BootstrapOrder, BootstrapPlan, ConfigurationOrder, ConfigurationPlan, bootstrapped, configured,
 };
 pub use report::Report;
-pub use rivals::addresses;
-pub use rules::{is_stopped, needs_edit};
+pub use rivals::{addresses, node_of};
+pub use rules::{is_unwell, needs_edit};
 pub use status::{first_status, notices};
 pub use trial::Trial;
 pub use tries::{has_failed_try, is_trying, may_miss_try, tried_address, try_record};

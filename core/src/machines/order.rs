@@ -45,7 +45,7 @@ pub fn may_be_joining(machine: &TalosMachine, now: Timestamp) -> bool {
     times.any(|at| elapsed(at.0, now) < YOUNG) || is_new(machine)
 }
 
-/// Returns the reason why a control plane is not ready while its etcd does not work.
+/// Returns the reason why a control plane is not ready while its etcd or its API server does not work.
 pub(super) fn etcd_reason(machine: &TalosMachine) -> &'static str {
     // Every reboot of a member begins like this.
     if has_joined(machine) {
@@ -82,8 +82,9 @@ fn is_ready(machine: &TalosMachine) -> bool {
     ready(machine).is_some_and(|ready| ready.status == "True")
 }
 
-/// The reasons why a machine that runs as part of its cluster is not ready: it must change, or cannot be compared.
-const OUTDATED: [&str; 19] = [
+/// The reasons why a machine that runs as part of its cluster is not ready: it must change, cannot be compared, or has a fault on which no
+/// other machine depends.
+const OUTDATED: [&str; 20] = [
     reason::APPLY_FAILED,
     reason::AWAITING_ACCEPTANCE,
     reason::BUNDLE_DIFFERS,
@@ -101,6 +102,7 @@ const OUTDATED: [&str; 19] = [
     reason::PAUSED,
     reason::REBOOT_REQUIRED,
     reason::RENDER_FAILED,
+    reason::UNHEALTHY,
     reason::UNSUPPORTED_TALOS_VERSION,
     reclaim::KUBERNETES_UNAVAILABLE,
 ];

@@ -1,11 +1,12 @@
 //! Turns the facts about a machine into one plan.
 
-use super::facts::{Etcd, Facts, Reading};
+use super::facts::{Facts, Reading};
 use super::hold::Hold;
 use super::record::{BootstrapPlan, ConfigurationPlan};
 use super::report::{Report, report};
 use super::upkeep::{self, ApplyPlan, Change, ConfirmPlan, EndPlan, RebootPlan, network};
 use super::{Settings, rules, tries};
+use crate::health::Etcd;
 use ichor_crds::conditions::machine::CURRENT_CONFIG_UNAVAILABLE;
 
 /// The connection on which a machine was read. It also carries the next call to the machine [same-connection].
@@ -70,7 +71,7 @@ pub fn decide<M, C>(
         (Connection::Running(to), Reading::Running(seen), _) => {
             let health = rules::health(facts, settings);
             match &facts.cluster {
-                Ok(cluster) if seen.etcd == Etcd::Absent && health.is_none() => {
+                Ok(cluster) if seen.health.etcd == Etcd::Absent && health.is_none() => {
                     Plan::Bootstrap(Box::new(BootstrapPlan::new(to, cluster.clone(), facts)))
                 }
                 _ => upkeep::decide(facts, to, health.as_ref(), settings).into(),

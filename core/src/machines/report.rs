@@ -3,7 +3,7 @@
 use super::facts::Facts;
 use super::hold::Hold;
 use super::trial::Trial;
-use super::{Settings, bootstrap, reboot, status};
+use super::{Settings, bootstrap, readiness, reboot, status};
 use crate::Next;
 use ichor_crds::conditions::STALLED;
 use ichor_crds::{TalosClusterStatus, TalosMachineStatus};
@@ -41,13 +41,15 @@ impl Report {
     }
 }
 
-/// Builds the report for a machine. Without a `hold`, it is ready. `runs` says whether it runs as part of its cluster.
+/// Builds the report for a machine. Without a `hold`, it is ready if it is healthy. `runs` says whether it runs as part of its cluster.
 pub(super) fn report(
     facts: &Facts,
     hold: Option<&Hold>,
     runs: bool,
     settings: &Settings,
 ) -> Report {
+    let unhealthy = readiness::unhealthy(facts, settings);
+    let hold = hold.or(unhealthy.as_ref());
     let mut status = status::report(facts, hold, runs);
     if !runs {
         reboot::expire(&mut status, facts, settings);

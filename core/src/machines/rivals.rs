@@ -12,7 +12,7 @@ pub(super) fn shared(one: &TalosMachine, other: &TalosMachine) -> Option<String>
         return Some("UUID".to_owned());
     }
     let node = taken_node(one, other).or_else(|| taken_node(other, one));
-    if let Some(name) = node {
+    if let Some(name) = node.filter(|_| one.spec.cluster_ref == other.spec.cluster_ref) {
         return Some(format!("Kubernetes Node name ({name})"));
     }
     // Configured machines may swap DHCP leases. Ichor follows them to their new addresses.
@@ -56,4 +56,11 @@ fn declared(machine: &TalosMachine) -> impl Iterator<Item = NodeAddress> {
 
 fn found_at(machine: &TalosMachine) -> Option<NodeAddress> {
     machine.dial_endpoint()?.parse().ok()
+}
+
+/// Returns the name of the machine's Kubernetes Node: the one that the machine last reported, or else the one that Talos makes from its host name.
+pub fn node_of(machine: &TalosMachine) -> Option<String> {
+    let status = machine.status.as_ref();
+    let registered = status.and_then(|status| status.node_name.clone());
+    registered.or_else(|| node_name(machine.spec.hostname.as_deref()?))
 }

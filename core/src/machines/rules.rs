@@ -1,15 +1,17 @@
 //! The rules that keep a machine from being ready, in the order in which they apply: approval, cluster, secrets, identity, versions, number
 //! of control planes, configuration, connection, and then the machine's next step. The reasons are those of record 0060.
 
-use super::facts::{Etcd, Facts, Reading, Stored, configures_machines};
+use super::facts::{Facts, Reading, Stored, configures_machines};
+use super::hardware;
 use super::hold::Hold;
 use super::identity::compare;
 use super::order::{etcd_reason, has_joined, is_joining, is_next, is_running, precedes};
 use super::reboot::{has_begun, is_rebooting};
 use super::trial::Trial;
 use super::{Settings, bootstrap, keys_differ, rivals};
-use super::{acceptance, tries};
+use super::{acceptance, readiness, tries};
 use crate::disks;
+use crate::health::Etcd;
 use crate::machine::Cause;
 use crate::version::{Minor, too_old};
 use ichor_crds::conditions::machine as reason;
@@ -20,7 +22,7 @@ use std::time::Duration;
 /// Returns the machine's hold; `None` if the rule does not apply.
 type Rule = fn(&Facts, &Settings) -> Option<Hold>;
 
-const RULES: [Rule; 21] = [
+const RULES: [Rule; 23] = [
     approval,
     unique,
     cluster,
@@ -37,6 +39,8 @@ const RULES: [Rule; 21] = [
     once_per_boot,
     one_actor,
     disk,
+    hardware::installer,
+    hardware::link,
     turn,
     version,
     acceptance::of_new_machine,
@@ -51,17 +55,22 @@ pub(super) fn hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
 
 /// Returns the reason why a configured machine is not running as part of its cluster.
 pub(super) fn health(facts: &Facts, settings: &Settings) -> Option<Hold> {
-    outage(facts, settings).or_else(|| readiness(facts, settings))
+    outage(facts, settings).or_else(|| failed_trial(facts, settings))
 }
 
 /// Does the same without the trial of the machine's last change.
 pub(super) fn outage(facts: &Facts, settings: &Settings) -> Option<Hold> {
-    etcd(facts, settings).or_else(|| stage(facts, settings))
+    let seen = facts.running()?;
+    let hold = etcd(facts, settings).or_else(|| stage(facts, settings));
+    let hold = hold.or_else(|| control_plane(facts, settings))?;
+    let message = seen.health.with_unmet(&hold.message);
+    Some(Hold { message, ..hold })
 }
 
-/// Whether the machine answers, but does not run as part of its cluster.
-pub fn is_stopped(facts: &Facts, settings: &Settings) -> bool {
-    facts.running().is_some() && health(facts, settings).is_some()
+/// Whether the machine answers, but is not healthy.
+pub fn is_unwell(facts: &Facts, settings: &Settings) -> bool {
+    let is_unhealthy = readiness::unhealthy(facts, settings).is_some();
+    facts.running().is_some() && (is_unhealthy || health(facts, settings).is_some())
 }
 
 /// Whether a reason persists until a person changes an object or a disk. Ichor keeps retrying (record 0060), so the machine is not `Stalled`.
@@ -262,7 +271,9 @@ fn certificate(facts: &Facts, settings: &Settings) -> Option<Hold> {
         return None;
     }
     let text = format!(
-        "the machine is in maintenance mode with a certificate that is not approved. Compare the fingerprint with its console, and approve it: {}",
+        "the machine is in maintenance mode with a certificate that is not approved. Talos issues a new one at each boot, and when the \
+         machine gets another address or host name. Compare the fingerprint with the last line \"server certificate issued\" on its console, and \
+         approve it: {}",
         approve(&facts.machine, !facts.control_planes.is_empty())
     );
     let hold = Hold::person(reason::MAINTENANCE_CERTIFICATE_CHANGED, text);
@@ -294,7 +305,7 @@ fn one_actor(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let request = facts.request.as_ref()?;
     let needs_bootstrap = facts
         .running()
-        .is_some_and(|seen| seen.etcd == Etcd::Absent);
+        .is_some_and(|seen| seen.health.etcd == Etcd::Absent);
     let text = format!("{request} is in progress on the machine");
     (facts.waiting().is_some() || needs_bootstrap)
         .then(|| Hold::time(reason::OPERATION_IN_PROGRESS, text, settings.recheck))
@@ -362,19 +373,19 @@ fn pause(facts: &Facts, settings: &Settings) -> Option<Hold> {
     Some(hold)
 }
 
-/// Promoting a learner may take minutes, so the delay is not a failure.
 fn etcd(facts: &Facts, settings: &Settings) -> Option<Hold> {
-    let text = match facts.running()?.etcd {
-        Etcd::NotRead | Etcd::Starting | Etcd::Member => return None,
-        Etcd::Absent => {
-            let cluster = facts.cluster.as_ref().ok()?;
-            return bootstrap::wait(facts, cluster, settings);
-        }
-        Etcd::Learner => {
-            "the machine is copying etcd data before it becomes a voting member, which may take minutes"
-        }
-        Etcd::Unhealthy => "the etcd member on the machine has no leader",
-    };
+    match facts.running()?.health.etcd {
+        Etcd::NotRead | Etcd::Starting | Etcd::Member => None,
+        Etcd::Absent => bootstrap::wait(facts, facts.cluster.as_ref().ok()?, settings),
+        Etcd::Learner | Etcd::Unhealthy => control_plane(facts, settings),
+    }
+}
+
+/// Promoting a learner may take minutes, so the delay is not a failure.
+fn control_plane(facts: &Facts, settings: &Settings) -> Option<Hold> {
+    let health = &facts.running()?.health;
+    // It starts after the Bootstrap.
+    let text = health.outage().filter(|_| health.etcd != Etcd::Absent)?;
     let reason = etcd_reason(&facts.machine);
     Some(Hold::time(reason, text, pace(facts, settings)))
 }
@@ -382,7 +393,7 @@ fn etcd(facts: &Facts, settings: &Settings) -> Option<Hold> {
 fn stage(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let seen = facts.running()?;
     let stage = seen.stage.as_deref().unwrap_or("unknown");
-    let text = match seen.etcd {
+    let text = match seen.health.etcd {
         // It starts after the Bootstrap.
         Etcd::Absent => return None,
         Etcd::Starting => format!("the machine's services are starting (stage {stage})"),
@@ -396,16 +407,18 @@ fn stage(facts: &Facts, settings: &Settings) -> Option<Hold> {
     Some(Hold::time(reason, text, pace(facts, settings)))
 }
 
-/// Talos is not ready if, for example, the API server does not start. After a reboot, this is a part of [`has_begun`].
-fn readiness(facts: &Facts, settings: &Settings) -> Option<Hold> {
+/// After a reboot, this is a part of [`has_begun`].
+fn failed_trial(facts: &Facts, settings: &Settings) -> Option<Hold> {
+    let problem = facts.running().and_then(|seen| seen.health.problem());
+    let problem = problem.map(|it| format!(": {it}")).unwrap_or_default();
     let text =
-        "Talos reports that the machine is not ready, although it was ready before its last change";
+        format!("the machine is not ready, although it was ready before its last change{problem}");
     let hold = Hold::time(reason::NOT_RUNNING, text, pace(facts, settings));
     (facts.trial == Trial::Failed && !has_begun(facts)).then_some(hold)
 }
 
 /// Returns the polling interval for a machine that is not running yet. A member that has just started to answer is usually running within seconds.
-fn pace(facts: &Facts, settings: &Settings) -> Duration {
+pub(super) fn pace(facts: &Facts, settings: &Settings) -> Duration {
     let may_be_starting = facts.stopped_for < settings.settle && facts.trial != Trial::Failed;
     if has_joined(&facts.machine) && !is_rebooting(facts, settings) && !may_be_starting {
         settings.recheck

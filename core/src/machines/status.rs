@@ -6,6 +6,7 @@ use super::hold::Hold;
 use super::identity::is_same;
 use super::moved::record_address;
 use super::order::{MAINTENANCE, ready};
+use super::readiness::{NO_POD_NETWORK, awaits_pod_network, note_pod_network};
 use super::rules::pending;
 use super::trial::Trial;
 use super::tries;
@@ -24,6 +25,10 @@ use k8s_openapi::jiff::Timestamp;
 pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMachineStatus {
     let machine = &facts.machine;
     let mut status = machine.status.clone().unwrap_or_default();
+    // An edit of `spec.endpoint` overrides the observed address (record 0086), so lists must no longer show it.
+    if status.observed_endpoint_for != machine.spec.endpoint {
+        (status.observed_endpoint, status.observed_endpoint_for) = (None, None);
+    }
     if let Some(configuration) = facts.rendered() {
         status.config_hash = Some(configuration.hash().to_owned());
     }
@@ -52,10 +57,15 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
         ),
         (None, None, None) => (
             reason::APPLIED,
-            "the machine runs the configuration in status.appliedHash",
+            "the machine is healthy. Ichor does not change its configuration",
         ),
     };
     let is_ready = hold.is_none();
+    let text = if is_ready && awaits_pod_network(facts) {
+        NO_POD_NETWORK
+    } else {
+        text
+    };
     set_ready(&mut status, machine, is_ready, reason, text, facts.now);
     show_pause(&mut status, facts);
     status
@@ -134,6 +144,7 @@ fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
             status.kubernetes_version = None;
             status.keys_hash = None;
             status.cluster_settings.clear();
+            status.pod_network_seen = None;
             status.network_try = None;
         }
         Reading::Running(seen) => {
@@ -152,6 +163,7 @@ fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
             }
             if runs {
                 status.node_name.clone_from(&seen.node_name);
+                note_pod_network(status, &seen.health.node);
             }
         }
         Reading::Nothing | Reading::Failed(_) => {}

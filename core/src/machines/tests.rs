@@ -3,6 +3,7 @@
 mod acceptances;
 mod addressing;
 mod bootstraps;
+mod health;
 mod joining;
 mod messages;
 mod reboots;
@@ -17,6 +18,7 @@ mod waits;
 use super::*;
 use crate::configuration::tests::secrets;
 use crate::configuration::{Objects, Rendered};
+use crate::health::{Etcd, Health};
 use crate::machine::{Answer, Cause, NotCarriedOut, ReadFailure};
 use crate::{Next, Parsed};
 use ichor_crds::conditions::{BOOTSTRAP_LOST, READY, machine as reason};
@@ -125,14 +127,16 @@ fn runs(number: u8, etcd: Etcd) -> Reading {
         boot_id: Some("boot-2".to_owned()),
         talos_version: Some("v1.13.2".to_owned()),
         node_name: Some(format!("node-{number}")),
-        is_ready: true,
         configuration: Some(RunningConfiguration {
             hash: "hash".to_owned(),
             kubernetes_version: Some("v1.36.1".to_owned()),
             install_image: None,
             ..RunningConfiguration::default()
         }),
-        etcd,
+        health: Health {
+            etcd,
+            ..Health::default()
+        },
     }))
 }
 

@@ -3,9 +3,9 @@
 use super::Report;
 use super::halt::{Halt, Wait, has_limit};
 use crate::Next;
-use crate::text::{LINE_MAX, shorten};
+use crate::text::{LINE_MAX, listed, shorten};
 use ichor_crds::conditions::operation as reason;
-use ichor_crds::conditions::{COMPLETE, FAILED, SHUTDOWN, WAITING};
+use ichor_crds::conditions::{COMPLETE, FAILED, SHUTDOWN, UNMANAGED_NODES, WAITING};
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, OperationKind, OperationPhase, TalosOperation,
     TalosOperationStatus, condition,
@@ -133,8 +133,29 @@ impl Draft {
         self.status.started_at.get_or_insert(Time(self.now));
         self.clear(WAITING);
         self.clear(FAILED);
-        self.set(COMPLETE, false, reason, &shorten(message, LINE_MAX));
+        let mut conditions = self.status.conditions.iter();
+        let message = match conditions.find(|one| one.type_ == UNMANAGED_NODES) {
+            Some(left) => format!("{message}. {}", left.message),
+            None => message.to_owned(),
+        };
+        self.set(COMPLETE, false, reason, &shorten(&message, LINE_MAX));
         self.marked()
+    }
+
+    /// Names the Nodes that a shutdown leaves running. Each later step repeats them.
+    pub(super) fn unmanaged(&mut self, nodes: &[String]) {
+        if !nodes.is_empty() {
+            let text = format!(
+                "These Nodes have no approved TalosMachine, and Ichor does not stop them: {}",
+                listed(nodes)
+            );
+            self.set(
+                UNMANAGED_NODES,
+                true,
+                reason::SHUTTING_DOWN,
+                &shorten(&text, LINE_MAX),
+            );
+        }
     }
 
     /// Reports that every machine of the cluster was asked to shut down. `late` names those that keep running.
@@ -162,6 +183,7 @@ impl Draft {
         self.clear(FAILED);
         self.set(COMPLETE, true, reason::COMPLETED, result);
         if self.is_shutdown {
+            self.clear(UNMANAGED_NODES);
             self.set(SHUTDOWN, false, reason::COMPLETED, result);
         }
         self

@@ -71,6 +71,9 @@ pub struct TalosMachineStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     pub cluster_settings: Vec<Acceptance>,
+    /// Whether the Node of a control plane has been ready in a cluster for which Talos installs no CNI. Until then, machines are ready without one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pod_network_seen: Option<bool>,
     /// Changes that the machine gets only when spec.accept of its TalosCluster lists all of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
@@ -110,7 +113,7 @@ pub struct TrialRecord {
     #[serde(default, rename = "bootID", skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub boot_id: Option<String>,
-    /// Whether Talos reported that the machine was ready before the change.
+    /// Whether the machine was healthy before the change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub was_ready: Option<bool>,
     /// Whether the machine changes alone: it is the first one, is a control plane, or reboots.

@@ -120,6 +120,9 @@ pub struct MachineOperationStatus {
     /// Whether Ichor cordoned the Kubernetes Node and will uncordon it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cordoned: Option<bool>,
+    /// Whether the machine was healthy before its reboot. Then the reboot ends only when it is healthy again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub was_healthy: Option<bool>,
     /// Start time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started_at: Option<Time>,

@@ -1,10 +1,11 @@
 //! The view of a TalosCluster.
 
 use super::{State, TRYING, View, WAITING, is_true, name_and_creator, states, unreported};
-use crate::actions::rows::{row, visible};
+use crate::actions::rows::{paragraph, row, visible};
 use crate::actions::text::ichor_command;
+use ichor_core::text::listed;
 use ichor_core::{Parsed, discovery};
-use ichor_crds::conditions::{BOOTSTRAP_LOST, cluster as reasons};
+use ichor_crds::conditions::{BOOTSTRAP_LOST, READY, cluster as reasons};
 use ichor_crds::{Approval, BUNDLE_KEY, MachineRole, RETRY, TalosCluster, TalosMachine, YES};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt as _;
@@ -29,7 +30,12 @@ pub fn cluster_view(cluster: &TalosCluster, machines: &[Parsed<TalosMachine>]) -
         row("secrets", secret + &id.unwrap_or_default()),
         row("machines", counts.text()),
     ];
-    rows.extend(states(&status.conditions));
+    let mut conditions = states(&status.conditions);
+    // The condition `Ready` is only about the secrets.
+    if let (State::Ready, Some(ready)) = (State::of(&status.conditions), conditions.first_mut()) {
+        *ready = paragraph("ready", &counts.readiness());
+    }
+    rows.extend(conditions);
     let next = next(cluster, &status.conditions, &counts);
     View { rows, next }
 }
@@ -41,6 +47,8 @@ struct Counts {
     pending: usize,
     /// Those whose change needs an acceptance.
     unaccepted: usize,
+    /// The names of the approved ones that are not ready.
+    unready: Vec<String>,
 }
 
 impl Counts {
@@ -54,7 +62,19 @@ impl Counts {
             .filter(|machine| machine.spec.approval == Approval::Pending);
         let statuses = machines.iter().flat_map(|machine| &machine.status);
         let unaccepted = statuses.filter(|it| !it.awaiting_acceptance.is_empty());
+        let unready = machines.iter().filter(|machine| {
+            let mut statuses = machine.status.iter();
+            machine.is_approved() && !statuses.any(|it| is_true(&it.conditions, READY))
+        });
+        let called = |machine: &Parsed<TalosMachine>| {
+            machine
+                .spec
+                .hostname
+                .clone()
+                .unwrap_or_else(|| machine.name_any())
+        };
         Self {
+            unready: unready.map(called).collect(),
             unaccepted: unaccepted.count(),
             control_planes: approved(MachineRole::ControlPlane),
             workers: approved(MachineRole::Worker),
@@ -64,6 +84,18 @@ impl Counts {
 
     fn approved(&self) -> usize {
         self.control_planes + self.workers
+    }
+
+    fn readiness(&self) -> String {
+        match (self.approved(), self.unready.len()) {
+            (0, _) => "no: it has no approved machine yet".to_owned(),
+            (_, 0) => "yes: every machine is ready".to_owned(),
+            (all, unready) => format!(
+                "no: {} of {all} machines ready. Not ready: {}",
+                all.saturating_sub(unready),
+                listed(&self.unready)
+            ),
+        }
     }
 
     /// `3 control planes, 1 worker, 2 waiting for approval`
@@ -194,13 +226,38 @@ mod tests {
             "  versions    Talos v1.14.0, Kubernetes v1.37.0",
             "  secrets     Secret prod-bundle-x7k2p9qd, cluster ID R59LxzvB1go+qenA5oxGZUHE3SYNo9mrLbaHfND3EkI=",
             "  machines    1 control plane, 2 workers, 1 waiting for approval",
-            "  ready       yes: the secrets bundle is readable",
+            "  ready       no: 0 of 3 machines ready. Not ready: a, b, c",
             r"  also        Other: etcd did not \u{1b}start",
             "",
             "  next        Approve or reject the machines that wait. To list them:",
             "                ichor machine list --cluster prod",
         ];
         assert_eq!(view.lines(), want);
+    }
+
+    #[test]
+    fn a_cluster_is_ready_only_if_its_machines_are() {
+        let usable = cluster(&json!([condition("Ready", "True", "Ready", "")]));
+        for (states, want) in [
+            (&[][..], "no: it has no approved machine yet"),
+            (&["True", "True"], "yes: every machine is ready"),
+            (
+                &["True", "False"],
+                "no: 1 of 2 machines ready. Not ready: False",
+            ),
+        ] {
+            let machines = states.iter().map(|ready| {
+                let mut machine = TalosMachine::clone(&machine(ready, "Approved", "worker"));
+                let status = json!({"conditions": [condition("Ready", ready, "x", "")]});
+                machine.status = serde_json::from_value(status).expect("a status");
+                Parsed::from(machine)
+            });
+            let lines = cluster_view(&usable, &machines.collect::<Vec<_>>()).lines();
+            assert!(
+                lines.contains(&format!("  ready       {want}")),
+                "{lines:?}"
+            );
+        }
     }
 
     #[test]

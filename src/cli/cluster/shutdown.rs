@@ -48,7 +48,8 @@ pub async fn shutdown(args: &ShutdownArgs) -> anyhow::Result<Outcome> {
 fn stages(cluster: &str, machines: &[Parsed<TalosMachine>]) -> Vec<Line> {
     let text = format!(
         "SHUT DOWN cluster {cluster}. Every machine is POWERED OFF and stays off until you start it again: the workers first, drained and \
-         stopped together, then the control planes at once. If Ichor runs in this cluster, its own machine is the last one."
+         stopped together, then the control planes at once. If Ichor runs in this cluster, its own machine is the last one. A Node that is \
+         not listed here has no approved TalosMachine, and keeps running."
     );
     let of_role = |role| {
         let machines = machines.iter().filter(|machine| machine.is_approved());
@@ -93,7 +94,8 @@ mod tests {
         let want = [
             "SHUT DOWN cluster prod. Every machine is POWERED OFF and stays off until you start it",
             "again: the workers first, drained and stopped together, then the control planes at once.",
-            "If Ichor runs in this cluster, its own machine is the last one.",
+            "If Ichor runs in this cluster, its own machine is the last one. A Node that is not listed",
+            "here has no approved TalosMachine, and keeps running.",
             "  1.          worker-1, worker-2",
             "  2.          cp-1, cp-2",
         ];

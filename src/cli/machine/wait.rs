@@ -6,7 +6,7 @@ use crate::cli::outcome::Outcome;
 use crate::cli::output::resource_name;
 use crate::cli::screen::{Label, Line, Screen};
 use anyhow::bail;
-use ichor_core::machines::needs_edit;
+use ichor_core::machines::{NO_POD_NETWORK, needs_edit};
 use ichor_crds::TalosMachine;
 use ichor_crds::conditions::{READY, STALLED};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -46,6 +46,7 @@ pub async fn until_ready(
             continue;
         };
         let (label, text) = match ended {
+            Some(Outcome::Done) if ready.message == NO_POD_NETWORK => (Label::Done, NO_POD_NETWORK),
             Some(Outcome::Done) => (Label::Done, "the machine is a member of its cluster"),
             Some(_) => (Label::Waiting, ready.message.as_str()),
             None => (Label::Wait, ready.message.as_str()),

@@ -12,7 +12,7 @@ use crate::controller::services::Services;
 use crate::runtime::clock;
 use ichor_core::Parsed;
 use ichor_core::machines::{
-    Facts, Outcome, Rollout, RunningConfiguration, Settings, Turn, is_stopped, try_record,
+    Facts, Outcome, Rollout, RunningConfiguration, Settings, Turn, is_unwell, try_record,
 };
 use ichor_crds::{
     MachineReclaim, TalosCluster, TalosConfigPatch, TalosMachine, TalosOperation, TalosStorage,
@@ -58,7 +58,7 @@ pub struct Context {
     pub trying: FirstSeen,
     /// Measures for how long this process has read what a machine without etcd discovers.
     pub discovering: FirstSeen,
-    /// Measures for how long a machine has answered without running as a part of its cluster.
+    /// Measures for how long a machine has answered without being healthy.
     pub stopped: FirstSeen,
     /// The configurations that machines ran.
     pub configurations: Memory<RunningConfiguration>,
@@ -124,7 +124,7 @@ impl Context {
         let (now, settings) = (clock::monotonic(), &self.settings);
         facts.trial = self.rollout(&facts.machine, |it| it.observe(facts, now, settings));
         let uid = facts.machine.uid().unwrap_or_default();
-        facts.stopped_for = if is_stopped(facts, settings) {
+        facts.stopped_for = if is_unwell(facts, settings) {
             self.stopped.age(&uid, None)
         } else {
             self.stopped.forget(&uid);

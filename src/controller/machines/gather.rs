@@ -10,9 +10,9 @@ use futures::future::join_all;
 use ichor_certs::CertificateAuthority;
 use ichor_core::machine::{Cause, ReadFailure};
 use ichor_core::machines::{
-    Connection, Etcd, Evidence, Facts, Reading, Running, Stored, Trace, Trial, Waiting, is_same,
-    is_trying, lacks_configuration, may_have_moved, needs_comparison, needs_evidence, reboot_since,
-    replaces, request, tried_address,
+    Connection, Evidence, Facts, Reading, Running, Stored, Trace, Trial, Waiting, is_same,
+    is_trying, lacks_configuration, may_have_moved, needs_comparison, needs_evidence, needs_node,
+    reboot_since, replaces, request, tried_address,
 };
 use ichor_core::text::field;
 use ichor_crds::{MachineRole, NodeAddress, TalosCluster, TalosMachine, node_name};
@@ -63,6 +63,12 @@ pub async fn facts(context: &Context, machine: &TalosMachine) -> anyhow::Result<
     {
         facts.moved_to = Some(address);
         (facts.reading, connection) = read;
+    }
+    if needs_node(&facts)
+        && let (Reading::Running(seen), Connection::Running(read)) =
+            (&mut facts.reading, &connection)
+    {
+        machines.add_node(&cluster, read, &mut seen.health).await;
     }
     // Without the lease, no machine answers.
     let leads = machines.still_leads();
@@ -287,13 +293,8 @@ async fn running(
         boot_id: seen.boot_id.clone(),
         talos_version: field(&seen.version, 64),
         node_name: seen.node_name.as_ref().and_then(|name| field(name, 253)),
-        is_ready: seen.is_ready,
         configuration,
-        etcd: if is_control_plane {
-            read.etcd_member().await?
-        } else {
-            Etcd::NotRead
-        },
+        health: read.health(is_control_plane).await?,
     };
     Ok((
         Reading::Running(Box::new(reading)),

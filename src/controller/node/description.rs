@@ -1,5 +1,7 @@
 //! Reads what a machine reports about itself.
 
+use super::health::of_talos;
+use ichor_core::health::Health;
 use ichor_core::machine::{LinkDefect, OtherLink, Stage};
 use ichor_core::text::field;
 use ichor_crds::text::bounded;
@@ -34,8 +36,8 @@ pub struct Description {
     pub cluster_id: Option<String>,
     /// Name of the cluster that it claims to belong to.
     pub cluster_name: Option<String>,
-    /// Whether Talos reports that the machine is ready.
-    pub is_ready: bool,
+    /// The part of its health that Talos checks itself.
+    pub(super) health: Health,
     /// Stage, as Talos names it.
     pub stage: Option<String>,
     /// Boot ID, in the form of a status.
@@ -73,7 +75,7 @@ impl Description {
     pub(super) async fn read_brief(connection: &Connection) -> Result<Self, TalosError> {
         let (identity, status, boot_id, node_name, version) = tokio::try_join!(
             connection.identity(),
-            connection.machine_status(),
+            connection.readiness(),
             connection.boot_id(),
             connection.node_name(),
             connection.version()
@@ -90,8 +92,8 @@ impl Description {
             version: version.tag,
             cluster_id: None,
             cluster_name: None,
-            is_ready: status.as_ref().is_some_and(|status| status.ready),
-            stage: status.map(|status| status.stage.to_string()),
+            stage: status.as_ref().map(|status| status.stage.to_string()),
+            health: of_talos(status.unwrap_or_default()),
             boot_id: id(boot_id),
             node_identity: None,
         })

@@ -7,9 +7,10 @@ use super::machines::{Machine, Machines};
 use super::maintenance::Probe;
 use ichor_certs::Role;
 use ichor_core::configuration::{hash, install_image, kubernetes_version};
+use ichor_core::health::Etcd;
 use ichor_core::machine::Answer;
 use ichor_core::machines::{
-    BootstrapOrder, Discovered, Etcd, RunningConfiguration, Trace, control_plane_keys, is_same,
+    BootstrapOrder, Discovered, RunningConfiguration, Trace, control_plane_keys, is_same,
 };
 use ichor_core::risks::cluster_settings;
 use ichor_core::text::field;
@@ -45,7 +46,7 @@ impl Machine {
     }
 
     /// Reads the machine's member of etcd.
-    pub async fn etcd_member(&self) -> Result<Etcd, ReadError> {
+    pub(super) async fn etcd_member(&self) -> Result<Etcd, ReadError> {
         Ok(Box::pin(member(&self.connection)).await?)
     }
 }

@@ -2,9 +2,9 @@
 
 use super::clusters::Managed;
 use super::machines::{Machine, Machines};
-use super::nodes::node_of;
 use futures::future::join_all;
 use http::Uri;
+use ichor_core::machines::node_of;
 use ichor_core::machines::{addresses, is_same, is_spec_endpoint, other_addresses};
 use ichor_crds::{NodeAddress, TalosMachine};
 use ichor_machineconfig::Config;

@@ -1,18 +1,17 @@
 //! The Kubernetes Node of a machine.
 
 use super::clusters::Managed;
-use super::kubernetes::{AccessRefused, Nodes, OwnNode, SeenNode};
+use super::kubernetes::{AccessRefused, NODES, Nodes, OwnNode, SeenNode};
 use super::machines::Machines;
 use crate::controller::kit::Stored;
 use crate::runtime::fence::Fence;
-use ichor_crds::{SystemUuid, TalosCluster, TalosMachine, node_name};
+use ichor_crds::text::bounded;
+use ichor_crds::{SystemUuid, TalosCluster};
+use kube::api::ListParams;
+use kube::core::PartialObjectMeta;
 
-/// Returns the name of the machine's Kubernetes Node: the one that the machine last reported, or else the one that Talos makes from its host name.
-pub fn node_of(machine: &TalosMachine) -> Option<String> {
-    let status = machine.status.as_ref();
-    let registered = status.and_then(|status| status.node_name.clone());
-    registered.or_else(|| node_name(machine.spec.hostname.as_deref()?))
-}
+/// Maximum number of Nodes that are listed.
+const NODES_MAX: usize = 20_000;
 
 fn without_bundle(cluster: &str, why: String) -> AccessRefused {
     AccessRefused::Bundle {
@@ -54,6 +53,15 @@ impl Machines {
         let nodes = self.nodes(&cluster, lock)?;
         let node = nodes.own(name, uuid).await?;
         Ok((nodes, node))
+    }
+
+    /// Lists the names of a cluster's Nodes.
+    pub async fn node_names(&self, cluster: &Managed) -> Result<Vec<String>, AccessRefused> {
+        let name = |node: PartialObjectMeta| Some(bounded(&node.metadata.name?, 253));
+        let nodes = self.kubernetes.nodes(cluster)?;
+        nodes
+            .list(NODES, ListParams::default(), NODES_MAX, name)
+            .await
     }
 
     /// Reads the Node with this name.

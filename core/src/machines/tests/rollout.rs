@@ -24,7 +24,9 @@ fn seen(number: u8, boot: &str, is_ready: bool) -> Facts {
     let mut facts = facts(worker, runs(number, Etcd::NotRead));
     let seen = running(&mut facts);
     seen.boot_id = Some(boot.to_owned());
-    seen.is_ready = is_ready;
+    if !is_ready {
+        seen.health.node = crate::health::Node::NotReady(None);
+    }
     facts
 }
 

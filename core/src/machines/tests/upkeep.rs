@@ -350,7 +350,7 @@ fn control_planes_without_a_quorum_get_a_correction() {
         spec(&mut facts).reboot_policy = Some(RebootPolicy::Rolling);
         facts.control_planes = vec![stopped(2), stopped(3)];
         facts.stopped_for = stopped_for;
-        running(&mut facts).etcd = Etcd::Unhealthy;
+        running(&mut facts).health.etcd = Etcd::Unhealthy;
         // Others must not rely on the machine.
         let (plan, reason) = outcome(&facts);
         assert_eq!((plan, reason.as_str()), (want, reason::NOT_RUNNING));

@@ -141,7 +141,8 @@ impl Current {
             self.boot = boot.cloned();
             self.ready_since = None;
         }
-        let is_ready = seen.is_some_and(|seen| runs && (seen.is_ready || !self.turn.was_ready));
+        let is_ready =
+            seen.is_some_and(|seen| runs && (seen.health.is_good() || !self.turn.was_ready));
         self.ready_since = self.ready_since.or(Some(now)).filter(|_| is_ready);
         let age = |at: Instant| now.saturating_duration_since(at);
         match self.ready_since.map(age) {

@@ -26,8 +26,6 @@ pub enum Obstacle {
     Draining(String),
     /// Pods cannot be evicted until a person acts. The message says why.
     DrainBlocked(String),
-    /// The Node is not ready after a reboot.
-    NodeNotReady,
     /// The Node cannot be read or changed, for this reason.
     Kubernetes(String),
     /// etcd cannot spare the machine. The message says why.
@@ -57,10 +55,6 @@ impl Obstacle {
             // Pods and budgets are not watched.
             Self::DrainBlocked(text) => {
                 Hold::person(reason::DRAIN_BLOCKED, text).with_recheck(recheck)
-            }
-            Self::NodeNotReady => {
-                let text = "the machine has rebooted, and its Kubernetes Node is not ready yet";
-                Hold::time(reason::REBOOTING, text, settings.watch)
             }
             Self::Kubernetes(text) => Hold::time(reclaim::KUBERNETES_UNAVAILABLE, text, recheck),
             Self::Etcd(text) => Hold::time(reason::CLUSTER_TRANSITIONING, text, recheck),

@@ -9,7 +9,8 @@ use crate::Next;
 use crate::configuration::{Rendered, Update};
 use crate::machines::hold::Hold;
 use crate::machines::order::has_joined;
-use crate::machines::reboot::{ended, is_rebooting, record, recorded, suspend, unstage};
+use crate::machines::readiness::unhealthy;
+use crate::machines::reboot::{ended, record, recorded, suspend, unstage};
 use crate::machines::record::as_stored;
 use crate::machines::report::{Report, report};
 use crate::machines::status::set_ready;
@@ -58,8 +59,6 @@ pub struct ApplyPlan<C> {
 pub struct EndPlan {
     /// Whether the Node of the machine may have Ichor's cordon.
     pub uncordon: bool,
-    /// Whether the Node must be ready first, as it was before the reboot.
-    pub needs_ready_node: bool,
     /// The report to write afterwards.
     pub report: Report,
 }
@@ -72,7 +71,7 @@ pub(in crate::machines) fn decide<C>(
     settings: &Settings,
 ) -> Change<C> {
     let runs = health.is_none();
-    let step = if runs || may_be_repaired(facts) {
+    let step = if runs || may_be_repaired(facts, settings) {
         step(facts, runs, settings)
     } else {
         Step::Nothing
@@ -120,10 +119,11 @@ fn draft(facts: &Facts, hold: Option<&Hold>, runs: bool, settings: &Settings) ->
     report
 }
 
-/// Whether a new configuration might repair an unhealthy machine. A machine that has never joined its cluster is not changed.
-fn may_be_repaired(facts: &Facts) -> bool {
+/// Whether a new configuration might repair an unhealthy machine. In its first boot, a machine is left alone until it is stuck.
+fn may_be_repaired(facts: &Facts, settings: &Settings) -> bool {
     let stage = facts.running().and_then(|seen| seen.stage.as_deref());
-    has_joined(&facts.machine) && matches!(stage, Some("running" | "booting"))
+    let is_joining = !has_joined(&facts.machine) && facts.stopped_for < settings.settle;
+    !is_joining && matches!(stage, Some("running" | "booting"))
 }
 
 fn turn(facts: &Facts, reboots: bool, settings: &Settings) -> Turn {
@@ -132,7 +132,7 @@ fn turn(facts: &Facts, reboots: bool, settings: &Settings) -> Turn {
     Turn {
         machine: facts.machine.name_any(),
         boot: seen.and_then(|seen| seen.boot_id.clone()),
-        was_ready: seen.is_some_and(|seen| seen.is_ready),
+        was_ready: seen.is_some_and(|seen| seen.health.is_good()),
         change: change.unwrap_or_default(),
         alone: reboots || facts.is_control_plane(),
         repairs: !reboots && has_no_vote(facts, settings),
@@ -155,7 +155,7 @@ fn apply<C>(
     status.applied_at = Some(Time(as_stored(facts.now)));
     unstage(status, facts);
     let (machine, now) = (&facts.machine, facts.now);
-    if health.is_none() && !update.differences.is_empty() {
+    if health.is_none() && unhealthy(facts, settings).is_none() && !update.differences.is_empty() {
         let (reason, what) = if has_drifted {
             (reason::DRIFT_CORRECTED, "settings were corrected")
         } else {
@@ -241,11 +241,8 @@ pub fn end_reboot(facts: &Facts, settings: &Settings) -> EndPlan {
     let record = record(&facts.machine);
     let mut status = facts.machine.status.clone().unwrap_or_default();
     status.reboot = ended(facts).map(Box::new);
-    let is_ready = facts.running().is_some_and(|seen| seen.is_ready);
     EndPlan {
         uncordon: record.is_some_and(|record| record.cordoned == Some(true)),
-        // Talos is ready only if its Node is ready. Without a pod network, neither becomes ready.
-        needs_ready_node: is_ready && is_rebooting(facts, settings),
         report: Report::unread(status, settings.watch),
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::configuration::{Rendered, Update};
 use crate::machines::hold::Hold;
-use crate::machines::order::{is_configured, is_running, ready};
+use crate::machines::order::{has_joined, is_configured, is_running, ready};
 use crate::machines::reboot::{Phase, is_rebooting, record, recorded};
 use crate::machines::{
     Comparison, Facts, Outcome, Settings, Stored, Trial, Upkeep, configures_machines, rules,
@@ -59,7 +59,11 @@ pub(super) fn step<'a>(facts: &'a Facts, is_healthy: bool, settings: &Settings) 
         // The change was reverted, or must wait.
         Phase::Draining if is_healthy && !reboots => Step::EndReboot,
         Phase::Over if is_healthy && waits => {
-            wait("the machine has rebooted, and must remain ready before others follow")
+            let problem = facts.running().and_then(|seen| seen.health.problem());
+            let problem = problem.map(|it| format!(": {it}")).unwrap_or_default();
+            wait(&format!(
+                "the machine has rebooted, and must remain ready before others follow{problem}"
+            ))
         }
         _ => step,
     }
@@ -98,7 +102,9 @@ fn change<'a>(facts: &'a Facts, phase: Phase, settings: &Settings) -> Step<'a> {
     if upkeep.effect() == Effect::Immediate && !is_staged {
         return Step::Apply(update);
     }
-    if is_rolling(facts) && phase != Phase::Ignored && keeps_quorum(facts) {
+    // A machine that has not joined its cluster has no Node to drain.
+    let may_reboot = has_joined(&facts.machine) && phase != Phase::Ignored;
+    if is_rolling(facts) && may_reboot && keeps_quorum(facts) {
         return Step::Reboot(update);
     }
     if is_staged {
@@ -325,9 +331,10 @@ fn stopped_control_plane(facts: &Facts) -> Option<&Stored> {
 }
 
 /// Whether this control plane has been down for a while, and another one is down too. Both may need the change to recover, and would otherwise wait
-/// for each other. Changing this one costs etcd no vote.
+/// for each other. Changing this one costs the cluster nothing that works.
 pub(super) fn has_no_vote(facts: &Facts, settings: &Settings) -> bool {
-    facts.stopped_for >= settings.settle && stopped_control_plane(facts).is_some()
+    let is_down = facts.stopped_for >= settings.settle && rules::health(facts, settings).is_some();
+    is_down && stopped_control_plane(facts).is_some()
 }
 
 /// Whether etcd keeps its quorum while the machine reboots. If there is only one control plane, it does not matter.

@@ -7,7 +7,7 @@ pub struct Turn {
     pub machine: String,
     /// Its boot ID before the change.
     pub boot: Option<String>,
-    /// Whether Talos reported it as ready before the change. Without a pod network, no machine is ready.
+    /// Whether it was healthy before the change. Without a pod network, no machine is.
     pub was_ready: bool,
     /// Identifies the change.
     pub change: String,

@@ -2,6 +2,7 @@
 
 use super::stage::{entry, is_last, is_own};
 use crate::machine::{Cause, ReadFailure};
+use crate::machines::node_of;
 use crate::operations::record::{is_stored, record};
 use crate::operations::status::Draft;
 use crate::operations::{Halt, Power, PowerOrder, Report, Settings, Snapshot};
@@ -13,6 +14,7 @@ use ichor_crds::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// What was read from a machine before its request.
@@ -61,6 +63,7 @@ pub(super) fn ask<F>(
     snapshot: &Snapshot,
     looks: Vec<FirstLook<F>>,
     later: Vec<(String, String)>,
+    nodes: Vec<String>,
     settings: &Settings,
 ) -> Result<BurstPlan<F>, Box<Report>> {
     let machine = |name: &str| {
@@ -96,6 +99,7 @@ pub(super) fn ask<F>(
     if !unclear.is_empty() && (is_last_stage || unclear.len() == number) {
         return Err(Box::new(unread(snapshot, &unclear, settings)));
     }
+    draft.unmanaged(&unmanaged(snapshot, nodes));
     let draft = if is_last_stage {
         draft.shut_down(None)
     } else {
@@ -107,6 +111,14 @@ pub(super) fn ask<F>(
         burst: Burst { first, last },
         status: draft.finish(),
     })
+}
+
+/// Returns the Nodes that belong to no approved machine.
+fn unmanaged(snapshot: &Snapshot, mut nodes: Vec<String>) -> Vec<String> {
+    let approved = snapshot.machines.iter().filter(|it| it.is_approved());
+    let own: BTreeSet<String> = approved.filter_map(node_of).collect();
+    nodes.retain(|node| !own.contains(node));
+    nodes
 }
 
 /// Notes the boots of the machines that are asked last. If they have rebooted by then, the power may have failed in the meantime

@@ -9,4 +9,4 @@ mod watch;
 pub use ask::{Burst, BurstPlan, FirstLook};
 pub use plan::{Plan, Reading, decide, withheld};
 pub use stage::{Visit, is_superseded, visit};
-pub use watch::{Budgets, Seen};
+pub use watch::{Budgets, Seen, are_back};

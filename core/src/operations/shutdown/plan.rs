@@ -22,6 +22,8 @@ pub enum Reading<F> {
         asked: Vec<Seen>,
         /// The names and boot IDs of those that are asked in the last stage.
         later: Vec<(String, String)>,
+        /// The names of the cluster's Nodes, if they were read.
+        nodes: Vec<String>,
     },
     /// Machines that were asked.
     Watched {
@@ -29,6 +31,8 @@ pub enum Reading<F> {
         seen: Vec<Seen>,
         /// The budgets that may be the reason why workers still run.
         budgets: Budgets,
+        /// Once all machines are back: the names of those that are not healthy, and why.
+        problems: Vec<(String, String)>,
     },
 }
 
@@ -67,14 +71,19 @@ pub fn decide<F>(snapshot: &Snapshot, reading: Reading<F>, settings: &Settings) 
             looks,
             asked,
             later,
+            nodes,
         } => match interrupted(snapshot, &asked, &looks) {
             Some(report) => report.into(),
-            None => match ask(snapshot, looks, later, settings) {
+            None => match ask(snapshot, looks, later, nodes, settings) {
                 Ok(plan) => Plan::Burst(Box::new(plan)),
                 Err(report) => Plan::Report(report),
             },
         },
-        Reading::Watched { seen, budgets } => watch(snapshot, &seen, &budgets, settings).into(),
+        Reading::Watched {
+            seen,
+            budgets,
+            problems,
+        } => watch(snapshot, &seen, &budgets, &problems, settings).into(),
     }
 }
 

@@ -54,6 +54,7 @@ fn asked(looks: Vec<FirstLook<Proof>>) -> Reading<Proof> {
         looks,
         asked: Vec::new(),
         later: Vec::new(),
+        nodes: Vec::new(),
     }
 }
 
@@ -98,7 +99,11 @@ fn watch(snapshot: &mut Snapshot, seen: Vec<Seen>) -> TalosOperationStatus {
 }
 
 fn watch_with(snapshot: &mut Snapshot, seen: Vec<Seen>, budgets: Budgets) -> TalosOperationStatus {
-    let reading: Reading<Proof> = Reading::Watched { seen, budgets };
+    let reading: Reading<Proof> = Reading::Watched {
+        problems: Vec::new(),
+        seen,
+        budgets,
+    };
     let Plan::Report(report) = decide(snapshot, reading, &SETTINGS) else {
         panic!("no report");
     };
@@ -352,6 +357,7 @@ fn record_0067_a_controller_that_was_stopped_too_continues() {
     let own = seen("cp-1", running("boot-2"), Duration::ZERO);
     let off = seen("cp-2", Presence::Silence, Duration::ZERO);
     let reading: Reading<Proof> = Reading::Watched {
+        problems: Vec::new(),
         seen: vec![own, off],
         budgets: Budgets::NotRead,
     };
@@ -453,6 +459,7 @@ fn a_shutdown_does_not_continue_in_a_cluster_that_runs_again() {
         looks: vec![look("cp-1", "boot-2"), look("cp-2", "boot-2")],
         asked: vec![back, off("worker-2")],
         later: Vec::new(),
+        nodes: Vec::new(),
     };
     let plan = decide(&snapshot, reading, &SETTINGS);
     let Plan::Report(report) = plan else {
@@ -493,6 +500,7 @@ fn a_control_plane_that_has_rebooted_interrupts_a_shutdown() {
         looks: vec![look("worker-1", "boot-1")],
         asked: Vec::new(),
         later: later.collect(),
+        nodes: Vec::new(),
     };
     let Plan::Burst(plan) = decide(&snapshot, first, &SETTINGS) else {
         panic!("no machine is asked");

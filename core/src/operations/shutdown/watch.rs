@@ -4,7 +4,7 @@ use super::ask::FirstLook;
 use super::stage::is_shut_down;
 use crate::Next;
 use crate::operations::{Presence, Report, Settings, Snapshot, in_words};
-use crate::text::listed;
+use crate::text::{LINE_MAX, listed, shorten};
 use ichor_crds::conditions::operation as reason;
 use ichor_crds::{MachineOperationPhase, MachineOperationStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -37,10 +37,11 @@ pub(super) fn watch(
     snapshot: &Snapshot,
     seen: &[Seen],
     budgets: &Budgets,
+    problems: &[(String, String)],
     settings: &Settings,
 ) -> Report {
     if is_shut_down(&snapshot.operation) {
-        return await_return(snapshot, seen, settings);
+        return await_return(snapshot, seen, problems, settings);
     }
     let mut draft = snapshot.draft();
     let mut running = Vec::new();
@@ -127,8 +128,21 @@ fn described(budgets: &Budgets) -> Option<String> {
     })
 }
 
+/// Whether the last machines are back after a shutdown, so that the health of all must be read for its result.
+pub fn are_back(snapshot: &Snapshot, seen: &[Seen]) -> bool {
+    let mut draft = snapshot.draft();
+    let mut is_back =
+        |one: &Seen| (one.presence).is_new_boot(draft.machine(&one.name).boot_id.as_deref());
+    is_shut_down(&snapshot.operation) && seen.iter().all(&mut is_back)
+}
+
 /// "When all are back the phase becomes `Completed`". "A machine deleted in the meantime is not waited for."
-fn await_return(snapshot: &Snapshot, seen: &[Seen], settings: &Settings) -> Report {
+fn await_return(
+    snapshot: &Snapshot,
+    seen: &[Seen],
+    problems: &[(String, String)],
+    settings: &Settings,
+) -> Report {
     let is_late = snapshot.waited() >= settings.observe;
     let mut draft = snapshot.draft();
     let (mut late, mut is_complete) = (Vec::new(), true);
@@ -148,8 +162,16 @@ fn await_return(snapshot: &Snapshot, seen: &[Seen], settings: &Settings) -> Repo
         }
     }
     if is_complete {
-        let draft = draft.completed("all machines are back");
-        return draft.report(Next::OnEvent);
+        let problems = problems.iter();
+        let problems =
+            problems.map(|(name, why)| format!("{} ({why})", called(draft.machine(name))));
+        let result = match &problems.collect::<Vec<_>>()[..] {
+            [] => "all machines are back and healthy".to_owned(),
+            some => format!("all machines are back. Not healthy yet: {}", listed(some)),
+        };
+        return draft
+            .completed(&shorten(&result, LINE_MAX))
+            .report(Next::OnEvent);
     }
     let late = (!late.is_empty()).then(|| {
         format!(

@@ -10,7 +10,7 @@ use crate::runtime::fence::Fence;
 use futures::StreamExt as _;
 use futures::future::join_all;
 use ichor_core::machine::{Cause, ReadFailure};
-use ichor_core::operations::shutdown::{Budgets, FirstLook, Reading, Seen, Visit, visit};
+use ichor_core::operations::shutdown::{Budgets, FirstLook, Reading, Seen, Visit, are_back, visit};
 use ichor_core::operations::{Presence, Snapshot};
 use ichor_crds::{TalosMachine, TalosOperation};
 use kube::ResourceExt;
@@ -22,6 +22,8 @@ const PARALLEL: usize = 64;
 /// Time for the first look at a machine. Healthy machines answer within a second. If the others waited longer for one that hangs, their readings
 /// would be too old when the requests are sent. The connection to a machine that is off fails after five seconds.
 const FIRST_LOOK: Duration = Duration::from_secs(6);
+/// Time limit for the health check of a machine.
+const HEALTH: Duration = Duration::from_secs(15);
 /// Time after which a machine hangs. It may have accepted the connection.
 const HANGS: Duration = Duration::from_secs(4);
 
@@ -68,6 +70,17 @@ async fn first_looks(
     let lock = lock(context, operation).await?;
     let cluster = &operation.spec.cluster_ref.name;
     let cluster = context.services.machines.managed(cluster).await?;
+    let mut statuses = operation.status.iter();
+    let nodes = if statuses.all(|it| it.machines.is_empty()) {
+        let listed = timeout(
+            HANGS,
+            Box::pin(context.services.machines.node_names(&cluster)),
+        )
+        .await;
+        listed.ok().and_then(Result::ok).unwrap_or_default()
+    } else {
+        Vec::new()
+    };
     let later = named(snapshot, later).into_iter();
     let later = later.map(|machine| boot(context, &cluster, machine));
     let (asked, later) = tokio::join!(seen(context, snapshot, &cluster, asked), join_all(later));
@@ -78,6 +91,7 @@ async fn first_looks(
         looks: looks.collect::<Result<_, ReadError>>()?,
         asked,
         later: later.into_iter().flatten().collect(),
+        nodes,
     })
 }
 
@@ -134,7 +148,35 @@ async fn watched(
     } else {
         Budgets::NotRead
     };
-    Ok(Reading::Watched { seen, budgets })
+    let mut problems = Vec::new();
+    if are_back(snapshot, &seen) {
+        let noted = operation.status.iter().flat_map(|it| &it.machines);
+        let names: Vec<String> = noted.map(|it| it.name.clone()).collect();
+        let checks = named(snapshot, &names).into_iter();
+        let checks = checks.map(|machine| problem(context, &cluster, machine));
+        problems.extend(in_parallel(checks.collect()).await.into_iter().flatten());
+        problems.sort();
+    }
+    Ok(Reading::Watched {
+        seen,
+        budgets,
+        problems,
+    })
+}
+
+/// Returns the name of a machine that is not healthy, and why.
+async fn problem(
+    context: &Context,
+    cluster: &Managed,
+    machine: &TalosMachine,
+) -> Option<(String, String)> {
+    let check = context
+        .services
+        .machines
+        .problem_at(cluster, address(machine).ok()?);
+    let problem = timeout(HEALTH, Box::pin(check)).await;
+    let problem = problem.unwrap_or_else(|_| Some("it answers too slowly".to_owned()));
+    Some((machine.name_any(), problem?))
 }
 
 /// Checks what answers at the addresses of machines that were asked.

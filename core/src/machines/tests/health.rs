@@ -1,0 +1,176 @@
+//! Tests what the health check means for the status and for changes of a machine.
+
+use super::upkeep::{ENV, SYSCTL, joined, member, outcome, spec};
+use super::*;
+use crate::health::{ApiServer, Node};
+use crate::machines::order::is_running;
+use ichor_crds::{Acceptance, RebootPolicy};
+
+fn no_cni() -> Vec<Acceptance> {
+    vec![Acceptance::new(Acceptance::CNI, "none")]
+}
+
+/// Returns the machine with the status that is reported for it.
+fn after(facts: &Facts) -> TalosMachine {
+    let mut machine = facts.machine.clone();
+    machine.status = Some(reported(facts).status);
+    machine
+}
+
+#[test]
+fn a_machine_is_ready_only_if_it_is_healthy() {
+    let cases: [(Change, &str, &str, bool); 5] = [
+        (|_| {}, reason::CONVERGED, "", true),
+        (
+            |it| running(it).health.api_server = ApiServer::NotReady,
+            reason::NOT_RUNNING,
+            "API server",
+            false,
+        ),
+        (
+            |it| running(it).health.api_server = ApiServer::Outdated,
+            reason::NOT_RUNNING,
+            "new settings",
+            false,
+        ),
+        (
+            |it| running(it).health.node = Node::Unreported,
+            reason::UNHEALTHY,
+            "kubelet",
+            true,
+        ),
+        (
+            |it| running(it).health.unmet = vec!["time: not synced".to_owned()],
+            reason::UNHEALTHY,
+            "not synced",
+            true,
+        ),
+    ];
+    for (change, want, words, others_rely_on_it) in cases {
+        let mut facts = member(joined("controlplane"), "", "");
+        change(&mut facts);
+        let machine = after(&facts);
+        let (_, reason, message) = ready(machine.status.as_ref().expect("a status"));
+        assert_eq!((reason, is_running(&machine)), (want, others_rely_on_it));
+        assert!(message.contains(words), "{message}");
+
+        // The change may be the repair.
+        let mut facts = member(joined("controlplane"), SYSCTL, "");
+        change(&mut facts);
+        let want = if words.is_empty() {
+            reason::APPLIED
+        } else {
+            want
+        };
+        assert_eq!(outcome(&facts), ("apply", want.to_owned()));
+    }
+}
+
+#[test]
+fn only_a_cluster_that_never_had_its_cni_is_ready_without_it() {
+    let control_plane = |settings: Vec<Acceptance>, node: Node| {
+        let mut facts = member(joined("controlplane"), "", "");
+        let seen = running(&mut facts);
+        seen.configuration.get_or_insert_default().cluster_settings = settings;
+        seen.health.node = node;
+        facts
+    };
+    let not_ready = || Node::NotReady(None);
+    for (what, settings, its_node, own_node, want) in [
+        ("no CNI yet", no_cni(), not_ready(), not_ready(), "True"),
+        (
+            "no kubelet",
+            no_cni(),
+            not_ready(),
+            Node::Unreported,
+            "False",
+        ),
+        (
+            "the CNI fails here",
+            no_cni(),
+            Node::Ready,
+            not_ready(),
+            "False",
+        ),
+        (
+            "Talos installs one",
+            Vec::new(),
+            not_ready(),
+            not_ready(),
+            "False",
+        ),
+    ] {
+        let first = after(&control_plane(settings.clone(), its_node));
+        let mut again = control_plane(settings, own_node.clone());
+        again.machine = first.clone();
+        let mut worker = member(joined("worker"), "", "");
+        running(&mut worker).health.node = own_node;
+        worker.control_planes = vec![stored(first)];
+        for facts in [again, worker] {
+            let status = reported(&facts).status;
+            let (ready, _, message) = ready(&status);
+            assert_eq!(ready, want, "{what}");
+            assert_eq!(message == NO_POD_NETWORK, want == "True", "{what}");
+        }
+    }
+}
+
+#[test]
+fn kubernetes_is_asked_until_the_machine_is_healthy_on_this_boot() {
+    let mut facts = member(joined("worker"), "", "");
+    assert!(needs_node(&facts));
+    facts.machine = after(&facts);
+    assert!(!needs_node(&facts));
+    running(&mut facts).boot_id = Some("boot-3".to_owned());
+    assert!(needs_node(&facts));
+    running(&mut facts).health.node = Node::Unreported;
+    facts.machine = after(&facts);
+    assert!(needs_node(&facts));
+}
+
+#[test]
+fn a_machine_that_is_stuck_in_its_first_boot_gets_a_correction() {
+    for (patch, stopped_for, want) in [
+        (SYSCTL, Duration::ZERO, "report"),
+        (SYSCTL, SETTINGS.settle, "apply"),
+        (ENV, SETTINGS.settle, "stage"),
+    ] {
+        let mut machine = machine(1, "worker");
+        machine.status = configured(Duration::from_mins(5), None);
+        let mut facts = member(machine, patch, "");
+        spec(&mut facts).reboot_policy = Some(RebootPolicy::Rolling);
+        running(&mut facts).stage = Some("booting".to_owned());
+        facts.stopped_for = stopped_for;
+        assert_eq!(outcome(&facts), (want, reason::NOT_RUNNING.to_owned()));
+    }
+}
+
+#[test]
+fn another_bootstrap_is_suggested_only_if_etcd_cannot_be_expected() {
+    let other = stored(after(&member(joined("controlplane"), "", "")));
+    for (what, node, others, stopped_for, want) in [
+        ("it joins", None, vec![other], SETTINGS.overdue, false),
+        ("all were wiped", None, vec![], Duration::ZERO, true),
+        (
+            "it has rebooted",
+            Some("node-1"),
+            vec![],
+            Duration::ZERO,
+            false,
+        ),
+        (
+            "etcd stays away",
+            Some("node-1"),
+            vec![],
+            SETTINGS.settle,
+            true,
+        ),
+    ] {
+        let mut facts = without_etcd();
+        facts.machine.status = configured(Duration::from_mins(5), node);
+        facts.cluster = Ok(recorded(2, "boot-1", true));
+        (facts.control_planes, facts.stopped_for) = (others, stopped_for);
+        let status = reported(&facts).status;
+        assert_eq!(ready(&status).2.contains(RETRY), want, "{what}");
+    }
+}

@@ -1,0 +1,136 @@
+//! Reads what the health check of a machine needs [one-health-check].
+
+use super::clusters::Managed;
+use super::failure::ReadError;
+use super::machines::{Machine, Machines};
+use ichor_core::health::{ApiServer, Etcd, Health, Node};
+use ichor_core::text::remote;
+use ichor_crds::MachineRole;
+use ichor_talos::Readiness;
+use serde::Deserialize;
+use std::net::IpAddr;
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Reported {
+    status: Status,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Status {
+    node_info: Info,
+    conditions: Vec<Condition>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Info {
+    #[serde(rename = "bootID")]
+    boot_id: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Condition {
+    #[serde(rename = "type")]
+    kind: String,
+    status: String,
+    message: String,
+}
+
+/// Returns the part of the health that Talos checks itself.
+pub(super) fn of_talos(readiness: Readiness) -> Health {
+    let unmet = readiness.unmet.into_iter();
+    let unmet = unmet.map(|(name, why)| remote(&format!("{name}: {why}")));
+    Health {
+        unmet: unmet.collect(),
+        node: match readiness.node_is_ready {
+            Some(true) => Node::Ready,
+            Some(false) => Node::NotReady(None),
+            None => Node::Unreported,
+        },
+        ..Health::default()
+    }
+}
+
+impl Machine {
+    /// Reads the health as far as Talos knows it.
+    pub async fn health(&self, is_control_plane: bool) -> Result<Health, ReadError> {
+        let mut health = self.description.health.clone();
+        if is_control_plane {
+            health.etcd = self.etcd_member().await?;
+        }
+        if health.etcd == Etcd::Member {
+            let node = self.description.node_name.as_deref().unwrap_or_default();
+            health.api_server = match Box::pin(self.connection.api_server(node)).await? {
+                ichor_talos::ApiServer::Ready => ApiServer::Ready,
+                ichor_talos::ApiServer::NotReady => ApiServer::NotReady,
+                ichor_talos::ApiServer::Outdated => ApiServer::Outdated,
+            };
+        }
+        Ok(health)
+    }
+}
+
+impl Machines {
+    /// Adds what Kubernetes reports about the Node of a machine. If Ichor cannot reach the API, the report of Talos stands.
+    pub async fn add_node(&self, cluster: &Managed, machine: &Machine, health: &mut Health) {
+        let seen = &machine.description;
+        let may_answer = health.outage().is_none() && health.node != Node::Unreported;
+        let Some(name) = seen.node_name.as_deref().filter(|_| may_answer) else {
+            return;
+        };
+        let node = async { self.kubernetes.nodes(cluster)?.get_as(name).await };
+        let Ok(Some(Reported { status })) = Box::pin(node).await else {
+            return;
+        };
+        let mut conditions = status.conditions.iter();
+        let not_ready = conditions.find(|it| it.kind == "Ready" && it.status != "True");
+        let not_ready = not_ready.map(|it| remote(&it.message));
+        health.add_node(
+            seen.boot_id.as_deref(),
+            &status.node_info.boot_id,
+            not_ready,
+        );
+    }
+
+    /// Runs the whole check on a machine that was just read. Returns why it is not healthy.
+    pub async fn problem(&self, cluster: &Managed, machine: &Machine) -> Option<String> {
+        let seen = &machine.description;
+        let stage = seen.stage.as_deref().unwrap_or("unknown");
+        if stage != "running" {
+            return Some(
+                seen.health
+                    .with_unmet(&format!("the machine is at stage {stage}")),
+            );
+        }
+        let is_control_plane = seen.role == Some(MachineRole::ControlPlane);
+        match machine.health(is_control_plane).await {
+            Ok(mut health) => {
+                self.add_node(cluster, machine, &mut health).await;
+                health.problem()
+            }
+            Err(error) => Some(unread(error)),
+        }
+    }
+
+    /// Does the same for the machine at an address.
+    pub async fn problem_at(&self, cluster: &Managed, address: IpAddr) -> Option<String> {
+        let read = async {
+            self.read(address, self.minted(cluster, address)?, None)
+                .await
+        };
+        match Box::pin(read).await {
+            Ok(machine) => Box::pin(self.problem(cluster, &machine)).await,
+            Err(error) => Some(unread(error)),
+        }
+    }
+}
+
+fn unread(error: ReadError) -> String {
+    match error {
+        ReadError::Machine(failure) => failure.message,
+        ReadError::Transient(_) => "the machine could not be read".to_owned(),
+    }
+}

@@ -1,0 +1,80 @@
+//! Tests that `Ready` follows the API server and the Node of a machine [one-health-check].
+
+use super::{has, sysctl};
+use crate::machines::NewCluster;
+use anyhow::{Result, ensure};
+use ichor_core::machines::NO_POD_NETWORK;
+use ichor_crds::conditions::machine::{CONVERGED, NOT_RUNNING, UNHEALTHY};
+use ichor_ground::eventually;
+use ichor_simulator::KubernetesNode;
+use std::time::Duration;
+
+#[tokio::test]
+async fn a_machine_is_ready_when_kubernetes_works_on_it() -> Result<()> {
+    let cluster = NewCluster::with_kubernetes("well", &["well-cp", "well-worker"]).await?;
+    let control_plane = cluster.fleet.node("well-cp")?;
+    let worker = cluster.fleet.node("well-worker")?;
+
+    // The old API server keeps running. Kubernetes reports its start in whole seconds.
+    control_plane.hold_api_server(true);
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let patch = "{apiVersion: v1alpha1, kind: KubeAPIServerConfig, extraArgs: {v: \"2\"}}";
+    cluster.patch_role("controlplane", patch).await?;
+    cluster.has_reason(&control_plane, NOT_RUNNING).await?;
+    let outdated = "has yet to restart with its new settings";
+    cluster.wait_for_message(&control_plane, outdated).await?;
+    control_plane.hold_api_server(false);
+    cluster.has_reason(&control_plane, CONVERGED).await?;
+
+    // Talos still sees the Node that was ready before the power failed.
+    worker.register_as(KubernetesNode {
+        skip: true,
+        ..KubernetesNode::default()
+    });
+    worker.power_off();
+    worker.power_on();
+    cluster.has_reason(&worker, UNHEALTHY).await?;
+    worker.set_pod_network(false);
+    worker.register_as(KubernetesNode::default());
+    let why = "Node is not ready: container runtime network not ready";
+    cluster.wait_for_message(&worker, why).await?;
+
+    // The change may be the repair.
+    cluster.patch_role("worker", &sysctl("vm.well")).await?;
+    eventually("the change", async || {
+        Ok(has(&worker, "vm.well")?.then_some(()))
+    })
+    .await?;
+    worker.set_pod_network(true);
+    cluster.joined().await
+}
+
+#[tokio::test]
+async fn a_cluster_without_a_cni_comes_up_and_a_stuck_machine_is_repaired() -> Result<()> {
+    let cluster = NewCluster::start("bare", &["bare-cp", "bare-worker"]).await?;
+    let control_plane = cluster.fleet.node("bare-cp")?;
+    let worker = cluster.fleet.node("bare-worker")?;
+    let no_cni = "{apiVersion: v1alpha1, kind: KubeFlannelCNIConfig, $patch: delete}";
+    cluster.patch(no_cni).await?;
+    control_plane.set_pod_network(false);
+    worker.set_pod_network(false);
+    control_plane.hold_api_server(true);
+    cluster.approve().await?;
+    cluster
+        .wait_for_message(&control_plane, "API server")
+        .await?;
+    let patch = format!("{no_cni}\n---\n{}", sysctl("vm.bare"));
+    cluster.patch(&patch).await?;
+    eventually("the change", async || {
+        Ok(has(&control_plane, "vm.bare")?.then_some(()))
+    })
+    .await?;
+    ensure!(worker.in_maintenance(), "the worker has not waited");
+    control_plane.hold_api_server(false);
+    cluster.joined().await?;
+    cluster.wait_for_message(&worker, NO_POD_NETWORK).await?;
+
+    // The CNI is installed, and fails on the worker.
+    control_plane.set_pod_network(true);
+    cluster.has_reason(&worker, UNHEALTHY).await
+}
