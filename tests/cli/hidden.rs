@@ -36,7 +36,7 @@ fn adjust(node: &mut NodeSpec) {
         model: bad("model"),
         serial: bad("disk"),
         system,
-        readonly: false,
+        ..DiskSpec::default()
     };
     node.disks = vec![disk("sda", true), disk("sdb", false)];
 }

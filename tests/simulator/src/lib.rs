@@ -59,8 +59,8 @@ pub use node::{NodeHandle, Stage};
 pub use pki::{Bundle, Defect};
 pub use proto::machine::apply_configuration_request::Mode;
 pub use spec::{
-    ClusterSpec, DataSpec, DiskSpec, FleetSpec, KubernetesNode, MirrorSpec, NodeSpec, Role,
-    StartMode, Timings,
+    ClusterSpec, DataSpec, DiskSpec, FleetSpec, ImageSpec, KubernetesNode, MirrorSpec, NodeSpec,
+    Role, StartMode, Timings,
 };
 
 use std::sync::{Mutex, MutexGuard, PoisonError};

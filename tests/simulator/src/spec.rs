@@ -85,6 +85,8 @@ pub struct NodeSpec {
     pub serial: Option<String>,
     /// Permanent MAC addresses of physical links. By default, there is one, which is derived from the name.
     pub macs: Option<Vec<String>>,
+    /// Whether the driver of the links reports permanent addresses. If not, `macs` are only the current ones.
+    pub permanent_macs: bool,
     /// SMBIOS manufacturer.
     pub manufacturer: String,
     /// SMBIOS product.
@@ -109,6 +111,10 @@ pub struct NodeSpec {
     pub locked_volumes: Vec<String>,
     /// Names of user volumes that are directories on EPHEMERAL (shown as `u-NAME`).
     pub user_directories: Vec<String>,
+    /// Which of the volumes ETCD, KUBELET, CRI and LOG are partitions, and not directories on EPHEMERAL.
+    pub separate_partitions: Vec<String>,
+    /// The image that the machine has booted.
+    pub image: ImageSpec,
     /// The reported version of Talos.
     pub talos_version: String,
     /// Container mode as in the recordings, without disks and without permanent addresses of links.
@@ -126,6 +132,7 @@ impl Default for NodeSpec {
             uuid: None,
             serial: None,
             macs: None,
+            permanent_macs: true,
             manufacturer: "QEMU".to_owned(),
             product: "Standard PC (Q35 + ICH9, 2009)".to_owned(),
             mode: StartMode::default(),
@@ -138,6 +145,8 @@ impl Default for NodeSpec {
             user_volumes: Vec::new(),
             locked_volumes: Vec::new(),
             user_directories: Vec::new(),
+            separate_partitions: Vec::new(),
+            image: ImageSpec::default(),
             talos_version: "v1.14.0-beta.1".to_owned(),
             container: false,
             kubernetes_node: KubernetesNode::default(),
@@ -163,6 +172,29 @@ impl NodeSpec {
             cluster: Some(cluster.to_owned()),
             ..Self::maintenance(name, address)?
         })
+    }
+}
+
+/// An image of Talos. The default is that of the Image Factory without extensions.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct ImageSpec {
+    /// ID of the schematic. Only images of the Image Factory have one.
+    pub schematic: Option<String>,
+    /// Names of system extensions.
+    pub extensions: Vec<String>,
+    /// Whether it was started with Secure Boot.
+    pub secure_boot: bool,
+}
+
+impl Default for ImageSpec {
+    fn default() -> Self {
+        let empty = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba";
+        Self {
+            schematic: Some(empty.to_owned()),
+            extensions: Vec::new(),
+            secure_boot: false,
+        }
     }
 }
 
@@ -192,6 +224,8 @@ pub struct DiskSpec {
     pub model: String,
     /// Serial.
     pub serial: String,
+    /// Path in the buses of the machine. By default, each disk has its own PCI slot.
+    pub bus_path: String,
     /// Whether Talos is installed here.
     pub system: bool,
     /// Read-only.

@@ -155,6 +155,67 @@ async fn without_its_disk_a_machine_returns_to_maintenance_mode() {
     assert!(!node.disks()[0].system);
 }
 
+/// Returns a configuration without `.machine.install`, and with these documents.
+fn with_documents(fleet: &Fleet, name: &str, documents: &str) -> String {
+    let config = fleet.machine_config("prod", name, Role::ControlPlane);
+    let mut config: serde_json::Value = serde_saphyr::from_str(&config.unwrap()).unwrap();
+    config["machine"].as_object_mut().unwrap().remove("install");
+    format!("{config}\n---\napiVersion: v1alpha1\n{documents}")
+}
+
+#[tokio::test]
+async fn a_machine_without_schematic_and_installer_is_neither_installed_nor_reset() {
+    let fleet = machines(&["cp"], |it| it.image.schematic = None, Timings::default()).await;
+    let install =
+        "kind: UnattendedInstallConfig\nprovisioning: {diskSelector: {match: '!disk.cdrom'}}";
+    let node = apply(&fleet, "cp", with_documents(&fleet, "cp", install)).await;
+    eventually("its API", async || {
+        node.serving() && node.stage() == Stage::Booting
+    })
+    .await;
+    tokio::time::sleep(std::time::Duration::from_millis(
+        2 * Timings::default().install,
+    ))
+    .await;
+    let request = machine::ResetRequest {
+        system_partitions_to_wipe: vec![machine::ResetPartitionSpec {
+            label: "STATE".to_owned(),
+            wipe: true,
+        }],
+        ..machine::ResetRequest::default()
+    };
+    let path = "/machine.MachineService/Reset";
+    let answer = call(&node, &admin(&fleet), path, &request).await;
+    assert!(
+        answer.message.contains("is not located"),
+        "{}",
+        answer.message
+    );
+}
+
+#[tokio::test]
+async fn a_selector_by_permanent_mac_leaves_a_link_without_one_unreachable() {
+    let fleet = machines(&["cp"], |it| it.permanent_macs = false, Timings::default()).await;
+    let node = fleet.node("cp").unwrap();
+    let alias = format!(
+        "kind: LinkAliasConfig\nname: up\nselector: {{match: 'mac(link.permanent_addr) == \"{}\"'}}\n---\n\
+         apiVersion: v1alpha1\nkind: LinkConfig\nname: up\naddresses: [{{address: {}/24}}]",
+        node.macs()[0],
+        node.address()
+    );
+    let config = fleet
+        .machine_config("prod", "cp", Role::ControlPlane)
+        .unwrap();
+    apply(
+        &fleet,
+        "cp",
+        format!("{config}\n---\napiVersion: v1alpha1\n{alias}"),
+    )
+    .await;
+    eventually("its container runtime", async || node.runtime_ready()).await;
+    assert!(!node.is_reachable());
+}
+
 #[tokio::test]
 async fn a_machine_can_have_another_address_after_the_installation() {
     let fleet = machines(&["cp-1", "cp-2"], |_| {}, Timings::default()).await;

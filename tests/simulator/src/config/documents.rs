@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::install::Install;
-use super::network::{Firewall, static_address};
+use super::network::{Firewall, address_without_permanent_mac, static_address};
 use super::registration::Registration;
 use super::values::can_write;
 use crate::pki::Authority;
@@ -29,6 +29,8 @@ pub struct MachineConfig {
     pub hostname: Option<String>,
     /// The static address of the link with the API, if one is set.
     pub address: Option<IpAddr>,
+    /// What replaces `address` on a machine whose links have no permanent MAC address.
+    pub address_without_permanent_mac: Option<IpAddr>,
     /// The ingress firewall.
     pub firewall: Firewall,
     /// Whether a boot can write `machine.files`.
@@ -41,6 +43,8 @@ pub struct MachineConfig {
     pub discovery: bool,
     /// `skipNodeRegistration`.
     pub skip_node_registration: bool,
+    /// The settings of the API server.
+    pub api_server: String,
     /// Labels and taints of its Kubernetes Node.
     pub registration: Registration,
     /// How Talos is installed. Without it, a machine without Talos on a disk never starts its services.
@@ -86,6 +90,7 @@ impl MachineConfig {
                 &kind("HostnameConfig")["hostname"],
             ]),
             address: static_address(main, documents),
+            address_without_permanent_mac: address_without_permanent_mac(main, documents),
             firewall: Firewall::read(documents),
             boots: can_write(&machine["files"]),
             cluster_id: first_text(&[
@@ -105,6 +110,11 @@ impl MachineConfig {
             skip_node_registration: [&machine["kubelet"], node]
                 .iter()
                 .any(|source| source["skipNodeRegistration"] == Value::Bool(true)),
+            api_server: format!(
+                "{}{}",
+                main["cluster"]["apiServer"],
+                kind("KubeAPIServerConfig")
+            ),
             registration: Registration::read(main, node, kind("KubeletConfig"), role),
             install: Install::read(&machine["install"], kind("UnattendedInstallConfig")),
         })

@@ -14,6 +14,8 @@ pub enum Install {
     Expression {
         /// `provisioning.diskSelector.match`
         text: String,
+        /// Whether it names an installer image. If not, Talos derives one from the schematic of the image that it has booted.
+        has_image: bool,
         /// Whether the machine reboots after the installation.
         reboots: bool,
     },
@@ -26,12 +28,13 @@ impl Install {
             return Some(Self::Path(disk.to_owned()));
         }
         let text = document["provisioning"]["diskSelector"]["match"].as_str()?;
-        // Without an image, Talos installs what it has booted, and continues.
         let image = document["installer"]["image"].as_str();
+        let has_image = image.is_some_and(|image| !image.is_empty());
         let reboots = document["reboot"].as_bool();
         Some(Self::Expression {
             text: text.to_owned(),
-            reboots: reboots.unwrap_or(image.is_some_and(|image| !image.is_empty())),
+            has_image,
+            reboots: reboots.unwrap_or(has_image),
         })
     }
 
@@ -99,6 +102,7 @@ fn text(disk: &DiskSpec, field: &str) -> Option<String> {
         "disk.dev_path" => Some(format!("/dev/{}", disk.name)),
         "disk.model" => Some(disk.model.clone()),
         "disk.serial" => Some(disk.serial.clone()),
+        "disk.bus_path" => Some(disk.bus_path.clone()),
         "disk.transport" => Some("virtio".to_owned()),
         "disk.wwid" | "disk.uuid" | "disk.modalias" => Some(String::new()),
         _ => None,

@@ -1,6 +1,6 @@
 //! The address and the ingress firewall that a configuration sets.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::ops::RangeInclusive;
 
 use ipnet::IpNet;
@@ -22,6 +22,19 @@ pub(super) fn static_address(main: &Value, documents: &[Value]) -> Option<IpAddr
         .chain(links)
         .filter(|(name, _)| !name.as_str().is_some_and(is_another_link))
         .find_map(|(_, prefix)| prefix.as_str()?.split('/').next()?.parse().ok())
+}
+
+/// Does the same for a machine whose links have no permanent MAC address. A selector by that address matches no link. Documents for a link
+/// also switch off the default DHCP, so the machine then has no address at all.
+pub(super) fn address_without_permanent_mac(main: &Value, documents: &[Value]) -> Option<IpAddr> {
+    let mut aliases = of_kind(documents, "LinkAliasConfig");
+    let is_permanent = |it: &str| it.contains("link.permanent_addr");
+    if aliases.any(|it| it["selector"]["match"].as_str().is_some_and(is_permanent)) {
+        return Some(Ipv4Addr::UNSPECIFIED.into());
+    }
+    let mut interfaces = list(&main["machine"]["network"]["interfaces"]);
+    let is_missing = interfaces.any(|it| it["deviceSelector"]["permanentAddr"].is_string());
+    static_address(main, documents).filter(|_| !is_missing)
 }
 
 /// The API is on `eth0`. An alias or a selector is assumed to name that link.

@@ -113,6 +113,7 @@ fn plan(node: &Node, request: &pb::ResetRequest) -> Result<ResetPlan, Status> {
                 "failed to get volume status with label \"{label}\": resource VolumeStatuses.block.talos.dev(runtime/{label}@undefined) doesn't exist"
             )));
         }
+        check_located(node, label, &labels)?;
     }
     Ok(ResetPlan {
         graceful: request.graceful,
@@ -120,6 +121,27 @@ fn plan(node: &Node, request: &pb::ResetRequest) -> Result<ResetPlan, Status> {
         labels,
         spare_system: mode == WipeMode::UserDisks,
     })
+}
+
+/// A volume without a partition cannot be wiped. Talos 1.14 accepts a directory if the partition that contains it is wiped, too.
+fn check_located(node: &Node, label: &str, labels: &[String]) -> Result<(), Status> {
+    let (is_installed, is_separate) = node.read(|state| {
+        let is_separate = state.separate_partitions.iter().any(|it| it == label);
+        (state.system_disk().is_some(), is_separate)
+    });
+    let is_directory = ["ETCD", "KUBELET", "CRI", "LOG"].contains(&label) && !is_separate;
+    let why = match (is_installed, is_directory) {
+        _ if node.machine.spec.container => return Ok(()),
+        (true, false) => return Ok(()),
+        _ if node.machine.minor_version() < 14 => "is not located".to_owned(),
+        (false, _) => "is not located and doesn't reside on another volume".to_owned(),
+        _ if labels.iter().any(|it| it == "EPHEMERAL") => return Ok(()),
+        _ => format!(
+            "resides on volume \"EPHEMERAL\", and therefore {label:?} cannot be wiped without wiping \"EPHEMERAL\""
+        ),
+    };
+    let text = format!("failed to reset: volume {label:?} {why}");
+    Err(Status::unknown(text))
 }
 
 fn bootstrap(node: &Node) -> Result<Reply, Status> {

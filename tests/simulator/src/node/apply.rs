@@ -6,7 +6,7 @@ use std::time::Duration;
 use tonic::Status;
 
 use super::{Node, Stage};
-use crate::config::{Change, Loaded, MachineConfig, load, unified};
+use crate::config::{Change, Loaded, MachineConfig, load, unified, warnings};
 use crate::proto::machine::apply_configuration_request::Mode;
 use crate::proto::machine::{ApplyConfiguration, ApplyConfigurationRequest};
 use crate::spec::ms;
@@ -66,7 +66,9 @@ impl Node {
         let change = (!maintenance).then(|| Change::new(&current, loaded.text()));
         let mode = self.chosen_mode(request.mode(), change.as_ref())?;
         let diff = unified(&current, loaded.text());
+        let mut warned = Vec::new();
         if !request.dry_run {
+            warned = warnings(loaded.text(), self.machine.minor_version());
             match loaded {
                 Loaded::Complete(config) => self.take(
                     &config,
@@ -83,7 +85,7 @@ impl Node {
         }
         Ok(ApplyConfiguration {
             metadata: None,
-            warnings: Vec::new(),
+            warnings: warned,
             mode: mode.into(),
             mode_details: details(mode, request, &diff),
         })
@@ -132,6 +134,11 @@ impl Node {
         mode: Mode,
         trial: Duration,
     ) -> Result<(), Status> {
+        let mut config = config.clone();
+        if !self.machine.spec.permanent_macs {
+            config.address = config.address_without_permanent_mac;
+        }
+        let config = &config;
         if matches!(mode, Mode::Staged | Mode::Reboot) {
             self.change(|state| state.save(Some(config.clone())));
             return Ok(());

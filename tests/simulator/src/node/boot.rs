@@ -38,6 +38,8 @@ impl Node {
                 if self.read(|state| state.is_control_plane() && state.member.is_none()) {
                     self.etcd_not_running();
                     self.start_etcd_when_possible();
+                } else {
+                    self.define_api_server();
                 }
                 self.api_up().await
             }
@@ -57,6 +59,8 @@ impl Node {
             state.daemon_gone = false;
             state.runtime = false;
             state.node_ready = false;
+            state.api_server.defined.0 = 0;
+            state.api_server.started = None;
             state.draining = false;
             state.bootstrap = false;
         });
@@ -98,6 +102,8 @@ impl Node {
                 state.sequence = None;
                 state.unmet.clear();
             } else {
+                let wanted = &self.machine.spec.separate_partitions;
+                state.separate_partitions.clone_from(wanted);
                 state.begin_boot();
             }
             state.config.is_none()
@@ -227,7 +233,8 @@ impl Node {
         }
     }
 
-    fn etcd_is_running(&self) {
+    fn etcd_is_running(self: &Arc<Self>) {
+        self.define_api_server();
         self.change(|state| {
             state.etcd_running = true;
             state.unmet.clear();

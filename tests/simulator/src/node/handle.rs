@@ -204,6 +204,11 @@ impl NodeHandle {
         self.node.read(|state| state.fingerprint.clone())
     }
 
+    /// Returns the lines about the maintenance certificate on the console of this boot.
+    pub fn console(&self) -> Vec<String> {
+        self.node.read(|state| state.console.clone())
+    }
+
     /// Creates a new certificate, as Talos does after half of its validity. Existing connections continue.
     pub fn renew_certificate(&self) -> Result<()> {
         self.node.renew_tls()
@@ -294,6 +299,17 @@ impl NodeHandle {
     /// Prevents the start of etcd, as if its image could not be pulled. A Bootstrap is accepted, and lost with the next reboot.
     pub fn hold_etcd(&self, held: bool) {
         self.node.change(|state| state.etcd_held = held);
+    }
+
+    /// Keeps the kubelet from starting a new API server, or lets it.
+    pub fn hold_api_server(&self, held: bool) {
+        self.node.change(|state| state.api_server.held = held);
+    }
+
+    /// Stops or starts the CNI. Without it, the Node is not ready.
+    pub fn set_pod_network(&self, runs: bool) {
+        self.node.change(|state| state.lacks_pod_network = !runs);
+        self.node.shared.kubelets.notify_one();
     }
 
     /// Adds or removes files in the data directory of etcd that belong to no member. With them, a Bootstrap is refused.

@@ -57,7 +57,17 @@ impl Node {
             let disk = install
                 .as_ref()
                 .and_then(|install| self.read(|state| install.disk(&state.disks)));
+            let has_schematic = self.machine.spec.image.schematic.is_some();
             match (disk, install) {
+                // "failed to determine installer image": the machine stays at stage `booting`.
+                (
+                    _,
+                    Some(Install::Expression {
+                        has_image: false, ..
+                    }),
+                ) if !has_schematic => {
+                    tokio::time::sleep(POLL).await;
+                }
                 (Some(disk), Some(Install::Expression { reboots: false, .. })) => {
                     break (disk, Next::Boot);
                 }

@@ -73,7 +73,7 @@ impl Node {
     pub(crate) fn renew_tls(&self) -> Result<()> {
         let (leaf, config) = self.tls_config()?;
         let fingerprint = tls::fingerprint(&leaf)?;
-        self.change(|state| state.fingerprint = fingerprint);
+        self.change(|state| state.set_fingerprint(fingerprint));
         *lock(&self.tls) = Some(Arc::new(config));
         Ok(())
     }

@@ -237,11 +237,13 @@ impl Node {
             if named("STATE") {
                 state.wipe_state();
             }
-            if named("EPHEMERAL") {
-                state.ephemeral = false;
+            let is_separate = state.separate_partitions.iter().any(|it| it == "ETCD");
+            if named(if is_separate { "ETCD" } else { "EPHEMERAL" }) {
                 state.member = None;
                 state.etcd_files = false;
             }
+            state.ephemeral &= !named("EPHEMERAL");
+            state.separate_partitions.retain(|label| !named(label));
             state.wiped = if all {
                 state.disks.iter_mut().for_each(|disk| disk.system = false);
                 vec!["system disk".to_owned()]

@@ -9,6 +9,7 @@ use sha2::{Digest, Sha256};
 use time::{Duration, OffsetDateTime};
 
 use super::activate::Rollback;
+use super::api_server::ApiServer;
 use crate::config::{MachineConfig, Partial};
 use crate::pki::{Algorithm, Authority};
 use crate::spec::{DiskSpec, NodeSpec, Role, StartMode};
@@ -144,7 +145,11 @@ pub struct State {
     pub next_stall: Option<bool>,
     /// Whether EPHEMERAL has data.
     pub ephemeral: bool,
-    /// Etcd member on disk (EPHEMERAL).
+    /// The labels of the separate partitions that exist.
+    pub separate_partitions: Vec<String>,
+    /// The lines about the maintenance certificate on the console of this boot.
+    pub console: Vec<String>,
+    /// Etcd member on disk: on ETCD if that is a partition, and otherwise on EPHEMERAL.
     pub member: Option<u64>,
     /// The member that another node removed from etcd.
     pub removed: Option<u64>,
@@ -170,6 +175,10 @@ pub struct State {
     pub kubernetes_node: crate::spec::KubernetesNode,
     /// Whether its kubelet has reported that the Node is ready.
     pub node_ready: bool,
+    /// Whether no CNI runs on it, so that its Node is not ready.
+    pub lacks_pod_network: bool,
+    /// Its API server.
+    pub api_server: ApiServer,
     /// Whether it drains its Node. Its kubelet still runs then.
     pub draining: bool,
     /// Names of user volumes that are directories on EPHEMERAL (shown as `u-NAME`).
@@ -208,6 +217,11 @@ impl State {
             stall: None,
             next_stall: None,
             ephemeral: false,
+            separate_partitions: match machine.spec.mode {
+                StartMode::Configured => machine.spec.separate_partitions.clone(),
+                _ => Vec::new(),
+            },
+            console: Vec::new(),
             member: None,
             removed: None,
             etcd_running: false,
@@ -221,6 +235,8 @@ impl State {
             wiped: Vec::new(),
             kubernetes_node: machine.spec.kubernetes_node.clone(),
             node_ready: false,
+            lacks_pod_network: false,
+            api_server: ApiServer::default(),
             draining: false,
             user_directories: machine.spec.user_directories.clone(),
             renamed: None,
@@ -263,6 +279,24 @@ impl State {
         self.saved = true;
     }
 
+    /// Takes the fingerprint of a new certificate. In maintenance mode, the console shows each one, but the command only with the first
+    /// (read in `maintenance_service_inform.go`).
+    pub(super) fn set_fingerprint(&mut self, fingerprint: String) {
+        if self.config.is_none() {
+            let is_first = self.console.is_empty();
+            let issued =
+                format!("server certificate issued {{\"fingerprint\": \"{fingerprint}\"}}");
+            self.console.push(issued);
+            if is_first {
+                self.console.push(format!(
+                    "talosctl apply-config --insecure --nodes {} --cert-fingerprint '{fingerprint}' --file <config.yaml>",
+                    self.address
+                ));
+            }
+        }
+        self.fingerprint = fingerprint;
+    }
+
     /// Deletes the configuration and the node identity.
     pub(super) fn wipe_state(&mut self) {
         self.config = None;
@@ -300,6 +334,7 @@ impl State {
         self.boot_id = uuid();
         self.boot_time = crate::clock::now().as_second() + self.clock_offset;
         self.partial = None;
+        self.console.clear();
         self.maintenance_ca = Some(Authority::new(Algorithm::Ed25519, None)?);
         Ok(())
     }
@@ -338,17 +373,28 @@ impl Machine {
 }
 
 fn disks(spec: &NodeSpec) -> Vec<DiskSpec> {
-    if spec.container || !spec.disks.is_empty() {
-        return spec.disks.clone();
+    let mut disks = spec.disks.clone();
+    if disks.is_empty() && !spec.container {
+        disks.push(default_disk(spec));
     }
-    vec![DiskSpec {
+    for (number, disk) in (1..).zip(&mut disks) {
+        if disk.bus_path.is_empty() {
+            let slot = number + 4;
+            disk.bus_path = format!("/pci0000:00/0000:00:{slot:02x}.0/virtio{number}/");
+        }
+    }
+    disks
+}
+
+fn default_disk(spec: &NodeSpec) -> DiskSpec {
+    DiskSpec {
         name: "sda".to_owned(),
         size: 20 << 30,
         model: "QEMU HARDDISK".to_owned(),
         serial: format!("DISK-{}", spec.name),
         system: spec.mode == StartMode::Configured,
-        readonly: false,
-    }]
+        ..DiskSpec::default()
+    }
 }
 
 pub(crate) fn mac(text: &str) -> Result<[u8; 6]> {

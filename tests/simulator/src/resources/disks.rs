@@ -69,7 +69,7 @@ fn disk(disk: &DiskSpec) -> Draft {
         readonly: disk.readonly,
         model: firmware(&disk.model),
         serial: firmware(&disk.serial),
-        bus_path: "/pci0000:00/0000:00:05.0/virtio1/".to_owned(),
+        bus_path: disk.bus_path.clone(),
         transport: "virtio".to_owned(),
         dev_path: format!("/dev/{}", disk.name),
         pretty_size: format!("{} GB", disk.size / 1_000_000_000),
@@ -137,7 +137,17 @@ fn talos_partitions(node: &Node) -> Vec<specs::DiscoveredVolume> {
             ..specs::DiscoveredVolume::default()
         })
     });
-    partitions.collect()
+    let existing = node.read(|state| state.separate_partitions.clone());
+    let separate = (7..).zip(&node.machine.spec.separate_partitions);
+    let separate = separate.filter(|(_, label)| existing.contains(label));
+    let separate = separate.map(|(index, label)| specs::DiscoveredVolume {
+        size: 10 << 30,
+        name: "xfs".to_owned(),
+        partition_label: label.clone(),
+        partition_index: index,
+        ..specs::DiscoveredVolume::default()
+    });
+    partitions.chain(separate).collect()
 }
 
 fn partitions(

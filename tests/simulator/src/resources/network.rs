@@ -87,6 +87,7 @@ fn links(node: &Node) -> Vec<Draft> {
     let kind = "LinkStatuses.net.talos.dev";
     let owner = "network.LinkStatusController";
     let container = node.machine.spec.container;
+    let has_permanent = !container && node.machine.spec.permanent_macs;
     let mut drafts = vec![loopback(kind, owner)];
     for (index, mac) in macs(node, kind).iter().enumerate() {
         let number = u32::try_from(index).unwrap_or_default() + 2;
@@ -116,13 +117,17 @@ fn links(node: &Node) -> Vec<Draft> {
             link_state: true,
             speed_mbit: 10_000,
             duplex: 1,
-            permanent_addr: if container { Vec::new() } else { mac.to_vec() },
+            permanent_addr: if has_permanent {
+                mac.to_vec()
+            } else {
+                Vec::new()
+            },
             ..specs::LinkStatus::default()
         };
-        let permanent = if container {
-            "\"\"".to_owned()
-        } else {
+        let permanent = if has_permanent {
             mac_text(mac)
+        } else {
+            "\"\"".to_owned()
         };
         let mut yaml = format!(
             "index: {number}\ntype: ether\nlinkIndex: {}\nflags: UP,BROADCAST,RUNNING,MULTICAST,LOWER_UP\nhardwareAddr: {}\npermanentAddr: {permanent}\nbroadcastAddr: ff:ff:ff:ff:ff:ff\nmtu: 1500\nqueueDisc: {}\noperationalState: up\nkind: {}\nslaveKind: \"\"\n",

@@ -11,7 +11,11 @@ pub fn drafts(node: &Node, kind: &str) -> Vec<Draft> {
         "MachineStatuses.runtime.talos.dev" => vec![machine_status(node)],
         "BootIDs.runtime.talos.dev" => vec![boot_id(node)],
         "SecurityStates.talos.dev" => {
-            let spec = specs::SecurityState::default();
+            let secure_boot = node.machine.spec.image.secure_boot;
+            let spec = specs::SecurityState {
+                secure_boot,
+                ..specs::SecurityState::default()
+            };
             let owner = "runtime.SecurityStateController";
             vec![Draft::new(
                 "runtime",
@@ -19,9 +23,10 @@ pub fn drafts(node: &Node, kind: &str) -> Vec<Draft> {
                 "securitystate",
                 owner,
                 &spec,
-                "secureBoot: false\n".to_owned(),
+                format!("secureBoot: {secure_boot}\n"),
             )]
         }
+        "ExtensionStatuses.runtime.talos.dev" => extensions(node),
         "PlatformMetadatas.talos.dev" => vec![platform(node)],
         "Versions.runtime.talos.dev" => {
             let version = node.machine.spec.talos_version.clone();
@@ -52,6 +57,15 @@ fn machine_status(node: &Node) -> Draft {
     let (stage, mut unmet) = node.read(|state| (state.stage, state.unmet.clone()));
     if stage == Stage::Running && etcd_unhealthy(node) {
         unmet.push(("services".to_owned(), "etcd not healthy".to_owned()));
+    }
+    if node.read(|state| state.lacks_pod_network)
+        && matches!(stage, Stage::Booting | Stage::Running)
+    {
+        let name = node.read(|state| state.hostname(&node.machine));
+        unmet.push((
+            "nodeReady".to_owned(),
+            format!("node {name:?} is not ready"),
+        ));
     }
     let ready = unmet.is_empty();
     let mut yaml = format!("stage: {}\nstatus:\n    ready: {ready}\n", stage.text());
@@ -98,6 +112,38 @@ fn boot_id(node: &Node) -> Draft {
         &spec,
         yaml,
     )
+}
+
+/// The Image Factory adds its schematic as the last extension.
+fn extensions(node: &Node) -> Vec<Draft> {
+    let spec = &node.machine.spec;
+    let own = spec.image.extensions.iter();
+    let own = own.map(|name| (name.as_str(), "1.0.0", "Sidero Labs"));
+    let factory = "Image Factory (https://factory.talos.dev/)";
+    let schematic = spec.image.schematic.as_deref().filter(|_| !spec.container);
+    let all = own.chain(schematic.map(|id| ("schematic", id, factory)));
+    let drafts = all.enumerate().map(|(number, (name, version, author))| {
+        let status = specs::ExtensionStatus {
+            image: format!("{number}.sqsh"),
+            metadata: Some(specs::ExtensionMetadata {
+                name: name.to_owned(),
+                version: version.to_owned(),
+                author: author.to_owned(),
+            }),
+        };
+        let yaml = format!(
+            "image: {number}.sqsh\nmetadata:\n    name: {name}\n    version: {version}\n    author: {author}\n"
+        );
+        Draft::new(
+            "runtime",
+            "ExtensionStatuses.runtime.talos.dev",
+            &number.to_string(),
+            "runtime.ExtensionStatusController",
+            &status,
+            yaml,
+        )
+    });
+    drafts.collect()
 }
 
 fn platform(node: &Node) -> Draft {

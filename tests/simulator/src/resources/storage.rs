@@ -98,19 +98,19 @@ fn volumes(node: &Node) -> Vec<Volume> {
         None => Volume::missing("META"),
     });
     for (id, recorded) in &*DIRECTORIES {
+        let mut separate = (7..).zip(&node.machine.spec.separate_partitions);
+        let separate = separate.find_map(|(index, label)| (label == id).then_some(index));
         let partition = match id.as_str() {
             "STATE" => 5,
             "EPHEMERAL" => 6,
-            _ => 0,
+            _ => separate.unwrap_or_default(),
         };
         if !configured && id != "STATE" {
             continue;
         }
         volumes.push(match (&disk, partition) {
-            (Some(disk), 5 | 6) if configured && !container => {
-                Volume::partition(id, disk, partition)
-            }
-            (_, 5 | 6) if !container => Volume::missing(id),
+            (Some(disk), 5..) if configured && !container => Volume::partition(id, disk, partition),
+            (_, 5..) if !container => Volume::missing(id),
             _ => Volume {
                 id: id.clone(),
                 user: false,
