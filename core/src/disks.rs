@@ -16,7 +16,7 @@ pub struct Disk {
     pub hardware: HardwareDisk,
     /// Paths that remain the same after a reboot, in `/dev/disk/by-id`.
     pub names: Vec<String>,
-    /// The values of `uuid`, `modalias` and `busPath` for selectors.
+    /// The values of `uuid` and `modalias` for selectors.
     pub properties: BTreeMap<String, String>,
     /// Whether Talos is installed on the disk.
     pub has_talos: bool,
@@ -45,13 +45,14 @@ impl From<&HardwareDisk> for Disk {
 /// Returns why Talos cannot be installed on the first disk; `disks` are all disks of the machine.
 type Rule = fn(&Disk, &[Disk]) -> Option<String>;
 
-const RULES: [Rule; 6] = [
+const RULES: [Rule; 7] = [
     read_only,
     talos_elsewhere,
     boot_medium,
     member,
     data,
     earlier_cluster,
+    separate_partitions,
 ];
 
 /// Finds the disk that `install` selects. Fails with the reason unless exactly one disk matches, and Talos can be installed on it.
@@ -67,7 +68,7 @@ pub fn select<'a>(install: &Install, disks: &'a [Disk]) -> Result<&'a Disk, Stri
             let paths = matching.iter().map(|disk| disk.hardware.path.as_str());
             let paths: Vec<_> = paths.collect();
             Err(format!(
-                "spec.install matches several disks ({}): select one by its serial number or WWID",
+                "spec.install matches several disks ({}): select one by its serial number, WWID or busPath",
                 paths.join(", ")
             ))
         }
@@ -89,6 +90,8 @@ pub fn stable_selector(disk: &Disk, disks: &[Disk]) -> Option<BTreeMap<String, S
         vec![("wwid", &hardware.wwid)],
         // Virtual disks often have neither.
         vec![("size", &size), ("model", &hardware.model)],
+        // This names a slot, so it is the last resort.
+        vec![("size", &size), ("busPath", &hardware.bus_path)],
     ];
     candidates.into_iter().find_map(|properties| {
         let known = properties.into_iter().filter_map(|(key, value)| {
@@ -168,6 +171,19 @@ fn earlier_cluster(_: &Disk, disks: &[Disk]) -> Option<String> {
     ))
 }
 
+/// A reset that names only STATE and EPHEMERAL leaves these partitions, and Talos finds them by their labels, too. Images and logs do no harm.
+fn separate_partitions(_: &Disk, disks: &[Disk]) -> Option<String> {
+    disks.iter().find_map(|disk| {
+        let mut contents = disk.contents.iter();
+        let label = contents.find(|it| ["ETCD", "KUBELET"].contains(&it.as_str()))?;
+        Some(format!(
+            "cannot be used while the partition {label} on {} has data of an earlier cluster, because Talos may use it. To erase it: talosctl \
+             wipe disk PARTITION --drop-partition --insecure -n ADDRESS",
+            disk.hardware.path
+        ))
+    })
+}
+
 /// Whether Talos would install on the disk.
 fn matches(install: &Install, disk: &Disk) -> bool {
     if let Some(path) = &install.disk {
@@ -193,6 +209,7 @@ fn has(disk: &Disk, (key, value): (&String, &String)) -> bool {
         ("model", _) => hardware.model.as_ref(),
         ("serial", _) => hardware.serial.as_ref(),
         ("wwid", _) => hardware.wwid.as_ref(),
+        ("busPath", _) => hardware.bus_path.as_ref(),
         (other, _) => disk.properties.get(other),
     };
     fits(value, text.map_or("", String::as_str))

@@ -240,3 +240,31 @@ fn a_disk_is_pinned_by_what_only_it_has() {
         assert_eq!(selector.map(|it| json!(it)), want, "{disks:?}");
     }
 }
+
+#[test]
+fn equal_virtual_disks_are_distinguished_by_their_bus_paths() {
+    let paths = [
+        "/pci0000:00/0000:00:05.0/virtio2/",
+        "/pci0000:00/0000:00:06.0/virtio3/",
+    ];
+    let disks = [("/dev/vda", paths[0]), ("/dev/vdb", paths[1])];
+    let disks = disks.map(|(name, path)| disk(name, &json!({"busPath": path})));
+    let selector = json!(stable_selector(&disks[1], &disks));
+    let want = json!({"busPath": paths[1], "size": "500000000000"});
+    assert_eq!(selector, want);
+    let selected = select(&install(json!({"diskSelector": selector})), &disks);
+    assert_eq!(selected, Ok(&disks[1]));
+}
+
+#[test]
+fn separate_partitions_with_the_state_of_an_earlier_cluster_are_refused() {
+    for (label, want) in [("ETCD", true), ("KUBELET", true), ("LOG", false)] {
+        let disks = [
+            disk("/dev/sda", &json!({"system": true})),
+            disk("/dev/sdb", &json!({"contents": [label]})),
+        ];
+        let why = obstacle(&disks[0], &disks).unwrap_or_default();
+        let is_refused = why.contains(&format!("partition {label} on /dev/sdb"));
+        assert_eq!(is_refused, want, "{label}: {why}");
+    }
+}

@@ -9,7 +9,7 @@ pub const PROXY_NOT_USED: &str =
 pub enum Stage {
     /// Starting.
     Booting,
-    /// Running. Only at this stage does every machine carry out a reset [reset-only-when-running].
+    /// Running.
     Running,
     /// Rebooting.
     Rebooting,
@@ -115,7 +115,7 @@ pub enum Answer {
     NotCarriedOut {
         /// The class of the reason.
         cause: NotCarriedOut,
-        /// The reason, in Ichor's own words.
+        /// The reason, without secrets.
         why: String,
     },
     /// The answer was lost, so the machine may carry it out.
@@ -141,15 +141,21 @@ pub enum NotCarriedOut {
 pub struct ResetOrder<F> {
     fresh: F,
     graceful: bool,
+    wiped: Vec<String>,
 }
 
 impl<F> ResetOrder<F> {
-    pub(crate) fn new(fresh: F, graceful: bool) -> Self {
-        Self { fresh, graceful }
+    pub(crate) fn new(fresh: F, graceful: bool, wiped: Vec<String>) -> Self {
+        Self {
+            fresh,
+            graceful,
+            wiped,
+        }
     }
 
-    /// Returns the proof, and whether the machine is drained and leaves etcd first.
-    pub fn into_parts(self) -> (F, bool) {
-        (self.fresh, self.graceful)
+    /// Returns the proof, whether the machine is drained and leaves etcd first, and a list that has the labels of its separate partitions
+    /// [name-what-is-wiped].
+    pub fn into_parts(self) -> (F, bool, Vec<String>) {
+        (self.fresh, self.graceful, self.wiped)
     }
 }

@@ -25,6 +25,34 @@ pub struct Hardware {
     #[schemars(length(max = 64))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub links: Vec<HardwareLink>,
+    /// Image that the machine has booted. It determines the installer unless the specs name one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub boot_image: Option<BootImage>,
+}
+
+/// The image of Talos that a machine has booted.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct BootImage {
+    /// ID of its schematic. Absent unless an Image Factory has built it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 256))]
+    pub schematic: Option<String>,
+    /// Host of that Image Factory, if the image names it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 256))]
+    pub factory: Option<String>,
+    /// Platform, such as metal or nocloud.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub platform: Option<String>,
+    /// Whether it was started with Secure Boot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secure_boot: Option<bool>,
+    /// Names of its system extensions.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16), inner(length(max = 64)))]
+    pub extensions: Vec<String>,
 }
 
 /// A disk of a machine.
@@ -50,6 +78,10 @@ pub struct HardwareDisk {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub wwid: Option<String>,
+    /// Path in the buses of the machine. It distinguishes equal disks without a serial number.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 256))]
+    pub bus_path: Option<String>,
     /// Transport, such as nvme or sata.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]
@@ -89,6 +121,13 @@ pub struct HardwareLink {
     /// Permanent MAC address, in lower case with colons.
     #[schemars(length(max = 64))]
     pub mac: String,
+    /// Whether mac is only the current address, because the link has no permanent one.
+    #[serde(
+        default,
+        rename = "currentMAC",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub current_mac: Option<bool>,
     /// Whether the link is up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub up: Option<bool>,

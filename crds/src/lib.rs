@@ -51,7 +51,7 @@ pub use cluster::{
 pub use cni::{
     CiliumSettings, CniHandover, CniHandoverPhase, CniHandoverStatus, CniProvider, CniSettings,
 };
-pub use hardware::{Hardware, HardwareDisk, HardwareLink};
+pub use hardware::{BootImage, Hardware, HardwareDisk, HardwareLink};
 pub use identity::{IdentityMatch, MachineIdentity};
 pub use machine::{
     Approval, Install, MachineAddressing, MachineNetwork, MachineRole, RebootRecord, Route, Taint,
@@ -124,6 +124,9 @@ pub const BUNDLE_KEY: &str = "bundle";
 /// Labels of the partitions that every reset wipes: the configuration of the machine, and everything that it ran. The
 /// installed Talos stays, so the machine boots into maintenance mode (record 0136) [name-what-is-wiped].
 pub const WIPED_PARTITIONS: [&str; 2] = ["STATE", "EPHEMERAL"];
+/// Labels of the volumes that are directories on EPHEMERAL, unless a configuration for Talos 1.14 or later gives them partitions. A reset
+/// then wipes these, too.
+pub const SEPARATE_PARTITIONS: [&str; 4] = ["ETCD", "KUBELET", "CRI", "LOG"];
 
 /// Keys in the Secret of `credentialsSecretRef` of an S3 destination.
 pub const S3_KEYS: [&str; 2] = ["accessKeyID", "secretAccessKey"];

@@ -511,6 +511,11 @@ spec:
                       description: Time when the machine stopped responding.
                       format: date-time
                       type: string
+                    wasHealthy:
+                      description: >-
+                        Whether the machine was healthy before its reboot. Then the reboot ends only
+                        when it is healthy again.
+                      type: boolean
                   required:
                   - name
                   type: object

@@ -157,7 +157,9 @@ fn links_of(document: &Document) -> Vec<Link> {
         }
         let mut link = in_main(name, interface);
         // A render starts with this one, and patches add theirs after it.
-        link.from_spec = at == 0 && interface["deviceSelector"]["permanentAddr"].is_string();
+        let selector = &interface["deviceSelector"];
+        let is_current = selector["hardwareAddr"].is_string() && selector["physical"] == true;
+        link.from_spec = at == 0 && (selector["permanentAddr"].is_string() || is_current);
         links.push(link);
     }
     links

@@ -270,6 +270,24 @@ fn a_link_is_found_by_its_mac_address() {
     }
 }
 
+#[test]
+fn a_link_without_a_permanent_mac_address_is_found_by_its_current_one() {
+    let network = json!({"interface": MAC, "currentMAC": true, "addressing": "static", "addresses": ["10.5.0.17/24"]});
+    let [old, new] = ["v1.11", "v1.14"].map(|contract| {
+        let objects = Objects::new(contract, "worker").machine(json!({"network": network}));
+        objects.render().unwrap()
+    });
+    let interface = &old.documents()[0].value()["machine"]["network"]["interfaces"][0];
+    let selector = json!({"hardwareAddr": MAC, "physical": true});
+    assert_eq!(interface["deviceSelector"], selector);
+    let alias = document(&new, "LinkAliasConfig").unwrap();
+    let selector = format!("mac(link.hardware_addr) == \"{MAC}\"");
+    assert_eq!(alias["selector"]["match"], selector);
+    for config in [old, new] {
+        assert!(ichor_machineconfig::network::links(&config)[0].is_from_spec());
+    }
+}
+
 /// Without settings, Talos uses DHCP on every link.
 #[test]
 fn a_machine_without_network_settings_gets_none() {

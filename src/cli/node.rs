@@ -8,6 +8,7 @@ use crate::cli::objects::{find_machine, machine_name};
 use crate::cli::operation::{EXIT_CODES, Plan, Question, WatchArgs, start};
 use crate::cli::outcome::Outcome;
 use crate::cli::screen::Line;
+use crate::runtime::names;
 use anyhow::Context as _;
 use ichor_crds::{OperationKind, TalosMachine};
 use kube::ResourceExt as _;
@@ -32,6 +33,9 @@ pub struct NodeArgs {
     /// Name of the machine: its UUID, its host name, or the name or address of its Kubernetes Node.
     #[arg(value_name = "NAME", value_parser = machine_name)]
     name: String,
+    /// Cluster of the machine, if several clusters have a machine with this name.
+    #[arg(long, value_name = "NAME", value_parser = names::object)]
+    cluster: Option<String>,
     #[command(flatten)]
     watch: WatchArgs,
 }
@@ -80,7 +84,7 @@ pub async fn run(command: &NodeCommand) -> anyhow::Result<Outcome> {
     };
     let kube = &args.watch.end.kube;
     let (client, namespace) = (kube.client().await?, kube.namespace());
-    let machine = find_machine(&client, namespace, &args.name).await?;
+    let machine = find_machine(&client, namespace, args.cluster.as_deref(), &args.name).await?;
     let cluster = machine.spec.cluster_ref.as_ref();
     let request = NodeRequest {
         kind,
@@ -108,7 +112,8 @@ fn about(machine: &TalosMachine, request: &NodeRequest<'_>) -> Vec<Line> {
             "Ichor drains the machine and powers it off. It stays off until you start it again."
         }
         OperationKind::Reset => {
-            "Ichor drains the machine and wipes it: everything on STATE and EPHEMERAL will be destroyed. A control plane leaves etcd first. \
+            "Ichor drains the machine and wipes it: everything on STATE and EPHEMERAL will be destroyed, and so will separate \
+             partitions ETCD, KUBELET, CRI and LOG. A control plane leaves etcd first. \
              Its Node is deleted, and the machine comes back in maintenance mode. If Ichor created the cluster, the machine joins it again when you \
              have approved its new certificate. Otherwise, configure it with talosctl apply-config."
         }
@@ -118,7 +123,7 @@ fn about(machine: &TalosMachine, request: &NodeRequest<'_>) -> Vec<Line> {
         }
         _ => {
             "Ichor drains the machine, wipes it, and deletes its Node and its TalosMachine. Everything on STATE and EPHEMERAL will be \
-             destroyed. A control plane leaves etcd first."
+             destroyed, and so will separate partitions ETCD, KUBELET, CRI and LOG. A control plane leaves etcd first."
         }
     };
     let forced =

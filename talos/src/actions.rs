@@ -6,7 +6,7 @@ use crate::connection::{Connection, Verified};
 use crate::error::{Class, Kind, TalosError};
 use crate::proto::machine::apply_configuration_request::Mode;
 use crate::proto::machine::{self, reboot_request::Mode as RebootMode};
-use ichor_crds::WIPED_PARTITIONS;
+use ichor_crds::{SEPARATE_PARTITIONS, WIPED_PARTITIONS};
 use std::time::Duration;
 
 /// Talos retries leaving etcd for up to five minutes [talos-etcd].
@@ -25,10 +25,6 @@ pub struct ResetRequest {
 
 impl From<ResetRequest> for machine::ResetRequest {
     fn from(request: ResetRequest) -> Self {
-        let wipe = |label: &str| machine::ResetPartitionSpec {
-            label: label.to_owned(),
-            wipe: true,
-        };
         Self {
             graceful: request.graceful,
             reboot: true,
@@ -37,6 +33,13 @@ impl From<ResetRequest> for machine::ResetRequest {
             // for them.
             mode: machine::reset_request::WipeMode::All.into(),
         }
+    }
+}
+
+fn wipe(label: &str) -> machine::ResetPartitionSpec {
+    machine::ResetPartitionSpec {
+        label: label.to_owned(),
+        wipe: true,
     }
 }
 
@@ -61,7 +64,7 @@ pub enum ApplyMode {
 /// Talos's answer to a configuration. Its diff is not kept, because it contains secrets [never-show-secrets].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ApplyReport {
-    /// Warnings of Talos.
+    /// Warnings of Talos, unchanged. They may quote the configuration.
     pub warnings: Vec<String>,
     /// Whether Talos reboots the machine for this change, or would without [`ApplyMode::DryRun`]. Talos 1.14 never does,
     /// even if a setting requires a reboot.
@@ -72,8 +75,21 @@ impl Connection {
     /// Wipes the machine on this connection. Returns the actor ID of the sequence. An answer means that Talos accepted
     /// the request, not that it is running [verify-the-effect].
     pub async fn reset(&self, request: ResetRequest) -> Result<String, TalosError> {
+        self.reset_with(request, &[]).await
+    }
+
+    /// Like [`Self::reset`], and also wipes those of the [`SEPARATE_PARTITIONS`] that are in `labels`. Name only volumes that have a
+    /// location: Talos 1.13 and earlier refuse the others.
+    pub async fn reset_with(
+        &self,
+        request: ResetRequest,
+        labels: &[String],
+    ) -> Result<String, TalosError> {
         let mut machine = self.machine();
-        let request = machine::ResetRequest::from(request);
+        let mut request = machine::ResetRequest::from(request);
+        let separate = SEPARATE_PARTITIONS.into_iter();
+        let separate = separate.filter(|label| labels.iter().any(|it| it == label));
+        request.system_partitions_to_wipe.extend(separate.map(wipe));
         let answer = self
             .call("Reset", self.usual(), async {
                 machine.reset(request).await

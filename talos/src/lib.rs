@@ -34,12 +34,13 @@ pub use guard::{Guard, LeaseLost, Unguarded};
 pub use ichor_certs::pinned::Fingerprint;
 pub use meter::Budget;
 pub use model::{
-    ClusterInfo, ClusterMember, DiscoveredVolume, Disk, Encryption, EtcdMember, EtcdStatus,
-    Hardware, HardwareDisk, HardwareLink, Identity, LinkDefect, MachineStatus, MachineType,
-    OtherLink, Service, Stage, Version, Volume,
+    BootImage, ClusterInfo, ClusterMember, DiscoveredVolume, Disk, Encryption, EtcdMember,
+    EtcdStatus, Hardware, HardwareDisk, HardwareLink, Identity, LinkDefect, MachineStatus,
+    MachineType, OtherLink, Service, Stage, Version, Volume,
 };
 pub use observer::{Observer, Unobserved};
 pub use options::{Clock, DialerOptions, PORT};
+pub use reads::{ApiServer, Readiness};
 #[allow(deprecated)]
 pub use released::{Pool, RebootMode};
 pub use talosconfig::{Talosconfig, TalosconfigError};

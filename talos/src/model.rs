@@ -96,7 +96,7 @@ pub enum Stage {
     Installing,
     /// The machine waits for a configuration.
     Maintenance,
-    /// The machine is running. Resets are sent only in this stage [reset-only-when-running].
+    /// The machine is running.
     Running,
     /// The machine is rebooting.
     Rebooting,
@@ -270,6 +270,22 @@ pub struct HardwareDisk {
     /// only if Talos has probed the disk and found nothing. Some versions do not recognise a part of a stopped mirror.
     /// EPHEMERAL is first, and left out if a reset has wiped it.
     pub contents: Vec<String>,
+}
+
+/// The image that a machine has booted. Texts that it does not report are empty.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct BootImage {
+    /// ID of its schematic, if an Image Factory has built it.
+    pub schematic: String,
+    /// Host of that Image Factory.
+    pub factory: String,
+    /// Platform, such as `metal`.
+    pub platform: String,
+    /// Whether it was started with Secure Boot; `None` if the machine does not report it.
+    pub secure_boot: Option<bool>,
+    /// Names of its system extensions.
+    pub extensions: Vec<String>,
 }
 
 /// A physical network link.

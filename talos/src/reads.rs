@@ -2,8 +2,12 @@
 
 mod etcd;
 mod hardware;
+mod health;
 mod identity;
+mod image;
 mod storage;
+
+pub use health::{ApiServer, Readiness};
 
 use crate::connection::Connection;
 use crate::error::{Class, Kind, TalosError};

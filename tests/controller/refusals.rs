@@ -420,17 +420,18 @@ async fn the_node_of_another_machine_with_the_same_hostname_is_kept() -> Result<
     Ok(())
 }
 
-/// A reset is sent only at stage `running` [reset-only-when-running].
+/// [reset-when-booting-or-running] [name-what-is-wiped]
 #[tokio::test]
-async fn a_reset_is_sent_only_at_stage_running() -> Result<()> {
+async fn a_machine_that_is_stuck_in_its_boot_is_wiped_with_its_separate_partitions() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let timings = Timings {
-        ready: 5000,
+        ready: 3_600_000,
         ..Timings::default()
     };
     let cluster = world
         .cluster(&ClusterSetup {
             timings,
+            adjust: |node| node.separate_partitions = vec!["LOG".to_owned()],
             ..ClusterSetup::new("booting")
         })
         .await?;
@@ -441,15 +442,10 @@ async fn a_reset_is_sent_only_at_stage_running() -> Result<()> {
     request.confirm(orphan.uuid()).await?;
     wait_for_condition(&request, conditions::reclaim::UNREACHABLE, &[]).await?;
     orphan.power_on();
-    wait_for_condition(
-        &request,
-        conditions::reclaim::NOT_READY,
-        &["at stage booting", "only at stage running"],
-    )
-    .await?;
-    ensure!(cluster.resets() == 0);
     request.reaches(ReclaimPhase::Done).await?;
     ensure!(cluster.resets() == 1);
+    let wiped = orphan.wiped();
+    ensure!(wiped == ["STATE", "EPHEMERAL", "LOG"], "{wiped:?}");
     Ok(())
 }
 

@@ -1,6 +1,7 @@
 //! Tests the way of machines from maintenance mode into a new cluster, and how they are kept there.
 
 mod bundle_values;
+mod hardware;
 mod secrets;
 mod storages;
 mod twin;

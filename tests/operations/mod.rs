@@ -1,6 +1,8 @@
 //! Tests operations that stop or remove machines (records 0067 and 0095).
 
 mod budget;
+mod hardware;
+mod health;
 mod own_controller;
 mod surprises;
 
@@ -39,14 +41,18 @@ struct Target {
 
 impl Target {
     async fn start(name: &str, control_planes: u8, workers: u8) -> Result<Self> {
-        let plane = &ground().await?.plane;
         let setup = ClusterSetup {
             control_planes,
             workers,
             orphans: 0,
             ..ClusterSetup::new(name)
         };
-        let cluster = GroundCluster::start(plane, plane, &setup).await?;
+        Self::start_as(&setup).await
+    }
+
+    async fn start_as(setup: &ClusterSetup) -> Result<Self> {
+        let plane = &ground().await?.plane;
+        let cluster = GroundCluster::start(plane, plane, setup).await?;
         cluster.settled().await?;
         let client = plane.client().await?;
         Ok(Self {

@@ -3,6 +3,7 @@
 
 use super::facts::{Facts, Running, configures_machines};
 use super::order::{is_in_maintenance, is_new, is_running, ready};
+use crate::installation::installer;
 use crate::version::{Minor, too_old};
 use ichor_crds::{MachineRole, TalosCluster, TalosMachine};
 
@@ -40,19 +41,30 @@ impl Facts {
     /// Returns the installer image for the first configuration of the machine.
     pub fn install_image(&self, cluster: &TalosCluster) -> Option<String> {
         let others = self.control_planes.iter().map(|other| &***other);
-        install_image(&self.machine, cluster, others)
+        match self.waiting() {
+            Some(seen) if wanted_image(&self.machine, cluster).is_none() => {
+                installer(&seen.hardware, &seen.talos_version, &cluster.spec).ok()?
+            }
+            _ => install_image(&self.machine, cluster, others),
+        }
     }
 }
 
 /// Returns the installer image for the first configuration of a machine: that of the specs, with the lowest Talos version that the other approved
 /// control planes run. `None` if the image of the specs is used as it is: no control plane runs, the tag is not a version, a digest determines the
-/// content, or the version does not support the contract of the cluster.
+/// content, or the version does not support the contract of the cluster. If the specs have no image, it is the installer of the image that the
+/// machine has booted, according to its status.
 pub fn install_image<'a>(
     machine: &TalosMachine,
     cluster: &TalosCluster,
     machines: impl Iterator<Item = &'a TalosMachine>,
 ) -> Option<String> {
-    let (repository, _) = tagged(wanted_image(machine, cluster)?)?;
+    let Some(wanted) = wanted_image(machine, cluster) else {
+        let status = machine.status.as_ref()?;
+        let booted = status.talos_version.as_deref().unwrap_or_default();
+        return installer(status.hardware.as_ref()?, booted, &cluster.spec).ok()?;
+    };
+    let (repository, _) = tagged(wanted)?;
     // During installation, a machine reports the version that it booted.
     let running = other_control_planes(machine, machines).filter(|other| !is_new(other));
     let running = running.filter(|other| version(other).is_some());

@@ -206,25 +206,25 @@ pub fn before_reset(
         return Err(Step::End(ending));
     }
     let stage = seen.stage.as_deref().unwrap_or("unknown");
-    let ready = is_ready(stage, spec, fresh);
     let shown = status.inspection.clone().unwrap_or_default();
+    let ready = is_ready(stage, spec, fresh, &shown, assessment);
     let changes = consent::changes(&shown, fresh, assessment, ready);
     if !changes.is_empty() {
         return Err(Step::End(changed(spec, status, &changes, assessment)));
     }
     if !ready {
         let remedy = match stage {
-            "booting" => {
-                ". If it stays there, create a new request with forceUngraceful (--force-ungraceful)"
+            "booting" if fresh.etcd == EtcdAnswer::Silent => {
+                ", and cannot leave etcd yet. If it stays there, create a new request with forceUngraceful (--force-ungraceful)"
             }
-            _ => "",
+            "booting" => {
+                ", and is not yet as the inspection showed it. If it stays there, create a new request"
+            }
+            _ => ", at which Talos ignores a reset",
         };
         return Err(Step::Wait(Wait::new(
             reason::NOT_READY,
-            format!(
-                "{} is at stage {stage}; a reset is sent only at stage running{remedy}",
-                spec.address
-            ),
+            format!("{} is at stage {stage}{remedy}", spec.address),
         )));
     }
     if !assessment.refusals.is_empty() {
@@ -257,11 +257,24 @@ pub fn before_reset(
     })
 }
 
-/// Whether a machine carries out a reset at its stage [reset-only-when-running]. At `booting`, it only does so if it does not have to leave
-/// etcd: with `forceUngraceful`, or because it is no longer a member. In the second case, it would stay at `booting` forever.
-fn is_ready(stage: &str, spec: &MachineReclaimSpec, fresh: &Facts) -> bool {
-    let may_boot = spec.force_ungraceful == Some(true) || fresh.etcd == EtcdAnswer::NoMember;
-    stage == "running" || (stage == "booting" && may_boot)
+/// Whether a machine can be judged and reset at its stage [reset-when-booting-or-running]. A booting machine may not report everything yet, so
+/// a difference from the inspection is a reason to wait. It is final only if the machine is expected to stay there: with `forceUngraceful`, or
+/// because it is no longer a member of etcd. Talos does not leave etcd while the member is not running.
+fn is_ready(
+    stage: &str,
+    spec: &MachineReclaimSpec,
+    fresh: &Facts,
+    shown: &ReclaimInspection,
+    assessment: &Assessment,
+) -> bool {
+    if stage != "booting" {
+        return stage == "running";
+    }
+    let stays = spec.force_ungraceful == Some(true) || fresh.etcd == EtcdAnswer::NoMember;
+    let is_as_shown = fresh.etcd != EtcdAnswer::Silent
+        && assessment.refusals.is_empty()
+        && consent::changes(shown, fresh, assessment, true).is_empty();
+    stays || is_as_shown
 }
 
 /// Returns the time in a status from which a wait or a pause is measured: the record of the reset, the end of the last try, or the first

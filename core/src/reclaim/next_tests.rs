@@ -461,18 +461,43 @@ fn a_refused_reset_is_not_sent_again_before_the_pause_ends() {
 
 #[test]
 fn at_any_other_stage_a_reset_waits() {
-    for stage in ["booting", "resetting", "rebooting", "upgrading", "unknown"] {
+    for stage in [
+        "installing",
+        "resetting",
+        "rebooting",
+        "upgrading",
+        "unknown",
+    ] {
         let step =
             judge(|facts, _, _| facts.inspection.stage = Some(stage.to_owned())).expect_err(stage);
         let Step::Wait(wait) = step else {
             panic!("{stage}: it waits");
         };
         assert_eq!(wait.reason, reason::NOT_READY, "{stage}");
-        let way_out = wait.message.contains("--force-ungraceful");
-        assert_eq!(way_out, stage == "booting", "{}", wait.message);
     }
     let step = judge(|facts, _, _| facts.inspection.boot_id = None).expect_err("no boot ID");
     assert!(matches!(step, Step::Wait(_)));
+}
+
+/// [reset-when-booting-or-running]
+#[test]
+fn a_booting_machine_is_reset_if_it_is_as_it_was_shown() {
+    let booting = |change: fn(&mut Facts)| {
+        judge(|facts, _, _| {
+            facts.inspection.stage = Some("booting".to_owned());
+            change(facts);
+        })
+    };
+    assert!(booting(|_| {}).expect("a record").graceful);
+    let waits = |change, want: &str| match booting(change) {
+        Err(Step::Wait(wait)) => assert!(wait.message.contains(want), "{}", wait.message),
+        other => panic!("{want}: {other:?}"),
+    };
+    waits(|it| it.etcd = EtcdAnswer::Silent, "--force-ungraceful");
+    waits(
+        |it| it.inspection.hostname = Some("talos-x7k".to_owned()),
+        "as the inspection showed",
+    );
 }
 
 /// The machine hangs at this stage forever. With the flag, the reset is ungraceful. Without it, the reset is graceful, because there is

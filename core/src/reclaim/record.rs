@@ -27,7 +27,9 @@ impl<F> ResetPlan<F> {
         let stored = written.status.as_ref()?.reset.as_ref()?;
         let planned = self.status.reset?;
         let same = stored.boot_id == planned.boot_id && stored.graceful == planned.graceful;
-        same.then(|| ResetOrder::new(self.fresh, planned.graceful))
+        // This inspection destroys no more than the one that was shown [consent-to-what-was-shown].
+        let wiped = self.status.inspection.unwrap_or_default().wiped;
+        same.then(|| ResetOrder::new(self.fresh, planned.graceful, wiped))
     }
 }
 

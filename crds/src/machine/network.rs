@@ -14,6 +14,13 @@ pub struct MachineNetwork {
     #[schemars(length(max = 64))]
     #[x_kube(validation = Rule::new("self.matches('^[0-9A-Fa-f]{2}(:[0-9A-Fa-f]{2}){5,19}$')").message("must be a MAC address such as 02:00:0a:05:00:07, one of spec.identity.macs"))]
     pub interface: Option<String>,
+    /// Whether the link is found by its current MAC address (default false). Required if it has no permanent one.
+    #[serde(
+        default,
+        rename = "currentMAC",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub current_mac: Option<bool>,
     /// Addressing of the link: dhcp4 (default) or static.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "MachineAddressing")]

@@ -39,7 +39,12 @@ fn is_static(network: &MachineNetwork) -> bool {
 
 /// The form of the main document.
 fn interface(mac: &str, network: &MachineNetwork) -> Value {
-    let mut interface = json!({"deviceSelector": {"permanentAddr": mac}});
+    // A bond, bridge or VLAN may have the current address of the link, too.
+    let selector = match network.current_mac {
+        Some(true) => json!({"hardwareAddr": mac, "physical": true}),
+        _ => json!({"permanentAddr": mac}),
+    };
+    let mut interface = json!({"deviceSelector": selector});
     if is_static(network) {
         interface["addresses"] = json!(network.addresses);
     } else {
@@ -54,7 +59,12 @@ fn interface(mac: &str, network: &MachineNetwork) -> Value {
 fn documents(mac: &str, network: &MachineNetwork) -> Vec<Value> {
     let document = |kind| json!({"apiVersion": "v1alpha1", "kind": kind, "name": ALIAS});
     let mut alias = document("LinkAliasConfig");
-    alias["selector"] = json!({"match": format!("mac(link.permanent_addr) == \"{mac}\"")});
+    // An alias considers only physical links.
+    let field = match network.current_mac {
+        Some(true) => "hardware_addr",
+        _ => "permanent_addr",
+    };
+    alias["selector"] = json!({"match": format!("mac(link.{field}) == \"{mac}\"")});
     let mut documents = vec![alias];
     if !is_static(network) {
         documents.push(document("DHCPv4Config"));

@@ -2,6 +2,7 @@
 
 use crate::actions::rows::{visible, volume};
 use ichor_core::disks::{self, Disk};
+use ichor_core::installation::link_with_current_mac;
 use ichor_core::text::namespace_flag;
 use ichor_crds::{
     Approval as State, Hardware, HardwareDisk, Install, LocalReference, MachineAddressing,
@@ -108,6 +109,9 @@ impl ApprovalRequest {
         if let Some(network) = self.network(&spec, &hardware)? {
             spec.network = Some(network);
         }
+        if link_with_current_mac(&spec, &hardware).is_some() {
+            spec.network.get_or_insert_default().current_mac = Some(true);
+        }
         let disks: Vec<_> = hardware.disks.iter().map(Disk::from).collect();
         let (disk, install) = self.install(spec.install, &disks)?;
         spec.install = Some(install);
@@ -176,6 +180,7 @@ impl ApprovalRequest {
         });
         Ok(Some(MachineNetwork {
             interface: Some(interface),
+            current_mac: None,
             addressing: (!self.addresses.is_empty()).then_some(MachineAddressing::Static),
             addresses: self.addresses.clone(),
             routes: direct.chain(routes).collect(),
@@ -260,7 +265,7 @@ fn only_usable(all: &[Disk]) -> Result<&Disk, String> {
             ))
         }
         _ => Err(format!(
-            "the machine has several disks; choose one with --disk and its serial number: {}",
+            "the machine has several disks; choose one with --disk and its serial number or path: {}",
             list(usable.iter().copied())
         )),
     }
@@ -277,7 +282,8 @@ pub fn describe(disk: &HardwareDisk) -> String {
         .serial
         .as_ref()
         .map(|serial| format!("serial {serial}"));
-    let about: Vec<_> = [disk.model.clone(), serial].into_iter().flatten().collect();
+    let name = serial.or_else(|| disk.bus_path.as_ref().map(|path| format!("bus {path}")));
+    let about: Vec<_> = [disk.model.clone(), name].into_iter().flatten().collect();
     let about = (!about.is_empty()).then(|| about.join(", "));
     volume(&disk.path, disk.size, about.as_deref())
 }

@@ -3,7 +3,7 @@
 use super::plan::{Approval, describe};
 use crate::actions::inspection::role_name;
 use crate::actions::rows::{self, Row, row, visible};
-use ichor_crds::{MachineNetwork, Taint, TalosMachine};
+use ichor_crds::{BootImage, MachineNetwork, Taint, TalosMachine};
 
 /// The machine with its links and disks.
 pub fn hardware_rows(machine: &TalosMachine) -> Vec<Row> {
@@ -16,7 +16,7 @@ pub fn hardware_rows(machine: &TalosMachine) -> Vec<Row> {
         let state = if link.up == Some(true) { "up" } else { "down" };
         format!("{} ({}, {state})", visible(&link.name), visible(&link.mac))
     });
-    vec![
+    let mut rows = vec![
         row(
             "machine",
             rows::machine(&machine.spec.identity, board[0], board[1]),
@@ -27,7 +27,21 @@ pub fn hardware_rows(machine: &TalosMachine) -> Vec<Row> {
             label: "disks",
             values: hardware.disks.iter().map(describe).collect(),
         },
-    ]
+    ];
+    rows.extend(hardware.boot_image.as_ref().map(boot_image));
+    rows
+}
+
+/// `metal, Secure Boot, factory.talos.dev, schematic 3765…`
+fn boot_image(image: &BootImage) -> Row {
+    let schematic = image.schematic.as_ref().map(|id| format!("schematic {id}"));
+    let parts = [
+        image.platform.as_deref(),
+        (image.secure_boot == Some(true)).then_some("Secure Boot"),
+        image.factory.as_deref(),
+        schematic.as_deref().or(Some("not from an Image Factory")),
+    ];
+    rows::list("booted", parts.into_iter().flatten().map(visible))
 }
 
 impl Approval {

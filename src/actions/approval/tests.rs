@@ -268,3 +268,38 @@ fn a_single_address_gets_a_route_to_its_gateway() {
         );
     }
 }
+
+/// Equal disks without serial numbers, and a link without a permanent MAC address.
+#[test]
+fn the_approval_of_a_virtual_machine_stores_how_its_disk_and_link_are_found() {
+    let disk = |path: &str, bus: &str| json!({"path": path, "transport": "virtio", "size": 1_000_000_000, "busPath": bus});
+    let seen = machine(&json!({"status": {"hardware": {
+        "disks": [disk("/dev/vda", "/pci0/virtio2/"), disk("/dev/vdb", "/pci0/virtio3/")],
+        "links": [{"name": "eth0", "mac": "02:00:00:00:00:18", "currentMAC": true}],
+        "bootImage": {"platform": "metal", "secureBoot": true, "schematic": "a1"},
+    }}}));
+    let dhcp = ApprovalRequest {
+        disk: Some("/dev/vdb".to_owned()),
+        ..worker()
+    };
+    let approval = dhcp.plan(&seen).expect("an approval");
+    assert_eq!(approval.spec.network, None);
+    assert_eq!(approval.disk_name(), ("path", "/dev/vdb"));
+    let selector = json!({"busPath": "/pci0/virtio3/", "size": "1000000000"});
+    assert_eq!(json!(approval.spec.install)["diskSelector"], selector);
+    let fixed = ApprovalRequest {
+        addresses: vec!["10.5.1.18/24".to_owned()],
+        ..dhcp
+    };
+    let approval = fixed.plan(&seen).expect("an approval");
+    assert_eq!(json!(approval.spec.network)["currentMAC"], true);
+    let rows = hardware_rows(&seen);
+    let lines: Vec<_> = rows
+        .iter()
+        .flat_map(crate::actions::rows::Row::lines)
+        .collect();
+    let shown = lines.join("\n");
+    for want in ["bus /pci0/virtio3/", "metal, Secure Boot, schematic a1"] {
+        assert!(shown.contains(want), "{shown}");
+    }
+}

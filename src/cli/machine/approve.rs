@@ -6,21 +6,24 @@ use crate::actions::rows::{Row, row, visible};
 use crate::actions::text::{WIDTH, ichor_command, lay_out};
 use crate::cli::answers::Answers;
 use crate::cli::connect::KubeArgs;
-use crate::cli::objects::find_machine;
+use crate::cli::errors;
+use crate::cli::objects::{find_machine, find_new_machine};
 use crate::cli::outcome::Outcome;
 use crate::cli::output::resource_name;
 use crate::cli::screen::{Label, Line, Screen};
 use crate::runtime::{duration, names};
 use anyhow::Context as _;
-use ichor_crds::{MachineRole, NodeAddress};
-use kube::ResourceExt as _;
+use ichor_crds::{MachineRole, NodeAddress, TalosMachine};
+use kube::{Client, ResourceExt as _};
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// The description of `ichor machine approve` in its help text.
 pub const LONG_ABOUT: &str = "\
 Approve a machine, so that Ichor installs Talos on it and adds it to its cluster.
 
-Before you start, open the console of the machine. It shows the fingerprint of the machine's certificate.
+Before you start, open the console of the machine. Its last line \"server certificate issued\" has the
+fingerprint of the machine's certificate. Earlier lines, including the talosctl command, may be out of date.
 
 Steps:
   1. The command shows the machine and the settings for its configuration. Check everything, because other
@@ -33,7 +36,10 @@ Steps:
      talosmachines.ichor.maesh.dev, which the role ichor-approver has.
 
 Nothing is changed before the last step. Scripts pass --fingerprint and --disk instead of typing. With --wait,
-the command then prints the machine's progress until it is a member of its cluster.";
+the command then prints the machine's progress until it is a member of its cluster.
+
+With several machines, you confirm each of them before the first approval is written. Give --hostname,
+--fingerprint and --disk once for each machine, in the order of the names. One --disk applies to all.";
 
 /// Number of characters of the fingerprint that a person types: 96 bits. A key whose fingerprint starts with 48 given bits can be computed
 /// within hours [compare-at-the-console].
@@ -51,15 +57,18 @@ const TYPED: usize = 16;
   # A control plane with a static address
   ichor machine approve NAME --role controlplane --addresses 10.5.0.11/24 --gateways 10.5.0.1
 
+  # Three workers; the command asks for the fingerprint of each
+  ichor machine approve NAME1 NAME2 NAME3 --role worker --hostname worker-1,worker-2,worker-3
+
   # Follow the machine until it is a member of its cluster
   ichor machine approve NAME --role worker --wait
 
 Exit codes: 0 approved, 1 refused or failed, 2 wrong usage, 3 the fingerprint or the disk was not confirmed.
 With --wait: 0 the machine has joined, 3 you have to act, 4 --timeout passed, but Ichor continues.")]
 pub struct ApproveArgs {
-    /// Name of the machine, which is its UUID. Its host name works as well.
-    #[arg(value_name = "NAME", value_parser = names::machine)]
-    name: String,
+    /// Names of the machines, which are their UUIDs. Their host names work as well.
+    #[arg(value_name = "NAME", value_parser = names::machine, required = true)]
+    names: Vec<String>,
     /// Cluster that the machine joins [default: the one in the TalosMachine].
     #[arg(long, value_name = "NAME", value_parser = names::object)]
     cluster: Option<String>,
@@ -67,11 +76,11 @@ pub struct ApproveArgs {
     #[arg(long, value_name = "controlplane|worker", value_parser = role)]
     role: Option<MachineRole>,
     /// Host name, whose first label becomes the name of the Kubernetes Node [default: chosen by Talos].
-    #[arg(long, value_name = "NAME")]
-    hostname: Option<String>,
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    hostname: Vec<String>,
     /// Disk to install Talos on, by its serial number, WWID or path. Required if the machine has several.
     #[arg(long, value_name = "DISK")]
-    disk: Option<String>,
+    disk: Vec<String>,
     /// Name or MAC address of the link to configure. Static addresses require it if the machine has several links.
     #[arg(long, value_name = "LINK")]
     link: Option<String>,
@@ -83,7 +92,7 @@ pub struct ApproveArgs {
     gateways: Vec<NodeAddress>,
     /// The whole fingerprint from the console, for scripts. Do not copy it from the TalosMachine: that would confirm any machine.
     #[arg(long, value_name = "FINGERPRINT", value_parser = fingerprint)]
-    fingerprint: Option<String>,
+    fingerprint: Vec<String>,
     /// Follow the machine until it is a member of its cluster.
     #[arg(long)]
     wait: bool,
@@ -100,6 +109,9 @@ pub struct RejectArgs {
     /// Name of the machine, which is its UUID. Its host name works as well.
     #[arg(value_name = "NAME", value_parser = names::machine)]
     name: String,
+    /// Cluster of the machine, if several clusters have a machine with this name.
+    #[arg(long, value_name = "NAME", value_parser = names::object)]
+    cluster: Option<String>,
     #[command(flatten)]
     kube: KubeArgs,
 }
@@ -130,7 +142,13 @@ fn bare(typed: &str) -> String {
 /// Rejects a machine.
 pub async fn reject(args: &RejectArgs) -> anyhow::Result<Outcome> {
     let client = args.kube.client().await?;
-    let machine = find_machine(&client, args.kube.namespace(), &args.name).await?;
+    let machine = find_machine(
+        &client,
+        args.kube.namespace(),
+        args.cluster.as_deref(),
+        &args.name,
+    )
+    .await?;
     let rejected = approval::reject(&client, &machine).await?;
     let text = format!(
         "{} rejected; Ichor does nothing with this machine",
@@ -140,46 +158,116 @@ pub async fn reject(args: &RejectArgs) -> anyhow::Result<Outcome> {
     Ok(Outcome::Done)
 }
 
-/// Approves a machine after a person has confirmed its fingerprint and its disk [compare-at-the-console].
+/// Approves machines after a person has confirmed the fingerprint and the disk of each [compare-at-the-console].
 pub async fn approve(args: &ApproveArgs) -> anyhow::Result<Outcome> {
-    let client = args.kube.client().await?;
-    let machine = find_machine(&client, args.kube.namespace(), &args.name).await?;
+    if let Err(error) = args.check() {
+        errors::print(&error);
+        return Ok(Outcome::WrongUsage);
+    }
+    let (client, namespace) = (args.kube.client().await?, args.kube.namespace());
+    let mut machines: Vec<TalosMachine> = Vec::new();
+    for name in &args.names {
+        let machine = find_new_machine(&client, namespace, args.cluster.as_deref(), name).await?;
+        let is_new = machines.iter().all(|it| it.uid() != machine.uid());
+        anyhow::ensure!(is_new, "{} is named twice", resource_name(&machine));
+        machines.push(machine);
+    }
     let mut dialogue = Dialogue {
         screen: Screen::new(false),
         answers: Answers::new(),
     };
-    dialogue.show(&hardware_rows(&machine))?;
-    let request = args.request();
-    let approval = request.plan(&machine)?;
-    dialogue.show(&approval.rows())?;
-    let installation = Box::pin(Installation::read(&client, &machine, &approval)).await;
-    let installation = installation.context("the disks that Talos will use are not known")?;
-    dialogue.show(&installation.rows())?;
-    let disks = installation.describe(&approval.disk);
-    if let Some(outcome) = dialogue.confirm(args, &approval, &disks).await? {
-        return Ok(outcome);
+    let mut confirmed = Vec::new();
+    for (at, machine) in machines.iter().enumerate() {
+        if at > 0 {
+            dialogue.screen.print(&[Line::Plain(String::new())])?;
+        }
+        let request = args.request(at);
+        let (approval, disks) = dialogue.plan(&client, machine, &request).await?;
+        let (fingerprint, disk) = (args.fingerprint.get(at), request.disk.as_deref());
+        if let Some(outcome) = dialogue
+            .confirm(fingerprint, disk, &approval, &disks)
+            .await?
+        {
+            return Ok(outcome);
+        }
+        confirmed.push((request, approval));
     }
-    let approved = approval::approve(&client, &machine, &request, &approval).await?;
-    let text = format!("{} approved", resource_name(&approved));
     let screen = &mut dialogue.screen;
-    screen.print(&[Line::step(Label::Done, text)])?;
-    if args.wait {
-        return until_ready(&client, &approved, screen, args.timeout).await;
+    for (at, (request, approval)) in confirmed.iter().enumerate() {
+        let written = Box::pin(approval::approve(&client, &machines[at], request, approval)).await;
+        if written.is_err() && machines.len() > 1 {
+            let left = format!("not approved: {}", args.names[at..].join(" "));
+            screen.print(&[Line::step(Label::Refused, left)])?;
+        }
+        machines[at] = written?;
+        let text = format!("{} approved", resource_name(&machines[at]));
+        screen.print(&[Line::step(Label::Done, text)])?;
     }
-    let show = format!("machine show {}", approved.name_any());
-    let show = ichor_command(&show, args.kube.namespace());
-    let next = format!("\nTo see its progress:\n  {show}");
+    if args.wait {
+        return Box::pin(wait(&client, &machines, screen, args.timeout)).await;
+    }
+    let (whose, show) = match machines.as_slice() {
+        [one] => ("its", format!("machine show {}", one.name_any())),
+        _ => ("their", "machine list".to_owned()),
+    };
+    let show = ichor_command(&show, namespace);
+    let next = format!("\nTo see {whose} progress:\n  {show}");
     screen.print(&[Line::Plain(next)])?;
     Ok(Outcome::Done)
 }
 
+/// Follows the machines in turn, until one of them needs a person or the time is over.
+async fn wait(
+    client: &Client,
+    machines: &[TalosMachine],
+    screen: &mut Screen,
+    timeout: Duration,
+) -> anyhow::Result<Outcome> {
+    let began = Instant::now();
+    // Workers wait for a control plane, so its problems must be shown first.
+    let mut machines: Vec<_> = machines.iter().collect();
+    machines.sort_by_key(|it| it.spec.role != Some(MachineRole::ControlPlane));
+    for machine in &machines {
+        if machines.len() > 1 {
+            screen.print(&[Line::Plain(format!("\n{}", resource_name(*machine)))])?;
+        }
+        let left = timeout.saturating_sub(began.elapsed());
+        let outcome = until_ready(client, machine, screen, left).await?;
+        if outcome != Outcome::Done {
+            return Ok(outcome);
+        }
+    }
+    Ok(Outcome::Done)
+}
+
 impl ApproveArgs {
-    fn request(&self) -> ApprovalRequest {
+    /// Requires that each value of a flag belongs to one machine.
+    fn check(&self) -> anyhow::Result<()> {
+        let count = self.names.len();
+        for (flag, given, for_all) in [
+            ("--hostname", self.hostname.len(), 0),
+            ("--fingerprint", self.fingerprint.len(), 0),
+            ("--disk", self.disk.len(), 1),
+        ] {
+            anyhow::ensure!(
+                given <= for_all || given == count,
+                "give {flag} once for each machine, in the order of their names (machines: {count}, values: {given})"
+            );
+        }
+        anyhow::ensure!(
+            count == 1 || self.addresses.is_empty(),
+            "--addresses is for one machine; approve machines with static addresses one at a time"
+        );
+        Ok(())
+    }
+
+    /// Returns the request for the machine at this position.
+    fn request(&self, at: usize) -> ApprovalRequest {
         ApprovalRequest {
             cluster: self.cluster.clone(),
             role: self.role,
-            hostname: self.hostname.clone(),
-            disk: self.disk.clone(),
+            hostname: self.hostname.get(at).cloned(),
+            disk: self.disk.get(at).or(self.disk.first()).cloned(),
             link: self.link.clone(),
             addresses: self.addresses.clone(),
             gateways: self.gateways.clone(),
@@ -199,25 +287,43 @@ impl Dialogue {
         self.screen.print(&lines.collect::<Vec<_>>())
     }
 
+    /// Shows a machine and its settings. Returns its approval, and the effect on its disks.
+    async fn plan(
+        &mut self,
+        client: &Client,
+        machine: &TalosMachine,
+        request: &ApprovalRequest,
+    ) -> anyhow::Result<(Approval, String)> {
+        self.show(&hardware_rows(machine))?;
+        let approval = request.plan(machine)?;
+        self.show(&approval.rows())?;
+        let installation = Box::pin(Installation::read(client, machine, &approval)).await;
+        let installation = installation.context("the disks that Talos will use are not known")?;
+        self.show(&installation.rows())?;
+        let disks = installation.describe(&approval.disk);
+        Ok((approval, disks))
+    }
+
     /// A flag with the complete answer replaces its prompt. `disks` describes the effect on the disks.
     async fn confirm(
         &mut self,
-        args: &ApproveArgs,
+        given: Option<&String>,
+        disk: Option<&str>,
         approval: &Approval,
         disks: &str,
     ) -> anyhow::Result<Option<Outcome>> {
         let (kind, name) = approval.disk_name();
-        let is_disk_named = args.disk.as_deref() == Some(name);
-        if let Some(typed) = &args.fingerprint {
+        let is_disk_named = disk == Some(name);
+        if let Some(typed) = given {
             anyhow::ensure!(
                 *typed == approval.fingerprint,
-                "this is not the fingerprint of the machine that is answering now, so nothing was changed. Compare it with the machine's console again"
+                "this is not the fingerprint of the machine that is answering now, so nothing was changed. Compare it with the last line \"server certificate issued\" on the machine's console"
             );
         }
-        if !(self.answers.on_terminal() || args.fingerprint.is_some() && is_disk_named) {
+        if !(self.answers.on_terminal() || given.is_some() && is_disk_named) {
             let fingerprint = "--fingerprint with the whole fingerprint from the machine's console";
             let disk = format!("--disk with the {kind} of the disk");
-            let flags = match (&args.fingerprint, is_disk_named) {
+            let flags = match (given, is_disk_named) {
                 (Some(_), _) => disk,
                 (None, true) => fingerprint.to_owned(),
                 (None, false) => format!("{fingerprint}, and {disk}"),
@@ -227,12 +333,12 @@ impl Dialogue {
             self.screen.print_last(&[Line::step(Label::Waiting, text)]);
             return Ok(Some(Outcome::Waiting));
         }
-        if args.fingerprint.is_none() {
+        if given.is_none() {
             let question = format!(
                 "\nType the fingerprint that the machine's console shows, at least {TYPED} characters: "
             );
             let wrong = format!(
-                "these are not the first {TYPED} characters of the fingerprint that Ichor has seen. If the machine's console shows them, another machine may be answering at its address"
+                "these are not the first {TYPED} characters of the fingerprint that Ichor has seen. Talos issues a new certificate when the machine gets another address or host name, so use the last line \"server certificate issued\" on its console. If that line shows them, another machine may be answering at its address"
             );
             let right = |typed: &str| confirms_fingerprint(typed, &approval.fingerprint);
             let ended = self

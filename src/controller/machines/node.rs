@@ -14,14 +14,15 @@ pub async fn own_node(
     facts: &Facts,
     lock: Option<Fence>,
 ) -> Result<(Nodes, OwnNode), AccessRefused> {
-    let name = match &facts.reading {
-        Reading::Running(seen) => seen.node_name.as_deref(),
-        _ => None,
+    let (name, boot) = match &facts.reading {
+        Reading::Running(seen) => (seen.node_name.as_deref(), seen.boot_id.as_deref()),
+        _ => (None, None),
     };
     let (machine, machines) = (&facts.machine, &context.services.machines);
     let uuid = machine.spec.identity.system_uuid();
     let cluster = cluster_of(machine);
-    machines.own_node(cluster, name, uuid, lock).await
+    let (nodes, node) = machines.own_node(cluster, name, uuid, lock).await?;
+    Ok((nodes, node.on_boot(boot)))
 }
 
 /// Removes the cordon of a machine that was deleted during a reboot. Nobody would do it later.

@@ -1,15 +1,16 @@
 //! Finds out what answers at an address without credentials, and sends a machine in maintenance mode its first configuration.
 
+use super::apply::Applied;
 use super::clusters::Managed;
 use super::description::{id, machine_identity};
-use super::failure::{ReadError, answer};
+use super::failure::ReadError;
 use super::machines::Machines;
 use ichor_certs::Role;
 use ichor_core::disks::Disk;
-use ichor_core::machine::{Answer, Cause, ReadFailure};
+use ichor_core::machine::{Cause, ReadFailure};
 use ichor_core::text::field;
 use ichor_crds::text::bounded;
-use ichor_crds::{Hardware, HardwareDisk, HardwareLink, MachineIdentity};
+use ichor_crds::{BootImage, Hardware, HardwareDisk, HardwareLink, MachineIdentity};
 use ichor_talos::{ApplyMode, Class, Connection, Dialer, Fingerprint, Identity, Kind, TalosError};
 use std::net::IpAddr;
 use std::time::Duration;
@@ -24,6 +25,8 @@ const DISKS_MAX: usize = 128;
 const LINKS_MAX: usize = 64;
 const NAMES_MAX: usize = 8;
 const CONTENTS_MAX: usize = 16;
+/// Maximum number of extensions in the CRD.
+const EXTENSIONS_MAX: usize = 16;
 /// Maximum length of most texts about hardware in the CRD.
 const TEXT_MAX: usize = 256;
 
@@ -142,7 +145,7 @@ async fn pinned(
     let pin = pin.map_err(|error| ReadFailure::new(Cause::WrongCa, error.to_string()))?;
     let read = async {
         let connection = dialer.connect_maintenance(address, Some(pin)).await?;
-        Maintenance::read(connection, pin).await
+        Box::pin(Maintenance::read(connection, pin)).await
     };
     Box::pin(read).await.map_err(failure)
 }
@@ -170,16 +173,20 @@ fn failure(error: TalosError) -> ReadFailure {
 impl Maintenance {
     async fn read(connection: Connection, fingerprint: Fingerprint) -> Result<Self, TalosError> {
         // If the boot ID could be missing because of an error, the same boot would look like another one [at-most-once].
-        let (identity, hardware, version, boot_id) = tokio::try_join!(
+        let (identity, (hardware, current_macs), image, version, boot_id) = tokio::try_join!(
             connection.identity(),
-            connection.hardware(),
+            connection.hardware_noting_macs(),
+            connection.boot_image(),
             connection.version(),
             connection.boot_id()
         )?;
         let disks: Vec<Disk> = hardware.disks.into_iter().map(disk).collect();
         Ok(Self {
             identity: machine_identity(&identity),
-            hardware: described(&identity, &disks, hardware.links),
+            hardware: Hardware {
+                boot_image: Some(boot_image(&image)),
+                ..described(&identity, &disks, hardware.links, &current_macs)
+            },
             disks,
             fingerprint: fingerprint.to_string(),
             boot_id: id(boot_id),
@@ -190,12 +197,11 @@ impl Maintenance {
 
     /// Sends the first configuration on the connection on which the machine was read [same-connection]. Only a machine from
     /// [`Machines::pinned`] gets one [pin-maintenance-certificate].
-    pub async fn apply(self, configuration: &str) -> Answer {
-        let configuration = configuration.as_bytes();
+    pub async fn apply(self, configuration: &str) -> Applied {
         let sent = self
             .connection
-            .apply_configuration(configuration, ApplyMode::First);
-        answer(sent.await, "the first configuration")
+            .apply_configuration(configuration.as_bytes(), ApplyMode::First);
+        Applied::new(sent.await, configuration, "the first configuration")
     }
 }
 
@@ -207,6 +213,7 @@ fn disk(seen: ichor_talos::HardwareDisk) -> Disk {
         model: field(&disk.model, TEXT_MAX),
         serial: field(&disk.serial, TEXT_MAX),
         wwid: field(&disk.wwid, TEXT_MAX),
+        bus_path: field(&disk.bus_path, TEXT_MAX),
         transport: field(&disk.transport, 32),
         rotational: Some(disk.rotational),
         readonly: Some(disk.readonly),
@@ -216,15 +223,21 @@ fn disk(seen: ichor_talos::HardwareDisk) -> Disk {
         member: seen.member.then_some(true),
         contents: texts(&seen.contents, CONTENTS_MAX, 64),
     };
-    let properties = [
-        ("uuid", disk.uuid),
-        ("modalias", disk.modalias),
-        ("busPath", disk.bus_path),
-    ];
+    let properties = [("uuid", disk.uuid), ("modalias", disk.modalias)];
     let properties = properties.map(|(key, value)| (key.to_owned(), value));
     Disk {
         properties: properties.into(),
         ..Disk::from(&hardware)
+    }
+}
+
+fn boot_image(seen: &ichor_talos::BootImage) -> BootImage {
+    BootImage {
+        schematic: field(&seen.schematic, TEXT_MAX),
+        factory: field(&seen.factory, TEXT_MAX),
+        platform: field(&seen.platform, 64),
+        secure_boot: seen.secure_boot,
+        extensions: texts(&seen.extensions, EXTENSIONS_MAX, 64),
     }
 }
 
@@ -239,6 +252,7 @@ fn described(
     identity: &Identity,
     disks: &[Disk],
     links: Vec<ichor_talos::HardwareLink>,
+    current_macs: &[String],
 ) -> Hardware {
     let disks = disks.iter().map(|disk| disk.hardware.clone());
     let mut disks: Vec<_> = disks.filter(|disk| !disk.path.is_empty()).collect();
@@ -248,6 +262,7 @@ fn described(
     let links = links.into_iter().map(|link| HardwareLink {
         name: bounded(&link.name, 64),
         mac: bounded(&link.mac, 64),
+        current_mac: current_macs.contains(&link.name).then_some(true),
         up: Some(link.up),
     });
     let mut links: Vec<_> = links.filter(|link| !link.name.is_empty()).collect();
@@ -259,6 +274,7 @@ fn described(
         product: field(&identity.product, TEXT_MAX),
         disks,
         links,
+        boot_image: None,
     }
 }
 

@@ -1,7 +1,8 @@
 //! Sends a reset with an order that a decision created from a fresh reading of the machine.
 
-use super::failure::answer;
+use super::failure::{ReadError, answer};
 use super::machines::{Machine, Machines};
+use super::volumes::separate;
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use ichor_core::machine::{Answer, NotCarriedOut, ResetOrder};
@@ -21,6 +22,12 @@ pub struct Fresh {
 }
 
 impl Machine {
+    /// Reads the labels of the partitions that a reset must wipe together with EPHEMERAL.
+    pub async fn separate_partitions(&self) -> Result<Vec<String>, ReadError> {
+        let volumes = self.connection.volumes().await?;
+        Ok(separate(&volumes).map(str::to_owned).collect())
+    }
+
     /// Completes the reading of the machine. The result is valid for a short time.
     pub fn into_fresh(self) -> Fresh {
         Fresh {
@@ -55,16 +62,14 @@ impl Fresh {
 impl Machines {
     /// Sends the reset, unless a lease has expired or the reading is too old.
     pub async fn reset(&self, order: ResetOrder<Fresh>) -> Answer {
-        let (fresh, graceful) = order.into_parts();
+        let (fresh, graceful, wiped) = order.into_parts();
         let connection = match fresh.into_connection(&self.leader) {
             Ok(connection) => connection,
             Err(not_sent) => return not_sent,
         };
         tracing::info!(address = %connection.address(), graceful, "sending the reset");
         self.metrics.reset_sent();
-        answer(
-            connection.reset(ResetRequest { graceful }).await,
-            "the reset",
-        )
+        let sent = connection.reset_with(ResetRequest { graceful }, &wiped);
+        answer(sent.await, "the reset")
     }
 }

@@ -1,8 +1,8 @@
-//! Determines what a reset of STATE and EPHEMERAL wipes, and what it keeps.
+//! Determines what a reset wipes, and what it keeps.
 
 use super::failure::ReadError;
 use ichor_crds::text::{bounded, escape, quoted};
-use ichor_crds::{VolumeView, WIPED_PARTITIONS};
+use ichor_crds::{SEPARATE_PARTITIONS, VolumeView, WIPED_PARTITIONS};
 use ichor_talos::{Connection, Disk, Encryption, Volume};
 use std::collections::{HashMap, HashSet};
 
@@ -34,6 +34,12 @@ pub struct Volumes {
 pub(super) async fn read(connection: &Connection) -> Result<Volumes, ReadError> {
     let (volumes, disks) = tokio::try_join!(connection.volumes(), connection.disks())?;
     Ok(judge(&volumes, &disks))
+}
+
+/// Selects the labels of the volumes that would otherwise be directories on EPHEMERAL [name-what-is-wiped].
+pub(super) fn separate(volumes: &[Volume]) -> impl Iterator<Item = &'static str> {
+    let exists = |label: &&str| volumes.iter().any(|it| it.name == *label && is_wiped(it));
+    SEPARATE_PARTITIONS.into_iter().filter(exists)
 }
 
 fn judge(volumes: &[Volume], disks: &[Disk]) -> Volumes {
@@ -73,9 +79,8 @@ fn judge(volumes: &[Volume], disks: &[Disk]) -> Volumes {
 /// Lists the partitions that are wiped, then the volumes that are lost with them: user volumes that are directories on EPHEMERAL, and
 /// volumes whose encryption keys need the salt in STATE. The flag of each entry is false if its text was shortened.
 fn wiped(volumes: &[Volume]) -> Vec<(String, bool)> {
-    let partitions = WIPED_PARTITIONS
-        .iter()
-        .map(|label| ((*label).to_owned(), true));
+    let partitions = WIPED_PARTITIONS.into_iter().chain(separate(volumes));
+    let partitions = partitions.map(|label| (label.to_owned(), true));
     let rest = volumes.iter().filter(|volume| !is_wiped(volume));
     let others = rest.filter_map(|volume| {
         let why = match volume.phase {
@@ -95,7 +100,9 @@ fn wiped(volumes: &[Volume]) -> Vec<(String, bool)> {
 }
 
 fn is_wiped(volume: &Volume) -> bool {
-    WIPED_PARTITIONS.contains(&volume.name.as_str())
+    let name = volume.name.as_str();
+    let is_separate = SEPARATE_PARTITIONS.contains(&name) && !volume.location.is_empty();
+    is_separate || WIPED_PARTITIONS.contains(&name)
 }
 
 /// Whether a volume cannot be read afterwards, although its disk is not wiped.

@@ -265,3 +265,17 @@ fn the_list_of_kept_disks_may_be_shortened_and_has_the_number_of_missing_ones() 
     let volumes = judge(&[], &disks);
     assert_eq!((volumes.kept.len(), volumes.more_kept), (256, 44));
 }
+
+/// [name-what-is-wiped]
+#[test]
+fn separate_partitions_are_wiped_and_directories_are_not_named() {
+    let volumes = [("LOG", "/dev/sdb1"), ("ETCD", "/dev/sda7"), ("CRI", "")];
+    let volumes = volumes.map(|(name, location)| Volume {
+        name: name.to_owned(),
+        location: location.to_owned(),
+        ..Volume::default()
+    });
+    let found = judge(&volumes, &[]);
+    assert_eq!(found.wiped, ["STATE", "EPHEMERAL", "ETCD", "LOG"]);
+    assert_eq!(found.kept, []);
+}

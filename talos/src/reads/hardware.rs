@@ -1,6 +1,6 @@
 //! Reads the disks and links of a machine, for its approval. Maintenance mode reports them to everybody.
 
-use super::identity::{LINKS, physical_mac};
+use super::identity::{LINKS, mac, physical_mac};
 use crate::connection::Connection;
 use crate::error::TalosError;
 use crate::model::{DiscoveredVolume, Disk, Hardware, HardwareDisk, HardwareLink};
@@ -15,8 +15,18 @@ const EPHEMERAL: &str = "EPHEMERAL";
 impl Connection {
     /// The disks and physical links of the machine.
     pub async fn hardware(&self) -> Result<Hardware, TalosError> {
-        let link = |name, link: specs::LinkStatus| {
+        Ok(self.hardware_noting_macs().await?.0)
+    }
+
+    /// Like [`Self::hardware`], and also returns the names of the links without a permanent MAC address. Their `mac` is the current one.
+    pub async fn hardware_noting_macs(&self) -> Result<(Hardware, Vec<String>), TalosError> {
+        let mut current = Vec::new();
+        let link = |name: String, link: specs::LinkStatus| {
+            let is_permanent = mac(&link.permanent_addr).is_some();
             let mac = physical_mac(&link).ok()?;
+            if !is_permanent {
+                current.push(name.clone());
+            }
             let up = link.link_state;
             Some(HardwareLink { name, mac, up })
         };
@@ -26,10 +36,11 @@ impl Connection {
             self.partitions(),
             self.list(LINKS, link)
         )?;
-        Ok(Hardware {
+        let hardware = Hardware {
             disks: used(disks, &volumes, &partitions),
             links: links.into_iter().flatten().collect(),
-        })
+        };
+        Ok((hardware, current))
     }
 }
 

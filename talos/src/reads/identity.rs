@@ -96,7 +96,7 @@ pub(super) fn physical_mac(link: &specs::LinkStatus) -> Result<String, LinkDefec
     address.ok_or(LinkDefect::NoAddress)
 }
 
-fn mac(bytes: &[u8]) -> Option<String> {
+pub(super) fn mac(bytes: &[u8]) -> Option<String> {
     if bytes.is_empty() || bytes.iter().all(|byte| *byte == 0) {
         return None;
     }

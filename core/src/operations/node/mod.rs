@@ -13,7 +13,7 @@ mod rules;
 mod steps;
 
 pub use absence::Absence;
-pub use plan::{Plan, Reading, Running, Visit, decide, visit};
+pub use plan::{Plan, Reading, Running, Visit, decide, visit, wipes};
 pub use progress::{Change, cleaned, drained, removal, without_removal};
 pub use request::{Order, RequestPlan};
 pub use steps::Step;

@@ -3,12 +3,12 @@
 use super::absence::{Absence, check};
 use super::effect::{Effect, judge};
 use super::members::{has_rejoined, may_power_off, may_reboot, member_to_remove};
-use super::progress::{advance, begin, halted, moved, settle, watch};
+use super::progress::{advance, begin, halted, moved, settle, unhealthy, watch};
 use super::request::{Order, RequestPlan};
 use super::rules::{is_forgotten, obstacle};
 use super::steps::{Step, current, entry, is_gone};
 use crate::etcd::Etcd;
-use crate::machine::{ReadFailure, ResetOrder};
+use crate::machine::{EtcdAnswer, ReadFailure, ResetOrder};
 use crate::operations::record::record;
 use crate::operations::{
     Halt, MemberOrder, Power, PowerOrder, Presence, Report, Settings, Snapshot,
@@ -65,6 +65,10 @@ pub struct Running {
     pub stage: Option<String>,
     /// The members of etcd; `None` for a worker.
     pub etcd: Option<Etcd>,
+    /// The labels of its separate partitions, if the operation wipes it [name-what-is-wiped].
+    pub partitions: Vec<String>,
+    /// Whether it passes the health check.
+    pub is_healthy: bool,
 }
 
 /// The result of a [`Visit`].
@@ -92,6 +96,8 @@ pub enum Reading<F> {
     Effect {
         /// What answers.
         presence: Presence,
+        /// Why a machine that has rebooted is not healthy.
+        problem: Option<String>,
         /// For how long the machine has not answered.
         silent_for: Duration,
     },
@@ -109,8 +115,13 @@ pub enum Reading<F> {
 pub enum Plan<F> {
     /// Write the status.
     Report(Box<Report>),
-    /// Cordon the Kubernetes Node with this name, and evict its pods.
-    Drain(String),
+    /// Cordon the Kubernetes Node, and evict its pods.
+    Drain {
+        /// The name of the Node.
+        node: String,
+        /// The boot ID of the machine.
+        boot: Option<String>,
+    },
     /// Record a request, then send it.
     Request(Box<RequestPlan<F>>),
     /// Write this status of the machine, then look at it again.
@@ -157,12 +168,16 @@ fn plan<F>(snapshot: &Snapshot, reading: Reading<F>, settings: &Settings) -> Res
         Reading::Moved(address) => Ok(Plan::Follow(Box::new(moved(snapshot, address)))),
         Reading::Effect {
             presence,
+            problem,
             silent_for,
         } => {
             let entry = entry(&snapshot.operation).cloned().unwrap_or_default();
             let age = snapshot.waited();
             match judge(step, &entry, &presence, age, silent_for, settings) {
-                Effect::Done => Ok(settle(snapshot, step).into()),
+                Effect::Done => match problem {
+                    Some(problem) => Ok(unhealthy(snapshot, &problem, settings)?.into()),
+                    None => Ok(settle(snapshot, step).into()),
+                },
                 Effect::Waiting(text) => {
                     let is_stopped = presence.is_silent();
                     Ok(watch(snapshot, step, text, is_stopped, settings).into())
@@ -192,8 +207,7 @@ fn plan<F>(snapshot: &Snapshot, reading: Reading<F>, settings: &Settings) -> Res
 
 /// Decides about a machine in maintenance mode. It runs no pods and has no configuration, as after a wipe [maintenance-is-wiped].
 fn in_maintenance<F>(snapshot: &Snapshot, step: Step, etcd: &Etcd) -> Result<Plan<F>, Halt> {
-    let kind = snapshot.operation.spec.kind;
-    if !matches!(kind, OperationKind::Reset | OperationKind::Remove) {
+    if !wipes(snapshot) {
         let text = "the machine is in maintenance mode, so it has no configuration";
         return Err(Halt::Fail(text.to_owned()));
     }
@@ -212,7 +226,8 @@ fn running<F>(snapshot: &Snapshot, step: Step, seen: &Running, fresh: F) -> Resu
     if is_stop && is_new_boot && step.was_requested(entry) {
         return Ok(settle(snapshot, step).into());
     }
-    if !is_ready(snapshot, step, seen) {
+    // At other stages, Talos ignores the request [reset-when-booting-or-running].
+    if !matches!(seen.stage.as_deref(), Some("running" | "booting")) {
         let stage = seen.stage.as_deref().unwrap_or("unknown");
         let text = format!("the machine is at stage {stage}");
         return Err(Halt::wait(NOT_READY, text));
@@ -227,13 +242,19 @@ fn running<F>(snapshot: &Snapshot, step: Step, seen: &Running, fresh: F) -> Resu
         }
     }
     match (step, seen) {
+        (Step::Drain, _) if wipes(snapshot) && lacks_cluster(seen) => {
+            Ok(settle(snapshot, step).into())
+        }
         (
             Step::Drain,
             Running {
                 node_name: Some(name),
                 ..
             },
-        ) => Ok(Plan::Drain(name.clone())),
+        ) => Ok(Plan::Drain {
+            node: name.clone(),
+            boot: seen.boot_id.clone(),
+        }),
         (
             Step::LeaveEtcd,
             Running {
@@ -242,7 +263,7 @@ fn running<F>(snapshot: &Snapshot, step: Step, seen: &Running, fresh: F) -> Resu
         ) => leave_etcd(snapshot, etcd),
         // It has no kubelet that registers, or reports that it is a worker.
         (Step::Drain | Step::LeaveEtcd, _) => Ok(settle(snapshot, step).into()),
-        _ => stop(snapshot, step, seen.boot_id.clone(), fresh),
+        _ => stop(snapshot, step, seen, fresh),
     }
 }
 
@@ -256,14 +277,18 @@ fn may_continue(snapshot: &Snapshot, etcd: &Etcd) -> Result<(), Halt> {
     }
 }
 
-/// Whether Talos carries out the request of a step at this stage [reset-only-when-running]. A control plane has left etcd before its reset, so it
-/// may never leave the stage `booting`.
-fn is_ready(snapshot: &Snapshot, step: Step, seen: &Running) -> bool {
-    match seen.stage.as_deref() {
-        Some("running") => true,
-        Some("booting") => step != Step::Reset || seen.etcd.is_some() || force(snapshot),
-        _ => false,
-    }
+/// Whether the operation wipes its machine.
+pub fn wipes(snapshot: &Snapshot) -> bool {
+    let kind = snapshot.operation.spec.kind;
+    matches!(kind, OperationKind::Reset | OperationKind::Remove)
+}
+
+/// Whether a control plane boots while etcd runs nowhere, as the first one of a cluster does. No Kubernetes API could drain it. Only `force`
+/// wipes such a machine.
+fn lacks_cluster(seen: &Running) -> bool {
+    let etcd = seen.etcd.as_ref();
+    let is_silent = etcd.is_some_and(|it| it.answer == EtcdAnswer::Silent && it.members.is_empty());
+    is_silent && seen.stage.as_deref() == Some("booting")
 }
 
 fn force(snapshot: &Snapshot) -> bool {
@@ -272,13 +297,8 @@ fn force(snapshot: &Snapshot) -> bool {
 }
 
 /// Records the request that reboots, wipes or switches off the machine.
-fn stop<F>(
-    snapshot: &Snapshot,
-    step: Step,
-    boot: Option<String>,
-    fresh: F,
-) -> Result<Plan<F>, Halt> {
-    if boot.is_none() {
+fn stop<F>(snapshot: &Snapshot, step: Step, seen: &Running, fresh: F) -> Result<Plan<F>, Halt> {
+    if seen.boot_id.is_none() {
         let text = "the machine does not report its boot ID, which is needed to verify the request";
         return Err(Halt::wait(NOT_READY, text));
     }
@@ -286,10 +306,10 @@ fn stop<F>(
         Step::Reboot => Order::Power(PowerOrder::new(fresh, Power::Reboot)),
         // Its pods were evicted before.
         Step::PowerOff => Order::Power(PowerOrder::new(fresh, Power::Shutdown { force: true })),
-        Step::Reset => Order::Reset(ResetOrder::new(fresh, false)),
+        Step::Reset => Order::Reset(ResetOrder::new(fresh, false, seen.partitions.clone())),
         step => return Ok(Plan::CleanUp(step)),
     };
-    Ok(request(snapshot, step, order, boot, None))
+    Ok(request(snapshot, step, order, Some(seen), None))
 }
 
 /// Records the removal of the machine's member, or continues if there is none.
@@ -308,12 +328,14 @@ fn request<F>(
     snapshot: &Snapshot,
     step: Step,
     order: Order<F>,
-    boot: Option<String>,
+    seen: Option<&Running>,
     member: Option<String>,
 ) -> Plan<F> {
     let mut draft = snapshot.draft();
     let entry = begin(&mut draft, snapshot, step);
-    entry.boot_id = boot;
+    entry.boot_id = seen.and_then(|seen| seen.boot_id.clone());
+    let was_healthy = step == Step::Reboot && seen.is_some_and(|seen| seen.is_healthy);
+    entry.was_healthy = was_healthy.then_some(true);
     entry.etcd_member_id = member.or(entry.etcd_member_id.take());
     let method = step.request().unwrap_or_default();
     record(entry, method, Time(snapshot.now));

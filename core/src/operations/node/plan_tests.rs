@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::Next;
-use crate::machine::{Cause, EtcdAnswer};
+use crate::machine::Cause;
 use crate::operations::node::{removal, without_removal};
 use crate::operations::tests::{SETTINGS, at, begun, snapshot};
 use crate::operations::{CONSENT, Entry, entry as enter};
@@ -31,7 +31,7 @@ fn running(boot: &str) -> Reading<Proof> {
         node_name: Some("worker-7".to_owned()),
         boot_id: Some(boot.to_owned()),
         stage: Some("running".to_owned()),
-        etcd: None,
+        ..Running::default()
     };
     Reading::Running(Box::new(running), "fresh")
 }
@@ -74,6 +74,45 @@ fn a_reboot_is_recorded_with_its_boot_before_it_is_ordered() {
 }
 
 #[test]
+fn a_reboot_ends_when_the_machine_is_as_healthy_as_before() {
+    let (soon, late) = (Duration::ZERO, SETTINGS.overdue);
+    for (was_healthy, problem, waited, step, is_paused) in [
+        (true, None, soon, Step::Uncordon, false),
+        (true, Some("no kubelet"), soon, Step::Reboot, false),
+        (true, Some("no kubelet"), late, Step::Reboot, true),
+        (false, Some("no kubelet"), soon, Step::Uncordon, false),
+    ] {
+        let mut snapshot = reached(OperationKind::Reboot, Step::Reboot);
+        let mut before = running("boot-1");
+        if let Reading::Running(seen, _) = &mut before {
+            seen.is_healthy = was_healthy;
+        }
+        let Plan::Request(plan) = decide(&snapshot, before, &SETTINGS) else {
+            panic!("no request");
+        };
+        snapshot.operation.status = Some(plan.status().clone());
+        (snapshot.now, snapshot.known) = (snapshot.now + waited, waited);
+        let back = Reading::Effect {
+            presence: Presence::Running {
+                boot_id: Some("boot-2".to_owned()),
+                stage: crate::machine::Stage::Running,
+            },
+            problem: problem.map(str::to_owned),
+            silent_for: Duration::ZERO,
+        };
+        let status = reported(decide(&snapshot, back, &SETTINGS));
+        let entry = &status.machines[0];
+        assert_eq!(entry.step.as_deref(), Some(step.name()), "{status:?}");
+        assert_eq!(status.phase == OperationPhase::Paused, is_paused);
+        let text = status.failure_reason.as_ref().or(entry.message.as_ref());
+        assert_eq!(
+            text.is_some_and(|it| it.contains("no kubelet")),
+            problem.is_some()
+        );
+    }
+}
+
+#[test]
 fn record_0095_a_failed_machine_stays_in_progress() {
     let mut snapshot = reached(OperationKind::Reboot, Step::Reboot);
     let status = snapshot.operation.status.as_mut().expect("a status");
@@ -84,6 +123,7 @@ fn record_0095_a_failed_machine_stays_in_progress() {
     snapshot.now = at(100) + SETTINGS.overdue;
     let reading = || Reading::Effect {
         presence: Presence::Silence,
+        problem: None,
         silent_for: SETTINGS.overdue,
     };
     let status = reported(decide(&snapshot, reading(), &SETTINGS));
@@ -112,12 +152,42 @@ fn a_machine_that_came_back_after_the_failure_is_not_rebooted_again() {
     assert!(matches!(again, Plan::Request(_)), "{again:?}");
 }
 
-/// [reset-only-when-running]
+/// Its cluster has no Kubernetes API.
 #[test]
-fn a_worker_that_boots_is_reset_only_afterwards() {
+fn the_first_control_plane_is_wiped_in_its_boot_without_a_drain() {
+    for (force, stage, want) in [
+        (true, "booting", Some(Step::Reset.name())),
+        (true, "running", None),
+        (false, "booting", Some(Step::Drain.name())),
+    ] {
+        let mut snapshot = reached(OperationKind::Reset, Step::Drain);
+        let node = snapshot.operation.spec.node.as_mut().expect("a node");
+        node.force = Some(force);
+        let seen = Running {
+            node_name: Some("cp-1".to_owned()),
+            stage: Some(stage.to_owned()),
+            etcd: Some(Etcd {
+                answer: EtcdAnswer::Silent,
+                ..Etcd::default()
+            }),
+            ..Running::default()
+        };
+        let reading = Reading::Running(Box::new(seen), "fresh");
+        let step = match decide(&snapshot, reading, &SETTINGS) {
+            Plan::Drain { .. } => None,
+            plan => reported(plan).machines.remove(0).step,
+        };
+        assert_eq!(step.as_deref(), want, "{force} {stage}");
+    }
+}
+
+/// [reset-when-booting-or-running]
+#[test]
+fn a_machine_is_reset_while_it_boots_or_runs() {
     for (is_worker, stage, want) in [
         (true, "running", true),
-        (true, "booting", false),
+        (true, "booting", true),
+        (true, "installing", false),
         (false, "booting", true),
         (false, "upgrading", false),
     ] {

@@ -79,6 +79,27 @@ pub(super) fn settle(snapshot: &Snapshot, step: Step) -> Report {
     continued(draft, snapshot, step)
 }
 
+/// Waits until a machine that has rebooted is as healthy as before [one-health-check].
+pub(super) fn unhealthy(
+    snapshot: &Snapshot,
+    problem: &str,
+    settings: &Settings,
+) -> Result<Report, Halt> {
+    let step = Step::Reboot;
+    if entry(&snapshot.operation).is_none_or(|it| it.was_healthy != Some(true)) {
+        let mut draft = snapshot.draft();
+        let left = format!("It is not healthy yet: {problem}");
+        begin(&mut draft, snapshot, step).message = Some(shorten(&left, LINE_MAX));
+        return Ok(continued(draft, snapshot, step));
+    }
+    if snapshot.waited() >= settings.overdue {
+        return Err(Halt::Fail(format!(
+            "the machine has rebooted, but is not healthy: {problem}. Repair it, and resume the operation to uncordon its Node"
+        )));
+    }
+    Ok(watch(snapshot, step, problem, false, settings))
+}
+
 fn continued(mut draft: Draft, snapshot: &Snapshot, step: Step) -> Report {
     if let Some(next) = after(step, snapshot) {
         let entry = begin(&mut draft, snapshot, next);
@@ -168,7 +189,11 @@ pub enum Change {
 /// Determines what follows from the change of a Kubernetes object. After some time, the object is left to the person, because the cluster may have
 /// ended with its last control plane.
 pub fn cleaned(snapshot: &Snapshot, step: Step, change: Change, settings: &Settings) -> Report {
-    let is_late = step != Step::DeleteMachine && snapshot.waited() >= settings.overdue * 2;
+    let is_late = match step {
+        Step::DeleteMachine => false,
+        Step::DeleteNode if awaits_bootstrap(snapshot) => true,
+        _ => snapshot.waited() >= settings.overdue * 2,
+    };
     let left = match change {
         Change::Done => return continued(snapshot.draft(), snapshot, step),
         Change::Unavailable(why) if !is_late => {
@@ -180,6 +205,14 @@ pub fn cleaned(snapshot: &Snapshot, step: Step, change: Change, settings: &Setti
     let left = format!("Its Kubernetes Node was not changed, because {left}");
     begin(&mut draft, snapshot, step).message = Some(shorten(&left, LINE_MAX));
     continued(draft, snapshot, step)
+}
+
+/// Whether the cluster is new, and has never had a Kubernetes API to wait for.
+fn awaits_bootstrap(snapshot: &Snapshot) -> bool {
+    snapshot.cluster.as_ref().is_some_and(|cluster| {
+        let record = cluster.status.as_ref().and_then(|it| it.bootstrap.as_ref());
+        cluster.spec.bootstrap && record.is_none_or(|it| it.completed_at.is_none())
+    })
 }
 
 /// Returns the status of a machine with the progress of its removal as the condition `Removal`; `None` if it does not change.

@@ -18,10 +18,14 @@ spec:
     - jsonPath: .spec.hostname
       name: Hostname
       type: string
+    - jsonPath: .spec.clusterRef.name
+      name: Cluster
+      priority: 1
+      type: string
     - jsonPath: .spec.role
       name: Role
       type: string
-    - jsonPath: .spec.endpoint
+    - jsonPath: .*['observedEndpoint','endpoint']
       name: Address
       type: string
     - jsonPath: .spec.approval
@@ -206,6 +210,11 @@ spec:
                     - dhcp4
                     - static
                     type: string
+                  currentMAC:
+                    description: >-
+                      Whether the link is found by its current MAC address (default false). Required
+                      if it has no permanent one.
+                    type: boolean
                   interface:
                     description: Permanent MAC address of the link to configure.
                     maxLength: 64
@@ -437,6 +446,34 @@ spec:
               hardware:
                 description: Board, disks and links found by discovery, for the approval.
                 properties:
+                  bootImage:
+                    description: >-
+                      Image that the machine has booted. It determines the installer unless the specs
+                      name one.
+                    properties:
+                      extensions:
+                        description: Names of its system extensions.
+                        items:
+                          maxLength: 64
+                          type: string
+                        maxItems: 16
+                        type: array
+                      factory:
+                        description: Host of that Image Factory, if the image names it.
+                        maxLength: 256
+                        type: string
+                      platform:
+                        description: Platform, such as metal or nocloud.
+                        maxLength: 64
+                        type: string
+                      schematic:
+                        description: ID of its schematic. Absent unless an Image Factory has built it.
+                        maxLength: 256
+                        type: string
+                      secureBoot:
+                        description: Whether it was started with Secure Boot.
+                        type: boolean
+                    type: object
                   disks:
                     description: Disks, one of which can be set in spec.install.disk.
                     items:
@@ -445,6 +482,12 @@ spec:
                         bootMedium:
                           description: Whether Talos was started from the disk, to be installed on another one.
                           type: boolean
+                        busPath:
+                          description: >-
+                            Path in the buses of the machine. It distinguishes equal disks without a serial
+                            number.
+                          maxLength: 256
+                          type: string
                         contents:
                           description: >-
                             Labels or types of the partitions, or the type of the data on the whole disk.
@@ -516,6 +559,9 @@ spec:
                     items:
                       description: A physical link of a machine.
                       properties:
+                        currentMAC:
+                          description: Whether mac is only the current address, because the link has no permanent one.
+                          type: boolean
                         mac:
                           description: Permanent MAC address, in lower case with colons.
                           maxLength: 64
@@ -614,6 +660,11 @@ spec:
                 description: Generation of the spec that was last processed.
                 format: int64
                 type: integer
+              podNetworkSeen:
+                description: >-
+                  Whether the Node of a control plane has been ready in a cluster for which Talos
+                  installs no CNI. Until then, machines are ready without one.
+                type: boolean
               reboot:
                 description: >-
                   Reboot after a change of the configuration. It is recorded before the request
@@ -683,7 +734,7 @@ spec:
                     format: date-time
                     type: string
                   wasReady:
-                    description: Whether Talos reported that the machine was ready before the change.
+                    description: Whether the machine was healthy before the change.
                     type: boolean
                 type: object
             type: object

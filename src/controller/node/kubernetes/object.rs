@@ -13,6 +13,14 @@ pub(super) struct Node {
     pub status: Status,
 }
 
+impl Node {
+    /// Whether the condition `Ready` has this status.
+    pub fn reports_ready(&self, status: &str) -> bool {
+        let mut conditions = self.status.conditions.iter();
+        conditions.any(|it| it.kind == "Ready" && it.status == status)
+    }
+}
+
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(super) struct Metadata {
@@ -50,6 +58,8 @@ pub(super) struct Status {
 pub(super) struct NodeInfo {
     #[serde(rename = "systemUUID")]
     pub system_uuid: String,
+    #[serde(rename = "bootID")]
+    pub boot_id: String,
 }
 
 #[derive(Default, Deserialize)]

@@ -19,13 +19,16 @@ const ADDRESSES_MAX: usize = 16;
 /// Maximum length of names and UIDs in Kubernetes.
 pub(super) const NAME_MAX: usize = 253;
 
-/// The Kubernetes Node of a machine: it has the machine's name and system UUID. A Node is only changed through this type.
+/// The Kubernetes Node of a machine: it has the machine's name, and its system UUID unless that is a placeholder. A Node is only changed
+/// through this type.
 #[derive(Debug)]
 pub struct OwnNode {
     pub(in crate::controller::node) name: String,
     pub(in crate::controller::node) uid: String,
     resource_version: String,
     machine: SystemUuid,
+    proof: Proof,
+    boot_id: String,
     addresses: Vec<NodeAddress>,
     pub(in crate::controller::node) cordon: Cordon,
     pub(in crate::controller::node) is_unreachable: bool,
@@ -34,6 +37,17 @@ pub struct OwnNode {
     is_ready: bool,
     /// Set when no other Node with the same system UUID was found.
     is_unique: OnceCell<()>,
+}
+
+/// What shows that a Node is that of a machine, apart from its name [distrust-shared-uuids].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Proof {
+    /// Nothing, because the machine has a placeholder as its UUID. Ichor only takes back its own cordon.
+    None,
+    /// The boot ID. The Node is changed and drained, but never deleted.
+    Boot,
+    /// The system UUID.
+    Uuid,
 }
 
 /// Who cordoned a Node.
@@ -48,6 +62,15 @@ pub(in crate::controller::node) enum Cordon {
 }
 
 impl OwnNode {
+    /// Compares the boot ID that the machine has just reported, which replaces a placeholder UUID.
+    #[must_use]
+    pub fn on_boot(mut self, boot_id: Option<&str>) -> Self {
+        if self.proof == Proof::None && !self.boot_id.is_empty() && boot_id == Some(&self.boot_id) {
+            self.proof = Proof::Boot;
+        }
+        self
+    }
+
     /// Returns the addresses of the type `InternalIP`, IPv4 and IPv6. Another machine may have taken them over, so compare the identity of the
     /// machine that answers there.
     pub fn internal_ips(&self) -> &[NodeAddress] {
@@ -68,26 +91,29 @@ impl Nodes {
             cluster: self.cluster.clone(),
             node: name.to_owned(),
         })?;
-        if !has_uuid_of(&node.status.node_info.system_uuid, Some(machine)) {
+        let info = &node.status.node_info;
+        let proof = if has_uuid_of(&info.system_uuid, Some(machine)) {
+            Proof::Uuid
+        } else if machine.is_distinctive() {
             return Err(self.not_own(name, "its system UUID does not identify the machine"));
-        }
+        } else {
+            Proof::None
+        };
         let addresses = node.status.addresses.iter();
         let addresses = addresses.filter(|address| address.kind == "InternalIP");
         let addresses = addresses.filter_map(|address| address.address.parse::<NodeAddress>().ok());
-        let reports = |status: &str| {
-            let mut conditions = node.status.conditions.iter();
-            conditions.any(|it| it.kind == "Ready" && it.status == status)
-        };
         Ok(OwnNode {
             name: name.to_owned(),
             uid: bounded(&node.metadata.uid, NAME_MAX),
             resource_version: bounded(&node.metadata.resource_version, NAME_MAX),
             machine,
+            proof,
+            boot_id: bounded(&info.boot_id, NAME_MAX),
             addresses: addresses.take(ADDRESSES_MAX).collect(),
             cordon: cordon(&node),
-            is_unreachable: reports("Unknown"),
+            is_unreachable: node.reports_ready("Unknown"),
             has_settings: has_settings(&node),
-            is_ready: reports("True"),
+            is_ready: node.reports_ready("True"),
             is_unique: OnceCell::new(),
         })
     }
@@ -95,30 +121,49 @@ impl Nodes {
     /// Deletes the Node of a machine, if it is still as it was read, and no other Node has its system UUID. Otherwise, a machine that took over
     /// its name could lose its Node [never-by-name-alone].
     pub async fn delete_own(&self, node: &OwnNode) -> Result<(), AccessRefused> {
+        if node.proof != Proof::Uuid {
+            return Err(self.unproven(node, "the UUID of the machine is a placeholder"));
+        }
         self.check_unique(node).await?;
         let exactly = DeleteParams::default().preconditions(Preconditions {
             uid: Some(node.uid.clone()),
             resource_version: Some(node.resource_version.clone()),
         });
         let request = Request::new(NODES).delete(&node.name, &exactly);
-        match self.write(request).await?.0 {
+        let (status, body) = self.write(request).await?;
+        match status {
             StatusCode::NOT_FOUND => Ok(()),
             StatusCode::CONFLICT => Err(AccessRefused::Changed {
                 cluster: self.cluster.clone(),
                 node: node.name.clone(),
             }),
             status if status.is_success() => Ok(()),
-            status => Err(self.unavailable(status.as_str())),
+            status => Err(self.rejected(status, &body)),
         }
     }
 
-    /// Fails if another Node has the same system UUID. This lists all Nodes, so it is called only before a change.
+    /// Fails if the Node may be that of another machine, or if another Node has the same system UUID. This lists all Nodes, so it is called only before a change.
     pub(in crate::controller::node) async fn check_unique(
         &self,
         node: &OwnNode,
     ) -> Result<(), AccessRefused> {
-        let unique = node.is_unique.get_or_try_init(|| self.reject_twin(node));
-        unique.await.copied()
+        match node.proof {
+            Proof::None => {
+                let why = "the UUID of the machine is a placeholder, and the Node does not have its boot ID";
+                Err(self.unproven(node, why))
+            }
+            Proof::Boot => Ok(()),
+            Proof::Uuid => {
+                let unique = node.is_unique.get_or_try_init(|| self.reject_twin(node));
+                unique.await.copied()
+            }
+        }
+    }
+
+    fn unproven(&self, node: &OwnNode, why: &str) -> AccessRefused {
+        let name = &node.name;
+        let why = format!("{why}. If no machine uses the Node: kubectl delete node {name}");
+        self.not_own(name, &why)
     }
 
     async fn reject_twin(&self, node: &OwnNode) -> Result<(), AccessRefused> {

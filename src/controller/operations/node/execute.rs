@@ -23,7 +23,9 @@ pub async fn carry_out(
 ) -> anyhow::Result<Report> {
     match plan {
         Plan::Report(report) => Ok(*report),
-        Plan::Drain(node) => Ok(Box::pin(drain(context, snapshot, &node, lock)).await),
+        Plan::Drain { node, boot } => {
+            Ok(Box::pin(drain(context, snapshot, &node, boot.as_deref(), lock)).await)
+        }
         Plan::Request(plan) => Box::pin(request(context, snapshot, *plan, lock)).await,
         Plan::Follow(status) => {
             if let Some(machine) = snapshot.machines.first() {
@@ -42,7 +44,13 @@ pub async fn carry_out(
 }
 
 /// Cordons the Node, and evicts the pods that may be evicted now.
-async fn drain(context: &Context, snapshot: &Snapshot, name: &str, lock: Option<Fence>) -> Report {
+async fn drain(
+    context: &Context,
+    snapshot: &Snapshot,
+    name: &str,
+    boot: Option<&str>,
+    lock: Option<Fence>,
+) -> Report {
     let (machines, settings) = (&context.services.machines, &context.settings);
     let looked = async {
         let cluster = &snapshot.operation.spec.cluster_ref.name;
@@ -50,6 +58,7 @@ async fn drain(context: &Context, snapshot: &Snapshot, name: &str, lock: Option<
         let uuid = machine.and_then(|machine| machine.spec.identity.system_uuid());
         let found = machines.own_node(cluster, Some(name), uuid, lock);
         let (nodes, node) = found.await?;
+        let node = node.on_boot(boot);
         let cordoned = nodes.cordon(&node).await?;
         let how = drain_settings(snapshot.cluster.as_ref());
         let waited = snapshot.waited();

@@ -9,9 +9,9 @@ use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use futures::future::join_all;
 use ichor_core::etcd::Etcd;
-use ichor_core::machine::Cause;
+use ichor_core::machine::{Cause, Stage};
 use ichor_core::machines::addresses;
-use ichor_core::operations::node::{Absence, Reading, Running, Visit, visit};
+use ichor_core::operations::node::{Absence, Reading, Running, Visit, visit, wipes};
 use ichor_core::operations::{Presence, Snapshot};
 use ichor_crds::{MachineRole, NodeAddress, OperationKind, TalosMachine};
 use kube::ResourceExt;
@@ -51,10 +51,8 @@ async fn followed(
         Err(ReadError::Machine(failure)) => failure.cause == Cause::NotReady,
         _ => false,
     };
-    let kind = snapshot.operation.spec.kind;
-    let may_be_wiped = matches!(kind, OperationKind::Reset | OperationKind::Remove);
     if is_away
-        && may_be_wiped
+        && wipes(snapshot)
         && let Some(address) = moved(context, machine).await
     {
         return Ok((Reading::Moved(address), None));
@@ -71,12 +69,16 @@ async fn look(
     let operation = &snapshot.operation;
     let cluster = &operation.spec.cluster_ref.name;
     let machines = &context.services.machines;
+    let reboots = operation.spec.kind == OperationKind::Reboot;
     match visit {
         Visit::Nothing => Ok((Reading::Nothing, None)),
         Visit::Machine => {
             let lock = lock(context, operation).await?;
             let cluster = machines.managed(cluster).await?;
-            let read = Box::pin(running(context, &cluster, machine, &lock)).await;
+            let read = Box::pin(running(
+                context, snapshot, &cluster, machine, &lock, reboots,
+            ))
+            .await;
             let cause = match &read {
                 Err(ReadError::Machine(failure)) => Some(failure.cause),
                 _ => None,
@@ -101,8 +103,21 @@ async fn look(
             let cluster = machines.managed(cluster).await?;
             let seen = presence(context, operation, &cluster, machine).await;
             let (presence, silent_for) = seen;
+            let is_back = matches!(
+                presence,
+                Presence::Running {
+                    stage: Stage::Running,
+                    ..
+                }
+            );
+            let problem = if is_back && reboots {
+                Box::pin(machines.problem_at(&cluster, address(machine)?)).await
+            } else {
+                None
+            };
             let reading = Reading::Effect {
                 presence,
+                problem,
                 silent_for,
             };
             Ok((reading, None))
@@ -125,9 +140,11 @@ async fn look(
 /// Reads the machine on the connection that will carry the next request [same-connection].
 async fn running(
     context: &Context,
+    snapshot: &Snapshot,
     cluster: &Managed,
     machine: &TalosMachine,
     lock: &Fence,
+    reboots: bool,
 ) -> Result<(Running, Fresh), ReadError> {
     let seen = Box::pin(read(context, cluster, machine, lock)).await?;
     let role = seen.description.role.ok_or_else(|| {
@@ -141,12 +158,22 @@ async fn running(
     } else {
         None
     };
+    let partitions = if wipes(snapshot) {
+        seen.separate_partitions().await?
+    } else {
+        Vec::new()
+    };
     let said = &seen.description;
     let running = Running {
         node_name: said.node_name.clone(),
         boot_id: said.boot_id.clone(),
         stage: said.stage.clone(),
+        partitions,
         etcd,
+        is_healthy: reboots
+            && Box::pin(context.services.machines.problem(cluster, &seen))
+                .await
+                .is_none(),
     };
     Ok((running, seen.into_fresh()))
 }

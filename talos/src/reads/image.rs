@@ -1,0 +1,67 @@
+//! Reads which image a machine has booted. Maintenance mode reports this to everybody.
+
+use crate::connection::Connection;
+use crate::error::TalosError;
+use crate::model::BootImage;
+use crate::proto::specs;
+use crate::resource::Type;
+
+const EXTENSIONS: Type = Type {
+    namespace: "runtime",
+    name: "ExtensionStatuses.runtime.talos.dev",
+};
+const PLATFORM: Type = Type {
+    namespace: "runtime",
+    name: "PlatformMetadatas.talos.dev",
+};
+const SECURITY: Type = Type {
+    namespace: "runtime",
+    name: "SecurityStates.talos.dev",
+};
+/// The Image Factory adds an extension with this name, whose version is the ID of the schematic.
+const SCHEMATIC: &str = "schematic";
+
+impl Connection {
+    /// The image that the machine has booted.
+    pub async fn boot_image(&self) -> Result<BootImage, TalosError> {
+        let metadata = |_, status: specs::ExtensionStatus| status.metadata.unwrap_or_default();
+        let (extensions, platform, security) = tokio::try_join!(
+            self.list(EXTENSIONS, metadata),
+            self.get::<specs::PlatformMetadata>(PLATFORM, "platformmetadata"),
+            self.get::<specs::SecurityState>(SECURITY, "securitystate"),
+        )?;
+        let (schematics, others): (Vec<_>, Vec<_>) =
+            extensions.into_iter().partition(|it| it.name == SCHEMATIC);
+        let schematic = schematics.into_iter().next().unwrap_or_default();
+        Ok(BootImage {
+            factory: factory(&schematic.author).unwrap_or_default().to_owned(),
+            schematic: schematic.version,
+            platform: platform.unwrap_or_default().platform,
+            secure_boot: security.map(|it| it.secure_boot),
+            extensions: others.into_iter().map(|it| it.name).collect(),
+        })
+    }
+}
+
+/// The host in an author such as `Image Factory (https://factory.talos.dev/)`.
+fn factory(author: &str) -> Option<&str> {
+    let (_, url) = author.strip_suffix(')')?.rsplit_once(" (")?;
+    url.split_once("://")?.1.split('/').next()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_author_of_a_schematic_may_name_its_factory() {
+        for (author, want) in [
+            ("Image Factory (https://a.example/)", Some("a.example")),
+            ("Own (lab) (http://a.example:8080)", Some("a.example:8080")),
+            ("Image Factory", None),
+            ("Image Factory (lab)", None),
+        ] {
+            assert_eq!(factory(author), want, "{author}");
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! Tests new machines whose hardware or image needs more than the defaults.
+
+use crate::machines::{NewCluster, ground, machine, set_status};
+use anyhow::{Context as _, Result, ensure};
+use ichor_crds::conditions::machine::{MAINTENANCE_CERTIFICATE_CHANGED, RENDER_FAILED};
+use ichor_crds::{OperationPhase, TalosOperation};
+use ichor_ground::controller::NAMESPACE;
+use ichor_ground::{ensure_eq, eventually};
+use ichor_simulator::{DiskSpec, ImageSpec, NodeHandle, NodeSpec, Subnet};
+use kube::Api;
+use serde_json::{Value, json};
+
+/// Approves a machine with these fields in its spec.
+async fn approve(cluster: &NewCluster, node: &NodeHandle, fields: &Value) -> Result<()> {
+    let mut object = machine(cluster.name, node);
+    for (field, value) in fields.as_object().into_iter().flatten() {
+        object["spec"][field] = value.clone();
+    }
+    apply(&object).await
+}
+
+async fn apply(object: &Value) -> Result<()> {
+    let kubectl = ground().await?.plane.kubectl();
+    kubectl.apply(&object.to_string()).await.map(drop)
+}
+
+/// [install-what-was-booted] [same-input-same-bytes]
+#[tokio::test]
+async fn a_machine_without_schematic_permanent_mac_and_disk_serials_joins() -> Result<()> {
+    let mut cluster = NewCluster::start("plain", &[]).await?;
+    cluster.approve().await?;
+    let subnet = Subnet::claim()?;
+    let address = subnet.address(1);
+    let disk = |name: &str| DiskSpec {
+        name: name.to_owned(),
+        size: 20 << 30,
+        ..DiskSpec::default()
+    };
+    let spec = NodeSpec {
+        image: ImageSpec {
+            schematic: None,
+            ..ImageSpec::default()
+        },
+        permanent_macs: false,
+        disks: vec![disk("vda"), disk("vdb")],
+        ..NodeSpec::maintenance("plain-cp", &address.to_string())?
+    };
+    let node = cluster.fleet.add(spec).await?;
+    let mut fields = json!({
+        "install": {"diskSelector": {"busPath": node.disks()[1].bus_path}},
+        "network": {"addressing": "static", "addresses": [format!("{address}/24")]},
+    });
+    approve(&cluster, &node, &fields).await?;
+    let remedy = "spec.network.currentMAC";
+    cluster.wait_for_message(&node, remedy).await?;
+    ensure_eq!(cluster.calls("ApplyConfiguration"), [0]);
+
+    fields["network"]["currentMAC"] = json!(true);
+    approve(&cluster, &node, &fields).await?;
+    cluster.joined().await?;
+    let installed: Vec<bool> = node.disks().iter().map(|disk| disk.system).collect();
+    ensure_eq!(installed, [false, true]);
+    let config = node.config().context("a configuration")?;
+    ensure!(config.contains("factory.talos.dev/metal-installer/3765"));
+
+    // Neither choice depends on the status.
+    set_status("talosmachine", &node.uuid().to_lowercase(), &Value::Null).await?;
+    cluster.joined().await?;
+    ensure_eq!(cluster.calls("ApplyConfiguration"), [1]);
+    Ok(())
+}
+
+/// [install-what-was-booted] [reset-when-booting-or-running]
+#[tokio::test]
+async fn a_first_control_plane_needs_its_own_installer_and_is_reset_in_its_first_boot() -> Result<()>
+{
+    let mut cluster = NewCluster::start("signed", &[]).await?;
+    cluster.approve().await?;
+    let subnet = Subnet::claim()?;
+    let spec = NodeSpec {
+        image: ImageSpec {
+            schematic: None,
+            secure_boot: true,
+            ..ImageSpec::default()
+        },
+        ..NodeSpec::maintenance("signed-cp", &subnet.address(1).to_string())?
+    };
+    let node = cluster.fleet.add(spec).await?;
+    node.hold_etcd(true);
+
+    // The command on the console keeps the fingerprint from before the new address.
+    let stale = node.fingerprint();
+    node.move_to(subnet.address(2)).await?;
+    let console = node.console();
+    ensure!(console[1].contains(&format!("--cert-fingerprint '{stale}'")));
+    ensure!(console[2].contains(&node.fingerprint()), "{console:?}");
+    approve(&cluster, &node, &json!({"maintenanceFingerprint": stale})).await?;
+    cluster
+        .reports(&node, MAINTENANCE_CERTIFICATE_CHANGED)
+        .await?;
+    let line = "server certificate issued";
+    ensure!(console[2].starts_with(line), "{console:?}");
+    cluster.wait_for_message(&node, line).await?;
+
+    approve(&cluster, &node, &json!({})).await?;
+    cluster.reports(&node, RENDER_FAILED).await?;
+    cluster.wait_for_message(&node, "Secure Boot").await?;
+    ensure_eq!(cluster.calls("ApplyConfiguration"), [0]);
+    let patch = "{apiVersion: v1alpha1, kind: UnattendedInstallConfig, installer: {image: 'example.com/signed:v1.14.0'}}";
+    apply(&json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosConfigPatch",
+        "metadata": {"name": "signed", "namespace": NAMESPACE},
+        "spec": {"clusterRef": {"name": "signed"}, "patch": patch},
+    }))
+    .await?;
+    eventually("the Bootstrap", async || {
+        Ok((cluster.calls("Bootstrap") == [1]).then_some(()))
+    })
+    .await?;
+
+    let name = node.name();
+    apply(&json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation",
+        "metadata": {"name": "signed", "namespace": NAMESPACE},
+        "spec": {
+            "clusterRef": {"name": "signed"}, "kind": "reset",
+            "node": {"name": name, "confirm": name, "force": true, "confirmClusterName": "signed"},
+        },
+    }))
+    .await?;
+    let client = ground().await?.plane.client().await?;
+    let operations: Api<TalosOperation> = Api::namespaced(client, NAMESPACE);
+    eventually("the end of the reset", async || {
+        let status = operations.get("signed").await?.status.unwrap_or_default();
+        ensure!(status.phase == OperationPhase::Completed, "{status:?}");
+        Ok(Some(()))
+    })
+    .await?;
+    ensure!(node.in_maintenance());
+    Ok(())
+}
