@@ -171,11 +171,12 @@ pub fn covers(selector: Option<LabelSelector>, labels: &BTreeMap<String, String>
     selector.is_some_and(|selector| selector.is_ok_and(|it| it.matches(labels)))
 }
 
-/// Explains why a pod was not evicted. `budgets` has the budgets that apply to it if they are the reason, and `status` is the HTTP status.
-pub fn refusal(pod: &PodFacts, status: u16, budgets: &[String]) -> String {
+/// Explains why a pod was not evicted. `budgets` has the budgets that apply to it if they are the reason, and `answer` is what the API
+/// server said.
+pub fn refusal(pod: &PodFacts, answer: &str, budgets: &[String]) -> String {
     match budgets {
         [] => {
-            format!("the API server does not evict pod {pod} at the moment (HTTP status {status})")
+            format!("the API server does not evict pod {pod} at the moment ({answer})")
         }
         [budget] => format!(
             "pod {pod} cannot be evicted, because PodDisruptionBudget {budget} allows no disruption"

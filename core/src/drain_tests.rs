@@ -147,7 +147,7 @@ fn a_drain_that_takes_too_long_names_the_pod_and_its_budget() {
     let (settings, pods) = (DrainSettings::default(), [web()]);
     let plan = plan(&pods, &settings, false);
     let state = |waited| {
-        let refusal = refusal(&pods[0], 429, &["web-budget".to_owned()]);
+        let refusal = refusal(&pods[0], "HTTP status 429", &["web-budget".to_owned()]);
         plan.state(Some(refusal), waited, &settings)
     };
     let why = "pod default/web cannot be evicted, because PodDisruptionBudget web-budget allows no disruption";
@@ -160,8 +160,11 @@ fn a_drain_that_takes_too_long_names_the_pod_and_its_budget() {
 #[test]
 fn the_reason_of_a_refused_eviction_is_explained() {
     let budgets = ["a".to_owned(), "b".to_owned()];
-    assert!(refusal(&web(), 503, &[]).contains("default/web at the moment (HTTP status 503)"));
-    assert!(refusal(&web(), 201, &budgets).ends_with("does not support: a, b"));
+    assert!(
+        refusal(&web(), "HTTP status 503", &[])
+            .contains("default/web at the moment (HTTP status 503)")
+    );
+    assert!(refusal(&web(), "HTTP status 201", &budgets).ends_with("does not support: a, b"));
 }
 
 #[test]

@@ -1,5 +1,9 @@
 //! Shortens texts to the limits of a status, and formats parts of messages.
 
+mod remote;
+
+pub use remote::{Redactor, remote};
+
 use ichor_crds::text::{bounded, escape};
 use sha2::{Digest as _, Sha256};
 

@@ -16,6 +16,8 @@ pub const WAITING: &str = "Waiting";
 pub const REMOVAL: &str = "Removal";
 /// A TalosOperation of kind shutdown blocks other disruptive operations (record 0067).
 pub const SHUTDOWN: &str = "Shutdown";
+/// The cluster of a shutdown has Nodes that no approved TalosMachine describes. Only present while it is true.
+pub const UNMANAGED_NODES: &str = "UnmanagedNodes";
 /// The newest snapshot of a TalosEtcdBackup is older than twice the interval of the schedule.
 pub const STALE: &str = "Stale";
 /// The UUID in `spec.confirmUUID` does not match the machine [wrong-uuid-can-be-corrected].
@@ -115,6 +117,12 @@ pub mod operation {
     pub const COMPLETED: &str = "Completed";
 }
 
+/// Reasons of the conditions of a TalosStorage. It also has reasons of the other kinds.
+pub mod storage {
+    /// A volume is smaller than its `minSize`, or larger than its `maxSize`.
+    pub const SIZE_DIFFERS: &str = "SizeDiffers";
+}
+
 /// Reasons of the conditions of a TalosCluster.
 pub mod cluster {
     /// The secrets bundle is valid.
@@ -170,6 +178,8 @@ pub mod machine {
     pub const INSTALLING: &str = "Installing";
     /// The machine has a configuration, but is not at stage `running`.
     pub const NOT_RUNNING: &str = "NotRunning";
+    /// The machine runs as part of its cluster, but Talos or its Kubernetes Node is not ready.
+    pub const UNHEALTHY: &str = "Unhealthy";
     /// The cluster needs a Bootstrap of etcd, which must wait.
     pub const AWAITING_BOOTSTRAP: &str = "AwaitingBootstrap";
     /// The Bootstrap of etcd is recorded, and etcd must start.
@@ -226,4 +236,6 @@ pub mod machine {
     pub const APPLIED: &str = "Applied";
     /// Configuration drift was corrected.
     pub const DRIFT_CORRECTED: &str = "DriftCorrected";
+    /// Talos accepted a configuration with a warning. Only Events have this reason.
+    pub const TALOS_WARNING: &str = "TalosWarning";
 }

@@ -4,6 +4,8 @@ use crate::config::{Config, Document};
 use crate::decode::below;
 use crate::effects::{self, Effect};
 use crate::normalize;
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use ichor_crds::text::bounded;
 use serde_json::{Map, Value};
 use std::borrow::Cow;
@@ -51,6 +53,48 @@ pub fn diff(current: &Config, rendered: &Config) -> Vec<Difference> {
         add(&mut found, whole(removed, false));
     }
     found
+}
+
+/// Lists the texts that a difference would hide, with the names of their fields. Each is also listed in base64, and
+/// decoded if it is a text in base64.
+pub fn hidden_texts(config: &Config) -> Vec<(&str, String)> {
+    let mut found = Vec::new();
+    for document in config.documents() {
+        let top = Place::top(document);
+        for (key, value) in document.value.as_object().into_iter().flatten() {
+            if !["apiVersion", "kind", "name", "version"].contains(&key.as_str()) {
+                collect_hidden(key, value, &top.field(key), &mut found);
+            }
+        }
+    }
+    found
+}
+
+fn collect_hidden<'a>(
+    field: &'a str,
+    value: &'a Value,
+    place: &Place,
+    found: &mut Vec<(&'a str, String)>,
+) {
+    match value {
+        Value::String(text) if !place.shown => {
+            let decoded = BASE64_STANDARD.decode(text).ok();
+            let decoded = decoded.and_then(|bytes| String::from_utf8(bytes).ok());
+            let spellings = [text.clone(), BASE64_STANDARD.encode(text)];
+            found.extend(spellings.into_iter().chain(decoded).map(|it| (field, it)));
+        }
+        Value::Array(items) => {
+            for item in items {
+                collect_hidden(field, item, place, found);
+            }
+        }
+        Value::Object(fields) => {
+            for (key, value) in fields {
+                collect_hidden(key, value, &place.field(key), found);
+            }
+        }
+        _ => {}
+    }
 }
 
 /// Adds a difference, or only its effect if there are too many.

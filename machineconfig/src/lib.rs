@@ -27,7 +27,7 @@ mod secrets;
 mod yaml;
 
 pub use config::{Config, Document};
-pub use diff::{DIFFERENCES_MAX, Difference, diff, effect};
+pub use diff::{DIFFERENCES_MAX, Difference, diff, effect, hidden_texts};
 pub use effects::Effect;
 pub use error::Error;
 pub use keys::Keys;
@@ -35,7 +35,7 @@ pub use node::NodeChanges;
 pub use patch::Patch;
 pub use protect::{Protected, Trial, protected_changes};
 pub use reject::{
-    Finding, Rejection, Weight, findings, is_label_key, is_label_value, size_problem,
+    Finding, Rejection, Weight, findings, is_label_key, is_label_value, size_in_bytes, size_problem,
 };
 pub use render::{
     Input, RankedPatch, RenderError, Running, Skipped, kubernetes_version, render, render_noting,

@@ -13,7 +13,7 @@ mod reach;
 mod volumes;
 
 pub use labels::{is_label_key, is_label_value};
-pub use volumes::size_problem;
+pub use volumes::{size_in_bytes, size_problem};
 
 use crate::config::{Config, Document};
 use crate::network::items;

@@ -29,6 +29,17 @@ pub(crate) fn status(address: IpAddr, method: &str, status: &Status) -> TalosErr
     }
 }
 
+/// A failed call to a node whose certificate was verified. The error keeps what the node said.
+pub(crate) fn verified_status(address: IpAddr, method: &str, failed: &Status) -> TalosError {
+    let error = status(address, method, failed);
+    // A refusal for lack of a reboot only adds a diff, with the secrets of both configurations [never-show-secrets].
+    let is_diff = error.kind() == Kind::RebootRequired;
+    if is_diff || transport(failed).is_some() || failed.message().is_empty() {
+        return error;
+    }
+    error.with_verified(failed.message())
+}
+
 /// The node sent more than `limit` of `unit`. It is unknown whether the request was carried out.
 pub(crate) fn too_large(address: IpAddr, method: &str, limit: usize, unit: &str) -> TalosError {
     TalosError::new(

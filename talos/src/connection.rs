@@ -228,7 +228,10 @@ impl Connection {
             Ok(Err(_)) if self.0.meter.exceeded() => {
                 class::too_large(address, method, self.0.meter.most(), "bytes")
             }
-            Ok(Err(status)) => class::status(address, method, &status),
+            Ok(Err(status)) if self.verified() == Verified::No => {
+                class::status(address, method, &status)
+            }
+            Ok(Err(status)) => class::verified_status(address, method, &status),
             Err(Expired::Lease) => class::lease_lost(address).outcome_unknown(),
             Err(Expired::Own) => {
                 class::status(address, method, &Status::new(Code::DeadlineExceeded, ""))
@@ -236,7 +239,7 @@ impl Connection {
         };
         let is_unanswered = [Kind::Closed, Kind::Deadline, Kind::LeaseLost].contains(&error.kind());
         self.0.failed.fetch_or(is_unanswered, Ordering::Relaxed);
-        tracing::debug!(%address, method, class = ?error.class(), remote = error.remote_text(), "call failed");
+        tracing::debug!(%address, method, class = ?error.class(), kind = ?error.kind(), "call failed");
         Err(error)
     }
 }

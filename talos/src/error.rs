@@ -102,7 +102,7 @@ pub enum Outcome {
 }
 
 /// An error of one node. `Display` contains only Ichor's own words and can be used in a status. The text of the node is
-/// available only in [`TalosError::remote_text`] and `Debug`, for debug logs.
+/// available in [`TalosError::verified_text`].
 #[derive(Clone, Debug)]
 pub struct TalosError(Box<Fields>);
 
@@ -113,7 +113,18 @@ struct Fields {
     outcome: Outcome,
     address: IpAddr,
     summary: String,
-    remote: Option<String>,
+    remote: Option<Sensitive>,
+    verified: Option<Sensitive>,
+}
+
+/// A text that may quote secrets, so `Debug` does not show it.
+#[derive(Clone)]
+struct Sensitive(String);
+
+impl fmt::Debug for Sensitive {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("…")
+    }
 }
 
 impl TalosError {
@@ -131,6 +142,7 @@ impl TalosError {
             address,
             summary: summary.into(),
             remote: None,
+            verified: None,
         }))
     }
 
@@ -140,7 +152,12 @@ impl TalosError {
     }
 
     pub(crate) fn with_remote(mut self, text: impl AsRef<str>) -> Self {
-        self.0.remote = Some(bounded(text.as_ref(), REMOTE_MAX));
+        self.0.remote = Some(Sensitive(bounded(text.as_ref(), REMOTE_MAX)));
+        self
+    }
+
+    pub(crate) fn with_verified(mut self, text: &str) -> Self {
+        self.0.verified = Some(Sensitive(text.to_owned()));
         self
     }
 
@@ -171,7 +188,13 @@ impl TalosError {
 
     /// The text of the node or the operating system, for debug logs only: it is not trusted.
     pub fn remote_text(&self) -> Option<&str> {
-        self.0.remote.as_deref()
+        self.0.remote.as_ref().map(|text| text.0.as_str())
+    }
+
+    /// The error text of a node whose certificate was verified, by a CA or by a pinned fingerprint. It is unchanged, so
+    /// remove secrets and control characters before showing it: Talos quotes what it rejects.
+    pub fn verified_text(&self) -> Option<&str> {
+        self.0.verified.as_ref().map(|text| text.0.as_str())
     }
 }
 

@@ -298,7 +298,24 @@ async fn the_outcome_of_a_reset_that_failed_is_known_or_unknown() {
     );
 }
 
-/// [never-show-secrets]: errors do not repeat texts of a node.
+/// [never-show-secrets]: a probe shows no text of whatever answers at an address.
+#[tokio::test]
+async fn only_a_verified_node_is_quoted() {
+    let fleet = fleet().await;
+    let node = fleet.node("new-1").expect("node");
+    let message = "SENTINEL".to_owned();
+    node.fault(Fault::on("Version", Action::Refuse { code: 3, message }));
+    let mut pin = None;
+    for want in [None, Some("SENTINEL")] {
+        let connection = dialer().connect_maintenance(node.address(), pin).await;
+        let connection = connection.expect("a connection");
+        let fault = connection.version().await.expect_err("refused");
+        assert_eq!(fault.verified_text(), want);
+        pin = connection.fingerprint();
+    }
+}
+
+/// [never-show-secrets]: the text of a node is only available on request.
 #[tokio::test]
 async fn errors_do_not_repeat_texts_of_a_node() {
     let fleet = fleet().await;
@@ -309,7 +326,7 @@ async fn errors_do_not_repeat_texts_of_a_node() {
         node.fault(Fault::on("EtcdStatus", Action::Refuse { code, message }).times(1));
         let fault = connection.etcd_status().await.expect_err("refused");
         assert!(
-            !format!("{fault}{}", fault.summary()).contains("SENTINEL"),
+            !format!("{fault}{fault:?}").contains("SENTINEL"),
             "{code}: {fault}"
         );
         assert!(

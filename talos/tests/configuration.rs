@@ -77,6 +77,7 @@ async fn a_refused_configuration_is_not_quoted() {
         let found = (error.class(), error.kind(), error.outcome());
         assert_eq!(found, (Class::Invalid, kind, Outcome::NotCarriedOut));
         assert!(!format!("{error} {error:?}").contains(SECRET), "{kind:?}");
+        assert_eq!(error.verified_text().is_some(), kind == Kind::Answer);
     }
     let checked = connection.apply_configuration(changed.as_bytes(), ApplyMode::DryRun);
     assert!(checked.await.expect("valid").reboots);

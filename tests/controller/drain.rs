@@ -202,6 +202,44 @@ async fn a_drain_names_the_budget_that_allows_no_disruption_and_continues_when_i
     Ok(())
 }
 
+/// Operators for virtual machines deny evictions in this way.
+#[tokio::test]
+async fn a_denied_eviction_has_the_reason_of_the_api_server() -> Result<()> {
+    let ground = Ground::start("drain-denied", "5a0e8d7c-1111-4222-8333-0000000000d1").await?;
+    ground.pod("web", ground.owned().await?).await?;
+    let rule = json!({"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods/eviction"]});
+    let check = json!({"expression": "request.namespace != 'drain-denied'", "reason": "Forbidden", "message": "migrate it\u{202e} first"});
+    for (kind, spec) in [
+        (
+            "ValidatingAdmissionPolicy",
+            json!({"matchConstraints": {"resourceRules": [rule]}, "validations": [check]}),
+        ),
+        (
+            "ValidatingAdmissionPolicyBinding",
+            json!({"policyName": ground.name, "validationActions": ["Deny"]}),
+        ),
+    ] {
+        let object = json!({
+            "apiVersion": "admissionregistration.k8s.io/v1", "kind": kind, "metadata": {"name": ground.name}, "spec": spec,
+        });
+        ground.kubectl.apply(&object.to_string()).await?;
+    }
+    let path = "/api/v1/namespaces/drain-denied/pods/web/eviction?dryRun=All";
+    let eviction =
+        json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "web"}});
+    eventually("the policy", async || {
+        let create = ["create", "--raw", path, "-f", "-"];
+        let tried = ground.kubectl.pipe(&create, &eviction.to_string()).await?;
+        Ok(tried.err.contains("migrate").then_some(()))
+    })
+    .await?;
+    let settings = DrainSettings::default();
+    let text = waits(ground.drain(&settings, Duration::ZERO).await?)?;
+    ensure!(text.contains("HTTP status 403: "), "{text}");
+    ensure!(text.contains(r"migrate it\u{202e} first"), "{text}");
+    Ok(())
+}
+
 #[tokio::test]
 async fn a_bare_pod_is_evicted_only_by_setting_and_other_pods_stay() -> Result<()> {
     let ground = Ground::start("drain-bare", "5a0e8d7c-1111-4222-8333-000000000002").await?;

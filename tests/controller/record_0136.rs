@@ -19,9 +19,13 @@ async fn an_orphan_is_wiped_and_its_node_deleted() -> Result<()> {
     let orphan = cluster.node("orphan-1")?;
     let (old_boot, old_identity) = (orphan.boot_id(), orphan.node_identity());
     wait_for_node(&cluster, "orphan-orphan-1").await?;
+    let ready = ["wait", "--for=condition=Ready", "node/orphan-orphan-1"];
+    cluster.kubectl().run(&ready).await?;
 
     let request = Request::create(&alice, orphan.address(), "orphan").await?;
     let seen = request.inspected().await?;
+    let in_use = |text: &String| text.contains("orphan-orphan-1 is Ready and runs");
+    ensure!(seen.warnings.iter().any(in_use), "{seen:?}");
     ensure!(seen.refusals.is_empty(), "{seen:?}");
     ensure!(
         seen.managed_cluster.as_deref() == Some("orphan") && seen.identity.uuid == orphan.uuid(),

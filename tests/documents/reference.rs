@@ -52,6 +52,7 @@ fn every_reason_has_an_entry() -> Result<()> {
             "machine" => "TalosMachine",
             "operation" => "TalosOperation",
             "reclaim" => "MachineReclaim",
+            "storage" => "TalosConfigPatch and TalosStorage",
             other => anyhow::bail!("name the section of {REASONS} for the module {other} here"),
         };
         wanted.push((heading, constants(module)));

@@ -3,7 +3,9 @@
 use super::{NewCluster, event, ground};
 use anyhow::{Context as _, Result, ensure};
 use ichor::actions::view::machine_view_with_change;
-use ichor_crds::conditions::machine::{APPLY_FAILED, CONVERGED, DRIFT_CORRECTED, DRY_RUN_FAILED};
+use ichor_crds::conditions::machine::{
+    APPLY_FAILED, CONVERGED, DRIFT_CORRECTED, DRY_RUN_FAILED, TALOS_WARNING,
+};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{Sentinels, control_plane};
 use ichor_simulator::{Action, Fault};
@@ -23,7 +25,8 @@ async fn no_output_about_configurations_contains_secrets() -> Result<()> {
         "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosConfigPatch",
         "metadata": {"name": "secret", "namespace": NAMESPACE},
         "spec": {"clusterRef": {"name": "secret"}, "patch": format!(
-            "{{apiVersion: v1alpha1, kind: ExtensionServiceConfig, name: agent, environment: [PASSWORD={PASSWORD}]}}"
+            "machine: {{files: [{{op: create, path: /var/note, permissions: 384, content: hello}}]}}\n---\n\
+             {{apiVersion: v1alpha1, kind: ExtensionServiceConfig, name: agent, environment: [PASSWORD={PASSWORD}]}}"
         )},
     });
     let plane = &ground().await?.plane;
@@ -40,17 +43,42 @@ async fn no_output_about_configurations_contains_secrets() -> Result<()> {
     let refuse = Fault::on("ApplyConfiguration", refuse);
     node.fault(refuse.clone().times(1));
     cluster.approve().await?;
-    event(&name, APPLY_FAILED).await?;
+    let said = "cannot decode (hidden) (hidden)";
+    let refused = event(&name, APPLY_FAILED).await?;
+    ensure!(refused.contains(said), "{refused}");
+    let warned = event(&name, TALOS_WARNING).await?;
+    ensure!(warned.contains("is deprecated"), "{warned}");
     cluster.joined().await?;
 
     node.fault(refuse);
     let config = node.config().context("a configuration")?;
     node.edit_config(&config.replace(PASSWORD, CHANGED))?;
-    event(&name, DRY_RUN_FAILED).await?;
+    let refused = event(&name, DRY_RUN_FAILED).await?;
+    ensure!(refused.contains(said), "{refused}");
     node.clear_faults();
     event(&name, DRIFT_CORRECTED).await?;
     cluster.reports(&node, CONVERGED).await?;
     check_outputs(&cluster, &name).await
+}
+
+/// Only the machine rejects this patch.
+#[tokio::test]
+async fn the_reason_of_talos_for_a_refusal_is_shown() -> Result<()> {
+    let cluster = NewCluster::start("reason", &["reason-cp"]).await?;
+    let older =
+        json!({"bootstrap": true, "versionContract": "v1.13", "kubernetesVersion": "v1.36.1"});
+    cluster.approve_in(&older).await?;
+    cluster.joined().await?;
+    let patch = json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosConfigPatch",
+        "metadata": {"name": "reason", "namespace": NAMESPACE},
+        "spec": {"clusterRef": {"name": "reason"}, "patch": "machine: {kubelet: {extraConfig: {port: 1234}}}"},
+    });
+    let kubectl = ground().await?.plane.kubectl();
+    kubectl.apply(&patch.to_string()).await?;
+    let reason = "v1alpha1.Config: kubelet configuration field \"port\" can't be overridden";
+    let node = cluster.fleet.node("reason-cp")?;
+    cluster.wait_for_message(&node, reason).await
 }
 
 async fn check_outputs(cluster: &NewCluster, machine: &str) -> Result<()> {

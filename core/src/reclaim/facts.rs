@@ -1,5 +1,6 @@
 //! The facts that the rules use, as plain data: a machine, the approved machines that it may be, and competing requests.
 
+use crate::drain::PodFacts;
 use crate::identity::{Sign, canonical};
 use crate::machine::{EtcdAnswer, OtherLink};
 use ichor_crds::{MachineIdentity, MachineReclaim, ReclaimInspection, SystemUuid, is_copied};
@@ -24,12 +25,23 @@ pub struct Facts {
     pub other_links: Vec<OtherLink>,
     /// Whether the talosconfig has a proxy, which was not used.
     pub proxy_not_used: bool,
-    /// Why its Kubernetes Node could not be read, in Ichor's words.
+    /// Its Kubernetes Node, if that is ready.
+    pub ready_node: Option<ReadyNode>,
+    /// Why its Kubernetes Node could not be read.
     pub node_unavailable: Option<String>,
     /// What does not fit into the inspection, although a wipe destroys it or a decision requires it, in Ichor's words.
     pub too_much_to_show: Vec<String>,
     /// Warnings about volumes that are kept but may be unreadable afterwards, in Ichor's words.
     pub may_be_unreadable: Vec<String>,
+}
+
+/// A Kubernetes Node that is in use.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReadyNode {
+    /// Its name.
+    pub name: String,
+    /// Its pods that have not finished; `None` if they could not be read.
+    pub pods: Option<Vec<PodFacts>>,
 }
 
 /// An approved machine that the inspected one is or may be, with the fields that the rules require.

@@ -20,7 +20,7 @@ mod tries;
 mod watching;
 
 pub use approved::candidates;
-pub use facts::{ApprovedMachine, CompetingReclaim, Facts, competitors};
+pub use facts::{ApprovedMachine, CompetingReclaim, Facts, ReadyNode, competitors};
 pub use next::{Snapshot, is_old, known_since};
 pub use node::{NodeObservation, NodeStep, name_of};
 pub use notices::{deletion, notices};

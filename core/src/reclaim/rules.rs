@@ -2,6 +2,7 @@
 //! into refusals and warnings.
 
 use super::facts::{ApprovedMachine, Facts};
+use crate::drain::{PodController, PodFacts};
 use crate::identity::Sign;
 use crate::machine::{EtcdAnswer, LinkDefect, OtherLink, PROXY_NOT_USED};
 use crate::quorum::{self, Effect};
@@ -55,7 +56,7 @@ enum Verdict {
 type Rule = fn(&Case) -> Option<Verdict>;
 
 /// The rules, in the order in which a person reads their texts.
-const RULES: [Rule; 19] = [
+const RULES: [Rule; 20] = [
     approved_machine_uses_remove_node,
     uuid_of_an_approved_machine,
     place_of_an_approved_machine,
@@ -70,6 +71,7 @@ const RULES: [Rule; 19] = [
     one_of_two_members,
     quorum_holds,
     etcd_lets_none_go_that_quorum_needs,
+    node_is_in_use,
     orphan_may_be_adopted,
     adopt_comes_later,
     ungraceful_leaves_the_member,
@@ -414,6 +416,22 @@ fn etcd_lets_none_go_that_quorum_needs(case: &Case) -> Option<Verdict> {
             "etcd does not let a member leave if it would lose its quorum. The machine then comes back without being wiped. With forceUngraceful (--force-ungraceful), it does not have to leave etcd first".to_owned(),
         )
     })
+}
+
+/// A Node that is ready is probably in use. Its pods change by themselves, so this is not a part of the consent.
+fn node_is_in_use(case: &Case) -> Option<Verdict> {
+    let node = case.facts.ready_node.as_ref()?;
+    let moves =
+        |pod: &&PodFacts| matches!(pod.controller, PodController::None | PodController::Other);
+    let pods = node.pods.iter().flatten().filter(moves);
+    let pods: Vec<_> = pods.map(ToString::to_string).collect();
+    let runs = match pods.len() {
+        _ if node.pods.is_none() => "may run Pods".to_owned(),
+        0 => "runs no Pods, apart from DaemonSets and static Pods".to_owned(),
+        _ => format!("runs these Pods, which the wipe stops: {}", listed(&pods)),
+    };
+    let text = format!("Kubernetes node {} is Ready and {runs}", node.name);
+    Some(Verdict::Hint(text))
 }
 
 /// "For an orphan it adds a Warning that names the alternative which keeps the configuration".

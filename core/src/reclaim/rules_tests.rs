@@ -491,3 +491,42 @@ fn a_volume_that_may_become_unreadable_is_a_grave_warning() {
     facts.may_be_unreadable = vec!["one".to_owned(), "two".to_owned()];
     assert_eq!(judge(&spec(), &facts, &[]).grave, ["one", "two"]);
 }
+
+#[test]
+fn a_node_that_is_ready_is_named_with_its_pods() {
+    let pod = |name: &str, controller| PodFacts {
+        namespace: "shop".to_owned(),
+        name: name.to_owned(),
+        uid: String::new(),
+        controller,
+        has_empty_dir: false,
+        is_terminating: false,
+    };
+    let agent = pod("agent", PodController::DaemonSet);
+    let all = [
+        pod("db", PodController::Other),
+        agent.clone(),
+        pod("job", PodController::None),
+    ];
+    for (pods, want) in [
+        (
+            Some(all.to_vec()),
+            "runs these Pods, which the wipe stops: shop/db, shop/job",
+        ),
+        (
+            Some(vec![agent]),
+            "runs no Pods, apart from DaemonSets and static Pods",
+        ),
+        (None, "may run Pods"),
+    ] {
+        let name = "worker-7".to_owned();
+        let facts = Facts {
+            ready_node: Some(crate::reclaim::ReadyNode { name, pods }),
+            ..orphan()
+        };
+        let assessment = judge(&spec(), &facts, &[]);
+        let want = format!("Kubernetes node worker-7 is Ready and {want}");
+        assert_eq!(assessment.warnings[0], want);
+        assert!(assessment.grave.is_empty() && assessment.refusals.is_empty());
+    }
+}

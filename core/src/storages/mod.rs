@@ -8,11 +8,13 @@ use crate::machine::{Cause, ReadFailure};
 use crate::machines::Stored;
 use crate::target::applies;
 use crate::text::{field, listed, shorten};
+use ichor_crds::conditions::storage::SIZE_DIFFERS;
 use ichor_crds::conditions::{FAILED, READY, WAITING, machine as reason, reclaim::UNREACHABLE};
 use ichor_crds::{
-    MachineVolume, MachineVolumes, TalosMachine, TalosStorage, TalosStorageStatus, VolumePhase,
-    condition,
+    MachineVolume, MachineVolumes, TalosMachine, TalosStorage, TalosStorageStatus, UserVolume,
+    VolumePhase, condition,
 };
+use ichor_machineconfig::size_in_bytes;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -31,7 +33,7 @@ pub struct Volume {
     /// Phase, such as `ready`.
     pub phase: &'static str,
     /// Why the phase is `failed`; `None` if the reason is not known.
-    pub failure: Option<&'static str>,
+    pub failure: Option<String>,
     /// The device; empty for directories and volumes that do not exist yet.
     pub location: String,
     /// Size in bytes; 0 if unknown.
@@ -139,7 +141,7 @@ fn volumes_of(
     let machine = &seen.machine;
     let volumes = storage.spec.volumes.iter();
     let volumes = volumes.map(|volume| match &seen.volumes {
-        Ok(all) => current(&volume.name, all, machine),
+        Ok(all) => current(volume, all, machine),
         Err(failure) => outdated(&volume.name, last, failure),
     });
     let status = machine.status.as_ref();
@@ -151,7 +153,8 @@ fn volumes_of(
     }
 }
 
-fn current(name: &str, all: &[Volume], machine: &TalosMachine) -> MachineVolume {
+fn current(wanted: &UserVolume, all: &[Volume], machine: &TalosMachine) -> MachineVolume {
+    let name = wanted.name.as_str();
     let Some(volume) = all.iter().find(|volume| volume.name == name) else {
         let text = "the configuration of the machine does not contain the volume yet";
         return MachineVolume {
@@ -161,10 +164,11 @@ fn current(name: &str, all: &[Volume], machine: &TalosMachine) -> MachineVolume 
         };
     };
     let (phase, message) = match volume.phase {
-        "ready" => (VolumePhase::Provisioned, None),
+        "ready" => (VolumePhase::Provisioned, wrong_size(wanted, volume.size)),
         "failed" => {
             let address = machine.dial_endpoint().unwrap_or_default();
-            let why = volume.failure.unwrap_or("Talos reports an error");
+            let why = volume.failure.as_deref();
+            let why = shorten(why.unwrap_or("Talos reports an error"), MESSAGE_MAX);
             let text = format!(
                 "{why}. For details: talosctl get volumestatus u-{name} -o yaml --nodes {address}"
             );
@@ -182,6 +186,31 @@ fn current(name: &str, all: &[Volume], machine: &TalosMachine) -> MachineVolume 
         size: i64::try_from(volume.size).ok().filter(|size| *size > 0),
         message,
     }
+}
+
+/// Explains a size outside the limits of a volume. Talos keeps a volume that exists, whatever its size is.
+fn wrong_size(wanted: &UserVolume, size: u64) -> Option<String> {
+    const MIB: u64 = 1 << 20;
+    const AGAIN: &str = "remove the volume, wipe it on the machine, then add it again";
+    // Talos aligns partitions.
+    let tolerance = size / 100 + 2 * MIB;
+    let (min, max) = (wanted.min_size.as_deref(), wanted.max_size.as_deref());
+    let min = min
+        .filter(|min| size_in_bytes(min).is_some_and(|min| min.saturating_sub(size) > tolerance));
+    let max = max
+        .filter(|max| size_in_bytes(max).is_some_and(|max| size.saturating_sub(max) > tolerance));
+    let problem = match (min, max) {
+        // Directories have no size.
+        _ if size == 0 => return None,
+        (Some(min), _) => format!(
+            "less than minSize {min}. Talos does not move a volume. Lower minSize; or set grow and reboot, if the disk has free space after the volume; or {AGAIN}"
+        ),
+        (None, Some(max)) => format!(
+            "more than maxSize {max}. Talos does not shrink a volume. Raise maxSize; or {AGAIN}"
+        ),
+        (None, None) => return None,
+    };
+    Some(format!("the volume has {}MiB, {problem}", size / MIB))
 }
 
 /// Returns the last report of a volume whose machine cannot be read now.
@@ -216,7 +245,7 @@ fn conclude(seen: &[Seen], machines: &[MachineVolumes]) -> (bool, &'static str, 
     let unread = unread.map(|(_, machine)| label(machine).to_owned());
     for (names, reason, text) in [
         (
-            in_phase(machines, VolumePhase::Failed),
+            named(machines, |it| it.phase == VolumePhase::Failed),
             FAILED,
             "Talos reports errors",
         ),
@@ -226,9 +255,15 @@ fn conclude(seen: &[Seen], machines: &[MachineVolumes]) -> (bool, &'static str, 
             "machines cannot be read, and their last reports are shown",
         ),
         (
-            in_phase(machines, VolumePhase::Waiting),
+            named(machines, |it| it.phase == VolumePhase::Waiting),
             WAITING,
             "volumes are not provisioned yet",
+        ),
+        // No other cause of a message is left.
+        (
+            named(machines, |it| it.message.is_some()),
+            SIZE_DIFFERS,
+            "volumes are outside minSize and maxSize; see their messages in status.machines",
         ),
     ] {
         if !names.is_empty() {
@@ -239,11 +274,11 @@ fn conclude(seen: &[Seen], machines: &[MachineVolumes]) -> (bool, &'static str, 
     (true, READY, text.to_owned())
 }
 
-/// Names the volumes in a phase with their machines.
-fn in_phase(machines: &[MachineVolumes], phase: VolumePhase) -> Vec<String> {
+/// Names the selected volumes with their machines.
+fn named(machines: &[MachineVolumes], select: fn(&MachineVolume) -> bool) -> Vec<String> {
     let names = machines.iter().flat_map(|machine| {
         let volumes = machine.volumes.iter();
-        let volumes = volumes.filter(move |volume| volume.phase == phase);
+        let volumes = volumes.filter(move |volume| select(volume));
         volumes.map(move |volume| format!("{} on {}", volume.name, label(machine)))
     });
     names.collect()

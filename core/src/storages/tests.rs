@@ -42,9 +42,9 @@ fn volume(phase: &'static str) -> Vec<Volume> {
     let data = Volume {
         name: "data".to_owned(),
         phase,
-        failure: (phase == "failed").then_some("no disk matches"),
+        failure: (phase == "failed").then(|| "no disk matches".to_owned()),
         location: "/dev/sdb1".to_owned(),
-        size: 10,
+        size: 10 << 30,
     };
     vec![data]
 }
@@ -218,5 +218,43 @@ fn failed_volumes_get_one_event() {
         (Some(&failed), &fine, 0),
     ] {
         assert_eq!(notices(old, new).len(), count);
+    }
+}
+
+#[test]
+fn a_size_outside_the_limits_is_reported_with_the_remedy() {
+    for (min, max, size, want) in [
+        (
+            "500GiB",
+            None,
+            10 << 30,
+            "has 10240MiB, less than minSize 500GiB. Talos does not move a volume. Lower minSize",
+        ),
+        (
+            "1GiB",
+            Some("5GiB"),
+            10 << 30,
+            "more than maxSize 5GiB. Talos does not shrink a volume. Raise maxSize",
+        ),
+        ("10GiB", Some("10GiB"), (10 << 30) - (1 << 20), ""),
+        ("1GiB", Some("1%"), 10 << 30, ""),
+        ("500GiB", None, 0, ""),
+    ] {
+        let mut storage = storage(&Value::Null);
+        storage.spec.volumes[0].min_size = Some(min.to_owned());
+        storage.spec.volumes[0].max_size = max.map(str::to_owned);
+        let mut volumes = volume("ready");
+        volumes[0].size = size;
+        let status = report(&storage, vec![seen("a", Ok(volumes))], NOW);
+        let shown = &status.machines[0].volumes[0];
+        let text = shown.message.as_deref().unwrap_or_default();
+        assert!(
+            text.contains(want) && text.is_empty() == want.is_empty(),
+            "{text}"
+        );
+        assert_eq!(shown.phase, VolumePhase::Provisioned);
+        let (reason, message) = ready(&status);
+        assert_eq!(reason, if want.is_empty() { READY } else { SIZE_DIFFERS });
+        assert_eq!(message.ends_with("data on node-a"), !want.is_empty());
     }
 }

@@ -45,6 +45,11 @@ pub(super) fn check(document: &Document, found: &mut Vec<Finding>) {
     }
 }
 
+/// The number of bytes in a size such as `10GiB`; `None` for a size that depends on the disk, such as `80%`.
+pub fn size_in_bytes(size: &str) -> Option<u64> {
+    bytes(size)
+}
+
 /// Why Talos rejects the sizes of a volume: the field, and its problem. An empty size is not set.
 pub fn size_problem(min: &str, max: &str) -> Option<(&'static str, String)> {
     if min.starts_with('-') {

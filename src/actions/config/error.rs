@@ -4,6 +4,7 @@ use crate::actions::error::ActionError;
 use ichor_certs::MintError;
 use ichor_certs::bundle::ValueError;
 use ichor_core::configuration::ConfigurationError;
+use ichor_core::text::remote;
 use ichor_machineconfig::SecretsError;
 use ichor_talos::{CredentialError, TalosError, TalosconfigError};
 use std::net::IpAddr;
@@ -54,8 +55,8 @@ pub enum ConfigError {
     #[error("the address of TalosMachine {0} is not known; set spec.endpoint")]
     NoAddress(String),
     /// The machine cannot be read.
-    #[error(transparent)]
-    Talos(#[from] TalosError),
+    #[error("{0}")]
+    Talos(String),
     /// Another machine has the address.
     #[error("{0} is the address of another machine, with a different UUID; correct spec.endpoint")]
     OtherMachine(IpAddr),
@@ -65,4 +66,13 @@ pub enum ConfigError {
     /// The configuration of the machine is not valid.
     #[error("the configuration of the machine cannot be read")]
     Unreadable(#[from] ichor_machineconfig::Error),
+}
+
+impl From<TalosError> for ConfigError {
+    fn from(error: TalosError) -> Self {
+        Self::Talos(match error.verified_text() {
+            Some(text) => format!("{error}: {}", remote(text)),
+            None => error.to_string(),
+        })
+    }
 }

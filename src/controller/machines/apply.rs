@@ -6,16 +6,18 @@ use super::look::Look;
 use super::node::own_node;
 use super::report::{report, with_trial};
 use crate::controller::kit::{Next, spec_changed, status};
-use crate::controller::node::{AccessRefused, Machine};
+use crate::controller::node::{AccessRefused, Applied, Machine};
 use crate::runtime::clock;
+use ichor_core::Notice;
 use ichor_core::machine::Answer;
 use ichor_core::machines::{
     ApplyPlan, Comparison, ConfirmPlan, Facts, Obstacle, Reading, Report, may_uncordon,
     node_settings, report_obstacle, try_record,
 };
 use ichor_core::node_settings::NodeSettings;
+use ichor_crds::conditions::machine::TALOS_WARNING;
 use ichor_crds::{MachineRole, TalosMachineStatus};
-use kube::ResourceExt;
+use kube::{Resource as _, ResourceExt};
 
 /// Sends a changed configuration when the machine has its turn.
 pub async fn apply(
@@ -41,7 +43,7 @@ pub async fn apply(
     let last_try = try_record(&facts.machine).cloned().map(Box::new);
     let recorded = Box::pin(record(context, facts, plan.staged, plan.announced)).await;
     let (to, configuration) = (&plan.connection, &plan.configuration);
-    let answer = match (recorded, plan.timeout) {
+    let applied = match (recorded, plan.timeout) {
         (Ok(()), Some(timeout)) => {
             context.rollout(&facts.machine, |it| it.expect_try(&facts.machine));
             Ok(to.try_out(configuration, timeout).await)
@@ -52,12 +54,14 @@ pub async fn apply(
     // The time of a try counts from the answer.
     context.tried_for(&facts.machine);
     if has_turn {
-        context.rollout(&facts.machine, |it| match &answer {
-            Ok(Answer::Accepted | Answer::Unknown) => it.mark_sent(&name, clock::monotonic()),
-            Ok(Answer::NotCarriedOut { .. }) | Err(_) => it.withdraw(&name),
+        context.rollout(&facts.machine, |it| {
+            match applied.as_ref().map(|it| &it.answer) {
+                Ok(Answer::Accepted | Answer::Unknown) => it.mark_sent(&name, clock::monotonic()),
+                Ok(Answer::NotCarriedOut { .. }) | Err(_) => it.withdraw(&name),
+            }
         });
     }
-    match answer? {
+    match show_warnings(context, facts, applied?).await {
         Answer::Accepted => {
             remember_replaced(context, facts);
             let next = report(context, facts, plan.report).await?;
@@ -75,6 +79,20 @@ pub async fn apply(
             report(context, facts, refused).await
         }
     }
+}
+
+/// Writes an Event for each warning of Talos about a configuration, and returns its answer.
+pub async fn show_warnings(context: &Context, facts: &Facts, applied: Applied) -> Answer {
+    for warning in applied.warnings {
+        let notice = Notice {
+            warning: true,
+            reason: TALOS_WARNING.to_owned(),
+            note: format!("Talos warns about the configuration: {warning}"),
+        };
+        let regarding = facts.machine.object_ref(&());
+        Box::pin(context.events.publish(&regarding, &notice)).await;
+    }
+    applied.answer
 }
 
 /// Makes a tried configuration permanent. This may be repeated, so the record stays until the machine has accepted it.

@@ -77,7 +77,8 @@ async fn configure(
     let answer = match plan.recorded(&recorded) {
         Some(order) => {
             let configuration = order.configuration;
-            order.connection.apply(configuration.text()).await
+            let applied = order.connection.apply(configuration.text()).await;
+            apply::show_warnings(context, facts, applied).await
         }
         None => Answer::Unknown,
     };

@@ -1,5 +1,6 @@
 //! Reboots a machine that needs it for its new configuration. Each reconcile makes one step.
 
+use super::apply::show_warnings;
 use super::context::{Context, cluster_of, purpose};
 use super::node::own_node;
 use super::report::{report, with_trial};
@@ -188,7 +189,10 @@ async fn request(
     let changed = with_trial(context, facts, changed);
     let recorded = status::put(&context.statuses, &live, changed).await?;
     let answer = match plan.recorded(&recorded) {
-        Some(order) => context.services.machines.reboot(order, lock).await,
+        Some(order) => {
+            let applied = context.services.machines.reboot(order, lock).await;
+            show_warnings(context, facts, applied).await
+        }
         None => Answer::Unknown,
     };
     let answered =
@@ -219,14 +223,14 @@ async fn latest(
         Err(ReadError::Machine(_)) => None,
         Err(ReadError::Transient(error)) => return Err(error),
     };
-    let update = current.and_then(|current| sources.update(machine, &current).ok());
+    let update = current.and_then(|(_, current)| sources.update(machine, &current).ok());
     Ok(update.map(|update| update.rendered))
 }
 
 /// Uncordons the Node of a machine whose reboot has ended, and lets the next one change.
 pub async fn end(context: &Context, facts: &Facts, plan: EndPlan) -> anyhow::Result<Next> {
     if plan.uncordon
-        && let Err(obstacle) = uncordon(context, facts, plan.needs_ready_node).await
+        && let Err(obstacle) = uncordon(context, facts).await
     {
         let waits = report_obstacle(facts, obstacle, &context.settings);
         return report(context, facts, waits).await;
@@ -236,15 +240,8 @@ pub async fn end(context: &Context, facts: &Facts, plan: EndPlan) -> anyhow::Res
     report(context, facts, plan.report).await
 }
 
-async fn uncordon(
-    context: &Context,
-    facts: &Facts,
-    needs_ready_node: bool,
-) -> Result<(), Obstacle> {
+async fn uncordon(context: &Context, facts: &Facts) -> Result<(), Obstacle> {
     let uncordoned = match own_node(context, facts, None).await {
-        Ok((_, node)) if needs_ready_node && !node.is_ready() => {
-            return Err(Obstacle::NodeNotReady);
-        }
         Ok((nodes, node)) => nodes.uncordon(&node).await,
         // Somebody has deleted it.
         Err(AccessRefused::NoNode { .. }) => Ok(()),

@@ -1,18 +1,53 @@
 //! Reads the configuration that a machine runs, and changes it.
 
-use super::failure::{ReadError, answer};
+use super::failure::{ReadError, describe, quoted_answer};
 use super::machines::Machine;
 use ichor_core::configuration::{Rendered, hash};
 use ichor_core::machine::Answer;
+use ichor_core::text::Redactor;
 use ichor_machineconfig::Config;
-use ichor_talos::{ApplyMode, Kind};
+use ichor_talos::{ApplyMode, ApplyReport, Kind, TalosError};
+use std::cell::LazyCell;
 use std::time::Duration;
 
+/// Maximum number of warnings that are shown for one configuration.
+const WARNINGS_MAX: usize = 8;
+
+/// The result of sending a configuration.
+#[derive(Debug)]
+pub struct Applied {
+    /// Whether Talos accepted it.
+    pub answer: Answer,
+    /// The warnings of Talos, without secrets.
+    pub warnings: Vec<String>,
+}
+
+impl Applied {
+    /// Converts Talos's answer to the configuration `sent`. `what` names the call in the log.
+    pub(super) fn new(result: Result<ApplyReport, TalosError>, sent: &str, what: &str) -> Self {
+        let quote = without_secrets(sent);
+        let warnings = result.iter().flat_map(|report| &report.warnings);
+        Self {
+            warnings: warnings.take(WARNINGS_MAX).map(|it| quote(it)).collect(),
+            answer: quoted_answer(result, what, quote),
+        }
+    }
+}
+
+/// Returns a function that removes the secrets of a configuration from a text. They are only collected if Talos says something.
+fn without_secrets(configuration: &str) -> impl Fn(&str) -> String {
+    let redactor = LazyCell::new(|| Redactor::of(configuration));
+    move |text| match &*redactor {
+        Some(redactor) => redactor.quote(text),
+        None => "its text is not shown, because it may contain secrets".to_owned(),
+    }
+}
+
 impl Machine {
-    /// Reads the configuration that the machine runs; `None` if it has none that can be read.
-    pub async fn current_configuration(&self) -> Result<Option<Config>, ReadError> {
+    /// Reads the configuration that the machine runs, with its hash; `None` if it has none that can be read.
+    pub async fn current_configuration(&self) -> Result<Option<(String, Config)>, ReadError> {
         let text = self.connection.configuration().await?;
-        Ok(text.and_then(|text| Config::parse(&text).ok()))
+        Ok(text.and_then(|text| Some((hash(&text), Config::parse(&text).ok()?))))
     }
 
     /// Reads the hash of the configuration with which the machine boots the next time; `None` if Talos does not return it.
@@ -29,13 +64,13 @@ impl Machine {
         match checked.await {
             Ok(report) => Ok(Ok(report.reboots)),
             Err(error) if error.kind() == Kind::LeaseLost => Err(error.into()),
-            Err(error) => Ok(Err(error.summary().to_owned())),
+            Err(error) => Ok(Err(describe(&error, without_secrets(rendered.text())))),
         }
     }
 
     /// Sends a configuration on the connection on which the machine was read [same-connection]. It takes effect at once, or at the next boot if
     /// it is `staged`. In both cases, the machine does not reboot [reboot-under-lock].
-    pub async fn apply(&self, rendered: &Rendered, staged: bool) -> Answer {
+    pub async fn apply(&self, rendered: &Rendered, staged: bool) -> Applied {
         let mode = if staged {
             ApplyMode::Staged
         } else {
@@ -43,14 +78,14 @@ impl Machine {
         };
         let text = rendered.text().as_bytes();
         let sent = self.connection.apply_configuration(text, mode);
-        answer(sent.await, "the changed configuration")
+        Applied::new(sent.await, rendered.text(), "the changed configuration")
     }
 
     /// Sends a configuration that Talos reverts after `timeout` [try-network-changes].
-    pub async fn try_out(&self, rendered: &Rendered, timeout: Duration) -> Answer {
+    pub async fn try_out(&self, rendered: &Rendered, timeout: Duration) -> Applied {
         let text = rendered.text().as_bytes();
         let sent = self.connection.try_configuration(text, timeout);
-        answer(sent.await, "the configuration to try")
+        Applied::new(sent.await, rendered.text(), "the configuration to try")
     }
 
     /// Makes the configuration with this hash permanent, if the machine still runs it. The objects may have changed since it was rendered.
@@ -59,8 +94,10 @@ impl Machine {
         let Some(text) = text.filter(|text| hash(text) == tried) else {
             return Answer::Unknown;
         };
-        let (text, mode) = (text.as_bytes(), ApplyMode::NoReboot);
-        let sent = self.connection.apply_configuration(text, mode);
-        answer(sent.await, "the confirmation of the tried configuration")
+        let (bytes, mode) = (text.as_bytes(), ApplyMode::NoReboot);
+        let sent = self.connection.apply_configuration(bytes, mode);
+        // The try had the same warnings.
+        let what = "the confirmation of the tried configuration";
+        Applied::new(sent.await, &text, what).answer
     }
 }

@@ -81,7 +81,7 @@ impl Nodes {
         settings: &DrainSettings,
         waited: Duration,
     ) -> Result<Drain, AccessRefused> {
-        let pods = self.pods(node).await?;
+        let pods = self.pods(&node.name).await?;
         let plan = drain::plan(&pods, settings, node.is_unreachable);
         if !plan.evict.is_empty() {
             self.check_unique(node).await?;
@@ -92,11 +92,8 @@ impl Nodes {
     }
 
     /// Returns the pods of a Node that have not finished.
-    async fn pods(&self, node: &OwnNode) -> Result<Vec<PodFacts>, AccessRefused> {
-        let which = format!(
-            "spec.nodeName={},status.phase!=Succeeded,status.phase!=Failed",
-            node.name
-        );
+    pub async fn pods(&self, node: &str) -> Result<Vec<PodFacts>, AccessRefused> {
+        let which = format!("spec.nodeName={node},status.phase!=Succeeded,status.phase!=Failed");
         let which = ListParams::default().fields(&which);
         let keep = |pod: Pod| Some(pod.facts());
         self.list("/api/v1/pods", which, PODS_MAX, keep).await
@@ -136,7 +133,7 @@ impl Nodes {
         }
         // Not every error is JSON.
         let answer: Answer = self.parse(&body).unwrap_or_default();
-        Ok(answer.refusal(status))
+        Ok(answer.refusal(status, || self.reason(status, &body)))
     }
 
     async fn explain(&self, pod: &PodFacts, refused: &Refused) -> Result<String, AccessRefused> {
@@ -149,7 +146,7 @@ impl Nodes {
         if !refused.by_budget && budgets.len() < 2 {
             budgets.clear();
         }
-        Ok(drain::refusal(pod, refused.status.as_u16(), &budgets))
+        Ok(drain::refusal(pod, &refused.reason, &budgets))
     }
 
     /// Returns the names of the budgets that apply to a pod.

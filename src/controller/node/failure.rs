@@ -3,6 +3,7 @@
 use super::clusters::CredentialUnavailable;
 use crate::controller::lock::Blocked;
 use ichor_core::machine::{Answer, Cause, NotCarriedOut, ReadFailure};
+use ichor_core::text::remote;
 use ichor_talos::{Class, Kind, Outcome, TalosError};
 
 /// The reason why a machine could not be read.
@@ -49,8 +50,9 @@ impl From<Blocked> for ReadError {
 
 impl From<TalosError> for ReadError {
     fn from(error: TalosError) -> Self {
-        tracing::debug!(address = %error.address(), remote = error.remote_text(), "a call to a machine failed");
-        let text = error.summary().to_owned();
+        let detail = error.verified_text().or(error.remote_text()).map(remote);
+        tracing::debug!(address = %error.address(), remote = detail, "a call to a machine failed");
+        let text = describe(&error, remote);
         let cause = match (error.kind(), error.class()) {
             (Kind::LeaseLost, _) => return Self::Transient(anyhow::anyhow!(text)),
             (Kind::LocalAddress, _) => Cause::LocalAddress,
@@ -64,8 +66,25 @@ impl From<TalosError> for ReadError {
     }
 }
 
-/// Converts the result of a call that changes a machine. `what` names the call in the log.
+/// Describes an error, with the reason that a verified machine gave. `quote` removes the secrets from it [never-show-secrets].
+pub(super) fn describe(error: &TalosError, quote: impl Fn(&str) -> String) -> String {
+    match error.verified_text() {
+        Some(text) => format!("{error}: {}", quote(text)),
+        None => error.to_string(),
+    }
+}
+
+/// Converts the result of a call that changes a machine, and that contains no secret. `what` names the call in the log.
 pub(super) fn answer<T>(result: Result<T, TalosError>, what: &str) -> Answer {
+    quoted_answer(result, what, remote)
+}
+
+/// Converts the result of any call that changes a machine.
+pub(super) fn quoted_answer<T>(
+    result: Result<T, TalosError>,
+    what: &str,
+    quote: impl Fn(&str) -> String,
+) -> Answer {
     match result {
         Ok(_) => {
             tracing::info!("{what} was accepted");
@@ -73,10 +92,11 @@ pub(super) fn answer<T>(result: Result<T, TalosError>, what: &str) -> Answer {
         }
         Err(error) if error.outcome() == Outcome::NotCarriedOut => Answer::NotCarriedOut {
             cause: not_carried_out(error.kind(), error.class()),
-            why: error.summary().to_owned(),
+            why: describe(&error, quote),
         },
         Err(error) => {
             // After a timeout or a broken connection, the call may have been carried out [keep-uncertain-records].
+            let error = describe(&error, quote);
             tracing::warn!(%error, "{what} was sent, but no answer was received");
             Answer::Unknown
         }

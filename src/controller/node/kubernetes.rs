@@ -36,7 +36,7 @@ pub(super) const NODES: &str = "/api/v1/nodes";
 /// Time limit for a connection, and for a response.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The reason why the API of a cluster cannot be used. The texts are written by Ichor and may appear in a status.
+/// The reason why the API of a cluster cannot be used. The texts may appear in a status.
 #[derive(Debug, thiserror::Error)]
 pub enum AccessRefused {
     /// `kubernetesAccess` is `self`, but the cluster is another one.
@@ -85,7 +85,15 @@ pub enum AccessRefused {
         /// Name of the Node.
         node: String,
     },
-    /// The API did not answer, or rejected the request.
+    /// The API answered with an error.
+    #[error("the Kubernetes API of cluster {cluster} answered with {why}")]
+    Rejected {
+        /// The cluster.
+        cluster: String,
+        /// The HTTP status, and the message of the API server.
+        why: String,
+    },
+    /// The API did not answer.
     #[error("a request to the Kubernetes API of cluster {0} failed")]
     Unavailable(String),
 }
@@ -222,6 +230,8 @@ impl std::fmt::Debug for Nodes {
 pub struct SeenNode {
     /// `status.nodeInfo.systemUUID`.
     pub system_uuid: String,
+    /// Whether its kubelet reports that the Node is ready.
+    pub is_ready: bool,
 }
 
 impl Nodes {
@@ -245,6 +255,7 @@ impl Nodes {
     pub async fn get(&self, name: &str) -> Result<Option<SeenNode>, AccessRefused> {
         let node: Option<object::Node> = self.get_as(name).await?;
         Ok(node.map(|node| SeenNode {
+            is_ready: node.reports_ready("True"),
             system_uuid: node.status.node_info.system_uuid,
         }))
     }
@@ -259,7 +270,7 @@ impl Nodes {
         match status {
             StatusCode::OK => self.parse(&body).map(Some),
             StatusCode::NOT_FOUND => Ok(None),
-            status => Err(self.unavailable(status.as_str())),
+            status => Err(self.rejected(status, &body)),
         }
     }
 

@@ -9,7 +9,9 @@ use ichor_certs::Role;
 use ichor_core::machine::Cause;
 use ichor_core::machines::is_same;
 use ichor_core::storages::Volume;
+use ichor_core::text::remote;
 use ichor_crds::TalosMachine;
+use std::collections::HashMap;
 
 /// The start of the name that Talos gives to a user volume.
 const PREFIX: &str = "u-";
@@ -32,11 +34,20 @@ impl Machines {
             let text = "another machine answers at its address";
             return Err(ReadError::new(Cause::NotReady, text));
         }
+        let is_unexplained = volumes
+            .iter()
+            .any(|it| it.phase == "failed" && it.failure.is_none());
+        let errors = if is_unexplained {
+            connection.volume_errors().await?
+        } else {
+            HashMap::new()
+        };
         let volumes = volumes.into_iter().filter_map(|volume| {
+            let said = || errors.get(&volume.name).map(|text| remote(text));
             Some(Volume {
                 name: volume.name.strip_prefix(PREFIX)?.to_owned(),
                 phase: volume.phase,
-                failure: volume.failure,
+                failure: volume.failure.map(str::to_owned).or_else(said),
                 location: volume.location,
                 size: volume.size,
             })

@@ -73,6 +73,14 @@ impl Connection {
             .collect())
     }
 
+    /// The error of each volume that has one, by its name. The texts are unchanged, like
+    /// [`TalosError::verified_text`].
+    pub async fn volume_errors(&self) -> Result<HashMap<String, String>, TalosError> {
+        let error = |name, spec: specs::VolumeStatus| (name, spec.error_message);
+        let errors = self.list(VOLUMES, error).await?.into_iter();
+        Ok(errors.filter(|(_, text)| !text.is_empty()).collect())
+    }
+
     /// The configured encryption of each volume; empty if the role may not read it.
     async fn encryptions(&self) -> Result<HashMap<String, Encryption>, TalosError> {
         let configs = self.list(VOLUME_CONFIGS, |name, config: specs::VolumeConfig| {

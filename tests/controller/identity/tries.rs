@@ -90,13 +90,9 @@ async fn a_request_fails_after_three_rejected_resets() -> Result<()> {
             "{failed:?}"
         );
         let text = failed.result.clone().unwrap_or_default();
-        for word in ["3 times", "(Reset)", "create a new one"] {
+        for word in ["3 times", "(Reset)", "does not want", "create a new one"] {
             ensure!(text.contains(word), "{word} is not in {text}");
         }
-        ensure!(
-            !text.contains("does not want"),
-            "the result contains the message of the node"
-        );
         let tries = failed.tries.context("tries")?;
         ensure!(tries.count == 3 && tries.refusal.is_some(), "{tries:?}");
         wake(&cluster, &request, woken.get()).await?;

@@ -15,6 +15,8 @@ pub(super) struct Refused {
     pub status: StatusCode,
     /// Whether a budget is the reason.
     pub by_budget: bool,
+    /// The status with the message of the API server.
+    pub reason: String,
 }
 
 #[derive(Default, Deserialize)]
@@ -38,11 +40,15 @@ struct Cause {
 
 impl Answer {
     /// If several budgets apply to a pod, the API server reports the failure with a status of success.
-    pub fn refusal(&self, status: StatusCode) -> Option<Refused> {
+    pub fn refusal(&self, status: StatusCode, reason: impl FnOnce() -> String) -> Option<Refused> {
         let has_several = status.is_success() && self.status == "Failure";
         let mut causes = self.details.causes.iter();
         let by_budget = has_several || causes.any(|cause| cause.reason == "DisruptionBudget");
-        (has_several || !status.is_success()).then_some(Refused { status, by_budget })
+        (has_several || !status.is_success()).then(|| Refused {
+            status,
+            by_budget,
+            reason: reason(),
+        })
     }
 }
 
@@ -191,7 +197,9 @@ mod tests {
         ] {
             let status = StatusCode::from_u16(status).expect("a status");
             let parsed: Answer = serde_json::from_value(answer.clone()).expect("an answer");
-            let refused = parsed.refusal(status).map(|refused| refused.by_budget);
+            let refused = parsed
+                .refusal(status, String::new)
+                .map(|refused| refused.by_budget);
             assert_eq!(refused, want, "{status} {answer}");
         }
     }

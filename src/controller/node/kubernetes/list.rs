@@ -66,7 +66,7 @@ impl Nodes {
     ) -> Result<Page<T>, AccessRefused> {
         let (status, body) = self.send(Request::new(path).list(params)).await?;
         if status != StatusCode::OK {
-            return Err(self.unavailable(status.as_str()));
+            return Err(self.rejected(status, &body));
         }
         self.parse(&body)
     }

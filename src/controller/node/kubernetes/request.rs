@@ -6,10 +6,12 @@ use crate::controller::node::endpoint;
 use crate::runtime::fence::Fence;
 use http::StatusCode;
 use http_body_util::{BodyExt as _, Limited};
+use ichor_core::text::remote;
 use ichor_crds::text::bounded;
 use kube::api::{Patch, PatchParams};
 use kube::client::Body;
 use kube::core::Request;
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::sync::Semaphore;
@@ -52,9 +54,9 @@ impl Nodes {
         &self,
         request: Built,
     ) -> Result<(), AccessRefused> {
-        match self.write(request).await?.0 {
-            status if status.is_success() => Ok(()),
-            status => Err(self.unavailable(status.as_str())),
+        match self.write(request).await? {
+            (status, _) if status.is_success() => Ok(()),
+            (status, body) => Err(self.rejected(status, &body)),
         }
     }
 
@@ -106,7 +108,29 @@ impl Nodes {
         serde_json::from_slice(body).map_err(|_| self.unavailable("an unexpected object"))
     }
 
-    /// Logs why a request failed. The text of another cluster's API server does not appear in a status.
+    /// Returns the error for a response that reports a failure.
+    pub(super) fn rejected(&self, status: StatusCode, body: &[u8]) -> AccessRefused {
+        AccessRefused::Rejected {
+            cluster: self.cluster.clone(),
+            why: self.reason(status, body),
+        }
+    }
+
+    /// Returns the status of a response with the message of the API server, whose certificate was verified [never-show-secrets].
+    pub(in crate::controller::node) fn reason(&self, status: StatusCode, body: &[u8]) -> String {
+        #[derive(Deserialize)]
+        struct Failure {
+            message: String,
+        }
+
+        let code = status.as_u16();
+        match self.parse::<Failure>(body) {
+            Ok(failure) => format!("HTTP status {code}: {}", remote(&failure.message)),
+            Err(_) => format!("HTTP status {code}"),
+        }
+    }
+
+    /// Logs why a request got no usable response. The peer may not be verified, so the text does not appear in a status.
     pub(in crate::controller::node) fn unavailable(&self, why: &str) -> AccessRefused {
         let error = bounded(why, ERROR_MAX);
         tracing::info!(cluster = %self.cluster, error, "a request to a Kubernetes API failed");

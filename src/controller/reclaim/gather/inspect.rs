@@ -8,7 +8,8 @@ use crate::runtime::fence::Fence;
 use ichor_core::identity::{Sign, has_uuid_of};
 use ichor_core::machine::{Cause, ReadFailure};
 use ichor_core::reclaim::{
-    ApprovedMachine, CompetingReclaim, Facts, Findings, Reading, Stored, candidates, name_of,
+    ApprovedMachine, CompetingReclaim, Facts, Findings, Reading, ReadyNode, Stored, candidates,
+    name_of,
 };
 use ichor_core::text::{field, not_listed};
 use ichor_crds::{
@@ -176,8 +177,20 @@ async fn add_node(context: &Context, own: &Managed, node_name: Option<&str>, fac
         .filter(|name| is_object_name(name))
         .map_or_else(|| hostname.clone(), str::to_owned);
     let uuid = seen.identity.system_uuid();
-    match context.services.machines.node(own, &name).await {
+    let machines = &context.services.machines;
+    match machines.node(own, &name).await {
         Ok(found) => {
+            if found
+                .as_ref()
+                .is_some_and(|it| it.is_ready && has_uuid_of(&it.system_uuid, uuid))
+            {
+                let pods = match machines.nodes(own, None) {
+                    Ok(nodes) => Box::pin(nodes.pods(&name)).await.ok(),
+                    Err(_) => None,
+                };
+                let name = name.clone();
+                facts.ready_node = Some(ReadyNode { name, pods });
+            }
             facts.inspection.node = found.map(|found| NodeView {
                 matches: name == hostname && has_uuid_of(&found.system_uuid, uuid),
                 name,

@@ -19,4 +19,4 @@ pub use generate::generate;
 pub use install::Install;
 pub use network::Firewall;
 pub use registration::Registration;
-pub use validate::{Loaded, Partial, load};
+pub use validate::{Loaded, Partial, load, warnings};

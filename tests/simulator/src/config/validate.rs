@@ -256,6 +256,13 @@ fn errors(documents: &[Value], container: bool) -> Vec<Fault> {
             "KubeNodeConfig: invalid node labels: {labels}"
         )));
     }
+    let kubelet = find("KubeletConfig").map(|kubelet| protected_fields(&kubelet["config"]));
+    if let Some(fields) = kubelet.filter(|fields| !fields.is_empty()) {
+        errors.push(Fault::Plain(format!(
+            "KubeletConfig: {}",
+            fields.join("\n")
+        )));
+    }
     errors.extend(documents.iter().filter_map(|volume| {
         let error = Sizes::decode(volume).ok()?.error()?;
         let (kind, name) = (volume["kind"].as_str()?, volume["name"].as_str()?);
@@ -317,7 +324,29 @@ fn v1alpha1_errors(main: &Value, container: bool) -> Vec<String> {
     if let Some(labels) = label_errors(&machine["nodeLabels"]) {
         errors.push(format!("invalid machine node labels: {labels}"));
     }
+    errors.extend(protected_fields(&machine["kubelet"]["extraConfig"]));
     errors
+}
+
+/// The errors for fields of the kubelet's configuration that Talos sets (`pkg/machinery/kubelet/kubelet.go`).
+fn protected_fields(config: &Value) -> Vec<String> {
+    const PROTECTED: &str = "apiVersion authentication authorization cgroupRoot kind kubeletCgroups port protectKernelDefaults resolvConf \
+                             rotateCertificates systemCgroups staticPodPath seccompDefault";
+    let set = PROTECTED.split(' ').filter(|it| config.get(it).is_some());
+    set.map(|field| format!("kubelet configuration field {field:?} can't be overridden"))
+        .collect()
+}
+
+/// The warnings about a valid configuration. The simulator has only this one of `v1alpha1_validation.go`.
+pub fn warnings(text: &str, minor_version: u32) -> Vec<String> {
+    let has_files = |(_, part): (usize, String)| {
+        let document: Value = serde_saphyr::from_str(&part).unwrap_or_default();
+        !document["machine"]["files"][0].is_null()
+    };
+    let warns =
+        minor_version >= 14 && text.contains("files") && split(text).into_iter().any(has_files);
+    let warning = ".machine.files is deprecated; use dedicated configuration documents instead";
+    Vec::from_iter(warns.then(|| warning.to_owned()))
 }
 
 fn report(errors: &[Fault]) -> String {

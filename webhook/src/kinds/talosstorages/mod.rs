@@ -17,7 +17,7 @@ use crate::request::{AdmissionKind, FieldRule, Rule, Warning};
 use crate::target::labels;
 use ichor_core::fleet::Verdict;
 use ichor_crds::{TalosMachine, TalosStorage, TalosStorageSpec, UserVolume};
-use ichor_machineconfig::size_problem;
+use ichor_machineconfig::{size_in_bytes, size_problem};
 use std::collections::HashSet;
 use std::sync::OnceLock;
 use tokio::try_join;
@@ -45,6 +45,8 @@ impl AdmissionKind for TalosStorage {
         existing_cluster,
         system_disk,
         removed_volume,
+        moved_volume,
+        shrunk_volume,
         names::possible_name_conflict,
         render::findings,
         cluster_missing,
@@ -201,5 +203,43 @@ fn removed_volume(snapshot: &Snapshot) -> Option<String> {
     Some(format!(
         "volume {:?} is removed from the list but not wiped: its data stays on the disks",
         gone.name
+    ))
+}
+
+/// Returns the name of the first stored volume whose old and new spec fulfil `is_changed`.
+fn changed_volume(
+    snapshot: &Snapshot,
+    is_changed: fn(&UserVolume, &UserVolume) -> bool,
+) -> Option<&str> {
+    let (spec, old) = snapshot.facts.change_of_spec()?;
+    let changed = spec.volumes.iter().find(|new| {
+        let mut old = old.volumes.iter();
+        old.any(|old| old.name == new.name && is_changed(old, new))
+    });
+    Some(&changed?.name)
+}
+
+fn moved_volume(snapshot: &Snapshot) -> Option<String> {
+    let name = changed_volume(snapshot, |old, new| old.disk_selector != new.disk_selector)?;
+    Some(format!(
+        "Talos does not move a volume: the new diskSelector of {name:?} applies only to machines that do not have the volume yet"
+    ))
+}
+
+fn shrunk_volume(snapshot: &Snapshot) -> Option<String> {
+    let name = changed_volume(snapshot, |old, new| {
+        let Some(new) = new.max_size.as_deref() else {
+            return false;
+        };
+        let Some(old) = old.max_size.as_deref() else {
+            return true;
+        };
+        let percent = |size: &str| size.strip_suffix('%')?.parse::<u64>().ok();
+        let sizes = size_in_bytes(old).zip(size_in_bytes(new));
+        let sizes = sizes.or(percent(old).zip(percent(new)));
+        sizes.is_some_and(|(old, new)| new < old)
+    })?;
+    Some(format!(
+        "Talos does not shrink a volume: the smaller maxSize of {name:?} applies only to machines that do not have the volume yet"
     ))
 }

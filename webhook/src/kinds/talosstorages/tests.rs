@@ -139,3 +139,25 @@ async fn volume_names_are_unique_on_a_machine() {
     let free = with(old.clone(), &[("/spec/volumes/0/name", json!("scratch"))]);
     update(all(), &free, &new).await.check(taken);
 }
+
+#[tokio::test]
+async fn a_change_that_talos_ignores_for_existing_volumes_causes_a_warning() {
+    let max = |size: &str| ("/maxSize", json!(size));
+    let select = |text: &str| ("/diskSelector/match", json!(text));
+    for (old, new, want) in [
+        (max("500GiB"), max("200GiB"), "does not shrink a volume"),
+        (max("80%"), max("50%"), "does not shrink a volume"),
+        (
+            ("/grow", json!(true)),
+            max("1TB"),
+            "does not shrink a volume",
+        ),
+        (max("500GiB"), max("1TB"), ""),
+        (max("1TB"), select("!system_disk"), "does not move a volume"),
+    ] {
+        let [old, new] = [old, new].map(|it| with(storage(&[it]), &[by_alice()]));
+        update(Stub::default(), &old, &new)
+            .await
+            .check_warning(want);
+    }
+}

@@ -1,0 +1,104 @@
+//! Tests what remains of the text of a peer.
+
+use super::*;
+
+const CONFIGURATION: &str = r#"
+version: v1alpha1
+machine:
+  type: worker
+  token: short.token
+  certSANs: [api.example.com]
+  env: {MODE: node, PIN_TOKEN: "731"}
+  registries:
+    config:
+      registry.example.com:
+        auth: {username: robot-7, password: swordfish, auth: cm9ib3Q6dGlnZXItbGlseS05}
+  files:
+    - {op: create, path: /var/a, permissions: 384, content: "first-line-1\n  db_password = it's \"4\\2\"!\nreplicas: 1\n"}
+---
+apiVersion: v1alpha1
+kind: ExtensionServiceConfig
+name: agent
+environment: [API=plum-tree-3]
+"#;
+
+#[test]
+fn the_secrets_of_a_configuration_are_removed_in_every_spelling() {
+    let redactor = Redactor::of(CONFIGURATION).expect("a configuration");
+    for (text, want) in [
+        ("cannot use short.token here", "cannot use (hidden) here"),
+        ("swordfish is wrong", "(hidden) is wrong"),
+        ("731 is wrong, not 17310", "(hidden) is wrong, not 17310"),
+        ("user robot-7", "user (hidden)"),
+        ("bad value plum-tree-3", "bad value (hidden)"),
+        ("bad \"API=plum-tree-3\"", "bad \"(hidden)\""),
+        // Decoded, and encoded.
+        ("login tiger-lily-9", "login (hidden)"),
+        ("login c3dvcmRmaXNo failed", "login (hidden) failed"),
+        // As Go quotes it, and as YAML wraps it.
+        (
+            r#"bad "first-line-1\n  db_password = it's \"4\\2\"!\n""#,
+            r#"bad "(hidden)\n (hidden)\"!\n""#,
+        ),
+        (
+            "unknown keys found during decoding:\nextra: |\n    first-\n    line-1\nmode: node\n",
+            "unknown keys found during decoding: extra: | (hidden) mode: (hidden)",
+        ),
+        (
+            "cannot construct !!str `swordfi...` into int",
+            "cannot construct !!str `(hidden)...` into int",
+        ),
+    ] {
+        assert_eq!(redactor.quote(text), want);
+    }
+}
+
+#[test]
+fn the_reason_remains() {
+    let redactor = Redactor::of(CONFIGURATION).expect("a configuration");
+    let nested = "1 error occurred:\n\t* v1alpha1.Config: 1 error occurred:\n\t* field \"port\" is wrong\n\n\n";
+    assert_eq!(
+        redactor.quote(nested),
+        "v1alpha1.Config: field \"port\" is wrong"
+    );
+    for text in [
+        "invalid machine node labels on line 1 of a worker",
+        "\"api.example.com\" is not valid",
+        "error decoding document v1alpha1/ExtensionServiceConfig/agent (line 9)",
+        "kube-system/kube-controller-manager-control-plane-1 not ready",
+        "open /var/lib/kubelet/pods/volumes/kubernetes/projected: no such file",
+        "Get \"https://example.com/v2/a@sha256:0a1b\": größer",
+    ] {
+        assert_eq!(redactor.quote(text), text);
+    }
+    assert!(Redactor::of("{").is_none());
+}
+
+#[test]
+fn unknown_secrets_are_recognized_by_their_form() {
+    for (text, want) in [
+        (
+            "bad -----BEGIN EC KEY-----\nabc\n-----END EC KEY----- here",
+            "bad (hidden) here",
+        ),
+        ("bad -----BEGIN EC KEY-----\nabc", "bad (hidden)"),
+        (
+            "key 5MyYvGEYNLhaDCqSeI9zIZPmSsO3a7hQnaMsmcjM2aU= differs",
+            "key (hidden) differs",
+        ),
+        ("with a1b2c3.0123456789abcdef", "with (hidden)"),
+        (
+            "Get \"https://me:p@ss@example.com/a?api_key=x1&b=2\": EOF",
+            "Get \"https://(hidden)@example.com/a?api_key=(hidden)\": EOF",
+        ),
+    ] {
+        assert_eq!(remote(text), want);
+    }
+}
+
+#[test]
+fn a_text_is_one_bounded_line_without_control_characters() {
+    assert_eq!(remote("a\r\n\tb\u{1b}[2J\u{202e}"), r"a b\u{1b}[2J\u{202e}");
+    let long = remote(&"wörd ".repeat(100_000));
+    assert!(long.starts_with("wörd wörd") && long.chars().count() <= REMOTE_MAX);
+}
