@@ -33,6 +33,33 @@ impl Table {
         self.rows.as_ref().is_none_or(Vec::is_empty)
     }
 
+    /// Sorts the rows by these columns. Numbers are compared by their values, and empty cells come last.
+    pub fn sort_by(&mut self, names: &[&str]) {
+        let columns: Vec<_> = names.iter().filter_map(|it| self.position(it)).collect();
+        let key = |row: &Row| {
+            let cells = columns.iter().map(|at| text(row.cells.get(*at)));
+            let keys = cells.map(|cell| (cell.is_empty(), padded(&cell)));
+            keys.collect::<Vec<_>>()
+        };
+        self.rows.get_or_insert_default().sort_by_cached_key(key);
+    }
+
+    /// Shows a column of wide tables in every table, if the rows differ in it.
+    pub fn show_if_different(&mut self, name: &str) {
+        let Some(at) = self.position(name) else {
+            return;
+        };
+        let mut pairs = self.rows.as_deref().unwrap_or_default().windows(2);
+        if pairs.any(|two| two[0].cells.get(at) != two[1].cells.get(at)) {
+            self.column_definitions[at].priority = 0;
+        }
+    }
+
+    fn position(&self, name: &str) -> Option<usize> {
+        let mut columns = self.column_definitions.iter();
+        columns.position(|column| column.name == name)
+    }
+
     /// Formats the table with its header.
     pub fn lines(&self, wide: bool) -> Vec<String> {
         let all = self.column_definitions.iter().enumerate();
@@ -58,6 +85,20 @@ impl Table {
         });
         aligned.collect()
     }
+}
+
+/// Gives all numbers in a text the same width, so that `cp-2` sorts before `cp-10`.
+fn padded(text: &str) -> Vec<u8> {
+    const WIDTH: usize = 20;
+    let is_same = |one: &u8, other: &u8| one.is_ascii_digit() && other.is_ascii_digit();
+    let mut padded = Vec::new();
+    for part in text.as_bytes().chunk_by(is_same) {
+        if part[0].is_ascii_digit() {
+            padded.resize(padded.len() + WIDTH.saturating_sub(part.len()), b'0');
+        }
+        padded.extend(part);
+    }
+    padded
 }
 
 /// The text of a cell. An object without the value has an empty cell.
@@ -103,6 +144,25 @@ mod tests {
             r"a\u{202e}b                      5",
         ];
         assert_eq!(table.lines(true), wide);
+    }
+
+    #[test]
+    fn rows_are_sorted_as_people_count() {
+        let rows = [
+            ["lab", ""],
+            ["prod", "cp-10"],
+            ["prod", "cp-2"],
+            ["lab", "w"],
+        ];
+        let table = json!({
+            "columnDefinitions": [{"name": "Cluster", "priority": 1}, {"name": "Host"}],
+            "rows": rows.map(|cells| json!({"cells": cells})),
+        });
+        let mut table: Table = serde_json::from_value(table).expect("a table");
+        table.sort_by(&["Cluster", "Unknown", "Host"]);
+        assert_eq!(table.lines(false), ["HOST", "w", "", "cp-2", "cp-10"]);
+        table.show_if_different("Cluster");
+        assert_eq!(table.lines(false)[4], "prod      cp-10");
     }
 
     #[test]

@@ -96,7 +96,7 @@ pub enum MachineCommand {
     List(objects::ClusterListArgs),
     /// Show a machine, its state, and the next step.
     #[command(mut_arg("name", |name| name.help("Name of the machine: its UUID, its host name, or the name or address of its Kubernetes Node")))]
-    Show(objects::ShowArgs),
+    Show(objects::ShowMachineArgs),
     /// Look for new machines in a cluster's discovery addresses and networks.
     Discover(Box<machine::DiscoverArgs>),
     /// Add an address to a cluster's discovery list, and look for a machine there.

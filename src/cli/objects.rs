@@ -7,10 +7,11 @@ use crate::actions::object::{self, Namespaced, of_cluster};
 use crate::actions::text::ichor_command;
 use crate::actions::view::{View, cluster_view, machine_view_with_change, operation_view};
 use crate::runtime::{clock, names};
+use anyhow::Context as _;
 use ichor_core::{InPart, Parsed};
 use ichor_crds::{NodeAddress, TalosCluster, TalosMachine, TalosOperation};
 use kube::api::{DynamicObject, ListParams};
-use kube::{Client, ResourceExt};
+use kube::{Client, Resource as _, ResourceExt};
 use std::io::Write as _;
 
 /// The formats of `-o`.
@@ -86,6 +87,16 @@ pub struct ShowArgs {
     kube: KubeArgs,
 }
 
+/// Arguments of `ichor machine show`.
+#[derive(Debug, clap::Args)]
+pub struct ShowMachineArgs {
+    /// Cluster of the machine, if several clusters have a machine with this name.
+    #[arg(long, value_name = "NAME", value_parser = names::object)]
+    cluster: Option<String>,
+    #[command(flatten)]
+    show: ShowArgs,
+}
+
 /// Parses the name of an object. A machine may be named by its address.
 pub fn machine_name(name: &str) -> Result<String, String> {
     match name.parse::<NodeAddress>() {
@@ -99,33 +110,31 @@ pub async fn list_clusters(args: &ListArgs) -> anyhow::Result<Outcome> {
     let create = "cluster create NAME --endpoint URL";
     let create = ichor_command(create, args.kube.namespace());
     let next = format!("To create a cluster: {create}");
-    list::<TalosCluster>(args, &ListParams::default(), &next).await
+    list::<TalosCluster>(args, None, &next).await
 }
 
 /// Lists machines.
 pub async fn list_machines(args: &ClusterListArgs) -> anyhow::Result<Outcome> {
     let cluster = args.cluster.as_deref();
-    let selector = cluster.map_or_else(ListParams::default, of_cluster);
     let show = format!("cluster show {}", cluster.unwrap_or("NAME"));
     let show = ichor_command(&show, args.list.kube.namespace());
     let next = format!("To see how to add machines to a cluster: {show}");
-    list::<TalosMachine>(&args.list, &selector, &next).await
+    list::<TalosMachine>(&args.list, cluster, &next).await
 }
 
 /// Lists operations.
 pub async fn list_operations(args: &ClusterListArgs) -> anyhow::Result<Outcome> {
     let cluster = args.cluster.as_deref();
-    let selector = cluster.map_or_else(ListParams::default, of_cluster);
     let reboot = ichor_command("node reboot NAME", args.list.kube.namespace());
     let next = format!("To start one, for example: {reboot}");
-    list::<TalosOperation>(&args.list, &selector, &next).await
+    list::<TalosOperation>(&args.list, cluster, &next).await
 }
 
 /// Shows a cluster with its machines.
 pub async fn show_cluster(args: &ShowArgs) -> anyhow::Result<Outcome> {
     let client = args.kube.client().await?;
     let (name, namespace) = (&args.name, args.kube.namespace());
-    let found = find::<TalosCluster>(&client, namespace, name, &["metadata.name"]).await?;
+    let found = find::<TalosCluster>(&client, namespace, name).await?;
     let Some(cluster) = describable::<TalosCluster>(&client, args, &found).await? else {
         return Ok(Outcome::Done);
     };
@@ -137,9 +146,10 @@ pub async fn show_cluster(args: &ShowArgs) -> anyhow::Result<Outcome> {
 }
 
 /// Shows a machine.
-pub async fn show_machine(args: &ShowArgs) -> anyhow::Result<Outcome> {
+pub async fn show_machine(args: &ShowMachineArgs) -> anyhow::Result<Outcome> {
+    let (cluster, args) = (args.cluster.as_deref(), &args.show);
     let client = args.kube.client().await?;
-    let found = stored_machine(&client, args.kube.namespace(), &args.name).await?;
+    let found = stored_machine(&client, args.kube.namespace(), cluster, &args.name).await?;
     match describable::<TalosMachine>(&client, args, &found).await? {
         Some(machine) => describe(&machine_view_with_change(&client, &machine).await),
         None => Ok(Outcome::Done),
@@ -150,7 +160,7 @@ pub async fn show_machine(args: &ShowArgs) -> anyhow::Result<Outcome> {
 pub async fn show_operation(args: &ShowArgs) -> anyhow::Result<Outcome> {
     let client = args.kube.client().await?;
     let (name, namespace) = (&args.name, args.kube.namespace());
-    let found = find::<TalosOperation>(&client, namespace, name, &["metadata.name"]).await?;
+    let found = find::<TalosOperation>(&client, namespace, name).await?;
     match describable::<TalosOperation>(&client, args, &found).await? {
         Some(operation) => describe(&operation_view(&operation, clock::now())),
         None => Ok(Outcome::Done),
@@ -163,54 +173,136 @@ pub async fn find_operation(
     namespace: &str,
     name: &str,
 ) -> anyhow::Result<TalosOperation> {
-    let found = find::<TalosOperation>(client, namespace, name, &["metadata.name"]).await?;
+    let found = find::<TalosOperation>(client, namespace, name).await?;
     Ok(found.try_parse()?)
 }
 
 /// Finds a machine by one of its names: "the TalosMachine name first; otherwise the machine whose `spec.hostname` is that name; otherwise the
-/// machine whose Kubernetes Node has that name (or the address match)" (record 0095).
+/// machine whose Kubernetes Node has that name (or the address match)" (record 0095). With a `cluster`, other machines are ignored.
 pub async fn find_machine(
     client: &Client,
     namespace: &str,
+    cluster: Option<&str>,
     name: &str,
 ) -> anyhow::Result<TalosMachine> {
-    let found = stored_machine(client, namespace, name).await?;
+    let found = stored_machine(client, namespace, cluster, name).await?;
     Ok(found.try_parse()?)
 }
 
-/// Finds the same machine with all fields that the API server has.
+/// Finds a machine that is to join `cluster`. It may have been discovered by another one.
+pub async fn find_new_machine(
+    client: &Client,
+    namespace: &str,
+    cluster: Option<&str>,
+    name: &str,
+) -> anyhow::Result<TalosMachine> {
+    match machine_named(client, namespace, cluster, name).await? {
+        Some(found) => Ok(found.try_parse()?),
+        None => find_machine(client, namespace, None, name).await,
+    }
+}
+
+/// Finds the same machine as [`find_machine`], with all fields that the API server has.
 async fn stored_machine(
     client: &Client,
     namespace: &str,
+    cluster: Option<&str>,
     name: &str,
 ) -> anyhow::Result<DynamicObject> {
-    let fields = [
+    let found = machine_named(client, namespace, cluster, name).await?;
+    let cluster = cluster.map_or(String::new(), |name| format!("cluster {name} of "));
+    found
+        .with_context(|| format!("TalosMachine {name} not found in {cluster}namespace {namespace}"))
+}
+
+async fn machine_named(
+    client: &Client,
+    namespace: &str,
+    cluster: Option<&str>,
+    name: &str,
+) -> anyhow::Result<Option<DynamicObject>> {
+    let cluster = cluster.map_or(String::new(), |name| {
+        format!(",spec.clusterRef.name={name}")
+    });
+    for field in [
         "metadata.name",
         "spec.hostname",
         "status.nodeName",
         "status.observedEndpoint",
         "spec.endpoint",
-    ];
-    find::<TalosMachine>(client, namespace, name, &fields).await
+    ] {
+        let selector = ListParams::default().fields(&format!("{field}={name}{cluster}"));
+        let mut found = object::list::<TalosMachine>(client, namespace, &selector).await?;
+        if found.len() > 1 {
+            anyhow::bail!("{name} is ambiguous; {}", choices(&found));
+        }
+        if let Some(found) = found.pop() {
+            return Ok(Some(found));
+        }
+    }
+    Ok(None)
 }
 
-/// Lists objects. If there are none, it prints the next step.
+/// Says how to select one of several machines.
+fn choices(machines: &[DynamicObject]) -> String {
+    let cluster = |machine: &DynamicObject| {
+        let name = machine.data["spec"]["clusterRef"]["name"].as_str();
+        name.map_or("no cluster".to_owned(), |name| format!("cluster {name}"))
+    };
+    let is_one_cluster = machines
+        .windows(2)
+        .all(|two| cluster(&two[0]) == cluster(&two[1]));
+    let flag = if is_one_cluster {
+        ""
+    } else {
+        "add --cluster, or "
+    };
+    let names = machines
+        .iter()
+        .map(|it| format!("{} ({})", it.name_any(), cluster(it)));
+    format!(
+        "{flag}use one of these names: {}",
+        names.collect::<Vec<_>>().join(", ")
+    )
+}
+
+/// Lists objects, or only those of a cluster. If there are none, it prints the next step.
 async fn list<K: Namespaced>(
     args: &ListArgs,
-    selector: &ListParams,
+    cluster: Option<&str>,
     next: &str,
 ) -> anyhow::Result<Outcome> {
     let (client, namespace) = (args.kube.client().await?, args.kube.namespace());
+    let selector = cluster.map_or_else(ListParams::default, of_cluster);
     let Some(format) = args.output.object_format() else {
-        if !print_table::<K>(&client, namespace, selector, args.output).await? {
-            remark(next);
+        if !print_table::<K>(&client, namespace, &selector, args.output).await? {
+            check_cluster(&client, namespace, cluster).await?;
+            let kind = K::plural(&());
+            remark(&format!("no {kind} found in namespace {namespace}\n{next}"));
         }
         return Ok(Outcome::Done);
     };
-    let objects = object::list::<K>(&client, namespace, selector).await?;
+    let objects = object::list::<K>(&client, namespace, &selector).await?;
+    if objects.is_empty() {
+        check_cluster(&client, namespace, cluster).await?;
+    }
     let objects: Result<Vec<_>, _> = objects.iter().map(serde_json::to_value).collect();
     output::print(&output::list(objects?), format)?;
     Ok(Outcome::Done)
+}
+
+/// Fails if a cluster is known not to exist. The user may not be allowed to read clusters.
+async fn check_cluster(client: &Client, namespace: &str, name: Option<&str>) -> anyhow::Result<()> {
+    let Some(name) = name else {
+        return Ok(());
+    };
+    let found = object::list::<TalosCluster>(client, namespace, &named(name)).await;
+    anyhow::ensure!(
+        !found.is_ok_and(|found| found.is_empty()),
+        "TalosCluster {name} not found in namespace {namespace}. To list the clusters: {}",
+        ichor_command("cluster list", namespace)
+    );
+    Ok(())
 }
 
 /// Prints a table of objects. Returns whether there are any.
@@ -220,41 +312,34 @@ async fn print_table<K: Namespaced>(
     selector: &ListParams,
     format: Format,
 ) -> anyhow::Result<bool> {
-    let table = object::table::<K>(client, namespace, selector).await?;
+    let mut table = object::table::<K>(client, namespace, selector).await?;
     if table.is_empty() {
-        remark(&format!(
-            "no {} found in namespace {namespace}",
-            K::plural(&())
-        ));
         return Ok(false);
+    }
+    // The names of machines mean nothing to people.
+    if K::kind(&()) == TalosMachine::kind(&()) {
+        table.sort_by(&["Cluster", "Hostname", "Address"]);
+        table.show_if_different("Cluster");
     }
     let lines = table.lines(format == Format::Wide);
     output::write(&(lines.join("\n") + "\n"))?;
     Ok(true)
 }
 
-/// Finds the object that has the name in the first of these fields with a match.
+/// Finds the object with this name.
 async fn find<K: Namespaced>(
     client: &Client,
     namespace: &str,
     name: &str,
-    fields: &[&str],
 ) -> anyhow::Result<DynamicObject> {
-    for field in fields {
-        let selector = ListParams::default().fields(&format!("{field}={name}"));
-        let mut found = object::list::<K>(client, namespace, &selector).await?;
-        if found.len() > 1 {
-            let names: Vec<_> = found.iter().map(ResourceExt::name_any).collect();
-            anyhow::bail!(
-                "{name} is ambiguous; use one of these names: {}",
-                names.join(", ")
-            );
-        }
-        if let Some(found) = found.pop() {
-            return Ok(found);
-        }
-    }
-    anyhow::bail!("{} {name} not found in namespace {namespace}", K::kind(&()))
+    let found = object::list::<K>(client, namespace, &named(name))
+        .await?
+        .pop();
+    found.with_context(|| format!("{} {name} not found in namespace {namespace}", K::kind(&())))
+}
+
+fn named(name: &str) -> ListParams {
+    ListParams::default().fields(&format!("metadata.name={name}"))
 }
 
 /// Prints the object if `-o` is set. Otherwise, returns it for its description.
@@ -276,8 +361,7 @@ async fn describable<K: Namespaced + InPart>(
     if let Some(format) = format.object_format() {
         output::print(found, format)?;
     } else {
-        let selector = format!("metadata.name={}", found.name_any());
-        let selector = ListParams::default().fields(&selector);
+        let selector = named(&found.name_any());
         print_table::<K>(client, args.kube.namespace(), &selector, format).await?;
     }
     Ok(None)

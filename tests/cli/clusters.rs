@@ -349,7 +349,7 @@ async fn clusters_and_machines_are_listed_and_shown() -> Result<()> {
     let words = [
         "cluster visible",
         "machines 1 control plane, 1 worker",
-        "ready yes: the secrets bundle is readable",
+        "ready yes: every machine is ready",
         "ichor machine list --cluster visible",
     ];
     check_order(&ready.await?, &words)?;
@@ -383,10 +383,13 @@ async fn clusters_and_machines_are_listed_and_shown() -> Result<()> {
         ensure!(output.out == want, "{output:?}");
     }
 
-    let output = show("machine list --cluster none").await?;
-    let words = ["no talosmachines found", "ichor cluster show none"];
-    check_output(&output, 0, &words)?;
-    for line in ["cluster show none", "machine show none"] {
+    for line in [
+        "cluster show none",
+        "machine show none",
+        "machine list --cluster none",
+        "machine list --cluster none -o json",
+        "operation list --cluster none",
+    ] {
         check_output(&show(line).await?, 1, &["none not found"])?;
     }
     Ok(())

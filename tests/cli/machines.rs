@@ -9,7 +9,7 @@ use ichor::actions::error::ActionError;
 use ichor_crds::{MachineRole, TalosMachine};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::kubectl::CommandOutput;
-use ichor_ground::{ClusterSetup, Kubectl};
+use ichor_ground::{ClusterSetup, Kubectl, eventually};
 use ichor_simulator::StartMode;
 use kube::Api;
 use serde_json::{Value, json};
@@ -156,6 +156,118 @@ async fn a_script_gives_the_whole_fingerprint_and_the_disk() -> Result<()> {
     // Its approval cannot be taken back like this.
     let output = run(&arthur, &["machine", "reject", uuid], "").await?;
     check_output(&output, 1, &["cannot be revoked without the annotation"])
+}
+
+#[tokio::test]
+async fn several_machines_are_approved_each_with_its_fingerprint() -> Result<()> {
+    let anna = approver("anna").await?;
+    let one = "5c1f0000-0042-3510-8052-b4c04f463106";
+    let two = "5c1f0000-0042-3510-8052-b4c04f463107";
+    let other = "6MyYvGEYNLhaDCqSeI9zIZPmSsO3a7hQnaMsmcjM2aU=";
+    pending(one, &["S6"]).await?;
+    pending(two, &["S7"]).await?;
+    let status = json!({"status": {"maintenanceFingerprint": other}});
+    set_status("talosmachine", two, &status).await?;
+    let both = format!("{one} {two} --disk S6 --disk S7 --fingerprint {PRINT}");
+    for (flags, code, words) in [
+        (both.clone(), 2, "once for each machine"),
+        (
+            format!("{one} {two} --addresses 10.9.1.1/24"),
+            2,
+            "is for one machine",
+        ),
+        (format!("{one} {one}"), 1, "is named twice"),
+        (
+            format!("{both} --fingerprint {PRINT}"),
+            1,
+            "not the fingerprint",
+        ),
+        (
+            format!("{both} --fingerprint {other} --hostname batch-6,batch-7"),
+            0,
+            "ichor machine list",
+        ),
+    ] {
+        ensure!(spec(one).await?["approval"] == "Pending", "before {flags}");
+        let line = format!("machine approve {flags} --role worker");
+        let args: Vec<_> = line.split(' ').collect();
+        check_output(&run(&anna, &args, "").await?, code, &[words])?;
+    }
+    for (uuid, fingerprint, hostname) in [(one, PRINT, "batch-6"), (two, other, "batch-7")] {
+        let spec = spec(uuid).await?;
+        ensure!(
+            spec["approval"] == "Approved" && spec["hostname"] == hostname,
+            "{spec}"
+        );
+        ensure!(spec["maintenanceFingerprint"] == fingerprint, "{spec}");
+    }
+    Ok(())
+}
+
+/// Their clusters do not exist, so nothing dials them.
+#[tokio::test]
+async fn the_cluster_decides_between_machines_with_the_same_name() -> Result<()> {
+    let admin = world().await?.plane.kubectl();
+    let ichor = async |line: &str| run(&admin, &line.split(' ').collect::<Vec<_>>(), "").await;
+    let uuid = |end: &str| format!("5c1f0000-0042-3510-8052-b4c04f4631{end}");
+    for (end, cluster, hostname) in [
+        ("10", "east", "same-10"),
+        ("11", "east", "same-2"),
+        ("12", "west", "same-2"),
+    ] {
+        pending(&uuid(end), &["S1"]).await?;
+        let endpoint = json!({"spec": {"endpoint": format!("10.9.2.{end}")}});
+        ensure!(
+            admin
+                .merge("talosmachine", &uuid(end), &endpoint, &[])
+                .await?
+                .ok
+        );
+        let approve = format!(
+            "machine approve {} --cluster {cluster} --hostname {hostname} --role worker --disk S1 --fingerprint {PRINT}",
+            uuid(end)
+        );
+        check_output(&ichor(&approve).await?, 0, &["approved"])?;
+    }
+    for command in [
+        "machine show",
+        "machine reject",
+        "node reboot",
+        "config render",
+    ] {
+        let words = [
+            "ambiguous; add --cluster",
+            "(cluster east)",
+            "(cluster west)",
+        ];
+        check_output(&ichor(&format!("{command} same-2")).await?, 1, &words)?;
+        let output = ichor(&format!("{command} same-10 --cluster west")).await?;
+        check_output(&output, 1, &["same-10 not found in cluster west"])?;
+    }
+    let output = ichor("machine show same-2 --cluster west -o name").await?;
+    check_output(&output, 0, &[&uuid("12")])?;
+    let output = ichor("config diff same-2 --cluster west").await?;
+    check_output(&output, 2, &["\"west\" not found"])?;
+
+    // A list has the address at which a machine is now (record 0086), until the spec overrides it.
+    let moved =
+        json!({"status": {"observedEndpoint": "10.9.2.99", "observedEndpointFor": "10.9.2.11"}});
+    set_status("talosmachine", &uuid("11"), &moved).await?;
+    let list = ichor("machine list --cluster east").await?;
+    check_order(&list, &["same-2", "10.9.2.99", "same-10", "10.9.2.10"])?;
+    check_order(
+        &ichor("machine list").await?,
+        &["CLUSTER", "same-2 east", "same-2 west"],
+    )?;
+    let name = uuid("11");
+    let get = ["get", "talosmachine", &name, "-n", NAMESPACE];
+    ensure!(admin.run(&get).await?.contains("10.9.2.99"));
+    let edit = json!({"spec": {"endpoint": "10.9.2.50"}});
+    ensure!(admin.merge("talosmachine", &name, &edit, &[]).await?.ok);
+    eventually("the edited address", async || {
+        Ok(admin.run(&get).await?.contains("10.9.2.50").then_some(()))
+    })
+    .await
 }
 
 /// [approve-what-was-shown]: the status changes while a person types.

@@ -31,8 +31,10 @@ use std::collections::BTreeMap;
     derive = "PartialEq",
     doc = "A machine, named by its lower-case SMBIOS UUID. It is configured after a person approves it.",
     printcolumn(name = "Hostname", type_ = "string", json_path = ".spec.hostname"),
+    printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterRef.name", priority = 1),
     printcolumn(name = "Role", type_ = "string", json_path = ".spec.role"),
-    printcolumn(name = "Address", type_ = "string", json_path = ".spec.endpoint"),
+    // A column shows the first match: status.observedEndpoint, or else spec.endpoint.
+    printcolumn(name = "Address", type_ = "string", json_path = ".*['observedEndpoint','endpoint']"),
     printcolumn(name = "Approval", type_ = "string", json_path = ".spec.approval", priority = 1),
     printcolumn(name = "Ready", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].status"),
     printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].reason"),

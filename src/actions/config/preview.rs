@@ -2,6 +2,7 @@
 //! secret is needed.
 
 use super::error::ConfigError;
+use super::overrides::overrides;
 use super::patch::replace_patches;
 use ichor_core::configuration::{ConfigurationError, Objects};
 use ichor_core::fleet::{Fleet, Verdict};
@@ -49,7 +50,10 @@ impl ClusterObjects {
                 continue;
             }
             let (result, warnings) = match compare(&fleet, &before, &after) {
-                Ok((differences, warnings)) => (Ok(differences), warnings),
+                Ok((differences, mut warnings)) => {
+                    warnings.extend(overrides(&after, patches));
+                    (Ok(differences), warnings)
+                }
                 Err(error) => (Err(error), Vec::new()),
             };
             let name = machine.spec.hostname.clone();

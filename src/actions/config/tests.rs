@@ -309,3 +309,47 @@ fn a_preview_and_a_comparison_apply_the_rules_of_the_controller() {
         assert!(said[0].starts_with(want), "{said:?}");
     }
 }
+
+#[test]
+fn a_preview_names_the_patch_that_overrides_a_setting() {
+    let ranked = |name: &str, priority, text: &str| {
+        let mut patch = patch_of(text);
+        (patch.metadata.name, patch.spec.priority) = (Some(name.to_owned()), priority);
+        patch
+    };
+    let mut objects = objects("v1.13", "worker");
+    objects.machine.spec.cluster_ref = Some(LocalReference::new("prod"));
+    let cluster = ClusterObjects {
+        cluster: objects.cluster,
+        machines: vec![objects.machine],
+        patches: vec![
+            ranked("names", 40, "machine: {certSANs: [b.example.com]}"),
+            ranked("tuning", 50, "machine: {sysctls: {vm.x: 2}}"),
+        ],
+        storages: Vec::new(),
+    };
+    let warning = "  warning: TalosConfigPatch tuning (priority 50) overrides machine.sysctls.vm.x of new; change";
+    for (priority, settings, is_warned) in [
+        (10, "sysctls: {vm.x: 1}", true),
+        (
+            10,
+            "sysctls: {vm.x: 1, vm.y: 1}, certSANs: [a.example.com]",
+            true,
+        ),
+        (
+            10,
+            "sysctls: {vm.x: 2, vm.y: 1}, certSANs: [a.example.com]",
+            false,
+        ),
+        (60, "sysctls: {vm.x: 1}", false),
+    ] {
+        let patch = ranked("new", priority, &format!("machine: {{{settings}}}"));
+        let shown = cluster.preview(&cluster.machines, &[patch])[0].to_string();
+        assert_eq!(shown.contains(warning), is_warned, "{shown}");
+        assert_eq!(
+            shown.matches("warning").count(),
+            usize::from(is_warned),
+            "{shown}"
+        );
+    }
+}

@@ -24,7 +24,7 @@ pub enum ConfigCommand {
     /// Each line has a field, its value on the machine, and the rendered value. Strings that may be secret are hidden. Ichor keeps the
     /// versions and the installer image that the machine runs, because only operations change them.
     ///
-    /// With --cluster, the patch is tested like a new TalosConfigPatch, without storing it. You need permission to create one. For each machine
+    /// With --cluster and no MACHINE, the patch is tested like a new TalosConfigPatch, without storing it. You need permission to create one. For each machine
     /// to which it applies, the output shows what it would change, and whether this requires a reboot. No machine is read.
     #[command(after_long_help = "Examples:
   ichor config diff worker-7
@@ -54,6 +54,9 @@ pub struct RenderArgs {
     /// Name or hostname of a TalosMachine.
     #[arg(value_name = "MACHINE", value_parser = names::machine)]
     pub name: String,
+    /// Cluster of the machine, if several clusters have a machine with this name.
+    #[arg(long, value_name = "NAME", value_parser = names::object)]
+    pub cluster: Option<String>,
     /// Flags of all commands.
     #[command(flatten)]
     pub common: CommonArgs,
@@ -63,16 +66,10 @@ pub struct RenderArgs {
 #[derive(Debug, Args)]
 pub struct DiffArgs {
     /// Name or hostname of a TalosMachine.
-    #[arg(value_name = "MACHINE", value_parser = names::machine, required_unless_present = "cluster")]
+    #[arg(value_name = "MACHINE", value_parser = names::machine, required_unless_present_all = ["cluster", "patch"])]
     pub name: Option<String>,
-    /// Show what the patch would change on the machines of this cluster.
-    #[arg(
-        long,
-        value_name = "NAME",
-        value_parser = names::object,
-        requires = "patch",
-        conflicts_with_all = ["name", "talosconfig"]
-    )]
+    /// Cluster of the machine. Without MACHINE, show what the patch would change on all its machines.
+    #[arg(long, value_name = "NAME", value_parser = names::object)]
     pub cluster: Option<String>,
     /// With --cluster, show only this machine; may be given several times.
     #[arg(
@@ -80,7 +77,7 @@ pub struct DiffArgs {
         value_name = "MACHINE",
         value_parser = names::machine,
         requires = "cluster",
-        conflicts_with = "name"
+        conflicts_with_all = ["name", "talosconfig"]
     )]
     pub machines: Vec<String>,
     /// Flags of all commands.
@@ -104,7 +101,7 @@ pub struct CommonArgs {
     #[arg(long, value_name = "FILE")]
     pub patch: Option<PathBuf>,
     /// Read the machine with this talosconfig (role os:admin; "-" for standard input), instead of reading the secrets bundle of its cluster.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", requires = "name")]
     pub talosconfig: Option<PathBuf>,
     /// Context of the talosconfig [default: its current one].
     #[arg(long, value_name = "CONTEXT", requires = "talosconfig")]
@@ -159,9 +156,12 @@ mod tests {
                 "diff worker-7 --patch p --machine worker-8",
                 Some(ErrorKind::ArgumentConflict),
             ),
+            ("diff worker-7 --patch p --cluster prod", None),
+            ("diff worker-7 --cluster prod --talosconfig f", None),
+            ("render worker-7 --cluster prod", None),
             (
-                "diff worker-7 --patch p --cluster prod",
-                Some(ErrorKind::ArgumentConflict),
+                "diff --patch p --cluster prod --talosconfig f",
+                Some(ErrorKind::MissingRequiredArgument),
             ),
         ] {
             let words = ["ichor", "config"].into_iter().chain(line.split(' '));

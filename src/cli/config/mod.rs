@@ -37,7 +37,7 @@ pub fn main(command: &ConfigCommand) -> ExitCode {
 }
 
 async fn render(args: &RenderArgs) -> anyhow::Result<ExitCode> {
-    let (objects, access, _) = read(&args.name, &args.common).await?;
+    let (objects, access, _) = read(&args.name, args.cluster.as_deref(), &args.common).await?;
     let secrets = access.secrets.as_ref();
     let current = match read_current(&objects, &access).await {
         Ok(current) => Some(current),
@@ -76,15 +76,23 @@ async fn render(args: &RenderArgs) -> anyhow::Result<ExitCode> {
 }
 
 async fn diff(args: &DiffArgs) -> anyhow::Result<ExitCode> {
-    match (&args.cluster, &args.common.patch) {
-        (Some(cluster), Some(patch)) => preview(args, cluster, patch).await,
-        _ => compare(args.name.as_deref().unwrap_or_default(), &args.common).await,
+    match (
+        args.name.as_deref(),
+        args.cluster.as_deref(),
+        &args.common.patch,
+    ) {
+        (None, Some(cluster), Some(patch)) => preview(args, cluster, patch).await,
+        (name, cluster, _) => compare(name.unwrap_or_default(), cluster, &args.common).await,
     }
 }
 
 /// Compares the configuration that a machine runs with the rendered one.
-async fn compare(machine: &str, args: &CommonArgs) -> anyhow::Result<ExitCode> {
-    let (objects, access, client) = read(machine, args).await?;
+async fn compare(
+    machine: &str,
+    cluster: Option<&str>,
+    args: &CommonArgs,
+) -> anyhow::Result<ExitCode> {
+    let (objects, access, client) = read(machine, cluster, args).await?;
     let current = read_current(&objects, &access).await?;
     let found = config::compare(&objects, &current, access.secrets.as_ref())?;
     if access.secrets.is_none() {
@@ -162,14 +170,18 @@ fn select(objects: &ClusterObjects, names: &[String]) -> anyhow::Result<Vec<Talo
 }
 
 /// Reads the objects of the machine, and gets access to its cluster.
-async fn read(machine: &str, args: &CommonArgs) -> anyhow::Result<(Objects, Access, kube::Client)> {
+async fn read(
+    machine: &str,
+    cluster: Option<&str>,
+    args: &CommonArgs,
+) -> anyhow::Result<(Objects, Access, kube::Client)> {
     let is_piped = |path: &Option<PathBuf>| path.as_deref().is_some_and(file::is_standard_input);
     anyhow::ensure!(
         !(is_piped(&args.patch) && is_piped(&args.talosconfig)),
         "only one of --patch and --talosconfig can read standard input"
     );
     let client = args.connect.client(args.kube_context.as_deref()).await?;
-    let machine = find_machine(&client, &args.connect.namespace, machine).await?;
+    let machine = find_machine(&client, &args.connect.namespace, cluster, machine).await?;
     let mut objects = config::read(&client, machine).await?;
     if let Some(path) = &args.patch {
         add_patches(&mut objects, path)?;
@@ -189,10 +201,14 @@ fn add_patches(objects: &mut Objects, path: &Path) -> anyhow::Result<()> {
     let (name, cluster) = (path.display().to_string(), objects.cluster.name_any());
     let machines = std::slice::from_ref(&objects.machine);
     let patches = config::parse_patches(file::input(path, "patch")?, &name, &cluster, machines);
+    let patches = of_cluster(patches, path, &cluster)?;
     anyhow::ensure!(
-        config::replace_patches(objects, &of_cluster(patches, path, &cluster)?),
+        config::replace_patches(objects, &patches),
         "the target of the TalosConfigPatch does not include the machine"
     );
+    for warning in config::overrides(objects, &patches) {
+        remark(&escape_lines(&warning));
+    }
     Ok(())
 }
 

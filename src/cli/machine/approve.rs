@@ -58,7 +58,7 @@ const TYPED: usize = 16;
   ichor machine approve NAME --role controlplane --addresses 10.5.0.11/24 --gateways 10.5.0.1
 
   # Three workers; the command asks for the fingerprint of each
-  ichor machine approve NAME1 NAME2 NAME3 --role worker --hostname worker-1,worker-2,worker-3
+  ichor machine approve NAME NAME NAME --role worker --hostname worker-1,worker-2,worker-3
 
   # Follow the machine until it is a member of its cluster
   ichor machine approve NAME --role worker --wait

@@ -263,7 +263,7 @@ fn parts_of_machines() -> Vec<Row> {
     vec![
         row(
             kind,
-            "approved machines must have unique hostnames",
+            "approved machines of a cluster must have unique hostnames",
             as_is(),
             create(json!({"hostname": "cp-1"})),
             "spec.hostname: Duplicate value: \"cp-1\": approved machine 4c4c4544-0042-3510-8052-b4c04f463133 (cp-1) of cluster prod already has this value; delete that TalosMachine if its machine is gone, or use another value",

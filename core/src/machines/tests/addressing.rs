@@ -6,7 +6,7 @@ use super::*;
 #[test]
 fn approved_machines_share_no_uuid_node_or_address() {
     type Change = fn(&mut TalosMachine, &mut TalosMachine);
-    let rows: [(&str, Change, Option<&str>); 9] = [
+    let rows: [(&str, Change, Option<&str>); 10] = [
         ("nothing", |_, _| (), None),
         (
             "a UUID",
@@ -17,6 +17,14 @@ fn approved_machines_share_no_uuid_node_or_address() {
             "a host name",
             |_, other| other.spec.hostname = Some("Node-1.example.com".to_owned()),
             Some("Node name (node-1)"),
+        ),
+        (
+            "a host name in another cluster",
+            |own, other| {
+                other.spec.hostname.clone_from(&own.spec.hostname);
+                other.spec.cluster_ref = Some(ichor_crds::LocalReference::new("lab"));
+            },
+            None,
         ),
         (
             "its host name is another Node",

@@ -431,7 +431,8 @@ async fn no_two_approved_machines_share_uuid_hostname_or_address() {
         (
             other(OTHER, &[("/spec/hostname", json!("worker-7"))]),
             approved(),
-            taken("spec.hostname", "worker-7"),
+            // It is in another cluster.
+            String::new(),
         ),
         (
             other(OTHER, &[("/spec/endpoint", json!("10.5.0.7"))]),
@@ -493,7 +494,11 @@ async fn no_two_approved_machines_share_uuid_hostname_or_address() {
             );
         }
     }
-    // The first label becomes the name of the Node.
+    // In one cluster, the first label becomes the name of the Node.
+    let other = |uuid: &str, changes: &[(&str, Value)]| {
+        let cluster = approved()["spec"]["clusterRef"].clone();
+        with(other(uuid, changes), &[("/spec/clusterRef", cluster)])
+    };
     let named =
         |machine: Value, hostname: &str| with(machine, &[("/spec/hostname", json!(hostname))]);
     for (theirs, mine, node) in [
@@ -543,6 +548,8 @@ async fn no_two_approved_machines_share_uuid_hostname_or_address() {
 #[tokio::test]
 async fn unreadable_objects_block_only_what_they_may_affect() {
     let broken = |changes: &[(&str, Value)]| {
+        let cluster = [("/spec/clusterRef", approved()["spec"]["clusterRef"].clone())];
+        let changes = &[changes, &cluster].concat();
         let machine = other(OTHER, &[("/spec/role", json!("witness"))]);
         stub_with(with(machine, changes))
     };

@@ -1,5 +1,6 @@
-//! Requires that approved machines of all clusters have unique UUIDs, hostnames and addresses
-//! [unique-approved-machines]. Only the first label of a hostname is compared, because it becomes the name of the Node.
+//! Requires that approved machines of all clusters have unique UUIDs and addresses, and those of one cluster unique
+//! hostnames [unique-approved-machines]. Only the first label of a hostname is compared, because it becomes the name of
+//! the Node.
 
 use super::{Facts, Snapshot, addresses, called, is_approved, uuids};
 use crate::field::FieldError;
@@ -76,6 +77,7 @@ pub(super) fn among_approved(snapshot: &Snapshot) -> Vec<FieldError> {
             errors.push(taken("spec.identity.uuid", &spec.identity.uuid, SAME));
         }
         if let Some(hostname) = &spec.hostname
+            && other.spec.cluster_ref == spec.cluster_ref
             && let Some(what) = same_node(hostname, other)
         {
             errors.push(taken("spec.hostname", hostname, &what));

@@ -59,7 +59,10 @@ fn conflicts(name: &str, contract: &str) -> Objects {
         cluster("prod"),
         &[("/spec/versionContract", json!(contract))],
     );
-    let machines = vec![machine(CP, name), elsewhere(OTHER, "worker-9", name)];
+    let machines = vec![
+        machine(CP, name),
+        machine(OTHER, &format!("worker-9.{name}")),
+    ];
     BTreeMap::from([
         ("talosclusters", vec![prod, copy_of_lab(name)]),
         ("talosmachines", machines),
@@ -95,7 +98,7 @@ async fn a_refusal_describes_the_current_objects() {
             reclaim("r", &[]),
             "MachineReclaim \"current\" is not finished",
         ),
-        (machine(NEW, "worker-9"), "(worker-9) of cluster current"),
+        (machine(NEW, "worker-9"), "(worker-9.current) of cluster"),
         (
             reboot,
             "its machines: 4c4c4544-0042-3510-8052-b4c04f463133 (current)",
