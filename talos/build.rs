@@ -5,7 +5,7 @@ use prost_types::field_descriptor_proto::Label;
 
 /// The lists that the client reads or sends. An empty element has two bytes on the wire and up to a hundred in memory,
 /// so all other lists are left out of its messages, and prost skips them.
-const LISTS: [&str; 10] = [
+const LISTS: [&str; 11] = [
     "addresses",
     "errors",
     "keys",
@@ -15,6 +15,7 @@ const LISTS: [&str; 10] = [
     "secondary_disks",
     "symlinks",
     "system_partitions_to_wipe",
+    "unmet_conditions",
     "warnings",
 ];
 

@@ -4,6 +4,8 @@
 mod addresses;
 #[path = "upkeep_conflicts.rs"]
 mod conflicts;
+#[path = "upkeep_health.rs"]
+mod health;
 #[path = "upkeep_mistakes.rs"]
 mod mistakes;
 #[path = "upkeep_reasons.rs"]
@@ -82,10 +84,19 @@ impl NewCluster {
 
     /// Creates or changes the only patch of the cluster.
     async fn patch(&self, patch: &str) -> Result<()> {
+        self.patch_target(&Value::Null, patch).await
+    }
+
+    /// Does the same for the machines of one role.
+    async fn patch_role(&self, role: &str, patch: &str) -> Result<()> {
+        self.patch_target(&json!({"role": role}), patch).await
+    }
+
+    async fn patch_target(&self, target: &Value, patch: &str) -> Result<()> {
         let object = json!({
             "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosConfigPatch",
             "metadata": {"name": self.name, "namespace": NAMESPACE},
-            "spec": {"clusterRef": {"name": self.name}, "patch": patch},
+            "spec": {"clusterRef": {"name": self.name}, "target": target, "patch": patch},
         });
         let kubectl = ground().await?.plane.kubectl();
         kubectl.apply(&object.to_string()).await.map(drop)

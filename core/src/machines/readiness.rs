@@ -3,11 +3,13 @@
 use super::Settings;
 use super::facts::Facts;
 use super::hold::Hold;
-use super::order::{is_running, ready};
-use super::rules::pace;
+use super::order::{has_joined, is_running, ready};
+use super::reboot::is_rebooting;
+use super::trial::Trial;
 use crate::health::Node;
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{Acceptance, TalosMachineStatus};
+use std::time::Duration;
 
 /// The message of a machine that is ready although its Node is not.
 pub const NO_POD_NETWORK: &str =
@@ -60,4 +62,14 @@ pub fn needs_node(facts: &Facts) -> bool {
             && status.is_some_and(|it| it.boot_id == seen.boot_id);
         !was_healthy && seen.stage.as_deref() == Some("running")
     })
+}
+
+/// Returns the polling interval for a machine that is not running yet. A member that has just started to answer is usually running within seconds.
+pub(super) fn pace(facts: &Facts, settings: &Settings) -> Duration {
+    let may_be_starting = facts.stopped_for < settings.settle && facts.trial != Trial::Failed;
+    if has_joined(&facts.machine) && !is_rebooting(facts, settings) && !may_be_starting {
+        settings.recheck
+    } else {
+        settings.watch
+    }
 }

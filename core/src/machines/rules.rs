@@ -5,7 +5,8 @@ use super::facts::{Facts, Reading, Stored, configures_machines};
 use super::hardware;
 use super::hold::Hold;
 use super::identity::compare;
-use super::order::{etcd_reason, has_joined, is_joining, is_next, is_running, precedes};
+use super::order::{etcd_reason, is_joining, is_next, is_running, precedes};
+use super::readiness::pace;
 use super::reboot::{has_begun, is_rebooting};
 use super::trial::Trial;
 use super::{Settings, bootstrap, keys_differ, rivals};
@@ -17,7 +18,6 @@ use crate::version::{Minor, too_old};
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{Approval, IdentityMatch, TalosMachine};
 use kube::ResourceExt;
-use std::time::Duration;
 
 /// Returns the machine's hold; `None` if the rule does not apply.
 type Rule = fn(&Facts, &Settings) -> Option<Hold>;
@@ -415,14 +415,4 @@ fn failed_trial(facts: &Facts, settings: &Settings) -> Option<Hold> {
         format!("the machine is not ready, although it was ready before its last change{problem}");
     let hold = Hold::time(reason::NOT_RUNNING, text, pace(facts, settings));
     (facts.trial == Trial::Failed && !has_begun(facts)).then_some(hold)
-}
-
-/// Returns the polling interval for a machine that is not running yet. A member that has just started to answer is usually running within seconds.
-pub(super) fn pace(facts: &Facts, settings: &Settings) -> Duration {
-    let may_be_starting = facts.stopped_for < settings.settle && facts.trial != Trial::Failed;
-    if has_joined(&facts.machine) && !is_rebooting(facts, settings) && !may_be_starting {
-        settings.recheck
-    } else {
-        settings.watch
-    }
 }

@@ -8,7 +8,7 @@ use ichor_core::Parsed;
 use ichor_core::configuration::hash;
 use ichor_core::machine::Cause;
 use ichor_core::machines::{
-    Comparison, Facts, Reading, Upkeep, change, converged, is_stopped, is_trying, may_miss_try,
+    Comparison, Facts, Reading, Upkeep, change, converged, is_trying, is_unwell, may_miss_try,
     needs_dry_run, needs_staged, reboot_since,
 };
 use ichor_crds::{LocalReference, TalosMachine};
@@ -107,7 +107,7 @@ fn known(context: &Context, facts: &Facts, state: &str) -> Option<Comparison> {
     }
     let may_wait = facts.request.is_none()
         && reboot_since(machine).is_none()
-        && !is_stopped(facts, &context.settings);
+        && !is_unwell(facts, &context.settings);
     let waits = context.waiting.get(&uid);
     let waits = waits.filter(|waits| may_wait && waits.state == state)?;
     let waited = context.wait(machine, &waits.turn)?;
@@ -123,9 +123,19 @@ async fn compare(
     let sources = Sources::stored(context, cluster).await?;
     // The semaphore is never closed.
     let _slot = COMPARISONS.acquire().await.ok();
-    let Some(current) = read.current_configuration().await? else {
+    let Some((hash, current)) = read.current_configuration().await? else {
         return Ok(Comparison::Unreadable);
     };
+    // Otherwise, the new configuration would look like one that is staged for the next boot.
+    if let Reading::Running(seen) = &facts.reading
+        && seen
+            .configuration
+            .as_ref()
+            .is_some_and(|it| it.hash != hash)
+    {
+        let edited = anyhow::anyhow!("the configuration changed while the machine was read");
+        return Err(ReadError::Transient(edited));
+    }
     Ok(match sources.update(&facts.machine, &current) {
         Ok(update) => {
             if update.differences.is_empty() {

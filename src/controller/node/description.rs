@@ -1,12 +1,11 @@
 //! Reads what a machine reports about itself.
 
-use super::health::of_talos;
-use ichor_core::health::Health;
+use ichor_core::health::{Health, Node};
 use ichor_core::machine::{LinkDefect, OtherLink, Stage};
-use ichor_core::text::field;
+use ichor_core::text::{field, remote};
 use ichor_crds::text::bounded;
 use ichor_crds::{MachineIdentity, MachineRole};
-use ichor_talos::{Class, Connection, Identity, MachineType, TalosError};
+use ichor_talos::{Class, Connection, Identity, MachineType, Readiness, TalosError};
 
 /// Maximum number of MAC addresses in an identity.
 const MACS_MAX: usize = 64;
@@ -93,10 +92,25 @@ impl Description {
             cluster_id: None,
             cluster_name: None,
             stage: status.as_ref().map(|status| status.stage.to_string()),
-            health: of_talos(status.unwrap_or_default()),
+            health: health(status.unwrap_or_default()),
             boot_id: id(boot_id),
             node_identity: None,
         })
+    }
+}
+
+/// Returns the part of the health that Talos checks itself.
+fn health(readiness: Readiness) -> Health {
+    let unmet = readiness.unmet.into_iter();
+    let unmet = unmet.map(|(name, why)| remote(&format!("{name}: {why}")));
+    Health {
+        unmet: unmet.collect(),
+        node: match readiness.node_is_ready {
+            Some(true) => Node::Ready,
+            Some(false) => Node::NotReady(None),
+            None => Node::Unreported,
+        },
+        ..Health::default()
     }
 }
 

@@ -6,7 +6,6 @@ use super::machines::{Machine, Machines};
 use ichor_core::health::{ApiServer, Etcd, Health, Node};
 use ichor_core::text::remote;
 use ichor_crds::MachineRole;
-use ichor_talos::Readiness;
 use serde::Deserialize;
 use std::net::IpAddr;
 
@@ -37,21 +36,6 @@ struct Condition {
     kind: String,
     status: String,
     message: String,
-}
-
-/// Returns the part of the health that Talos checks itself.
-pub(super) fn of_talos(readiness: Readiness) -> Health {
-    let unmet = readiness.unmet.into_iter();
-    let unmet = unmet.map(|(name, why)| remote(&format!("{name}: {why}")));
-    Health {
-        unmet: unmet.collect(),
-        node: match readiness.node_is_ready {
-            Some(true) => Node::Ready,
-            Some(false) => Node::NotReady(None),
-            None => Node::Unreported,
-        },
-        ..Health::default()
-    }
 }
 
 impl Machine {

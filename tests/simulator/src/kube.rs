@@ -167,6 +167,7 @@ struct Kubelet {
     system_uuid: String,
     internal_ip: String,
     ready: bool,
+    lacks_pod_network: bool,
     registration: Registration,
     talos_version: String,
 }
@@ -199,7 +200,8 @@ impl Kubelet {
                     .unwrap_or_else(|| state.address.to_string()),
                 registration: config.registration.clone(),
                 talos_version: node.machine.spec.talos_version.clone(),
-                ready,
+                ready: ready && !state.lacks_pod_network,
+                lacks_pod_network: state.lacks_pod_network,
                 hostname,
             })
         })
@@ -232,7 +234,14 @@ impl Kubelet {
         } else {
             ("False", "KubeletNotReady")
         };
+        let message = if self.lacks_pod_network {
+            "container runtime network not ready: cni plugin not initialized"
+        } else {
+            ""
+        };
         let condition = |kind: &str, status: &str, reason: &str| json!({ "type": kind, "status": status, "reason": reason, "message": "", "lastHeartbeatTime": now });
+        let mut ready = condition("Ready", ready, reason);
+        ready["message"] = message.into();
         json!({
             "addresses": [
                 { "type": "InternalIP", "address": self.internal_ip },
@@ -242,7 +251,7 @@ impl Kubelet {
                 condition("MemoryPressure", "False", "KubeletHasSufficientMemory"),
                 condition("DiskPressure", "False", "KubeletHasNoDiskPressure"),
                 condition("PIDPressure", "False", "KubeletHasSufficientPID"),
-                condition("Ready", ready, reason),
+                ready,
             ],
             "capacity": { "cpu": "2", "memory": "4Gi", "pods": "110" },
             "allocatable": { "cpu": "2", "memory": "4Gi", "pods": "110" },

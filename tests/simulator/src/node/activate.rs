@@ -28,6 +28,9 @@ impl Node {
         {
             tracing::warn!(node = self.machine.name, %error, "certificate was not renewed");
         }
+        if before.api_server != config.api_server && self.read(|state| state.etcd_running) {
+            self.define_api_server();
+        }
         let (node, moves) = (Arc::clone(self), before.address != config.address);
         self.spawn(async move {
             tokio::time::sleep(ms(node.shared.timings.network)).await;

@@ -1,6 +1,7 @@
 //! One simulated machine: its state, its API and its sequences.
 
 mod activate;
+mod api_server;
 mod apply;
 mod boot;
 mod handle;

@@ -5,6 +5,7 @@
 mod cluster;
 mod disks;
 mod network;
+mod pods;
 mod runtime;
 mod storage;
 pub mod types;
@@ -30,6 +31,8 @@ pub(crate) struct Draft {
     owner: &'static str,
     labels: Vec<(&'static str, String)>,
     annotations: Vec<(&'static str, String)>,
+    /// Its version and the time of that version, if they matter. Otherwise, a change counts from its first reading.
+    changed: Option<(u64, Timestamp)>,
     proto: Vec<u8>,
     yaml: String,
 }
@@ -50,6 +53,7 @@ impl Draft {
             owner,
             labels: Vec::new(),
             annotations: Vec::new(),
+            changed: None,
             proto: spec.encode_to_vec(),
             yaml,
         }
@@ -93,6 +97,7 @@ pub fn list(node: &Node, namespace: &str, kind: &str) -> Vec<pb::Resource> {
             disks::drafts(node, kind)
         }
         Some("VolumeStatuses" | "VolumeConfigs") => storage::drafts(node, kind),
+        Some("StaticPods" | "StaticPodStatuses") => pods::drafts(node),
         _ => runtime::drafts(node, kind),
     };
     drafts.retain(|draft| draft.namespace == namespace && draft.kind == kind);
@@ -122,6 +127,7 @@ fn publish(node: &Node, draft: Draft) -> pb::Resource {
         shown.proto.clone_from(&draft.proto);
         shown.yaml.clone_from(&draft.yaml);
     }
+    let (version, updated) = draft.changed.unwrap_or((shown.version, shown.updated));
     let texts = |pairs: Vec<(&str, String)>| {
         pairs
             .into_iter()
@@ -133,11 +139,11 @@ fn publish(node: &Node, draft: Draft) -> pb::Resource {
             namespace: draft.namespace.to_owned(),
             r#type: draft.kind.to_owned(),
             id: draft.id,
-            version: shown.version.to_string(),
+            version: version.to_string(),
             owner: draft.owner.to_owned(),
             phase: "running".to_owned(),
             created: Some(shown.created),
-            updated: Some(shown.updated),
+            updated: Some(updated),
             finalizers: Vec::new(),
             labels: texts(draft.labels),
             annotations: texts(draft.annotations),
