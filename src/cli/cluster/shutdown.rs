@@ -94,8 +94,8 @@ mod tests {
         let want = [
             "SHUT DOWN cluster prod. Every machine is POWERED OFF and stays off until you start it",
             "again: the workers first, drained and stopped together, then the control planes at once.",
-            "If Ichor runs in this cluster, its own machine is the last one. A Node that is not listed",
-            "here has no approved TalosMachine, and keeps running.",
+            "If Ichor runs in this cluster, its own machine is the last one. A Node that is not",
+            "listed here has no approved TalosMachine, and keeps running.",
             "  1.          worker-1, worker-2",
             "  2.          cp-1, cp-2",
         ];
