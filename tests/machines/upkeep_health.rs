@@ -1,12 +1,14 @@
 //! Tests that `Ready` follows the API server and the Node of a machine [one-health-check].
 
 use super::{has, sysctl};
-use crate::machines::NewCluster;
+use crate::machines::{NewCluster, ground};
 use anyhow::{Result, ensure};
 use ichor_core::machines::NO_POD_NETWORK;
 use ichor_crds::conditions::machine::{CONVERGED, NOT_RUNNING, UNHEALTHY};
-use ichor_ground::eventually;
-use ichor_simulator::KubernetesNode;
+use ichor_ground::controller::NAMESPACE;
+use ichor_ground::{eventually, promptly};
+use ichor_simulator::{Action, Fault, KubernetesNode, NodeHandle};
+use serde_json::json;
 use std::time::Duration;
 
 #[tokio::test]
@@ -25,6 +27,8 @@ async fn a_machine_is_ready_when_kubernetes_works_on_it() -> Result<()> {
     cluster.wait_for_message(&control_plane, outdated).await?;
     control_plane.hold_api_server(false);
     cluster.has_reason(&control_plane, CONVERGED).await?;
+
+    reboot_lets_a_repair_through(&cluster, &worker).await?;
 
     // Talos still sees the Node that was ready before the power failed.
     worker.register_as(KubernetesNode {
@@ -46,6 +50,38 @@ async fn a_machine_is_ready_when_kubernetes_works_on_it() -> Result<()> {
     })
     .await?;
     worker.set_pod_network(true);
+    cluster.joined().await
+}
+
+async fn reboot_lets_a_repair_through(cluster: &NewCluster, worker: &NodeHandle) -> Result<()> {
+    let boot = worker.boot_id();
+    worker.fault(Fault::on("Reboot", Action::Stall { serving: false }).times(1));
+    let reboot = json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation", "metadata": {"name": "well", "namespace": NAMESPACE},
+        "spec": {"clusterRef": {"name": "well"}, "kind": "reboot", "node": {"name": worker.hostname()}},
+    });
+    let kubectl = ground().await?.plane.kubectl();
+    kubectl.apply(&reboot.to_string()).await?;
+    promptly("the reboot", || !worker.serving()).await?;
+    worker.set_pod_network(false);
+    worker.power_off();
+    worker.power_on();
+    ensure!(worker.boot_id() != boot, "it has not rebooted");
+    cluster.patch_role("worker", &sysctl("vm.repair")).await?;
+    eventually("the repair", async || {
+        Ok(has(worker, "vm.repair")?.then_some(()))
+    })
+    .await?;
+    worker.set_pod_network(true);
+    let wait = [
+        "wait",
+        "talosoperation/well",
+        "--for=condition=Complete",
+        "--timeout=2m",
+        "-n",
+        NAMESPACE,
+    ];
+    kubectl.run(&wait).await?;
     cluster.joined().await
 }
 

@@ -34,6 +34,8 @@ pub struct Facts {
     pub rivals: Vec<Stored>,
     /// The request that acts on the machine, such as `machinereclaim/reclaim-x7k2p`.
     pub request: Option<String>,
+    /// The boot on which that request has rebooted the machine, if it is a reboot. Afterwards, it only waits for the machine's health.
+    pub rebooted_on: Option<String>,
     /// Whether it replaces another control plane (`replaceControlPlane`).
     pub replaces: bool,
     /// Its cluster, or why the cluster or its secrets cannot be used.
@@ -283,4 +285,16 @@ pub fn request<'a>(
     let operation =
         operations.find(|one| cluster == Some(&one.spec.cluster_ref) && may_act_on(one, &name));
     reclaim.or_else(|| operation.map(|one| format!("talosoperation/{}", one.name_any())))
+}
+
+/// Returns the boot on which `request` has recorded a reboot.
+pub fn rebooted_on<'a>(
+    request: &str,
+    operations: impl IntoIterator<Item = &'a Parsed<TalosOperation>>,
+) -> Option<String> {
+    let name = request.strip_prefix("talosoperation/")?;
+    let operation = operations.into_iter().find(|it| it.name_any() == name)?;
+    let entry = operation.status.as_ref()?.machines.first()?;
+    let is_reboot = entry.recorded_request.as_deref() == Some("Reboot");
+    entry.boot_id.clone().filter(|_| is_reboot)
 }

@@ -32,7 +32,7 @@ pub use bootstrap::needs_evidence;
 pub use comparison::{Comparison, Outcome, Upkeep, change};
 pub use facts::{
     Discovered, Evidence, Facts, Reading, Running, RunningConfiguration, Stored, Trace, Waiting,
-    configures_machines, lacks_configuration, replaces, request,
+    configures_machines, lacks_configuration, rebooted_on, replaces, request,
 };
 pub use identity::is_same;
 pub use keys::{control_plane_keys, keys_differ, keys_hash};

@@ -154,6 +154,7 @@ fn facts(machine: TalosMachine, reading: Reading) -> Facts {
         applied_for: Duration::ZERO,
         rivals: Vec::new(),
         request: None,
+        rebooted_on: None,
         replaces: false,
         cluster: Ok(cluster()),
         bootstrap_for: Duration::ZERO,

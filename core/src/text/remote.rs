@@ -36,6 +36,16 @@ impl Redactor {
         for (field, text) in hidden_texts(&Config::parse(configuration).ok()?) {
             for line in text.lines() {
                 redactor.add(field, line);
+                // With `/`, `?` or `#` in the password of a URL, an error quotes only a part of it.
+                let login = line
+                    .split_once("://")
+                    .and_then(|(_, rest)| rest.rsplit_once('@'));
+                for part in login
+                    .iter()
+                    .flat_map(|(login, _)| login.split([':', '/', '?', '#']))
+                {
+                    redactor.add("password", part);
+                }
                 // Such as `PASSWORD=value` or `user:password`.
                 if let Some((name, value)) = line.split_once(['=', ':']) {
                     redactor.add(if is_credential(name) { name } else { field }, value);

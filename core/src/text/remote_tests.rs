@@ -10,6 +10,9 @@ machine:
   certSANs: [api.example.com]
   env: {MODE: node, PIN_TOKEN: "731"}
   registries:
+    mirrors:
+      example.com:
+        endpoints: ["https://bob:Winter2026#x@mirror.example.com"]
     config:
       registry.example.com:
         auth: {username: robot-7, password: swordfish, auth: cm9ib3Q6dGlnZXItbGlseS05}
@@ -29,6 +32,10 @@ fn the_secrets_of_a_configuration_are_removed_in_every_spelling() {
         ("cannot use short.token here", "cannot use (hidden) here"),
         ("swordfish is wrong", "(hidden) is wrong"),
         ("731 is wrong, not 17310", "(hidden) is wrong, not 17310"),
+        (
+            "invalid port \":Winter2026\" after host",
+            "invalid port \":(hidden)\" after host",
+        ),
         ("user robot-7", "user (hidden)"),
         ("bad value plum-tree-3", "bad value (hidden)"),
         ("bad \"API=plum-tree-3\"", "bad \"(hidden)\""),

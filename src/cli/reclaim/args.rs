@@ -22,7 +22,8 @@ Steps:
      wipe destroys and keeps, and all warnings. Nothing on the machine has changed so far.
   3. You type the machine's UUID, and with --force also the cluster's name. That is your consent.
   4. The controller resets the machine once. A control plane leaves etcd first. STATE and EPHEMERAL are wiped,
-     and the machine reboots into maintenance mode. Its Kubernetes Node is deleted if its system UUID matches.
+     and so are separate partitions ETCD, KUBELET, CRI and LOG. The machine reboots into maintenance mode. Its
+     Kubernetes Node is deleted if its system UUID matches.
   5. The command adds the address of the machine to the discovery of the cluster, so that Ichor finds it.
 
 The controller does the work. If this command ends or loses its connection, the request remains, and

@@ -12,7 +12,7 @@ use ichor_core::machine::{Cause, ReadFailure};
 use ichor_core::machines::{
     Connection, Evidence, Facts, Reading, Running, Stored, Trace, Trial, Waiting, is_same,
     is_trying, lacks_configuration, may_have_moved, needs_comparison, needs_evidence, needs_node,
-    reboot_since, replaces, request, tried_address,
+    reboot_since, rebooted_on, replaces, request, tried_address,
 };
 use ichor_core::text::field;
 use ichor_crds::{MachineRole, NodeAddress, TalosCluster, TalosMachine, node_name};
@@ -143,13 +143,15 @@ fn stored(context: &Context, machine: &TalosMachine) -> Facts {
     let applied = status.and_then(|status| status.applied_at.as_ref());
     let uid = machine.uid().unwrap_or_default();
     let reboot = reboot_since(machine);
+    let request = request(machine, reclaims.iter().map(|one| &**one), operations());
     Facts {
         now: clock::now(),
         applied_for: applied.map_or(Duration::ZERO, |at| {
             context.first_seen.age(&uid, Some(at.0))
         }),
         rivals: keys.iter().flat_map(others).chain(namesakes).collect(),
-        request: request(machine, reclaims.iter().map(|one| &**one), operations()),
+        rebooted_on: (request.as_ref()).and_then(|it| rebooted_on(it, operations())),
+        request,
         replaces: replaces(machine, operations()),
         cluster: Err(ReadFailure::new(
             Cause::ClusterNotFound,

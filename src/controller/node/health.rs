@@ -3,6 +3,7 @@
 use super::clusters::Managed;
 use super::failure::ReadError;
 use super::machines::{Machine, Machines};
+use crate::runtime::clock;
 use ichor_core::health::{ApiServer, Etcd, Health, Node};
 use ichor_core::text::remote;
 use ichor_crds::MachineRole;
@@ -47,8 +48,11 @@ impl Machine {
         }
         if health.etcd == Etcd::Member {
             let node = self.description.node_name.as_deref().unwrap_or_default();
-            health.api_server = match Box::pin(self.connection.api_server(node)).await? {
-                ichor_talos::ApiServer::Ready => ApiServer::Ready,
+            health.api_server = match Box::pin(self.connection.api_server(node, clock::now()))
+                .await?
+            {
+                // The Node still shows whether Kubernetes works.
+                ichor_talos::ApiServer::Ready | ichor_talos::ApiServer::Unknown => ApiServer::Ready,
                 ichor_talos::ApiServer::NotReady => ApiServer::NotReady,
                 ichor_talos::ApiServer::Outdated => ApiServer::Outdated,
             };

@@ -21,6 +21,8 @@ const STATIC_POD_STATUSES: Type = Type {
 };
 /// Maximum size of the answer with the status of a Pod, in bytes. It usually has 5 kB.
 const POD_STATUS_LIMIT: usize = 128 << 10;
+/// Seconds within which Talos reports a new static Pod, if it can read the kubelet. It usually takes less than a minute.
+const REPORTED_WITHIN: i64 = 180;
 /// Maximum number of unmet conditions that are kept. Talos has five.
 const UNMET_MAX: usize = 8;
 
@@ -45,6 +47,8 @@ pub enum ApiServer {
     Outdated,
     /// It is ready with the current settings.
     Ready,
+    /// Talos cannot read the kubelet, for example until its serving certificate is approved.
+    Unknown,
 }
 
 #[derive(Default, Deserialize)]
@@ -80,17 +84,17 @@ impl Connection {
     }
 
     /// The state of the API server on the control plane with this Node name.
-    pub async fn api_server(&self, node: &str) -> Result<ApiServer, TalosError> {
+    pub async fn api_server(&self, node: &str, now: Timestamp) -> Result<ApiServer, TalosError> {
         let id = format!("kube-system/kube-apiserver-{node}");
         let (wanted, reported) = tokio::try_join!(
             self.resource(STATIC_PODS, "kube-apiserver", MESSAGE_LIMIT),
             self.resource(STATIC_POD_STATUSES, &id, POD_STATUS_LIMIT),
         )?;
-        let wanted = wanted.and_then(|it| it.metadata);
-        let Some((wanted, reported)) = wanted.zip(reported.and_then(|it| it.spec)) else {
+        let Some(wanted) = wanted.and_then(|it| it.metadata) else {
             return Ok(ApiServer::NotReady);
         };
-        api_server(&wanted, &reported.yaml_spec)
+        let status = reported.and_then(|it| it.spec).map(|it| it.yaml_spec);
+        api_server(&wanted, status.as_deref(), now)
             .ok_or_else(|| self.invalid_answer(STATIC_POD_STATUSES.name))
     }
 }
@@ -110,16 +114,21 @@ fn readiness(spec: specs::MachineStatus) -> Readiness {
 }
 
 /// Compares the definition of the Pod with its status. Both times come from the clock of the node.
-fn api_server(wanted: &Metadata, status: &str) -> Option<ApiServer> {
+fn api_server(wanted: &Metadata, status: Option<&str>, now: Timestamp) -> Option<ApiServer> {
+    let updated = wanted.updated.unwrap_or_default().seconds;
+    let is_late = now.as_second().saturating_sub(updated) >= REPORTED_WITHIN;
+    let unreported = |state| if is_late { ApiServer::Unknown } else { state };
+    let Some(status) = status else {
+        return Some(unreported(ApiServer::NotReady));
+    };
     let status: PodStatus = serde_saphyr::from_str(status).ok()?;
     let Some(container) = status.container_statuses.first().filter(|it| it.ready) else {
         return Some(ApiServer::NotReady);
     };
     let started: Timestamp = container.state.running.started_at.parse().ok()?;
     // Talos creates the same definition again after etcd was unhealthy, and the kubelet may not notice that.
-    let changed = wanted.updated.filter(|_| wanted.version != "1");
-    if changed.is_some_and(|at| started.as_second() < at.seconds) {
-        return Some(ApiServer::Outdated);
+    if wanted.version != "1" && started.as_second() < updated {
+        return Some(unreported(ApiServer::Outdated));
     }
     Some(ApiServer::Ready)
 }
@@ -137,14 +146,22 @@ mod tests {
         };
         let crashes =
             "containerStatuses: [{ready: false, state: {waiting: {reason: CrashLoopBackOff}}}]";
-        for (version, status, want) in [
-            ("2", runs(true, 31), Some(ApiServer::Ready)),
-            ("2", runs(true, 29), Some(ApiServer::Outdated)),
-            ("1", runs(true, 29), Some(ApiServer::Ready)),
-            ("2", runs(false, 31), Some(ApiServer::NotReady)),
-            ("2", crashes.to_owned(), Some(ApiServer::NotReady)),
-            ("2", "phase: Pending".to_owned(), Some(ApiServer::NotReady)),
-            ("2", "[".to_owned(), None),
+        let (ready, not_ready) = (Some(ApiServer::Ready), Some(ApiServer::NotReady));
+        let unknown = Some(ApiServer::Unknown);
+        for (version, status, soon, later) in [
+            ("2", Some(runs(true, 31)), ready, ready),
+            (
+                "2",
+                Some(runs(true, 29)),
+                Some(ApiServer::Outdated),
+                unknown,
+            ),
+            ("1", Some(runs(true, 29)), ready, ready),
+            ("2", Some(runs(false, 31)), not_ready, not_ready),
+            ("2", Some(crashes.to_owned()), not_ready, not_ready),
+            ("2", Some("phase: Pending".to_owned()), not_ready, not_ready),
+            ("1", None, not_ready, unknown),
+            ("2", Some("[".to_owned()), None, None),
         ] {
             let wanted = Metadata {
                 version: version.to_owned(),
@@ -154,7 +171,11 @@ mod tests {
                 }),
                 ..Metadata::default()
             };
-            assert_eq!(api_server(&wanted, &status), want, "{version} {status}");
+            let read = [60, 30 + REPORTED_WITHIN].map(|now| {
+                let now = Timestamp::from_second(now).expect("a time");
+                api_server(&wanted, status.as_deref(), now)
+            });
+            assert_eq!(read, [soon, later], "{version} {status:?}");
         }
     }
 

@@ -1,6 +1,6 @@
 //! Tests what the health check means for the status and for changes of a machine.
 
-use super::upkeep::{ENV, SYSCTL, joined, member, outcome, spec};
+use super::upkeep::{ENV, SYSCTL, joined, member, outcome, spec, stopped};
 use super::*;
 use crate::health::{ApiServer, Node};
 use crate::machines::order::is_running;
@@ -173,4 +173,32 @@ fn another_bootstrap_is_suggested_only_if_etcd_cannot_be_expected() {
         let status = reported(&facts).status;
         assert_eq!(ready(&status).2.contains(RETRY), want, "{what}");
     }
+}
+
+#[test]
+fn a_reboot_that_only_waits_for_health_lets_the_repair_through() {
+    for (rebooted_on, patch, want) in [
+        (None, SYSCTL, "report"),
+        (Some("boot-2"), SYSCTL, "report"),
+        (Some("boot-1"), SYSCTL, "apply"),
+        (Some("boot-1"), ENV, "stage"),
+    ] {
+        let mut facts = member(joined("worker"), patch, "");
+        spec(&mut facts).reboot_policy = Some(RebootPolicy::Rolling);
+        running(&mut facts).health.node = Node::Unreported;
+        facts.request = Some("talosoperation/reboot".to_owned());
+        facts.rebooted_on = rebooted_on.map(str::to_owned);
+        assert_eq!(outcome(&facts).0, want, "{rebooted_on:?} {patch}");
+    }
+}
+
+#[test]
+fn members_of_etcd_without_api_servers_are_repaired_one_at_a_time() {
+    let mut facts = member(joined("controlplane"), SYSCTL, "");
+    running(&mut facts).health.api_server = ApiServer::NotReady;
+    (facts.control_planes, facts.stopped_for) = (vec![stopped(2)], SETTINGS.settle);
+    let Plan::Apply(plan) = plan(&facts) else {
+        panic!("nothing is sent");
+    };
+    assert!(plan.turn.is_some_and(|turn| turn.alone && !turn.repairs));
 }

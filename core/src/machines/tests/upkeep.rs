@@ -85,7 +85,7 @@ pub(super) fn outcome(facts: &Facts) -> (&'static str, String) {
 }
 
 /// Another control plane, which does not run.
-fn stopped(number: u8) -> Stored {
+pub(super) fn stopped(number: u8) -> Stored {
     let mut other = machine(number, "controlplane");
     other.status = configured(Duration::from_hours(1), Some("node"));
     stored(other)

@@ -3,10 +3,11 @@
 use super::network;
 use super::obstacle::{Obstacle, report_obstacle, with_health};
 use super::record::RebootPlan;
-use super::rules::{Step, changes, converged, has_no_vote, reboot_required, step};
+use super::rules::{Step, changes, converged, needs_repair, reboot_required, step};
 use super::turn::Turn;
 use crate::Next;
 use crate::configuration::{Rendered, Update};
+use crate::health::Etcd;
 use crate::machines::hold::Hold;
 use crate::machines::order::has_joined;
 use crate::machines::readiness::unhealthy;
@@ -129,13 +130,15 @@ fn may_be_repaired(facts: &Facts, settings: &Settings) -> bool {
 fn turn(facts: &Facts, reboots: bool, settings: &Settings) -> Turn {
     let change = facts.upkeep.as_ref().map(|upkeep| upkeep.change.clone());
     let seen = facts.running();
+    let votes = seen.is_some_and(|seen| seen.health.etcd == Etcd::Member);
     Turn {
         machine: facts.machine.name_any(),
         boot: seen.and_then(|seen| seen.boot_id.clone()),
         was_ready: seen.is_some_and(|seen| seen.health.is_good()),
         change: change.unwrap_or_default(),
         alone: reboots || facts.is_control_plane(),
-        repairs: !reboots && has_no_vote(facts, settings),
+        // Members of etcd change one at a time, even if only their API servers are down.
+        repairs: !reboots && !votes && needs_repair(facts, settings),
     }
 }
 

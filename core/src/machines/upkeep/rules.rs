@@ -103,7 +103,8 @@ fn change<'a>(facts: &'a Facts, phase: Phase, settings: &Settings) -> Step<'a> {
         return Step::Apply(update);
     }
     // A machine that has not joined its cluster has no Node to drain.
-    let may_reboot = has_joined(&facts.machine) && phase != Phase::Ignored;
+    let may_reboot =
+        has_joined(&facts.machine) && facts.request.is_none() && phase != Phase::Ignored;
     if is_rolling(facts) && may_reboot && keeps_quorum(facts) {
         return Step::Reboot(update);
     }
@@ -252,8 +253,13 @@ fn paused(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     (Phase::of(facts) != Phase::Draining).then_some(hold)
 }
 
-/// `OperationInProgress`: nothing is sent while a request acts on the machine [one-actor-per-machine].
+/// `OperationInProgress`: nothing is sent while a request acts on the machine [one-actor-per-machine]. A reboot that only waits for the health of
+/// the machine must not hold back its repair.
 fn one_actor(facts: &Facts, _: &Upkeep, settings: &Settings) -> Option<Hold> {
+    let boots = (facts.rebooted_on.as_ref()).zip(facts.running()?.boot_id.as_ref());
+    if boots.is_some_and(|(before, now)| before != now) {
+        return None;
+    }
     let text = format!("{} is in progress on the machine", facts.request.as_ref()?);
     let hold = Hold::time(reason::OPERATION_IN_PROGRESS, text, settings.recheck);
     Some(hold)
@@ -311,7 +317,7 @@ fn lost_machine(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<H
 
 /// `ClusterTransitioning`: etcd loses its quorum if two of three control planes stop, and a change may have unexpected effects.
 fn control_planes(facts: &Facts, _: &Upkeep, settings: &Settings) -> Option<Hold> {
-    let stopped = stopped_control_plane(facts).filter(|_| !has_no_vote(facts, settings))?;
+    let stopped = stopped_control_plane(facts).filter(|_| !needs_repair(facts, settings))?;
     let name = stopped.name_any();
     let text = format!(
         "control plane {name} must be running first. {}",
@@ -331,8 +337,8 @@ fn stopped_control_plane(facts: &Facts) -> Option<&Stored> {
 }
 
 /// Whether this control plane has been down for a while, and another one is down too. Both may need the change to recover, and would otherwise wait
-/// for each other. Changing this one costs the cluster nothing that works.
-pub(super) fn has_no_vote(facts: &Facts, settings: &Settings) -> bool {
+/// for each other.
+pub(super) fn needs_repair(facts: &Facts, settings: &Settings) -> bool {
     let is_down = facts.stopped_for >= settings.settle && rules::health(facts, settings).is_some();
     is_down && stopped_control_plane(facts).is_some()
 }

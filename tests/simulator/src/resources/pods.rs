@@ -20,19 +20,20 @@ pub fn drafts(node: &Node) -> Vec<Draft> {
         "apiVersion: v1\nkind: Pod\n".to_owned(),
     );
     definition.changed = Some(server.defined);
-    let status = server.started.map(|mut started| {
+    let status = server.started.map_or("phase: Pending\n".to_owned(), |mut started| {
         started.nanos = 0;
-        let container = format!(
-            "    - name: kube-apiserver\n      ready: true\n      state:\n        running:\n            startedAt: \"{started}\"\n"
-        );
-        Draft::new(
-            "k8s",
-            "StaticPodStatuses.kubernetes.talos.dev",
-            &format!("kube-system/kube-apiserver-{name}"),
-            "k8s.KubeletStaticPodController",
-            &(),
-            format!("containerStatuses:\n{container}phase: Running\n"),
+        format!(
+            "containerStatuses:\n    - name: kube-apiserver\n      ready: true\n      state:\n        running:\n            \
+             startedAt: \"{started}\"\nphase: Running\n"
         )
     });
-    [definition].into_iter().chain(status).collect()
+    let status = Draft::new(
+        "k8s",
+        "StaticPodStatuses.kubernetes.talos.dev",
+        &format!("kube-system/kube-apiserver-{name}"),
+        "k8s.KubeletStaticPodController",
+        &(),
+        status,
+    );
+    vec![definition, status]
 }
