@@ -210,6 +210,9 @@ async fn stored_machine(
     name: &str,
 ) -> anyhow::Result<DynamicObject> {
     let found = machine_named(client, namespace, cluster, name).await?;
+    if found.is_none() {
+        check_cluster(client, namespace, cluster).await?;
+    }
     let cluster = cluster.map_or(String::new(), |name| format!("cluster {name} of "));
     found
         .with_context(|| format!("TalosMachine {name} not found in {cluster}namespace {namespace}"))

@@ -140,7 +140,14 @@ async fn a_script_gives_the_whole_fingerprint_and_the_disk() -> Result<()> {
     check_output(&output, 3, &["--disk with the serial number of the disk"])?;
     let other = "6MyYvGEYNLhaDCqSeI9zIZPmSsO3a7hQnaMsmcjM2aU=";
     let output = approve(&arthur, &["--disk", "S2", "--fingerprint", other], "").await?;
-    check_output(&output, 1, &["not the fingerprint of the machine"])?;
+    check_output(
+        &output,
+        1,
+        &[
+            "not the fingerprint that Ichor has seen",
+            "ichor machine discover",
+        ],
+    )?;
     ensure!(!output.err.contains(PRINT), "{output:?}");
 
     // An operator may change machines, but not approve them.

@@ -2,7 +2,7 @@
 
 use super::{Target, condition, phase};
 use anyhow::{Context as _, Result, ensure};
-use ichor_crds::conditions::COMPLETE;
+use ichor_crds::conditions::SHUTDOWN;
 use ichor_crds::{OperationPhase, TalosOperation};
 use ichor_ground::wait::promptly;
 use serde_json::json;
@@ -55,7 +55,7 @@ async fn a_reboot_waits_for_health_and_a_shutdown_only_reports_it() -> Result<()
 }
 
 fn message(operation: &TalosOperation) -> Result<String> {
-    Ok(condition(operation, COMPLETE)
+    Ok(condition(operation, SHUTDOWN)
         .context("a condition")?
         .message
         .clone())

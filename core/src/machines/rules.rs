@@ -225,7 +225,7 @@ fn connection(facts: &Facts, settings: &Settings) -> Option<Hold> {
         Cause::Unreachable | Cause::NotReady
             if is_joining(&facts.machine, facts.now, settings.overdue) =>
         {
-            let text = "the machine has received its configuration, and is installing Talos";
+            let text = "the machine has received its configuration, and is installing Talos. If this takes more than some minutes, check its console";
             return Some(Hold::time(reason::INSTALLING, text, settings.watch));
         }
         Cause::Unreachable | Cause::NotReady if is_rebooting(facts, settings) => {

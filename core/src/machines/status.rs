@@ -57,7 +57,7 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
         ),
         (None, None, None) => (
             reason::APPLIED,
-            "the machine is healthy. Ichor does not change its configuration",
+            "the machine runs its own configuration, which Ichor does not change",
         ),
     };
     let is_ready = hold.is_none();

@@ -133,13 +133,15 @@ impl Draft {
         self.status.started_at.get_or_insert(Time(self.now));
         self.clear(WAITING);
         self.clear(FAILED);
-        let mut conditions = self.status.conditions.iter();
-        let message = match conditions.find(|one| one.type_ == UNMANAGED_NODES) {
-            Some(left) => format!("{message}. {}", left.message),
-            None => message.to_owned(),
-        };
-        self.set(COMPLETE, false, reason, &shorten(&message, LINE_MAX));
+        self.set(COMPLETE, false, reason, &self.with_unmanaged(message));
         self.marked()
+    }
+
+    fn with_unmanaged(&self, message: &str) -> String {
+        let mut conditions = self.status.conditions.iter();
+        let left = conditions.find(|one| one.type_ == UNMANAGED_NODES);
+        let left = left.map(|left| format!(". {}", left.message));
+        shorten(&format!("{message}{}", left.unwrap_or_default()), LINE_MAX)
     }
 
     /// Names the Nodes that a shutdown leaves running. Each later step repeats them.
@@ -165,7 +167,12 @@ impl Draft {
         );
         let mut draft = self.running(reason::SHUT_DOWN, message);
         draft.status.phase = OperationPhase::ShutDown;
-        draft.set(SHUTDOWN, true, reason::SHUT_DOWN, message);
+        draft.set(
+            SHUTDOWN,
+            true,
+            reason::SHUT_DOWN,
+            &draft.with_unmanaged(message),
+        );
         draft
     }
 

@@ -1,7 +1,7 @@
 //! What an operation needs from a person.
 
 use crate::actions::text::ichor_command;
-use ichor_crds::conditions::{COMPLETE, SHUTDOWN, WAITING};
+use ichor_crds::conditions::{COMPLETE, SHUTDOWN, WAITING, reclaim::UNREACHABLE};
 use ichor_crds::{COPIED, OperationPhase, RETRY, TalosOperation, YES, is_copied};
 use kube::ResourceExt as _;
 
@@ -50,6 +50,9 @@ impl<'a> State<'a> {
         );
         let command = |verb: &str| ichor_command(&format!("operation {verb} {name}"), &namespace);
         match self {
+            Self::Working if is_unreachable(operation) => format!(
+                "The machine does not answer, so check its power and its console. To cancel: kubectl delete talosoperation {name} -n {namespace}"
+            ),
             Self::Working => format!("To follow it: {}", command("follow")),
             Self::ShutDown => format!(
                 "Power on all machines. The operation then completes by itself. If a machine never returns: \
@@ -68,6 +71,11 @@ impl<'a> State<'a> {
             Self::Completed => "Nothing to do.".to_owned(),
         }
     }
+}
+
+fn is_unreachable(operation: &TalosOperation) -> bool {
+    let mut conditions = operation.status.iter().flat_map(|it| &it.conditions);
+    conditions.any(|one| one.type_ == WAITING && one.reason == UNREACHABLE)
 }
 
 /// Returns the phase of an operation.

@@ -81,6 +81,15 @@ fn next(machine: &TalosMachine, state: State<'_>) -> String {
         (Approval::Approved, State::Waiting(reasons::REBOOT_REQUIRED)) => {
             format!("To reboot it: {}", command(&format!("node reboot {name}")))
         }
+        (Approval::Approved, State::Trying(reasons::RENDER_FAILED | reasons::DRY_RUN_FAILED)) => {
+            format!(
+                "Correct the setting in the message. To see what Ichor would change: {}",
+                command(&format!("config diff {name}"))
+            )
+        }
+        (Approval::Approved, State::Trying(reasons::CURRENT_CONFIG_UNAVAILABLE)) => {
+            format!("If the machine is off, for example after a shutdown, power it on. {TRYING}")
+        }
         (Approval::Approved, State::Trying(_)) => TRYING.to_owned(),
         (Approval::Approved, State::Waiting(_)) => WAITING.to_owned(),
     }
@@ -147,6 +156,16 @@ mod tests {
                 "Approved",
                 json!([not_ready("InstallDiskRefused")]),
                 "--disk DISK",
+            ),
+            (
+                "Approved",
+                json!([not_ready("DryRunFailed")]),
+                "ichor config diff",
+            ),
+            (
+                "Approved",
+                json!([not_ready("CurrentConfigUnavailable")]),
+                "power it on",
             ),
             ("Approved", json!([not_ready("x"), stalled]), "waits until"),
             (

@@ -77,6 +77,13 @@ mod tests {
             "  next        To follow it: ichor operation follow reboot-x7k2p9wd",
         ];
         assert_eq!(lines(&status), want);
+        let mut silent = status.clone();
+        silent["conditions"][0]["reason"] = "Unreachable".into();
+        assert!(
+            lines(&silent)
+                .concat()
+                .contains("kubectl delete talosoperation")
+        );
         let new = lines(&json!(null)).join(" ");
         let words: Vec<_> = new.split_whitespace().collect();
         assert!(

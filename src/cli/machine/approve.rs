@@ -13,8 +13,9 @@ use crate::cli::output::resource_name;
 use crate::cli::screen::{Label, Line, Screen};
 use crate::runtime::{duration, names};
 use anyhow::Context as _;
-use ichor_crds::{MachineRole, NodeAddress, TalosMachine};
+use ichor_crds::{MachineRole, NodeAddress, TalosMachine, node_name};
 use kube::{Client, ResourceExt as _};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -44,6 +45,11 @@ With several machines, you confirm each of them before the first approval is wri
 /// Number of characters of the fingerprint that a person types: 96 bits. A key whose fingerprint starts with 48 given bits can be computed
 /// within hours [compare-at-the-console].
 const TYPED: usize = 16;
+
+/// What to do about a fingerprint that differs.
+const OTHER_FINGERPRINT: &str = "Talos issues a new certificate at each boot, and with each new address or host name. Use the last line \"server \
+    certificate issued\" on the console. If Ichor has not seen that one yet, run ichor machine discover, and try again. If they still differ, \
+    another machine may be answering at its address";
 
 /// Arguments of `ichor machine approve`.
 #[derive(Debug, clap::Args)]
@@ -182,7 +188,12 @@ pub async fn approve(args: &ApproveArgs) -> anyhow::Result<Outcome> {
             dialogue.screen.print(&[Line::Plain(String::new())])?;
         }
         let request = args.request(at);
-        let (approval, disks) = dialogue.plan(&client, machine, &request).await?;
+        let planned = dialogue.plan(&client, machine, &request).await;
+        if planned.is_err() && machines.len() > 1 {
+            let text = format!("{} cannot be approved, so no machine was", args.names[at]);
+            dialogue.screen.print(&[Line::step(Label::Refused, text)])?;
+        }
+        let (approval, disks) = planned?;
         let (fingerprint, disk) = (args.fingerprint.get(at), request.disk.as_deref());
         if let Some(outcome) = dialogue
             .confirm(fingerprint, disk, &approval, &disks)
@@ -251,9 +262,14 @@ impl ApproveArgs {
         ] {
             anyhow::ensure!(
                 given <= for_all || given == count,
-                "give {flag} once for each machine, in the order of their names (machines: {count}, values: {given})"
+                "repeat {flag} once for each machine, in the order of their names (machines: {count}, values: {given})"
             );
         }
+        let nodes: BTreeSet<_> = self.hostname.iter().map(|it| node_name(it)).collect();
+        anyhow::ensure!(
+            nodes.len() == self.hostname.len(),
+            "give each machine another --hostname"
+        );
         anyhow::ensure!(
             count == 1 || self.addresses.is_empty(),
             "--addresses is for one machine; approve machines with static addresses one at a time"
@@ -317,7 +333,7 @@ impl Dialogue {
         if let Some(typed) = given {
             anyhow::ensure!(
                 *typed == approval.fingerprint,
-                "this is not the fingerprint of the machine that is answering now, so nothing was changed. Compare it with the last line \"server certificate issued\" on the machine's console"
+                "this is not the fingerprint that Ichor has seen, so nothing was changed. {OTHER_FINGERPRINT}"
             );
         }
         if !(self.answers.on_terminal() || given.is_some() && is_disk_named) {
@@ -338,7 +354,7 @@ impl Dialogue {
                 "\nType the fingerprint that the machine's console shows, at least {TYPED} characters: "
             );
             let wrong = format!(
-                "these are not the first {TYPED} characters of the fingerprint that Ichor has seen. Talos issues a new certificate when the machine gets another address or host name, so use the last line \"server certificate issued\" on its console. If that line shows them, another machine may be answering at its address"
+                "these are not the first {TYPED} characters of the fingerprint that Ichor has seen. {OTHER_FINGERPRINT}"
             );
             let right = |typed: &str| confirms_fingerprint(typed, &approval.fingerprint);
             let ended = self
@@ -409,6 +425,19 @@ mod tests {
         let (start, end) = PRINT.split_at(20);
         for pasted in [format!("\"{PRINT}\""), format!("'{start} {end}'\r")] {
             assert_eq!(fingerprint(&pasted).as_deref(), Ok(PRINT), "{pasted}");
+        }
+    }
+
+    #[test]
+    fn several_machines_need_different_host_names() {
+        #[derive(clap::Parser)]
+        struct Command {
+            #[command(flatten)]
+            args: ApproveArgs,
+        }
+        for (names, is_valid) in [("w1,w2", true), ("w1,w1", false), ("w1.a,W1.b", false)] {
+            let command = Command::parse_from(["approve", "a", "b", "--hostname", names]);
+            assert_eq!(command.args.check().is_ok(), is_valid, "{names}");
         }
     }
 

@@ -27,6 +27,11 @@ const INTERRUPTED: u8 = 130;
 
 #[tokio::main]
 async fn main() -> ExitCode {
+    if std::env::args_os().len() > 1 {
+        let text = "ichor-demo takes no arguments. It runs until Ctrl-C, or with DEMO_ONCE=1 until its last step.";
+        writeln!(std::io::stderr(), "{text}").ok();
+        return ExitCode::from(2);
+    }
     match run().await {
         Ok(code) => code,
         Err(Failure { what, remedy }) => {
