@@ -209,13 +209,14 @@ async fn stored_machine(
     cluster: Option<&str>,
     name: &str,
 ) -> anyhow::Result<DynamicObject> {
-    let found = machine_named(client, namespace, cluster, name).await?;
-    if found.is_none() {
-        check_cluster(client, namespace, cluster).await?;
+    if let Some(found) = machine_named(client, namespace, cluster, name).await? {
+        return Ok(found);
     }
-    let cluster = cluster.map_or(String::new(), |name| format!("cluster {name} of "));
-    found
-        .with_context(|| format!("TalosMachine {name} not found in {cluster}namespace {namespace}"))
+    let within = cluster.map_or(String::new(), |name| format!("cluster {name} of "));
+    let missing = format!("TalosMachine {name} not found in {within}namespace {namespace}");
+    let checked = check_cluster(client, namespace, cluster).await;
+    checked.with_context(|| missing.clone())?;
+    anyhow::bail!(missing)
 }
 
 async fn machine_named(
