@@ -66,7 +66,7 @@ pub use operation::{
     NodeOperation, OperationKind, OperationPhase, ReplaceControlPlane, TalosOperation,
     TalosOperationSpec, TalosOperationStatus, TalosUpgrade,
 };
-pub use patch::{TalosConfigPatch, TalosConfigPatchSpec, TalosConfigPatchStatus};
+pub use patch::{PatchSecretRef, TalosConfigPatch, TalosConfigPatchSpec, TalosConfigPatchStatus};
 pub use reclaim::{
     EtcdMemberView, MachineReclaim, MachineReclaimSpec, MachineReclaimStatus, NodeView,
     ReclaimInspection, ReclaimPhase, ReclaimProgress, ResetRecord, ResetTries, VolumeView,

@@ -44,6 +44,7 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = crate::rules::immutable_cluster("TalosConfigPatch"))]
+#[x_kube(validation = Rule::new("has(self.patch) != has(self.secretRef)").message("exactly one of patch and secretRef is required"))]
 pub struct TalosConfigPatchSpec {
     /// Cluster of the machines. Immutable.
     pub cluster_ref: LocalReference,
@@ -55,8 +56,42 @@ pub struct TalosConfigPatchSpec {
     #[schemars(range(min = -1000, max = 1000))]
     pub priority: i32,
     /// Patch as text: a strategic merge patch of Talos (with one or more YAML documents) or an RFC 6902 JSON patch. Patches over 200 kB require "kubectl apply --server-side".
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(length(min = 1, max = 524_288))]
     pub patch: String,
+    /// Secret with the text of the patch, instead of patch. Use it for passwords and keys: Ichor never shows its values. The caller must be allowed to read the Secret.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret_ref: Option<PatchSecretRef>,
+}
+
+/// Reference to the text of a patch in a Secret.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+pub struct PatchSecretRef {
+    /// Name of the Secret, in the same namespace.
+    #[schemars(length(min = 1, max = 253))]
+    #[x_kube(validation = crate::rules::object_name())]
+    pub name: String,
+    /// Key of the patch in the Secret.
+    #[serde(default = "default_key")]
+    #[schemars(length(min = 1, max = 253), pattern(r"^[-._a-zA-Z0-9]+$"))]
+    pub key: String,
+}
+
+impl PatchSecretRef {
+    /// The key that is used if a reference has none.
+    pub const DEFAULT_KEY: &str = "patch";
+
+    /// Refers to [`Self::DEFAULT_KEY`] in the Secret with this name.
+    pub fn new(name: impl Into<String>) -> Self {
+        Self {
+            name: name.into(),
+            key: default_key(),
+        }
+    }
+}
+
+fn default_key() -> String {
+    PatchSecretRef::DEFAULT_KEY.to_owned()
 }
 
 /// Observed state of a patch.

@@ -177,6 +177,7 @@ fn unnamed(text: String, name: &str, cluster: &str, machines: &[TalosMachine]) -
         }),
         priority: LAST,
         patch: text,
+        secret_ref: None,
     };
     TalosConfigPatch::new(name, spec)
 }

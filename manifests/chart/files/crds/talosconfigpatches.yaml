@@ -75,6 +75,28 @@ spec:
                 maximum: 1000.0
                 minimum: -1000.0
                 type: integer
+              secretRef:
+                description: "Secret with the text of the patch, instead of patch. Use it for passwords and keys: Ichor never shows its values. The caller must be allowed to read the Secret."
+                properties:
+                  key:
+                    default: patch
+                    description: Key of the patch in the Secret.
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[-._a-zA-Z0-9]+$
+                    type: string
+                  name:
+                    description: Name of the Secret, in the same namespace.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                    x-kubernetes-validations:
+                    - message: "must be an object name: at most 253 lower-case letters, digits, \"-\" and \".\""
+                      rule: >-
+                        self.matches('^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
+                required:
+                - name
+                type: object
               target:
                 description: Machines of the cluster to patch. If absent, all of them.
                 properties:
@@ -151,12 +173,13 @@ spec:
                 type: object
             required:
             - clusterRef
-            - patch
             type: object
             x-kubernetes-validations:
             - fieldPath: .clusterRef
               message: clusterRef cannot change after creation; create another TalosConfigPatch
               rule: self.clusterRef == oldSelf.clusterRef
+            - message: exactly one of patch and secretRef is required
+              rule: has(self.patch) != has(self.secretRef)
           status:
             description: Observed state of a patch.
             properties:
