@@ -122,7 +122,7 @@ impl CertificateAuthority {
     pub(crate) fn sign(
         &self,
         mut params: CertificateParams,
-        subject_key: &KeyPair,
+        subject_key: &impl PublicKeyData,
     ) -> Result<CertificateDer<'static>, rcgen::Error> {
         params.use_authority_key_identifier_extension = self.key_identifier.is_some();
         let issuer = Issuer::from_ca_cert_der(&self.certificate, &self.key.0)?;

@@ -1,7 +1,7 @@
 //! The secrets bundle of a cluster in the format of `talosctl gen secrets`. Only the parts that Ichor signs with are
 //! kept.
 
-mod create;
+pub(crate) mod create;
 mod layout;
 mod values;
 

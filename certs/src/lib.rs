@@ -4,6 +4,7 @@
 //! The current time is always a parameter. Keys are zeroed when they are dropped, and never appear in `Debug` output or
 //! errors [never-show-secrets].
 
+pub mod access;
 pub mod authority;
 pub mod bundle;
 pub mod file;

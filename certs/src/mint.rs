@@ -140,15 +140,8 @@ fn mint(
 ) -> Result<ClientCertificate, MintError> {
     let sign = |fault: rcgen::Error| MintError::Sign(fault.to_string());
     let mut pair = KeyPair::generate_for(algorithm).map_err(sign)?;
-    let (not_before, not_after) = validity(ca, now);
-    let mut params = CertificateParams::default();
-    params.distinguished_name = subject;
-    params.is_ca = IsCa::NoCa;
-    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
-    params.not_before = datetime(not_before);
-    params.not_after = datetime(not_after);
-    params.serial_number = Some(serial());
+    let (not_before, not_after) = validity(ca, now, LIFE);
+    let params = client_params(subject, not_before, not_after);
     let signed = ca.sign(params, &pair).map_err(sign);
     let key = Zeroizing::new(pair.serialize_der());
     pair.zeroize();
@@ -160,11 +153,33 @@ fn mint(
     })
 }
 
-/// The validity: from ten minutes ago for one hour, within the validity of the CA. Certificates have whole seconds.
-fn validity(ca: &CertificateAuthority, now: Timestamp) -> (Timestamp, Timestamp) {
+/// The content of a client certificate.
+pub(crate) fn client_params(
+    subject: DistinguishedName,
+    not_before: Timestamp,
+    not_after: Timestamp,
+) -> CertificateParams {
+    let mut params = CertificateParams::default();
+    params.distinguished_name = subject;
+    params.is_ca = IsCa::NoCa;
+    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+    params.not_before = datetime(not_before);
+    params.not_after = datetime(not_after);
+    params.serial_number = Some(serial());
+    params
+}
+
+/// The validity: from ten minutes ago until `life` from now, within the validity of the CA. Certificates have whole
+/// seconds.
+pub(crate) fn validity(
+    ca: &CertificateAuthority,
+    now: Timestamp,
+    life: SignedDuration,
+) -> (Timestamp, Timestamp) {
     let second = |time: Timestamp| Timestamp::from_second(time.as_second()).unwrap_or(time);
     let start = now.checked_sub(BACKDATE).unwrap_or(Timestamp::MIN);
-    let end = now.checked_add(LIFE).unwrap_or(Timestamp::MAX);
+    let end = now.checked_add(life).unwrap_or(Timestamp::MAX);
     (
         second(start.max(ca.not_before())),
         second(end.min(ca.not_after())),

@@ -9,6 +9,7 @@ pub mod approval;
 pub mod bundle;
 pub mod config;
 pub mod coverage;
+pub mod credentials;
 pub mod discovery;
 pub mod error;
 pub mod inspection;

@@ -56,7 +56,7 @@ async fn with_proxy(kubeconfig: Kubeconfig) -> Result<Config, KubeconfigError> {
 }
 
 /// Returns the files in `KUBECONFIG`.
-fn listed_files() -> Vec<PathBuf> {
+pub fn listed_files() -> Vec<PathBuf> {
     let list = std::env::var_os("KUBECONFIG").unwrap_or_default();
     let files = std::env::split_paths(&list);
     files.filter(|it| !it.as_os_str().is_empty()).collect()

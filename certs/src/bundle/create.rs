@@ -100,7 +100,7 @@ fn authority(organization: Option<&str>, key: &str, now: Timestamp) -> Created<Z
 }
 
 /// An Ed25519 key as PKCS#8, without the public key.
-fn ed25519_key() -> Created<Zeroizing<String>> {
+pub(crate) fn ed25519_key() -> Created<Zeroizing<String>> {
     let seed = Zeroizing::new(rand::random::<[u8; 32]>());
     let inner = Zeroizing::new(OctetStringRef::new(seed.as_slice())?.to_der()?);
     let pkcs8 = keys::to_pkcs8(ED25519, None, &inner)?;
@@ -108,7 +108,7 @@ fn ed25519_key() -> Created<Zeroizing<String>> {
 }
 
 /// An ECDSA key as SEC1, with its curve, which Go requires.
-fn ecdsa_key() -> Created<Zeroizing<String>> {
+pub(crate) fn ecdsa_key() -> Created<Zeroizing<String>> {
     let mut pair = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     let pkcs8 = Zeroizing::new(pair.serialize_der());
     pair.zeroize();
