@@ -8,6 +8,7 @@ mod values;
 pub use create::{CreateError, create};
 pub use values::ValueError;
 
+use crate::access::Summary;
 use crate::authority::{AuthorityError, CertificateAuthority};
 use crate::file;
 use base64::Engine;
@@ -120,6 +121,7 @@ pub struct SecretsBundle {
     os: CertificateAuthority,
     kubernetes: Result<CertificateAuthority, BundleError>,
     values: Result<(), ValueError>,
+    ca_expiry: Vec<(&'static str, Timestamp)>,
 }
 
 impl SecretsBundle {
@@ -136,6 +138,7 @@ impl SecretsBundle {
             os,
             kubernetes,
             values: values::check(&layout),
+            ca_expiry: ca_expiry(&layout),
         })
     }
 
@@ -161,6 +164,11 @@ impl SecretsBundle {
     /// The fingerprint of the content.
     pub fn fingerprint(&self) -> BundleFingerprint {
         self.fingerprint
+    }
+
+    /// When the CAs expire: `talos`, `kubernetes`, `etcd` and `aggregator`. Those that cannot be read are left out.
+    pub fn ca_expiry(&self) -> &[(&'static str, Timestamp)] {
+        &self.ca_expiry
     }
 
     /// The Talos API CA, if it is valid at `now`.
@@ -199,6 +207,22 @@ fn cluster_id(layout: &Layout) -> Result<String, BundleError> {
     Ok(id.to_owned())
 }
 
+fn ca_expiry(layout: &Layout) -> Vec<(&'static str, Timestamp)> {
+    let fields = [
+        ("talos", "certs.os.crt"),
+        ("kubernetes", "certs.k8s.crt"),
+        ("etcd", "certs.etcd.crt"),
+        ("aggregator", "certs.k8saggregator.crt"),
+    ];
+    let end = |(name, field)| {
+        Some((
+            name,
+            Summary::of(&unwrapped(layout.value(field)?)?)?.not_after,
+        ))
+    };
+    fields.into_iter().filter_map(end).collect()
+}
+
 fn authority(part: Part, layout: &Layout) -> Result<CertificateAuthority, BundleError> {
     let fields = match part {
         Part::TalosApi => ["certs.os.crt", "certs.os.key"],
@@ -217,13 +241,18 @@ fn authority(part: Part, layout: &Layout) -> Result<CertificateAuthority, Bundle
 }
 
 fn decode(part: Part, field: &'static str, value: &str) -> Result<Zeroizing<Vec<u8>>, BundleError> {
+    unwrapped(value).ok_or(BundleError::NotBase64 { part, field })
+}
+
+/// Decodes base64.
+fn unwrapped(value: &str) -> Option<Zeroizing<Vec<u8>>> {
     // Block scalars and folded values contain line breaks.
     let compact: Zeroizing<String> =
         Zeroizing::new(value.split_ascii_whitespace().collect::<String>());
     base64::engine::general_purpose::STANDARD
         .decode(compact.as_bytes())
         .map(Zeroizing::new)
-        .map_err(|_| BundleError::NotBase64 { part, field })
+        .ok()
 }
 
 fn valid_at(

@@ -1,5 +1,6 @@
 //! The integration tests of this crate. They are one program, which is linked once.
 
+mod access;
 mod bundle;
 mod common;
 mod create;

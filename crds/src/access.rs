@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
     shortname = "tar",
     category = "ichor",
     derive = "PartialEq",
-    doc = "A request for access to the Talos API of a cluster. After another person with verb \"approve\" approves it, Ichor signs a client certificate. The private key stays with the requester. This version of Ichor does not sign certificates yet.",
+    doc = "A request for access to the Talos API of a cluster. After another person with verb \"approve\" approves it, Ichor signs a client certificate. The private key stays with the requester. Talos cannot revoke the certificate. A request that is not signed within 7 days expires.",
     printcolumn(
         name = "Cluster",
         type_ = "string",
@@ -90,7 +90,7 @@ pub enum TalosRole {
     /// Read everything that is not secret.
     #[serde(rename = "os:reader")]
     Reader,
-    /// Read, reboot, shut down and upgrade.
+    /// Read, reboot, shut down, and take snapshots of etcd.
     #[serde(rename = "os:operator")]
     Operator,
     /// Full access.

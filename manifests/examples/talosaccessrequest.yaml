@@ -1,9 +1,9 @@
 # Requests a client certificate for the Talos API with a certificate signing request. Another person with verb "approve"
 # approves it:
 #
-#   kubectl patch talosaccessrequest worker-7-disk -n ichor-system --type=merge -p '{"spec":{"approval":"Approved"}}'
+#   ichor access approve worker-7-disk
 #
-# This version of Ichor does not sign certificates yet.
+# The certificate is then in status.certificate. ichor talosconfig creates such a request, and writes the talosconfig.
 apiVersion: ichor.maesh.dev/v1alpha1
 kind: TalosAccessRequest
 metadata:

@@ -99,6 +99,12 @@ spec:
       annotations:
         summary: TalosClusters are not ready with reason {{ $labels.reason }}
         description: "{{ $value }} TalosClusters have this reason, and Ichor cannot manage them. kubectl get talosclusters -n ichor-system -o wide lists them, and ichor cluster show NAME -n ichor-system explains the next step."
+    - alert: IchorClusterCAEnds
+      expr: min by (taloscluster) (ichor_cluster_ca_expiry_timestamp_seconds{job="ichor"}) - time() < 90 * 86400
+      labels: {severity: warning}
+      annotations:
+        summary: A CA of cluster {{ $labels.taloscluster }} has less than 90 days left
+        description: When it expires, nothing accepts its certificates, and the cluster stops working. ichor cluster show NAME -n ichor-system shows the CA and the day. Ichor does not rotate it.
     - alert: IchorBootstrapLost
       expr: max(ichor_clusters{job="ichor", reason="BootstrapLost"}) > 0
       labels: {severity: warning}

@@ -3,7 +3,9 @@
 use crate::controller::kit::events::Events;
 use crate::controller::kit::{Manager, Stores};
 use crate::controller::services::{Services, Settings};
-use crate::controller::{cluster, discovery, machines, operations, patches, reclaim, storages};
+use crate::controller::{
+    access, cluster, discovery, machines, operations, patches, reclaim, storages,
+};
 use crate::runtime::metrics::Metrics;
 use crate::runtime::supervisor::Supervisor;
 use kube::Client;
@@ -59,6 +61,7 @@ macro_rules! reconcilers {
 
 reconcilers! {
     cluster,
+    access,
     discovery,
     machines,
     operations,

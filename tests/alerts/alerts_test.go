@@ -111,6 +111,10 @@ var cases = map[string]struct{ fires, quiet []string }{
 		fires: []string{clusters("Conflict", "1x60"), clusters("SecretsBundleUnavailable", "1x60")},
 		quiet: []string{clusters("Conflict", "1x10 0x60"), clusters("Ready", "3x60"), clusters("BootstrapLost", "1x60")},
 	},
+	"IchorClusterCAEnds": { // 90 days are 7776000 seconds
+		fires: []string{authority("etcd", "7000000") + authority("talos", "300000000"), authority("talos", "1")},
+		quiet: []string{authority("etcd", "7800000") + authority("talos", "300000000"), ""},
+	},
 	"IchorBootstrapLost": {
 		fires: []string{clusters("BootstrapLost", "0x20 1x60")},
 		quiet: []string{clusters("BootstrapLost", "0x60"), clusters("Ready", "3x60")},
@@ -174,6 +178,10 @@ func clusters(reason, values string) string {
 
 func waits(reason string, joined bool, values string) string {
 	return fmt.Sprintf("ichor_machine_wait_seconds{job=\"ichor\", reason=%q, joined=\"%t\"} %s", reason, joined, values)
+}
+
+func authority(ca, ends string) string {
+	return fmt.Sprintf("ichor_cluster_ca_expiry_timestamp_seconds{job=\"ichor\", taloscluster=\"prod\", ca=%q} %sx60\n", ca, ends)
 }
 
 func certificate(which, instance, ends string, life int) string {

@@ -46,6 +46,7 @@ var later = map[string]string{
 	"leader_election_master_status":                      "used with absent(), or compared with 1",
 	"workqueue_depth":                                    "exists only while the process is the leader",
 	"ichor_clusters":                                     "exists only while the process is the leader",
+	"ichor_cluster_ca_expiry_timestamp_seconds":          "exists only while the process is the leader",
 	"ichor_machine_wait_seconds":                         "exists only while the process is the leader",
 	"ichor_discovery_reported_addresses":                 "exists only while the process is the leader",
 	"ichor_operations_failed":                            "compared with a number, so it needs no increase",

@@ -7,8 +7,8 @@ use crate::object_names::validate_reference;
 use crate::request::{AdmissionKind, Change, Facts, Snapshot};
 use ichor_crds::text::{is_hidden, quoted};
 use ichor_crds::{
-    COPIED, DECIDED_BY, LocalReference, NodeAddress, REQUEST_ID, REQUESTED_AT, REQUESTED_BY,
-    REQUESTED_BY_UID, is_request_id,
+    COPIED, DECIDED_BY, DECISION_ID, LocalReference, NodeAddress, REQUEST_ID, REQUESTED_AT,
+    REQUESTED_BY, REQUESTED_BY_UID, is_request_id,
 };
 use serde::Serialize;
 use serde_json::Value;
@@ -16,11 +16,11 @@ use std::collections::{HashMap, HashSet};
 use std::str::FromStr;
 
 /// The annotations that only admission writes [record-the-requester]: name and UID of the creator, time of the creation,
-/// name of the person who decided, ID of the last request that changed the spec, and the mark of a copy.
+/// name of the person who decided, ID of the decision and of the last request that changed the spec, and the mark of a copy.
 pub(crate) fn recorded_annotations<K: AdmissionKind>(
     facts: &Facts<K>,
     spec_changes: bool,
-) -> [(&'static str, Option<&str>); 6] {
+) -> [(&'static str, Option<&str>); 7] {
     let was = |key: &str| facts.old_annotations.get(key).map(String::as_str);
     let (caller, uid) = (Some(facts.caller.as_str()), facts.caller_uid.as_deref());
     let (by, by_uid, at, copied) = if let Change::Create { .. } = facts.change {
@@ -31,10 +31,10 @@ pub(crate) fn recorded_annotations<K: AdmissionKind>(
         let (by, by_uid) = (was(REQUESTED_BY), was(REQUESTED_BY_UID));
         (by, by_uid, was(REQUESTED_AT), kept)
     };
-    let decided = if K::decides(facts) {
-        caller
+    let (decided, decision) = if K::decides(facts) {
+        (caller, Some(facts.review.as_str()))
     } else {
-        was(DECIDED_BY)
+        (was(DECIDED_BY), was(DECISION_ID))
     };
     let request = if spec_changes {
         Some(facts.review.as_str())
@@ -46,6 +46,7 @@ pub(crate) fn recorded_annotations<K: AdmissionKind>(
         (REQUESTED_BY_UID, by_uid),
         (REQUESTED_AT, at),
         (DECIDED_BY, decided),
+        (DECISION_ID, decision),
         (REQUEST_ID, request),
         (COPIED, copied),
     ]
@@ -62,6 +63,9 @@ pub(crate) fn only_admission_records<K: AdmissionKind>(facts: &Facts<K>) -> Vec<
         // Each webhook gets its own review, so the ID from the mutating webhook is unknown here.
         if *key == REQUEST_ID && spec_changes {
             return now.is_some_and(|id| !is_request_id(id));
+        }
+        if *key == DECISION_ID && K::decides(facts) {
+            return now.is_some() && now != facts.annotations.get(REQUEST_ID);
         }
         now.map(String::as_str) != *want && !(now.is_none() && was.is_none())
     };

@@ -4,18 +4,19 @@
 
 use crate::request::{AdmissionKind, Facts, Snapshot};
 use ichor_crds::{
-    COPIED, DECIDED_BY, REQUEST_ID, REQUESTED_AT, REQUESTED_BY, REQUESTED_BY_UID, YES,
+    COPIED, DECIDED_BY, DECISION_ID, REQUEST_ID, REQUESTED_AT, REQUESTED_BY, REQUESTED_BY_UID, YES,
 };
 use jiff::Timestamp;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The annotations that only admission writes.
-pub(crate) const ADMISSION_RECORDS: [&str; 6] = [
+pub(crate) const ADMISSION_RECORDS: [&str; 7] = [
     REQUESTED_BY,
     REQUESTED_BY_UID,
     REQUESTED_AT,
     DECIDED_BY,
+    DECISION_ID,
     REQUEST_ID,
     COPIED,
 ];

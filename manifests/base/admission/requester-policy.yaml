@@ -1,5 +1,5 @@
 # Protects the annotations that admission sets: the requester, the time of the request, the person who decided, and the
-# request ID. Without the webhook they are not set, and cannot be forged (the same rule as in webhook/src/common.rs). The
+# IDs of the request and the decision. Without the webhook they are not set, and cannot be forged (the same rule as in webhook/src/common.rs). The
 # policy ichor-copies checks the time in new requests.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -40,6 +40,8 @@ spec:
       !(variables.created && request.resource.resource in ['talosoperations', 'machinereclaims']) ? 'ichor.maesh.dev/requested-at' :
       variables.now[?'ichor.maesh.dev/decided-by'] != variables.was[?'ichor.maesh.dev/decided-by'] &&
       !(variables.decides && variables.now[?'ichor.maesh.dev/decided-by'] == optional.of(request.userInfo.username)) ? 'ichor.maesh.dev/decided-by' :
+      variables.now[?'ichor.maesh.dev/decision-id'] != variables.was[?'ichor.maesh.dev/decision-id'] &&
+      !(variables.decides && variables.now[?'ichor.maesh.dev/decision-id'] == variables.now[?'ichor.maesh.dev/request-id']) ? 'ichor.maesh.dev/decision-id' :
       variables.now[?'ichor.maesh.dev/request-id'] != variables.was[?'ichor.maesh.dev/request-id'] &&
       !((variables.created || variables.starts || object.spec != oldObject.spec) && variables.now[?'ichor.maesh.dev/request-id'].orValue('').matches('^([0-9a-fA-F-]{36})?$')) ?
       'ichor.maesh.dev/request-id' : ''

@@ -23,7 +23,7 @@ pub fn talos_folder() -> anyhow::Result<PathBuf> {
 }
 
 /// Returns the file in `TALOSCONFIG`, or else the one in the folder of talosctl.
-pub(super) fn default_talosconfig() -> anyhow::Result<PathBuf> {
+pub fn default_talosconfig() -> anyhow::Result<PathBuf> {
     let named = std::env::var_os("TALOSCONFIG").filter(|it| !it.is_empty());
     named.map_or_else(|| Ok(talos_folder()?.join("config")), |it| Ok(it.into()))
 }

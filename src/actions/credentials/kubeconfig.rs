@@ -33,15 +33,15 @@ pub(super) fn add(
         match (find(own, "context", name), find(own, "user", name)) {
             (Some(context), Some(user)) => {
                 let is_pair = context["user"] == name && is_for_this_cluster;
-                is_pair && config.supersedes(&user[CERTIFICATE], now)
+                // kubectl refuses a user with two keys.
+                let has_key_file = user["client-key"].is_string();
+                is_pair && !has_key_file && config.supersedes(&user[CERTIFICATE], now)
             }
-            // kubectl config delete-context leaves the user.
-            (None, user) => {
-                let is_free = user.is_none_or(|user| config.supersedes(&user[CERTIFICATE], now));
+            (None, None) => {
                 let is_hiding = elsewhere("context", name) || elsewhere("user", name);
-                is_free && is_for_this_cluster && !is_hiding
+                is_for_this_cluster && !is_hiding
             }
-            (Some(_), None) => false,
+            _ => false,
         }
     });
     let mut current = own.iter().chain(others).map(|it| it[CURRENT].as_str());

@@ -1,12 +1,14 @@
 //! Makes talosconfigs and kubeconfigs, and merges them into the files of a user [other-contexts-survive].
 
+mod cluster;
 mod file;
 mod kubeconfig;
 mod talosconfig;
 #[cfg(test)]
 mod tests;
 
-pub use file::{talos_folder, write_private};
+pub use cluster::{bundle, control_planes, find_cluster, kubernetes_ca};
+pub use file::{default_talosconfig, talos_folder, write_private};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;

@@ -1,5 +1,6 @@
 //! Shows an object to a person: its properties, its conditions in plain words, and what to do next.
 
+mod authorities;
 mod change;
 mod cluster;
 mod machine;

@@ -6,6 +6,7 @@ use ichor_crds::TalosCluster;
 use ichor_crds::conditions::cluster::{
     BOOTSTRAP_LOST, CONFLICT, PAUSED, READY, SECRETS_BUNDLE_UNAVAILABLE, VERSIONS_DIFFER,
 };
+use kube::ResourceExt as _;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -25,14 +26,22 @@ struct ReasonLabels {
     reason: &'static str,
 }
 
+/// Many installations of Prometheus add their own label `cluster`.
+#[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
+struct AuthorityLabels {
+    taloscluster: String,
+    ca: String,
+}
+
 /// The metrics of the cluster reconciler. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct ClusterMetrics {
     stored: Family<ReasonLabels, Gauge>,
+    ca_expiry: Family<AuthorityLabels, Gauge>,
 }
 
 impl ClusterMetrics {
-    /// Registers the family in `registry`.
+    /// Registers the families in `registry`.
     pub fn register(registry: &mut Registry) -> Self {
         let metrics = Self::default();
         registry.register(
@@ -40,10 +49,15 @@ impl ClusterMetrics {
             "Stored TalosClusters by the reasons of their conditions; reported by the leader",
             metrics.stored.clone(),
         );
+        registry.register(
+            "ichor_cluster_ca_expiry_timestamp_seconds",
+            "Expiry of each CA in the secrets bundle of a TalosCluster, in Unix time; reported by the leader",
+            metrics.ca_expiry.clone(),
+        );
         metrics
     }
 
-    /// Counts the clusters. One that is ready but lost its Bootstrap has two reasons.
+    /// Counts the clusters, and reports when their CAs expire. One that is ready but lost its Bootstrap has two reasons.
     pub(super) fn count(&self, clusters: &[Stored<TalosCluster>]) {
         for reason in REASONS {
             let with_reason = clusters.iter().filter(|one| has_reason(one, reason));
@@ -51,6 +65,17 @@ impl ClusterMetrics {
             self.stored
                 .get_or_create(&ReasonLabels { reason })
                 .set(number);
+        }
+        // A deleted cluster has no series.
+        self.ca_expiry.clear();
+        for cluster in clusters {
+            for (ca, end) in cluster.status.iter().flat_map(|it| &it.ca_expiry) {
+                let labels = AuthorityLabels {
+                    taloscluster: cluster.name_any(),
+                    ca: ca.clone(),
+                };
+                self.ca_expiry.get_or_create(&labels).set(end.0.as_second());
+            }
         }
     }
 }
@@ -82,7 +107,7 @@ mod tests {
                 "endpoint": "https://10.5.0.2:6443", "talosVersion": "v1.14.3", "kubernetesVersion": "v1.36.1",
                 "secretsBundleRef": {"name": "prod-bundle"}, "kubernetesAccess": "self",
             },
-            "status": {"conditions": conditions},
+            "status": {"conditions": conditions, "caExpiry": {"etcd": "2033-05-18T03:33:20Z"}},
         });
         Arc::new(Parsed::read(&object).expect("an object"))
     }
@@ -104,6 +129,8 @@ mod tests {
         ] {
             metrics.count(clusters);
             let text = text(&registry).expect("text");
+            let expiry = "_timestamp_seconds{taloscluster=\"prod\",ca=\"etcd\"} 2000000000\n";
+            assert_eq!(text.contains(expiry), !clusters.is_empty(), "{text}");
             for (reason, number) in REASONS.iter().zip(numbers) {
                 let line = format!("ichor_clusters{{reason=\"{reason}\"}} {number}\n");
                 assert!(text.contains(&line), "{line} is missing in\n{text}");

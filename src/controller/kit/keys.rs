@@ -4,8 +4,8 @@ use ichor_core::InPart;
 use ichor_core::machines::{addresses, has_failed_try, is_trying};
 use ichor_crds::{
     LocalReference, MachineIdentity, MachineReclaim, MachineRole, NodeAddress, Selectable,
-    SystemUuid, TalosCluster, TalosConfigPatch, TalosMachine, TalosOperation, TalosStorage,
-    node_name,
+    SystemUuid, TalosAccessRequest, TalosCluster, TalosConfigPatch, TalosMachine, TalosOperation,
+    TalosStorage, node_name,
 };
 use k8s_openapi::NamespaceResourceScope;
 use kube::{CustomResourceExt, Resource};
@@ -64,6 +64,10 @@ impl Key {
 
 impl Kind for TalosCluster {
     const NAME: &'static str = "taloscluster";
+}
+
+impl Kind for TalosAccessRequest {
+    const NAME: &'static str = "talosaccessrequest";
 }
 
 impl Kind for TalosOperation {

@@ -5,7 +5,8 @@ use super::reflector;
 use super::store::Store;
 use crate::runtime::supervisor::Supervisor;
 use ichor_crds::{
-    MachineReclaim, TalosCluster, TalosConfigPatch, TalosMachine, TalosOperation, TalosStorage,
+    MachineReclaim, TalosAccessRequest, TalosCluster, TalosConfigPatch, TalosMachine,
+    TalosOperation, TalosStorage,
 };
 use ichor_webhook::Caches;
 use kube::{Client, Resource};
@@ -74,4 +75,5 @@ stores! {
     operations: TalosOperation,
     patches: TalosConfigPatch,
     storages: TalosStorage,
+    access: TalosAccessRequest,
 }

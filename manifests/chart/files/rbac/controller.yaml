@@ -18,7 +18,7 @@ rules:
   resources: [talosclusters, talosmachines, talosoperations, machinereclaims]
   verbs: [get, list, watch]
 - apiGroups: [ichor.maesh.dev]
-  resources: [talosstorages, talosconfigpatches]
+  resources: [talosstorages, talosconfigpatches, talosaccessrequests]
   verbs: [list, watch]
 # Registers the machines that it discovers. Without the verb "approve", it can only create pending ones (policy
 # ichor-approve).
@@ -45,7 +45,7 @@ rules:
   verbs: [delete]
 # Writes the status. Records before a destructive call use a PUT with the resourceVersion (update).
 - apiGroups: [ichor.maesh.dev]
-  resources: [machinereclaims/status, talosclusters/status, talosconfigpatches/status, talosmachines/status, talosoperations/status, talosstorages/status]
+  resources: [machinereclaims/status, talosaccessrequests/status, talosclusters/status, talosconfigpatches/status, talosmachines/status, talosoperations/status, talosstorages/status]
   verbs: [update]
 # Reads secrets bundles and talosconfigs by name, without list and watch.
 - apiGroups: [""]

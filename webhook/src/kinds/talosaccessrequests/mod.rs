@@ -5,7 +5,7 @@ mod shape;
 #[cfg(test)]
 mod tests;
 
-use crate::common::{self, cluster_missing, no_controller};
+use crate::common::{self, cluster_missing};
 use crate::denial::FailedLookup;
 use crate::lookups::{ClusterLookup, Lookups, Permission};
 use crate::paths::{Paths, paths};
@@ -30,7 +30,7 @@ impl AdmissionKind for TalosAccessRequest {
         decision::is_final,
         decision::no_self_approval,
     ];
-    const WARNINGS: &'static [Warning<Self>] = &[no_controller, shape::admin, cluster_missing];
+    const WARNINGS: &'static [Warning<Self>] = &[shape::admin, cluster_missing];
 
     fn permission(facts: &Facts) -> Option<Permission> {
         Self::decides(facts).then(|| Permission {

@@ -115,7 +115,7 @@ pub(super) fn admin(snapshot: &crate::request::Snapshot<TalosAccessRequest>) -> 
     let spec = snapshot.facts.created()?;
     (spec.role == TalosRole::Admin).then(|| {
         format!(
-            "os:admin can wipe nodes and read every Secret, and cannot be revoked for {}; os:reader is enough to inspect, os:operator to reboot and upgrade",
+            "os:admin can wipe nodes and read every Secret, and cannot be revoked for {}; os:reader is enough to inspect, os:operator to reboot",
             spec.duration
         )
     })

@@ -40,6 +40,23 @@ async fn change(user: &str, old: &Value, changes: &[(&str, Value)]) -> TestRespo
 }
 
 #[tokio::test]
+async fn only_a_decision_gets_the_id_that_signing_requires() {
+    let path = "/metadata/annotations/ichor.maesh.dev~1decision-id";
+    let id = |response: &TestResponse| response.object.pointer(path).cloned();
+    let forged = [(path, json!("11111111-2222-3333-4444-555555555555"))];
+    let approved = [("/spec/approval", json!("Approved"))];
+    let response = change("bob", &stored(&forged), &approved).await;
+    response.check("");
+    let annotations = &response.object["metadata"]["annotations"];
+    let request = &annotations["ichor.maesh.dev/request-id"];
+    assert_eq!(id(&response).as_ref(), Some(request));
+    assert_ne!(*request, forged[0].1);
+    // An approval of an earlier version cannot get one.
+    let response = change("bob", &stored(&approved), &forged).await;
+    assert_eq!(id(&response), None);
+}
+
+#[tokio::test]
 async fn another_person_with_the_verb_decides_once() {
     let decide = |how: &str| vec![("/spec/approval", json!(how))];
     let old = stored(&[]);

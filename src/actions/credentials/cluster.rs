@@ -1,0 +1,144 @@
+//! Reads what a talosconfig or a kubeconfig is made from, with the rights of the user. The keys stay in memory.
+
+use crate::actions::config::{ConfigError, read_bundle, read_current};
+use crate::actions::error::bounded;
+use crate::actions::object::{self, of_cluster};
+use anyhow::{Context as _, bail, ensure};
+use ichor_certs::{CertificateAuthority, SecretsBundle, file};
+use ichor_core::Parsed;
+use ichor_core::access::is_control_plane;
+use ichor_core::text::listed;
+use ichor_crds::{TalosCluster, TalosMachine};
+use ichor_machineconfig::Config;
+use ichor_talos::{Credential, Dialer};
+use kube::api::ListParams;
+use kube::{Api, Client, ResourceExt};
+
+/// Returns the cluster with this name, or else the only one.
+pub async fn find_cluster(
+    client: &Client,
+    namespace: &str,
+    name: Option<&str>,
+) -> anyhow::Result<TalosCluster> {
+    let clusters: Api<TalosCluster> = Api::namespaced(client.clone(), namespace);
+    if let Some(name) = name {
+        return Ok(bounded("reading the cluster", clusters.get(name)).await?);
+    }
+    let everything = ListParams::default();
+    let all = bounded("reading the clusters", clusters.list(&everything)).await?;
+    let mut all = all.items;
+    let names: Vec<_> = all.iter().map(ResourceExt::name_any).collect();
+    ensure!(
+        names.len() < 2,
+        "choose a cluster with --cluster: {}",
+        listed(&names)
+    );
+    all.pop()
+        .with_context(|| format!("there is no TalosCluster in namespace {namespace}"))
+}
+
+/// Reads the secrets bundle of a cluster; `None` if the user may not read it.
+pub async fn bundle(
+    client: &Client,
+    cluster: &TalosCluster,
+) -> anyhow::Result<Option<SecretsBundle>> {
+    let text = match read_bundle(client, cluster).await {
+        Ok(text) => text,
+        Err(ConfigError::NoAccess { .. }) => return Ok(None),
+        Err(error) => return Err(error.into()),
+    };
+    let secret = format!("Secret {}", cluster.spec.secrets_bundle_ref.name);
+    file::read(&text).context(secret.clone())?;
+    let bundle = SecretsBundle::parse(&text).context(secret.clone())?;
+    let mut known = cluster.status.iter().flat_map(|it| &it.cluster_id);
+    ensure!(
+        known.all(|id| id == bundle.cluster_id()),
+        "{secret} contains the secrets of another cluster, which the machines do not accept; restore its previous content"
+    );
+    Ok(Some(bundle))
+}
+
+/// Returns the approved control planes of a cluster.
+pub async fn control_planes(
+    client: &Client,
+    cluster: &TalosCluster,
+) -> anyhow::Result<Vec<TalosMachine>> {
+    let namespace = cluster.namespace().unwrap_or_default();
+    let selector = of_cluster(&cluster.name_any());
+    let machines = object::list::<TalosMachine>(client, &namespace, &selector).await?;
+    let machines = machines.iter().filter_map(object::parsed);
+    let machines = machines.filter_map(Parsed::into_complete);
+    Ok(machines.filter(is_control_plane).collect())
+}
+
+/// Reads the Kubernetes CA from the first control plane that answers, which requires the role `os:admin`. Talos's own call for a
+/// kubeconfig is not used, because its certificate is valid for a year.
+pub async fn kubernetes_ca(
+    control_planes: &[TalosMachine],
+    credential: &Credential,
+    dialer: &Dialer,
+) -> anyhow::Result<CertificateAuthority> {
+    ensure!(
+        !control_planes.is_empty(),
+        "the cluster has no approved control plane"
+    );
+    let mut failures = Vec::new();
+    for machine in control_planes {
+        match read_current(machine, credential, dialer).await {
+            Ok(config) => return authority(&config),
+            Err(error) => failures.push(format!("{:#}", anyhow::Error::from(error))),
+        }
+    }
+    bail!(
+        "no control plane gave its configuration, which requires a valid talosconfig of this cluster with the role os:admin:\n  {}",
+        failures.join("\n  ")
+    )
+}
+
+/// The Kubernetes CA in a configuration. It is PEM in its own document since contract v1.14, and was PEM in base64 before. The whole bundle
+/// is not read, because a cluster may lack secrets that a kubeconfig does not need.
+fn authority(config: &Config) -> anyhow::Result<CertificateAuthority> {
+    let pair = config.documents().iter().find_map(|document| {
+        let value = document.value();
+        let (new, old) = (&value["issuingCA"], &value["cluster"]["ca"]);
+        if document.kind() == "KubeAPIServerCAConfig" {
+            return Some([new["cert"].as_str()?, new["key"].as_str()?].map(Vec::from));
+        }
+        let is_there = old["key"].as_str().is_some_and(|key| !key.is_empty());
+        is_there.then(|| [&old["crt"], &old["key"]].map(super::decode))
+    });
+    let [certificate, key] = pair.context("the control plane has no key of the Kubernetes CA")?;
+    CertificateAuthority::from_pem(&certificate, &key)
+        .context("the Kubernetes CA of the control plane is invalid")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::actions::credentials::encode;
+    use crate::actions::credentials::tests::ca;
+    use serde_json::json;
+
+    #[test]
+    fn the_kubernetes_ca_is_found_in_old_and_new_contracts() {
+        let ca = ca();
+        let (certificate, key) = (ca.certificate_pem(), ca.key_pem().to_string());
+        let main = |ca| json!({"version": "v1alpha1", "machine": {}, "cluster": {"ca": ca}});
+        let old = main(json!({"crt": encode(&certificate), "key": encode(&key)}));
+        let new = json!({
+            "apiVersion": "v1alpha1", "kind": "KubeAPIServerCAConfig", "issuingCA": {"cert": certificate, "key": key},
+        });
+        let worker = main(json!({"crt": encode(&certificate), "key": ""}));
+        for (text, want) in [
+            (old.to_string(), Some(&certificate)),
+            (
+                format!("{}\n---\n{new}", main(json!(null))),
+                Some(&certificate),
+            ),
+            (worker.to_string(), None),
+        ] {
+            let found = authority(&Config::parse(&text).expect("a configuration"));
+            assert_eq!(found.ok().map(|it| it.certificate_pem()).as_ref(), want);
+        }
+    }
+}

@@ -1,0 +1,34 @@
+//! Shows when the CAs of a cluster expire.
+
+use crate::actions::rows::{Row, visible};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use std::collections::BTreeMap;
+
+/// Returns a line for each day on which CAs expire, the earliest first.
+pub(super) fn expiry(authorities: &BTreeMap<String, Time>) -> Option<Row> {
+    let mut days: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (name, Time(end)) in authorities {
+        let day = end.strftime("%F").to_string();
+        days.entry(day).or_default().push(visible(name));
+    }
+    let line = |(day, names): (String, Vec<String>)| format!("{day} ({})", names.join(", "));
+    (!days.is_empty()).then(|| Row {
+        label: "CAs expire",
+        values: days.into_iter().map(line).collect(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn the_first_day_is_shown_first() {
+        let ends = json!({"etcd": "2035-03-01T10:00:00Z", "kubernetes": "2035-03-01T10:00:02Z", "talos": "2031-07-09T00:00:00Z"});
+        let row = expiry(&serde_json::from_value(ends).expect("times")).expect("a row");
+        let want = ["2031-07-09 (talos)", "2035-03-01 (etcd, kubernetes)"];
+        assert_eq!(row.values, want);
+        assert_eq!(expiry(&BTreeMap::new()), None);
+    }
+}

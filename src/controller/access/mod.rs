@@ -1,0 +1,139 @@
+//! Reconciles TalosAccessRequests: signs the certificate of an approved request with the Talos API CA of its cluster, once.
+
+use crate::controller::kit::events::Events;
+use crate::controller::kit::status::{self, Reported};
+use crate::controller::kit::{Key, Kind, Manager, Next, Reconciler, Store};
+use crate::controller::node::CredentialUnavailable;
+use crate::controller::services::Services;
+use crate::runtime::clock;
+use ichor_certs::access::{Grant, sign};
+use ichor_core::Notice;
+use ichor_core::access::{State, endpoints, notices, report, requester, state};
+use ichor_crds::conditions::access as reason;
+use ichor_crds::{TalosAccessRequest, TalosAccessRequestStatus, TalosMachine};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use kube::Api;
+use prometheus_client::registry::Registry;
+use std::sync::Arc;
+use tracing::Instrument as _;
+
+/// Name of the controller in metrics.
+pub const NAME: &str = TalosAccessRequest::NAME;
+
+/// The flags of this reconciler: none.
+#[derive(Clone, Debug, clap::Args)]
+#[group(skip)]
+pub struct Args {}
+
+/// The metrics of this reconciler: only those that all reconcilers have.
+#[derive(Clone, Debug)]
+pub struct Metrics;
+
+impl Metrics {
+    /// Registers nothing.
+    pub fn register(_: &mut Registry) -> Self {
+        Self
+    }
+}
+
+/// Adds the reconciler.
+pub fn add(_: &Args, _: &Metrics, manager: &mut Manager, services: &Arc<Services>) {
+    let reconciler = AccessReconciler {
+        api: manager.api(),
+        events: manager.events.clone(),
+        requests: manager.store(),
+        machines: manager.store(),
+        services: Arc::clone(services),
+    };
+    manager.add(Arc::new(reconciler), 1);
+}
+
+struct AccessReconciler {
+    api: Api<TalosAccessRequest>,
+    events: Events,
+    requests: Store<TalosAccessRequest>,
+    machines: Store<TalosMachine>,
+    services: Arc<Services>,
+}
+
+impl Reconciler for AccessReconciler {
+    type Kind = TalosAccessRequest;
+
+    async fn reconcile(&self, name: &str) -> anyhow::Result<Next> {
+        let Some(request) = self.requests.get(name).filter(|it| it.is_complete()) else {
+            // It was deleted, or cannot be decoded.
+            return Ok(Next::OnEvent);
+        };
+        let request_id = request.request_id();
+        let span = tracing::info_span!("access", request_id, request = name);
+        Box::pin(self.check(&request).instrument(span)).await
+    }
+}
+
+impl AccessReconciler {
+    async fn check(&self, request: &TalosAccessRequest) -> anyhow::Result<Next> {
+        let now = clock::now();
+        let mut status = request.status.clone().unwrap_or_default();
+        let state = match state(request, now) {
+            State::Approved(life) => self.issue(request, life, &mut status, now).await?,
+            other => other,
+        };
+        let next = report(&mut status, request, state, self.services.recheck, now);
+        // If the store is out of date, this fails, and nobody sees a second certificate.
+        status::write(&self.api, &self.events, request, status, next).await?;
+        Ok(next)
+    }
+
+    /// Signs the certificate, and puts it into the status.
+    async fn issue(
+        &self,
+        request: &TalosAccessRequest,
+        life: SignedDuration,
+        status: &mut TalosAccessRequestStatus,
+        now: Timestamp,
+    ) -> anyhow::Result<State> {
+        let (spec, clusters) = (&request.spec, &self.services.clusters);
+        let name = &spec.cluster_ref.name;
+        let Some(cluster) = clusters.find(name).await? else {
+            let message = format!("TalosCluster {name} does not exist");
+            return Ok(State::Blocked(reason::CLUSTER_NOT_FOUND, message));
+        };
+        let unavailable = |why| Ok(State::Blocked(reason::SECRETS_BUNDLE_UNAVAILABLE, why));
+        let managed = match clusters.managed(cluster).await {
+            Ok(managed) => managed,
+            Err(CredentialUnavailable::Kubernetes(error)) => return Err(error.into()),
+            Err(error) => return unavailable(error.to_string()),
+        };
+        let ca = match managed.bundle.os_ca(now) {
+            Ok(ca) => ca,
+            Err(defect) => return unavailable(defect.to_string()),
+        };
+        let grant = Grant {
+            organization: spec.role.as_str(),
+            name: requester(request),
+            life,
+        };
+        let signed = match sign(ca, &spec.csr, grant, now) {
+            Ok(signed) => signed,
+            Err(error) => return Ok(State::Ended(reason::INVALID, error.to_string())),
+        };
+        let machines = self.machines.find(&Key::ControlPlane(name.clone()));
+        status.endpoints = endpoints(machines.iter().map(|machine| &***machine));
+        status.ca = Some(ca.certificate_pem());
+        status.certificate = Some(signed.certificate);
+        status.issued_at = Some(Time(now));
+        status.expires_at = Some(Time(signed.not_after));
+        Ok(State::Issued(signed.not_after))
+    }
+}
+
+impl Reported for TalosAccessRequest {
+    fn conditions(status: &mut TalosAccessRequestStatus) -> &mut Vec<Condition> {
+        &mut status.conditions
+    }
+
+    fn notices(old: Option<&TalosAccessRequestStatus>, new: &Self) -> Vec<Notice> {
+        notices(old, new)
+    }
+}
