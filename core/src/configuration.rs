@@ -4,11 +4,12 @@ pub use crate::text::hash;
 pub use ichor_machineconfig::kubernetes_version;
 
 use crate::claims::{Claim, Conflict, claims};
+use crate::patches;
 use crate::risks::Risks;
 use ichor_crds::{MachineRole, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
 use ichor_machineconfig::{
-    Config, Difference, Input, Patch, RankedPatch, RenderError, Running, Secrets, Weight, diff,
-    findings,
+    Circumstances, Concealed, Config, Difference, Input, Patch, RankedPatch, RenderError, Running,
+    Secrets, Weight, diff, findings,
 };
 use kube::ResourceExt;
 use serde_json::Value;
@@ -23,7 +24,7 @@ pub struct Objects {
     pub machine: TalosMachine,
     /// Its cluster.
     pub cluster: TalosCluster,
-    /// The patches that apply to the machine.
+    /// The patches that apply to the machine, with the texts from their Secrets.
     pub patches: Vec<TalosConfigPatch>,
     /// The storages that apply to the machine.
     pub storages: Vec<TalosStorage>,
@@ -73,6 +74,10 @@ pub struct Update {
     pub added: Vec<Claim>,
     /// Those of them that other machines have too, on links that may be isolated.
     pub shared: Vec<IpAddr>,
+    /// The differences that come only from a correction in Ichor [corrections-wait].
+    pub corrections: Vec<Difference>,
+    /// The values that no message about the update may contain.
+    pub concealed: Concealed,
 }
 
 /// Why no configuration can be rendered. The texts contain no secrets.
@@ -118,7 +123,25 @@ impl Objects {
         secrets: &Secrets,
     ) -> Result<Config, ConfigurationError> {
         let patches = self.parse_patches()?;
-        Ok(self.render_with(current, secrets, &patches)?)
+        let config = self.render_with(current, secrets, &patches);
+        config.map_err(|error| self.conceal(error.into()))
+    }
+
+    /// Returns the values of the patches that come from Secrets.
+    pub fn concealed(&self) -> Concealed {
+        patches::concealed(self.patches.iter().map(|it| &it.spec))
+    }
+
+    fn conceal(&self, error: ConfigurationError) -> ConfigurationError {
+        let concealed = self.concealed();
+        if let ConfigurationError::Patch { name, reason } = error {
+            let reason = concealed.message(&reason);
+            return ConfigurationError::Patch { name, reason };
+        }
+        match concealed.message(&error.to_string()) {
+            text if text == error.to_string() => error,
+            text => ConfigurationError::Unusable(text),
+        }
     }
 
     /// Like [`Self::render`], but fails if the patches do not give a complete configuration. A machine that was not read may run others with
@@ -162,14 +185,48 @@ impl Objects {
     ) -> Result<Update, ConfigurationError> {
         let config = self.render(Some(current), secrets)?;
         let config = config.keep_unknown(current);
-        let differences = diff(current, &config);
+        let mut differences = diff(current, &config);
+        let mut risks = Risks::of(&self.machine, current, &config, &differences);
+        let concealed = self.concealed();
+        risks.conceal(&concealed);
+        concealed.hide_differences(&mut differences);
         Ok(Update {
             rendered: Rendered::new(&config),
-            risks: Risks::of(&self.machine, current, &config, &differences),
+            risks,
+            corrections: self.corrections(current, &config, &differences, secrets),
             differences,
             added: self.check(Some(current), &config, secrets)?,
             shared: Vec::new(),
+            concealed,
         })
+    }
+
+    /// Returns the differences that Ichor 0.1 would not have found, unless a later release has seen the machine run its render. That one applied
+    /// deletions last, and kept a KubeSpanEndpointsConfig as an unknown document.
+    fn corrections(
+        &self,
+        current: &Config,
+        config: &Config,
+        differences: &[Difference],
+        secrets: &Secrets,
+    ) -> Vec<Difference> {
+        let status = self.machine.status.as_ref();
+        if differences.is_empty() || status.is_some_and(|it| it.matched_at.is_some()) {
+            return Vec::new();
+        }
+        let (mut patches, mut is_reordered) = (self.parse_patches().unwrap_or_default(), false);
+        for (_, patch) in &mut patches {
+            if let Some(earlier) = patch.with_deletions_last() {
+                (*patch, is_reordered) = (earlier, true);
+            }
+        }
+        let earlier = is_reordered.then(|| self.render_with(Some(current), secrets, &patches));
+        let corrected = earlier.and_then(Result::ok).map(|it| diff(&it, config));
+        let is_corrected = |it: &&Difference| {
+            corrected.iter().flatten().any(|same| same.path == it.path)
+                || (it.path == "document KubeSpanEndpointsConfig" && it.rendered.is_none())
+        };
+        differences.iter().filter(is_corrected).cloned().collect()
     }
 
     /// Renders the configuration without the patches.
@@ -209,7 +266,8 @@ impl Objects {
         let known: HashSet<_> = known.map(|it| it.text).collect();
         let mut found = findings(config).into_iter();
         let new = found.find(|it| counts(it.weight) && !known.contains(&it.text));
-        new.map_or(Ok(()), |it| Err(self.blame(it.text, current, secrets)))
+        let error = new.map(|it| self.conceal(self.blame(it.text, current, secrets)));
+        error.map_or(Ok(()), Err)
     }
 
     /// Finds the patch with which a problem appears.
@@ -235,7 +293,7 @@ impl Objects {
     }
 
     /// Parses the patches in the order in which they are applied. They are tested like in admission, because a patch may be older than its
-    /// cluster [declare-in-any-order] [patches-keep-trust] [patches-keep-specs].
+    /// cluster, and its Secret may have changed [declare-in-any-order] [patches-keep-trust] [patches-keep-specs].
     fn parse_patches(&self) -> Result<Vec<(&TalosConfigPatch, Patch)>, ConfigurationError> {
         let spec = &self.cluster.spec;
         let contract = spec.version_contract.as_ref();
@@ -245,22 +303,34 @@ impl Objects {
         ordered.sort_by_key(|it| (it.spec.priority, &it.metadata.name));
         let mut parsed: Vec<(_, Patch)> = Vec::new();
         for stored in ordered {
-            let rejected = |reason: String| ConfigurationError::Patch {
-                name: stored.name_any(),
-                reason,
+            let rejected = |reason: String| {
+                let name = stored.name_any();
+                self.conceal(ConfigurationError::Patch { name, reason })
             };
-            let patch = Patch::parse(&stored.spec.patch);
-            let patch = patch.map_err(|error| rejected(error.to_string()))?;
+            let patch = patches::parse(&stored.spec).map_err(rejected)?;
             let trial = patch.try_after(parsed.iter().map(|it| &it.1), contract, control_plane);
             let trial = trial.ok_or_else(|| RenderError::Contract {
                 contract: contract.clone(),
             })?;
             let trial = trial.map_err(|error| rejected(error.to_string()))?;
-            if let Some(field) = trial.protected.first() {
-                return Err(rejected(match field.spec {
-                    Some(spec) => format!("it may not change {field}; set {spec} instead"),
-                    None => format!("it may not change {field}; remove this field"),
-                }));
+            let forbidden = trial.forbidden(&Circumstances {
+                patch: &stored.spec,
+                cluster: Some(spec),
+                has_hostname: self.machine.spec.hostname.is_some(),
+                // Admission has checked the author of a spec.patch.
+                may_read_bundle: true,
+            });
+            if let Some(it) = forbidden.first() {
+                let remedy = it.remedy.as_deref().unwrap_or("remove this field");
+                return Err(rejected(format!(
+                    "it may not change {}; {remedy}",
+                    it.field
+                )));
+            }
+            // Admission refuses these labels in a spec.patch, unless it had them before [old-defects-may-stay].
+            let labels = trial.node.problems(control_plane).into_iter().next();
+            if let Some(problem) = labels.filter(|_| stored.spec.secret_ref.is_some()) {
+                return Err(rejected(problem));
             }
             parsed.push((stored, patch));
         }

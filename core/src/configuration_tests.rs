@@ -174,3 +174,79 @@ fn a_rendered_configuration_is_identified_by_its_text_and_hides_it() {
         format!("Rendered({})", rendered.hash())
     );
 }
+
+/// A patch whose text was read from its Secret, unless it is empty.
+fn from_secret(text: &str) -> TalosConfigPatch {
+    let mut patch = patch(text);
+    patch.spec.secret_ref = Some(ichor_crds::PatchSecretRef::new("s"));
+    patch
+}
+
+/// A Secret can be edited without admission.
+#[test]
+fn a_patch_from_a_secret_follows_the_same_rules_and_errors_hide_its_values() {
+    let link = "{apiVersion: v1alpha1, kind: LinkConfig, name: eth1, addresses: [{address: 10.77.0.0/24}]}";
+    #[rustfmt::skip]
+    let cases = [
+        ("machine: {env: {A: hunter2}}", ""),
+        ("", "Secret s was not read"),
+        ("# nothing", "Secret s: the patch is empty"),
+        ("machine: {token:hunter2}", "Secret s: line 1 is not a field of Talos"),
+        ("machine: {token: hunter2}", "it may not change machine.token"),
+        ("machine: {features: {kubernetesTalosAPIAccess: {enabled: true}}}", "move it from the Secret"),
+        ("machine: {nodeLabels: {node-role.kubernetes.io/gpu: hunter2}}", "NodeRestriction"),
+        ("machine: {files: [{op: create, path: /opt/hunter2}]}", "because (hidden) is outside /var"),
+        ("cluster: {network: {podSubnets: [10.77.0.0/16]}}", "set spec.network"),
+        (link, "address (hidden) is the address of its network"),
+    ];
+    for (text, want) in cases {
+        let mut objects = objects("v1.13", "worker");
+        objects.set_patch(from_secret(text));
+        let error = objects.render_first(&secrets()).err();
+        let error = error.map(|it| it.to_string()).unwrap_or_default();
+        assert!(error.contains(want), "{text}: {error}");
+        assert_eq!(error.is_empty(), want.is_empty(), "{text}: {error}");
+        assert!(
+            !error.contains("hunter2") && !error.contains("10.77"),
+            "{error}"
+        );
+    }
+}
+
+#[test]
+fn differences_and_acceptances_hide_the_values_of_a_secret() {
+    let mut objects = objects("v1.13", "worker");
+    let current = objects.render(None, &secrets()).expect("rendered");
+    objects.set_patch(from_secret(
+        "machine: {sysctls: {a: hunter2}}\n---\n{apiVersion: v1alpha1, kind: LinkConfig, name: eth1, addresses: [{address: 10.77.0.1/24}]}",
+    ));
+    let update = objects.update(&current, &secrets()).expect("rendered");
+    let risks = update.risks.to_accept(ichor_machineconfig::Effect::Reboot);
+    let shown = format!("{:?} {:?}", update.differences, risks.collect::<Vec<_>>());
+    assert!(
+        shown.contains("sysctls.a") && shown.contains("addresses[0]"),
+        "{shown}"
+    );
+    assert!(
+        !shown.contains("hunter2") && !shown.contains("10.77"),
+        "{shown}"
+    );
+    assert!(update.rendered.text().contains("hunter2"));
+}
+
+#[test]
+fn a_patch_names_a_machine_only_while_its_spec_does_not() {
+    let mut objects = objects("v1.13", "worker");
+    let mut name =
+        patch("{apiVersion: v1alpha1, kind: HostnameConfig, auto: 'off', hostname: edge-1}");
+    name.spec.target = serde_json::from_value(json!({"machines": [UUID]})).expect("a target");
+    objects.set_patch(name);
+    let first = objects.render_first(&secrets()).expect("rendered");
+    assert!(first.text().contains("edge-1"));
+    objects.machine.spec.hostname = Some("other".to_owned());
+    let error = objects.render_first(&secrets()).expect_err("two names");
+    assert!(
+        error.to_string().ends_with("remove the one that it has"),
+        "{error}"
+    );
+}

@@ -4,7 +4,7 @@ use crate::text::hash;
 use ichor_crds::text::bounded;
 use ichor_crds::{Acceptance, NodeAddress, RiskyChange, TalosMachine, node_name};
 use ichor_machineconfig::network::{self, Link};
-use ichor_machineconfig::{Config, DIFFERENCES_MAX, Difference, Effect, Keys, diff};
+use ichor_machineconfig::{Concealed, Config, DIFFERENCES_MAX, Difference, Effect, Keys, diff};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -92,6 +92,15 @@ impl Risks {
             network: (!network_changes.is_empty()).then_some(network),
             network_changes,
             moves_to,
+        }
+    }
+
+    /// Hides values from Secrets. The endpoint stays, because the status of each control plane shows it.
+    pub fn conceal(&mut self, concealed: &Concealed) {
+        let guarded = self.guarded.iter_mut();
+        let addresses = guarded.filter(|it| it.setting == Acceptance::REMOVE_ADDRESS);
+        for it in addresses.chain(&mut self.network_changes) {
+            concealed.hide_change(it.current.as_mut(), Some(&mut it.value));
         }
     }
 

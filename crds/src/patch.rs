@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
     shortname = "tcp",
     category = "ichor",
     derive = "PartialEq",
-    doc = "A patch of the machine configuration that Ichor renders for the target machines of a cluster. Patches are applied by priority, then by name. A patch can give root access to these machines. It has no effect in an existing cluster, whose TalosCluster does not have bootstrap: true.",
+    doc = "A patch of the machine configuration that Ichor renders for the target machines of a cluster. Patches are applied by priority, then by name. A patch can give root access to these machines. It has no effect unless the TalosCluster has bootstrap: true or manage: true.",
     printcolumn(
         name = "Cluster",
         type_ = "string",
@@ -64,6 +64,16 @@ pub struct TalosConfigPatchSpec {
     pub secret_ref: Option<PatchSecretRef>,
 }
 
+impl TalosConfigPatchSpec {
+    /// The name of the machine, if the target lists exactly one.
+    pub fn only_machine(&self) -> Option<&str> {
+        match self.target.as_ref()?.machines.as_slice() {
+            [name] => Some(name),
+            _ => None,
+        }
+    }
+}
+
 /// Reference to the text of a patch in a Secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 pub struct PatchSecretRef {
@@ -107,6 +117,10 @@ pub struct TalosConfigPatchStatus {
     /// Number of these machines whose applied configuration contains the current patch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub applied_machines: Option<i32>,
+    /// Resource version of the Secret of secretRef when it was last read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 128))]
+    pub secret_version: Option<String>,
     /// Conditions. "Ready" is true if the patch applies to the configuration of every target machine.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]

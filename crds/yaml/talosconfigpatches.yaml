@@ -40,7 +40,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "A patch of the machine configuration that Ichor renders for the target machines of a cluster. Patches are applied by priority, then by name. A patch can give root access to these machines. It has no effect in an existing cluster, whose TalosCluster does not have bootstrap: true."
+        description: "A patch of the machine configuration that Ichor renders for the target machines of a cluster. Patches are applied by priority, then by name. A patch can give root access to these machines. It has no effect unless the TalosCluster has bootstrap: true or manage: true."
         properties:
           spec:
             description: A patch of the rendered machine configuration.
@@ -249,6 +249,10 @@ spec:
                 description: Generation of the spec that was last processed.
                 format: int64
                 type: integer
+              secretVersion:
+                description: Resource version of the Secret of secretRef when it was last read.
+                maxLength: 128
+                type: string
             type: object
         required:
         - spec

@@ -51,6 +51,11 @@ spec:
           spec:
             description: A machine, named by its lower-case SMBIOS UUID.
             properties:
+              adopted:
+                description: >-
+                  Whether the machine already ran a configuration of its cluster when it was
+                  approved. It then requires no maintenanceFingerprint until it is wiped.
+                type: boolean
               approval:
                 description: "Approval of the machine: Pending, Approved or Rejected."
                 enum:
@@ -560,9 +565,8 @@ spec:
                 type: string
               matchedAt:
                 description: >-
-                  Time when the machine was first found to run the rendered configuration, if
-                  Ichor has sent it none. Without this time or appliedAt, every change requires an
-                  acceptance.
+                  Time when the machine was first found to run the rendered configuration.
+                  Without this time or appliedAt, every change requires an acceptance.
                 format: date-time
                 type: string
               networkTry:
@@ -698,8 +702,8 @@ spec:
           optionalOldSelf: true
           rule: >-
             self.spec.approval != 'Approved' || has(self.spec.maintenanceFingerprint) ||
-            (has(self.status) && has(self.status.appliedHash)) || (oldSelf.hasValue() &&
-            oldSelf.value().spec.approval == 'Approved' &&
+            self.spec.?adopted.orValue(false) || (has(self.status) &&
+            has(self.status.appliedHash)) || (oldSelf.hasValue() && oldSelf.value().spec.approval == 'Approved' &&
             !has(oldSelf.value().spec.maintenanceFingerprint))
         - fieldPath: .spec.role
           message: >-

@@ -85,7 +85,7 @@ fn whole(document: &Document, added: bool) -> Difference {
 }
 
 const PRESENT: &str = "(present)";
-const HIDDEN: &str = "(hidden)";
+pub(crate) const HIDDEN: &str = "(hidden)";
 
 /// Kinds and fields whose texts are shown, including everything below them. They contain no secrets, and neither may a
 /// field of the same name in any other document. All other texts are hidden.

@@ -215,7 +215,7 @@ const TABLE: &[(Effect, &[&str], &[&str])] = &[
             "KubeSchedulerConfig",
             "KubeServiceAccountConfig",
             "KubeSpanConfig",
-            "KubeSpanEndpoints",
+            "KubeSpanEndpointsConfig",
             "KubeStaticPodConfig",
             "KubeTalosAPIAccessConfig",
             "KubeletConfig",

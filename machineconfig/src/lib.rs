@@ -4,9 +4,11 @@
 //! Patches work like Talos's own patcher [patch-like-talos]. The required data about Talos's documents is in
 //! `data/talos.json`, which `tests/oracle` generates from Talos's published types.
 
+mod conceal;
 mod config;
 mod decode;
 mod delete;
+mod derive;
 mod diff;
 mod effects;
 mod error;
@@ -26,14 +28,16 @@ mod schema;
 mod secrets;
 mod yaml;
 
+pub use conceal::Concealed;
 pub use config::{Config, Document};
+pub use derive::{Setting, derive, patch_text};
 pub use diff::{DIFFERENCES_MAX, Difference, diff, effect};
 pub use effects::Effect;
 pub use error::Error;
 pub use keys::Keys;
 pub use node::NodeChanges;
 pub use patch::Patch;
-pub use protect::{Protected, Trial, protected_changes};
+pub use protect::{Circumstances, Forbidden, Protected, Trial, protected_changes};
 pub use reject::{
     Finding, Rejection, Weight, findings, is_label_key, is_label_value, size_problem,
 };

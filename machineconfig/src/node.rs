@@ -2,6 +2,7 @@
 
 use crate::config::Config;
 use crate::schema::MAIN;
+use ichor_crds::kubelet_may_set;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -27,6 +28,18 @@ pub struct NodeChanges {
 }
 
 impl NodeChanges {
+    /// Why the Node would not get its labels. Talos sets them in one update, with the identity of the kubelet on workers.
+    pub fn problems(&self, control_plane: bool) -> Vec<String> {
+        let forbidden = |keys: &[String]| keys.iter().find(|key| !kubelet_may_set(key)).cloned();
+        let argument = forbidden(&self.kubelet_labels).map(|key| format!(
+            "the kubelet may not set the label {key} with its argument node-labels, and may not start: remove the label and use kubectl label node"
+        ));
+        let label = forbidden(&self.labels).filter(|_| !control_plane).map(|key| format!(
+            "a worker's kubelet may not set the label {key} (NodeRestriction) and would then set no labels at all: set spec.target.role to controlplane, or remove the label and use kubectl label node"
+        ));
+        argument.into_iter().chain(label).collect()
+    }
+
     pub(crate) fn between(before: &Config, after: &Config) -> Self {
         let changed = |fields| {
             let old = entries(before, fields);

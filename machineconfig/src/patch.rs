@@ -10,6 +10,7 @@ use crate::merge::merge;
 use crate::schema::{self, Type};
 use crate::yaml::{self, Data, Node};
 use operations::Operations;
+use serde_json::Value;
 
 /// A parsed patch. Whether it can be applied depends on the configuration.
 #[derive(Clone)]
@@ -27,6 +28,18 @@ enum Step {
     Merge(Document),
     /// Version and kind may be unknown: any document can be deleted.
     Delete(Id, Delete),
+}
+
+impl Step {
+    /// Talos applies the deletions in the main document first, then the main document, and then the others in their
+    /// order (`Documents` in `pkg/machinery/config/container`).
+    fn rank(&self) -> u8 {
+        match self {
+            Self::Delete(id, _) if id.is_main() => 0,
+            Self::Merge(document) if document.id.is_main() => 1,
+            _ => 2,
+        }
+    }
 }
 
 impl Patch {
@@ -65,9 +78,38 @@ impl Patch {
         if steps.is_empty() {
             return Err(Error::EmptyPatch);
         }
-        // Talos moves the main document to the start; its deletions keep their position.
-        steps.sort_by_key(|step| !matches!(step, Step::Merge(document) if document.id.is_main()));
+        steps.sort_by_key(Step::rank);
         Ok(Self(Form::Merge(steps)))
+    }
+
+    /// The patch as Ichor 0.1 applied it: its deletions in the main document also removed what it had just set. `None` if
+    /// the order cannot matter.
+    pub fn with_deletions_last(&self) -> Option<Self> {
+        let Form::Merge(steps) = &self.0 else {
+            return None;
+        };
+        let has = |rank| steps.iter().any(|step| step.rank() == rank);
+        (has(0) && has(1)).then(|| {
+            let mut steps = steps.clone();
+            steps.sort_by_key(|step| step.rank() != 1);
+            Self(Form::Merge(steps))
+        })
+    }
+
+    /// The values that the patch writes, without the fields that identify its documents.
+    pub(crate) fn values(&self) -> Vec<&Value> {
+        let steps = match &self.0 {
+            Form::Merge(steps) => steps.iter(),
+            Form::Json(operations) => return operations.values().collect(),
+        };
+        let documents = steps.filter_map(|step| match step {
+            Step::Merge(document) => document.value.as_object(),
+            Step::Delete(..) => None,
+        });
+        let identity = ["apiVersion", "kind", "name", "version"];
+        let fields = documents.flatten();
+        let fields = fields.filter(|(key, _)| !identity.contains(&key.as_str()));
+        fields.map(|(_, value)| value).collect()
     }
 
     /// Applies the patch to a configuration. As in Talos, it fails if there is nothing to delete.
@@ -78,6 +120,11 @@ impl Patch {
             .into_iter()
             .find_map(|it| it.error)
             .map_or(changed, Err)
+    }
+
+    /// Applies the patch as a render does, which skips deletions of values that do not exist.
+    pub fn apply_skipping(&self, config: Config) -> Result<Config, Error> {
+        self.change(config, &mut Vec::new())
     }
 
     /// Applies the patch. Deletions of values that do not exist are skipped, and added to `missing`: the patch that sets

@@ -1,6 +1,10 @@
 //! Protects settings from patches: the identity, credentials and trust settings of a cluster [patches-keep-trust], and
 //! fields that the specs of Ichor set [patches-keep-specs].
 
+mod exceptions;
+
+pub use exceptions::{Circumstances, Forbidden};
+
 use crate::config::Config;
 use crate::node::NodeChanges;
 use crate::reject::{Rejection, rejections};
@@ -30,6 +34,9 @@ const MAIN: [&str; 16] = [
     "cluster.serviceAccount",
     "cluster.etcd.ca",
 ];
+
+/// Those of them that protect the Talos API when they are true. A patch may switch them on.
+const SAFEGUARDS: [&str; 2] = ["rbac", "apidCheckExtKeyUsage"];
 
 /// Documents that are protected as a whole.
 const DOCUMENTS: [&str; 6] = [
@@ -119,7 +126,7 @@ const NETWORK: &str = "spec.network of the TalosCluster";
 const HOSTNAME: &str = "spec.hostname of the TalosMachine";
 const ROLE: &str = "spec.role of the TalosMachine";
 
-/// The protected fields that differ between two configurations. A patch that changes any is rejected.
+/// The protected fields that differ between two configurations.
 pub fn protected_changes(before: &Config, after: &Config) -> Vec<&'static Protected> {
     Trusted::of(before).changes(&Trusted::of(after))
 }
@@ -138,13 +145,15 @@ pub struct Protected {
 #[derive(Clone, Debug)]
 pub struct Trial {
     /// The protected fields that the patch would change with any secrets. Setting the value of the sample still changes
-    /// a real cluster.
+    /// a real cluster. [`Self::forbidden`] leaves out those that are allowed.
     pub protected: Vec<&'static Protected>,
     /// Reasons why Talos would reject the configuration.
     pub rejections: Vec<Rejection>,
     /// The labels and taints that the patch gives the machine's Kubernetes Node.
     pub node: NodeChanges,
     trusted: Trusted,
+    /// The fields of specs to which the patch gives the same value in any configuration, with the items of that value.
+    assigned: Vec<(&'static Protected, Vec<String>)>,
 }
 
 impl Trial {
@@ -214,21 +223,35 @@ impl Patch {
             }
         }
         // The patch may test or move values that only the other configuration lacks. That it fails is not a change.
+        let mut assigned = Vec::new();
         if let Ok(result) = self.change(baseline.other.clone(), &mut Vec::new()) {
-            let changes = baseline
-                .other_trusted
-                .changes(&Trusted::of(&result))
-                .into_iter();
+            let other = Trusted::of(&result);
+            let changes = baseline.other_trusted.changes(&other).into_iter();
             let new: Vec<_> = changes.filter(|it| !protected.contains(it)).collect();
             protected.extend(new);
+            let same = protected.iter().copied();
+            let same = same.filter(|it| it.spec.is_some() && trusted.get(it) == other.get(it));
+            assigned.extend(same.map(|it| (it, items(trusted.get(it)))));
         }
+        protected.retain(|it| !(SAFEGUARDS.contains(&it.name()) && trusted.get(it) == [true]));
         Ok(Trial {
             protected,
             rejections,
             node,
             trusted,
+            assigned,
         })
     }
+}
+
+/// The texts in lists, and in arguments such as `a,b`.
+fn items(values: &[Value]) -> Vec<String> {
+    let each = values.iter().flat_map(|value| match value {
+        Value::Array(list) => items(list),
+        Value::String(text) => text.split(',').map(str::to_owned).collect(),
+        _ => Vec::new(),
+    });
+    each.collect()
 }
 
 /// The parts of a trial that do not depend on the patch.
@@ -275,6 +298,11 @@ impl Protected {
     /// The names of the fields from the top of the document to this one.
     fn parts(&self) -> impl Iterator<Item = &str> {
         self.path.split('.').filter(|part| !part.is_empty())
+    }
+
+    /// The name of the field without its parents.
+    fn name(&self) -> &str {
+        self.parts().last().unwrap_or_default()
     }
 }
 
@@ -340,6 +368,11 @@ impl Trusted {
             }
         }
         Self(values)
+    }
+
+    fn get(&self, field: &Protected) -> &[Value] {
+        let found = PROTECTED.iter().zip(&self.0).find(|(it, _)| *it == field);
+        found.map_or(&[], |(_, values)| values)
     }
 
     /// The fields that differ.

@@ -9,6 +9,7 @@
 mod addresses;
 mod files;
 mod labels;
+mod machine;
 mod reach;
 mod volumes;
 
@@ -70,6 +71,7 @@ pub fn findings(config: &Config) -> Vec<Finding> {
     }
     for document in config.documents().iter().filter(|it| it.is_known()) {
         labels::check(document, &mut found);
+        machine::check(document, is_worker, &mut found);
         volumes::check(document, &mut found);
         addresses::check(document, is_worker, &mut found);
     }

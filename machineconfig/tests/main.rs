@@ -2,7 +2,9 @@
 
 mod bounds;
 mod common;
+mod common_patches;
 mod dependencies;
+mod derive;
 mod diff;
 mod effects;
 mod findings;

@@ -1,4 +1,4 @@
-//! Tests `ichor config render` and `ichor config diff`.
+//! Tests `ichor config render`, `diff` and `patch`.
 
 use crate::cli::talosconfig::{operator_with, talosconfig};
 use crate::cli::terminal::{check_output, run};
@@ -221,5 +221,79 @@ async fn a_patch_is_shown_on_the_machines_of_a_cluster() -> Result<()> {
     ];
     let all = admin.run(&all).await?;
     ensure!(!all.contains("diff-"), "{all}");
-    Ok(())
+    a_plain_patch_is_stored(&cluster).await?;
+    a_patch_from_a_secret_stays_hidden(&cluster).await
+}
+
+async fn a_plain_patch_is_stored(cluster: &GroundCluster) -> Result<()> {
+    let (admin, worker) = (cluster.kubectl(), cluster.node("worker-1")?.hostname());
+    let folder = tempfile::tempdir()?;
+    let file = folder.path().join("patch.yaml");
+    std::fs::write(&file, "machine: {sysctls: {vm.x: 1}}\n")?;
+    let file = file.to_str().context("UTF-8")?;
+    let first = ["config", "patch", "viewed-vm", file, "--cluster", "viewed"];
+    let first = [&first[..], &["--machine", &worker, "--priority", "7"]].concat();
+    let diff = format!("{worker}: no reboot required machine.sysctls.vm.x: (none) -> 1");
+    check_output(
+        &run(admin, &first, "").await?,
+        3,
+        &[&diff, "nothing was changed"],
+    )?;
+    let printed = run(admin, &[&first[..], &["--print"]].concat(), "").await?;
+    check_output(&printed, 0, &[&diff])?;
+    let stored = run(admin, &first, "viewed-vm\n").await?;
+    check_output(&stored, 0, &[&diff, "talosconfigpatch/viewed-vm created"])?;
+
+    // The stored patch keeps its cluster, its target and its priority.
+    let again = ["config", "patch", "viewed-vm", "-", "--yes"];
+    #[rustfmt::skip]
+    let cases = [
+        ("machine: {sysctls: {vm.x: 1}}\n", 0, "unchanged"),
+        ("machine: {sysctls: {vm.x: 2}}\n", 0, "vm.x: 1 -> 2 done talosconfigpatch/viewed-vm configured"),
+        ("machine: {token: a}", 1, "machine.token"),
+        (&printed.out, 1, "not a plain Talos patch"),
+    ];
+    for (text, code, want) in cases {
+        check_output(&run(admin, &again, text).await?, code, &[want])?;
+    }
+    check_output(&run(admin, &again[..4], "").await?, 1, &["add --yes"])?;
+    admin.apply(&printed.out).await.map(drop)
+}
+
+async fn a_patch_from_a_secret_stays_hidden(cluster: &GroundCluster) -> Result<()> {
+    let (admin, worker) = (cluster.kubectl(), cluster.node("worker-1")?.hostname());
+    let metadata = json!({"name": "viewed-secret", "namespace": "ichor-system"});
+    let text = format!("machine: {{sysctls: {{vm.secret: {PASSWORD}}}}}");
+    let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": {"text": text}});
+    let patch = json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosConfigPatch", "metadata": metadata,
+        "spec": {"clusterRef": {"name": "viewed"}, "secretRef": {"name": "viewed-secret", "key": "text"}},
+    });
+    admin.apply(&secret.to_string()).await?;
+    let preview = ["config", "diff", "--cluster", "viewed", "--patch", "-"];
+    let previewed = run(admin, &preview, &patch.to_string()).await?;
+    admin.apply(&patch.to_string()).await?;
+    let render = ["config", "render", &worker];
+    for (output, code, want) in [
+        (previewed, 1, "vm.secret: (none) -> (hidden)"),
+        (
+            run(admin, &["config", "diff", &worker], "").await?,
+            1,
+            "vm.secret: (none) -> (hidden)",
+        ),
+        (run(admin, &render, "").await?, 0, "vm.secret:"),
+    ] {
+        check_output(&output, code, &[want])?;
+        check_no_secret(cluster, &output)?;
+    }
+    let all = [&render[..], &["--show-secrets"]].concat();
+    check_output(
+        &run(admin, &all, "").await?,
+        0,
+        &[&format!("vm.secret: {PASSWORD}")],
+    )?;
+    let denied = run(&alice().await?, &render, "").await?;
+    check_output(&denied, 1, &["you may not get Secret viewed-secret"])?;
+    let replace = ["config", "patch", "viewed-secret", "-", "--yes"];
+    check_output(&run(admin, &replace, &text).await?, 1, &["edit the Secret"])
 }

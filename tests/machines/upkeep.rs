@@ -12,6 +12,8 @@ mod reasons;
 mod rendered;
 #[path = "upkeep_requeues.rs"]
 mod requeues;
+#[path = "upkeep_secret.rs"]
+mod secret;
 #[path = "upkeep_unchanged.rs"]
 mod unchanged;
 

@@ -104,9 +104,10 @@ func schema(_ context.Context, args []string) (any, error) {
 		}
 	}
 
-	// Talos writes the name of this kind differently from the schema.
+	// Talos writes the names of these kinds differently from the schema.
 	d.Kinds["UnattendedInstallConfig"] = d.Kinds["UnattendedInstall"]
 	delete(d.Kinds, "UnattendedInstall")
+	delete(d.Kinds, "KubeSpanEndpoints")
 
 	return d.table, nil
 }
@@ -121,8 +122,8 @@ func published(newer jsonSchema) (*dumper, error) {
 		Enums:   map[string][]string{},
 	}}
 
-	// The newer schema does not contain this kind.
-	kinds := []string{"ImageVerificationConfig"}
+	// The newer schema does not contain these kinds, or has another name for them.
+	kinds := []string{"ImageVerificationConfig", "KubeSpanEndpointsConfig"}
 
 	for _, ref := range newer.OneOf {
 		kinds = append(kinds, newer.Defs[ref.name()].Properties["kind"].Enum...)

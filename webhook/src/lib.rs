@@ -38,7 +38,9 @@ mod machine_state;
 mod metrics;
 mod mutate;
 mod object_names;
+mod offline;
 mod owners;
+mod patch_secret;
 mod paths;
 mod ports;
 mod recent;
@@ -63,6 +65,8 @@ pub use kinds::talosclusters::{ClusterSecrets, SharedSecrets};
 pub use kinds::{MUTATE_MACHINERECLAIMS, VALIDATE_MACHINERECLAIMS, resources, router};
 pub use live::LiveCluster;
 pub use metrics::Metrics;
+pub use patch_secret::{PatchSecretError, patch_text};
+pub use offline::check_new_cluster;
 pub use ports::{
     Access, AccessQuestion, AccessReviewer, BundleLookup, LookupError, Page, References, Selector,
 };

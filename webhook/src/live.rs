@@ -193,6 +193,11 @@ impl References for LiveCluster {
         Ok(text.and_then(|text| bundle::check_values(&text).err()))
     }
 
+    async fn secret(&self, namespace: &str, name: &str) -> Result<Option<Secret>, LookupError> {
+        let api: Api<Secret> = Api::namespaced(self.client.clone(), namespace);
+        api.get_opt(name).await.map_err(|e| failure("secret", &e))
+    }
+
     async fn node_system_uuid(&self, name: &str) -> Result<Option<String>, LookupError> {
         let api: Api<Node> = Api::all(self.client.clone());
         let found = api.get_opt(name).await.map_err(|e| failure("node", &e))?;

@@ -15,6 +15,7 @@ use ichor_certs::bundle::ValueError;
 use ichor_core::{InPart, Parsed};
 use ichor_crds::{COPIED, GROUP, LocalReference, TalosCluster};
 use k8s_openapi::api::authentication::v1::UserInfo;
+use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::core::PartialObjectMeta;
 use kube::{Resource, ResourceExt};
@@ -116,6 +117,7 @@ pub(crate) struct Lookups<'a> {
     access: Results<Access>,
     secret_types: Results<Option<String>>,
     bundles: Results<BundleLookup>,
+    whole_secrets: Results<Option<Arc<core::Secret>>>,
 }
 
 impl<'a> Lookups<'a> {
@@ -135,6 +137,7 @@ impl<'a> Lookups<'a> {
             access: Results::default(),
             secret_types: Results::default(),
             bundles: Results::default(),
+            whole_secrets: Results::default(),
         }
     }
 
@@ -262,6 +265,26 @@ impl<'a> Lookups<'a> {
         .await
     }
 
+    /// Reads the Secret of a reference with its data. The content is `Some(None)` if the Secret does not exist.
+    pub(crate) async fn whole_secret(
+        &self,
+        reference: &LocalReference,
+    ) -> Result<Option<Secret<Option<Arc<core::Secret>>>>, FailedLookup> {
+        let references = &self.state.references;
+        self.secret(Some(reference), &self.whole_secrets, |name| async move {
+            Ok(references.secret(self.namespace, name).await?.map(Arc::new))
+        })
+        .await
+    }
+
+    /// Whether the caller may `get` the Secret with this name, or every Secret if the name is empty.
+    pub(crate) async fn may_get_secret(&self, name: &str) -> Result<bool, FailedLookup> {
+        let access = self.access("get", "", "secrets", name).await;
+        let caller = self.caller();
+        let what = || format!("whether user {caller:?} may get Secret {name:?}");
+        Ok(access.map_err(|error| error.about(what()))? == Access::Allowed)
+    }
+
     /// Reads a Secret if the caller may `get` it.
     async fn secret<'b, T: Clone, F: Future<Output = Result<T, LookupError>>>(
         &self,
@@ -272,17 +295,13 @@ impl<'a> Lookups<'a> {
         let Some(name) = named(reference) else {
             return Ok(None);
         };
-        let access = self.access("get", "", "secrets", name).await;
-        let caller = self.caller();
-        let what = || format!("whether user {caller:?} may get Secret {name:?}");
-        let content = match access.map_err(|error| error.about(what()))? {
-            Access::Denied => None,
-            Access::Allowed => {
-                let content = self
-                    .request_once(results, name.to_owned(), read(name))
-                    .await;
-                Some(content.map_err(|error| error.about(format!("Secret {name:?}")))?)
-            }
+        let content = if self.may_get_secret(name).await? {
+            let content = self
+                .request_once(results, name.to_owned(), read(name))
+                .await;
+            Some(content.map_err(|error| error.about(format!("Secret {name:?}")))?)
+        } else {
+            None
         };
         let name = name.to_owned();
         Ok(Some(Secret { name, content }))

@@ -12,6 +12,7 @@ use ichor_crds::{
     TalosStorage,
 };
 use k8s_openapi::api::authentication::v1::UserInfo;
+use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
 use serde_json::value::to_raw_value;
 use serde_json::{Value, json};
@@ -46,7 +47,7 @@ pub struct Stub {
     pub lookup: Result<(), LookupError>,
     /// Index of a lookup that fails, if any.
     pub fails: Option<usize>,
-    /// Ichor's objects by resource.
+    /// Ichor's objects by resource, and the `secrets` that contain patches.
     pub objects: BTreeMap<&'static str, Vec<Value>>,
     /// Types of the Secrets by name.
     pub secrets: BTreeMap<String, String>,
@@ -279,6 +280,14 @@ impl References for Stub {
             .get(name)
             .cloned()
             .unwrap_or(BundleLookup::NoSecret))
+    }
+
+    async fn secret(&self, _: &str, name: &str) -> Result<Option<Secret>, LookupError> {
+        self.look().await?;
+        let mut all = self.objects.get("secrets").into_iter().flatten();
+        let found = all.find(|secret| secret["metadata"]["name"] == name);
+        let found = found.cloned().map(serde_json::from_value).transpose();
+        found.map_err(|_| LookupError::Unreadable)
     }
 
     async fn node_system_uuid(&self, name: &str) -> Result<Option<String>, LookupError> {

@@ -1,7 +1,7 @@
 //! Checks rendered configurations among the machines of a cluster, for admission, the command line and the controller [check-the-render].
 //!
 //! A cluster may have 10,000 machines, so few of them are rendered: one for each set of patches that a change affects, and for an address
-//! only those whose patches contain it. Patches cannot set host names [patches-keep-specs], so the specs are enough to compare those.
+//! only those whose patches contain it. Host names are compared in [`crate::patches::hostnames`].
 
 #[cfg(test)]
 mod tests;

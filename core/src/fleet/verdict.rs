@@ -1,9 +1,10 @@
 //! What a person is told about a change before it is made. Only problems that it adds are refused [old-defects-may-stay].
 
 use super::{Fleet, called, claims, is_control_plane};
+use crate::patches::{concealed, is_unread};
 use ichor_crds::TalosMachine;
 use ichor_crds::text::bounded;
-use ichor_machineconfig::{Config, Skipped, Weight, findings};
+use ichor_machineconfig::{Concealed, Config, Skipped, Weight, findings};
 use std::collections::HashSet;
 
 /// Maximum number of messages of each sort.
@@ -75,11 +76,17 @@ impl Fleet<'_> {
         after: &Config,
         refused: Weight,
     ) -> Verdict {
-        let mut verdict = Verdict::default();
+        let (mut verdict, concealed) = (Verdict::default(), self.concealed(machine));
+        // A patch whose Secret was not read may complete the configuration.
+        let is_partial = self
+            .patches_of(machine)
+            .any(|it| is_unread(&it.object.spec));
+        let refused = if is_partial { Weight::Invalid } else { refused };
         let known: HashSet<_> = findings(before).into_iter().map(|it| it.text).collect();
         for finding in findings(after) {
             let is_known = known.contains(&finding.text);
-            verdict.note(finding.text, is_known, finding.weight >= refused);
+            let text = concealed.message(&finding.text);
+            verdict.note(text, is_known, finding.weight >= refused);
         }
         let known = claims(machine, before);
         let mut all: Vec<_> = claims(machine, after).into_iter().collect();
@@ -89,13 +96,17 @@ impl Fleet<'_> {
             let conflict = self.conflict(machine, claim);
             if let Some(conflict) = conflict.filter(|it| !it.is_accepted(self.cluster)) {
                 verdict.note(
-                    conflict.to_string(),
+                    concealed.message(&conflict.to_string()),
                     known.contains(&claim),
                     !conflict.is_acceptable(),
                 );
             }
         }
         verdict
+    }
+
+    fn concealed(&self, machine: &TalosMachine) -> Concealed {
+        concealed(self.patches_of(machine).map(|it| &it.object.spec))
     }
 
     /// Judges the change from the objects in `old` to these. `machines` has each affected machine before and after the change. Of those with
@@ -138,6 +149,7 @@ impl Fleet<'_> {
                 Some((before, Err(error))) => {
                     verdict.is_partial = true;
                     if before.is_ok() {
+                        let error = self.concealed(machine).message(&error.to_string());
                         let text =
                             format!("machine {} gets no configuration: {error}", called(machine));
                         add(&mut verdict.warnings, text);

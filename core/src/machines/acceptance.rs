@@ -71,6 +71,11 @@ pub(super) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) ->
             staged.unwrap_or_default()
         );
         (reason::NETWORK_TRY_FAILED, text)
+    } else if has_record(facts) && !update.corrections.is_empty() {
+        let text = format!(
+            "this release of Ichor follows Talos more closely, and would change the machine: {missing}. Edit the patches, or accept it: {command}"
+        );
+        (reason::AWAITING_ACCEPTANCE, text)
     } else if has_record(facts) {
         let text = format!(
             "this change could cut off the cluster: {missing}. Revert it, or accept it: {command}"
@@ -129,13 +134,16 @@ fn risky(facts: &Facts, upkeep: &Upkeep, update: &Update) -> Vec<RiskyChange> {
     let shared = shared.map(|it| change(Acceptance::SHARED_ADDRESS, &it.to_string(), None));
     let guarded = update.risks.to_accept(upkeep.effect()).cloned();
     let mut changes: Vec<_> = guarded.chain(shared).collect();
-    if !has_record(facts) {
-        let all = update.differences.iter().map(of_difference);
-        let others: Vec<_> = all.filter(|it| !changes.contains(it)).collect();
-        changes.extend(others);
-        if changes.is_empty() {
-            changes.push(change(Acceptance::NEXT_BOOT, "running", None));
-        }
+    let unexplained = if has_record(facts) {
+        &update.corrections
+    } else {
+        &update.differences
+    };
+    let all = unexplained.iter().map(of_difference);
+    let others: Vec<_> = all.filter(|it| !changes.contains(it)).collect();
+    changes.extend(others);
+    if !has_record(facts) && changes.is_empty() {
+        changes.push(change(Acceptance::NEXT_BOOT, "running", None));
     }
     changes
 }

@@ -1,7 +1,11 @@
-//! Decides what a TalosConfigPatch reports about its machines.
+//! Decides what a TalosConfigPatch reports about its machines. The modules read its text.
 
+pub mod hostnames;
 #[cfg(test)]
 mod tests;
+mod text;
+
+pub use text::{concealed, is_unread, parse};
 
 use crate::machines::{Stored, configures_machines};
 use crate::target::applies;
@@ -44,6 +48,42 @@ pub fn targets(patch: &TalosConfigPatch, machine: &TalosMachine) -> bool {
     machine.is_approved() && applies(&spec.cluster_ref, spec.target.as_ref(), machine)
 }
 
+/// Like [`report`], with the resource version of the patch's Secret if it has one, or the reason why that cannot be used.
+pub fn report_with_secret(
+    patch: &TalosConfigPatch,
+    secret: &Result<Option<String>, String>,
+    cluster: Option<&TalosCluster>,
+    seen: &[Seen],
+    now: Timestamp,
+) -> TalosConfigPatchStatus {
+    let (mut patch, version) = (patch.clone(), secret.clone().ok().flatten());
+    let stored = patch.status.get_or_insert_default();
+    if stored.secret_version != version {
+        (stored.secret_version, stored.observed_generation) = (version, None);
+    }
+    let conditions = stored.conditions.clone();
+    let mut status = report(&patch, cluster, seen, now);
+    if let Err(why) = secret {
+        status.conditions = conditions;
+        let (all, generation) = (&mut status.conditions, patch.metadata.generation);
+        condition(
+            all,
+            READY,
+            false,
+            reason::RENDER_FAILED,
+            why,
+            generation,
+            now,
+        );
+    }
+    status
+}
+
+/// Returns the resource version of the Secret of a patch, as it was last read.
+pub fn secret_version(patch: &TalosConfigPatch) -> Option<&str> {
+    patch.status.as_ref()?.secret_version.as_deref()
+}
+
 /// Returns the new status of a patch. `seen` contains the machines that it [`targets`].
 pub fn report(
     patch: &TalosConfigPatch,
@@ -70,7 +110,7 @@ pub fn report(
         ),
         Some(false) => (
             reason::EXISTING_CLUSTER,
-            format!("the patch has no effect, because Ichor did not create cluster {name}"),
+            format!("the patch has no effect until ichor adopt takes over cluster {name}"),
         ),
         Some(true) if seen.is_empty() => {
             (READY, "no approved machine matches the target".to_owned())
@@ -111,9 +151,10 @@ fn label(machine: &TalosMachine) -> String {
     hostname.unwrap_or_else(|| machine.name_any())
 }
 
-/// Identifies a patch and its generation.
+/// Identifies a patch, its generation, and the version of its Secret.
 fn revision(patch: &TalosConfigPatch) -> u64 {
-    short((&patch.metadata.uid, patch.metadata.generation))
+    let meta = &patch.metadata;
+    short((&meta.uid, meta.generation, secret_version(patch)))
 }
 
 /// Identifies a value within this process. The result is small, because it is kept for every machine.

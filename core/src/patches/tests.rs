@@ -81,3 +81,81 @@ fn a_new_leader_keeps_the_status_of_an_unchanged_patch() {
         assert_eq!(status.conditions[0].reason, want, "{generation} {ready}");
     }
 }
+
+#[test]
+fn a_patch_is_ready_only_with_the_current_version_of_its_secret() {
+    let (mut patch, cluster) = (patch("p", 1), cluster(true));
+    let version = |text: &str| Ok(Some(text.to_owned()));
+    patch.status = Some(report_with_secret(
+        &patch,
+        &version("1"),
+        Some(&cluster),
+        &[],
+        NOW,
+    ));
+    let verified = [seen(true, "a", Some(&patch))];
+    patch.status = Some(report(&patch, Some(&cluster), &verified, NOW));
+    let restarted = [seen(true, "a", None)];
+    for (secret, machines, want) in [
+        (version("1"), &verified, READY),
+        (version("1"), &restarted, READY),
+        (version("2"), &verified, WAITING),
+        (version("2"), &restarted, WAITING),
+        (Err("gone".to_owned()), &verified, reason::RENDER_FAILED),
+    ] {
+        let status = report_with_secret(&patch, &secret, Some(&cluster), machines, NOW);
+        assert_eq!(status.conditions[0].reason, want, "{secret:?}");
+        assert_eq!(status.secret_version, secret.ok().flatten());
+    }
+}
+
+#[test]
+fn a_host_name_is_unique_wherever_it_is_set() {
+    let machine = |name: &str, approval: &str, hostname: Option<&str>, node: Option<&str>| {
+        let machine = json!({
+            "metadata": {"name": name}, "status": {"nodeName": node},
+            "spec": {"approval": approval, "clusterRef": {"name": "prod"}, "identity": {"uuid": name}, "hostname": hostname},
+        });
+        serde_json::from_value::<TalosMachine>(machine).expect("a machine")
+    };
+    let machines = [
+        machine("a", "Approved", Some("in-spec.example.com"), None),
+        machine("b", "Approved", None, Some("from-dhcp")),
+        machine("c", "Approved", None, None),
+        machine("d", "Pending", Some("pending"), None),
+    ];
+    let mut named = patch("p", 1);
+    "machine: {network: {hostname: In_Patch}}".clone_into(&mut named.spec.patch);
+    named.spec.target = serde_json::from_value(json!({"machines": ["c"]})).expect("a target");
+    let patches = [named];
+    let own = hostnames::of_machine(&machines[2], &patches);
+    assert_eq!(own.as_deref(), Some("In_Patch"));
+    assert!(hostnames::is_contested(
+        &machines[0],
+        "in-patch",
+        patches.iter()
+    ));
+    assert!(!hostnames::is_contested(
+        &machines[0],
+        "free",
+        patches.iter()
+    ));
+    for (machine, hostname, want) in [
+        ("new", "free", ""),
+        ("new", "pending", ""),
+        ("c", "in-patch", ""),
+        (
+            "new",
+            "in-spec",
+            "machine a is also Node \"in-spec\" (spec.hostname)",
+        ),
+        ("new", "from-dhcp.example.com", "(status.nodeName)"),
+        ("a", "in-patch", "(TalosConfigPatch p)"),
+        ("new", "--", "gives no name for a Node"),
+    ] {
+        let checked = hostnames::check(machine, hostname, machines.iter(), patches.iter());
+        let error = checked.err().unwrap_or_default();
+        assert!(error.contains(want), "{hostname}: {error}");
+        assert_eq!(error.is_empty(), want.is_empty(), "{hostname}: {error}");
+    }
+}

@@ -60,7 +60,7 @@ pub struct TalosMachineStatus {
     /// Time when a configuration was last applied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub applied_at: Option<Time>,
-    /// Time when the machine was first found to run the rendered configuration, if Ichor has sent it none. Without this time or appliedAt, every change requires an acceptance.
+    /// Time when the machine was first found to run the rendered configuration. Without this time or appliedAt, every change requires an acceptance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub matched_at: Option<Time>,
     /// Hash of the cluster's keys in the configuration of a control plane.

@@ -25,6 +25,15 @@ impl Operations {
         Ok(Self(read.collect::<Result<_, _>>()?))
     }
 
+    /// The values that the operations write.
+    pub fn values(&self) -> impl Iterator<Item = &Value> {
+        self.0.iter().filter_map(|operation| match operation {
+            PatchOperation::Add(it) => Some(&it.value),
+            PatchOperation::Replace(it) => Some(&it.value),
+            _ => None,
+        })
+    }
+
     pub fn apply(&self, config: Config, missing: &mut Vec<Missing>) -> Result<Config, Error> {
         let documents = config.documents.len();
         let Ok([Document { mut value, .. }]) = <[_; 1]>::try_from(config.documents) else {

@@ -7,6 +7,7 @@ use crate::actions::error::bounded;
 use crate::actions::rows::{Row, list};
 use ichor_core::configuration::Objects;
 use ichor_core::disks::{Disk, may_match};
+use ichor_core::patches::is_unread;
 use ichor_crds::{HardwareDisk, TalosCluster, TalosMachine};
 use ichor_machineconfig::Config;
 use kube::{Api, Client, ResourceExt};
@@ -57,24 +58,38 @@ impl Installation {
         let namespace = machine.namespace().unwrap_or_default();
         let clusters: Api<TalosCluster> = Api::namespaced(client.clone(), &namespace);
         let cluster = bounded("reading the cluster", clusters.get_opt(&name)).await?;
-        if cluster.as_ref().is_some_and(|it| !it.spec.bootstrap) {
+        if cluster.as_ref().is_some_and(|it| !it.is_managed()) {
             return Ok(Self::ByUser);
         }
-        let (patches, storages) = read_additions(client, &machine).await?;
+        let (mut patches, storages) = read_additions(client, &machine).await?;
         if patches.is_empty() && storages.is_empty() {
             return Ok(Self::ByIchor(Additions::default()));
         }
+        // An approver may not read Secrets.
+        let unread = patches.extract_if(.., |it| is_unread(&it.spec));
+        let unread =
+            unread.map(|it| format!("{} (Secret not read: it may create volumes)", it.name_any()));
+        let unread: Vec<_> = unread.collect();
         let objects = Objects {
             cluster: cluster.ok_or(ConfigError::ClusterNotFound(name))?,
             machine,
             patches,
             storages,
         };
-        let config = render(&objects, None, None)?;
+        Self::of(&objects, &approval.disk, unread)
+    }
+
+    /// Determines the installation on `disk` of a machine that gets the configuration of these objects. `unread` describes other patches.
+    pub fn of(
+        objects: &Objects,
+        disk: &HardwareDisk,
+        unread: Vec<String>,
+    ) -> Result<Self, ConfigError> {
+        let config = render(objects, None, None)?;
         Ok(Self::ByIchor(Additions {
-            patches: names(&objects.patches),
+            patches: [names(&objects.patches), unread].concat(),
             storages: names(&objects.storages),
-            disks: volume_disks(&config, &objects.machine, &approval.disk),
+            disks: volume_disks(&config, &objects.machine, disk),
         }))
     }
 

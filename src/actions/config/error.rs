@@ -32,6 +32,9 @@ pub enum ConfigError {
         /// The cluster.
         cluster: String,
     },
+    /// The text of a patch cannot be read from its Secret.
+    #[error("TalosConfigPatch {0}: {1}")]
+    PatchSecret(String, String),
     /// The secrets bundle cannot be used for a configuration.
     #[error(transparent)]
     Secrets(#[from] SecretsError),

@@ -1,5 +1,5 @@
 //! The configuration of a machine: rendered from the objects of Ichor, and compared with the one that the machine runs. Everything is read
-//! with the rights of the user, and nothing is changed.
+//! with the rights of the user. Only [`store_patch`] changes something.
 
 mod access;
 mod error;
@@ -9,13 +9,17 @@ mod patch;
 mod preview;
 mod redact;
 mod render;
+mod secret;
+mod store;
 #[cfg(test)]
 mod tests;
 
-pub use access::Access;
+pub use access::{Access, read_bundle};
 pub use error::ConfigError;
 pub use node::read_current;
 pub use objects::{read, read_additions, read_cluster};
 pub use patch::{PatchError, parse_patches, replace_patches, test_patch};
 pub use preview::{ClusterObjects, Preview};
 pub use render::{compare, redacted, render};
+pub use secret::read_secrets;
+pub use store::{StoreError, Wanted, store_patch};

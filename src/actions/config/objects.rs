@@ -2,6 +2,7 @@
 
 use super::error::ConfigError;
 use super::preview::ClusterObjects;
+use super::secret::read_secrets;
 use crate::actions::error::bounded;
 use crate::actions::object::of_cluster;
 use ichor_core::configuration::Objects;
@@ -39,7 +40,7 @@ pub async fn read(client: &Client, mut machine: TalosMachine) -> Result<Objects,
     })
 }
 
-/// Reads the patches and storages that apply to a machine.
+/// Reads the patches and storages that apply to a machine, with the Secrets that can be read.
 pub async fn read_additions(
     client: &Client,
     machine: &TalosMachine,
@@ -48,10 +49,11 @@ pub async fn read_additions(
     let (mut patches, mut storages) = list_additions(client, &namespace).await?;
     patches.retain(|it| applies(&it.spec.cluster_ref, it.spec.target.as_ref(), machine));
     storages.retain(|it| applies(&it.spec.cluster_ref, it.spec.target.as_ref(), machine));
+    read_secrets(client, &namespace, &mut patches).await?;
     Ok((patches, storages))
 }
 
-/// Reads the objects that determine the configurations of a cluster's machines.
+/// Reads the objects that determine the configurations of a cluster's machines, without the Secrets of patches.
 pub async fn read_cluster(
     client: &Client,
     namespace: &str,
@@ -61,7 +63,8 @@ pub async fn read_cluster(
     let cluster = bounded("reading the cluster", clusters.get(name)).await?;
     let mut machines = list_machines(client, namespace, name).await?;
     machines.retain(TalosMachine::is_approved);
-    let (patches, storages) = list_additions(client, namespace).await?;
+    let (mut patches, storages) = list_additions(client, namespace).await?;
+    patches.retain(|it| it.spec.cluster_ref.name == name);
     Ok(ClusterObjects {
         cluster,
         machines,

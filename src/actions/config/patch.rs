@@ -139,6 +139,10 @@ fn decode(mut object: Value, default_name: &str) -> Result<TalosConfigPatch, Pat
     }
     let mut patch: TalosConfigPatch =
         decoded.map_err(|error| PatchError::Invalid(quoted(&name, SHOWN), error.to_string()))?;
+    if patch.spec.patch.is_empty() == patch.spec.secret_ref.is_none() {
+        let defect = "exactly one of spec.patch and spec.secretRef is required".to_owned();
+        return Err(PatchError::Invalid(quoted(&name, SHOWN), defect));
+    }
     patch.metadata = ObjectMeta {
         name: Some(name),
         labels: patch.metadata.labels,
@@ -169,10 +173,13 @@ fn unnamed(text: String, name: &str, cluster: &str, machines: &[TalosMachine]) -
     let mut roles = machines.iter().map(|machine| machine.spec.role);
     let role = roles.next().flatten();
     let role = role.filter(|_| roles.all(|other| other == role));
+    // A host name is only for one machine.
+    let only = machines.iter().filter(|_| machines.len() == 1);
     let spec = TalosConfigPatchSpec {
         cluster_ref: LocalReference::new(cluster),
         target: role.map(|role| MachineTarget {
             role: Some(role),
+            machines: only.map(ResourceExt::name_any).collect(),
             ..MachineTarget::default()
         }),
         priority: LAST,

@@ -5,10 +5,11 @@ use super::error::ConfigError;
 use super::patch::replace_patches;
 use ichor_core::configuration::{ConfigurationError, Objects};
 use ichor_core::fleet::{Fleet, Verdict};
+use ichor_core::patches::hostnames;
 use ichor_core::risks::Risks;
 use ichor_core::target::applies;
 use ichor_crds::{TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
-use ichor_machineconfig::{Config, Difference, Effect, Secrets, Weight, diff, effect};
+use ichor_machineconfig::{Config, Difference, Effect, Secrets, Weight, diff, effect, network};
 use kube::ResourceExt;
 use std::fmt;
 
@@ -19,7 +20,7 @@ pub struct ClusterObjects {
     pub cluster: TalosCluster,
     /// Its approved machines.
     pub machines: Vec<TalosMachine>,
-    /// The patches in its namespace.
+    /// Its patches.
     pub patches: Vec<TalosConfigPatch>,
     /// The storages in its namespace.
     pub storages: Vec<TalosStorage>,
@@ -73,7 +74,14 @@ impl ClusterObjects {
     pub fn judge(&self, objects: &Objects, current: &Config) -> Result<Verdict, ConfigError> {
         let rendered = objects.render(Some(current), &Secrets::placeholders("unknown"))?;
         let fleet = self.fleet(&objects.patches);
-        Ok(fleet.judge(&objects.machine, current, &rendered, Weight::Dependent))
+        let mut verdict = fleet.judge(&objects.machine, current, &rendered, Weight::Dependent);
+        let new = network::hostname(&rendered);
+        if let Some(new) = new.filter(|_| new != network::hostname(current)) {
+            let name = objects.machine.name_any();
+            let checked = hostnames::check(&name, new, self.machines.iter(), self.patches.iter());
+            verdict.refusals.extend(checked.err());
+        }
+        Ok(verdict)
     }
 
     /// Returns the objects with patches that replace the stored ones.
@@ -115,8 +123,12 @@ fn compare(
     if let Some(refusal) = verdict.refusals.first() {
         return Err(ConfigurationError::Unusable(refusal.clone()));
     }
-    let differences = diff(&old, &new);
-    let risks = Risks::of(&after.machine, &old, &new, &differences);
+    let mut differences = diff(&old, &new);
+    let mut risks = Risks::of(&after.machine, &old, &new, &differences);
+    for concealed in [before.concealed(), after.concealed()] {
+        risks.conceal(&concealed);
+        concealed.hide_differences(&mut differences);
+    }
     let entries = risks.to_accept(effect(&differences));
     let entries =
         entries.map(|it| format!("waits for this entry in spec.accept: {}", it.acceptance()));

@@ -1,6 +1,6 @@
 //! Hides the texts of a configuration that may be secret [never-show-secrets].
 
-use ichor_machineconfig::Config;
+use ichor_machineconfig::{Concealed, Config};
 use serde_json::Value;
 
 /// The fields that identify a document.
@@ -8,15 +8,16 @@ const IDENTITY: [&str; 3] = ["apiVersion", "kind", "name"];
 /// Replaces a text that may be secret.
 const HIDDEN: &str = "(hidden)";
 
-/// Writes a configuration as YAML. It shows only the texts that the configuration `public` has in the same places.
-pub fn write(config: &Config, public: &Config) -> String {
+/// Writes a configuration as YAML. It shows only the texts that the configuration `public` has in the same places, and no
+/// `concealed` numbers.
+pub fn write(config: &Config, public: &Config, concealed: &Concealed) -> String {
     let texts = config.documents().iter().map(|document| {
         let mut others = public.documents().iter();
         let other = others.find(|it| it.kind() == document.kind() && it.name() == document.name());
         let mut value = document.value().clone();
         for (key, value) in value.as_object_mut().into_iter().flatten() {
             if !IDENTITY.contains(&key.as_str()) {
-                hide(value, other.and_then(|it| it.value().get(key)));
+                hide(value, other.and_then(|it| it.value().get(key)), concealed);
             }
         }
         // Serializing plain values into memory cannot fail.
@@ -25,7 +26,7 @@ pub fn write(config: &Config, public: &Config) -> String {
     texts.collect::<Vec<_>>().join("---\n")
 }
 
-fn hide(value: &mut Value, public: Option<&Value>) {
+fn hide(value: &mut Value, public: Option<&Value>, concealed: &Concealed) {
     match value {
         Value::String(text) => {
             if !text.is_empty() && public.and_then(Value::as_str) != Some(text.as_str()) {
@@ -34,14 +35,19 @@ fn hide(value: &mut Value, public: Option<&Value>) {
         }
         Value::Array(items) => {
             for (at, item) in items.iter_mut().enumerate() {
-                hide(item, public.and_then(|it| it.get(at)));
+                hide(item, public.and_then(|it| it.get(at)), concealed);
             }
         }
         Value::Object(fields) => {
             for (key, value) in fields {
-                hide(value, public.and_then(|it| it.get(key)));
+                hide(value, public.and_then(|it| it.get(key)), concealed);
             }
         }
-        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+        Value::Number(number) => {
+            if concealed.contains(&number.to_string()) && public != Some(value) {
+                *value = HIDDEN.into();
+            }
+        }
+        Value::Null | Value::Bool(_) => {}
     }
 }

@@ -38,7 +38,8 @@ pub fn redacted(
     objects: &Objects,
     current: Option<&Config>,
 ) -> Result<String, ConfigError> {
-    Ok(redact::write(config, &public(objects, current)?))
+    let public = public(objects, current)?;
+    Ok(redact::write(config, &public, &objects.concealed()))
 }
 
 /// Lists the differences between the configuration that a machine runs and the rendered one. Without `secrets`, fields that contain secrets
@@ -51,10 +52,12 @@ pub fn compare(
     let rendered = render_known(objects, Some(current), secrets)?;
     let mut found = diff(current, &rendered);
     if secrets.is_none() {
-        let secret = protected_changes(&rendered, &public(objects, Some(current))?);
+        let other = objects.render_unpatched(Some(current), &Secrets::placeholders("unknown"))?;
+        let secret = protected_changes(&other, &public(objects, Some(current))?);
         let secret: Vec<_> = secret.into_iter().map(ToString::to_string).collect();
         found.retain(|it| !secret.iter().any(|field| is_within(&it.path, field)));
     }
+    objects.concealed().hide_differences(&mut found);
     Ok(found)
 }
 

@@ -1,8 +1,9 @@
 //! The flags and the help texts of `ichor config`.
 
-use crate::cli::connect::ConnectArgs;
+use crate::cli::connect::{ConnectArgs, KubeArgs};
 use crate::runtime::names;
 use clap::{Args, Subcommand, ValueEnum};
+use ichor_crds::MachineRole;
 use std::path::PathBuf;
 
 /// The subcommands for configurations.
@@ -40,6 +41,67 @@ Exit codes, as for kubectl diff:
   1  there are differences
   2  wrong usage, or an error")]
     Diff(DiffArgs),
+    /// Store a plain Talos patch file as a TalosConfigPatch, after showing what it changes.
+    ///
+    /// If the TalosConfigPatch exists, its text is replaced. It keeps its target and its priority, unless flags set them. Everybody who may view
+    /// Ichor's objects can read the text, so keep passwords in a Secret, with spec.secretRef.
+    #[command(after_long_help = "Examples:
+  ichor config patch time-servers time.yaml
+  ichor config patch hugepages hugepages.yaml --cluster prod --role worker
+
+  # Write a file for Git instead
+  ichor config patch bond bond.yaml --machine worker-7 --print >bond-patch.yaml")]
+    Patch(PatchArgs),
+}
+
+/// Arguments of `ichor config patch`.
+#[derive(Debug, Args)]
+pub struct PatchArgs {
+    /// Name of the TalosConfigPatch.
+    #[arg(value_name = "NAME", value_parser = names::object)]
+    pub name: String,
+    /// File with a strategic merge patch or a JSON patch, as for talosctl, or "-" for standard input.
+    #[arg(value_name = "FILE")]
+    pub file: PathBuf,
+    /// Cluster of the patch [default: that of the stored patch, or the only one].
+    #[arg(long, value_name = "NAME", value_parser = names::object)]
+    pub cluster: Option<String>,
+    /// Patch only machines with this role.
+    #[arg(long, value_enum)]
+    pub role: Option<Role>,
+    /// Patch only the machine with this name or hostname; may be given several times.
+    #[arg(long = "machine", value_name = "MACHINE", value_parser = names::machine)]
+    pub machines: Vec<String>,
+    /// Priority from -1000 to 1000. A higher one overrides a lower one [default: 0].
+    #[arg(long, value_name = "NUMBER", allow_negative_numbers = true, value_parser = clap::value_parser!(i32).range(-1000..=1000))]
+    pub priority: Option<i32>,
+    /// Do not ask before storing the patch.
+    #[arg(long)]
+    pub yes: bool,
+    /// Change nothing, and print the TalosConfigPatch. The differences go to standard error.
+    #[arg(long, conflicts_with = "yes")]
+    pub print: bool,
+    /// Flags of the connection.
+    #[command(flatten)]
+    pub kube: KubeArgs,
+}
+
+/// The roles of machines.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub enum Role {
+    /// Control planes.
+    Controlplane,
+    /// Workers.
+    Worker,
+}
+
+impl From<Role> for MachineRole {
+    fn from(role: Role) -> Self {
+        match role {
+            Role::Controlplane => Self::ControlPlane,
+            Role::Worker => Self::Worker,
+        }
+    }
 }
 
 /// Arguments of `ichor config render`.
@@ -135,6 +197,9 @@ mod tests {
                 "diff --patch - --cluster prod --machine a --machine b",
                 None,
             ),
+            ("patch a a.yaml --role worker --priority -5 --yes", None),
+            ("patch a", Some(ErrorKind::MissingRequiredArgument)),
+            ("patch a - --yes --print", Some(ErrorKind::ArgumentConflict)),
             ("render", Some(ErrorKind::MissingRequiredArgument)),
             ("render worker-7 -o json", Some(ErrorKind::InvalidValue)),
             ("render a/status", Some(ErrorKind::ValueValidation)),

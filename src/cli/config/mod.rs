@@ -1,7 +1,8 @@
 //! `ichor config render` and `ichor config diff` show the configurations of machines, with the rights of the user. They change nothing, so
-//! a signal ends them directly.
+//! a signal ends them directly. So it does with `ichor config patch`, which makes one change at its end.
 
 mod args;
+mod patch;
 
 pub use args::ConfigCommand;
 
@@ -13,6 +14,7 @@ use crate::runtime::{clock, file};
 use anyhow::Context as _;
 use args::{CommonArgs, DiffArgs, Format, RenderArgs};
 use ichor_core::configuration::Objects;
+use ichor_core::patches::is_unread;
 use ichor_crds::text::escape_lines;
 use ichor_crds::{TalosConfigPatch, TalosMachine};
 use ichor_machineconfig::{Config, DIFFERENCES_MAX};
@@ -28,6 +30,7 @@ pub fn main(command: &ConfigCommand) -> ExitCode {
     let (ended, failure) = match command {
         ConfigCommand::Render(args) => (super::block_on(render(args)), 1),
         ConfigCommand::Diff(args) => (super::block_on(diff(args)), 2),
+        ConfigCommand::Patch(args) => (super::block_on(patch::patch(args)).map(Into::into), 1),
     };
     ended.unwrap_or_else(|error| {
         errors::print(&error);
@@ -113,7 +116,7 @@ async fn preview(args: &DiffArgs, cluster: &str, patch: &Path) -> anyhow::Result
     let context = args.common.kube_context.as_deref();
     let client = connect.warning_client(context).await?;
     let text = file::input(patch, "patch")?;
-    let objects = config::read_cluster(&client, &connect.namespace, cluster).await?;
+    let objects = read_cluster(&client, &connect.namespace, cluster).await?;
     let machines = select(&objects, &args.machines)?;
     let name = random_name("diff-");
     let patches = config::parse_patches(text, &name, cluster, &machines);
@@ -131,6 +134,7 @@ async fn preview(args: &DiffArgs, cluster: &str, patch: &Path) -> anyhow::Result
             tested => tested?,
         }
     }
+    require_secrets(&client, &connect.namespace, &mut patches).await?;
     let previews = objects.preview(&machines, &patches);
     if previews.is_empty() {
         remark("the patch applies to none of these machines");
@@ -142,6 +146,30 @@ async fn preview(args: &DiffArgs, cluster: &str, patch: &Path) -> anyhow::Result
         Err(_) => 2,
     });
     Ok(ExitCode::from(code.max().unwrap_or_default()))
+}
+
+/// Reads the objects of a cluster for a preview, without the patches whose Secrets cannot be read.
+async fn read_cluster(
+    client: &kube::Client,
+    namespace: &str,
+    name: &str,
+) -> anyhow::Result<ClusterObjects> {
+    let mut objects = config::read_cluster(client, namespace, name).await?;
+    for unread in config::read_secrets(client, namespace, &mut objects.patches).await? {
+        remark(&escape_lines(&format!("the preview leaves out {unread}")));
+    }
+    objects.patches.retain(|it| !is_unread(&it.spec));
+    Ok(objects)
+}
+
+/// Reads the texts of patches from their Secrets, and fails if one is missing.
+async fn require_secrets(
+    client: &kube::Client,
+    namespace: &str,
+    patches: &mut [TalosConfigPatch],
+) -> Result<(), ConfigError> {
+    let unread = config::read_secrets(client, namespace, patches).await?;
+    unread.into_iter().next().map_or(Ok(()), Err)
 }
 
 /// Returns the machines with these names or hostnames; all without any name.
@@ -174,6 +202,7 @@ async fn read(machine: &str, args: &CommonArgs) -> anyhow::Result<(Objects, Acce
     if let Some(path) = &args.patch {
         add_patches(&mut objects, path)?;
     }
+    require_secrets(&client, &args.connect.namespace, &mut objects.patches).await?;
     let access = match &args.talosconfig {
         Some(path) => {
             let text = file::input(path, "talosconfig")?;

@@ -11,7 +11,8 @@ use ichor_core::machines::{
     Comparison, Facts, Reading, Upkeep, change, converged, is_stopped, is_trying, may_miss_try,
     needs_dry_run, needs_staged, reboot_since,
 };
-use ichor_crds::{LocalReference, TalosMachine};
+use ichor_core::patches::{Verified, secret_version};
+use ichor_crds::{LocalReference, TalosConfigPatch, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::{Resource, ResourceExt};
 use std::time::Duration;
@@ -27,11 +28,11 @@ pub async fn add_upkeep(
     cluster: &Managed,
     read: &Machine,
 ) -> Result<(), ReadError> {
-    let objects = state(context, cluster);
+    let mut objects = state(context, cluster, &[]);
     let state = state_of(facts, &objects);
     let comparison = match known(context, facts, &state) {
         Some(known) => known,
-        None => compare(context, facts, cluster, read).await?,
+        None => Box::pin(compare(context, facts, cluster, read, &mut objects)).await?,
     };
     let mut upkeep = Upkeep {
         comparison,
@@ -75,7 +76,8 @@ pub async fn add_upkeep(
     if let Some(upkeep) = facts.upkeep.as_mut().filter(|_| needs_dry_run)
         && let Comparison::Update(update) = &upkeep.comparison
     {
-        upkeep.dry_run = Some(read.dry_run(&update.rendered).await?);
+        let answer = read.dry_run(&update.rendered).await?;
+        upkeep.dry_run = Some(answer.map_err(|why| update.concealed.message(&why)));
     }
     Ok(())
 }
@@ -114,11 +116,13 @@ fn known(context: &Context, facts: &Facts, state: &str) -> Option<Comparison> {
     Some(Comparison::Waits(waited))
 }
 
+/// Corrects the state of the `objects` if a Secret is newer than the status of its patch says.
 async fn compare(
     context: &Context,
     facts: &Facts,
     cluster: &Managed,
     read: &Machine,
+    objects: &mut String,
 ) -> Result<Comparison, ReadError> {
     let sources = Sources::stored(context, cluster).await?;
     // The semaphore is never closed.
@@ -126,10 +130,13 @@ async fn compare(
     let Some(current) = read.current_configuration().await? else {
         return Ok(Comparison::Unreadable);
     };
-    Ok(match sources.update(&facts.machine, &current) {
-        Ok(update) => {
+    Ok(match sources.update(&facts.machine, &current).await {
+        Ok((update, patches)) => {
+            if patches.iter().any(|it| it.spec.secret_ref.is_some()) {
+                *objects = state(context, cluster, &patches);
+            }
             if update.differences.is_empty() {
-                let verified = sources.verified(&facts.machine, &update.rendered);
+                let verified = Verified::new(update.rendered.hash(), patches.iter());
                 let uid = facts.machine.uid().unwrap_or_default();
                 context.services.verified.set(uid, verified);
             }
@@ -139,19 +146,23 @@ async fn compare(
     })
 }
 
-/// Identifies the state of the objects and secrets that determine the configurations of a cluster's machines.
-fn state(context: &Context, cluster: &Managed) -> String {
+/// Identifies the state of the objects and secrets that determine the configurations of a cluster's machines. The versions of Secrets are
+/// those in the statuses of the patches, unless they were just `read`.
+fn state(context: &Context, cluster: &Managed, read: &[TalosConfigPatch]) -> String {
     let is_own = |reference: &LocalReference| reference.name == cluster.name;
     let version = |meta: &ObjectMeta| (meta.uid.clone(), meta.generation);
     let (patches, storages) = (context.patches.all(), context.storages.all());
     let patches = patches.iter().filter(|it| is_own(&it.spec.cluster_ref));
     let storages = storages.iter().filter(|it| is_own(&it.spec.cluster_ref));
-    let patches = patches.map(|it| version(it.meta()));
+    let patches = patches.map(|it| {
+        let fresh = read.iter().find(|own| own.meta().uid == it.meta().uid);
+        (version(it.meta()), secret_version(fresh.unwrap_or(it)))
+    });
     let mut all: Vec<_> = patches
-        .chain(storages.map(|it| version(it.meta())))
+        .chain(storages.map(|it| (version(it.meta()), None)))
         .collect();
     all.sort_unstable();
-    all.push(version(cluster.object.meta()));
+    all.push((version(cluster.object.meta()), None));
     hash(&format!("{all:?} {:?}", cluster.bundle.fingerprint()))
 }
 

@@ -17,6 +17,7 @@ use ichor_core::machines::{
 use ichor_crds::{
     MachineReclaim, TalosCluster, TalosConfigPatch, TalosMachine, TalosOperation, TalosStorage,
 };
+use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -42,6 +43,8 @@ pub struct Context {
     pub patches: Store<TalosConfigPatch>,
     /// Reads patches from the API server.
     pub patches_live: Api<Parsed<TalosConfigPatch>>,
+    /// Reads the Secrets of patches.
+    pub secrets: Api<Secret>,
     /// The storages in the store.
     pub storages: Store<TalosStorage>,
     /// Reads storages from the API server.
@@ -88,6 +91,7 @@ impl Context {
             machines: manager.store(),
             patches: manager.store(),
             patches_live: manager.api(),
+            secrets: manager.api(),
             storages: manager.store(),
             storages_live: manager.api(),
             reclaims: manager.store(),

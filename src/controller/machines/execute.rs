@@ -66,8 +66,10 @@ async fn configure(
         return Ok(Next::OnEvent);
     };
     let sources = Sources::latest(context, &live).await?;
-    let sources = sources.filter(|sources| !sources.is_paused());
-    let rendered = sources.and_then(|sources| sources.first(&live, facts));
+    let rendered = match sources.filter(|sources| !sources.is_paused()) {
+        Some(sources) => Box::pin(sources.first(&live, facts)).await,
+        None => None,
+    };
     let rendered = rendered.and_then(Result::ok);
     let changed = rendered.and_then(|rendered| plan.status(&live, &rendered));
     let Some(changed) = changed else {

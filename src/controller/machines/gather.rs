@@ -74,7 +74,7 @@ pub async fn facts(context: &Context, machine: &TalosMachine) -> anyhow::Result<
         match Sources::stored(context, &cluster).await {
             Ok(sources) => {
                 facts.keys = Some(sources.keys());
-                facts.configuration = sources.first(machine, &facts);
+                facts.configuration = Box::pin(sources.first(machine, &facts)).await;
             }
             Err(error) => facts.cluster = Err(failure(error)?),
         }

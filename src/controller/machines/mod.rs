@@ -29,6 +29,7 @@ use context::{Context, purpose};
 use ichor_core::Notice;
 use ichor_core::machines::{affects_others, decide, is_waiting, notices, reboot_since};
 use ichor_core::operation::{is_over, machines_of};
+use ichor_core::patches::secret_version;
 use ichor_crds::conditions::READY;
 use ichor_crds::{
     LocalReference, MachineRole, RETRY, TalosCluster, TalosConfigPatch, TalosMachine,
@@ -82,7 +83,7 @@ pub fn add(args: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc
     let has_ended = |before: &TalosOperation, now: &TalosOperation| is_over(before) != is_over(now);
     manager.wake_on::<TalosOperation>(&waker, has_ended, machines_of);
     let all = machines.clone();
-    manager.wake_on::<TalosConfigPatch>(&waker, spec_changed, move |patch| {
+    manager.wake_on::<TalosConfigPatch>(&waker, patch_changed, move |patch| {
         of_cluster(&all, &patch.spec.cluster_ref)
     });
     manager.wake_on::<TalosStorage>(&waker, spec_changed, move |storage| {
@@ -101,6 +102,11 @@ fn waiting(machines: &Store<TalosMachine>, cluster: &LocalReference) -> Vec<Stri
     let all = machines.find(&Key::Cluster(cluster.name.clone()));
     let all = all.iter().filter(|machine| is_waiting(machine));
     all.map(|machine| machine.name_any()).collect()
+}
+
+/// Whether the spec of a patch or its Secret changed.
+fn patch_changed(before: &TalosConfigPatch, now: &TalosConfigPatch) -> bool {
+    spec_changed(before, now) || secret_version(before) != secret_version(now)
 }
 
 /// Whether the spec of a cluster changed, its secrets became usable or unusable, or a person has requested another Bootstrap.

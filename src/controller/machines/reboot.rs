@@ -219,8 +219,11 @@ async fn latest(
         Err(ReadError::Machine(_)) => None,
         Err(ReadError::Transient(error)) => return Err(error),
     };
-    let update = current.and_then(|current| sources.update(machine, &current).ok());
-    Ok(update.map(|update| update.rendered))
+    let Some(current) = current else {
+        return Ok(None);
+    };
+    let update = Box::pin(sources.update(machine, &current)).await;
+    Ok(update.ok().map(|(update, _)| update.rendered))
 }
 
 /// Uncordons the Node of a machine whose reboot has ended, and lets the next one change.

@@ -3,15 +3,17 @@
 use super::context::Context;
 use crate::controller::kit::{Kind, Store, live};
 use crate::controller::node::{CheckedSecrets, Managed, ReadError};
+use crate::controller::patches::read_secret;
 use ichor_core::Parsed;
 use ichor_core::configuration::{ConfigurationError, Objects, Rendered, Update};
 use ichor_core::fleet::{Claim, Fleet, are_contested};
 use ichor_core::machines::Facts;
-use ichor_core::patches::{Verified, targets};
+use ichor_core::patches::hostnames;
 use ichor_core::target::applies;
 use ichor_crds::{TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
-use ichor_machineconfig::Config;
-use kube::ResourceExt;
+use ichor_machineconfig::{Config, network};
+use k8s_openapi::api::core::v1::Secret;
+use kube::{Api, ResourceExt};
 use std::sync::Arc;
 
 /// The objects and secrets that determine the configurations of the machines of a cluster.
@@ -20,7 +22,9 @@ pub struct Sources {
     patches: Vec<Arc<Parsed<TalosConfigPatch>>>,
     storages: Vec<Arc<Parsed<TalosStorage>>>,
     secrets: Arc<CheckedSecrets>,
-    /// Only read if a machine gets a new address.
+    /// Reads the texts of patches, whenever a configuration is rendered.
+    patch_secrets: Api<Secret>,
+    /// Only read if a machine gets a new address or host name.
     machines: Store<TalosMachine>,
 }
 
@@ -32,6 +36,7 @@ impl Sources {
             patches: context.patches.all(),
             storages: context.storages.all(),
             cluster: (**cluster.object).clone(),
+            patch_secrets: context.secrets.clone(),
             machines: context.machines.clone(),
         })
     }
@@ -63,6 +68,7 @@ impl Sources {
             patches,
             storages: storages.await?,
             secrets,
+            patch_secrets: context.secrets.clone(),
             machines: context.machines.clone(),
         }))
     }
@@ -79,7 +85,11 @@ impl Sources {
 
     /// Renders the first configuration of a machine with the versions that the control planes run; `None` if their Kubernetes version is not known
     /// yet.
-    pub fn first(&self, machine: &TalosMachine, facts: &Facts) -> Option<Result<Rendered, String>> {
+    pub async fn first(
+        &self,
+        machine: &TalosMachine,
+        facts: &Facts,
+    ) -> Option<Result<Rendered, String>> {
         if let Some(defect) = &self.secrets.defect {
             return Some(Err(defect.to_string()));
         }
@@ -90,63 +100,121 @@ impl Sources {
         if let (Some(install), Some(image)) = (&mut new.spec.install, image) {
             install.image = Some(image);
         }
-        let rendered = self.objects(&new).and_then(|objects| {
-            let first = objects.first(&self.secrets);
-            let (rendered, added) = first.map_err(|error| error.to_string())?;
-            if self.are_contested(machine, &added) {
-                self.among_others(|fleet| fleet.check_first(machine, &added))?;
-            }
-            Ok(rendered)
-        });
-        Some(rendered)
+        Some(self.checked_first(&new).await)
     }
 
-    /// Renders the configuration of a machine that runs `current`, and compares them.
-    pub fn update(&self, machine: &TalosMachine, current: &Config) -> Result<Update, String> {
-        let update = self.objects(machine)?.update(current, &self.secrets);
-        let mut update = update.map_err(|error| error.to_string())?;
-        if self.are_contested(machine, &update.added) {
-            update.shared = self.among_others(|fleet| fleet.shared(machine, &update.added))?;
+    async fn checked_first(&self, machine: &TalosMachine) -> Result<Rendered, String> {
+        let objects = self.objects(machine).await?;
+        let first = objects.first(&self.secrets);
+        let (rendered, added) = first.map_err(|error| error.to_string())?;
+        self.check_hostname(&objects, None)?;
+        if self.are_contested(machine, &added) {
+            let check = |fleet: &Fleet<'_>| fleet.check_first(machine, &added);
+            self.among_others(&objects, check).await?;
         }
-        Ok(update)
+        Ok(rendered)
     }
 
-    /// Returns the record that a machine runs this configuration, which was rendered from these sources.
-    pub fn verified(&self, machine: &TalosMachine, rendered: &Rendered) -> Verified {
-        let patches = self.patches.iter().map(|patch| &***patch);
-        let patches = patches.filter(|patch| targets(patch, machine));
-        Verified::new(rendered.hash(), patches)
+    /// Renders the configuration of a machine that runs `current`, and compares them. Also returns the patches as they were used.
+    pub async fn update(
+        &self,
+        machine: &TalosMachine,
+        current: &Config,
+    ) -> Result<(Update, Vec<TalosConfigPatch>), String> {
+        let objects = self.objects(machine).await?;
+        let update = objects.update(current, &self.secrets);
+        let mut update = update.map_err(|error| error.to_string())?;
+        if !update.differences.is_empty() {
+            self.check_hostname(&objects, network::hostname(current))?;
+        }
+        if self.are_contested(machine, &update.added) {
+            let check = |fleet: &Fleet<'_>| {
+                let shared = fleet.shared(machine, &update.added)?;
+                // An address from a Secret cannot be offered for acceptance in a status.
+                if shared
+                    .iter()
+                    .any(|it| update.concealed.contains(&it.to_string()))
+                {
+                    fleet.check_first(machine, &update.added)?;
+                }
+                Ok(shared)
+            };
+            update.shared = self.among_others(&objects, check).await?;
+        }
+        Ok((update, objects.patches))
+    }
+
+    /// Fails if a machine would get the host name of another one.
+    fn check_hostname(&self, objects: &Objects, current: Option<&str>) -> Result<(), String> {
+        let (machine, patches) = (&objects.machine, self.patches.iter().map(|it| &***it));
+        let new = hostnames::of_machine(machine, &objects.patches);
+        let new = new.filter(|new| current != Some(new.as_str()));
+        let Some(new) = new.filter(|new| hostnames::is_contested(machine, new, patches.clone()))
+        else {
+            return Ok(());
+        };
+        let all = self.machines.all();
+        let machines = all.iter().map(|it| &***it);
+        hostnames::check(&machine.name_any(), &new, machines, patches)
     }
 
     fn are_contested(&self, machine: &TalosMachine, added: &[Claim]) -> bool {
         are_contested(machine, added, &self.patches.iter().map(|it| &***it))
     }
 
-    fn among_others<T>(
+    /// Compares a machine with the others. Their Secrets may contain addresses, too. A machine without its Secret gets no new address.
+    async fn among_others<T>(
         &self,
+        own: &Objects,
         check: impl FnOnce(&Fleet<'_>) -> Result<T, ConfigurationError>,
     ) -> Result<T, String> {
+        let (cluster, mut secret) = (self.cluster.name_any(), Vec::new());
+        for patch in &self.patches {
+            if patch.spec.secret_ref.is_some() && patch.spec.cluster_ref.name == cluster {
+                let mut copy = (***patch).clone();
+                let read = read_secret(&self.patch_secrets, &mut copy).await;
+                if read.map_err(|error| unread(patch, &error))?.is_ok() {
+                    secret.push(copy);
+                }
+            }
+        }
         let machines = self.machines.all();
         let machines = machines.iter().map(|it| &***it);
         let patches = self.patches.iter().map(|it| &***it);
+        let patches = patches.filter(|it| it.spec.secret_ref.is_none());
         let storages = self.storages.iter().map(|it| &***it);
-        let checked = check(&Fleet::new(&self.cluster, machines, patches, storages));
-        checked.map_err(|error| error.to_string())
+        let fleet = Fleet::new(&self.cluster, machines, patches.chain(&secret), storages);
+        check(&fleet).map_err(|error| own.concealed().message(&error.to_string()))
     }
 
-    fn objects(&self, machine: &TalosMachine) -> Result<Objects, String> {
+    async fn objects(&self, machine: &TalosMachine) -> Result<Objects, String> {
+        let mut patches = applied(&self.patches, |patch| {
+            applies(&patch.spec.cluster_ref, patch.spec.target.as_ref(), machine)
+        })?;
+        for patch in &mut patches {
+            let read = read_secret(&self.patch_secrets, patch).await;
+            let read = read.map_err(|error| unread(patch, &error))?;
+            read.map_err(|error| format!("TalosConfigPatch {}: {error}", patch.name_any()))?;
+        }
         Ok(Objects {
             machine: machine.clone(),
             cluster: self.cluster.clone(),
-            patches: applied(&self.patches, |patch| {
-                applies(&patch.spec.cluster_ref, patch.spec.target.as_ref(), machine)
-            })?,
+            patches,
             storages: applied(&self.storages, |storage| {
                 let target = storage.spec.target.as_ref();
                 applies(&storage.spec.cluster_ref, target, machine)
             })?,
         })
     }
+}
+
+/// The cause is only logged, because it may differ with each attempt [steady-state-writes-nothing].
+fn unread(patch: &TalosConfigPatch, error: &kube::Error) -> String {
+    let patch = patch.name_any();
+    tracing::warn!(%error, patch, "the Secret of a patch could not be read");
+    format!(
+        "the API server did not return the Secret of TalosConfigPatch {patch}; see the log of the controller"
+    )
 }
 
 /// Returns the objects that apply to a machine, by name, so that they always give the same configuration. Fails if one of them cannot be decoded,

@@ -1,6 +1,11 @@
 //! Reconciles TalosConfigPatches: shows how many machines have each patch. The machine reconciler applies the patches.
 //!
-//! The machines are counted from memory at an interval. Their events do not wake this reconciler, because a rollout has thousands of them.
+//! The machines are counted from memory at an interval. Their events do not wake this reconciler, because a rollout has thousands of them. At
+//! the same interval, it reads the Secret of a patch. A new version in the status wakes the machines.
+
+mod secret;
+
+pub use secret::read_secret;
 
 use crate::controller::kit::events::Events;
 use crate::controller::kit::status::{self, Reported};
@@ -8,10 +13,11 @@ use crate::controller::kit::{Key, Kind, Manager, Next, Reconciler, Store};
 use crate::controller::services::Services;
 use crate::runtime::clock;
 use ichor_core::Notice;
-use ichor_core::patches::{Seen, report, targets};
+use ichor_core::patches::{Seen, report_with_secret, secret_version, targets};
 use ichor_crds::conditions::READY;
 use ichor_crds::conditions::machine::EXISTING_CLUSTER;
 use ichor_crds::{TalosCluster, TalosConfigPatch, TalosConfigPatchStatus, TalosMachine};
+use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::Api;
 use prometheus_client::registry::Registry;
@@ -40,6 +46,7 @@ impl Metrics {
 pub fn add(_: &Args, _: &Metrics, manager: &mut Manager, services: &Arc<Services>) {
     let reconciler = PatchReconciler {
         api: manager.api(),
+        secrets: manager.api(),
         events: manager.events.clone(),
         patches: manager.store(),
         clusters: manager.store(),
@@ -51,6 +58,7 @@ pub fn add(_: &Args, _: &Metrics, manager: &mut Manager, services: &Arc<Services
 
 struct PatchReconciler {
     api: Api<TalosConfigPatch>,
+    secrets: Api<Secret>,
     events: Events,
     patches: Store<TalosConfigPatch>,
     clusters: Store<TalosCluster>,
@@ -67,10 +75,11 @@ impl Reconciler for PatchReconciler {
             return Ok(Next::OnEvent);
         };
         let patch: &TalosConfigPatch = &stored;
+        let secret = self.secret(patch).await?;
         let cluster = self.clusters.get(&patch.spec.cluster_ref.name);
         let cluster = cluster.as_deref().filter(|it| it.is_complete());
         let cluster = cluster.map(|it| &**it);
-        let status = report(patch, cluster, &self.seen(patch), clock::now());
+        let status = report_with_secret(patch, &secret, cluster, &self.seen(patch), clock::now());
         let next = Next::After(self.services.recheck);
         // A patch without effect is shown as stalled, so that no tool waits for it.
         let is_stalled = status
@@ -84,6 +93,20 @@ impl Reconciler for PatchReconciler {
 }
 
 impl PatchReconciler {
+    /// Returns the resource version of the Secret of a patch, if it has one, or why the Secret cannot be used.
+    async fn secret(
+        &self,
+        patch: &TalosConfigPatch,
+    ) -> Result<Result<Option<String>, String>, kube::Error> {
+        if patch.spec.secret_ref.is_none() {
+            return Ok(Ok(None));
+        }
+        let mut copy = patch.clone();
+        let read = read_secret(&self.secrets, &mut copy).await?;
+        let version = read.map(|()| secret_version(&copy).map(str::to_owned));
+        Ok(version.map_err(|error| error.to_string()))
+    }
+
     /// Returns the target machines of a patch.
     fn seen(&self, patch: &TalosConfigPatch) -> Vec<Seen> {
         let cluster = Key::Cluster(patch.spec.cluster_ref.name.clone());

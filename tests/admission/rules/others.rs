@@ -48,7 +48,7 @@ fn patches() -> Vec<Row> {
         ),
         row(
             kind,
-            "the patch may not change certificates, keys, tokens or API access",
+            "the patch may not change certificates, keys or tokens, nor switch off rbac or apidCheckExtKeyUsage",
             as_is(),
             text("machine:\n  token: x\n"),
             "spec.patch: Forbidden: may not change certificates, keys, tokens or API access of a control plane; remove machine.token",
@@ -69,15 +69,6 @@ fn patches() -> Vec<Row> {
         ),
         row(
             kind,
-            "the patch may not give workers a taint, because the kubelet of a running worker may not set it (NodeRestriction)",
-            text(
-                "machine:\n  kubelet:\n    extraConfig:\n      registerWithTaints:\n      - key: gpu\n        effect: NoSchedule\n",
-            ),
-            text("machine:\n  nodeTaints:\n    gpu: NoSchedule\n"),
-            "spec.patch: Forbidden: a running worker's kubelet may not set the taint gpu (NodeRestriction) and would then set no labels either: set spec.target.role to controlplane, or remove the taint and use kubectl taint node. For workers that have not joined yet, registerWithTaints in the configuration of the kubelet works, too",
-        ),
-        row(
-            kind,
             "the argument node-labels may contain only labels that a kubelet may set, also on control planes",
             text("machine:\n  kubelet:\n    extraArgs:\n      node-labels: rack=b1\n"),
             text("machine:\n  kubelet:\n    extraArgs:\n      node-labels: node-role.kubernetes.io/worker=\n"),
@@ -85,8 +76,8 @@ fn patches() -> Vec<Row> {
         ),
         row(
             kind,
-            "the patch may not change the networks of the cluster or the hostnames of machines, which are checked in their specs",
-            text("cluster:\n  network:\n    cni:\n      name: none\n"),
+            "the patch may repeat the networks of the cluster, but not change them",
+            text("cluster:\n  network:\n    podSubnets: [10.244.0.0/16]\n"),
             text("cluster:\n  network:\n    podSubnets: [10.9.0.0/16]\n"),
             "spec.patch: Forbidden: may not change cluster.network.podSubnets: set spec.network of the TalosCluster instead",
         ),

@@ -11,6 +11,12 @@ pub fn cases() -> Vec<Case> {
         json!({"clusterRef": {"name": "prod_1"}}),
         json!({}),
     ));
+    cases.push(rule(
+        "worker-kubelet",
+        "exactly one of patch and secretRef is required",
+        json!({"secretRef": {"name": "registry"}}),
+        json!({"patch": null, "secretRef": {"name": "registry"}}),
+    ));
     cases.push(
         rule(
             "worker-kubelet",

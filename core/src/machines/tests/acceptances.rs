@@ -309,3 +309,25 @@ fn a_new_machine_gets_nothing_that_the_control_planes_do_not() {
     new.other_try = Some(uuid(2));
     assert!(ready(&reported(&new).status).2.contains("not confirmed"));
 }
+
+/// [corrections-wait]: Ichor 0.1 has configured the machine, and wrote no `matchedAt`.
+#[test]
+fn a_corrected_render_waits_unless_the_patch_is_new() {
+    let both = "machine: {certSANs: {$patch: delete}}\n---\nmachine: {certSANs: [a.example.com]}";
+    let by_hand = "{apiVersion: v1alpha1, kind: KubeSpanEndpointsConfig, extraAnnouncedEndpoints: ['192.0.2.7:51820']}";
+    for (runs, wanted, want) in [
+        ("", both, "machine.certSANs[0]=a.example.com"),
+        (by_hand, "", "document KubeSpanEndpointsConfig=(none)"),
+    ] {
+        let mut facts = member(joined("worker"), runs, wanted);
+        assert_eq!(awaited(&facts), [want]);
+        accept_all(&mut facts);
+        assert_eq!(awaited(&facts), [""; 0]);
+
+        let mut verified = joined("worker");
+        verified.status = Some(reported(&member(joined("worker"), runs, runs)).status);
+        assert_eq!(awaited(&member(verified, runs, wanted)), [""; 0]);
+    }
+    let elsewhere = "machine: {certSANs: {$patch: delete}, sysctls: {vm.x: \"1\"}}";
+    assert_eq!(outcome(&member(joined("worker"), "", elsewhere)).0, "apply");
+}

@@ -100,8 +100,8 @@ pub(in crate::machines) fn decide<C>(
         }
         Step::Nothing => {
             let mut report = draft(facts, health, runs, settings);
-            // From now on, a difference is a change, and not a patch that a restore has yet to bring [accept-risky-changes].
-            if converged(facts).is_some() && report.status.applied_at.is_none() {
+            // From now on, a difference is a change, and not a patch that a restore has yet to bring [accept-risky-changes] [corrections-wait].
+            if converged(facts).is_some() {
                 let now = Time(as_stored(facts.now));
                 report.status.matched_at.get_or_insert(now);
             }

@@ -3,6 +3,7 @@
 
 mod installer;
 mod render;
+mod secret;
 #[cfg(test)]
 mod tests;
 pub(crate) mod trial;
@@ -11,13 +12,15 @@ use crate::common::{self, cluster_missing, immutable_cluster};
 use crate::denial::FailedLookup;
 use crate::field::FieldError;
 use crate::lookups::{ClusterLookup, Lookups};
+use crate::object_names::validate_reference;
 use crate::paths::{Paths, paths};
 use crate::ports::Selector;
 use crate::rendered::{self, RENDERS, Sources};
 use crate::request::{AdmissionKind, FieldRule, Rule, Warning};
 use crate::target::labels;
 use ichor_core::fleet::{Verdict, may_delete};
-use ichor_crds::TalosConfigPatch;
+use ichor_core::patches::hostnames;
+use ichor_crds::{LocalReference, TalosConfigPatch, TalosConfigPatchSpec};
 use std::sync::OnceLock;
 use tokio::try_join;
 
@@ -28,9 +31,13 @@ type Snapshot = crate::request::Snapshot<TalosConfigPatch>;
 #[derive(Default)]
 pub(crate) struct Findings {
     cluster: Option<ClusterLookup>,
+    source: secret::Source,
     sources: Sources,
-    /// Set by the rule, for the warning.
+    /// Whether the caller may read the secrets bundle. Only asked if the patch mentions access to the Talos API.
+    may_read_bundle: bool,
+    /// Set by the rule, for the warnings.
     verdict: OnceLock<Verdict>,
+    notes: OnceLock<trial::Notes>,
 }
 
 impl AdmissionKind for TalosConfigPatch {
@@ -41,10 +48,13 @@ impl AdmissionKind for TalosConfigPatch {
     type Findings = Findings;
 
     const FIELDS: &'static [FieldRule<Self>] = &[references, target];
-    const RULES: &'static [Rule<Self>] = &[render::patch];
+    const RULES: &'static [Rule<Self>] = &[secret::readable, render::patch];
     const WARNINGS: &'static [Warning<Self>] = &[
         existing_cluster,
+        secret::missing,
         trial::still_broken,
+        trial::api_access,
+        trial::worker_taint,
         render::findings,
         installer::installer,
         cluster_missing,
@@ -54,9 +64,20 @@ impl AdmissionKind for TalosConfigPatch {
         let Some(spec) = facts.spec() else {
             return Ok(Findings::default());
         };
+        let source = secret::Source::read(facts, lookups).await?;
+        let spec = source.spec(facts).unwrap_or(spec);
+        let names_machine = hostnames::may_assign(spec);
+        let machines = async {
+            // A host name must be unique among the machines of all clusters.
+            if names_machine {
+                lookups.list_others(RENDERS, vec![Selector::All], &[]).await
+            } else {
+                rendered::machines(lookups, Some(&spec.cluster_ref)).await
+            }
+        };
         let patches = async {
-            // A deletion may closely follow the patch that sets the value, which a cache may not have yet.
-            if may_delete(&spec.patch) {
+            // A cache may not have a patch yet that sets the deleted value, or the same host name.
+            if names_machine || may_delete(&spec.patch) {
                 lookups.list(RENDERS, vec![Selector::All]).await
             } else {
                 lookups.list_others(RENDERS, vec![Selector::All], &[]).await
@@ -64,18 +85,26 @@ impl AdmissionKind for TalosConfigPatch {
         };
         let (cluster, machines, patches, storages) = try_join!(
             lookups.cluster(Some(&spec.cluster_ref)),
-            rendered::machines(lookups, Some(&spec.cluster_ref)),
+            machines,
             patches,
             lookups.list_others(RENDERS, vec![Selector::All], &[]),
         )?;
+        // Before the cluster exists, any Secret may become its bundle.
+        let found = cluster.as_ref().and_then(ClusterLookup::found);
+        let bundle = found.map_or("", |it| &it.spec.secrets_bundle_ref.name);
+        let may_read_bundle =
+            spec.patch.contains("TalosAPIAccess") && lookups.may_get_secret(bundle).await?;
         Ok(Findings {
             cluster,
+            source,
+            may_read_bundle,
             sources: Sources {
                 machines,
                 patches,
                 storages,
             },
             verdict: OnceLock::new(),
+            notes: OnceLock::new(),
         })
     }
 
@@ -96,12 +125,15 @@ impl AdmissionKind for TalosConfigPatch {
                 role.map_or("all".to_owned(), |role| common::written(&role)),
             ),
             ("priority", spec.priority.to_string()),
-            ("bytes", spec.patch.len().to_string()),
+            match &spec.secret_ref {
+                Some(secret) => ("secret", secret.name.clone()),
+                None => ("bytes", spec.patch.len().to_string()),
+            },
         ]
     }
 }
 
-/// Warns that a patch has no effect unless Ichor created the cluster.
+/// Warns that a patch has no effect unless Ichor has created or adopted the cluster.
 fn existing_cluster(snapshot: &Snapshot) -> Option<String> {
     snapshot.facts.spec()?;
     let cluster = snapshot
@@ -109,12 +141,25 @@ fn existing_cluster(snapshot: &Snapshot) -> Option<String> {
         .cluster
         .as_ref()
         .and_then(ClusterLookup::found);
-    let has_effect = cluster.is_some_and(|cluster| cluster.spec.bootstrap);
-    (!has_effect).then(|| "a TalosConfigPatch has no effect in an existing cluster: it changes machines only if their TalosCluster has bootstrap: true".to_owned())
+    let has_effect = cluster.is_some_and(ichor_crds::TalosCluster::is_managed);
+    (!has_effect).then(|| "a TalosConfigPatch has no effect in an existing cluster: it changes machines only if their TalosCluster has bootstrap: true or manage: true".to_owned())
 }
 
 fn references(facts: &Facts) -> Vec<FieldError> {
-    immutable_cluster(facts, |spec| &spec.cluster_ref)
+    let secret = facts.spec().and_then(|spec| spec.secret_ref.as_ref());
+    let secret = secret.map(|it| LocalReference::new(&it.name));
+    let mut errors = immutable_cluster(facts, |spec| &spec.cluster_ref);
+    errors.extend(validate_reference("spec.secretRef.name", secret.as_ref()));
+    errors
+}
+
+/// The field of errors about the text of a patch.
+fn text_field(spec: &TalosConfigPatchSpec) -> &'static str {
+    if spec.secret_ref.is_some() {
+        "spec.secretRef"
+    } else {
+        "spec.patch"
+    }
 }
 
 fn target(facts: &Facts) -> Vec<FieldError> {

@@ -1,12 +1,13 @@
 //! Judges a patch by the configurations of the machines that it targets. Without any, it is judged by machines that may
 //! come [declare-in-any-order].
 
-use super::{Snapshot, trial};
+use super::{Snapshot, text_field, trial};
 use crate::field::FieldError;
 use crate::lookups::ClusterLookup;
 use crate::rendered::{self, Cluster};
 use crate::target::{Overlap, Target};
 use ichor_core::fleet::{Fleet, Verdict};
+use ichor_core::patches::hostnames;
 use ichor_crds::{
     MachineRole, MachineTarget, TalosConfigPatch, TalosConfigPatchSpec, TalosMachine,
 };
@@ -14,28 +15,50 @@ use serde_json::json;
 
 /// The patch must pass its trial, and then the rules for rendered configurations.
 pub(super) fn patch(snapshot: &Snapshot) -> Vec<FieldError> {
-    let verdict = match trial::patch(snapshot) {
-        Ok(contract) => contract.and_then(|contract| judge(snapshot, contract)),
+    let Some(spec) = snapshot.findings.source.spec(&snapshot.facts) else {
+        return Vec::new();
+    };
+    let mut verdict = match trial::patch(snapshot, spec) {
+        Ok(contract) => contract.and_then(|contract| judge(snapshot, spec, contract)),
         Err(errors) => return errors,
     };
+    if let Some(taken) = taken_hostname(snapshot, spec) {
+        verdict.get_or_insert_default().refusals.push(taken);
+    }
     let verdict = snapshot
         .findings
         .verdict
         .get_or_init(|| rendered::excused(verdict, snapshot.facts.is_restored));
-    rendered::errors("spec.patch", verdict)
+    rendered::errors(text_field(spec), verdict)
+}
+
+/// A new host name must be unique, as in the spec of a machine [unique-approved-machines].
+fn taken_hostname(snapshot: &Snapshot, spec: &TalosConfigPatchSpec) -> Option<String> {
+    let (facts, sources) = (&snapshot.facts, &snapshot.findings.sources);
+    let (machine, hostname) = (spec.only_machine()?, hostnames::assigned(spec)?);
+    let old = facts
+        .old()
+        .filter(|old| old.only_machine() == Some(machine));
+    if old.and_then(hostnames::assigned).as_ref() == Some(&hostname) {
+        return None;
+    }
+    let machines = sources.machines.iter().map(|it| &***it);
+    let patches = sources.patches.iter().map(|it| &***it);
+    let patches = patches.filter(|it| it.metadata.name.as_ref() != Some(&facts.name));
+    hostnames::check(machine, &hostname, machines, patches).err()
 }
 
 pub(super) fn findings(snapshot: &Snapshot) -> Option<String> {
     rendered::warning(snapshot.findings.verdict.get()?)
 }
 
-fn judge(snapshot: &Snapshot, contract: &str) -> Option<Verdict> {
+fn judge(snapshot: &Snapshot, spec: &TalosConfigPatchSpec, contract: &str) -> Option<Verdict> {
     let (facts, findings) = (&snapshot.facts, &snapshot.findings);
-    let (spec, name) = (facts.spec()?, facts.name.as_str());
+    let name = facts.name.as_str();
     let found = findings.cluster.as_ref().and_then(ClusterLookup::found);
     let cluster = Cluster::of(found, &spec.cluster_ref.name, Some(contract))?;
     let object = |spec: &TalosConfigPatchSpec| TalosConfigPatch::new(name, spec.clone());
-    let (stored, patch) = (facts.old().map(object), object(spec));
+    let (stored, patch) = (findings.source.old(facts).map(object), object(spec));
     let fleet = findings.sources.fleet(&cluster.object);
     let old = fleet.clone().with_patch(name, stored.as_ref());
     let new = fleet.with_patch(name, Some(&patch));
@@ -67,10 +90,10 @@ fn judge_future(
     role: MachineRole,
 ) -> Option<Verdict> {
     let spec = json!({
-        "approval": "Approved", "role": role, "hostname": "of this target", "identity": {"uuid": ""},
+        "approval": "Approved", "role": role, "identity": {"uuid": ""},
         "install": {"disk": "/dev/sda"}, "network": {"interface": "02:00:00:00:00:01"},
     });
-    let machine = TalosMachine::new("", serde_json::from_value(spec).ok()?);
+    let machine = TalosMachine::new("of this target", serde_json::from_value(spec).ok()?);
     let judge = |includes: &dyn Fn(Option<&MachineTarget>) -> bool| {
         let [old, new] = fleets.map(|fleet| fleet.assuming(includes));
         cluster.judge([&old, &new], [(&machine, &machine)])

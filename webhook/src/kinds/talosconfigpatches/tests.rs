@@ -89,7 +89,7 @@ async fn no_patch_changes_what_is_trusted() {
         "cluster:\n  secretboxEncryptionSecret: x\n",
         "cluster:\n  serviceAccount:\n    key: eA==\n",
         "machine:\n  ca:\n    $patch: delete\n",
-        "machine:\n  features:\n    kubernetesTalosAPIAccess:\n      enabled: true\n      allowedRoles: [os:admin]\n",
+        "machine:\n  features:\n    rbac: false\n",
     ] {
         create(Stub::default(), &patch(text)).await.check(protected);
     }
@@ -258,29 +258,101 @@ async fn a_patch_gives_workers_no_label_that_their_identity_may_not_set() {
 
 /// Talos sets labels and taints in one update, which the API server rejects if a running worker changes its taints.
 #[tokio::test]
-async fn a_patch_gives_workers_no_taints() {
+async fn a_taint_for_workers_causes_a_warning() {
     let controlplane = [("/spec/target", json!({"role": "controlplane"}))];
-    let at_registration = "{registerWithTaints: [{key: gpu, effect: NoSchedule}]}";
-    for (stub, text, instead) in [
+    for (stub, text) in [
         (
             Stub::default as fn() -> Stub,
             "machine: {nodeTaints: {gpu: NoSchedule}}",
-            format!("machine: {{kubelet: {{extraConfig: {at_registration}}}}}"),
         ),
         (
             newest,
             "{apiVersion: v1alpha1, kind: KubeNodeConfig, taints: {gpu: NoSchedule}}",
-            format!("{{apiVersion: v1alpha1, kind: KubeletConfig, config: {at_registration}}}"),
         ),
     ] {
-        let refused = create(stub(), &patch(text)).await;
-        refused.check("a running worker's kubelet may not set the taint gpu (NodeRestriction)");
-        refused.check("use kubectl taint node.");
-        create(stub(), &patch(&instead)).await.check("");
+        let admitted = create(stub(), &patch(text)).await;
+        admitted.check_warning("a worker gets the taint gpu only if it joins with Talos v1.14");
         create(stub(), &with(patch(text), &controlplane))
             .await
-            .check("");
+            .check_warning("");
     }
+}
+
+/// The caller may get no Secret.
+fn without_secrets() -> Stub {
+    Stub {
+        get_secret: Ok(crate::Access::Denied),
+        ..Stub::default()
+    }
+}
+
+/// [patches-keep-trust]
+#[tokio::test]
+async fn api_access_for_pods_requires_the_right_to_read_the_bundle() {
+    let text = "machine: {features: {kubernetesTalosAPIAccess: {enabled: true, allowedRoles: [os:reader]}}}";
+    let target = [("/spec/target", json!({"role": "controlplane"}))];
+    let (new, old) = (with(patch(text), &target), with(stored(text), &target));
+    let admitted = create(Stub::default(), &new).await;
+    admitted.check_warning("the patch decides which Pods may use the Talos API");
+    let refused = "requires verb \"get\" on the Secret with the secrets bundle";
+    create(without_secrets(), &new).await.check(refused);
+    let later = with(old.clone(), &[("/spec/priority", json!(5))]);
+    update(without_secrets(), &old, &later).await.check(refused);
+    let removed = update(without_secrets(), &old, &stored(GOOD)).await;
+    removed.check_warning("");
+    let everywhere = create(Stub::default(), &patch(text)).await;
+    everywhere.check("on a worker; set spec.target.role to controlplane");
+    let safeguards = patch("machine: {features: {rbac: true, apidCheckExtKeyUsage: true}}");
+    create(without_secrets(), &safeguards)
+        .await
+        .check_warning("");
+}
+
+/// [caller-must-read-secret] [never-show-secrets]
+#[tokio::test]
+async fn a_patch_from_a_secret_is_judged_like_any_other() {
+    let spec = json!({"clusterRef": {"name": "prod"}, "secretRef": {"name": "s"}});
+    let secret = object("TalosConfigPatch", "p", spec);
+    let holding = |mut stub: Stub, key: &str, text: &str| {
+        let value = k8s_openapi::ByteString(text.into());
+        let secret = json!({"metadata": {"name": "s"}, "data": {key: value}});
+        stub.objects.insert("secrets", vec![secret]);
+        stub
+    };
+    #[rustfmt::skip]
+    let cases = [
+        ("\u{feff}machine:\r\n  env: {A: hunter2}\r\n", ""),
+        ("machine: {token: hunter2}", "spec.secretRef: Forbidden: may not change certificates"),
+        ("machine: {token:hunter2}", "Secret s: line 1 is not a field of Talos"),
+        ("machine: {files: [{op: create, path: /opt/hunter2}]}", "because (hidden) is outside /var"),
+        ("machine: {features: {kubernetesTalosAPIAccess: {enabled: true}}}", "move it from the Secret"),
+        ("machine:\n  env:\n    A: hunter2\0", "Secret s: the file is not text"),
+    ];
+    for (text, want) in cases {
+        let response = create(holding(Stub::default(), "patch", text), &secret).await;
+        response.check(want);
+        let said = format!(
+            "{} {:?} {}",
+            response.message, response.warnings, response.audit
+        );
+        assert!(!said.contains("hunter2"), "{said}");
+    }
+    let early = create(Stub::default(), &secret).await;
+    early.check_warning("Secret s does not exist");
+    let misnamed = create(holding(Stub::default(), "other", GOOD), &secret).await;
+    misnamed.check_warning("has nothing in key \"patch\"");
+    // The answer does not show whether the Secret exists.
+    for stub in [without_secrets(), holding(without_secrets(), "patch", CA)] {
+        let denied = create(stub, &secret).await;
+        denied.check("cannot get Secret \"s\"");
+        assert!(!denied.message.contains("cluster.ca"), "{}", denied.message);
+    }
+    // A Secret that could not be read before excuses nothing in another one.
+    let mut old = stored("");
+    old["spec"] = json!({"clusterRef": {"name": "prod"}, "secretRef": {"name": "gone"}});
+    let new = with(old.clone(), &[("/spec/secretRef/name", json!("s"))]);
+    let stub = holding(Stub::default(), "patch", "machine: [");
+    update(stub, &old, &new).await.check("is not valid YAML");
 }
 
 /// With an unknown label below `kubernetes.io` in this argument, the kubelet exits, also on control planes.

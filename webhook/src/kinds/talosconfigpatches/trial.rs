@@ -1,13 +1,15 @@
 //! Tests a patch: it must be valid and apply to a sample configuration of the cluster. It may not change any CA,
-//! accepted CA, token, cluster ID or secret, encryption secret, service account key or Talos API access grant
-//! [patches-keep-trust], nor a network or host name, which the specs of Ichor set [patches-keep-specs].
+//! accepted CA, token, cluster ID or secret, encryption secret or service account key [patches-keep-trust], nor
+//! contradict the specs of Ichor [patches-keep-specs].
 
+use super::text_field;
 use crate::field::FieldError;
+use crate::lookups::ClusterLookup;
 use crate::target::{Overlap, Target};
-use ichor_crds::{
-    MachineRole, TalosClusterSpec, TalosConfigPatch, TalosConfigPatchSpec, kubelet_may_set,
-};
-use ichor_machineconfig::{CONTRACTS, Error, NodeChanges, Patch, Protected, Rejection, Trial};
+use ichor_core::patches::{is_unread, parse};
+use ichor_crds::text::bounded_bytes;
+use ichor_crds::{MachineRole, TalosClusterSpec, TalosConfigPatch, TalosConfigPatchSpec};
+use ichor_machineconfig::{CONTRACTS, Circumstances, Forbidden, Patch, Rejection, Trial};
 use std::cell::OnceCell;
 
 type Snapshot = crate::request::Snapshot<TalosConfigPatch>;
@@ -19,23 +21,34 @@ enum Defect {
     Unreadable(String),
     NoSample(String),
     DoesNotApply(&'static str, String),
-    Protected(&'static str, &'static Protected),
+    Protected(&'static str, Forbidden),
     /// Talos would reject the configuration, or Kubernetes the labels in it.
     Rejected(String),
+}
+
+/// What the trial of an admitted patch has found, for the warnings.
+pub(super) struct Notes {
+    grants_api_access: bool,
+    worker_taint: Option<String>,
 }
 
 /// The roles of machines, with their names in messages.
 const ROLES: [(&str, MachineRole); 2] = [
     ("control plane", MachineRole::ControlPlane),
-    ("worker", MachineRole::Worker),
+    (WORKER, MachineRole::Worker),
 ];
+const WORKER: &str = "worker";
+
+/// The trials of a patch, by the name of the role.
+type Trials = Vec<(&'static str, Trial)>;
 
 /// Maximum size of the earlier patches in a trial, in bytes.
 const EARLIER_MAX: usize = 256 << 10;
 
 /// A parsed patch. It is parsed once for several trials, because parsing the largest patch takes longer than a trial.
 struct Candidate<'a> {
-    patch: Result<Patch, Error>,
+    patch: Result<Patch, String>,
+    circumstances: Circumstances<'a>,
     /// The role of the targeted machines; `None` for both.
     role: Option<MachineRole>,
     /// The patches that a targeted machine may get before this one, in their order. Few trials require to parse them.
@@ -43,16 +56,23 @@ struct Candidate<'a> {
 }
 
 impl<'a> Candidate<'a> {
-    fn read(spec: &TalosConfigPatchSpec) -> Self {
+    /// Reads a stored patch, whose author was checked before.
+    fn read(spec: &'a TalosConfigPatchSpec, cluster: Option<&'a TalosClusterSpec>) -> Self {
         Self {
-            patch: Patch::parse(&spec.patch),
+            patch: parse(spec),
+            circumstances: Circumstances {
+                patch: spec,
+                cluster,
+                has_hostname: false,
+                may_read_bundle: true,
+            },
             role: role_of(spec),
             earlier: Vec::new(),
         }
     }
 
     /// Reads the new or the stored spec of a request.
-    fn of_request(snapshot: &'a Snapshot, spec: &TalosConfigPatchSpec) -> Self {
+    fn of_request(snapshot: &'a Snapshot, spec: &'a TalosConfigPatchSpec) -> Self {
         let (name, target) = (
             snapshot.facts.name.as_str(),
             Target::of(spec.target.as_ref()),
@@ -72,10 +92,16 @@ impl<'a> Candidate<'a> {
             bytes += other.patch.len();
             (bytes <= EARLIER_MAX).then(|| (other, OnceCell::new()))
         });
-        Self {
-            earlier: earlier.collect(),
-            ..Self::read(spec)
-        }
+        let findings = &snapshot.findings;
+        let cluster = findings.cluster.as_ref().and_then(ClusterLookup::found);
+        let mut candidate = Self::read(spec, cluster.map(|it| &it.spec));
+        candidate.earlier = earlier.collect();
+        candidate.circumstances.has_hostname = spec.only_machine().is_some_and(|name| {
+            let mut machines = findings.sources.machines.iter();
+            machines
+                .any(|it| it.metadata.name.as_deref() == Some(name) && it.spec.hostname.is_some())
+        });
+        candidate
     }
 
     fn earlier(&self, role: MachineRole) -> impl Iterator<Item = &Patch> {
@@ -95,21 +121,24 @@ fn role_of(spec: &TalosConfigPatchSpec) -> Option<MachineRole> {
 
 /// Validates the patch. If the cluster does not exist yet, its contract is unknown, so the patch is rejected only if it
 /// is invalid with every contract. A reconciler that renders configurations must test the patch again with the contract
-/// of the cluster [declare-in-any-order]. Returns the contract with which it is valid, if the request has a spec.
-pub(super) fn patch(snapshot: &Snapshot) -> Result<Option<&str>, Vec<FieldError>> {
-    let Some(spec) = snapshot.facts.spec() else {
-        return Ok(None);
-    };
-    let new = Candidate::of_request(snapshot, spec);
-    let old = snapshot.facts.old();
+/// of the cluster [declare-in-any-order]. Returns the contract with which it is valid.
+pub(super) fn patch<'a>(
+    snapshot: &'a Snapshot,
+    spec: &'a TalosConfigPatchSpec,
+) -> Result<Option<&'a str>, Vec<FieldError>> {
+    let findings = &snapshot.findings;
+    let mut new = Candidate::of_request(snapshot, spec);
+    new.circumstances.may_read_bundle = findings.may_read_bundle;
+    let old = findings.source.old(&snapshot.facts);
     let old = old.map(|old| Candidate::of_request(snapshot, old));
     let contract = contract(snapshot);
     let contracts = contract.as_ref().map_or(CONTRACTS, std::slice::from_ref);
     // The newest contract comes first: it accepts most patches, so its errors are the most useful ones.
     let mut reasons = None;
     for contract in contracts.iter().copied().rev() {
-        let defects = new_defects(contract, &new, old.as_ref());
+        let (defects, trials) = new_defects(contract, &new, old.as_ref());
         if defects.is_empty() {
+            findings.notes.get_or_init(|| Notes::of(&trials));
             return Ok(Some(contract));
         }
         reasons.get_or_insert(defects);
@@ -120,38 +149,75 @@ pub(super) fn patch(snapshot: &Snapshot) -> Result<Option<&str>, Vec<FieldError>
         return Ok(contracts.last().copied());
     }
     let errors = messages(&reasons.unwrap_or_default()).into_iter();
-    let errors = errors.map(|text| FieldError::forbidden("spec.patch", text));
+    let concealed = ichor_core::patches::concealed([spec]);
+    let errors =
+        errors.map(|text| FieldError::forbidden(text_field(spec), concealed.message(&text)));
     Err(errors.collect())
+}
+
+impl Notes {
+    fn of(trials: &Trials) -> Self {
+        let mut fields = trials.iter().flat_map(|(_, trial)| &trial.protected);
+        let worker = trials.iter().find(|(role, _)| *role == WORKER);
+        Self {
+            grants_api_access: fields.any(|it| it.is_api_access()),
+            worker_taint: worker.and_then(|(_, trial)| trial.node.taints.first().cloned()),
+        }
+    }
+}
+
+/// Warns that Pods get rights on the machines.
+pub(super) fn api_access(snapshot: &Snapshot) -> Option<String> {
+    let text = "the patch decides which Pods may use the Talos API: everybody who can create a Pod in an allowed namespace can get the allowed roles on all machines of the cluster";
+    let notes = snapshot.findings.notes.get()?;
+    notes.grants_api_access.then(|| text.to_owned())
+}
+
+/// Talos sets labels and taints in one update, which the API server rejects if it changes the taints of a worker
+/// (NodeRestriction). Since v1.14, the kubelet registers its Node with them (`kubelet_config.go`).
+pub(super) fn worker_taint(snapshot: &Snapshot) -> Option<String> {
+    let key = snapshot.findings.notes.get()?.worker_taint.as_ref()?;
+    Some(format!(
+        "a worker gets the taint {} only if it joins with Talos v1.14 or later. On other workers, set it with kubectl taint node or spec.taints of the TalosMachine: until then, Talos cannot update their labels",
+        bounded_bytes(key, 50)
+    ))
 }
 
 /// Returns the defects that a change introduces. A stored patch that violates a newer rule may be updated without
 /// fixing its old defects [old-defects-may-stay]. However, protected values that it already changes may not change
 /// again.
-fn new_defects(contract: &str, new: &Candidate<'_>, old: Option<&Candidate<'_>>) -> Vec<Defect> {
+fn new_defects(
+    contract: &str,
+    new: &Candidate<'_>,
+    old: Option<&Candidate<'_>>,
+) -> (Vec<Defect>, Trials) {
     let (mut defects, trials) = trial(contract, new);
     let Some(old) = old.filter(|_| !defects.is_empty()) else {
-        return defects;
+        return (defects, trials);
     };
     let (before, old_trials) = trial(contract, old);
     let both = trials.iter().flat_map(|(role, new)| {
         let old = old_trials.iter().filter(move |(it, _)| it == role);
         old.flat_map(move |(_, old)| {
             let fields = old.protected_changes(new).into_iter();
-            fields.map(|field| Defect::Protected(role, field))
+            fields.map(move |field| (*role, field))
         })
     });
-    let exchanged: Vec<Defect> = both.collect();
+    let exchanged: Vec<_> = both.collect();
     defects.retain(|defect| {
-        exchanged.contains(defect) || !before.iter().any(|old| defect.is_no_worse_than(old))
+        matches!(defect, Defect::Protected(role, it) if exchanged.contains(&(*role, it.field)))
+            || !before.iter().any(|old| defect.is_no_worse_than(old))
     });
-    defects
+    (defects, trials)
 }
 
 /// Warns about defects that the stored patch already had.
 pub(super) fn still_broken(snapshot: &Snapshot) -> Option<String> {
-    let (spec, _) = snapshot.facts.change_of_spec()?;
+    snapshot.facts.old()?;
+    let spec = snapshot.findings.source.spec(&snapshot.facts)?;
     let defects = messages(&trial(contract(snapshot)?, &Candidate::of_request(snapshot, spec)).0);
-    let first: String = defects.first()?.chars().take(180).collect();
+    let first = ichor_core::patches::concealed([spec]).message(defects.first()?);
+    let first: String = first.chars().take(180).collect();
     Some(format!(
         "the stored patch was already invalid and still is: {first}"
     ))
@@ -159,10 +225,10 @@ pub(super) fn still_broken(snapshot: &Snapshot) -> Option<String> {
 
 /// Tests the patch on the sample of each targeted role. Returns the defects, and the trials for the roles to which the
 /// patch applies.
-fn trial(contract: &str, candidate: &Candidate<'_>) -> (Vec<Defect>, Vec<(&'static str, Trial)>) {
+fn trial(contract: &str, candidate: &Candidate<'_>) -> (Vec<Defect>, Trials) {
     let patch = match &candidate.patch {
         Ok(patch) => patch,
-        Err(error) => return (vec![Defect::Unreadable(error.to_string())], Vec::new()),
+        Err(error) => return (vec![Defect::Unreadable(error.clone())], Vec::new()),
     };
     let (mut defects, mut trials) = (Vec::new(), Vec::new());
     for (name, role) in ROLES {
@@ -184,52 +250,25 @@ fn trial(contract: &str, candidate: &Candidate<'_>) -> (Vec<Defect>, Vec<(&'stat
                 continue;
             }
         };
-        // A protected field may not be set at all, so the message does not suggest a document for it.
+        let forbidden = trial.forbidden(&candidate.circumstances);
+        // A forbidden field may not be set at all, so the message does not suggest a document for it.
         let rejections = trial.rejections.iter().filter(|it| match it {
             Rejection::Both { field, .. } => {
-                let mut protected = trial.protected.iter();
-                !protected.any(|it| it.to_string() == *field)
+                !forbidden.iter().any(|it| it.field.to_string() == *field)
             }
             Rejection::ControlPlaneOnly { .. } => true,
         });
         let rejections = rejections.map(|it| format!("contract {contract}: {it}"));
-        for text in rejections.chain(rejected_by_kubernetes(role, &trial.node)) {
+        for text in rejections.chain(trial.node.problems(role == MachineRole::ControlPlane)) {
             let defect = Defect::Rejected(text);
             if !defects.contains(&defect) {
                 defects.push(defect);
             }
         }
-        let protected = trial.protected.iter();
-        defects.extend(protected.map(|field| Defect::Protected(name, field)));
+        defects.extend(forbidden.into_iter().map(|it| Defect::Protected(name, it)));
         trials.push((name, trial));
     }
     (defects, trials)
-}
-
-/// Why the Kubernetes Node of a machine would not get its labels. Talos sets labels and taints in one update, with the
-/// identity of the kubelet on workers.
-fn rejected_by_kubernetes(role: MachineRole, node: &NodeChanges) -> Vec<String> {
-    let forbidden = |keys: &[String]| keys.iter().find(|key| !kubelet_may_set(key)).cloned();
-    let mut reasons = Vec::new();
-    if let Some(key) = forbidden(&node.kubelet_labels) {
-        reasons.push(format!(
-            "the kubelet may not set the label {key} with its argument node-labels, and may not start: remove the label and use kubectl label node"
-        ));
-    }
-    if role == MachineRole::ControlPlane {
-        return reasons;
-    }
-    if let Some(key) = forbidden(&node.labels) {
-        reasons.push(format!(
-            "a worker's kubelet may not set the label {key} (NodeRestriction) and would then set no labels at all: set spec.target.role to controlplane, or remove the label and use kubectl label node"
-        ));
-    }
-    if let Some(key) = node.taints.first() {
-        reasons.push(format!(
-            "a running worker's kubelet may not set the taint {key} (NodeRestriction) and would then set no labels either: set spec.target.role to controlplane, or remove the taint and use kubectl taint node. For workers that have not joined yet, registerWithTaints in the configuration of the kubelet works, too"
-        ));
-    }
-    reasons
 }
 
 /// The contract of the patch's cluster, if the cluster exists.
@@ -250,9 +289,13 @@ pub(crate) fn broken_by(
     new: &TalosClusterSpec,
     old: Option<&TalosClusterSpec>,
 ) -> Option<String> {
-    let patch = Candidate::read(patch);
+    if is_unread(patch) {
+        return None;
+    }
+    let mut patch = Candidate::read(patch, Some(new));
     let (mut defects, _) = trial(contract_of(new), &patch);
     if let Some(old) = old.filter(|_| !defects.is_empty()) {
+        patch.circumstances.cluster = Some(old);
         let (before, _) = trial(contract_of(old), &patch);
         defects.retain(|defect| !before.iter().any(|old| defect.is_no_worse_than(old)));
     }
@@ -284,9 +327,9 @@ fn messages(defects: &[Defect]) -> Vec<String> {
             Defect::DoesNotApply(role, error) => {
                 messages.push(format!("does not apply to a {role} of {}", short(error)));
             }
-            Defect::Protected(role, field) => match (field.spec, protected.last_mut()) {
-                (Some(spec), _) => {
-                    let message = format!("may not change {field}: set {spec} instead");
+            Defect::Protected(role, Forbidden { field, remedy }) => match (remedy, protected.last_mut()) {
+                (Some(remedy), _) => {
+                    let message = format!("may not change {field}: {remedy}");
                     if !messages.contains(&message) {
                         messages.push(message);
                     }

@@ -288,3 +288,43 @@ async fn an_endpoint_without_a_port_causes_a_warning() {
         assert_eq!(is_warned, want, "{endpoint}");
     }
 }
+
+/// [patches-keep-specs] [unique-approved-machines]
+#[tokio::test]
+async fn a_patch_may_name_one_machine_and_repeat_the_networks() {
+    let naming = |object: &str, uuid: &str, fields: &str| {
+        let patch = patch(object, &document("HostnameConfig", fields));
+        with(patch, &[("/spec/target", json!({"machines": [uuid]}))])
+    };
+    let nameless = |uuid| with(machine(uuid, ""), &[("/spec/hostname", Value::Null)]);
+    let elsewhere = [("/spec/clusterRef/name", json!("lab"))];
+    let far = "4c4c4544-0042-3510-8052-b4c04f46ffff";
+    let objects = [
+        machine(CP, "cp-1"),
+        nameless(NEW),
+        nameless(OTHER),
+        with(machine(far, "lab-1"), &elsewhere),
+        naming("q", OTHER, "auto: 'off', hostname: edge-2"),
+    ];
+    #[rustfmt::skip]
+    let cases = [
+        (NEW, "auto: 'off', hostname: edge-1", ""),
+        ("4c4c4544-0042-3510-8052-b4c04f460000", "auto: 'off', hostname: edge-1", ""),
+        (NEW, "hostname: edge-1", "set auto: \"off\""),
+        (CP, "auto: 'off', hostname: edge-1", "remove the one that it has"),
+        (NEW, "auto: 'off', hostname: cp-1.example.com", "is also Node \"cp-1\" (spec.hostname)"),
+        (NEW, "auto: 'off', hostname: lab-1", "host name \"lab-1\" is taken"),
+        (NEW, "auto: 'off', hostname: edge-2", "(TalosConfigPatch q)"),
+    ];
+    for (uuid, fields, want) in cases {
+        let response = create(stub("v1.13", &objects), &naming("p", uuid, fields)).await;
+        check(&response, want);
+    }
+    for (pods, want) in [
+        ("10.244.0.0/16", ""),
+        ("10.70.0.0/16", "network: {podCIDRs: [\"10.70.0.0/16\"]}"),
+    ] {
+        let text = format!("cluster: {{network: {{podSubnets: [{pods}]}}}}");
+        check(&create(stub("v1.13", &[]), &patch("p", &text)).await, want);
+    }
+}

@@ -1,0 +1,120 @@
+//! The protected fields that a patch may set in certain circumstances [patches-keep-specs] [patches-keep-trust].
+
+use super::{HOSTNAME, NETWORK, Protected, Trial};
+use ichor_crds::text::quoted;
+use ichor_crds::{TalosClusterSpec, TalosConfigPatchSpec};
+
+/// What decides whether a patch may set a protected field.
+#[derive(Clone, Copy, Debug)]
+pub struct Circumstances<'a> {
+    /// The patch.
+    pub patch: &'a TalosConfigPatchSpec,
+    /// Its cluster; `None` if that does not exist yet.
+    pub cluster: Option<&'a TalosClusterSpec>,
+    /// Whether the target machine has a `spec.hostname`.
+    pub has_hostname: bool,
+    /// Whether the author may read the secrets bundle, and so has every access to the Talos API.
+    pub may_read_bundle: bool,
+}
+
+/// A change that a patch may not make.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Forbidden {
+    /// The field.
+    pub field: &'static Protected,
+    /// What to do instead. `None` if the field can only be removed from the patch.
+    pub remedy: Option<String>,
+}
+
+impl Protected {
+    /// Whether the field decides which Pods may use the Talos API.
+    pub fn is_api_access(&self) -> bool {
+        self.kind == "KubeTalosAPIAccessConfig" || self.name() == "kubernetesTalosAPIAccess"
+    }
+}
+
+impl Trial {
+    /// The changes of protected fields that are not allowed in these circumstances.
+    pub fn forbidden(&self, circumstances: &Circumstances<'_>) -> Vec<Forbidden> {
+        let forbidden = self.protected.iter().filter_map(|&field| {
+            let assigned = self.assigned.iter().find(|(it, _)| *it == field);
+            let value = assigned.map_or(&[][..], |(_, value)| value);
+            let remedy = match field.spec {
+                Some(NETWORK) => Some(network(field, value, circumstances)?),
+                Some(HOSTNAME) if field.name() == "hostname" && !value.is_empty() => {
+                    Some(hostname(circumstances)?)
+                }
+                Some(spec) => Some(format!("set {spec} instead")),
+                None if field.is_api_access() => Some(api_access(circumstances)?.to_owned()),
+                None => None,
+            };
+            Some(Forbidden { field, remedy })
+        });
+        forbidden.collect()
+    }
+}
+
+/// A patch may repeat the networks of its cluster. Returns the remedy if it does something else.
+fn network(
+    field: &Protected,
+    value: &[String],
+    circumstances: &Circumstances<'_>,
+) -> Option<String> {
+    let remedy = format!("set {NETWORK} instead");
+    if value.is_empty() {
+        return Some(remedy);
+    }
+    let network = circumstances.cluster?.network.clone().unwrap_or_default();
+    let (name, spec, default) = match field.name() {
+        "dnsDomain" => (
+            "dnsDomain",
+            Vec::from_iter(network.dns_domain),
+            "cluster.local",
+        ),
+        "podSubnets" | "cluster-cidr" => ("podCIDRs", network.pod_cidrs, "10.244.0.0/16"),
+        _ => ("serviceCIDRs", network.service_cidrs, "10.96.0.0/12"),
+    };
+    if value == spec || (spec.is_empty() && value == [default]) {
+        return None;
+    }
+    if circumstances.patch.secret_ref.is_some() {
+        return Some(remedy);
+    }
+    let items: Vec<_> = value.iter().take(4).map(|it| quoted(it, 64)).collect();
+    let line = match items.join(", ") {
+        domain if name == "dnsDomain" => format!("{name}: {domain}"),
+        networks => format!("{name}: [{networks}]"),
+    };
+    Some(format!(
+        "{remedy}, before the cluster has machines: network: {{{line}}}"
+    ))
+}
+
+/// A patch may name one machine that has no name in its spec. The name must be compared with those of other machines, so
+/// it cannot be secret.
+fn hostname(circumstances: &Circumstances<'_>) -> Option<String> {
+    let patch = circumstances.patch;
+    let alternative = if patch.secret_ref.is_some() {
+        "move the host name from the Secret to a spec.patch"
+    } else if patch.only_machine().is_none() {
+        "list exactly one machine in spec.target.machines"
+    } else if circumstances.has_hostname {
+        "remove the one that it has"
+    } else {
+        return None;
+    };
+    Some(format!("set {HOSTNAME} instead, or {alternative}"))
+}
+
+/// A Secret can be edited without admission, so its author is not known.
+fn api_access(circumstances: &Circumstances<'_>) -> Option<&'static str> {
+    if circumstances.patch.secret_ref.is_some() {
+        Some(
+            "move it from the Secret to a spec.patch, where admission checks who grants the access",
+        )
+    } else {
+        (!circumstances.may_read_bundle).then_some(
+            "this gives Pods access to the Talos API, and requires verb \"get\" on the Secret with the secrets bundle of the cluster",
+        )
+    }
+}

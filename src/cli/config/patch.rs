@@ -1,0 +1,120 @@
+//! `ichor config patch` stores a plain Talos patch, after it has shown what this changes.
+
+use super::args::PatchArgs;
+use super::{read_cluster, select};
+use crate::actions::config::{self, ClusterObjects, Wanted};
+use crate::actions::error::bounded;
+use crate::cli::answers::Answers;
+use crate::cli::outcome::Outcome;
+use crate::cli::screen::{Label, Line, Screen};
+use crate::runtime::file;
+use anyhow::Context as _;
+use ichor_crds::{MachineTarget, TalosCluster, TalosConfigPatch};
+use kube::api::ListParams;
+use kube::{Api, Client, ResourceExt as _};
+
+/// Runs the command.
+pub async fn patch(args: &PatchArgs) -> anyhow::Result<Outcome> {
+    let (name, namespace) = (&args.name, args.kube.namespace());
+    let asks = !(args.yes || args.print);
+    anyhow::ensure!(
+        !(asks && file::is_standard_input(&args.file)),
+        "standard input has the patch, so it cannot have the answer; add --yes or --print"
+    );
+    let text = file::input(&args.file, "patch")?;
+    anyhow::ensure!(!text.is_empty(), "{} is empty", file::name(&args.file));
+    let client = args.kube.client().await?;
+    let patches: Api<TalosConfigPatch> = Api::namespaced(client.clone(), namespace);
+    let stored = bounded("reading the patch", patches.get_opt(name)).await?;
+    let known = stored.as_ref().map(|it| &it.spec.cluster_ref.name);
+    let cluster = match args.cluster.as_ref().or(known) {
+        Some(cluster) => cluster.clone(),
+        None => only_cluster(&client, namespace).await?,
+    };
+    let objects = read_cluster(&client, namespace, &cluster).await?;
+    let wanted = Wanted {
+        name: name.clone(),
+        cluster,
+        target: target(args, &objects)?,
+        priority: args.priority,
+        text,
+    };
+    let mut patch = wanted.object(stored.as_ref())?;
+    patch.metadata.namespace = Some(namespace.to_owned());
+    config::test_patch(&client, &patch).await?;
+
+    let mut screen = Screen::new(args.print);
+    if !show(&mut screen, &objects, &patch)? {
+        let text = "some machines would get no configuration; nothing was changed";
+        screen.print(&[Line::step(Label::Refused, text)])?;
+        return Ok(Outcome::Failed);
+    }
+    if args.print {
+        let yaml = serde_saphyr::to_string(&patch).context("writing the object")?;
+        return super::print(&yaml).map(|()| Outcome::Done);
+    }
+    let result = match &stored {
+        Some(stored) if stored.spec == patch.spec => "unchanged",
+        _ => {
+            if asks {
+                let question = format!("Type {name} to store the patch: ");
+                let (mut answers, wrong) = (Answers::new(), "this is not the name of the patch");
+                let asked = answers.ask(&mut screen, &question, wrong, |typed| typed == name);
+                if let Some(outcome) = asked.await? {
+                    return Ok(outcome);
+                }
+            }
+            config::store_patch(&client, &patch, stored.as_ref()).await?;
+            stored.as_ref().map_or("created", |_| "configured")
+        }
+    };
+    let text = format!("talosconfigpatch/{name} {result}");
+    screen.print(&[Line::step(Label::Done, text)])?;
+    Ok(Outcome::Done)
+}
+
+/// Prints what the patch changes. Returns whether every machine still gets a configuration.
+fn show(
+    screen: &mut Screen,
+    objects: &ClusterObjects,
+    patch: &TalosConfigPatch,
+) -> std::io::Result<bool> {
+    let previews = objects.preview(&objects.machines, std::slice::from_ref(patch));
+    let mut text: String = previews.iter().map(ToString::to_string).collect();
+    if previews.is_empty() {
+        let cluster = objects.cluster.name_any();
+        text = format!("The patch applies to no approved machine of cluster {cluster} yet.\n");
+    }
+    screen.print(&[Line::Plain(text)])?;
+    Ok(previews.iter().all(|preview| preview.result.is_ok()))
+}
+
+/// Returns the target of the flags; `None` without any.
+fn target(args: &PatchArgs, objects: &ClusterObjects) -> anyhow::Result<Option<MachineTarget>> {
+    let mut target = MachineTarget {
+        role: args.role.map(Into::into),
+        ..MachineTarget::default()
+    };
+    if !args.machines.is_empty() {
+        let machines = select(objects, &args.machines)?;
+        target.machines = machines.iter().map(kube::ResourceExt::name_any).collect();
+    }
+    Ok((target != MachineTarget::default()).then_some(target))
+}
+
+async fn only_cluster(client: &Client, namespace: &str) -> anyhow::Result<String> {
+    let (clusters, all) = (
+        Api::<TalosCluster>::namespaced(client.clone(), namespace),
+        ListParams::default(),
+    );
+    let clusters = bounded("reading the clusters", clusters.list_metadata(&all)).await?;
+    let names: Vec<_> = clusters.iter().map(kube::ResourceExt::name_any).collect();
+    match names.as_slice() {
+        [only] => Ok(only.clone()),
+        [] => anyhow::bail!("namespace {namespace} has no TalosCluster; create one first"),
+        _ => anyhow::bail!(
+            "namespace {namespace} has the clusters {}; choose one with --cluster",
+            ichor_core::text::listed(&names)
+        ),
+    }
+}
