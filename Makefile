@@ -26,7 +26,7 @@ help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: demo
-demo: ## Create a cluster, change it, run operations on it, and reclaim an orphan, with a real API server and simulated nodes, until Ctrl-C (DEMO_ONCE=1: until the last step)
+demo: ## Adopt a cluster, create one, change it, run operations on it, and reclaim an orphan, with a real API server and simulated nodes, until Ctrl-C (DEMO_ONCE=1: until the last step)
 	@scripts/tools cargo go cc
 	@$(GO) scripts/go-build kubernetes
 	@cargo build $(ALL) --bin ichor --bin ichor-demo

@@ -5,6 +5,7 @@
 //! each pinned to its own core.
 
 mod admission;
+mod adopt;
 mod audit;
 mod configurations;
 mod confirm;
@@ -43,6 +44,8 @@ static ALLOCATOR: MiMalloc = MiMalloc;
 enum Part {
     /// Measure everything and write the report.
     Run(run::Args),
+    /// Adopt clusters of several sizes, and print the time and the memory.
+    Adopt(adopt::Args),
     /// Serve admission reviews until standard input ends.
     Serve(serve::Args),
     /// Send admission reviews and print how they were answered.
@@ -69,6 +72,7 @@ fn main() -> anyhow::Result<()> {
         Part::Mint => mint::mint(),
         Part::Render(args) => configurations::render(&args),
         Part::Compare => configurations::compare(),
+        Part::Adopt(args) => tokio::runtime::Runtime::new()?.block_on(adopt::run(args)),
         Part::Run(args) => tokio::runtime::Runtime::new()?.block_on(run::run(args)),
     }
 }

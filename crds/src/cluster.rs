@@ -49,6 +49,7 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("self.?bootstrap.orValue(false) == oldSelf.?bootstrap.orValue(false)").message("bootstrap cannot change after creation; create another cluster").field_path(".bootstrap"))]
+#[x_kube(validation = Rule::new("self.?manage.orValue(false) || !oldSelf.?manage.orValue(false)").message("manage cannot be switched off; to stop all changes, set paused").field_path(".manage"))]
 pub struct TalosClusterSpec {
     /// URL of the cluster's Kubernetes API, such as https://10.5.0.2:6443.
     #[schemars(length(max = 512))]
@@ -117,8 +118,25 @@ pub struct TalosClusterSpec {
     /// Whether Ichor creates this cluster: it configures approved machines and bootstraps etcd. Set it only for a cluster that does not exist yet. Cannot be changed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub bootstrap: bool,
+    /// Whether Ichor configures the machines of a cluster that it did not create. It never bootstraps such a cluster. "ichor adopt" sets it after it has written objects that describe the machines. Requires the verb "approve", and cannot be switched off.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub manage: bool,
     /// Access of Ichor to the cluster's Kubernetes API: "self" (Ichor runs in this cluster) or "bundle" (Ichor uses the endpoint, with an administrator certificate issued from the secrets bundle).
     pub kubernetes_access: AccessMode,
+}
+
+impl TalosClusterSpec {
+    /// Whether Ichor configures the machines: it has created the cluster, or has adopted it. Otherwise it only watches them.
+    pub fn is_managed(&self) -> bool {
+        self.bootstrap || self.manage
+    }
+}
+
+impl TalosCluster {
+    /// See [`TalosClusterSpec::is_managed`].
+    pub fn is_managed(&self) -> bool {
+        self.spec.is_managed()
+    }
 }
 
 /// Pod and service networks of a cluster.
@@ -237,6 +255,10 @@ pub struct TalosClusterStatus {
     #[serde(default, rename = "clusterID", skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     pub cluster_id: Option<String>,
+    /// Times when the CAs in the secrets bundle expire: talos, kubernetes, etcd and aggregator.
+    #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
+    #[schemars(extend("maxProperties" = 8))]
+    pub ca_expiry: std::collections::BTreeMap<String, Time>,
     /// Number of approved machines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machines: Option<i32>,

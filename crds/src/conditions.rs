@@ -115,6 +115,26 @@ pub mod operation {
     pub const COMPLETED: &str = "Completed";
 }
 
+/// Reasons of the conditions of a TalosAccessRequest.
+pub mod access {
+    /// Another person must approve the request.
+    pub const AWAITING_APPROVAL: &str = "AwaitingApproval";
+    /// The cluster does not exist.
+    pub const CLUSTER_NOT_FOUND: &str = "ClusterNotFound";
+    /// The secrets bundle is missing or invalid.
+    pub const SECRETS_BUNDLE_UNAVAILABLE: &str = "SecretsBundleUnavailable";
+    /// The certificate is signed and valid.
+    pub const ISSUED: &str = "Issued";
+    /// A person denied the request.
+    pub const DENIED: &str = "Denied";
+    /// The certificate has expired, or the request was not signed in time.
+    pub const EXPIRED: &str = "Expired";
+    /// The approval is from a version that did not sign certificates.
+    pub const APPROVAL_OUTDATED: &str = "ApprovalOutdated";
+    /// The signing request or the duration cannot be used.
+    pub const INVALID: &str = "Invalid";
+}
+
 /// Reasons of the conditions of a TalosCluster.
 pub mod cluster {
     /// The secrets bundle is valid.
@@ -207,7 +227,7 @@ pub mod machine {
     pub const AWAITING_APPROVAL: &str = "AwaitingApproval";
     /// A person rejected the machine.
     pub const REJECTED: &str = "Rejected";
-    /// Ichor did not create the cluster, so it does not configure its machines.
+    /// Ichor has neither created nor adopted the cluster, so it does not configure its machines.
     pub const EXISTING_CLUSTER: &str = "ExistingCluster";
     /// Another board has the same UUID.
     pub const CONFLICT: &str = "Conflict";

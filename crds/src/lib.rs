@@ -105,11 +105,16 @@ pub const REQUESTED_AT: &str = "ichor.maesh.dev/requested-at";
 pub const COPIED: &str = "ichor.maesh.dev/copied";
 /// Annotation with the user name of the person who approved or denied a TalosAccessRequest. Only admission can set it.
 pub const DECIDED_BY: &str = "ichor.maesh.dev/decided-by";
+/// Annotation with the [`REQUEST_ID`] of the decision about a TalosAccessRequest. Only admission can set it. An approval
+/// without it is not signed [old-approvals-are-not-signed].
+pub const DECISION_ID: &str = "ichor.maesh.dev/decision-id";
 /// Annotation that allows the deletion of a TalosCluster with machines, or of an approved TalosMachine. The machines keep running.
 pub const ABANDON: &str = "ichor.maesh.dev/abandon";
 /// Annotation that runs a failed step of a TalosOperation again (record 0095), or requests another Bootstrap of a
 /// TalosCluster.
 pub const RETRY: &str = "ichor.maesh.dev/retry";
+/// Label of the objects that "ichor adopt" derives from running machines. Its value is the name of the cluster.
+pub const ADOPTED: &str = "ichor.maesh.dev/adopted";
 /// Annotation that requests a snapshot.
 pub const BACKUP_NOW: &str = "ichor.maesh.dev/backup-now";
 /// The only valid value of [`ABANDON`], [`RETRY`], [`BACKUP_NOW`] and [`COPIED`].

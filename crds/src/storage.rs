@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
     shortname = "ts",
     category = "ichor",
     derive = "PartialEq",
-    doc = "User volumes on the disks of a cluster's machines, mounted at /var/mnt/NAME. Removing a volume from the list does not wipe it. Machines get volumes only if their TalosCluster has bootstrap: true.",
+    doc = "User volumes on the disks of a cluster's machines, mounted at /var/mnt/NAME. Removing a volume from the list does not wipe it. Machines get volumes only if their TalosCluster has bootstrap: true or manage: true.",
     printcolumn(
         name = "Cluster",
         type_ = "string",

@@ -244,6 +244,13 @@ spec:
                 x-kubernetes-validations:
                 - message: must be a version such as v1.36.1
                   rule: self.matches('^v[0-9]+[.][0-9]+[.][0-9]+(-[0-9A-Za-z.-]+)?$')
+              manage:
+                description: >-
+                  Whether Ichor configures the machines of a cluster that it did not create. It
+                  never bootstraps such a cluster. "ichor adopt" sets it after it has written
+                  objects that describe the machines. Requires the verb "approve", and cannot be switched
+                  off.
+                type: boolean
               network:
                 description: Pod and service networks.
                 properties:
@@ -336,6 +343,9 @@ spec:
             - fieldPath: .bootstrap
               message: bootstrap cannot change after creation; create another cluster
               rule: self.?bootstrap.orValue(false) == oldSelf.?bootstrap.orValue(false)
+            - fieldPath: .manage
+              message: manage cannot be switched off; to stop all changes, set paused
+              rule: self.?manage.orValue(false) || !oldSelf.?manage.orValue(false)
           status:
             description: Observed state of a cluster.
             properties:
@@ -367,6 +377,17 @@ spec:
                     type: string
                 required:
                 - machine
+                type: object
+              caExpiry:
+                additionalProperties:
+                  description: >-
+                    Time is a wrapper around time.Time which supports correct marshaling to YAML
+                    and JSON.  Wrappers are provided for many of the factory methods that the time
+                    package offers.
+                  format: date-time
+                  type: string
+                description: "Times when the CAs in the secrets bundle expire: talos, kubernetes, etcd and aggregator."
+                maxProperties: 8
                 type: object
               clusterID:
                 description: Cluster ID in the secrets bundle.

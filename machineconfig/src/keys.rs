@@ -56,15 +56,28 @@ impl Keys {
 
     /// Returns the keys in a configuration.
     pub fn of_config(config: &Config) -> Self {
-        let rows = TABLE.iter().map(|(field, _, places)| {
-            let values = places
-                .iter()
-                .filter_map(|(kind, at)| find(config, kind, at));
-            let mut values = values.chain(encryption_key(config, field));
-            let value = values.find_map(|it| it.as_str().filter(|it| !it.is_empty()));
-            (*field, value)
-        });
-        Self::of(rows)
+        Self::of(values_in(config))
+    }
+
+    /// Returns the secrets bundle in the configuration of a control plane, in the format of `talosctl gen secrets`. The error is a field
+    /// that it lacks.
+    pub fn bundle_in(config: &Config) -> Result<String, &'static str> {
+        let mut bundle = Value::Null;
+        for (field, value) in values_in(config) {
+            let value = match value {
+                Some(pem) if pem.contains("-----BEGIN ") => BASE64_STANDARD.encode(pem),
+                Some(value) => value.to_owned(),
+                None if field == AESCBC => continue,
+                None if field == SECRETBOX && Self::of_config(config).0.contains_key(AESCBC) => {
+                    continue;
+                }
+                None => return Err(field),
+            };
+            *field.split('.').fold(&mut bundle, |it, name| &mut it[name]) = value.into();
+        }
+        let mut text = String::new();
+        crate::yaml::write(&mut text, &bundle);
+        Ok(text)
     }
 
     fn of<'a>(values: impl Iterator<Item = (&'static str, Option<&'a str>)>) -> Self {
@@ -97,6 +110,18 @@ impl fmt::Debug for Keys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Keys")
     }
+}
+
+/// Returns each field of a bundle with its value in a configuration.
+fn values_in(config: &Config) -> impl Iterator<Item = (&'static str, Option<&str>)> {
+    TABLE.iter().map(move |(field, _, places)| {
+        let values = places
+            .iter()
+            .filter_map(|(kind, at)| find(config, kind, at));
+        let mut values = values.chain(encryption_key(config, field));
+        let value = values.find_map(|it| it.as_str().filter(|it| !it.is_empty()));
+        (*field, value)
+    })
 }
 
 fn find<'a>(config: &'a Config, kind: &str, pointer: &str) -> Option<&'a Value> {

@@ -23,6 +23,8 @@ spec:
     name: prod-secrets
   # Only for a new cluster: Ichor configures approved machines and creates the etcd cluster. Immutable.
   # bootstrap: true
+  # Only for an existing cluster, whose machines the objects describe: "ichor adopt" sets it. Cannot be switched off.
+  # manage: true
   # Additional names in the certificate of the Kubernetes API.
   certSANs:
   - api.prod.example.com

@@ -37,6 +37,7 @@ pub enum Label {
     Done,
     Paused,
     Warning,
+    Blocked,
     Refused,
     Failed,
 }
@@ -55,6 +56,7 @@ impl Label {
             Self::Done => "done",
             Self::Paused => "paused",
             Self::Warning => "warning",
+            Self::Blocked => "blocked",
             Self::Refused => "refused",
             Self::Failed => "failed",
         }
@@ -65,7 +67,7 @@ impl Label {
         match self {
             Self::Done => Some("32"),
             Self::Warning | Self::Waiting | Self::Paused => Some("33"),
-            Self::Refused | Self::Failed => Some("31"),
+            Self::Blocked | Self::Refused | Self::Failed => Some("31"),
             Self::Request
             | Self::Inspect
             | Self::Found

@@ -80,6 +80,8 @@ struct Context {
     #[serde(default)]
     endpoints: Option<Vec<String>>,
     #[serde(default)]
+    nodes: Option<Vec<String>>,
+    #[serde(default)]
     ca: Option<Secret>,
     #[serde(default)]
     crt: Option<Secret>,
@@ -121,6 +123,12 @@ impl Talosconfig {
     pub fn endpoints(&self, name: Option<&str>) -> Result<Vec<String>, TalosconfigError> {
         let (_, context) = self.select(name)?;
         Ok(context.endpoints.clone().unwrap_or_default())
+    }
+
+    /// The default nodes of a context, by default of the selected one.
+    pub fn nodes(&self, name: Option<&str>) -> Result<Vec<String>, TalosconfigError> {
+        let (_, context) = self.select(name)?;
+        Ok(context.nodes.clone().unwrap_or_default())
     }
 
     /// The credential of a context, by default of the selected one.

@@ -31,7 +31,7 @@ const POLICIES: &[Policy] = &[
     },
     Policy {
         name: "ichor-abandon",
-        rule: "abandoning a TalosCluster, retrying its Bootstrap, or setting its `accept` requires verb `approve` on talosclusters",
+        rule: "abandoning a TalosCluster, retrying its Bootstrap, or setting its `accept` or `manage` requires verb `approve` on talosclusters",
         message: "requires verb \"approve\" on talosclusters.ichor.maesh.dev (granted by role ichor-admin)",
     },
     Policy {
@@ -96,7 +96,7 @@ const POLICIES: &[Policy] = &[
     },
     Policy {
         name: "ichor-requesters",
-        rule: "only admission can set the annotations requested-by, requested-by-uid, requested-at, decided-by and request-id",
+        rule: "only admission can set the annotations requested-by, requested-by-uid, requested-at, decided-by, decision-id and request-id",
         message: "is set by admission and cannot be set or changed by hand",
     },
 ];
@@ -304,14 +304,32 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     (
         "TalosConfigPatch",
         "existing_cluster",
-        "on create, and on every change of the spec, unless the cluster has bootstrap: true",
-        "a TalosConfigPatch has no effect in an existing cluster: it changes machines only if their TalosCluster has bootstrap: true",
+        "on create, and on every change of the spec, unless the cluster has bootstrap: true or manage: true",
+        "a TalosConfigPatch has no effect in an existing cluster: it changes machines only if their TalosCluster has bootstrap: true or manage: true",
     ),
     (
         "TalosConfigPatch",
         "still_broken",
         "a change of a patch that was already invalid",
         "the stored patch was already invalid and still is: …",
+    ),
+    (
+        "TalosConfigPatch",
+        "missing",
+        "a Secret that does not exist yet, or lacks the key",
+        "spec.secretRef: …. Until then, the target machines get no configuration",
+    ),
+    (
+        "TalosConfigPatch",
+        "api_access",
+        "Talos API access for Pods",
+        "the patch decides which Pods may use the Talos API: everybody who can create a Pod in an allowed namespace can get the allowed roles on all machines of the cluster",
+    ),
+    (
+        "TalosConfigPatch",
+        "worker_taint",
+        "a taint for workers",
+        "a worker gets the taint … only if it joins with Talos v1.14 or later. On other workers, set it with kubectl taint node or spec.taints of the TalosMachine: until then, Talos cannot update their labels",
     ),
     (
         "TalosConfigPatch",
@@ -333,15 +351,9 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     ),
     (
         "TalosAccessRequest",
-        "no_controller",
-        "on create, and on every change of the spec",
-        NO_CONTROLLER,
-    ),
-    (
-        "TalosAccessRequest",
         "admin",
         "role os:admin",
-        "os:admin can wipe nodes and read every Secret, and cannot be revoked for …; os:reader is enough to inspect, os:operator to reboot and upgrade",
+        "os:admin can wipe nodes and read every Secret, and cannot be revoked for …; os:reader is enough to inspect, os:operator to reboot",
     ),
     (
         "TalosAccessRequest",
@@ -388,8 +400,8 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     (
         "TalosStorage",
         "existing_cluster",
-        "on create, and on every change of the spec, unless the cluster has bootstrap: true",
-        "a TalosStorage has no effect in an existing cluster: machines get volumes only if their TalosCluster has bootstrap: true",
+        "on create, and on every change of the spec, unless the cluster has bootstrap: true or manage: true",
+        "a TalosStorage has no effect in an existing cluster: machines get volumes only if their TalosCluster has bootstrap: true or manage: true",
     ),
     (
         "TalosStorage",
@@ -453,10 +465,10 @@ Valid requests that are probably mistakes are accepted, and kubectl prints a war
 created before their cluster or their Secret, so that a folder can be applied in any order. They wait until both exist.
 Reclaims and operations require that their cluster and their Secrets exist.
 
-In this version, six kinds report missing objects in their conditions: a TalosCluster a missing secrets bundle
-(`SecretsBundleUnavailable`), a TalosConfigPatch a missing cluster (`ClusterNotFound`), and a TalosMachine, a TalosOperation, a TalosStorage and a
-MachineReclaim both. TalosEtcdBackup and TalosAccessRequest have no controller yet:
-no snapshot is taken, for example. Their first warning says so, and the
+In this version, seven kinds report missing objects in their conditions: a TalosCluster a missing secrets bundle
+(`SecretsBundleUnavailable`), a TalosConfigPatch a missing cluster (`ClusterNotFound`), and a TalosMachine, a TalosOperation, a TalosStorage, a
+MachineReclaim and an approved TalosAccessRequest both. TalosEtcdBackup has no controller yet:
+no snapshot is taken. Its first warning says so, and the
 warning about a missing object is the only report of it.
 
 | kind | when | warning |

@@ -363,6 +363,11 @@ fn collect_facts<K: AdmissionKind>(
             applied.retain(|key| annotations.contains_key(key) && is_new(key));
             applied
         });
+    // Like a restored object, a patch from an adoption says what machines already run.
+    let is_in_use = |object: &Stored<'_>| {
+        let is_patch = K::KIND == ichor_crds::TalosConfigPatch::KIND;
+        object.is_exported() || (is_patch && object.labels().contains_key(ichor_crds::ADOPTED))
+    };
     let created = object.filter(|_| K::IS_ACTION && old.is_none());
     Ok(Facts {
         caller: request.user_info.username.clone().unwrap_or_default(),
@@ -382,7 +387,7 @@ fn collect_facts<K: AdmissionKind>(
         old_annotations,
         is_started,
         applied_annotations: applied_annotations.unwrap_or_default(),
-        is_restored: old.is_none() && object.is_some_and(Stored::is_exported),
+        is_restored: old.is_none() && object.is_some_and(is_in_use),
         labels: object.map(Stored::labels).unwrap_or_default(),
         relabels: object
             .zip(old)

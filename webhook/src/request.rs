@@ -156,7 +156,7 @@ pub(crate) struct Facts<K: AdmissionKind> {
     pub(crate) is_started: bool,
     /// New annotations of Ichor that come from an applied file.
     pub(crate) applied_annotations: BTreeSet<String>,
-    /// Whether the request creates an object from a backup or an export.
+    /// Whether the request creates an object from a backup or an export, or a patch from an adoption.
     pub(crate) is_restored: bool,
     /// The new labels of the object.
     pub(crate) labels: BTreeMap<String, String>,

@@ -27,7 +27,7 @@ pub fn versions(machine: &TalosMachine) -> [Option<&str>; 3] {
     ]
 }
 
-/// Adds the versions of the machines that run to the status of their cluster. Only clusters that Ichor creates have them.
+/// Adds the versions of the machines that run to the status of their cluster. Only clusters that Ichor configures have them.
 pub fn add_versions<'a>(
     status: &mut TalosClusterStatus,
     cluster: &TalosCluster,

@@ -200,6 +200,7 @@ fn registered(place: Place<'_>, seen: &Sighting) -> TalosMachine {
         labels: BTreeMap::new(),
         taints: Vec::new(),
         maintenance_fingerprint: None,
+        adopted: false,
     };
     observed(place, seen, &TalosMachine::new(&seen.identity.uuid, spec))
 }

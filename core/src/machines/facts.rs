@@ -268,10 +268,10 @@ pub fn lacks_configuration(machine: &TalosMachine, reading: &Reading) -> bool {
     }
 }
 
-/// Whether Ichor configures the machines of a cluster. If Ichor did not create the cluster, its TalosCluster may be incomplete, and a configuration
-/// rendered from it could do harm. Such machines are only monitored.
+/// Whether Ichor configures the machines of a cluster. Unless Ichor has created or adopted the cluster, its TalosCluster may be incomplete, and a
+/// configuration rendered from it could do harm. Such machines are only monitored.
 pub fn configures_machines(cluster: &TalosCluster) -> bool {
-    cluster.spec.bootstrap
+    cluster.is_managed()
 }
 
 /// Whether a machine replaces another control plane of its cluster.

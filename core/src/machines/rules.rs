@@ -133,7 +133,8 @@ fn existing_cluster(facts: &Facts, settings: &Settings) -> Option<Hold> {
     facts.waiting()?;
     let cluster = facts.cluster.as_ref().ok()?;
     let text = format!(
-        "Ichor did not create cluster {}, so it does not configure its machines. Configure this machine with talosctl apply-config",
+        "Ichor did not create cluster {}, so it does not configure its machines. Let it manage them with ichor adopt, or configure this machine \
+         with talosctl apply-config",
         cluster.name_any()
     );
     let hold = Hold::person(reason::EXISTING_CLUSTER, text).with_recheck(settings.probe);

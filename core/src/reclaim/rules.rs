@@ -55,7 +55,7 @@ enum Verdict {
 type Rule = fn(&Case) -> Option<Verdict>;
 
 /// The rules, in the order in which a person reads their texts.
-const RULES: [Rule; 19] = [
+const RULES: [Rule; 18] = [
     approved_machine_uses_remove_node,
     uuid_of_an_approved_machine,
     place_of_an_approved_machine,
@@ -71,7 +71,6 @@ const RULES: [Rule; 19] = [
     quorum_holds,
     etcd_lets_none_go_that_quorum_needs,
     orphan_may_be_adopted,
-    adopt_comes_later,
     ungraceful_leaves_the_member,
     node_unavailable,
     proxy_not_used,
@@ -429,14 +428,6 @@ fn orphan_may_be_adopted(case: &Case) -> Option<Verdict> {
     Some(Verdict::Hint(format!(
         "this machine still runs the configuration of {cluster}. To keep it instead: ichor adopt --cluster {cluster} --add-machine {address}{flag}"
     )))
-}
-
-/// The alternative until `ichor adopt` exists.
-fn adopt_comes_later(case: &Case) -> Option<Verdict> {
-    orphan_may_be_adopted(case)?;
-    Some(Verdict::Hint(
-        "this version of Ichor does not have that command yet. To keep the machine as it is, delete this request".to_owned(),
-    ))
 }
 
 /// An ungraceful reset leaves the member in etcd [name-leftover-members].

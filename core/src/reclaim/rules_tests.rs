@@ -83,7 +83,6 @@ fn record_0136_an_orphan_of_a_managed_cluster_warns_and_does_not_loop() {
         said.warnings,
         [
             "this machine still runs the configuration of prod. To keep it instead: ichor adopt --cluster prod --add-machine 10.5.0.7",
-            "this version of Ichor does not have that command yet. To keep the machine as it is, delete this request",
         ]
     );
     assert!(said.graceful);

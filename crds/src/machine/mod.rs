@@ -39,7 +39,7 @@ use std::collections::BTreeMap;
     printcolumn(name = "Paused", type_ = "boolean", json_path = ".spec.paused", priority = 1),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     // Objects that were approved under earlier rules remain valid.
-    validation = Rule::new("self.spec.approval != 'Approved' || has(self.spec.maintenanceFingerprint) || (has(self.status) && has(self.status.appliedHash)) || (oldSelf.hasValue() && oldSelf.value().spec.approval == 'Approved' && !has(oldSelf.value().spec.maintenanceFingerprint))")
+    validation = Rule::new("self.spec.approval != 'Approved' || has(self.spec.maintenanceFingerprint) || self.spec.?adopted.orValue(false) || (has(self.status) && has(self.status.appliedHash)) || (oldSelf.hasValue() && oldSelf.value().spec.approval == 'Approved' && !has(oldSelf.value().spec.maintenanceFingerprint))")
         .message("an approved machine requires maintenanceFingerprint; to compare it with the machine's console: ichor machine approve NAME")
         .field_path(".spec.maintenanceFingerprint")
         .optional_old_self(true),
@@ -121,6 +121,9 @@ pub struct TalosMachineSpec {
     #[schemars(length(max = 64))]
     #[x_kube(validation = Rule::new("self.matches('^[A-Za-z0-9+/]{43}=$')").message("must be a fingerprint as shown by the machine's console and status.maintenanceFingerprint: 44 characters of base64"))]
     pub maintenance_fingerprint: Option<String>,
+    /// Whether the machine already ran a configuration of its cluster when it was approved. It then requires no maintenanceFingerprint until it is wiped.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub adopted: bool,
 }
 
 /// Approval of a machine.

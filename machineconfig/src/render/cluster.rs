@@ -35,6 +35,7 @@ pub(super) fn fill(draft: &mut Draft, input: &Input<'_>) {
     networks(draft, spec);
     names(draft, spec);
     scheduling(draft, spec);
+    protections(draft, input);
     if !has_flannel(cluster) {
         draft.set(MAIN, "/cluster/network", "cni", json!({"name": "none"}));
         draft.remove("KubeFlannelCNIConfig");
@@ -152,6 +153,20 @@ fn scheduling(draft: &mut Draft, spec: &TalosClusterSpec) {
         draft.set(MAIN, "/cluster", "allowSchedulingOnControlPlanes", true);
     } else if let Some(fields) = draft.fields("KubeNodeConfig", "") {
         fields.remove("taints");
+    }
+}
+
+/// An adopted machine from another contract may lack the switches that protect the Talos API. No patch may delete them, so they stay
+/// absent until one sets them [adopt-what-runs].
+fn protections(draft: &mut Draft, input: &Input<'_>) {
+    let running = input.running.config.filter(|_| input.machine.adopted);
+    let main = running.and_then(|config| config.documents().first());
+    if let (Some(main), Some(fields)) = (main, draft.fields(MAIN, "/machine/features")) {
+        for name in ["rbac", "apidCheckExtKeyUsage"] {
+            if main.value()["machine"]["features"][name].is_null() {
+                fields.remove(name);
+            }
+        }
     }
 }
 

@@ -105,7 +105,7 @@ rules:
 - apiGroups: [ichor.maesh.dev]
   resources: [talosmachines]
   verbs: [approve, wipe]
-# The annotations ichor.maesh.dev/abandon and ichor.maesh.dev/retry on talosclusters, and spec.accept, require "approve".
+# The annotations ichor.maesh.dev/abandon and ichor.maesh.dev/retry on talosclusters, spec.accept and spec.manage require "approve".
 - apiGroups: [ichor.maesh.dev]
   resources: [talosclusters, talosaccessrequests]
   verbs: [approve]

@@ -29,6 +29,7 @@ pub fn cluster_view(cluster: &TalosCluster, machines: &[Parsed<TalosMachine>]) -
         row("secrets", secret + &id.unwrap_or_default()),
         row("machines", counts.text()),
     ];
+    rows.extend(super::authorities::expiry(&status.ca_expiry));
     rows.extend(states(&status.conditions));
     let next = next(cluster, &status.conditions, &counts);
     View { rows, next }
@@ -119,11 +120,10 @@ fn next(cluster: &TalosCluster, conditions: &[Condition], counts: &Counts) -> St
             "Approve or reject the machines that wait. To list them: {}",
             command("list")
         ),
-        State::Ready if !cluster.spec.bootstrap && counts.approved() == 0 => {
-            "Create an approved TalosMachine for each machine of the cluster. Without it, a machine counts as an orphan, which operators can \
-             wipe. To see the fields: kubectl explain talosmachines.spec"
-                .to_owned()
-        }
+        State::Ready if !cluster.is_managed() && counts.approved() == 0 => format!(
+            "A machine without an approved TalosMachine counts as an orphan, which operators can wipe. To adopt the machines: {}",
+            ichor_command(&format!("adopt --cluster {name}"), &namespace)
+        ),
         State::Ready if cluster.spec.bootstrap && counts.control_planes == 0 => {
             let what = "The cluster needs a control plane. Boot a machine with Talos, and";
             if discovery::settings(cluster).is_some() {
@@ -267,7 +267,7 @@ mod tests {
                 json!([ready()]),
                 &existing,
                 "",
-                "Create an approved TalosMachine for each machine of the cluster",
+                "To adopt the machines: ichor adopt --cluster prod",
             ),
             (
                 json!([ready()]),

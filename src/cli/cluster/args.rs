@@ -19,7 +19,8 @@ Create a cluster with its secrets.
 This command creates the keys and tokens of a new cluster, like \"talosctl gen secrets\", and stores them in a
 Secret. Then it creates the TalosCluster, whose machines Ichor configures after their approval.
 
-For an existing cluster, --bundle stores its secrets instead. Ichor then only monitors its machines.
+For an existing cluster, --bundle stores its secrets instead. Ichor then only monitors its machines; to let it manage
+them, use ichor adopt.
 
 You need the role ichor-admin. If the TalosCluster is refused, the Secret is deleted. If a cluster with
 this name exists, nothing is changed.
@@ -54,30 +55,8 @@ pub struct CreateArgs {
     /// Create the cluster from scratch, even though the secrets already exist. Never use this for a running cluster.
     #[arg(long)]
     bootstrap: bool,
-    /// Expected Talos version. Without an installer image, a machine installs the version it booted.
-    #[arg(long, value_name = "VERSION", default_value = "v1.14.0")]
-    talos_version: String,
-    /// Kubernetes version of the cluster.
-    #[arg(long, value_name = "VERSION", default_value = "v1.37.0")]
-    kubernetes_version: String,
-    /// Installer image for new machines and upgrades.
-    #[arg(long, value_name = "IMAGE")]
-    install_image: Option<String>,
-    /// Additional names and addresses in the certificate of the Kubernetes API.
-    #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
-    cert_sans: Vec<String>,
-    /// Pod networks. They cannot change once the cluster has machines [default: 10.244.0.0/16, as in Talos].
-    #[arg(long, value_name = "CIDR,...", value_delimiter = ',')]
-    pod_cidrs: Vec<Cidr>,
-    /// Service networks. They cannot change once the cluster has machines [default: 10.96.0.0/12, as in Talos].
-    #[arg(long, value_name = "CIDR,...", value_delimiter = ',')]
-    service_cidrs: Vec<Cidr>,
-    /// DNS domain of the cluster [default: cluster.local, as in Talos].
-    #[arg(long, value_name = "DOMAIN")]
-    dns_domain: Option<String>,
-    /// Let workloads run on control planes.
-    #[arg(long)]
-    allow_scheduling_on_control_planes: bool,
+    #[command(flatten)]
+    settings: SettingsArgs,
     /// Addresses where Ichor looks for new machines.
     #[arg(long, value_name = "ADDRESS,...", value_delimiter = ',')]
     discovery_addresses: Vec<NodeAddress>,
@@ -111,12 +90,50 @@ pub struct CreateArgs {
     pub kube: KubeArgs,
 }
 
+/// The settings of a new cluster, which `ichor init` has as well.
+#[derive(Debug, clap::Args)]
+pub struct SettingsArgs {
+    /// Expected Talos version. Without an installer image, a machine installs the version it booted.
+    #[arg(long, value_name = "VERSION", default_value = "v1.14.0")]
+    talos_version: String,
+    /// Kubernetes version of the cluster.
+    #[arg(long, value_name = "VERSION", default_value = "v1.37.0")]
+    kubernetes_version: String,
+    /// Installer image for new machines and upgrades.
+    #[arg(long, value_name = "IMAGE")]
+    install_image: Option<String>,
+    /// Additional names and addresses in the certificate of the Kubernetes API.
+    #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
+    cert_sans: Vec<String>,
+    /// Pod networks. They cannot change once the cluster has machines [default: 10.244.0.0/16, as in Talos].
+    #[arg(long, value_name = "CIDR,...", value_delimiter = ',')]
+    pod_cidrs: Vec<Cidr>,
+    /// Service networks. They cannot change once the cluster has machines [default: 10.96.0.0/12, as in Talos].
+    #[arg(long, value_name = "CIDR,...", value_delimiter = ',')]
+    service_cidrs: Vec<Cidr>,
+    /// DNS domain of the cluster [default: cluster.local, as in Talos].
+    #[arg(long, value_name = "DOMAIN")]
+    dns_domain: Option<String>,
+    /// Let workloads run on control planes.
+    #[arg(long)]
+    allow_scheduling_on_control_planes: bool,
+}
+
 /// The value of `--kubernetes-access`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-enum Access {
+pub enum Access {
     #[value(name = "self")]
     OwnCluster,
     Bundle,
+}
+
+impl From<Access> for AccessMode {
+    fn from(access: Access) -> Self {
+        match access {
+            Access::OwnCluster => Self::OwnCluster,
+            Access::Bundle => Self::Bundle,
+        }
+    }
 }
 
 impl CreateArgs {
@@ -127,22 +144,38 @@ impl CreateArgs {
 
     /// Builds the TalosCluster that uses this Secret.
     pub fn cluster(&self, secret: &Secret) -> TalosCluster {
-        let network = Network {
-            pod_cidrs: texts(&self.pod_cidrs),
-            service_cidrs: texts(&self.service_cidrs),
-            dns_domain: self.dns_domain.clone(),
-        };
         let discovery = Discovery {
             addresses: texts(&self.discovery_addresses),
             cidrs: texts(&self.discovery_cidrs),
             interval: None,
         };
         let spec = TalosClusterSpec {
-            endpoint: self.endpoint.clone(),
+            discovery: (discovery != Discovery::default()).then_some(discovery),
+            bootstrap: self.is_new(),
+            manage: false,
+            kubernetes_access: self.kubernetes_access.into(),
+            ..self.settings.spec(self.endpoint.clone(), secret.name_any())
+        };
+        let mut cluster = TalosCluster::new(&self.name, spec);
+        cluster.metadata.namespace = secret.namespace();
+        cluster
+    }
+}
+
+impl SettingsArgs {
+    /// Builds the spec of a new cluster whose bundle is in the named Secret.
+    pub fn spec(&self, endpoint: String, secret: String) -> TalosClusterSpec {
+        let network = Network {
+            pod_cidrs: texts(&self.pod_cidrs),
+            service_cidrs: texts(&self.service_cidrs),
+            dns_domain: self.dns_domain.clone(),
+        };
+        TalosClusterSpec {
+            endpoint,
             talos_version: version(&self.talos_version),
             version_contract: None,
             kubernetes_version: version(&self.kubernetes_version),
-            secrets_bundle_ref: LocalReference::new(secret.name_any()),
+            secrets_bundle_ref: LocalReference::new(secret),
             install_image: self.install_image.clone(),
             cert_sans: self.cert_sans.clone(),
             network: (network != Network::default()).then_some(network),
@@ -155,17 +188,12 @@ impl CreateArgs {
             drain: None,
             paused: None,
             accept: Vec::new(),
-            discovery: (discovery != Discovery::default()).then_some(discovery),
+            discovery: None,
             cni: None,
-            bootstrap: self.is_new(),
-            kubernetes_access: match self.kubernetes_access {
-                Access::OwnCluster => AccessMode::OwnCluster,
-                Access::Bundle => AccessMode::Bundle,
-            },
-        };
-        let mut cluster = TalosCluster::new(&self.name, spec);
-        cluster.metadata.namespace = secret.namespace();
-        cluster
+            bootstrap: true,
+            manage: false,
+            kubernetes_access: AccessMode::Bundle,
+        }
     }
 }
 

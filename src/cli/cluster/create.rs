@@ -213,7 +213,7 @@ fn next(args: &CreateArgs, secret: &str) -> String {
     } else if args.is_new() {
         ""
     } else {
-        "\nThis cluster already exists, so Ichor only monitors its machines, and does not configure them.\n"
+        "\nThis cluster already exists, so Ichor only monitors its machines, and does not configure them.\nTo let it manage them, use ichor adopt.\n"
     };
     let show = ichor_command(&format!("cluster show {name}"), namespace);
     format!("{about}\nTo see whether Ichor can use the cluster:\n  {show}\n")

@@ -6,6 +6,6 @@ mod create;
 mod shutdown;
 
 pub use accept::{AcceptArgs, accept};
-pub use args::{CreateArgs, LONG_ABOUT};
+pub use args::{Access, CreateArgs, LONG_ABOUT, SettingsArgs};
 pub use create::create;
 pub use shutdown::{ShutdownArgs, shutdown};

@@ -312,6 +312,13 @@ pub fn clusters() -> Vec<Row> {
         ),
         row(
             kind,
+            "letting Ichor manage an existing cluster requires verb approve",
+            Attempt::Patch("prod", json!({"spec": {"manage": true}})),
+            by_editor(Attempt::Patch("prod", json!({"spec": {"manage": true}}))),
+            "user \"editor\" cannot let Ichor manage clusters in namespace ichor-system: requires verb \"approve\" on talosclusters.ichor.maesh.dev (granted by role ichor-admin)",
+        ),
+        row(
+            kind,
             "setting the annotation abandon requires verb approve",
             Attempt::Patch("prod", abandon()),
             by_editor(Attempt::Patch("prod", abandon())),

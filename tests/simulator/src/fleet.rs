@@ -188,7 +188,10 @@ impl Fleet {
             .cluster
             .as_deref()
             .with_context(|| format!("node {:?} is configured but names no cluster", spec.name))?;
-        let text = self.machine_config(name, &node.machine.hostname, spec.role)?;
+        let text = match &spec.config {
+            Some(text) => text.clone(),
+            None => self.machine_config(name, &node.machine.hostname, spec.role)?,
+        };
         let Loaded::Complete(config) =
             config::load(text.as_bytes(), false, false).map_err(anyhow::Error::msg)?
         else {

@@ -95,6 +95,8 @@ pub struct NodeSpec {
     pub role: Role,
     /// Cluster, if it starts configured.
     pub cluster: Option<String>,
+    /// Configuration, if it starts configured. By default, it is a minimal one of its cluster.
+    pub config: Option<String>,
     /// Disks. The default is `sda`, with Talos on it if the machine starts configured.
     pub disks: Vec<DiskSpec>,
     /// Data on disks without Talos, until Talos is installed there.
@@ -131,6 +133,7 @@ impl Default for NodeSpec {
             mode: StartMode::default(),
             role: Role::default(),
             cluster: None,
+            config: None,
             disks: Vec::new(),
             data: Vec::new(),
             unprobed_disks: Vec::new(),

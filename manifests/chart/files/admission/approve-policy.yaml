@@ -134,7 +134,8 @@ spec:
   validationActions: [Deny, Audit]
 ---
 # Two annotations of a cluster require the verb "approve": a cluster with "abandon" can be deleted while it has machines,
-# and "retry" sends another Bootstrap to a machine. So does spec.accept, which lets risky changes reach machines.
+# and "retry" sends another Bootstrap to a machine. So do spec.accept, which lets risky changes reach machines,
+# and spec.manage, which lets Ichor change machines that it only watched.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -165,10 +166,13 @@ spec:
   - name: accepts
     expression: >-
       size(object.spec.?accept.orValue([])) > 0 && !(request.operation == 'UPDATE' && object.spec.?accept == oldObject.spec.?accept)
+  - name: manages
+    expression: >-
+      object.spec.?manage.orValue(false) && !(request.operation == 'UPDATE' && oldObject.spec.?manage.orValue(false))
   - name: doing # empty if the verb is not required
     expression: >-
       variables.abandons ? 'abandon clusters' : variables.retries ? 'retry the Bootstrap of clusters' :
-      variables.accepts ? 'accept changes of clusters' : ''
+      variables.accepts ? 'accept changes of clusters' : variables.manages ? 'let Ichor manage clusters' : ''
   validations:
   - expression: >-
       variables.doing == '' || authorizer.group('ichor.maesh.dev').resource('talosclusters')

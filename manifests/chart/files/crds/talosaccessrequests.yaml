@@ -47,7 +47,8 @@ spec:
         description: >-
           A request for access to the Talos API of a cluster. After another person with
           verb "approve" approves it, Ichor signs a client certificate. The private key
-          stays with the requester. This version of Ichor does not sign certificates yet.
+          stays with the requester. Talos cannot revoke the certificate. A request that is not
+          signed within 7 days expires.
         properties:
           spec:
             description: A request for access to the Talos API of a cluster.

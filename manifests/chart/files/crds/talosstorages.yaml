@@ -40,7 +40,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "User volumes on the disks of a cluster's machines, mounted at /var/mnt/NAME. Removing a volume from the list does not wipe it. Machines get volumes only if their TalosCluster has bootstrap: true."
+        description: "User volumes on the disks of a cluster's machines, mounted at /var/mnt/NAME. Removing a volume from the list does not wipe it. Machines get volumes only if their TalosCluster has bootstrap: true or manage: true."
         properties:
           spec:
             description: User volumes on the disks of machines.

@@ -235,7 +235,8 @@ fn errors(documents: &[Value], container: bool) -> Vec<Fault> {
         }
     }
     if let Some(hostname) = find("HostnameConfig")
-        && hostname.get("auto").is_some()
+        // Without quotes, the parser reads `off` as false.
+        && hostname.get("auto").is_some_and(|auto| auto != "off" && auto != false)
         && hostname.get("hostname").is_some()
     {
         errors.push(Fault::Plain(

@@ -21,7 +21,9 @@ use crate::ports::{BundleLookup, Selector};
 use crate::request::{AdmissionKind, Change, DefaultValue, DeletionRule, FieldRule, Rule, Warning};
 use crate::versions::Minor;
 use ichor_certs::bundle::ValueError;
-use ichor_crds::{ABANDON, RETRY, TalosCluster, TalosConfigPatch, TalosMachine};
+use ichor_crds::{
+    ABANDON, ADOPTED, RETRY, TalosCluster, TalosClusterSpec, TalosConfigPatch, TalosMachine,
+};
 use serde_json::Value;
 use std::collections::HashMap;
 use tokio::join;
@@ -93,12 +95,14 @@ impl AdmissionKind for TalosCluster {
 
     /// The annotation `ichor.maesh.dev/abandon` allows the deletion of a cluster with machines, which are then
     /// unmanaged, and `ichor.maesh.dev/retry` sends another Bootstrap. `spec.accept` lets risky changes through
-    /// [accept-risky-changes]. Therefore they require the verb. The policy `ichor-abandon` enforces the same rule when the webhook is not running.
+    /// [accept-risky-changes], and `spec.manage` lets Ichor change machines that it only watched. Therefore they require the
+    /// verb. The policy `ichor-abandon` enforces the same rule when the webhook is not running.
     fn permission(facts: &Facts) -> Option<Permission> {
         let actions = [
             (facts.annotates(ABANDON), "abandon clusters"),
             (facts.annotates(RETRY), "retry the Bootstrap of clusters"),
             (accepts(facts), "accept changes of clusters"),
+            (takes_over(facts), "let Ichor manage clusters"),
         ];
         let mut actions = actions.into_iter();
         let (_, action) = actions.find(|(is_requested, _)| *is_requested)?;
@@ -123,7 +127,8 @@ impl AdmissionKind for TalosCluster {
             }
         };
         let machines = async {
-            if upgrade::needs_machines(facts) || shape::raised_contract(facts).is_some() {
+            let changes = upgrade::needs_machines(facts) || shape::raised_contract(facts).is_some();
+            if changes && !is_corrected(facts) {
                 machines(facts, lookups).await
             } else {
                 Ok(Vec::new())
@@ -192,6 +197,16 @@ impl AdmissionKind for TalosCluster {
 fn accepts(facts: &Facts) -> bool {
     let new = facts.spec().map(|spec| &spec.accept);
     new.is_some_and(|new| !new.is_empty()) && new != facts.old().map(|spec| &spec.accept)
+}
+
+/// Whether `spec.manage` is switched on.
+fn takes_over(facts: &Facts) -> bool {
+    facts.spec().is_some_and(|spec| spec.manage) && !facts.old().is_some_and(|old| old.manage)
+}
+
+/// Whether an adoption corrects the spec of a cluster that Ichor only watches. Nobody had to keep that spec up to date.
+fn is_corrected(facts: &Facts) -> bool {
+    facts.labels.contains_key(ADOPTED) && !facts.old().is_some_and(TalosClusterSpec::is_managed)
 }
 
 /// The machines of the cluster. They may have been created before it [declare-in-any-order].

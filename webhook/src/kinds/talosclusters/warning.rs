@@ -46,7 +46,7 @@ pub(super) fn installer(snapshot: &Snapshot) -> Option<String> {
 
 /// Warns about a new cluster whose machines get no pod network. During a migration, Talos installs Flannel.
 pub(super) fn cilium(snapshot: &Snapshot) -> Option<String> {
-    let spec = snapshot.facts.spec().filter(|spec| spec.bootstrap)?;
+    let spec = snapshot.facts.spec().filter(|spec| spec.is_managed())?;
     let cni = spec.cni.as_ref()?;
     let migrates = matches!(
         cni.handover,

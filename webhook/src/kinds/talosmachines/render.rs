@@ -49,10 +49,12 @@ pub(super) fn network(snapshot: &Snapshot) -> Vec<FieldError> {
     if !errors.is_empty() || !is_judged(&snapshot.facts) {
         return errors;
     }
+    let facts = &snapshot.facts;
+    let is_adopted = approves(facts) && facts.spec().is_some_and(|spec| spec.adopted);
     let verdict = snapshot
         .findings
         .verdict
-        .get_or_init(|| rendered::excused(judge(snapshot), snapshot.facts.is_restored));
+        .get_or_init(|| rendered::excused(judge(snapshot), facts.is_restored || is_adopted));
     rendered::errors("spec.network", verdict)
 }
 

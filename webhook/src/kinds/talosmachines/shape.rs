@@ -191,7 +191,7 @@ pub(super) fn cluster_name(facts: &Facts) -> Vec<FieldError> {
         .collect()
 }
 
-/// Requires a role, cluster, install disk and fingerprint (or an applied configuration) for an approved machine
+/// Requires a role, cluster, install disk and fingerprint (unless it has a configuration) for an approved machine
 /// [complete-before-approval]. Fields that were already missing in an approved machine are not required, because it was
 /// approved under earlier rules.
 pub(super) fn complete_when_approved(facts: &Facts) -> Vec<FieldError> {
@@ -200,7 +200,7 @@ pub(super) fn complete_when_approved(facts: &Facts) -> Vec<FieldError> {
         return Vec::new();
     };
     let was = facts.old().filter(|_| !approves(facts));
-    let configured = facts.status().is_some_and(is_configured);
+    let configured = spec.adopted || facts.status().is_some_and(is_configured);
     let needed: [(&'static str, Lacks, &str); 4] = [
         (
             "spec.clusterRef",

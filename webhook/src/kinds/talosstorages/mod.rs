@@ -116,7 +116,7 @@ impl AdmissionKind for TalosStorage {
     }
 }
 
-/// Warns that the machines of clusters that Ichor did not create get no volumes.
+/// Warns that the machines of clusters that Ichor only watches get no volumes.
 fn existing_cluster(snapshot: &Snapshot) -> Option<String> {
     snapshot.facts.spec()?;
     let cluster = snapshot
@@ -124,8 +124,8 @@ fn existing_cluster(snapshot: &Snapshot) -> Option<String> {
         .cluster
         .as_ref()
         .and_then(ClusterLookup::found);
-    let has_effect = cluster.is_some_and(|cluster| cluster.spec.bootstrap);
-    (!has_effect).then(|| "a TalosStorage has no effect in an existing cluster: machines get volumes only if their TalosCluster has bootstrap: true".to_owned())
+    let has_effect = cluster.is_some_and(ichor_crds::TalosCluster::is_managed);
+    (!has_effect).then(|| "a TalosStorage has no effect in an existing cluster: machines get volumes only if their TalosCluster has bootstrap: true or manage: true".to_owned())
 }
 
 fn references(facts: &Facts) -> Vec<FieldError> {

@@ -1,9 +1,10 @@
-//! Creates a cluster, keeps its machines up to date, reboots and shuts them down, and reclaims an orphan, with a real API server and simulated
-//! Talos machines (`make demo`).
+//! Adopts a cluster, creates one, keeps its machines up to date, reboots and shuts them down, and reclaims an orphan, with a real API server and
+//! simulated Talos machines (`make demo`).
 //!
 //! With `DEMO_ONCE=1`, it ends after the last step, with an error code if a step failed. Otherwise, everything keeps running until Ctrl-C,
 //! for further commands of the user.
 
+mod adopt;
 mod kubernetes;
 mod new_cluster;
 mod operations;
@@ -12,7 +13,7 @@ mod reclaim;
 mod upkeep;
 
 use anyhow::{Context, Result, ensure};
-use ichor_ground::{Controller, GroundCluster, World};
+use ichor_ground::{Controller, ExistingCluster, GroundCluster, World};
 use ichor_simulator::Fleet;
 use person::Person;
 use std::io::Write;
@@ -85,9 +86,9 @@ async fn run() -> Result<ExitCode, Failure> {
     };
     let once = std::env::var_os("DEMO_ONCE").is_some_and(|value| value == "1");
     let ended = match ended {
-        Ok(Some((alice, machines, cluster))) => {
+        Ok(Some((alice, [_home, lab], machines, cluster))) => {
             if !once {
-                print_hints(&alice, &machines, &cluster);
+                print_hints(&alice, &lab, &machines, &cluster);
                 stop.await;
             }
             Ok(ExitCode::SUCCESS)
@@ -125,29 +126,35 @@ async fn start_world(ichor: &Path) -> Result<World> {
     })
 }
 
-/// Runs all parts of the demo. Returns the user, and the machines of both clusters, which run until they are dropped.
+/// Runs all parts of the demo. Returns the user, and the machines of all clusters, which run until they are dropped.
 async fn show(
     world: &World,
     ichor: &Path,
     start: Instant,
-) -> Result<(Person, Fleet, GroundCluster)> {
+) -> Result<(Person, [ExistingCluster; 2], Fleet, GroundCluster)> {
     let alice = Person::administrator("alice", world, ichor).await?;
     print(&format!("Ready after {} s.", start.elapsed().as_secs()));
+    let existing = adopt::run(&alice, &world.plane).await?;
     let machines = new_cluster::run(&alice, &world.plane).await?;
     upkeep::run(&alice, &world.plane, &machines).await?;
     operations::run(&alice, &machines).await?;
     let cluster = reclaim::run(&alice, world).await?;
     print(&format!("\nThe demo took {} s.", start.elapsed().as_secs()));
-    Ok((alice, machines, cluster))
+    Ok((alice, existing, machines, cluster))
 }
 
 /// Prints commands that the user can try.
-fn print_hints(alice: &Person, machines: &Fleet, cluster: &GroundCluster) {
+fn print_hints(alice: &Person, lab: &ExistingCluster, machines: &Fleet, cluster: &GroundCluster) {
     print(
         "\nEverything keeps running. In another terminal, as alice, who has only the role ichor-admin:\n",
     );
     print(&format!("  export KUBECONFIG={}", alice.kubeconfig()));
+    print(&format!(
+        "  export TALOSCONFIG={}",
+        lab.talosconfig().display()
+    ));
     print(&format!("  export PATH={}:$PATH\n", alice.path()));
+    print("  ichor adopt --cluster lab");
     if let Ok(second) = cluster.node("orphan-2") {
         let address = second.address();
         print(&format!("  ichor machine reclaim {address} --cluster prod"));

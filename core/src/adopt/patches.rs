@@ -1,0 +1,278 @@
+//! Distributes the settings of machines over patches. A setting is written once: for the cluster, for a role, for a list of machines, or in
+//! the patch of one machine.
+
+use super::topics::{self, ABSENT, LINKS, Reach};
+use super::{Described, Input};
+use ichor_crds::{
+    ADOPTED, LocalReference, MachineRole, MachineTarget, PatchSecretRef, TalosCluster,
+    TalosConfigPatch, TalosConfigPatchSpec, TalosMachine, node_name,
+};
+use ichor_machineconfig::{Setting, patch_text};
+use kube::ResourceExt;
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::fmt;
+
+/// The priority of the first patches. Those that a person adds later have 0 by default, and override them.
+const FIRST_PRIORITY: i32 = -100;
+/// The highest priority in the CRD.
+const PRIORITY_MAX: i32 = 1000;
+/// Maximum number of machines in a target.
+const TARGET_MAX: usize = 256;
+
+/// A patch of a plan. `Debug` shows only its name.
+#[derive(Clone)]
+pub struct Derived {
+    /// The object to store.
+    pub object: TalosConfigPatch,
+    /// The text for the Secret that the object names.
+    pub secret: Option<String>,
+    /// Its settings, without their values.
+    pub paths: Vec<String>,
+    /// The object names of the planned machines that get it.
+    pub machines: Vec<String>,
+    pub(super) pins_version: bool,
+}
+
+impl Derived {
+    /// Returns the object as a render needs it.
+    pub(super) fn with_text(&self) -> TalosConfigPatch {
+        let mut object = self.object.clone();
+        if let Some(text) = &self.secret {
+            object.spec.patch.clone_from(text);
+        }
+        object
+    }
+}
+
+impl fmt::Debug for Derived {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Derived({})", self.object.name_any())
+    }
+}
+
+/// The machines that a patch is for, as indexes of the described ones.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Scope {
+    Cluster,
+    ControlPlanes,
+    Workers,
+    Machines(Vec<usize>),
+}
+
+/// What distinguishes patches, in the order in which they are applied. Deletions come first, because Talos rejects some settings while a
+/// default document exists.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Key {
+    level: i32,
+    scope: Scope,
+    /// Empty for the patch of one machine.
+    topic: String,
+    is_secret: bool,
+}
+
+/// Takes the settings out of `described`, and returns the patches that have them. Without `is_whole`, the cluster has other machines, which
+/// must not get them.
+pub(super) fn share(
+    input: &Input<'_>,
+    kept: &[&TalosConfigPatch],
+    described: &mut [Described<'_>],
+    is_whole: bool,
+) -> Vec<Derived> {
+    let mut owners: HashMap<Vec<Setting>, Vec<usize>> = HashMap::new();
+    for (index, one) in described.iter_mut().enumerate() {
+        let settings = std::mem::take(&mut one.settings).into_iter();
+        let (links, others): (Vec<_>, Vec<_>) = settings.partition(|it| topics::of(it).0 == LINKS);
+        for unit in others.into_iter().map(|it| vec![it]).chain([links]) {
+            owners.entry(unit).or_default().push(index);
+        }
+    }
+    let of_role = |role| -> Vec<usize> {
+        let all = described.iter().enumerate();
+        let all = all.filter(|(_, it)| is_whole && it.member.role() == role);
+        all.map(|(index, _)| index).collect()
+    };
+    let roles = [MachineRole::ControlPlane, MachineRole::Worker].map(of_role);
+    let mut groups: BTreeMap<Key, (Vec<usize>, Vec<Setting>)> = BTreeMap::new();
+    for (unit, machines) in owners {
+        let Some((topic, reach)) = unit.first().map(topics::of) else {
+            continue;
+        };
+        let is_secret = unit.iter().any(Setting::may_be_secret);
+        for (scope, machines) in scopes(&machines, reach, &roles) {
+            let (level, topic) = match &scope {
+                Scope::Machines(list) if list.len() == 1 => (4, String::new()),
+                _ if topic == ABSENT => (0, topic.clone()),
+                Scope::Cluster => (1, topic.clone()),
+                Scope::ControlPlanes | Scope::Workers => (2, topic.clone()),
+                Scope::Machines(_) => (3, topic.clone()),
+            };
+            let key = Key {
+                level,
+                scope,
+                topic,
+                is_secret,
+            };
+            let group = groups.entry(key).or_insert((machines, Vec::new()));
+            group.1.extend_from_slice(&unit);
+        }
+    }
+    let own = kept.iter().map(|it| &it.spec);
+    let own = own.filter(|it| it.cluster_ref.name == input.cluster);
+    let first = own.map(|it| it.priority + 1).max();
+    let mut writer = Writer {
+        input,
+        described,
+        first: first.unwrap_or(FIRST_PRIORITY),
+        names: kept.iter().map(|it| it.name_any()).collect(),
+    };
+    let groups = groups.into_iter();
+    groups
+        .map(|(key, (machines, settings))| writer.patch(&key, &machines, settings))
+        .collect()
+}
+
+/// Returns the scopes that cover exactly these machines, each with its machines.
+fn scopes(
+    machines: &[usize],
+    reach: Reach,
+    [control_planes, workers]: &[Vec<usize>; 2],
+) -> Vec<(Scope, Vec<usize>)> {
+    let has = |index: &usize| machines.binary_search(index).is_ok();
+    let covers = |role: &[usize]| {
+        let needed = match reach {
+            Reach::Own => usize::MAX,
+            Reach::Hardware => 2,
+            Reach::Role | Reach::Cluster => 1,
+        };
+        role.len().max(machines.len()) >= needed
+            && !role.is_empty()
+            && role.len() <= machines.len()
+            && role.iter().all(has)
+    };
+    let is_general = workers.is_empty() && reach == Reach::Cluster;
+    if covers(control_planes) && (covers(workers) || is_general) {
+        return vec![(Scope::Cluster, machines.to_vec())];
+    }
+    let (mut scopes, mut rest) = (Vec::new(), machines.to_vec());
+    for (scope, role) in [
+        (Scope::ControlPlanes, control_planes),
+        (Scope::Workers, workers),
+    ] {
+        if covers(role) {
+            rest.retain(|it| role.binary_search(it).is_err());
+            scopes.push((scope, role.clone()));
+        }
+    }
+    let lists = rest.chunks(TARGET_MAX);
+    scopes.extend(lists.map(|it| (Scope::Machines(it.to_vec()), it.to_vec())));
+    scopes
+}
+
+/// Builds the objects.
+struct Writer<'a> {
+    input: &'a Input<'a>,
+    described: &'a [Described<'a>],
+    /// The lowest priority. It is above those of the stored patches, because the settings were derived from their result.
+    first: i32,
+    /// The names that are taken.
+    names: HashSet<String>,
+}
+
+impl Writer<'_> {
+    fn patch(&mut self, key: &Key, machines: &[usize], mut settings: Vec<Setting>) -> Derived {
+        settings.sort_by_cached_key(ToString::to_string);
+        let (described, input) = (self.described, self.input);
+        let machines = machines.iter().filter_map(|it| described.get(*it));
+        let host = machines.clone().next().map(|it| &it.member.name);
+        let machines: Vec<_> = machines.map(|it| it.machine.name_any()).collect();
+        let (role, listed, word) = match key.scope {
+            Scope::Cluster => (None, false, None),
+            Scope::ControlPlanes => (Some(MachineRole::ControlPlane), false, Some("controlplane")),
+            Scope::Workers => (Some(MachineRole::Worker), false, Some("worker")),
+            Scope::Machines(_) => (None, true, None),
+        };
+        let host = host.filter(|_| key.topic.is_empty()).map(|name| {
+            let is_address = name.parse::<std::net::IpAddr>().is_ok();
+            let dashed = is_address.then(|| name.replace(['.', ':'], "-"));
+            node_name(dashed.as_ref().unwrap_or(name)).unwrap_or_default()
+        });
+        let host = host.as_deref().map(|it| {
+            let rest = it.strip_prefix(input.cluster);
+            rest.and_then(|it| it.strip_prefix('-')).unwrap_or(it)
+        });
+        let is_group = listed && host.is_none();
+        let name = self.name(&[
+            Some(input.cluster),
+            word.or(host).or(is_group.then_some("some")),
+            Some(&key.topic),
+            key.is_secret.then_some("secret"),
+        ]);
+        let target = MachineTarget {
+            role,
+            machines: if listed { machines.clone() } else { Vec::new() },
+            selector: None,
+        };
+        let text = patch_text(&settings);
+        let secret = key.is_secret.then(|| text.clone());
+        let spec = TalosConfigPatchSpec {
+            cluster_ref: LocalReference::new(input.cluster),
+            target: (key.scope != Scope::Cluster).then_some(target),
+            priority: (self.first + key.level).min(PRIORITY_MAX),
+            patch: if key.is_secret { String::new() } else { text },
+            secret_ref: key.is_secret.then(|| PatchSecretRef::new(&name)),
+        };
+        let mut object = TalosConfigPatch::new(&name, spec);
+        object.metadata.namespace = Some(input.namespace.to_owned());
+        let label = (ADOPTED.to_owned(), input.cluster.to_owned());
+        object.labels_mut().extend([label]);
+        Derived {
+            object,
+            secret,
+            paths: settings.iter().map(ToString::to_string).collect(),
+            machines,
+            pins_version: settings.iter().any(topics::pins_version),
+        }
+    }
+
+    /// Joins the words, and adds a number if the name is taken.
+    fn name(&mut self, words: &[Option<&str>]) -> String {
+        let words = words.iter().flatten().filter(|it| !it.is_empty());
+        let plain = words.copied().collect::<Vec<_>>().join("-");
+        let (mut name, mut number) = (plain.clone(), 1);
+        while !self.names.insert(name.clone()) {
+            number += 1;
+            name = format!("{plain}-{number}");
+        }
+        name
+    }
+}
+
+/// Returns the patches of each machine, by the name of its object.
+pub(super) fn by_machine(patches: &[Derived]) -> HashMap<String, Vec<&Derived>> {
+    let mut all: HashMap<_, Vec<_>> = HashMap::new();
+    for patch in patches {
+        for machine in &patch.machines {
+            all.entry(machine.clone()).or_default().push(patch);
+        }
+    }
+    all
+}
+
+/// Returns a patch for one machine that is applied after all others.
+pub(super) fn trial(
+    cluster: &TalosCluster,
+    machine: &TalosMachine,
+    text: String,
+) -> TalosConfigPatch {
+    let spec = TalosConfigPatchSpec {
+        cluster_ref: LocalReference::new(cluster.name_any()),
+        target: Some(MachineTarget {
+            machines: vec![machine.name_any()],
+            ..MachineTarget::default()
+        }),
+        priority: i32::MAX,
+        patch: text,
+        secret_ref: None,
+    };
+    TalosConfigPatch::new("with its settings", spec)
+}

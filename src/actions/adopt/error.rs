@@ -1,0 +1,63 @@
+//! Why an adoption fails. The texts contain no secrets.
+
+use crate::actions::error::ActionError;
+use ichor_core::adopt::Blocked;
+use ichor_talos::{Class, TalosError};
+use std::fmt::Display;
+
+/// Maximum number of machines in a message.
+const LISTED_MAX: usize = 10;
+
+/// Why an adoption fails.
+#[derive(Debug, thiserror::Error)]
+pub enum AdoptError {
+    /// A request to the API server failed.
+    #[error("the request to the API server failed")]
+    Action(#[from] ActionError),
+    /// There is no address to begin with.
+    #[error("the talosconfig has no endpoints and no nodes; name a control plane with --nodes")]
+    NoAddress,
+    /// No machine can be read.
+    #[error("no machine can be read: {0}")]
+    Machine(TalosError),
+    /// No control plane has the secrets.
+    #[error(
+        "the secrets bundle is missing: {0}. Name a control plane with --nodes, or give the file of talosctl gen secrets with --bundle"
+    )]
+    NoBundle(String),
+    /// The bundle has a defect.
+    #[error("the secrets bundle cannot be used: {0}")]
+    Bundle(String),
+    /// A machine is added to a cluster that does not exist.
+    #[error("TalosCluster {0} was not found; adopt the cluster without --add-machine")]
+    NoCluster(String),
+    /// No control plane can be adopted.
+    #[error("the cluster is not adopted, because none of its control planes can be{}", lines(.0))]
+    NoControlPlane(Vec<Blocked>),
+    /// A Secret of somebody else has the name of a planned one.
+    #[error("Secret {0} exists, and is not from an adoption; rename or delete it")]
+    ForeignSecret(String),
+}
+
+impl AdoptError {
+    pub(super) fn bundle(defect: impl Display) -> Self {
+        Self::Bundle(defect.to_string())
+    }
+
+    /// Whether a later attempt may succeed.
+    pub fn is_transient(&self) -> bool {
+        match self {
+            Self::Action(error) => error.is_transient(),
+            Self::Machine(error) => matches!(error.class(), Class::Unreachable | Class::NotReady),
+            _ => false,
+        }
+    }
+}
+
+fn lines(blocked: &[Blocked]) -> String {
+    let lines = blocked
+        .iter()
+        .take(LISTED_MAX)
+        .map(|it| format!("\n  {it}"));
+    lines.collect::<Vec<_>>().concat()
+}

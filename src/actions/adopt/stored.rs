@@ -1,0 +1,65 @@
+//! Reads the objects that exist before an adoption.
+
+use super::{AdoptError, Request};
+use crate::actions::error::{ActionError, bounded};
+use crate::actions::object::{self, Namespaced};
+use ichor_core::InPart;
+use ichor_core::adopt::Stored;
+use ichor_crds::{BUNDLE_KEY, TalosCluster, TalosConfigPatch};
+use k8s_openapi::api::core::v1::Secret;
+use kube::api::ListParams;
+use kube::{Api, Client};
+
+/// Returns the objects, and the bundle of the stored cluster if its Secret exists.
+pub(super) async fn read(
+    client: &Client,
+    request: &Request,
+) -> Result<(Stored, Option<String>), AdoptError> {
+    let namespace = &request.namespace;
+    let clusters: Api<TalosCluster> = Api::namespaced(client.clone(), namespace);
+    let secrets: Api<Secret> = Api::namespaced(client.clone(), namespace);
+    let mut patches: Vec<TalosConfigPatch> = list(client, namespace).await?;
+    for spec in patches.iter_mut().map(|it| &mut it.spec) {
+        if let Some(secret) = &spec.secret_ref
+            && spec.cluster_ref.name == request.cluster
+        {
+            let text = value(&secrets, &secret.name, &secret.key).await?;
+            spec.patch = String::from_utf8(text.unwrap_or_default()).unwrap_or_default();
+        }
+    }
+    let cluster = bounded("reading the cluster", clusters.get_opt(&request.cluster)).await?;
+    let bundle = match &cluster {
+        Some(it) => value(&secrets, &it.spec.secrets_bundle_ref.name, BUNDLE_KEY).await?,
+        None => None,
+    };
+    let bundle = bundle.map(|bytes| ichor_certs::file::decode(&bytes).map(|it| it.to_string()));
+    let stored = Stored {
+        cluster,
+        machines: list(client, namespace).await?,
+        patches,
+        storages: list(client, namespace).await?,
+    };
+    Ok((stored, bundle.transpose().map_err(AdoptError::bundle)?))
+}
+
+async fn list<K: Namespaced + InPart>(
+    client: &Client,
+    namespace: &str,
+) -> Result<Vec<K>, ActionError> {
+    let objects = object::list::<K>(client, namespace, &ListParams::default()).await?;
+    let objects = objects
+        .into_iter()
+        .filter_map(|it| object::parsed::<K>(&it));
+    Ok(objects.map(|it| (*it).clone()).collect())
+}
+
+/// `None` if the Secret does not exist, and empty if it lacks the key.
+async fn value(
+    secrets: &Api<Secret>,
+    name: &str,
+    key: &str,
+) -> Result<Option<Vec<u8>>, ActionError> {
+    let secret = bounded("reading a Secret", secrets.get_opt(name)).await?;
+    let data = secret.map(|it| it.data.unwrap_or_default());
+    Ok(data.map(|mut data| data.remove(key).unwrap_or_default().0))
+}

@@ -1,0 +1,203 @@
+//! `ichor adopt`: shows the plan, asks, and writes it.
+
+mod args;
+mod report;
+
+pub use args::{AdoptArgs, LONG_ABOUT};
+
+use crate::actions::adopt::{self, AdoptError, Adoption, Kubernetes, Members, Request};
+use crate::actions::config::Access;
+use crate::actions::credentials::default_talosconfig;
+use crate::actions::error::bounded;
+use crate::cli::answers::Answers;
+use crate::cli::outcome::Outcome;
+use crate::cli::screen::{Label, Line, Screen};
+use crate::cli::{errors, output};
+use crate::runtime::{api_server, clock, file};
+use anyhow::Context as _;
+use ichor_core::adopt::{Cause, Plan};
+use ichor_crds::TalosCluster;
+use ichor_talos::{Credential, Dialer, DialerOptions, PORT, Talosconfig};
+use kube::{Api, Client};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+/// Runs the command.
+pub async fn run(args: &AdoptArgs) -> anyhow::Result<Outcome> {
+    // A blocked `--add-machine` prints a patch on standard output.
+    let mut screen = Screen::new(args.add_machine.is_some());
+    let connected = connect(args, &mut screen).await?;
+    let kubernetes = connected.as_ref();
+    let kubernetes = kubernetes.map(|(client, roots)| Kubernetes { client, roots });
+    let client = kubernetes.map(|it| it.client);
+    let request = request(args, client).await?;
+    let dialer = Dialer::new(DialerOptions {
+        // The user dials from their own computer, with their own rights.
+        allow_local_addresses: true,
+        ..DialerOptions::new(Arc::new(clock::now))
+    });
+    screen.show_spinner("reading the machines");
+    let adoption = Box::pin(adopt::plan(kubernetes, &dialer, &request)).await;
+    screen.clear_spinner();
+    let adoption = adoption?;
+    if adoption.plan.machines.is_empty() {
+        return unchanged(args, &adoption.plan, &mut screen);
+    }
+    screen.print(&report::plan(&adoption))?;
+    if let Some(folder) = &args.output_dir {
+        let files = adopt::write_files(folder, &adoption)?;
+        screen.print(&report::files(folder, &files))?;
+        return Ok(outcome(&adoption.plan));
+    }
+    match client.filter(|_| !args.dry_run) {
+        Some(client) => Box::pin(write(args, client, adoption, &mut screen)).await,
+        None => {
+            let text = "this was a dry run; nothing was written";
+            screen.print(&[Line::step(Label::Done, text)])?;
+            Ok(outcome(&adoption.plan))
+        }
+    }
+}
+
+async fn write(
+    args: &AdoptArgs,
+    client: &Client,
+    adoption: Adoption,
+    screen: &mut Screen,
+) -> anyhow::Result<Outcome> {
+    let name = &args.cluster;
+    // The address of a single machine was typed, and nothing was derived for it.
+    if !args.yes && args.add_machine.is_none() {
+        let question = format!("Type {name} to let Ichor manage these machines: ");
+        let wrong = "this is not the name of the cluster";
+        let mut answers = Answers::new();
+        let asked = answers.ask(screen, &question, wrong, |typed| typed == name);
+        if let Some(outcome) = asked.await? {
+            return Ok(outcome);
+        }
+    }
+    screen.show_spinner("writing the objects");
+    let written = Box::pin(adopt::write(client, adoption)).await;
+    screen.clear_spinner();
+    if written.is_err() {
+        let text = "the adoption is not finished. No machine was changed; run the command again";
+        screen.print_last(&[Line::step(Label::Failed, text)]);
+    }
+    let plan = written?;
+    screen.print(&report::written(&plan))?;
+    Ok(outcome(&plan))
+}
+
+/// Reports that there is no machine to write.
+fn unchanged(args: &AdoptArgs, plan: &Plan, screen: &mut Screen) -> anyhow::Result<Outcome> {
+    screen.print(&report::unchanged(plan, args.add_machine.is_some()))?;
+    for blocked in &plan.blocked {
+        if let Cause::Undescribed {
+            patch: Some(patch), ..
+        } = &blocked.cause
+        {
+            let text = "\nThis patch has the settings. To create it, pipe it to kubectl apply -f -";
+            screen.print(&[Line::Plain(text.to_owned())])?;
+            output::write(&ichor_crds::text::escape_lines(&adopt::documents([patch])?))?;
+        }
+    }
+    Ok(outcome(plan))
+}
+
+fn outcome(plan: &Plan) -> Outcome {
+    if plan.blocked.is_empty() {
+        Outcome::Done
+    } else if plan.machines.is_empty() && plan.known.is_empty() {
+        Outcome::Failed
+    } else {
+        Outcome::Waiting
+    }
+}
+
+/// Returns a client and the root CAs of its API server. A plan that is not written there needs neither.
+async fn connect(
+    args: &AdoptArgs,
+    screen: &mut Screen,
+) -> anyhow::Result<Option<(Client, Vec<Vec<u8>>)>> {
+    let (flags, context) = (&args.connect, args.kube_context.as_deref());
+    let connected = async {
+        let config = api_server::config(flags.kubeconfig.as_deref(), context).await?;
+        let client = flags.client(context).await?;
+        let clusters: Api<TalosCluster> = Api::namespaced(client.clone(), &flags.namespace);
+        let one = kube::api::ListParams::default().limit(1);
+        bounded("reading the clusters", clusters.list_metadata(&one)).await?;
+        anyhow::Ok((client, config.root_cert.unwrap_or_default()))
+    };
+    let is_optional = args.add_machine.is_none() && (args.dry_run || args.output_dir.is_some());
+    match connected.await {
+        Err(error) if is_optional => {
+            let why = errors::render(&error);
+            let text = format!("the plan assumes that Ichor has no objects yet ({why})");
+            screen.print(&[Line::step(Label::Warning, text)])?;
+            Ok(None)
+        }
+        connected => connected.map(Some),
+    }
+}
+
+async fn request(args: &AdoptArgs, client: Option<&Client>) -> anyhow::Result<Request> {
+    let (credential, members) = match (args.add_machine, client) {
+        (Some(address), Some(client)) if args.talosconfig.is_none() => {
+            (own_credential(args, client).await?, Members::Add(address))
+        }
+        _ => from_talosconfig(args).await?,
+    };
+    let bundle = args.bundle.as_deref();
+    let bundle = bundle.map(|path| file::input(path, "secrets bundle"));
+    Ok(Request {
+        cluster: args.cluster.clone(),
+        namespace: args.connect.namespace.clone(),
+        credential,
+        members,
+        bundle: bundle.transpose()?,
+        access: args.kubernetes_access.map(Into::into),
+    })
+}
+
+async fn own_credential(args: &AdoptArgs, client: &Client) -> anyhow::Result<Credential> {
+    let clusters: Api<TalosCluster> = Api::namespaced(client.clone(), &args.connect.namespace);
+    let cluster = bounded("reading the cluster", clusters.get_opt(&args.cluster)).await?;
+    let cluster = cluster.ok_or_else(|| AdoptError::NoCluster(args.cluster.clone()))?;
+    let access = Access::with_bundle(client, &cluster, clock::now()).await?;
+    Ok(access.credential)
+}
+
+async fn from_talosconfig(args: &AdoptArgs) -> anyhow::Result<(Credential, Members)> {
+    let path = args.talosconfig.clone();
+    let path = path.map_or_else(default_talosconfig, Ok)?;
+    let unusable = || format!("{} cannot be used", file::name(&path));
+    let talosconfig = Talosconfig::parse(&file::input(&path, "talosconfig")?);
+    let (talosconfig, context) = (talosconfig.with_context(unusable)?, args.context.as_deref());
+    let credential = talosconfig.context(context).with_context(unusable)?;
+    if let Some(address) = args.add_machine {
+        return Ok((credential, Members::Add(address)));
+    }
+    let mut endpoints = Vec::new();
+    if args.nodes.is_empty() {
+        let hosts = [talosconfig.endpoints(context)?, talosconfig.nodes(context)?];
+        for host in hosts.concat() {
+            endpoints.extend(resolve(&host).await?);
+        }
+    }
+    let nodes = args.nodes.clone();
+    Ok((credential, Members::Find { endpoints, nodes }))
+}
+
+/// Returns the addresses of a host in a talosconfig. Its port is ignored [dial-only-port-50000].
+async fn resolve(host: &str) -> anyhow::Result<Vec<IpAddr>> {
+    let address = host.parse::<SocketAddr>().map(|it| it.ip());
+    if let Ok(address) = address.or_else(|_| host.parse()) {
+        return Ok(vec![address]);
+    }
+    let name = host.split(':').next().unwrap_or(host);
+    let found = tokio::net::lookup_host((name, PORT)).await;
+    let found = found.with_context(|| {
+        format!("{host} in the talosconfig has no address; name a control plane with --nodes")
+    })?;
+    Ok(found.map(|it| it.ip()).collect())
+}

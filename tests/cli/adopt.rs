@@ -1,0 +1,455 @@
+//! Tests `ichor adopt` with clusters of Talos's own generator [adopt-what-runs].
+
+use crate::cli::running::{Running, program};
+use crate::cli::terminal::{check_order, check_output, run};
+use crate::common::{ichor, world};
+use anyhow::{Context as _, Result, ensure};
+use ichor_crds::conditions::READY;
+use ichor_crds::{ADOPTED, TalosCluster, TalosMachine};
+use ichor_ground::controller::NAMESPACE;
+use ichor_ground::kubectl::CommandOutput;
+use ichor_ground::proxy::{Gate, Proxy, Verdict, When};
+use ichor_ground::{ExistingCluster, ExistingMachine, Kubectl, Sentinels, ensure_eq, eventually};
+use ichor_simulator::{NodeHandle, NodeSpec};
+use kube::Api;
+use serde_json::{Value, json};
+use std::os::unix::fs::PermissionsExt as _;
+use std::process::Stdio;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use tokio::sync::Notify;
+
+const PASSWORD: &str = "correct-horse-battery-staple";
+/// Patches of all machines.
+const SHARED: [&str; 2] = [
+    "machine: {time: {servers: [time.example.com]}, sysctls: {vm.swappiness: '10'}}",
+    "machine: {registries: {config: {r.example.com: {auth: {username: puller, password: correct-horse-battery-staple}}}}}",
+];
+const CONTROL_PLANE: [&str; 2] = [
+    "cluster: {apiServer: {admissionControl: [{name: PodSecurity, configuration: {exemptions: {namespaces: [storage]}}}]}}",
+    "machine: {features: {kubernetesTalosAPIAccess: {enabled: true, allowedRoles: ['os:etcd:backup'], allowedKubernetesNamespaces: [backups]}}}",
+];
+/// Admission refuses this label in other patches.
+const WORKER: [&str; 2] = [
+    "machine: {nodeLabels: {node-role.kubernetes.io/worker: ''}, nodeTaints: {example.com/pool: 'batch:NoSchedule'}}",
+    "machine: {network: {interfaces: [{interface: eth0, addresses: [ADDRESS/24]}]}}",
+];
+
+fn machine(name: &str, contract: &'static str, talos: &'static str) -> ExistingMachine {
+    let own = if name.contains("cp") {
+        CONTROL_PLANE
+    } else {
+        WORKER
+    };
+    ExistingMachine::new(name, contract, talos, &[SHARED, own].concat())
+}
+
+/// Starts a control plane and a worker.
+async fn pair(name: &str, contract: &'static str, talos: &'static str) -> Result<ExistingCluster> {
+    let machines = ["cp", "worker"].map(|it| machine(&format!("{name}-{it}"), contract, talos));
+    start(name, &machines).await
+}
+
+async fn start(name: &str, machines: &[ExistingMachine]) -> Result<ExistingCluster> {
+    ExistingCluster::start(&world().await?.plane, name, machines).await
+}
+
+async fn admin() -> Result<Kubectl> {
+    Ok(world().await?.plane.kubectl())
+}
+
+fn arguments(cluster: &ExistingCluster, flags: &[&str]) -> Vec<String> {
+    let talosconfig = format!("--talosconfig={}", cluster.talosconfig().display());
+    let own = ["adopt", "--cluster", &cluster.name, &talosconfig];
+    own.iter().chain(flags).map(|it| (*it).to_owned()).collect()
+}
+
+async fn adopt(cluster: &ExistingCluster, flags: &[&str], input: &str) -> Result<CommandOutput> {
+    let arguments = arguments(cluster, flags);
+    let arguments: Vec<_> = arguments.iter().map(String::as_str).collect();
+    run(&admin().await?, &arguments, input).await
+}
+
+/// Returns the derived objects of a kind as text.
+async fn derived(cluster: &ExistingCluster, kinds: &str, format: &str) -> Result<String> {
+    let label = format!("{ADOPTED}={}", cluster.name);
+    let get = ["get", kinds, "-n", NAMESPACE, "-l", &label, "-o", format];
+    admin().await?.run(&get).await
+}
+
+async fn stored(cluster: &ExistingCluster) -> Result<Option<TalosCluster>> {
+    let clusters = Api::namespaced(world().await?.plane.client().await?, NAMESPACE);
+    Ok(clusters.get_opt(&cluster.name).await?)
+}
+
+/// Waits until the controller has found that the machines run what it renders.
+async fn matched(nodes: &[NodeHandle]) -> Result<()> {
+    let client = world().await?.plane.client().await?;
+    let machines: Api<TalosMachine> = Api::namespaced(client, NAMESPACE);
+    eventually("the machines to match their objects", async || {
+        for node in nodes {
+            let status = machines.get(&node.uuid().to_lowercase()).await?.status;
+            let status = status.unwrap_or_default();
+            let mut conditions = status.conditions.iter();
+            let is_ready = conditions.any(|it| it.type_ == READY && it.status == "True");
+            let is_known = status.matched_at.is_some() || status.applied_at.is_some();
+            ensure!(
+                is_ready && is_known,
+                "{}: {:?}",
+                node.name(),
+                status.conditions
+            );
+        }
+        Ok(Some(()))
+    })
+    .await
+}
+
+/// Does the same, and fails if a machine was changed.
+async fn unchanged(cluster: &ExistingCluster) -> Result<()> {
+    matched(cluster.fleet.nodes()).await?;
+    for node in cluster.fleet.nodes() {
+        for method in ["ApplyConfiguration", "Bootstrap", "Reboot", "Reset"] {
+            ensure!(
+                node.calls_of(method).is_empty(),
+                "{}: {method}",
+                node.name()
+            );
+        }
+    }
+    Ok(())
+}
+
+fn sentinels(cluster: &ExistingCluster) -> Result<Sentinels> {
+    let mut sentinels = Sentinels::default();
+    sentinels.add_all("bundle", &cluster.fleet.bundle(&cluster.name)?)?;
+    sentinels.add("password", PASSWORD);
+    Ok(sentinels)
+}
+
+#[tokio::test]
+async fn clusters_of_every_contract_are_adopted_without_a_change() -> Result<()> {
+    for (contract, talos) in [
+        ("v1.3", "v1.9.5"),
+        ("v1.9", "v1.9.5"),
+        ("v1.10", "v1.14.0"),
+        ("v1.11", "v1.11.6"),
+        ("v1.12", "v1.13.9"),
+        ("v1.13", "v1.14.0"),
+    ] {
+        let cluster = pair(&format!("from-{}", &contract[3..]), contract, talos).await?;
+        let output = adopt(&cluster, &["--yes"], "").await?;
+        check_output(&output, 0, &["manages 2 machines"])?;
+        unchanged(&cluster).await?;
+    }
+    Ok(())
+}
+
+/// [never-show-secrets]
+#[tokio::test]
+async fn an_upgraded_cluster_is_adopted_and_then_fully_managed() -> Result<()> {
+    let machines = [
+        machine("grown-cp", "v1.7", "v1.12.11"),
+        machine("grown-old", "v1.7", "v1.11.6"),
+        machine("grown-new", "v1.13", "v1.13.9"),
+    ];
+    let (mut cluster, admin) = (start("grown", &machines).await?, admin().await?);
+    let plan = [
+        "self: Ichor runs in this cluster",
+        "grown-cp controlplane",
+        "grown-registries-secret: for all machines, in a Secret",
+        "grown-time: for all machines machine.time.servers",
+        "grown-controlplane-api-server: for control planes",
+    ];
+    let dry = adopt(&cluster, &["--dry-run"], "").await?;
+    check_output(&dry, 0, &plan)?;
+    check_output(
+        &adopt(&cluster, &[], "").await?,
+        3,
+        &["nothing was changed"],
+    )?;
+    ensure_eq!(
+        derived(&cluster, "secrets,talosclusters", "name").await?,
+        ""
+    );
+    let output = adopt(&cluster, &[], "grown\n").await?;
+    check_output(&output, 0, &[])?;
+    check_order(
+        &output,
+        &[&plan[..], &["Type grown", "manages 3 machines"]].concat(),
+    )?;
+    unchanged(&cluster).await?;
+    check_output(
+        &adopt(&cluster, &[], "").await?,
+        0,
+        &["nothing was written"],
+    )?;
+
+    let edit = json!({"spec": {"patch": "machine: {time: {servers: [clock.example.com]}}"}});
+    let edited = admin
+        .merge("talosconfigpatch", "grown-time", &edit, &[])
+        .await?;
+    ensure!(edited.ok, "{edited:?}");
+    let has_edit = |node: &NodeHandle| {
+        node.config()
+            .is_some_and(|it| it.contains("clock.example.com"))
+    };
+    eventually("the edit on all machines", async || {
+        Ok(cluster.fleet.nodes().iter().all(has_edit).then_some(()))
+    })
+    .await?;
+
+    let spec = NodeSpec::maintenance("grown-joins", &cluster.spare.to_string())?;
+    let node = cluster.fleet.add(spec).await?;
+    let uuid = node.uuid().to_lowercase();
+    let object = json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosMachine", "metadata": {"name": uuid, "namespace": NAMESPACE},
+        "spec": {
+            "clusterRef": {"name": "grown"}, "approval": "Approved", "role": "controlplane", "hostname": "grown-joins",
+            "identity": {"uuid": uuid, "serial": node.serial(), "macs": node.macs()}, "endpoint": node.address().to_string(),
+            "install": {"disk": "/dev/sda"}, "maintenanceFingerprint": node.fingerprint(),
+        },
+    });
+    admin.apply(&object.to_string()).await?;
+    matched(std::slice::from_ref(&node)).await?;
+    ensure!(has_edit(&node) && node.config().is_some_and(|it| it.contains(PASSWORD)));
+    ensure_eq!(cluster.fleet.etcd_members("grown")?.len(), 2);
+    ensure!(node.calls_of("Bootstrap").is_empty());
+
+    let sentinels = sentinels(&cluster)?;
+    sentinels.ensure_absent("the output", &format!("{dry:?}{output:?}"))?;
+    let patches = derived(&cluster, "talosconfigpatches,talosclusters", "json").await?;
+    sentinels.ensure_absent("the objects", &patches)?;
+    sentinels.ensure_absent("the log", &world().await?.controller.log())
+}
+
+#[tokio::test]
+async fn files_for_git_adopt_the_cluster_when_they_are_applied() -> Result<()> {
+    let cluster = pair("filed", "v1.11", "v1.12.11").await?;
+    let folder = cluster.folder().join("git");
+    let path = folder.to_str().context("UTF-8")?;
+    // Neither Ichor nor a kubeconfig is needed.
+    let flags = ["--output-dir", path, "--kubeconfig=/nonexistent"];
+    for _ in 0..2 {
+        check_output(&adopt(&cluster, &flags, "").await?, 0, &["machines.yaml"])?;
+    }
+    ensure!(stored(&cluster).await?.is_none());
+    let secrets = folder.join("secrets/secrets.yaml").metadata()?;
+    ensure_eq!(secrets.permissions().mode() & 0o777, 0o600);
+    for name in ["cluster.yaml", "config-patches.yaml", "machines.yaml"] {
+        let text = std::fs::read_to_string(folder.join(name))?;
+        sentinels(&cluster)?.ensure_absent(name, &text)?;
+    }
+    let apply = ["apply", "--server-side", "-R", "-f", path];
+    admin().await?.run(&apply).await?;
+    std::fs::write(folder.join("machines.yaml"), "# edited")?;
+    let output = adopt(&cluster, &flags, "").await?;
+    check_output(&output, 1, &["machines.yaml exists with other content"])?;
+    unchanged(&cluster).await
+}
+
+/// The stored spec is outdated, and has other networks than the machines.
+#[tokio::test]
+async fn a_watched_cluster_is_taken_over_and_blocked_machines_follow_later() -> Result<()> {
+    let machines = ["watched-cp", "watched-a", "watched-off"].map(|name| {
+        let networks = "cluster: {network: {podSubnets: [10.60.0.0/16]}}";
+        ExistingMachine::new(name, "v1.9", "v1.13.9", &[SHARED[0], networks])
+    });
+    let (cluster, admin) = (start("watched", &machines).await?, admin().await?);
+    let bundle = format!("--bundle={}/secrets.yaml", cluster.folder().display());
+    let endpoint = format!("--endpoint={}", world().await?.plane.url());
+    let create = ["cluster", "create", "watched", &bundle, &endpoint];
+    check_output(&run(&admin, &create, "").await?, 0, &[])?;
+    let node = cluster.fleet.node("watched-cp")?;
+    let uuid = node.uuid().to_lowercase();
+    let object = json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosMachine", "metadata": {"name": uuid, "namespace": NAMESPACE},
+        "spec": {
+            "clusterRef": {"name": "watched"}, "approval": "Approved", "role": "controlplane", "hostname": "invented", "adopted": true,
+            "identity": {"uuid": uuid, "serial": node.serial(), "macs": node.macs()}, "endpoint": node.address().to_string(),
+            "install": {"disk": "/dev/invented"},
+        },
+    });
+    admin.apply(&object.to_string()).await?;
+
+    let off = cluster.fleet.node("watched-off")?;
+    off.power_off();
+    let nodes = format!("--nodes={},{}", node.address(), off.address());
+    let output = adopt(&cluster, &["--yes", &nodes], "").await?;
+    let words = [
+        "blocked",
+        "cannot be read",
+        "manages 2 machines",
+        "1 machine not adopted",
+    ];
+    check_output(&output, 3, &words)?;
+    let change = json!({"spec": {"manage": false}});
+    let refused = admin.merge("taloscluster", "watched", &change, &[]).await?;
+    ensure!(
+        refused.err.contains("cannot be switched off"),
+        "{refused:?}"
+    );
+
+    off.power_on();
+    eventually("the machine to be adopted", async || {
+        let output = adopt(&cluster, &["--yes", &nodes], "").await?;
+        check_output(&output, 0, &["manages 3 machines"]).map(Some)
+    })
+    .await?;
+    unchanged(&cluster).await
+}
+
+#[tokio::test]
+async fn wrong_secrets_are_an_error() -> Result<()> {
+    let lacking = "cluster: {aggregatorCA: {$patch: delete}}";
+    let machines = [ExistingMachine::new(
+        "keyless-cp",
+        "v1.13",
+        "v1.13.9",
+        &[lacking],
+    )];
+    let cluster = start("keyless", &machines).await?;
+    let words = [
+        "the secrets bundle is missing",
+        "no certs.k8saggregator.crt",
+        "--bundle",
+    ];
+    check_output(&adopt(&cluster, &["--yes"], "").await?, 1, &words)?;
+    let other = cluster.folder().join("other.yaml");
+    std::fs::write(
+        &other,
+        ichor_certs::bundle::create(ichor::runtime::clock::now())?,
+    )?;
+    let bundle = format!("--bundle={}", other.display());
+    let output = adopt(&cluster, &["--yes", &bundle], "").await?;
+    check_output(&output, 1, &["none of its control planes", "machine.ca"])?;
+    ensure_eq!(
+        derived(&cluster, "secrets,talosclusters", "name").await?,
+        ""
+    );
+    Ok(())
+}
+
+#[tokio::test]
+async fn record_0136_the_suggested_patch_unblocks_add_machine() -> Result<()> {
+    let machines = [
+        ExistingMachine::new("added-cp", "v1.13", "v1.14.0", &SHARED),
+        ExistingMachine::new("added-worker", "v1.13", "v1.14.0", &SHARED),
+    ];
+    let (cluster, admin) = (start("added", &machines).await?, admin().await?);
+    let worker = cluster.fleet.node("added-worker")?;
+    let (address, uuid) = (worker.address().to_string(), worker.uuid().to_lowercase());
+    let add = ["adopt", "--cluster", "added", "--add-machine", &address];
+    check_output(
+        &run(&admin, &add, "").await?,
+        1,
+        &["TalosCluster added was not found"],
+    )?;
+    check_output(&adopt(&cluster, &["--yes"], "").await?, 0, &[])?;
+    let abandon = "ichor.maesh.dev/abandon=true";
+    admin
+        .run(&["annotate", "talosmachine", &uuid, "-n", NAMESPACE, abandon])
+        .await?;
+    admin
+        .run(&["delete", "talosmachine", &uuid, "-n", NAMESPACE])
+        .await?;
+
+    let output = run(&admin, &add, "").await?;
+    let wipe = format!(
+        "to start over instead, wipe it with ichor machine reclaim {address} --cluster added (or the UI Reset and add)"
+    );
+    let words = [
+        "blocked",
+        "HostnameConfig: hostname",
+        "rendered from the deleted TalosMachine",
+        &wipe,
+    ];
+    check_output(&output, 1, &words)?;
+    // As if a person had written it.
+    let mut patch: Value = serde_saphyr::from_str(&output.out)?;
+    patch["metadata"]["labels"] = json!({});
+    admin.apply(&patch.to_string()).await?;
+    check_output(
+        &run(&admin, &add, "").await?,
+        0,
+        &["no machine was changed"],
+    )?;
+    unchanged(&cluster).await
+}
+
+/// Each run is killed after one more write than the one before. A write that is cut off before the API server has no effect, so that is
+/// the same as a kill after the previous one.
+#[tokio::test]
+async fn an_adoption_that_is_killed_at_each_write_finishes() -> Result<()> {
+    let machines = [
+        ExistingMachine::new("killed-cp", "v1.9", "v1.13.9", &SHARED),
+        ExistingMachine::new("killed-worker", "v1.9", "v1.13.9", &SHARED),
+    ];
+    let cluster = start("killed", &machines).await?;
+    let (plane, admin) = (&world().await?.plane, admin().await?);
+    let bind = "create clusterrolebinding killed --clusterrole=cluster-admin --serviceaccount=ichor-system:killed";
+    for command in ["create serviceaccount killed -n ichor-system", bind] {
+        admin.run(&command.split(' ').collect::<Vec<_>>()).await?;
+    }
+    let subject = "system:serviceaccount:ichor-system:killed";
+    admin.granted(subject, &[], "get", "secrets").await?;
+    let token = admin
+        .run(&["create", "token", "killed", "-n", NAMESPACE])
+        .await?;
+    let mut kills = 0;
+    while !stored(&cluster).await?.is_some_and(|it| it.spec.manage) {
+        kills += 1;
+        ensure!(kills < 20, "the adoption does not finish");
+        let (gate, reached) = gate(kills);
+        let proxy = Proxy::start(plane, gate).await?;
+        let path = cluster.folder().join("kubeconfig");
+        plane.write_kubeconfig(
+            &path,
+            "killed",
+            &json!({"token": token.trim()}),
+            &proxy.url(),
+        )?;
+        let mut command = program(ichor());
+        command.args(arguments(&cluster, &["--yes"]));
+        let running = Running::of(command, &plane.kubectl_with(&path), Stdio::piped())?;
+        let reached = tokio::time::timeout(std::time::Duration::from_mins(1), reached.notified());
+        reached.await.with_context(|| running.output())?;
+        running.signal("KILL").await?;
+    }
+    // A bundle, the cluster twice, three patches, their Secret, and two machines.
+    ensure!(kills >= 8, "{kills} kills");
+    check_output(
+        &adopt(&cluster, &[], "").await?,
+        0,
+        &["nothing was written"],
+    )?;
+    let names = derived(&cluster, "secrets,talosconfigpatches", "name").await?;
+    ensure!(names.lines().count() == 5, "{names}");
+    unchanged(&cluster).await
+}
+
+/// Lets `count` writes reach the API server, and never answers the last of them. The notification follows when it is stored, or when the
+/// last write of an adoption is.
+fn gate(count: usize) -> (Gate, Arc<Notify>) {
+    let reached = Arc::new(Notify::new());
+    let (notify, counters) = (reached.clone(), Arc::new([0, 0].map(AtomicUsize::new)));
+    let gate: Gate = Arc::new(move |seen| {
+        let (notify, counters) = (notify.clone(), counters.clone());
+        Box::pin(async move {
+            if seen.method == "GET" || seen.path.contains("dryRun") {
+                return Verdict::Pass;
+            }
+            let is_after = seen.when == When::After;
+            let number = counters[usize::from(is_after)].fetch_add(1, Ordering::SeqCst) + 1;
+            let is_last = number == count || seen.json()["spec"]["manage"] == true;
+            if is_after && is_last {
+                notify.notify_one();
+            }
+            if number > count || (is_after && is_last) {
+                std::future::pending::<()>().await;
+            }
+            Verdict::Pass
+        })
+    });
+    (gate, reached)
+}

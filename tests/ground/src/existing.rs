@@ -1,0 +1,189 @@
+//! A simulated cluster that runs without Ichor. Talos's own generator has made its configurations [let-talos-judge].
+
+use crate::leftovers::{self, Objects};
+use crate::{ControlPlane, oracle};
+use anyhow::{Context as _, Result};
+use ichor_machineconfig::{Config, Patch};
+use ichor_simulator::pki::{Algorithm, Authority, Bundle};
+use ichor_simulator::{ClusterSpec, Fleet, FleetSpec, NodeSpec, Role, StartMode, Subnet, Timings};
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use tempfile::TempDir;
+
+/// Number of machines in one subnet.
+const SUBNET: u8 = 200;
+
+/// A machine of such a cluster.
+#[derive(Clone, Debug)]
+pub struct ExistingMachine {
+    /// Its host name. It is a control plane if that contains "cp".
+    pub name: String,
+    /// The release of talosctl that has generated its configuration, such as `v1.7`.
+    pub contract: &'static str,
+    /// The version of Talos that it runs.
+    pub talos: &'static str,
+    /// The patches of its configuration. `ADDRESS` in them stands for its address.
+    pub patches: Vec<String>,
+}
+
+impl ExistingMachine {
+    /// Returns a machine whose host name is set in the form of its contract.
+    pub fn new(name: &str, contract: &'static str, talos: &'static str, patches: &[&str]) -> Self {
+        let hostname = if ["v1.12", "v1.13"].contains(&contract) {
+            format!("{{apiVersion: v1alpha1, kind: HostnameConfig, auto: 'off', hostname: {name}}}")
+        } else {
+            format!("machine: {{network: {{hostname: {name}}}}}")
+        };
+        let patches = patches.iter().map(|it| (*it).to_owned());
+        Self {
+            name: name.to_owned(),
+            contract,
+            talos,
+            patches: std::iter::once(hostname).chain(patches).collect(),
+        }
+    }
+}
+
+/// The running cluster. Its Kubernetes API is the control plane in which Ichor runs.
+pub struct ExistingCluster {
+    /// Its name.
+    pub name: String,
+    /// The nodes.
+    pub fleet: Fleet,
+    /// A free address for another machine.
+    pub spare: IpAddr,
+    folder: TempDir,
+    _objects: Objects,
+}
+
+impl ExistingCluster {
+    /// Starts the machines, and writes a talosconfig.
+    pub async fn start(
+        plane: &ControlPlane,
+        name: &str,
+        machines: &[ExistingMachine],
+    ) -> Result<Self> {
+        if let Err(error) = leftovers::delete_ended(plane).await {
+            // They only slow down this test.
+            eprintln!("objects of ended clusters are left: {error:#}");
+        }
+        let (now, folder) = (time::OffsetDateTime::now_utc(), TempDir::new()?);
+        let (since, until) = (now - time::Duration::DAY, now + time::Duration::days(3650));
+        let os_ca = Authority::valid(Algorithm::Ed25519, Some("talos"), since, until)?;
+        let kubernetes_ca = Authority {
+            certificate: plane.ca.certificate.clone(),
+            key: plane.ca.key.clone(),
+        };
+        let bundle = Bundle::around(&os_ca, &kubernetes_ca)?.yaml()?;
+        let secrets = folder.path().join("secrets.yaml");
+        std::fs::write(&secrets, &bundle)?;
+        let (mut nodes, mut generated) = (Vec::new(), HashMap::new());
+        for machines in machines.chunks(SUBNET.into()) {
+            let subnet = Subnet::claim()?;
+            for (number, machine) in (1..=SUBNET).zip(machines) {
+                let key = (machine.contract, machine.name.contains("cp"));
+                if let Entry::Vacant(entry) = generated.entry(key) {
+                    entry.insert(generate(&secrets, name, plane.url(), key).await?);
+                }
+                let config = generated.get(&key).context("a configuration")?;
+                nodes.push(node(name, machine, subnet.address(number), config)?);
+            }
+        }
+        let fleet = Fleet::start(FleetSpec {
+            clusters: vec![ClusterSpec {
+                name: name.to_owned(),
+                bundle: Some(bundle),
+                endpoint: Some(plane.url().to_owned()),
+                kubeconfig: Some(plane.admin_kubeconfig().display().to_string()),
+                ..ClusterSpec::default()
+            }],
+            nodes,
+            // The machines have known each other for long.
+            timings: Timings {
+                discovery: 0,
+                heartbeat: Timings::real().heartbeat,
+                ..Timings::default()
+            },
+            ..FleetSpec::default()
+        })
+        .await?;
+        let cluster = Self {
+            name: name.to_owned(),
+            fleet,
+            spare: Subnet::claim()?.address(1),
+            folder,
+            _objects: Objects::new(plane, name),
+        };
+        let talosconfig = cluster.fleet.admin_talosconfig(name)?;
+        std::fs::write(cluster.talosconfig(), talosconfig)?;
+        Ok(cluster)
+    }
+
+    /// Returns the file with the talosconfig of an administrator.
+    pub fn talosconfig(&self) -> PathBuf {
+        self.folder().join("talosconfig")
+    }
+
+    /// Returns a folder that is deleted with the cluster. It has the file `secrets.yaml`.
+    pub fn folder(&self) -> &Path {
+        self.folder.path()
+    }
+}
+
+async fn generate(
+    secrets: &Path,
+    cluster: &str,
+    endpoint: &str,
+    (contract, is_control_plane): (&str, bool),
+) -> Result<Config> {
+    let role = if is_control_plane {
+        "controlplane"
+    } else {
+        "worker"
+    };
+    let out = secrets.with_file_name("generated.yaml");
+    let flags = [
+        "gen-config".to_owned(),
+        format!("--secrets={}", secrets.display()),
+        format!("--cluster={cluster}"),
+        format!("--endpoint={endpoint}"),
+        format!("--role={role}"),
+        format!("--contract={contract}"),
+        format!("--install-image=ghcr.io/siderolabs/installer:{contract}.0"),
+        // Talos 1.9 to 1.14 support it.
+        "--kubernetes-version=1.32.3".to_owned(),
+        format!("--out={}", out.display()),
+    ];
+    let (ok, reply) = oracle::run(&flags.each_ref().map(String::as_str)).await?;
+    anyhow::ensure!(ok, "{reply}");
+    Ok(Config::parse(&std::fs::read_to_string(out)?)?)
+}
+
+fn node(
+    cluster: &str,
+    machine: &ExistingMachine,
+    address: IpAddr,
+    generated: &Config,
+) -> Result<NodeSpec> {
+    let mut config = generated.clone();
+    for patch in &machine.patches {
+        let patch = patch.replace("ADDRESS", &address.to_string());
+        config = Patch::parse(&patch)?.apply(&config)?;
+    }
+    Ok(NodeSpec {
+        name: machine.name.clone(),
+        address,
+        mode: StartMode::Configured,
+        role: if machine.name.contains("cp") {
+            Role::ControlPlane
+        } else {
+            Role::Worker
+        },
+        cluster: Some(cluster.to_owned()),
+        config: Some(config.to_yaml()),
+        talos_version: machine.talos.to_owned(),
+        ..NodeSpec::default()
+    })
+}
