@@ -4,7 +4,7 @@ pub use crate::text::hash;
 pub use ichor_machineconfig::kubernetes_version;
 
 use crate::claims::{Claim, Conflict, claims};
-use crate::patches;
+use crate::patch_text;
 use crate::risks::Risks;
 use ichor_crds::{MachineRole, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
 use ichor_machineconfig::{
@@ -129,7 +129,7 @@ impl Objects {
 
     /// Returns the values of the patches that come from Secrets.
     pub fn concealed(&self) -> Concealed {
-        patches::concealed(self.patches.iter().map(|it| &it.spec))
+        patch_text::concealed(self.patches.iter().map(|it| &it.spec))
     }
 
     fn conceal(&self, error: ConfigurationError) -> ConfigurationError {
@@ -307,7 +307,7 @@ impl Objects {
                 let name = stored.name_any();
                 self.conceal(ConfigurationError::Patch { name, reason })
             };
-            let patch = patches::parse(&stored.spec).map_err(rejected)?;
+            let patch = patch_text::parse(&stored.spec).map_err(rejected)?;
             let trial = patch.try_after(parsed.iter().map(|it| &it.1), contract, control_plane);
             let trial = trial.ok_or_else(|| RenderError::Contract {
                 contract: contract.clone(),

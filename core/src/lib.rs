@@ -3,6 +3,8 @@
 //!
 //! The modules at this level are shared. A kind with its own decisions has a folder, such as `reclaim`.
 
+pub mod access;
+pub mod adopt;
 pub mod claims;
 pub mod cluster;
 pub mod configuration;
@@ -13,6 +15,7 @@ pub mod drain;
 pub mod etcd;
 pub mod fleet;
 pub mod identity;
+pub mod init;
 pub mod lease;
 pub mod machine;
 pub mod machines;
@@ -22,6 +25,7 @@ mod notice;
 pub mod operation;
 pub mod operations;
 mod parsed;
+pub mod patch_text;
 pub mod patches;
 pub mod quorum;
 pub mod reclaim;

@@ -41,8 +41,8 @@ or a policy contains the same rule, it also applies without the webhook. Its mes
 *first:*. Changes of metadata are checked only by the rules about metadata. Immutable fields are also checked while an object is being
 deleted.
 
-Each TalosConfigPatch is tested alone. Talos may still reject two patches together, for instance if one contains the document
-TimeSyncConfig and the other sets `machine.time.servers`.
+A TalosConfigPatch is tested together with the other patches of its machines, except those from Secrets. [Patches](patches.md) has the
+rules for host names, Talos API access and Secrets.
 
 The examples use these objects: in cluster prod the machines cp-1 (`4c4c4544-…`, configured), worker-1 (`…135`, not configured, with
 the static address 10.50.0.44), and new-1 (`…134`), wiped-1 (`…136`) and a second worker-1 (`…137`), which are not approved; a reclaim

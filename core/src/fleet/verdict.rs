@@ -1,7 +1,7 @@
 //! What a person is told about a change before it is made. Only problems that it adds are refused [old-defects-may-stay].
 
 use super::{Fleet, called, claims, is_control_plane};
-use crate::patches::{concealed, is_unread};
+use crate::patch_text::{concealed, is_unread};
 use ichor_crds::TalosMachine;
 use ichor_crds::text::bounded;
 use ichor_machineconfig::{Concealed, Config, Skipped, Weight, findings};

@@ -1,11 +1,8 @@
-//! Decides what a TalosConfigPatch reports about its machines. The modules read its text.
+//! Decides what a TalosConfigPatch reports about its machines.
 
 pub mod hostnames;
 #[cfg(test)]
 mod tests;
-mod text;
-
-pub use text::{concealed, is_unread, parse};
 
 use crate::machines::{Stored, configures_machines};
 use crate::target::applies;

@@ -7,7 +7,7 @@ use crate::actions::error::bounded;
 use crate::actions::rows::{Row, list};
 use ichor_core::configuration::Objects;
 use ichor_core::disks::{Disk, may_match};
-use ichor_core::patches::is_unread;
+use ichor_core::patch_text::is_unread;
 use ichor_crds::{HardwareDisk, TalosCluster, TalosMachine};
 use ichor_machineconfig::Config;
 use kube::{Api, Client, ResourceExt};

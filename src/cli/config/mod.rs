@@ -14,7 +14,7 @@ use crate::runtime::{clock, file};
 use anyhow::Context as _;
 use args::{CommonArgs, DiffArgs, Format, RenderArgs};
 use ichor_core::configuration::Objects;
-use ichor_core::patches::is_unread;
+use ichor_core::patch_text::is_unread;
 use ichor_crds::text::escape_lines;
 use ichor_crds::{TalosConfigPatch, TalosMachine};
 use ichor_machineconfig::{Config, DIFFERENCES_MAX};

@@ -13,6 +13,12 @@ pub fn cases() -> Vec<Case> {
     ));
     cases.push(rule(
         "worker-kubelet",
+        "must be an object name: at most 253 lower-case letters, digits, \"-\" and \".\"",
+        json!({"patch": null, "secretRef": {"name": "My_Secret"}}),
+        json!({"patch": null, "secretRef": {"name": "my-secret", "key": "a.yaml"}}),
+    ));
+    cases.push(rule(
+        "worker-kubelet",
         "exactly one of patch and secretRef is required",
         json!({"secretRef": {"name": "registry"}}),
         json!({"patch": null, "secretRef": {"name": "registry"}}),

@@ -6,7 +6,7 @@ use super::text_field;
 use crate::field::FieldError;
 use crate::lookups::ClusterLookup;
 use crate::target::{Overlap, Target};
-use ichor_core::patches::{is_unread, parse};
+use ichor_core::patch_text::{concealed, is_unread, parse};
 use ichor_crds::text::bounded_bytes;
 use ichor_crds::{MachineRole, TalosClusterSpec, TalosConfigPatch, TalosConfigPatchSpec};
 use ichor_machineconfig::{CONTRACTS, Circumstances, Forbidden, Patch, Rejection, Trial};
@@ -149,7 +149,7 @@ pub(super) fn patch<'a>(
         return Ok(contracts.last().copied());
     }
     let errors = messages(&reasons.unwrap_or_default()).into_iter();
-    let concealed = ichor_core::patches::concealed([spec]);
+    let concealed = concealed([spec]);
     let errors =
         errors.map(|text| FieldError::forbidden(text_field(spec), concealed.message(&text)));
     Err(errors.collect())
@@ -216,7 +216,7 @@ pub(super) fn still_broken(snapshot: &Snapshot) -> Option<String> {
     snapshot.facts.old()?;
     let spec = snapshot.findings.source.spec(&snapshot.facts)?;
     let defects = messages(&trial(contract(snapshot)?, &Candidate::of_request(snapshot, spec)).0);
-    let first = ichor_core::patches::concealed([spec]).message(defects.first()?);
+    let first = concealed([spec]).message(defects.first()?);
     let first: String = first.chars().take(180).collect();
     Some(format!(
         "the stored patch was already invalid and still is: {first}"
