@@ -39,6 +39,10 @@ spec:
           matchLabels:
             app.kubernetes.io/name: ichor
             app.kubernetes.io/component: controller
+      tolerations: # a cluster may have only control planes
+      - key: node-role.kubernetes.io/control-plane
+        operator: Exists
+        effect: NoSchedule
       containers:
       - name: controller
         image: ichor:v0.2.0 # set name and tag with the "images" field of an overlay's kustomization

@@ -84,7 +84,11 @@ priorityClassName: system-cluster-critical
 podAnnotations: {}
 podLabels: {}
 nodeSelector: {}
-tolerations: []
+# A cluster may have only control planes.
+tolerations:
+  - key: node-role.kubernetes.io/control-plane
+    operator: Exists
+    effect: NoSchedule
 affinity: {}
 # If empty, replicas are spread over machines if possible.
 topologySpreadConstraints: []
