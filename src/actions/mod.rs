@@ -5,6 +5,8 @@
 //! read a machine.
 
 pub mod acceptance;
+pub mod access;
+pub mod adopt;
 pub mod approval;
 pub mod bundle;
 pub mod config;
@@ -12,6 +14,7 @@ pub mod coverage;
 pub mod credentials;
 pub mod discovery;
 pub mod error;
+pub mod init;
 pub mod inspection;
 pub mod object;
 pub mod operation;

@@ -1,6 +1,8 @@
 //! The command line. The name of the program selects the command: `kubectl-ichor` is the same as `ichor`, and
 //! `kubectl-create-machinereclaim` is the kubectl command of this name [work-as-kubectl-plugin].
 
+mod access;
+mod adopt;
 mod answers;
 mod cluster;
 mod completion;
@@ -11,6 +13,7 @@ mod creation;
 mod dry_run;
 mod errors;
 mod follow;
+mod init;
 mod interrupt;
 mod machine;
 mod node;
@@ -49,6 +52,12 @@ pub struct Cli {
 /// The subcommands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
+    /// Create a cluster that runs Ichor, from machines in maintenance mode.
+    #[command(long_about = init::LONG_ABOUT)]
+    Init(Box<init::InitArgs>),
+    /// Let Ichor manage a cluster that already runs.
+    #[command(long_about = adopt::LONG_ABOUT)]
+    Adopt(Box<adopt::AdoptArgs>),
     /// Create clusters, show their state, and shut them down.
     #[command(subcommand)]
     Cluster(Box<ClusterCommand>),
@@ -64,6 +73,13 @@ pub enum Command {
     /// Show the configurations of machines.
     #[command(subcommand)]
     Config(Box<config::ConfigCommand>),
+    /// Get a short-lived talosconfig, with the secrets bundle or the approval of another person.
+    Talosconfig(Box<access::TalosconfigArgs>),
+    /// Get a short-lived kubeconfig of an administrator, with the secrets bundle or the role os:admin.
+    Kubeconfig(Box<access::KubeconfigArgs>),
+    /// List, approve and deny requests for access to the Talos API.
+    #[command(subcommand)]
+    Access(Box<access::AccessCommand>),
     /// Run the reconcilers and the admission webhook.
     Controller(Box<controller::ControllerArgs>),
     /// Run only the admission webhook.
@@ -151,9 +167,11 @@ fn dispatch(command: clap::Command, args: Vec<OsString>) -> ExitCode {
 
 fn execute(command: Command) -> ExitCode {
     match command {
+        Command::Init(args) => exit_code(block_on(init::init(&args))),
         Command::Controller(args) => controller::main(&args),
         Command::Webhook(args) => controller::webhook(&args),
         Command::Completion(args) => completion::main(&args),
+        Command::Adopt(args) => exit_code(block_on(adopt::run(&args))),
         Command::Cluster(command) => exit_code(match *command {
             ClusterCommand::Create(args) => block_on(cluster::create(&args)),
             ClusterCommand::List(args) => block_on(objects::list_clusters(&args)),
@@ -178,6 +196,9 @@ fn execute(command: Command) -> ExitCode {
             OperationCommand::Resume(args) => block_on(operation::resume(&args)),
             OperationCommand::Follow(args) => block_on(operation::follow(&args)),
         }),
+        Command::Talosconfig(args) => exit_code(block_on(access::talosconfig(&args))),
+        Command::Kubeconfig(args) => exit_code(block_on(access::kubeconfig(&args))),
+        Command::Access(command) => exit_code(block_on(access::run(&command))),
         Command::Config(command) => config::main(&command),
     }
 }

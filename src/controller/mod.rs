@@ -1,6 +1,7 @@
 //! The controller: the reconcilers, which only the leader runs, and the admission webhook, which every replica serves. The webhook can also
 //! run alone.
 
+mod access;
 mod args;
 mod cluster;
 mod discovery;
@@ -20,6 +21,8 @@ mod storages;
 
 pub use args::{ControllerArgs, LogFormat, WebhookArgs};
 pub use node::{AccessRefused, Nodes, OwnNode};
+// `ichor init` works on machines before a controller exists.
+pub(crate) use node::{Maintenance, Probe, answer, etcd_member, machine_identity, pinned, probe};
 
 use crate::runtime::telemetry;
 use ichor_crds::text::escape;

@@ -44,7 +44,7 @@ pub async fn config(file: Option<&Path>, context: Option<&str>) -> anyhow::Resul
 }
 
 /// The client library compares `NO_PROXY` with the address of the proxy and not of the API server, so the proxy is selected here.
-async fn with_proxy(kubeconfig: Kubeconfig) -> Result<Config, KubeconfigError> {
+pub async fn with_proxy(kubeconfig: Kubeconfig) -> Result<Config, KubeconfigError> {
     let cluster = kubeconfig.clusters.first();
     let own = cluster.and_then(|it| it.cluster.as_ref()?.proxy_url.clone());
     let options = KubeConfigOptions::default();

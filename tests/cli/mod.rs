@@ -1,12 +1,15 @@
 //! Tests the command line on a terminal (record 0136, "UI API, UI, CLI"): the program runs with a kubeconfig and standard input, a real API
 //! server and simulated nodes.
 
+mod access;
+mod adopt;
 mod clusters;
 mod config;
 mod documentation;
 mod endings;
 mod files;
 mod hidden;
+mod init;
 mod kubeconfigs;
 mod leftovers;
 mod machines;

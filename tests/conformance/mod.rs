@@ -8,7 +8,7 @@ mod admission;
 mod cluster;
 mod crds;
 mod down;
-mod egress;
+pub mod egress;
 mod pods;
 mod policies;
 mod reclaim;

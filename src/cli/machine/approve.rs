@@ -113,7 +113,7 @@ fn role(text: &str) -> Result<MachineRole, String> {
 }
 
 /// Parses a whole fingerprint: a SHA-256 in base64.
-fn fingerprint(text: &str) -> Result<String, String> {
+pub fn fingerprint(text: &str) -> Result<String, String> {
     let text = bare(text);
     let is_base64 = |byte: u8| byte.is_ascii_alphanumeric() || b"+/".contains(&byte);
     match text.strip_suffix('=') {
@@ -156,7 +156,8 @@ pub async fn approve(args: &ApproveArgs) -> anyhow::Result<Outcome> {
     let installation = installation.context("the disks that Talos will use are not known")?;
     dialogue.show(&installation.rows())?;
     let disks = installation.describe(&approval.disk);
-    if let Some(outcome) = dialogue.confirm(args, &approval, &disks).await? {
+    let (given, disk) = (args.fingerprint.as_ref(), args.disk.as_deref());
+    if let Some(outcome) = dialogue.confirm(given, disk, &approval, &disks).await? {
         return Ok(outcome);
     }
     let approved = approval::approve(&client, &machine, &request, &approval).await?;
@@ -188,36 +189,37 @@ impl ApproveArgs {
 }
 
 /// Prompts for the approver. Each returns the outcome of the command unless it is answered correctly.
-struct Dialogue {
-    screen: Screen,
-    answers: Answers,
+pub struct Dialogue {
+    pub screen: Screen,
+    pub answers: Answers,
 }
 
 impl Dialogue {
-    fn show(&mut self, rows: &[Row]) -> std::io::Result<()> {
+    pub fn show(&mut self, rows: &[Row]) -> std::io::Result<()> {
         let lines = rows.iter().flat_map(Row::lines).map(Line::Plain);
         self.screen.print(&lines.collect::<Vec<_>>())
     }
 
     /// A flag with the complete answer replaces its prompt. `disks` describes the effect on the disks.
-    async fn confirm(
+    pub async fn confirm(
         &mut self,
-        args: &ApproveArgs,
+        given: Option<&String>,
+        disk: Option<&str>,
         approval: &Approval,
         disks: &str,
     ) -> anyhow::Result<Option<Outcome>> {
         let (kind, name) = approval.disk_name();
-        let is_disk_named = args.disk.as_deref() == Some(name);
-        if let Some(typed) = &args.fingerprint {
+        let is_disk_named = disk == Some(name);
+        if let Some(typed) = given {
             anyhow::ensure!(
                 *typed == approval.fingerprint,
                 "this is not the fingerprint of the machine that is answering now, so nothing was changed. Compare it with the machine's console again"
             );
         }
-        if !(self.answers.on_terminal() || args.fingerprint.is_some() && is_disk_named) {
+        if !(self.answers.on_terminal() || given.is_some() && is_disk_named) {
             let fingerprint = "--fingerprint with the whole fingerprint from the machine's console";
             let disk = format!("--disk with the {kind} of the disk");
-            let flags = match (&args.fingerprint, is_disk_named) {
+            let flags = match (given, is_disk_named) {
                 (Some(_), _) => disk,
                 (None, true) => fingerprint.to_owned(),
                 (None, false) => format!("{fingerprint}, and {disk}"),
@@ -227,7 +229,7 @@ impl Dialogue {
             self.screen.print_last(&[Line::step(Label::Waiting, text)]);
             return Ok(Some(Outcome::Waiting));
         }
-        if args.fingerprint.is_none() {
+        if given.is_none() {
             let question = format!(
                 "\nType the fingerprint that the machine's console shows, at least {TYPED} characters: "
             );

@@ -109,7 +109,7 @@ async fn if_allowed<T>(
 }
 
 /// Converts an identity to the form of a status. All comparisons use this form.
-pub(super) fn machine_identity(identity: &Identity) -> MachineIdentity {
+pub fn machine_identity(identity: &Identity) -> MachineIdentity {
     let macs = identity.macs.iter().take(MACS_MAX);
     MachineIdentity {
         uuid: bounded(&identity.uuid, 36),

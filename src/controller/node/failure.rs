@@ -65,7 +65,7 @@ impl From<TalosError> for ReadError {
 }
 
 /// Converts the result of a call that changes a machine. `what` names the call in the log.
-pub(super) fn answer<T>(result: Result<T, TalosError>, what: &str) -> Answer {
+pub fn answer<T>(result: Result<T, TalosError>, what: &str) -> Answer {
     match result {
         Ok(_) => {
             tracing::info!("{what} was accepted");

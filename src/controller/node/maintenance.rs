@@ -113,7 +113,7 @@ impl Machines {
     }
 }
 
-async fn probe(dialer: &Dialer, address: IpAddr) -> Probe {
+pub async fn probe(dialer: &Dialer, address: IpAddr) -> Probe {
     let connection = match timeout(DIAL, dialer.connect_maintenance(address, None)).await {
         Ok(Ok(connection)) => connection,
         Ok(Err(error)) => return refused(&error),
@@ -133,7 +133,7 @@ async fn probe(dialer: &Dialer, address: IpAddr) -> Probe {
     }
 }
 
-async fn pinned(
+pub async fn pinned(
     dialer: &Dialer,
     address: IpAddr,
     fingerprint: &str,

@@ -125,7 +125,7 @@ fn configuration(text: &str, known: Option<RunningConfiguration>) -> RunningConf
     }
 }
 
-async fn member(connection: &Connection) -> Result<Etcd, TalosError> {
+pub async fn member(connection: &Connection) -> Result<Etcd, TalosError> {
     let (services, local) =
         tokio::try_join!(connection.services(), connection.etcd_local_member_id())?;
     let runs = |id: &str| services.iter().any(|service| service.id == id);

@@ -37,3 +37,11 @@ pub use moved::endpoint_addresses;
 pub use nodes::node_of;
 pub use presence::Presence;
 pub use reset::Fresh;
+
+// For `ichor init`, which has its own dialer.
+pub use {
+    description::machine_identity,
+    failure::answer,
+    maintenance::{pinned, probe},
+    member::member as etcd_member,
+};

@@ -137,9 +137,28 @@ impl Proxy {
     /// Starts a proxy for `plane` that calls `gate` for every request.
     pub async fn start(plane: &ControlPlane, gate: Gate) -> Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
+        Self::serve(plane, listener, upstream(plane)?, gate)
+    }
+
+    /// Starts a proxy on `listener` for a client with a certificate, which cannot be passed on. Its requests are those of an administrator.
+    pub async fn start_as_admin(
+        plane: &ControlPlane,
+        listener: std::net::TcpListener,
+        gate: Gate,
+    ) -> Result<Self> {
+        listener.set_nonblocking(true)?;
+        let listener = TcpListener::from_std(listener)?;
+        Self::serve(plane, listener, plane.client().await?, gate)
+    }
+
+    fn serve(
+        plane: &ControlPlane,
+        listener: TcpListener,
+        client: kube::Client,
+        gate: Gate,
+    ) -> Result<Self> {
         let address = listener.local_addr()?;
         let acceptor = acceptor(plane, address)?;
-        let client = upstream(plane)?;
         let (cuts, cut) = watch::channel(());
         let muted = Arc::<AtomicBool>::default();
         let mute = Arc::clone(&muted);

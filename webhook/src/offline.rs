@@ -1,0 +1,50 @@
+//! Applies the rules for a new cluster without an API server. `ichor init` stores its TalosCluster only after the machines were installed.
+
+use crate::Settings;
+use crate::kinds::talosclusters::networks::inside;
+use crate::request::{AdmissionKind, Change, Facts};
+use ichor_crds::{NodeAddress, TalosCluster};
+use kube::ResourceExt;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Returns the reasons why admission would deny a new cluster with machines at these addresses.
+pub fn check_new_cluster(
+    cluster: &TalosCluster,
+    addresses: &[NodeAddress],
+    settings: &Settings,
+) -> Vec<String> {
+    let facts = Facts::<TalosCluster> {
+        caller: String::new(),
+        review: String::new(),
+        caller_uid: None,
+        requested_at: None,
+        namespace: settings.namespace.clone(),
+        name: cluster.name_any(),
+        change: Change::Create {
+            spec: cluster.spec.clone(),
+        },
+        annotations: BTreeMap::new(),
+        old_annotations: BTreeMap::new(),
+        is_started: false,
+        applied_annotations: BTreeSet::new(),
+        is_restored: false,
+        labels: BTreeMap::new(),
+        relabels: false,
+        adds_owner: false,
+        ichor_namespace: settings.namespace.clone(),
+        allow_local_addresses: settings.allow_local_addresses,
+    };
+    let fields = TalosCluster::FIELDS.iter().flat_map(|rule| rule(&facts));
+    let machines = addresses.iter().filter_map(|address| {
+        if address.is_local() && !settings.allow_local_addresses {
+            return Some(format!(
+                "{address} is a loopback or link-local address, which requires --allow-local-addresses"
+            ));
+        }
+        let network = inside(&cluster.spec, address.ip())?;
+        Some(format!(
+            "{address} is inside {network}; use a network without addresses of machines"
+        ))
+    });
+    fields.map(|it| it.to_string()).chain(machines).collect()
+}
