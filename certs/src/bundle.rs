@@ -8,9 +8,8 @@ mod values;
 pub use create::{CreateError, create};
 pub use values::ValueError;
 
-use crate::access::Summary;
 use crate::authority::{AuthorityError, CertificateAuthority};
-use crate::file;
+use crate::{file, keys, x509};
 use base64::Engine;
 use jiff::Timestamp;
 use layout::Layout;
@@ -215,10 +214,9 @@ fn ca_expiry(layout: &Layout) -> Vec<(&'static str, Timestamp)> {
         ("aggregator", "certs.k8saggregator.crt"),
     ];
     let end = |(name, field)| {
-        Some((
-            name,
-            Summary::of(&unwrapped(layout.value(field)?)?)?.not_after,
-        ))
+        let certificates = keys::certificates(&unwrapped(layout.value(field)?)?);
+        let validity = x509::validity(&x509::parse(certificates.first()?)?)?;
+        Some((name, validity.not_after))
     };
     fields.into_iter().filter_map(end).collect()
 }
