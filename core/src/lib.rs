@@ -3,6 +3,8 @@
 //!
 //! The modules at this level are shared. A kind with its own decisions has a folder, such as `reclaim`.
 
+pub mod access;
+pub mod adopt;
 pub mod claims;
 pub mod cluster;
 pub mod configuration;
@@ -14,6 +16,7 @@ pub mod etcd;
 pub mod fleet;
 pub mod health;
 pub mod identity;
+pub mod init;
 pub mod installation;
 pub mod lease;
 pub mod machine;
@@ -24,6 +27,7 @@ mod notice;
 pub mod operation;
 pub mod operations;
 mod parsed;
+pub mod patch_text;
 pub mod patches;
 pub mod quorum;
 pub mod reclaim;

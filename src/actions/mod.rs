@@ -5,12 +5,16 @@
 //! read a machine.
 
 pub mod acceptance;
+pub mod access;
+pub mod adopt;
 pub mod approval;
 pub mod bundle;
 pub mod config;
 pub mod coverage;
+pub mod credentials;
 pub mod discovery;
 pub mod error;
+pub mod init;
 pub mod inspection;
 pub mod object;
 pub mod operation;

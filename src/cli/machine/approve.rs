@@ -131,7 +131,7 @@ fn role(text: &str) -> Result<MachineRole, String> {
 }
 
 /// Parses a whole fingerprint: a SHA-256 in base64.
-fn fingerprint(text: &str) -> Result<String, String> {
+pub fn fingerprint(text: &str) -> Result<String, String> {
     let text = bare(text);
     let is_base64 = |byte: u8| byte.is_ascii_alphanumeric() || b"+/".contains(&byte);
     match text.strip_suffix('=') {
@@ -292,13 +292,13 @@ impl ApproveArgs {
 }
 
 /// Prompts for the approver. Each returns the outcome of the command unless it is answered correctly.
-struct Dialogue {
-    screen: Screen,
-    answers: Answers,
+pub struct Dialogue {
+    pub screen: Screen,
+    pub answers: Answers,
 }
 
 impl Dialogue {
-    fn show(&mut self, rows: &[Row]) -> std::io::Result<()> {
+    pub fn show(&mut self, rows: &[Row]) -> std::io::Result<()> {
         let lines = rows.iter().flat_map(Row::lines).map(Line::Plain);
         self.screen.print(&lines.collect::<Vec<_>>())
     }
@@ -321,7 +321,7 @@ impl Dialogue {
     }
 
     /// A flag with the complete answer replaces its prompt. `disks` describes the effect on the disks.
-    async fn confirm(
+    pub async fn confirm(
         &mut self,
         given: Option<&String>,
         disk: Option<&str>,

@@ -75,7 +75,7 @@ pub(super) fn describe(error: &TalosError, quote: impl Fn(&str) -> String) -> St
 }
 
 /// Converts the result of a call that changes a machine, and that contains no secret. `what` names the call in the log.
-pub(super) fn answer<T>(result: Result<T, TalosError>, what: &str) -> Answer {
+pub fn answer<T>(result: Result<T, TalosError>, what: &str) -> Answer {
     quoted_answer(result, what, remote)
 }
 
