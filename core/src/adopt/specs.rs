@@ -244,6 +244,7 @@ fn link(member: &Member) -> Option<MachineNetwork> {
     });
     Some(MachineNetwork {
         interface: Some(mac.clone()),
+        current_mac: None,
         addressing: (!link.addresses.is_empty()).then_some(MachineAddressing::Static),
         addresses: link.addresses.iter().map(ToString::to_string).collect(),
         routes: routes.collect(),

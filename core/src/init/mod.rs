@@ -6,7 +6,8 @@ mod tests;
 
 use crate::claims::{Claim, Usage};
 use crate::disks::{self, Disk};
-use crate::machines::{Etcd, is_same};
+use crate::health::Etcd;
+use crate::machines::is_same;
 use ichor_crds::{MachineIdentity, MachineRole, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};

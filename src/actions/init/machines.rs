@@ -9,7 +9,7 @@ use ichor_certs::Role;
 use ichor_certs::mint::mint_client;
 use ichor_core::init::{Configured, Facts, Member, Seen, Sent, Step, decide};
 use ichor_core::machine::{Answer, Cause, NotCarriedOut};
-use ichor_core::machines::Etcd;
+use ichor_core::health::Etcd;
 use ichor_crds::NodeAddress;
 use ichor_talos::{Connection, Credential, Kind, MachineType, Stage, TalosError};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
