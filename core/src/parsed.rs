@@ -186,6 +186,12 @@ impl InPart for MachineReclaim {
     }
 }
 
+impl InPart for ichor_crds::TalosAccessRequest {
+    fn unreadable() -> Value {
+        json!({"spec": {"clusterRef": {"name": ""}, "role": "os:reader", "reason": "", "duration": "", "csr": ""}})
+    }
+}
+
 impl InPart for TalosCluster {
     fn unreadable() -> Value {
         json!({"spec": {

@@ -63,6 +63,11 @@ impl KubeArgs {
         &self.connect.namespace
     }
 
+    /// The file in `--kubeconfig`.
+    pub fn kubeconfig(&self) -> Option<&std::path::Path> {
+        self.connect.kubeconfig.as_deref()
+    }
+
     /// Creates a client that prints the warnings of admission.
     pub async fn client(&self) -> anyhow::Result<Client> {
         self.connect.warning_client(self.context.as_deref()).await

@@ -40,7 +40,7 @@ impl Format {
     }
 }
 
-/// Arguments of `ichor cluster list`.
+/// Arguments of `ichor cluster list` and `ichor access list`.
 #[derive(Debug, clap::Args)]
 pub struct ListArgs {
     /// Output format; "wide" is a table with more columns.
@@ -119,6 +119,13 @@ pub async fn list_operations(args: &ClusterListArgs) -> anyhow::Result<Outcome> 
     let reboot = ichor_command("node reboot NAME", args.list.kube.namespace());
     let next = format!("To start one, for example: {reboot}");
     list::<TalosOperation>(&args.list, &selector, &next).await
+}
+
+/// Lists requests for access to the Talos API.
+pub async fn list_access_requests(args: &ListArgs) -> anyhow::Result<Outcome> {
+    let request = ichor_command("talosconfig --reason TEXT", args.kube.namespace());
+    let next = format!("To request access: {request}");
+    list::<ichor_crds::TalosAccessRequest>(args, &ListParams::default(), &next).await
 }
 
 /// Shows a cluster with its machines.

@@ -55,7 +55,7 @@ impl Access {
 }
 
 /// Reads the secrets bundle, which is empty if the Secret does not contain it.
-async fn read_bundle(client: &Client, cluster: &TalosCluster) -> Result<Vec<u8>, ConfigError> {
+pub async fn read_bundle(client: &Client, cluster: &TalosCluster) -> Result<Vec<u8>, ConfigError> {
     let namespace = cluster.namespace().unwrap_or_default();
     let name = &cluster.spec.secrets_bundle_ref.name;
     let secrets: Api<Secret> = Api::namespaced(client.clone(), &namespace);

@@ -15,9 +15,10 @@ use ichor_core::cluster::{Secrets, add_versions, notices, report, versions};
 use ichor_core::machines::{configures_machines, keys_differ, keys_hash};
 use ichor_crds::{TalosCluster, TalosClusterStatus, TalosMachine};
 use ichor_machineconfig::Keys;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use kube::{Api, ResourceExt};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tracing::Instrument as _;
@@ -83,6 +84,13 @@ fn running_changed(before: &TalosMachine, now: &TalosMachine) -> bool {
     versions(before) != versions(now) || keys_hash(before) != keys_hash(now)
 }
 
+/// Returns the times when the CAs of a cluster expire.
+fn ca_expiry(cluster: &Managed) -> BTreeMap<String, Time> {
+    let all = cluster.bundle.ca_expiry().iter();
+    all.map(|(name, end)| ((*name).to_owned(), Time(*end)))
+        .collect()
+}
+
 /// Whether the cluster ID is recorded.
 fn has_id(cluster: &TalosCluster) -> bool {
     let status = cluster.status.as_ref();
@@ -113,7 +121,9 @@ impl Reconciler for ClusterReconciler {
 impl ClusterReconciler {
     async fn check(&self, cluster: Stored<TalosCluster>) -> anyhow::Result<Next> {
         let now = clock::now();
-        let secrets = self.secrets(&cluster, now).await?;
+        let managed = self.services.clusters.managed(Arc::clone(&cluster)).await;
+        let ca_expiry = managed.as_ref().ok().map(ca_expiry);
+        let secrets = self.secrets(&cluster, managed, now).await?;
         let next = Next::After(match secrets {
             Secrets::Usable(_) => REREAD,
             Secrets::Differ(_) | Secrets::Unavailable(_) | Secrets::Conflict(_) => {
@@ -121,6 +131,8 @@ impl ClusterReconciler {
             }
         });
         let mut status = report(&cluster, secrets, now);
+        // The times stay while the bundle cannot be read.
+        status.ca_expiry = ca_expiry.unwrap_or(status.ca_expiry);
         let machines = self.machines.find(&Key::Cluster(cluster.name_any()));
         let machines = machines.iter().map(|machine| &***machine);
         add_versions(&mut status, &cluster, machines, now);
@@ -128,13 +140,13 @@ impl ClusterReconciler {
         Ok(next)
     }
 
-    /// Reads the secrets of a cluster, and compares them with those of all others.
+    /// Compares the secrets of a cluster with those of all others.
     async fn secrets(
         &self,
         cluster: &Stored<TalosCluster>,
+        managed: Result<Managed, CredentialUnavailable>,
         now: Timestamp,
     ) -> anyhow::Result<Secrets> {
-        let managed = self.services.clusters.managed(Arc::clone(cluster)).await;
         let managed = match managed {
             Ok(managed) => managed,
             Err(CredentialUnavailable::Kubernetes(error)) => return Err(error.into()),

@@ -169,6 +169,7 @@ func TestAccessRequestsWithoutWebhook(t *testing.T) {
 		{"without a recorded requester", olga, create, access("name: nameless"), ""},
 		{"with another requester", olga, create, access("name: a, " + by("requested-by: mallory")), "requested-by" + byHand},
 		{"with the uid of another user", asUID(olga, "1"), create, access("name: a, " + by("requested-by: olga,requested-by-uid: \"2\"")), "requested-by-uid" + byHand},
+		{"a decision ID at creation", olga, create, access("name: a, " + by("decision-id: x")), "decision-id" + byHand},
 		{"decided at creation", olga, create, access("name: a, " + by("decided-by: olga")), "decided-by" + byHand},
 		{"with an invalid request ID", olga, create, access("name: a, " + by("request-id: x")), "request-id" + byHand},
 		{"with the annotations of admission", asUID(olga, "1"), create, access("name: hers, " + by("requested-by: olga,requested-by-uid: \"1\",request-id: "+waits)), ""},
