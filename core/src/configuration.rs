@@ -35,18 +35,28 @@ pub struct Objects {
 pub struct Rendered {
     text: String,
     hash: String,
+    concealed: Concealed,
 }
 
 impl Rendered {
-    fn new(config: &Config) -> Self {
+    fn new(config: &Config, concealed: Concealed) -> Self {
         let text = config.to_yaml();
         let hash = hash(&text);
-        Self { text, hash }
+        Self {
+            text,
+            hash,
+            concealed,
+        }
     }
 
     /// Returns the text. It contains secrets.
     pub fn text(&self) -> &str {
         &self.text
+    }
+
+    /// Returns its values from Secrets, which no message may contain.
+    pub fn concealed(&self) -> &Concealed {
+        &self.concealed
     }
 
     /// Returns the hash of the text.
@@ -76,8 +86,6 @@ pub struct Update {
     pub shared: Vec<IpAddr>,
     /// The differences that come only from a correction in Ichor [corrections-wait].
     pub corrections: Vec<Difference>,
-    /// The values that no message about the update may contain.
-    pub concealed: Concealed,
 }
 
 /// Why no configuration can be rendered. The texts contain no secrets.
@@ -174,7 +182,7 @@ impl Objects {
             return Err(ConfigurationError::Disk);
         }
         let added = self.check(None, &config, secrets)?;
-        Ok((Rendered::new(&config), added))
+        Ok((Rendered::new(&config, self.concealed()), added))
     }
 
     /// Renders the configuration for a machine that runs `current`, and compares them.
@@ -191,13 +199,12 @@ impl Objects {
         risks.conceal(&concealed);
         concealed.hide_differences(&mut differences);
         Ok(Update {
-            rendered: Rendered::new(&config),
+            rendered: Rendered::new(&config, concealed),
             risks,
             corrections: self.corrections(current, &config, &differences, secrets),
             differences,
             added: self.check(Some(current), &config, secrets)?,
             shared: Vec::new(),
-            concealed,
         })
     }
 

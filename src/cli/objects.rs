@@ -134,7 +134,7 @@ pub async fn list_operations(args: &ClusterListArgs) -> anyhow::Result<Outcome> 
 pub async fn list_access_requests(args: &ListArgs) -> anyhow::Result<Outcome> {
     let request = ichor_command("talosconfig --reason TEXT", args.kube.namespace());
     let next = format!("To request access: {request}");
-    list::<ichor_crds::TalosAccessRequest>(args, &ListParams::default(), &next).await
+    list::<ichor_crds::TalosAccessRequest>(args, None, &next).await
 }
 
 /// Shows a cluster with its machines.

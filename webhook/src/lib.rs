@@ -65,8 +65,8 @@ pub use kinds::talosclusters::{ClusterSecrets, SharedSecrets};
 pub use kinds::{MUTATE_MACHINERECLAIMS, VALIDATE_MACHINERECLAIMS, resources, router};
 pub use live::LiveCluster;
 pub use metrics::Metrics;
-pub use patch_secret::{PatchSecretError, patch_text};
 pub use offline::check_new_cluster;
+pub use patch_secret::{PatchSecretError, patch_text};
 pub use ports::{
     Access, AccessQuestion, AccessReviewer, BundleLookup, LookupError, Page, References, Selector,
 };

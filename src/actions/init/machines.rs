@@ -7,9 +7,9 @@ use anyhow::{Context as _, Result, bail};
 use futures::future::join_all;
 use ichor_certs::Role;
 use ichor_certs::mint::mint_client;
+use ichor_core::health::Etcd;
 use ichor_core::init::{Configured, Facts, Member, Seen, Sent, Step, decide};
 use ichor_core::machine::{Answer, Cause, NotCarriedOut};
-use ichor_core::health::Etcd;
 use ichor_crds::NodeAddress;
 use ichor_talos::{Connection, Credential, Kind, MachineType, Stage, TalosError};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -133,7 +133,10 @@ impl Init {
                 let member = member.context("a machine has no record")?;
                 member.configuration = Some(record(machine.boot_id.clone()));
                 self.folder.save(&recorded)?;
-                ("configuration", machine.apply(listed.rendered.text()).await)
+                (
+                    "configuration",
+                    machine.apply(&listed.rendered).await.answer,
+                )
             }
             Link::Configured(connection, boot) => {
                 recorded.bootstrap = Some(record(boot));

@@ -76,8 +76,7 @@ pub async fn add_upkeep(
     if let Some(upkeep) = facts.upkeep.as_mut().filter(|_| needs_dry_run)
         && let Comparison::Update(update) = &upkeep.comparison
     {
-        let answer = read.dry_run(&update.rendered).await?;
-        upkeep.dry_run = Some(answer.map_err(|why| update.concealed.message(&why)));
+        upkeep.dry_run = Some(read.dry_run(&update.rendered).await?);
     }
     Ok(())
 }

@@ -79,7 +79,7 @@ async fn configure(
     let answer = match plan.recorded(&recorded) {
         Some(order) => {
             let configuration = order.configuration;
-            let applied = order.connection.apply(configuration.text()).await;
+            let applied = order.connection.apply(&configuration).await;
             apply::show_warnings(context, facts, applied).await
         }
         None => Answer::Unknown,

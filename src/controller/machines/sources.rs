@@ -133,7 +133,7 @@ impl Sources {
                 // An address from a Secret cannot be offered for acceptance in a status.
                 if shared
                     .iter()
-                    .any(|it| update.concealed.contains(&it.to_string()))
+                    .any(|it| update.rendered.concealed().contains(&it.to_string()))
                 {
                     fleet.check_first(machine, &update.added)?;
                 }

@@ -12,6 +12,8 @@ use std::time::Duration;
 
 /// Maximum number of warnings that are shown for one configuration.
 const WARNINGS_MAX: usize = 8;
+/// Replaces a text of Talos if the secrets in it are not known.
+const WITHHELD: &str = "its text is not shown, because it may contain secrets";
 
 /// The result of sending a configuration.
 #[derive(Debug)]
@@ -24,7 +26,11 @@ pub struct Applied {
 
 impl Applied {
     /// Converts Talos's answer to the configuration `sent`. `what` names the call in the log.
-    pub(super) fn new(result: Result<ApplyReport, TalosError>, sent: &str, what: &str) -> Self {
+    pub(super) fn new(
+        result: Result<ApplyReport, TalosError>,
+        sent: &Rendered,
+        what: &str,
+    ) -> Self {
         let quote = without_secrets(sent);
         let warnings = result.iter().flat_map(|report| &report.warnings);
         Self {
@@ -35,11 +41,11 @@ impl Applied {
 }
 
 /// Returns a function that removes the secrets of a configuration from a text. They are only collected if Talos says something.
-fn without_secrets(configuration: &str) -> impl Fn(&str) -> String {
-    let redactor = LazyCell::new(|| Redactor::of(configuration));
+fn without_secrets(sent: &Rendered) -> impl Fn(&str) -> String {
+    let redactor = LazyCell::new(|| Redactor::of(sent.text()));
     move |text| match &*redactor {
-        Some(redactor) => redactor.quote(text),
-        None => "its text is not shown, because it may contain secrets".to_owned(),
+        Some(redactor) => sent.concealed().message(&redactor.quote(text)),
+        None => WITHHELD.to_owned(),
     }
 }
 
@@ -64,7 +70,7 @@ impl Machine {
         match checked.await {
             Ok(report) => Ok(Ok(report.reboots)),
             Err(error) if error.kind() == Kind::LeaseLost => Err(error.into()),
-            Err(error) => Ok(Err(describe(&error, without_secrets(rendered.text())))),
+            Err(error) => Ok(Err(describe(&error, without_secrets(rendered)))),
         }
     }
 
@@ -78,14 +84,14 @@ impl Machine {
         };
         let text = rendered.text().as_bytes();
         let sent = self.connection.apply_configuration(text, mode);
-        Applied::new(sent.await, rendered.text(), "the changed configuration")
+        Applied::new(sent.await, rendered, "the changed configuration")
     }
 
     /// Sends a configuration that Talos reverts after `timeout` [try-network-changes].
     pub async fn try_out(&self, rendered: &Rendered, timeout: Duration) -> Applied {
         let text = rendered.text().as_bytes();
         let sent = self.connection.try_configuration(text, timeout);
-        Applied::new(sent.await, rendered.text(), "the configuration to try")
+        Applied::new(sent.await, rendered, "the configuration to try")
     }
 
     /// Makes the configuration with this hash permanent, if the machine still runs it. The objects may have changed since it was rendered.
@@ -96,8 +102,8 @@ impl Machine {
         };
         let (bytes, mode) = (text.as_bytes(), ApplyMode::NoReboot);
         let sent = self.connection.apply_configuration(bytes, mode);
-        // The try had the same warnings.
+        // Talos has accepted the same text as a try, with the same warnings.
         let what = "the confirmation of the tried configuration";
-        Applied::new(sent.await, &text, what).answer
+        quoted_answer(sent.await, what, |_| WITHHELD.to_owned())
     }
 }

@@ -6,6 +6,7 @@ use super::description::{id, machine_identity};
 use super::failure::ReadError;
 use super::machines::Machines;
 use ichor_certs::Role;
+use ichor_core::configuration::Rendered;
 use ichor_core::disks::Disk;
 use ichor_core::machine::{Cause, ReadFailure};
 use ichor_core::text::field;
@@ -197,10 +198,10 @@ impl Maintenance {
 
     /// Sends the first configuration on the connection on which the machine was read [same-connection]. Only a machine from
     /// [`Machines::pinned`] gets one [pin-maintenance-certificate].
-    pub async fn apply(self, configuration: &str) -> Applied {
+    pub async fn apply(self, configuration: &Rendered) -> Applied {
         let sent = self
             .connection
-            .apply_configuration(configuration.as_bytes(), ApplyMode::First);
+            .apply_configuration(configuration.text().as_bytes(), ApplyMode::First);
         Applied::new(sent.await, configuration, "the first configuration")
     }
 }
