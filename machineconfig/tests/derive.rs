@@ -80,7 +80,8 @@ fn every_result_of_talos_is_derived_and_undone() {
     let cases = corpus.as_array().unwrap().iter().filter_map(|case| {
         let [base, result] = ["base", "result"].map(|it| Config::parse(case[it].as_str()?).ok());
         let has_main = |it: &Config| it.documents()[0].kind() == "v1alpha1";
-        base.filter(has_main).zip(result.filter(has_main))
+        let fits = |it: &Config| has_main(it) && !has_plugin_twice(it);
+        base.filter(fits).zip(result.filter(fits))
     });
     let (mut count, mut wrong) = (0, Vec::new());
     for (base, result) in cases {
@@ -92,6 +93,16 @@ fn every_result_of_talos_is_derived_and_undone() {
     }
     assert!(count > 1_000, "{count} cases");
     assert_eq!(wrong, [""; 0]);
+}
+
+/// No strategic merge patch gives such a list, because it merges the items. Adoption blocks such a machine.
+fn has_plugin_twice(config: &Config) -> bool {
+    let plugins = &config.documents()[0].value()["cluster"]["apiServer"]["admissionControl"];
+    let plugins = plugins.as_array().into_iter().flatten();
+    let mut names = std::collections::HashSet::new();
+    !plugins
+        .map(|it| it["name"].as_str().unwrap_or_default())
+        .all(|name| names.insert(name))
 }
 
 fn settings(patch: &str) -> Vec<Setting> {

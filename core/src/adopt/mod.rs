@@ -4,6 +4,7 @@
 //! from these objects as the controller does it, and is blocked if anything differs.
 
 mod blocked;
+mod cluster;
 mod patches;
 mod render;
 mod specs;
@@ -132,7 +133,7 @@ pub fn plan(input: &Input<'_>) -> Result<Plan, Vec<Blocked>> {
     let renderer = Renderer::new(input, &kept);
     let (members, mut blocked) = eligible(input, &renderer);
     let cluster = fixed.cloned();
-    let Some(cluster) = cluster.or_else(|| specs::cluster(input, &renderer, &members)) else {
+    let Some(cluster) = cluster.or_else(|| cluster::choose(input, &renderer, &members)) else {
         return Err(blocked);
     };
     let (mut described, mut known) = (Vec::new(), Vec::new());

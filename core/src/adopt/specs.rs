@@ -1,6 +1,5 @@
 //! Finds the specs of a cluster and of its machines in their configurations.
 
-use super::render::Renderer;
 use super::{Cause, Input, Member};
 use crate::configuration::{install_image, kubernetes_version};
 use crate::version::Minor;
@@ -9,22 +8,20 @@ use ichor_crds::{
     MachineAddressing, MachineNetwork, MachineRole, Network, Route, TalosCluster, TalosClusterSpec,
     TalosMachine, TalosMachineSpec, is_object_name, kubelet_may_set,
 };
-use ichor_machineconfig::{CONTRACTS, Config, is_label_key, is_label_value, network};
+use ichor_machineconfig::{Config, is_label_key, is_label_value, network};
 use kube::ResourceExt;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 const MAIN: &str = "v1alpha1";
-/// Number of members, control planes first, by which the spec of a cluster is chosen.
-const SAMPLE: usize = 24;
 /// Maximum number of labels and of names in a spec.
 const LIST_MAX: usize = 64;
 /// The default and the maximum of `spec.controlPlane.max`.
 const CONTROL_PLANES: (i32, i32) = (3, 9);
 
 /// Sets a field of a cluster from a control plane. It is kept if the machines then need fewer settings in patches.
-const OF_CLUSTER: [fn(&mut TalosClusterSpec, &Config); 3] = [
+pub(super) const OF_CLUSTER: [fn(&mut TalosClusterSpec, &Config); 3] = [
     |spec, config| spec.cert_sans = names(config),
     |spec, _| spec.allow_scheduling_on_control_planes = Some(true),
     |spec, _| {
@@ -43,49 +40,8 @@ pub(super) const OF_MACHINE: [fn(&mut TalosMachineSpec, &Member, &SharedLabels);
     |spec, member, shared| spec.labels = shared.others(member),
 ];
 
-/// Returns the cluster that describes the members best. Talos does not record the contract of a configuration, and upgrades do not change
-/// it. So it is the one with the fewest blocked machines, then the one with the fewest settings in patches, and then the newest. `None`
-/// without a control plane.
-pub(super) fn cluster(
-    input: &Input<'_>,
-    renderer: &Renderer<'_>,
-    members: &[&Member],
-) -> Option<TalosCluster> {
-    let control_planes = members.iter().copied();
-    let control_planes = control_planes.filter(|it| it.role() == MachineRole::ControlPlane);
-    let control_planes: Vec<_> = control_planes.collect();
-    let oldest = members.iter().filter_map(|it| Minor::of(&it.talos_version));
-    let oldest = oldest.min();
-    let sample = members.get(..SAMPLE).unwrap_or(members);
-    let settings = |cluster: &TalosCluster| -> usize {
-        let drafts = sample.iter().flat_map(|it| renderer.draft(cluster, it));
-        drafts.map(|it| it.settings.len()).sum()
-    };
-    // One control plane may differ from the others in what no patch can change.
-    let mut models = control_planes.clone();
-    models.dedup_by_key(|it| networks(&it.config));
-    let contracts = CONTRACTS.iter().rev();
-    let contracts = contracts.filter(|it| Minor::of(&format!("{it}.0")) <= oldest);
-    let pairs = contracts.flat_map(|contract| models.iter().map(move |model| (contract, model)));
-    let candidates = pairs.filter_map(|(contract, model)| {
-        let mut cluster = plain(input, contract, model, &control_planes)?;
-        for propose in OF_CLUSTER {
-            let mut other = cluster.clone();
-            propose(&mut other.spec, &model.config);
-            if settings(&other) < settings(&cluster) {
-                cluster = other;
-            }
-        }
-        Some(cluster)
-    });
-    candidates.min_by_key(|cluster| {
-        let described = sample.iter().map(|it| renderer.describe(cluster, it));
-        (described.filter(Result::is_err).count(), settings(cluster))
-    })
-}
-
 /// Returns a cluster without optional settings. It keeps the policies of the stored one.
-fn plain(
+pub(super) fn plain(
     input: &Input<'_>,
     contract: &str,
     model: &Member,
@@ -205,7 +161,7 @@ fn labels(config: &Config) -> BTreeSet<(String, String)> {
         .collect()
 }
 
-fn networks(config: &Config) -> Network {
+pub(super) fn networks(config: &Config) -> Network {
     let places = [("KubeNetworkConfig", ""), (MAIN, "/cluster/network")];
     let network = find(config, &places).unwrap_or(&Value::Null);
     let domain = network["dnsDomain"].as_str().filter(|it| !it.is_empty());

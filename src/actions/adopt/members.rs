@@ -243,7 +243,7 @@ impl<'a> Finder<'a> {
 /// Returns the addresses of the approved machines of a cluster that Ichor only watches.
 fn watched(stored: &Stored) -> Vec<IpAddr> {
     let cluster = stored.cluster.as_ref().filter(|it| !it.is_managed());
-    let Some(name) = cluster.map(|it| it.name_any()) else {
+    let Some(name) = cluster.map(kube::ResourceExt::name_any) else {
         return Vec::new();
     };
     let machines = stored.machines.iter().filter(|machine| {

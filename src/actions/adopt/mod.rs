@@ -9,6 +9,7 @@ mod write;
 
 pub use error::AdoptError;
 pub use files::{documents, write_files};
+pub use stored::check_installed;
 pub use write::write;
 
 use crate::runtime::clock;

@@ -9,6 +9,15 @@ use ichor_crds::{BUNDLE_KEY, TalosCluster, TalosConfigPatch};
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::ListParams;
 use kube::{Api, Client};
+use std::time::Duration;
+
+/// Maximum number of attempts to read a list, one second apart.
+const ATTEMPTS: u32 = 30;
+
+/// Fails unless the API server has the kinds of Ichor, and the user may read the clusters.
+pub async fn check_installed(client: &Client, namespace: &str) -> Result<(), ActionError> {
+    list::<TalosCluster>(client, namespace).await.map(drop)
+}
 
 /// Returns the objects, and the bundle of the stored cluster if its Secret exists.
 pub(super) async fn read(
@@ -42,11 +51,23 @@ pub(super) async fn read(
     Ok((stored, bundle.transpose().map_err(AdoptError::bundle)?))
 }
 
+/// Just after Ichor was installed, the API server answers "too many requests" until it has a cache for the kind.
 async fn list<K: Namespaced + InPart>(
     client: &Client,
     namespace: &str,
 ) -> Result<Vec<K>, ActionError> {
-    let objects = object::list::<K>(client, namespace, &ListParams::default()).await?;
+    let (all, mut attempt) = (ListParams::default(), 1);
+    let objects = loop {
+        match object::list::<K>(client, namespace, &all).await {
+            Err(ActionError::Kube(kube::Error::Api(status)))
+                if status.code == 429 && attempt < ATTEMPTS =>
+            {
+                attempt += 1;
+                tokio::time::sleep(Duration::from_secs(1)).await;
+            }
+            listed => break listed?,
+        }
+    };
     let objects = objects
         .into_iter()
         .filter_map(|it| object::parsed::<K>(&it));

@@ -49,14 +49,12 @@ pub async fn run(args: &AdoptArgs) -> anyhow::Result<Outcome> {
         screen.print(&report::files(folder, &files))?;
         return Ok(outcome(&adoption.plan));
     }
-    match client.filter(|_| !args.dry_run) {
-        Some(client) => Box::pin(write(args, client, adoption, &mut screen)).await,
-        None => {
-            let text = "this was a dry run; nothing was written";
-            screen.print(&[Line::step(Label::Done, text)])?;
-            Ok(outcome(&adoption.plan))
-        }
+    if let Some(client) = client.filter(|_| !args.dry_run) {
+        return Box::pin(write(args, client, adoption, &mut screen)).await;
     }
+    let text = "this was a dry run; nothing was written";
+    screen.print(&[Line::step(Label::Done, text)])?;
+    Ok(outcome(&adoption.plan))
 }
 
 async fn write(
@@ -123,9 +121,7 @@ async fn connect(
     let connected = async {
         let config = api_server::config(flags.kubeconfig.as_deref(), context).await?;
         let client = flags.client(context).await?;
-        let clusters: Api<TalosCluster> = Api::namespaced(client.clone(), &flags.namespace);
-        let one = kube::api::ListParams::default().limit(1);
-        bounded("reading the clusters", clusters.list_metadata(&one)).await?;
+        adopt::check_installed(&client, &flags.namespace).await?;
         anyhow::Ok((client, config.root_cert.unwrap_or_default()))
     };
     let is_optional = args.add_machine.is_none() && (args.dry_run || args.output_dir.is_some());
