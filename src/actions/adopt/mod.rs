@@ -23,8 +23,8 @@ use members::Finder;
 use std::fmt;
 use std::net::IpAddr;
 
-/// What to adopt.
-#[derive(Clone, Debug)]
+/// What to adopt. `Debug` does not show the bundle.
+#[derive(Clone)]
 pub struct Request {
     /// Name of the TalosCluster.
     pub cluster: String,
@@ -38,6 +38,12 @@ pub struct Request {
     pub bundle: Option<String>,
     /// `kubernetesAccess` of the cluster. By default, it is detected.
     pub access: Option<AccessMode>,
+}
+
+impl fmt::Debug for Request {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Request({}, {:?})", self.cluster, self.members)
+    }
 }
 
 /// The machines to adopt.

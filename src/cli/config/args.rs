@@ -50,7 +50,7 @@ Exit codes, as for kubectl diff:
   ichor config patch hugepages hugepages.yaml --cluster prod --role worker
 
   # Write a file for Git instead
-  ichor config patch bond bond.yaml --machine worker-7 --print >bond-patch.yaml")]
+  ichor config patch bond bond.yaml --machine worker-7 --print")]
     Patch(PatchArgs),
 }
 

@@ -153,6 +153,13 @@ fn fixed() -> Vec<Case> {
         .of_stored(json!({}), Value::Null),
         rule(
             "prod",
+            "manage cannot be switched off; to stop all changes, set paused",
+            json!({"manage": false}),
+            json!({"manage": true, "paused": true}),
+        )
+        .of_stored(json!({"manage": true}), Value::Null),
+        rule(
+            "prod",
             FIXED_NETWORK,
             json!({"network": {"podCIDRs": ["10.245.0.0/16"]}}),
             json!({"driftPolicy": "warnOnly"}),

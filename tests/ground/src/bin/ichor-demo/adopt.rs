@@ -1,4 +1,4 @@
-//! The first part of the demo: alice adopts a cluster that was made with talosctl years ago.
+//! The last part of the demo: alice adopts a cluster that was made with talosctl years ago.
 
 use crate::person::Person;
 use crate::print;
@@ -12,7 +12,7 @@ const LINK: &str = "machine: {network: {interfaces: [{interface: eth0, addresses
 
 /// Runs the steps. Returns the adopted cluster, and another one for the user to adopt. Their machines run until they are dropped.
 pub(crate) async fn run(alice: &Person, plane: &ControlPlane) -> Result<[ExistingCluster; 2]> {
-    print("\n=== 1. An existing cluster ===");
+    print("\n=== 5. An existing cluster ===");
     print(
         "\nThe cluster home was made with talosctl 1.7 and some patches, and has been upgraded since. alice has its talosconfig.",
     );

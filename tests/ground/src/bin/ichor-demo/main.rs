@@ -134,11 +134,11 @@ async fn show(
 ) -> Result<(Person, [ExistingCluster; 2], Fleet, GroundCluster)> {
     let alice = Person::administrator("alice", world, ichor).await?;
     print(&format!("Ready after {} s.", start.elapsed().as_secs()));
-    let existing = adopt::run(&alice, &world.plane).await?;
     let machines = new_cluster::run(&alice, &world.plane).await?;
     upkeep::run(&alice, &world.plane, &machines).await?;
     operations::run(&alice, &machines).await?;
     let cluster = reclaim::run(&alice, world).await?;
+    let existing = adopt::run(&alice, &world.plane).await?;
     print(&format!("\nThe demo took {} s.", start.elapsed().as_secs()));
     Ok((alice, existing, machines, cluster))
 }

@@ -25,7 +25,7 @@ pub(crate) async fn run(alice: &Person, plane: &ControlPlane) -> Result<Fleet> {
     let socket = TcpSocket::new_v4()?;
     socket.bind(SocketAddr::new(subnet.address(100), 0))?;
 
-    print("\n=== 2. A new cluster ===");
+    print("\n=== 1. A new cluster ===");
     print("\nalice creates the cluster edge. Ichor creates its keys, and stores them in a Secret.");
     let (endpoint, network) = (socket.local_addr()?, subnet.address(0));
     let create = format!(
@@ -49,7 +49,7 @@ pub(crate) async fn run(alice: &Person, plane: &ControlPlane) -> Result<Fleet> {
         "\nThe worker had to wait for the first control plane. The other control planes join one after the other.",
     );
     alice.run("ichor machine list --cluster edge").await?;
-    let ready = "kubectl wait talosmachines --field-selector spec.clusterRef.name=edge --for=condition=Ready --timeout=120s";
+    let ready = "kubectl wait talosmachines --all --for=condition=Ready --timeout=120s";
     let ready = alice.run(ready).await?.lines().count();
     ensure!(
         ready == HOSTS.len(),

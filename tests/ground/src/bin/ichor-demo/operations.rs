@@ -16,7 +16,7 @@ EOF";
 
 /// Runs the steps, and fails at the first one with an unexpected result.
 pub(crate) async fn run(alice: &Person, fleet: &Fleet) -> Result<()> {
-    print("\n=== 4. Operations ===");
+    print("\n=== 3. Operations ===");
     let worker = fleet.node("edge-worker-1")?;
     reboot(alice, &worker).await?;
     shut_down(alice, fleet.nodes()).await?;

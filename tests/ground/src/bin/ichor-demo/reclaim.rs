@@ -7,7 +7,7 @@ use ichor_ground::{ClusterSetup, GroundCluster, World};
 
 /// Runs the steps, and fails at the first one with an unexpected result. The machines run until the returned cluster is dropped.
 pub(crate) async fn run(alice: &Person, world: &World) -> Result<GroundCluster> {
-    print("\n=== 5. An orphan ===");
+    print("\n=== 4. An orphan ===");
     let cluster = world.cluster(&setup()).await;
     let cluster = cluster.context("the simulated cluster did not start")?;
     cluster.settled().await?;

@@ -37,7 +37,7 @@ EOF"#;
 
 /// Runs the steps, and fails at the first one with an unexpected result.
 pub(crate) async fn run(alice: &Person, plane: &ControlPlane, fleet: &Fleet) -> Result<()> {
-    print("\n=== 3. Changes ===");
+    print("\n=== 2. Changes ===");
     let events = Api::namespaced(plane.client().await?, NAMESPACE);
     let worker = fleet.node("edge-worker-1")?;
     patch(alice, &events, fleet).await?;
