@@ -107,7 +107,7 @@ fn newcomer(plan: &Plan, number: u8, role: &str) -> Objects {
 #[test]
 fn a_default_cluster_needs_no_patch() {
     // Contracts with the same output cannot be distinguished.
-    let found = ["v1.11", "v1.11", "v1.11", "v1.13", "v1.13", "v1.14"];
+    let found = ["v1.11", "v1.11", "v1.11", "v1.12", "v1.13", "v1.14"];
     for (contract, want) in CONTRACTS.iter().zip(found) {
         let plan = adopted(&[
             member(2, contract, CP, &[]),
