@@ -42,7 +42,7 @@ type Assigned = (NodeAddress, String);
   ichor init lab --control-planes 10.5.0.11 --image registry.internal/ichor:v0.2.0
 
   # Three control planes behind a load balancer
-  ichor init prod --control-planes 10.5.0.11,10.5.0.12,10.5.0.13 --endpoint https://10.5.0.10:6443 --image registry.internal/ichor:v0.2.0
+  ichor init prod --control-planes 10.5.0.2,10.5.0.3,10.5.0.4 --endpoint https://10.5.0.9:6443 --image IMAGE
 
 Exit codes: 0 the cluster manages itself, 1 refused or failed, 2 wrong usage, 3 you have to act, 4 --timeout passed.")]
 pub struct InitArgs {
