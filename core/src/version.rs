@@ -10,6 +10,8 @@ pub struct Minor {
     minor: u32,
 }
 
+/// The oldest version of Kubernetes on which Ichor itself runs.
+pub const OLDEST_KUBERNETES: Minor = Minor::new(1, 31);
 /// The oldest Talos that Ichor supports.
 pub const OLDEST_TALOS: Minor = Minor { major: 1, minor: 9 };
 /// The newest Talos that Ichor supports.

@@ -139,6 +139,8 @@ pub mod access {
     pub const EXPIRED: &str = "Expired";
     /// The approval is from a version that did not sign certificates.
     pub const APPROVAL_OUTDATED: &str = "ApprovalOutdated";
+    /// A machine would give the holder of any role all rights.
+    pub const ROLES_IGNORED: &str = "RolesIgnored";
     /// The signing request or the duration cannot be used.
     pub const INVALID: &str = "Invalid";
 }

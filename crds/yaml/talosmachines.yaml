@@ -597,6 +597,11 @@ spec:
                     maxLength: 256
                     type: string
                 type: object
+              ignoresRoles:
+                description: >-
+                  Whether the Talos API of the machine gives every role all rights. Talos before
+                  v1.12 does this unless machine.features.rbac is true.
+                type: boolean
               keysHash:
                 description: Hash of the cluster's keys in the configuration of a control plane.
                 maxLength: 128

@@ -10,6 +10,7 @@ use ichor_crds::{
     AccessApproval, DECIDED_BY, DECISION_ID, MachineRole, REQUESTED_BY, TalosAccessRequest,
     TalosAccessRequestStatus, TalosMachine, condition, request_id,
 };
+use ichor_machineconfig::Config;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
@@ -93,6 +94,30 @@ fn annotation<'a>(request: &'a TalosAccessRequest, name: &str) -> &'a str {
 /// Whether the machine is an approved control plane.
 pub fn is_control_plane(machine: &TalosMachine) -> bool {
     machine.is_approved() && machine.spec.role == Some(MachineRole::ControlPlane)
+}
+
+/// Whether a configuration leaves out the setting with which Talos before v1.12 checks roles.
+pub fn lacks_rbac(config: &Config) -> bool {
+    let mut documents = config.documents().iter();
+    !documents.any(|it| it.value()["machine"]["features"]["rbac"] == true)
+}
+
+/// Blocks a request for a limited role while a machine of the cluster would give it all rights.
+pub fn ignored_role<'a>(
+    role: &str,
+    machines: impl Iterator<Item = &'a TalosMachine>,
+) -> Option<State> {
+    let mut machines = machines.filter(|it| it.is_approved() && role != "os:admin");
+    let machine = machines.find(|it| {
+        it.status
+            .as_ref()
+            .is_some_and(|it| it.ignores_roles == Some(true))
+    })?;
+    let text = format!(
+        "machine {} gives every role all rights, so Ichor does not sign {role}. Set machine.features.rbac to true, or request os:admin",
+        machine.name_any()
+    );
+    Some(State::Blocked(reason::ROLES_IGNORED, text))
 }
 
 /// Returns the endpoints for a talosconfig: the addresses of the approved control planes among these machines.

@@ -93,6 +93,8 @@ pub struct Plan {
     pub known: Vec<String>,
     /// The members that are not taken over.
     pub blocked: Vec<Blocked>,
+    /// The object names of the cluster's approved machines before the adoption.
+    approved: Vec<String>,
     /// What a person should know.
     pub notes: Vec<String>,
 }
@@ -175,7 +177,12 @@ pub fn plan(input: &Input<'_>) -> Result<Plan, Vec<Blocked>> {
     let names: HashSet<_> = patches.iter().map(|it| it.object.name_any()).collect();
     let stale = earlier.into_iter();
     let stale = stale.filter(|it| !names.contains(&it.name_any()));
+    let approved = input.stored.machines.iter().filter(|it| {
+        let cluster = it.spec.cluster_ref.as_ref();
+        it.is_approved() && cluster.is_some_and(|it| it.name == input.cluster)
+    });
     let plan = Plan {
+        approved: approved.map(ResourceExt::name_any).collect(),
         notes: notes(input, &patches),
         takes_over: fixed.is_none(),
         stale: stale.cloned().collect(),
@@ -196,6 +203,20 @@ impl Plan {
     pub fn lacks_control_plane(&self) -> bool {
         let mut roles = self.machines.iter().map(|it| it.object.spec.role);
         self.takes_over && !roles.any(|it| it == Some(MachineRole::ControlPlane))
+    }
+
+    /// Returns the approved machines that Ichor would manage although they are not adopted. It could install or change them.
+    pub fn left_out(&self) -> Vec<String> {
+        let adopted: HashSet<_> = self
+            .machines
+            .iter()
+            .map(|it| it.object.name_any())
+            .collect();
+        let approved = self.approved.iter().filter(|_| self.takes_over);
+        approved
+            .filter(|it| !adopted.contains(*it))
+            .cloned()
+            .collect()
     }
 
     /// Blocks the machines with these object names.

@@ -190,6 +190,8 @@ pub struct RunningConfiguration {
     pub install_image: Option<String>,
     /// Hash of the cluster's keys in it, if it is that of a control plane.
     pub keys: Option<String>,
+    /// Whether `machine.features.rbac` is not true in it.
+    pub lacks_rbac: bool,
     /// Endpoint and pod network in it, if it is that of a control plane.
     pub cluster_settings: Vec<Acceptance>,
 }

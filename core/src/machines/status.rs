@@ -14,6 +14,7 @@ use super::versions::other_image;
 use crate::Notice;
 use crate::status::set_progress;
 use crate::text::field;
+use crate::version::Minor;
 use ichor_crds::conditions::{PAUSED, READY, STALLED, VERSIONS_DIFFER};
 use ichor_crds::conditions::{cluster as cluster_reason, machine as reason};
 use ichor_crds::{TalosMachine, TalosMachineStatus, condition};
@@ -145,6 +146,7 @@ fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
             status.keys_hash = None;
             status.cluster_settings.clear();
             status.pod_network_seen = None;
+            status.ignores_roles = None;
             status.network_try = None;
         }
         Reading::Running(seen) => {
@@ -156,6 +158,9 @@ fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
                     status.kubernetes_version = Some(version.clone());
                 }
                 status.keys_hash.clone_from(&configuration.keys);
+                let version = seen.talos_version.as_deref().and_then(Minor::of);
+                let is_optional = version.is_some_and(|it| it < Minor::new(1, 12));
+                status.ignores_roles = (configuration.lacks_rbac && is_optional).then_some(true);
                 (status.cluster_settings).clone_from(&configuration.cluster_settings);
                 // After a restore, this marks the machine as configured. It is no record that Ichor may change it [accept-risky-changes].
                 let applied = &mut status.applied_hash;

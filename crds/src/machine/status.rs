@@ -74,6 +74,9 @@ pub struct TalosMachineStatus {
     /// Whether the Node of a control plane has been ready in a cluster for which Talos installs no CNI. Until then, machines are ready without one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_network_seen: Option<bool>,
+    /// Whether the Talos API of the machine gives every role all rights. Talos before v1.12 does this unless machine.features.rbac is true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ignores_roles: Option<bool>,
     /// Changes that the machine gets only when spec.accept of its TalosCluster lists all of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]

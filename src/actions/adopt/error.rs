@@ -1,7 +1,9 @@
 //! Why an adoption fails. The texts contain no secrets.
 
 use crate::actions::error::ActionError;
-use ichor_core::adopt::Blocked;
+use ichor_core::adopt::{Blocked, Plan};
+use ichor_core::text::listed;
+use ichor_crds::ABANDON;
 use ichor_talos::{Class, TalosError};
 use std::fmt::Display;
 
@@ -34,12 +36,31 @@ pub enum AdoptError {
     /// No control plane can be adopted.
     #[error("the cluster is not adopted, because none of its control planes can be{}", lines(.0))]
     NoControlPlane(Vec<Blocked>),
+    /// These approved machines would be managed without being adopted. The blocked machines may explain it.
+    #[error(
+        "the cluster is not adopted, because Ichor could then change these approved TalosMachines, which cannot be adopted: {}. Start or repair \
+         the machines, or annotate the objects with {ABANDON}=true and delete them{}",
+        listed(.0),
+        lines(.1)
+    )]
+    LeftOut(Vec<String>, Vec<Blocked>),
     /// A Secret of somebody else has the name of a planned one.
     #[error("Secret {0} exists, and is not from an adoption; rename or delete it")]
     ForeignSecret(String),
 }
 
 impl AdoptError {
+    /// Fails if taking over the cluster with this plan could change a machine.
+    pub(super) fn check(plan: &Plan) -> Result<(), Self> {
+        if plan.lacks_control_plane() {
+            return Err(Self::NoControlPlane(plan.blocked.clone()));
+        }
+        match plan.left_out() {
+            none if none.is_empty() => Ok(()),
+            names => Err(Self::LeftOut(names, plan.blocked.clone())),
+        }
+    }
+
     pub(super) fn bundle(defect: impl Display) -> Self {
         Self::Bundle(defect.to_string())
     }

@@ -4,6 +4,7 @@ use super::{AdoptError, Members, Request};
 use crate::actions::error::bounded;
 use futures::{StreamExt as _, stream};
 use ichor_core::adopt::{Blocked, Cause, Member, Stored};
+use ichor_core::text::listed;
 use ichor_crds::IdentityMatch;
 use ichor_crds::text::bounded as printable;
 use ichor_machineconfig::{Config, network};
@@ -39,8 +40,8 @@ pub(super) struct Finder<'a> {
     blocked: Vec<Blocked>,
     /// The addresses that are known to be those of machines, and not of load balancers.
     own: HashSet<IpAddr>,
-    /// Whether other machines are wanted, but Talos knows none.
-    lacks_discovery: bool,
+    /// The number of machines that Talos has discovered, if other machines are wanted.
+    discovered: Option<usize>,
     notes: Vec<String>,
 }
 
@@ -67,7 +68,7 @@ impl<'a> Finder<'a> {
             members: Vec::new(),
             blocked: Vec::new(),
             own: own.into_iter().collect(),
-            lacks_discovery: false,
+            discovered: None,
             notes: Vec::new(),
         };
         let reads = stream::iter(addresses).map(|address| finder.read_at(address));
@@ -103,20 +104,30 @@ impl<'a> Finder<'a> {
         self.members.iter()
     }
 
-    /// Without Talos's discovery, reads the machines of the Kubernetes Nodes. `client` is that of the adopted cluster.
+    /// Without Talos's discovery, reads the machines of the Kubernetes Nodes. With it, only names the Nodes that it lacks, because it forgets
+    /// machines that are off. `client` is that of the adopted cluster.
     pub(super) async fn add_nodes(&mut self, client: Option<&Client>) {
-        if !self.lacks_discovery {
+        let Some(discovered) = self.discovered.take() else {
             return;
-        }
+        };
         let list = async {
             let (nodes, all) = (Api::<Node>::all(client?.clone()), ListParams::default());
             bounded("reading the Nodes", nodes.list(&all)).await.ok()
         };
-        match list.await {
-            Some(nodes) => self.add(nodes.iter().map(of_node).collect()).await,
-            None => self.notes.push(
+        match (list.await, discovered < 2) {
+            (Some(nodes), true) => self.add(nodes.iter().map(of_node).collect()).await,
+            (Some(nodes), false) => {
+                let is_found = |node: &Listed| node.addresses.iter().any(|it| self.own.contains(it));
+                let others = nodes.iter().map(of_node).filter(|it| !is_found(it));
+                let others: Vec<_> = others.map(|it| printable(&it.name, NAME_MAX)).collect();
+                self.notes.extend((!others.is_empty()).then(|| format!(
+                    "Talos has not discovered these Nodes, so they stay orphans: {}. Start them, and run this command again", listed(&others)
+                )));
+            }
+            (None, true) => self.notes.push(
                 "Talos has discovered no other machines. If the cluster has more, name them with --nodes".to_owned(),
             ),
+            (None, false) => {}
         }
     }
 
@@ -147,7 +158,7 @@ impl<'a> Finder<'a> {
             connection.cluster_members().await
         };
         let discovered = list.await.map_err(AdoptError::Machine)?;
-        self.lacks_discovery = discovered.len() < 2;
+        self.discovered = Some(discovered.len());
         let listed = discovered.into_iter().map(|it| Listed {
             name: printable(&it.hostname, NAME_MAX),
             addresses: it.addresses,

@@ -147,6 +147,7 @@ pub async fn plan(
     })?;
     plan.blocked.append(&mut unread);
     plan.notes.extend(notes);
+    AdoptError::check(&plan)?;
     let bundle = (!is_stored).then_some(text);
     Ok(Adoption { plan, bundle })
 }

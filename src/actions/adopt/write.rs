@@ -90,11 +90,7 @@ fn block(plan: &mut Plan, refusals: Vec<Option<Refusal>>) -> Result<(), AdoptErr
     for (machines, why) in refusals.into_iter().flatten() {
         plan.block(&machines, &why);
     }
-    if plan.lacks_control_plane() {
-        let blocked = std::mem::take(&mut plan.blocked);
-        return Err(AdoptError::NoControlPlane(blocked));
-    }
-    Ok(())
+    AdoptError::check(plan)
 }
 
 async fn put_patch(client: &Client, patch: &Derived) -> Result<Option<Refusal>, AdoptError> {

@@ -22,6 +22,7 @@ use anyhow::{Result, ensure};
 use folder::{Folder, Keys};
 use ichor_core::configuration::Rendered;
 use ichor_core::init::State;
+use ichor_core::version::{Minor, OLDEST_KUBERNETES};
 use ichor_crds::{
     MachineRole, NodeAddress, TalosCluster, TalosConfigPatch, TalosRole, is_object_name, node_name,
 };
@@ -185,6 +186,9 @@ impl Request {
         }));
         if cluster.len() > 63 {
             errors.push("the name of a cluster may have at most 63 characters".to_owned());
+        }
+        if Minor::of(&spec.kubernetes_version).is_some_and(|it| it < OLDEST_KUBERNETES) {
+            errors.push(format!("Ichor runs only on Kubernetes {OLDEST_KUBERNETES} or later; change --kubernetes-version"));
         }
         if !spec.endpoint.starts_with("https://") {
             errors.push("the endpoint must be a URL such as https://10.5.0.10:6443".to_owned());

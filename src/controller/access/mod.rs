@@ -8,7 +8,7 @@ use crate::controller::services::Services;
 use crate::runtime::clock;
 use ichor_certs::access::{Grant, sign};
 use ichor_core::Notice;
-use ichor_core::access::{State, endpoints, notices, report, requester, state};
+use ichor_core::access::{State, endpoints, ignored_role, notices, report, requester, state};
 use ichor_crds::conditions::access as reason;
 use ichor_crds::{TalosAccessRequest, TalosAccessRequestStatus, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -99,6 +99,10 @@ impl AccessReconciler {
             let message = format!("TalosCluster {name} does not exist");
             return Ok(State::Blocked(reason::CLUSTER_NOT_FOUND, message));
         };
+        let all = self.machines.find(&Key::Cluster(name.clone()));
+        if let Some(blocked) = ignored_role(spec.role.as_str(), all.iter().map(|it| &***it)) {
+            return Ok(blocked);
+        }
         let unavailable = |why| Ok(State::Blocked(reason::SECRETS_BUNDLE_UNAVAILABLE, why));
         let managed = match clusters.managed(cluster).await {
             Ok(managed) => managed,

@@ -6,6 +6,7 @@ use super::failure::{ReadError, answer};
 use super::machines::{Machine, Machines};
 use super::maintenance::Probe;
 use ichor_certs::Role;
+use ichor_core::access::lacks_rbac;
 use ichor_core::configuration::{hash, install_image, kubernetes_version};
 use ichor_core::health::Etcd;
 use ichor_core::machine::Answer;
@@ -122,6 +123,7 @@ fn configuration(text: &str, known: Option<RunningConfiguration>) -> RunningConf
         kubernetes_version: version.and_then(|version| field(version, 64)),
         install_image: image.and_then(|image| field(image, 512)),
         cluster_settings: of_control_plane.map(cluster_settings).unwrap_or_default(),
+        lacks_rbac: config.as_ref().is_some_and(lacks_rbac),
         keys,
     }
 }

@@ -112,3 +112,24 @@ fn a_machine_without_the_installer_image_of_its_specs_reports_it() {
         assert_eq!(still_differs, want, "{what}");
     }
 }
+
+#[test]
+fn a_limited_role_is_not_signed_while_a_machine_ignores_roles() {
+    for (features, version, role, is_blocked) in [
+        ("{}", "v1.11.6", "os:reader", true),
+        ("{rbac: false}", "v1.9.0", "os:operator", true),
+        ("{}", "v1.11.6", "os:admin", false),
+        ("{rbac: true}", "v1.11.6", "os:reader", false),
+        ("{}", "v1.12.0", "os:reader", false),
+    ] {
+        let config = format!("{{version: v1alpha1, machine: {{features: {features}}}}}");
+        let config = ichor_machineconfig::Config::parse(&config).expect("a configuration");
+        let mut facts = facts(machine(1, "worker"), runs(1, Etcd::NotRead));
+        let seen = running(&mut facts);
+        seen.talos_version = Some(version.to_owned());
+        seen.configuration.get_or_insert_default().lacks_rbac = crate::access::lacks_rbac(&config);
+        facts.machine.status = Some(reported(&facts).status);
+        let blocked = crate::access::ignored_role(role, [&facts.machine].into_iter());
+        assert_eq!(blocked.is_some(), is_blocked, "{features} {version} {role}");
+    }
+}

@@ -1,8 +1,8 @@
 # If the controller reads a Secret for the caller, the caller must be allowed to get it (confused deputy), with or
-# without the webhook. This is checked for the same requests as in the webhook: for the talosconfig of a reclaim on
-# every change of its spec, for the bundle of a cluster and the identity of a restore on create, and for the credentials
-# of backups when their destination changes. The check requires only the name, so it also applies to a Secret that does
-# not exist yet: later, a reconciler has no caller to check.
+# without the webhook. This is checked for the same requests as in the webhook: for the talosconfig of a reclaim and
+# the text of a patch on every change of their spec, for the bundle of a cluster and the identity of a restore on create,
+# and for the credentials of backups when their destination changes. The check requires only the name, so it also applies
+# to a Secret that does not exist yet: later, a reconciler has no caller to check.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -18,7 +18,7 @@ spec:
     resourceRules:
     - apiGroups: [ichor.maesh.dev]
       apiVersions: ["*"]
-      resources: [machinereclaims, talosclusters, talosetcdbackups, talosoperations]
+      resources: [machinereclaims, talosclusters, talosconfigpatches, talosetcdbackups, talosoperations]
       operations: [CREATE, UPDATE]
       scope: Namespaced
   matchConditions:
@@ -29,11 +29,11 @@ spec:
     expression: dyn(object.spec)
   - name: asks
     expression: >-
-      request.operation == 'CREATE' || request.resource.resource == 'machinereclaims' ||
+      request.operation == 'CREATE' || request.resource.resource in ['machinereclaims', 'talosconfigpatches'] ||
       (request.resource.resource == 'talosetcdbackups' && variables.new.destination != dyn(oldObject.spec).destination)
   - name: secret # each kind has one of these fields; empty if none is set
     expression: >-
-      variables.new.?credentialSecretRef.?name.or(variables.new.?secretsBundleRef.?name)
+      variables.new.?credentialSecretRef.?name.or(variables.new.?secretsBundleRef.?name).or(variables.new.?secretRef.?name)
       .or(variables.new.?destination.?s3.?credentialsSecretRef.?name).or(variables.new.?etcdRestore.?identitySecretRef.?name).orValue('')
   validations:
   - expression: >-
