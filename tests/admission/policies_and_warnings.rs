@@ -417,6 +417,18 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     ),
     (
         "TalosStorage",
+        "moved_volume",
+        "a changed `diskSelector`",
+        "Talos does not move a volume: the new diskSelector of … applies only to machines that do not have the volume yet",
+    ),
+    (
+        "TalosStorage",
+        "shrunk_volume",
+        "a smaller `maxSize`",
+        "Talos does not shrink a volume: the smaller maxSize of … applies only to machines that do not have the volume yet",
+    ),
+    (
+        "TalosStorage",
         "possible_name_conflict",
         "a volume name of another TalosStorage whose labels or roles may match the same machines",
         "TalosStorage … also has a volume …; make sure that no machine matches both",

@@ -42,10 +42,10 @@ func exposed(t *testing.T) []labels.Labels {
 
 // Metrics that are not in start.prom, and why the alerts work without them.
 var later = map[string]string{
-	"up":                                                 "Prometheus's own",
-	"leader_election_master_status":                      "used with absent(), or compared with 1",
-	"workqueue_depth":                                    "exists only while the process is the leader",
-	"ichor_clusters":                                     "exists only while the process is the leader",
+	"up":                            "Prometheus's own",
+	"leader_election_master_status": "used with absent(), or compared with 1",
+	"workqueue_depth":               "exists only while the process is the leader",
+	"ichor_clusters":                "exists only while the process is the leader",
 	"ichor_cluster_ca_expiry_timestamp_seconds":          "exists only while the process is the leader",
 	"ichor_machine_wait_seconds":                         "exists only while the process is the leader",
 	"ichor_discovery_reported_addresses":                 "exists only while the process is the leader",

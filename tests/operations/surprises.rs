@@ -117,10 +117,7 @@ async fn a_reboot_completes_if_the_machine_returns_with_another_node() -> Result
     target.request("renamed", reboot).await?;
     promptly("the worker to stop", || !worker.serving()).await?;
     worker.power_off();
-    worker.register_as(KubernetesNode {
-        name: Some("renamed-new".to_owned()),
-        ..KubernetesNode::default()
-    });
+    worker.rename("renamed-new");
     worker.power_on();
     target.completed("renamed").await?;
     ensure_eq!(worker.calls_of("Reboot").len(), 1);
