@@ -178,6 +178,9 @@ impl fmt::Debug for Document {
 }
 
 impl Id {
+    /// The fields at the top of a document that identify it, and are no settings.
+    pub const FIELDS: [&str; 4] = ["apiVersion", "kind", "name", "version"];
+
     /// Determines the identity of a document.
     pub fn of(node: &Node) -> Result<Self, Error> {
         let line = node.line;

@@ -1,6 +1,6 @@
 //! Lists the differences between two configurations.
 
-use crate::config::{Config, Document};
+use crate::config::{Config, Document, Id};
 use crate::decode::below;
 use crate::effects::{self, Effect};
 use crate::normalize;
@@ -62,7 +62,7 @@ pub fn hidden_texts(config: &Config) -> Vec<(&str, String)> {
     for document in config.documents() {
         let top = Place::top(document);
         for (key, value) in document.value.as_object().into_iter().flatten() {
-            if !["apiVersion", "kind", "name", "version"].contains(&key.as_str()) {
+            if !Id::FIELDS.contains(&key.as_str()) {
                 collect_hidden(key, value, &top.field(key), &mut found);
             }
         }

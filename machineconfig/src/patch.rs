@@ -106,9 +106,8 @@ impl Patch {
             Step::Merge(document) => document.value.as_object(),
             Step::Delete(..) => None,
         });
-        let identity = ["apiVersion", "kind", "name", "version"];
         let fields = documents.flatten();
-        let fields = fields.filter(|(key, _)| !identity.contains(&key.as_str()));
+        let fields = fields.filter(|(key, _)| !Id::FIELDS.contains(&key.as_str()));
         fields.map(|(_, value)| value).collect()
     }
 

@@ -35,9 +35,6 @@ const MAIN: [&str; 16] = [
     "cluster.etcd.ca",
 ];
 
-/// Those of them that protect the Talos API when they are true. A patch may switch them on.
-const SAFEGUARDS: [&str; 2] = ["rbac", "apidCheckExtKeyUsage"];
-
 /// Documents that are protected as a whole.
 const DOCUMENTS: [&str; 6] = [
     "DiscoveryIdentityConfig",
@@ -233,7 +230,8 @@ impl Patch {
             let same = same.filter(|it| it.spec.is_some() && trusted.get(it) == other.get(it));
             assigned.extend(same.map(|it| (it, items(trusted.get(it)))));
         }
-        protected.retain(|it| !(SAFEGUARDS.contains(&it.name()) && trusted.get(it) == [true]));
+        protected
+            .retain(|it| !(schema::SAFEGUARDS.contains(&it.name()) && trusted.get(it) == [true]));
         Ok(Trial {
             protected,
             rejections,

@@ -6,6 +6,8 @@ use std::sync::LazyLock;
 
 /// The name for the main document, which has no kind.
 pub(crate) const MAIN: &str = "v1alpha1";
+/// The fields of `machine.features` that protect the Talos API when they are true. A patch may only switch them on.
+pub(crate) const SAFEGUARDS: [&str; 2] = ["rbac", "apidCheckExtKeyUsage"];
 
 /// The type of a field, as required for decoding, merging and deleting.
 #[derive(Clone, Debug, PartialEq)]

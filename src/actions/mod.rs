@@ -9,6 +9,7 @@ pub mod access;
 pub mod adopt;
 pub mod approval;
 pub mod bundle;
+pub mod cluster;
 pub mod config;
 pub mod coverage;
 pub mod credentials;

@@ -55,12 +55,26 @@ pub async fn create<K: Namespaced>(
     object: &K,
     dry_run: bool,
 ) -> Result<K, ActionError> {
-    let params = PostParams {
+    let (objects, params) = (siblings(client, object), post_params(dry_run));
+    bounded("creating the object", objects.create(&params, object)).await
+}
+
+/// Replaces the stored object, which must still have the resource version of this one.
+pub async fn replace<K: Namespaced>(
+    client: &Client,
+    object: &K,
+    dry_run: bool,
+) -> Result<K, ActionError> {
+    let name = object.meta().name.as_deref().unwrap_or_default();
+    let (objects, params) = (siblings(client, object), post_params(dry_run));
+    bounded("writing the object", objects.replace(name, &params, object)).await
+}
+
+fn post_params(dry_run: bool) -> PostParams {
+    PostParams {
         dry_run,
         field_manager: Some(FIELD_MANAGER.to_owned()),
-    };
-    let objects = siblings(client, object);
-    bounded("creating the object", objects.create(&params, object)).await
+    }
 }
 
 /// Reads the object with the name and namespace of this one, if it exists.

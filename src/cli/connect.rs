@@ -2,10 +2,11 @@
 //! everything a command does.
 
 use super::warnings::Warnings;
-use crate::runtime::{api_server, names};
+use crate::runtime::{api_server, clock, names};
 use anyhow::Context as _;
 use http::HeaderValue;
 use http::header::USER_AGENT;
+use ichor_talos::{Dialer, DialerOptions};
 use kube::{Client, Config};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -55,6 +56,14 @@ pub struct KubeArgs {
     context: Option<String>,
     #[command(flatten)]
     connect: ConnectArgs,
+}
+
+/// Returns the dialer for machines. Any address is allowed, because the user dials from their own computer, with their own rights.
+pub fn dialer() -> Dialer {
+    Dialer::new(DialerOptions {
+        allow_local_addresses: true,
+        ..DialerOptions::new(Arc::new(clock::now))
+    })
 }
 
 impl KubeArgs {

@@ -114,8 +114,8 @@ fn about(machine: &TalosMachine, request: &NodeRequest<'_>) -> Vec<Line> {
         OperationKind::Reset => {
             "Ichor drains the machine and wipes it: everything on STATE and EPHEMERAL will be destroyed, and so will separate \
              partitions ETCD, KUBELET, CRI and LOG. A control plane leaves etcd first. \
-             Its Node is deleted, and the machine comes back in maintenance mode. If Ichor created the cluster, the machine joins it again when you \
-             have approved its new certificate. Otherwise, configure it with talosctl apply-config."
+             Its Node is deleted, and the machine comes back in maintenance mode. If Ichor created the cluster or adopted it, the machine joins it again \
+             when you have approved its new certificate. Otherwise, configure it with talosctl apply-config."
         }
         _ if request.unreachable => {
             "POWER THE MACHINE OFF FIRST: Kubernetes starts its Pods on other machines, and they must not run twice. Ichor deletes its Node and \

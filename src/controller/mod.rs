@@ -21,7 +21,7 @@ mod storages;
 
 pub use args::{ControllerArgs, LogFormat, WebhookArgs};
 pub use node::{AccessRefused, Nodes, OwnNode};
-// `ichor init` works on machines before a controller exists.
+// `ichor init` and `ichor adopt` work on machines without a controller.
 pub(crate) use node::{Maintenance, Probe, answer, etcd_member, machine_identity, pinned, probe};
 
 use crate::runtime::telemetry;

@@ -196,6 +196,14 @@ impl TalosError {
     pub fn verified_text(&self) -> Option<&str> {
         self.0.verified.as_ref().map(|text| text.0.as_str())
     }
+
+    /// Describes the error, with the reason that a verified node gave. `quote` removes the secrets from it [never-show-secrets].
+    pub fn describe(&self, quote: impl Fn(&str) -> String) -> String {
+        match self.verified_text() {
+            Some(text) => format!("{self}: {}", quote(text)),
+            None => self.to_string(),
+        }
+    }
 }
 
 impl fmt::Display for TalosError {

@@ -286,7 +286,7 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     (
         "TalosCluster",
         "cilium",
-        "Cilium as the pod network of a cluster with bootstrap: true",
+        "Cilium as the pod network of a cluster with bootstrap: true or manage: true",
         "spec.cni.provider is cilium, but this version of Ichor does not install Cilium: the cluster has no pod network until you install it",
     ),
     (

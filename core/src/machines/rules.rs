@@ -137,7 +137,7 @@ fn cluster(facts: &Facts, settings: &Settings) -> Option<Hold> {
     Some(Hold::time(reason, &failure.message, settings.recheck))
 }
 
-/// The TalosCluster of a cluster that Ichor did not create may be incomplete, and a machine with such a configuration could harm the cluster.
+/// The TalosCluster of a cluster that Ichor only watches may be incomplete, and a machine with such a configuration could harm the cluster.
 fn existing_cluster(facts: &Facts, settings: &Settings) -> Option<Hold> {
     facts.waiting()?;
     let cluster = facts.cluster.as_ref().ok()?;

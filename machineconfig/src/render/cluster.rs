@@ -5,7 +5,7 @@ use super::draft::Draft;
 use super::running::KUBERNETES;
 use crate::Secrets;
 use crate::leaf::host;
-use crate::schema::MAIN;
+use crate::schema::{MAIN, SAFEGUARDS};
 use ichor_crds::{CniHandover, CniHandoverPhase, CniProvider, TalosCluster, TalosClusterSpec};
 use serde_json::json;
 
@@ -162,7 +162,7 @@ fn protections(draft: &mut Draft, input: &Input<'_>) {
     let running = input.running.config.filter(|_| input.machine.adopted);
     let main = running.and_then(|config| config.documents().first());
     if let (Some(main), Some(fields)) = (main, draft.fields(MAIN, "/machine/features")) {
-        for name in ["rbac", "apidCheckExtKeyUsage"] {
+        for name in SAFEGUARDS {
             if main.value()["machine"]["features"][name].is_null() {
                 fields.remove(name);
             }

@@ -2,6 +2,7 @@
 
 use super::{AdoptError, Members, Request};
 use crate::actions::error::bounded;
+use crate::controller::machine_identity;
 use futures::{StreamExt as _, stream};
 use ichor_core::adopt::{Blocked, Cause, Member, Stored};
 use ichor_core::text::listed;
@@ -226,7 +227,7 @@ impl<'a> Finder<'a> {
         Ok(Member {
             name: hostname.map_or_else(|| address.to_string(), |it| printable(&it, NAME_MAX)),
             address,
-            identity: identity.machine(),
+            identity: machine_identity(&identity),
             talos_version: printable(&version.tag, NAME_MAX),
             system_disk: system.map(|it| it.device),
             config: config.map_err(|error| Unread::Config(error.to_string()))?,

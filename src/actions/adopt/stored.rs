@@ -6,6 +6,7 @@ use crate::actions::object::{self, Namespaced};
 use ichor_core::InPart;
 use ichor_core::adopt::Stored;
 use ichor_crds::{BUNDLE_KEY, TalosCluster, TalosConfigPatch};
+use ichor_webhook::patch_text;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::ListParams;
 use kube::{Api, Client};
@@ -32,16 +33,24 @@ pub(super) async fn read(
         if let Some(secret) = &spec.secret_ref
             && spec.cluster_ref.name == request.cluster
         {
-            let text = value(&secrets, &secret.name, &secret.key).await?;
-            spec.patch = String::from_utf8(text.unwrap_or_default()).unwrap_or_default();
+            let found = find(&secrets, &secret.name).await?;
+            // Without its text, the machines of the patch are blocked.
+            spec.patch = patch_text(secret, found.as_ref()).unwrap_or_default();
         }
     }
     let cluster = bounded("reading the cluster", clusters.get_opt(&request.cluster)).await?;
     let bundle = match &cluster {
-        Some(it) => value(&secrets, &it.spec.secrets_bundle_ref.name, BUNDLE_KEY).await?,
+        Some(it) => find(&secrets, &it.spec.secrets_bundle_ref.name).await?,
         None => None,
     };
-    let bundle = bundle.map(|bytes| ichor_certs::file::decode(&bytes).map(|it| it.to_string()));
+    // A Secret without the key is an empty bundle, and not a missing one.
+    let bundle = bundle.map(|it| {
+        it.data
+            .unwrap_or_default()
+            .remove(BUNDLE_KEY)
+            .unwrap_or_default()
+    });
+    let bundle = bundle.map(|bytes| ichor_certs::file::decode(&bytes.0).map(|it| it.to_string()));
     let stored = Stored {
         cluster,
         machines: list(client, namespace).await?,
@@ -74,13 +83,6 @@ async fn list<K: Namespaced + InPart>(
     Ok(objects.map(|it| (*it).clone()).collect())
 }
 
-/// `None` if the Secret does not exist, and empty if it lacks the key.
-async fn value(
-    secrets: &Api<Secret>,
-    name: &str,
-    key: &str,
-) -> Result<Option<Vec<u8>>, ActionError> {
-    let secret = bounded("reading a Secret", secrets.get_opt(name)).await?;
-    let data = secret.map(|it| it.data.unwrap_or_default());
-    Ok(data.map(|mut data| data.remove(key).unwrap_or_default().0))
+async fn find(secrets: &Api<Secret>, name: &str) -> Result<Option<Secret>, ActionError> {
+    bounded("reading a Secret", secrets.get_opt(name)).await
 }

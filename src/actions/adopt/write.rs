@@ -2,13 +2,13 @@
 
 use super::{AdoptError, Adoption};
 use crate::actions::error::{ActionError, bounded};
-use crate::actions::object::{self, FIELD_MANAGER, Namespaced};
+use crate::actions::object::{self, Namespaced};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use ichor_core::adopt::{Adopted, Derived, Plan};
 use ichor_crds::{ADOPTED, BUNDLE_KEY, TalosConfigPatch};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::{DeleteParams, PostParams};
+use kube::api::DeleteParams;
 use kube::{Api, Client, ResourceExt as _};
 use std::collections::BTreeMap;
 
@@ -130,11 +130,6 @@ async fn put_secret(client: &Client, secret: &Secret) -> Result<(), AdoptError> 
 
 /// Creates an object, or replaces the content of the stored one, which keeps its metadata.
 async fn put<K: Namespaced>(client: &Client, object: &K, dry_run: bool) -> Result<(), ActionError> {
-    let params = PostParams {
-        dry_run,
-        field_manager: Some(FIELD_MANAGER.to_owned()),
-    };
-    let (objects, name) = (object::siblings(client, object), object.name_any());
     for _ in 0..ATTEMPTS {
         let written = match object::find(client, object).await? {
             None => object::create(client, object, dry_run).await,
@@ -142,7 +137,7 @@ async fn put<K: Namespaced>(client: &Client, object: &K, dry_run: bool) -> Resul
                 let mut new = object.clone();
                 new.meta_mut().clone_from(stored.meta());
                 new.labels_mut().extend(object.labels().clone());
-                bounded("writing the object", objects.replace(&name, &params, &new)).await
+                object::replace(client, &new, dry_run).await
             }
         };
         match written {
@@ -151,7 +146,7 @@ async fn put<K: Namespaced>(client: &Client, object: &K, dry_run: bool) -> Resul
         }
     }
     Err(ActionError::Contended {
-        object: format!("{}/{name}", K::kind(&()).to_lowercase()),
+        object: format!("{}/{}", K::kind(&()).to_lowercase(), object.name_any()),
         attempts: ATTEMPTS,
     })
 }

@@ -17,7 +17,7 @@ use kube::{Api, Client, ResourceExt};
 pub enum Installation {
     /// Ichor sends a configuration with these additions.
     ByIchor(Additions),
-    /// The user configures the machine, because Ichor did not create its cluster.
+    /// The user configures the machine, because Ichor only watches its cluster.
     ByUser,
 }
 

@@ -73,9 +73,6 @@ pub enum ConfigError {
 
 impl From<TalosError> for ConfigError {
     fn from(error: TalosError) -> Self {
-        Self::Talos(match error.verified_text() {
-            Some(text) => format!("{error}: {}", remote(text)),
-            None => error.to_string(),
-        })
+        Self::Talos(error.describe(remote))
     }
 }

@@ -1,9 +1,8 @@
 //! Stores a plain Talos patch as a TalosConfigPatch.
 
-use crate::actions::error::{ActionError, bounded};
+use crate::actions::error::ActionError;
 use crate::actions::object;
 use ichor_crds::{LocalReference, MachineTarget, TalosConfigPatch, TalosConfigPatchSpec};
-use kube::api::PostParams;
 use kube::{Client, ResourceExt};
 use serde_json::Value;
 
@@ -85,11 +84,6 @@ pub async fn store_patch(
         object::create(client, patch, false).await?;
         return Ok(());
     };
-    let (name, patches) = (patch.name_any(), object::siblings(client, patch));
-    let params = PostParams {
-        dry_run: false,
-        field_manager: Some(object::FIELD_MANAGER.to_owned()),
-    };
     for _ in 0..ATTEMPTS {
         let stored = object::find(client, patch).await?;
         let Some(mut stored) = stored.filter(|it| it.uid() == shown.uid() && it.spec == shown.spec)
@@ -97,15 +91,10 @@ pub async fn store_patch(
             break;
         };
         stored.spec = patch.spec.clone();
-        match bounded(
-            "storing the patch",
-            patches.replace(&name, &params, &stored),
-        )
-        .await
-        {
+        match object::replace(client, &stored, false).await {
             Err(ActionError::Kube(kube::Error::Api(status))) if status.is_conflict() => {}
             replaced => return Ok(replaced.map(drop)?),
         }
     }
-    Err(StoreError::Changed(name))
+    Err(StoreError::Changed(patch.name_any()))
 }

@@ -1,41 +1,15 @@
 //! Reads what a talosconfig or a kubeconfig is made from, with the rights of the user. The keys stay in memory.
 
 use crate::actions::config::{ConfigError, read_bundle, read_current};
-use crate::actions::error::bounded;
 use crate::actions::object::{self, of_cluster};
 use anyhow::{Context as _, bail, ensure};
 use ichor_certs::{CertificateAuthority, SecretsBundle, file};
 use ichor_core::Parsed;
 use ichor_core::access::is_control_plane;
-use ichor_core::text::listed;
 use ichor_crds::{TalosCluster, TalosMachine};
 use ichor_machineconfig::Config;
 use ichor_talos::{Credential, Dialer};
-use kube::api::ListParams;
-use kube::{Api, Client, ResourceExt};
-
-/// Returns the cluster with this name, or else the only one.
-pub async fn find_cluster(
-    client: &Client,
-    namespace: &str,
-    name: Option<&str>,
-) -> anyhow::Result<TalosCluster> {
-    let clusters: Api<TalosCluster> = Api::namespaced(client.clone(), namespace);
-    if let Some(name) = name {
-        return Ok(bounded("reading the cluster", clusters.get(name)).await?);
-    }
-    let everything = ListParams::default();
-    let all = bounded("reading the clusters", clusters.list(&everything)).await?;
-    let mut all = all.items;
-    let names: Vec<_> = all.iter().map(ResourceExt::name_any).collect();
-    ensure!(
-        names.len() < 2,
-        "choose a cluster with --cluster: {}",
-        listed(&names)
-    );
-    all.pop()
-        .with_context(|| format!("there is no TalosCluster in namespace {namespace}"))
-}
+use kube::{Client, ResourceExt};
 
 /// Reads the secrets bundle of a cluster; `None` if the user may not read it.
 pub async fn bundle(

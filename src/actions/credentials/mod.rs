@@ -7,7 +7,7 @@ mod talosconfig;
 #[cfg(test)]
 mod tests;
 
-pub use cluster::{bundle, control_planes, find_cluster, kubernetes_ca};
+pub use cluster::{bundle, control_planes, kubernetes_ca};
 pub use file::{default_talosconfig, talos_folder, write_private};
 
 use base64::Engine as _;

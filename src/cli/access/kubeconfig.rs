@@ -1,18 +1,18 @@
 //! `ichor kubeconfig`.
 
 use super::IssueArgs;
+use crate::actions::cluster::find_cluster;
 use crate::actions::credentials::{self, ClientConfig};
 use crate::actions::text::ichor_command;
-use crate::cli::connect::KubeArgs;
+use crate::cli::connect::{KubeArgs, dialer};
 use crate::cli::outcome::Outcome;
 use crate::cli::screen::Screen;
 use crate::runtime::{clock, file};
 use anyhow::{Context as _, ensure};
 use ichor_certs::CertificateAuthority;
-use ichor_talos::{Dialer, DialerOptions, Talosconfig};
+use ichor_talos::Talosconfig;
 use kube::ResourceExt as _;
 use std::path::PathBuf;
-use std::sync::Arc;
 
 /// Arguments of `ichor kubeconfig`.
 #[derive(Debug, clap::Args)]
@@ -33,7 +33,7 @@ pub struct KubeconfigArgs {
 pub async fn kubeconfig(args: &KubeconfigArgs) -> anyhow::Result<Outcome> {
     let (issue, namespace) = (&args.issue, args.kube.namespace());
     let client = args.kube.client().await?;
-    let cluster = credentials::find_cluster(&client, namespace, issue.cluster.as_deref()).await?;
+    let cluster = find_cluster(&client, namespace, issue.cluster.as_deref()).await?;
     let name = cluster.name_any();
     let sign = |ca: &CertificateAuthority| {
         let (url, now) = (&cluster.spec.endpoint, clock::now());
@@ -52,13 +52,8 @@ pub async fn kubeconfig(args: &KubeconfigArgs) -> anyhow::Result<Outcome> {
         let credential = Talosconfig::parse(&text)
             .and_then(|it| it.context(args.talos_context.as_deref()))
             .with_context(|| format!("{} cannot be used", file::name(path)))?;
-        let dialer = Dialer::new(DialerOptions {
-            // The user dials from their own computer, with their own rights.
-            allow_local_addresses: true,
-            ..DialerOptions::new(Arc::new(clock::now))
-        });
         let machines = credentials::control_planes(&client, &cluster).await?;
-        sign(&credentials::kubernetes_ca(&machines, &credential, &dialer).await?)?
+        sign(&credentials::kubernetes_ca(&machines, &credential, &dialer()).await?)?
     } else {
         let bundle = credentials::bundle(&client, &cluster).await?;
         let bundle = bundle.with_context(|| {

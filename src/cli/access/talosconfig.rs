@@ -2,6 +2,7 @@
 
 use super::IssueArgs;
 use crate::actions::access;
+use crate::actions::cluster::find_cluster;
 use crate::actions::credentials::{self, ClientConfig};
 use crate::actions::error::bounded;
 use crate::actions::text::ichor_command;
@@ -61,7 +62,7 @@ pub async fn talosconfig(args: &TalosconfigArgs) -> anyhow::Result<Outcome> {
         let request = bounded("reading the request", requests.get(name)).await?;
         return collect(args, &client, request, &mut screen).await;
     }
-    let cluster = credentials::find_cluster(&client, namespace, issue.cluster.as_deref()).await?;
+    let cluster = find_cluster(&client, namespace, issue.cluster.as_deref()).await?;
     let name = cluster.name_any();
     if let Some(bundle) = credentials::bundle(&client, &cluster).await? {
         let machines = credentials::control_planes(&client, &cluster).await?;

@@ -10,6 +10,7 @@ use crate::actions::config::Access;
 use crate::actions::credentials::default_talosconfig;
 use crate::actions::error::bounded;
 use crate::cli::answers::Answers;
+use crate::cli::connect::dialer;
 use crate::cli::outcome::Outcome;
 use crate::cli::screen::{Label, Line, Screen};
 use crate::cli::{errors, output};
@@ -17,10 +18,9 @@ use crate::runtime::{api_server, clock, file};
 use anyhow::Context as _;
 use ichor_core::adopt::{Cause, Plan};
 use ichor_crds::TalosCluster;
-use ichor_talos::{Credential, Dialer, DialerOptions, PORT, Talosconfig};
+use ichor_talos::{Credential, PORT, Talosconfig};
 use kube::{Api, Client};
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 
 /// Runs the command.
 pub async fn run(args: &AdoptArgs) -> anyhow::Result<Outcome> {
@@ -31,13 +31,8 @@ pub async fn run(args: &AdoptArgs) -> anyhow::Result<Outcome> {
     let kubernetes = kubernetes.map(|(client, roots)| Kubernetes { client, roots });
     let client = kubernetes.map(|it| it.client);
     let request = request(args, client).await?;
-    let dialer = Dialer::new(DialerOptions {
-        // The user dials from their own computer, with their own rights.
-        allow_local_addresses: true,
-        ..DialerOptions::new(Arc::new(clock::now))
-    });
     screen.show_spinner("reading the machines");
-    let adoption = Box::pin(adopt::plan(kubernetes, &dialer, &request)).await;
+    let adoption = Box::pin(adopt::plan(kubernetes, &dialer(), &request)).await;
     screen.clear_spinner();
     let adoption = adoption?;
     if adoption.plan.machines.is_empty() {

@@ -152,7 +152,6 @@ impl CreateArgs {
         let spec = TalosClusterSpec {
             discovery: (discovery != Discovery::default()).then_some(discovery),
             bootstrap: self.is_new(),
-            manage: false,
             kubernetes_access: self.kubernetes_access.into(),
             ..self.settings.spec(self.endpoint.clone(), secret.name_any())
         };

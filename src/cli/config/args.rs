@@ -1,6 +1,7 @@
 //! The flags and the help texts of `ichor config`.
 
 use crate::cli::connect::{ConnectArgs, KubeArgs};
+use crate::cli::machine::role;
 use crate::runtime::names;
 use clap::{Args, Subcommand, ValueEnum};
 use ichor_crds::MachineRole;
@@ -67,8 +68,8 @@ pub struct PatchArgs {
     #[arg(long, value_name = "NAME", value_parser = names::object)]
     pub cluster: Option<String>,
     /// Patch only machines with this role.
-    #[arg(long, value_enum)]
-    pub role: Option<Role>,
+    #[arg(long, value_name = "controlplane|worker", value_parser = role)]
+    pub role: Option<MachineRole>,
     /// Patch only the machine with this name or hostname; may be given several times.
     #[arg(long = "machine", value_name = "MACHINE", value_parser = names::machine)]
     pub machines: Vec<String>,
@@ -84,24 +85,6 @@ pub struct PatchArgs {
     /// Flags of the connection.
     #[command(flatten)]
     pub kube: KubeArgs,
-}
-
-/// The roles of machines.
-#[derive(Clone, Copy, Debug, ValueEnum)]
-pub enum Role {
-    /// Control planes.
-    Controlplane,
-    /// Workers.
-    Worker,
-}
-
-impl From<Role> for MachineRole {
-    fn from(role: Role) -> Self {
-        match role {
-            Role::Controlplane => Self::ControlPlane,
-            Role::Worker => Self::Worker,
-        }
-    }
 }
 
 /// Arguments of `ichor config render`.

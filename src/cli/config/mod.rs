@@ -1,11 +1,12 @@
-//! `ichor config render` and `ichor config diff` show the configurations of machines, with the rights of the user. They change nothing, so
-//! a signal ends them directly. So it does with `ichor config patch`, which makes one change at its end.
+//! `ichor config render` and `ichor config diff` show the configurations of machines, with the rights of the user. They change nothing,
+//! and `ichor config patch` makes one change at its end, so a signal ends all three directly.
 
 mod args;
 mod patch;
 
 pub use args::ConfigCommand;
 
+use super::connect::dialer;
 use super::errors;
 use super::objects::{find_machine, remark};
 use crate::actions::config::{self, Access, ClusterObjects, ConfigError, PatchError};
@@ -18,12 +19,10 @@ use ichor_core::patch_text::is_unread;
 use ichor_crds::text::escape_lines;
 use ichor_crds::{TalosConfigPatch, TalosMachine};
 use ichor_machineconfig::{Config, DIFFERENCES_MAX};
-use ichor_talos::{Dialer, DialerOptions};
 use kube::ResourceExt as _;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::sync::Arc;
 
 /// Runs the command. An error of `diff` has its own exit code, because 1 means that there are differences [scriptable-exit-codes].
 pub fn main(command: &ConfigCommand) -> ExitCode {
@@ -259,12 +258,7 @@ fn of_cluster(
 
 /// Reads the configuration that the machine runs.
 async fn read_current(objects: &Objects, access: &Access) -> Result<Config, ConfigError> {
-    let dialer = Dialer::new(DialerOptions {
-        // The user dials from their own computer, with their own rights.
-        allow_local_addresses: true,
-        ..DialerOptions::new(Arc::new(clock::now))
-    });
-    config::read_current(&objects.machine, &access.credential, &dialer).await
+    config::read_current(&objects.machine, &access.credential, &dialer()).await
 }
 
 fn print(text: &str) -> anyhow::Result<()> {

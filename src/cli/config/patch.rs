@@ -2,6 +2,7 @@
 
 use super::args::PatchArgs;
 use super::{read_cluster, select};
+use crate::actions::cluster::find_cluster;
 use crate::actions::config::{self, ClusterObjects, Wanted};
 use crate::actions::error::bounded;
 use crate::cli::answers::Answers;
@@ -9,9 +10,8 @@ use crate::cli::outcome::Outcome;
 use crate::cli::screen::{Label, Line, Screen};
 use crate::runtime::file;
 use anyhow::Context as _;
-use ichor_crds::{MachineTarget, TalosCluster, TalosConfigPatch};
-use kube::api::ListParams;
-use kube::{Api, Client, ResourceExt as _};
+use ichor_crds::{MachineTarget, TalosConfigPatch};
+use kube::{Api, ResourceExt as _};
 
 /// Runs the command.
 pub async fn patch(args: &PatchArgs) -> anyhow::Result<Outcome> {
@@ -29,7 +29,7 @@ pub async fn patch(args: &PatchArgs) -> anyhow::Result<Outcome> {
     let known = stored.as_ref().map(|it| &it.spec.cluster_ref.name);
     let cluster = match args.cluster.as_ref().or(known) {
         Some(cluster) => cluster.clone(),
-        None => only_cluster(&client, namespace).await?,
+        None => find_cluster(&client, namespace, None).await?.name_any(),
     };
     let objects = read_cluster(&client, namespace, &cluster).await?;
     let wanted = Wanted {
@@ -92,7 +92,7 @@ fn show(
 /// Returns the target of the flags; `None` without any.
 fn target(args: &PatchArgs, objects: &ClusterObjects) -> anyhow::Result<Option<MachineTarget>> {
     let mut target = MachineTarget {
-        role: args.role.map(Into::into),
+        role: args.role,
         ..MachineTarget::default()
     };
     if !args.machines.is_empty() {
@@ -100,21 +100,4 @@ fn target(args: &PatchArgs, objects: &ClusterObjects) -> anyhow::Result<Option<M
         target.machines = machines.iter().map(kube::ResourceExt::name_any).collect();
     }
     Ok((target != MachineTarget::default()).then_some(target))
-}
-
-async fn only_cluster(client: &Client, namespace: &str) -> anyhow::Result<String> {
-    let (clusters, all) = (
-        Api::<TalosCluster>::namespaced(client.clone(), namespace),
-        ListParams::default(),
-    );
-    let clusters = bounded("reading the clusters", clusters.list_metadata(&all)).await?;
-    let names: Vec<_> = clusters.iter().map(kube::ResourceExt::name_any).collect();
-    match names.as_slice() {
-        [only] => Ok(only.clone()),
-        [] => anyhow::bail!("namespace {namespace} has no TalosCluster; create one first"),
-        _ => anyhow::bail!(
-            "namespace {namespace} has the clusters {}; choose one with --cluster",
-            ichor_core::text::listed(&names)
-        ),
-    }
 }

@@ -122,7 +122,8 @@ pub struct RejectArgs {
     kube: KubeArgs,
 }
 
-fn role(text: &str) -> Result<MachineRole, String> {
+/// Parses the role of a machine.
+pub fn role(text: &str) -> Result<MachineRole, String> {
     match text {
         "controlplane" => Ok(MachineRole::ControlPlane),
         "worker" => Ok(MachineRole::Worker),

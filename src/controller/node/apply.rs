@@ -1,6 +1,6 @@
 //! Reads the configuration that a machine runs, and changes it.
 
-use super::failure::{ReadError, describe, quoted_answer};
+use super::failure::{ReadError, quoted_answer};
 use super::machines::Machine;
 use ichor_core::configuration::{Rendered, hash};
 use ichor_core::machine::Answer;
@@ -70,7 +70,7 @@ impl Machine {
         match checked.await {
             Ok(report) => Ok(Ok(report.reboots)),
             Err(error) if error.kind() == Kind::LeaseLost => Err(error.into()),
-            Err(error) => Ok(Err(describe(&error, without_secrets(rendered)))),
+            Err(error) => Ok(Err(error.describe(without_secrets(rendered)))),
         }
     }
 

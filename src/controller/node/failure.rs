@@ -52,7 +52,7 @@ impl From<TalosError> for ReadError {
     fn from(error: TalosError) -> Self {
         let detail = error.verified_text().or(error.remote_text()).map(remote);
         tracing::debug!(address = %error.address(), remote = detail, "a call to a machine failed");
-        let text = describe(&error, remote);
+        let text = error.describe(remote);
         let cause = match (error.kind(), error.class()) {
             (Kind::LeaseLost, _) => return Self::Transient(anyhow::anyhow!(text)),
             (Kind::LocalAddress, _) => Cause::LocalAddress,
@@ -63,14 +63,6 @@ impl From<TalosError> for ReadError {
             (_, Class::NotReady | Class::Busy | Class::Gone | Class::Invalid) => Cause::NotReady,
         };
         Self::new(cause, text)
-    }
-}
-
-/// Describes an error, with the reason that a verified machine gave. `quote` removes the secrets from it [never-show-secrets].
-pub(super) fn describe(error: &TalosError, quote: impl Fn(&str) -> String) -> String {
-    match error.verified_text() {
-        Some(text) => format!("{error}: {}", quote(text)),
-        None => error.to_string(),
     }
 }
 
@@ -92,11 +84,11 @@ pub(super) fn quoted_answer<T>(
         }
         Err(error) if error.outcome() == Outcome::NotCarriedOut => Answer::NotCarriedOut {
             cause: not_carried_out(error.kind(), error.class()),
-            why: describe(&error, quote),
+            why: error.describe(quote),
         },
         Err(error) => {
             // After a timeout or a broken connection, the call may have been carried out [keep-uncertain-records].
-            let error = describe(&error, quote);
+            let error = error.describe(quote);
             tracing::warn!(%error, "{what} was sent, but no answer was received");
             Answer::Unknown
         }

@@ -5,39 +5,8 @@ use super::failure::ReadError;
 use super::machines::{Machine, Machines};
 use crate::runtime::clock;
 use ichor_core::health::{ApiServer, Etcd, Health, Node};
-use ichor_core::text::remote;
 use ichor_crds::MachineRole;
-use serde::Deserialize;
 use std::net::IpAddr;
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Reported {
-    status: Status,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct Status {
-    node_info: Info,
-    conditions: Vec<Condition>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Info {
-    #[serde(rename = "bootID")]
-    boot_id: String,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Condition {
-    #[serde(rename = "type")]
-    kind: String,
-    status: String,
-    message: String,
-}
 
 impl Machine {
     /// Reads the health as far as Talos knows it.
@@ -69,18 +38,9 @@ impl Machines {
         let Some(name) = seen.node_name.as_deref().filter(|_| may_answer) else {
             return;
         };
-        let node = async { self.kubernetes.nodes(cluster)?.get_as(name).await };
-        let Ok(Some(Reported { status })) = Box::pin(node).await else {
-            return;
-        };
-        let mut conditions = status.conditions.iter();
-        let not_ready = conditions.find(|it| it.kind == "Ready" && it.status != "True");
-        let not_ready = not_ready.map(|it| remote(&it.message));
-        health.add_node(
-            seen.boot_id.as_deref(),
-            &status.node_info.boot_id,
-            not_ready,
-        );
+        if let Ok(Some(node)) = Box::pin(self.node(cluster, name)).await {
+            health.add_node(seen.boot_id.as_deref(), &node.boot_id, node.not_ready);
+        }
     }
 
     /// Runs the whole check on a machine that was just read. Returns why it is not healthy.

@@ -21,6 +21,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::StatusCode;
 use ichor_certs::mint::kubernetes_admin;
+use ichor_core::text::remote;
 use ichor_crds::AccessMode;
 use kube::api::GetParams;
 use kube::config::AuthInfo;
@@ -225,13 +226,17 @@ impl std::fmt::Debug for Nodes {
     }
 }
 
-/// What identifies the machine of a Node.
+/// What identifies the machine of a Node, and whether it works.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SeenNode {
     /// `status.nodeInfo.systemUUID`.
     pub system_uuid: String,
+    /// `status.nodeInfo.bootID`.
+    pub boot_id: String,
     /// Whether its kubelet reports that the Node is ready.
     pub is_ready: bool,
+    /// The message of its condition `Ready`, if it has one that is not true.
+    pub not_ready: Option<String>,
 }
 
 impl Nodes {
@@ -256,6 +261,8 @@ impl Nodes {
         let node: Option<object::Node> = self.get_as(name).await?;
         Ok(node.map(|node| SeenNode {
             is_ready: node.reports_ready("True"),
+            not_ready: node.not_ready().map(remote),
+            boot_id: node.status.node_info.boot_id,
             system_uuid: node.status.node_info.system_uuid,
         }))
     }

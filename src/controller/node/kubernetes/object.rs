@@ -19,6 +19,13 @@ impl Node {
         let mut conditions = self.status.conditions.iter();
         conditions.any(|it| it.kind == "Ready" && it.status == status)
     }
+
+    /// Returns the message of the condition `Ready`, unless that is true or missing.
+    pub fn not_ready(&self) -> Option<&str> {
+        let mut conditions = self.status.conditions.iter();
+        let unmet = conditions.find(|it| it.kind == "Ready" && it.status != "True")?;
+        Some(&unmet.message)
+    }
 }
 
 #[derive(Default, Deserialize)]
@@ -76,6 +83,7 @@ pub(super) struct Condition {
     #[serde(rename = "type")]
     pub kind: String,
     pub status: String,
+    pub message: String,
 }
 
 /// The fields that one client has set.

@@ -69,16 +69,12 @@ async fn look(
     let operation = &snapshot.operation;
     let cluster = &operation.spec.cluster_ref.name;
     let machines = &context.services.machines;
-    let reboots = operation.spec.kind == OperationKind::Reboot;
     match visit {
         Visit::Nothing => Ok((Reading::Nothing, None)),
         Visit::Machine => {
             let lock = lock(context, operation).await?;
             let cluster = machines.managed(cluster).await?;
-            let read = Box::pin(running(
-                context, snapshot, &cluster, machine, &lock, reboots,
-            ))
-            .await;
+            let read = Box::pin(running(context, snapshot, &cluster, machine, &lock)).await;
             let cause = match &read {
                 Err(ReadError::Machine(failure)) => Some(failure.cause),
                 _ => None,
@@ -110,7 +106,7 @@ async fn look(
                     ..
                 }
             );
-            let problem = if is_back && reboots {
+            let problem = if is_back && reboots(snapshot) {
                 Box::pin(machines.problem_at(&cluster, address(machine)?)).await
             } else {
                 None
@@ -137,6 +133,11 @@ async fn look(
     }
 }
 
+/// Only a reboot waits for the health of its machine.
+fn reboots(snapshot: &Snapshot) -> bool {
+    snapshot.operation.spec.kind == OperationKind::Reboot
+}
+
 /// Reads the machine on the connection that will carry the next request [same-connection].
 async fn running(
     context: &Context,
@@ -144,7 +145,6 @@ async fn running(
     cluster: &Managed,
     machine: &TalosMachine,
     lock: &Fence,
-    reboots: bool,
 ) -> Result<(Running, Fresh), ReadError> {
     let seen = Box::pin(read(context, cluster, machine, lock)).await?;
     let role = seen.description.role.ok_or_else(|| {
@@ -170,7 +170,7 @@ async fn running(
         stage: said.stage.clone(),
         partitions,
         etcd,
-        is_healthy: reboots
+        is_healthy: reboots(snapshot)
             && Box::pin(context.services.machines.problem(cluster, &seen))
                 .await
                 .is_none(),
