@@ -5,10 +5,8 @@ mod access;
 mod args;
 mod cluster;
 mod discovery;
-mod kit;
 mod lock;
 mod machines;
-mod node;
 mod operations;
 mod patches;
 mod reclaim;
@@ -20,9 +18,6 @@ mod serving;
 mod storages;
 
 pub use args::{ControllerArgs, LogFormat, WebhookArgs};
-pub use node::{AccessRefused, Nodes, OwnNode};
-// `ichor init` and `ichor adopt` work on machines without a controller.
-pub(crate) use node::{Maintenance, Probe, answer, etcd_member, machine_identity, pinned, probe};
 
 use crate::runtime::telemetry;
 use ichor_crds::text::escape;

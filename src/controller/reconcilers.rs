@@ -1,11 +1,11 @@
 //! The reconcilers, which only the leader runs.
 
-use crate::controller::kit::events::Events;
-use crate::controller::kit::{Manager, Stores};
 use crate::controller::services::{Services, Settings};
 use crate::controller::{
     access, cluster, discovery, machines, operations, patches, reclaim, storages,
 };
+use crate::kit::events::Events;
+use crate::kit::{Manager, Stores};
 use crate::runtime::metrics::Metrics;
 use crate::runtime::supervisor::Supervisor;
 use kube::Client;

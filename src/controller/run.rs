@@ -1,10 +1,10 @@
 //! Starts the tasks that every replica runs. `reconcilers` starts those that only the leader runs.
 
-use crate::controller::kit::{Stores, WATCH_SECONDS};
 use crate::controller::reconcilers::{GRACE, LEADER_LEASE, ReconcilerMetrics, Reconcilers};
 use crate::controller::services::Settings;
 use crate::controller::serving::{self, Certificates, Webhook};
 use crate::controller::{ControllerArgs, WebhookArgs};
+use crate::kit::{Stores, WATCH_SECONDS};
 use crate::runtime::admin::{self, Admin};
 use crate::runtime::dedicated::DedicatedRuntime;
 use crate::runtime::elector::Holder;

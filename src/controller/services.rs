@@ -1,10 +1,10 @@
 //! Services that all reconcilers share: access to machines and clusters, and the disruption locks.
 
-use crate::controller::kit::Manager;
-use crate::controller::kit::memory::Memory;
+use crate::access::{Clusters, KubernetesAccess, Machines};
 use crate::controller::lock::DisruptionLocks;
-use crate::controller::node::{Clusters, KubernetesAccess, Machines};
 use crate::controller::registrations::Registrations;
+use crate::kit::Manager;
+use crate::kit::memory::Memory;
 use crate::runtime::fence::Fence;
 use ichor_core::patches::Verified;
 use std::sync::Arc;

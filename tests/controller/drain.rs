@@ -3,7 +3,7 @@
 
 use crate::common::world;
 use anyhow::{Context as _, Result, ensure};
-use ichor::controller::{AccessRefused, Nodes, OwnNode};
+use ichor::access::{AccessRefused, Nodes, OwnNode};
 use ichor::runtime::clock;
 use ichor::runtime::fence::Fence;
 use ichor_core::drain::{Drain, DrainSettings};

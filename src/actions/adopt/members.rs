@@ -1,8 +1,8 @@
 //! Finds and reads the machines of a cluster. Each is dialled directly, as the controller will do it.
 
 use super::{AdoptError, Members, Request};
+use crate::access::machine_identity;
 use crate::actions::error::bounded;
-use crate::controller::machine_identity;
 use futures::{StreamExt as _, stream};
 use ichor_core::adopt::{Blocked, Cause, Member, Stored};
 use ichor_core::text::listed;

@@ -1,7 +1,7 @@
 //! Installs Talos and bootstraps etcd: reads all machines, lets `core` decide, and sends each call after its record is on the disk.
 
 use super::{Init, InitError, Listed, Progress};
-use crate::controller::{Maintenance, answer, etcd_member, machine_identity, pinned};
+use crate::access::{Maintenance, answer, etcd_member, machine_identity, pinned};
 use crate::runtime::clock;
 use anyhow::{Context as _, Result, bail};
 use futures::future::join_all;

@@ -1,9 +1,9 @@
 //! Reads the machines, and renders their configurations. Nothing is sent or stored.
 
 use super::{Init, Listed, MachineRequest};
+use crate::access::{Maintenance, Probe, machine_identity, probe};
 use crate::actions::approval::{Approval, ApprovalRequest, Installation};
 use crate::actions::config::replace_patches;
-use crate::controller::{Maintenance, Probe, machine_identity, probe};
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use futures::future::join_all;
 use ichor_core::configuration::Objects;

@@ -1,10 +1,10 @@
 //! Reconciles TalosAccessRequests: signs the certificate of an approved request with the Talos API CA of its cluster, once.
 
-use crate::controller::kit::events::Events;
-use crate::controller::kit::status::{self, Reported};
-use crate::controller::kit::{Key, Kind, Manager, Next, Reconciler, Store};
-use crate::controller::node::CredentialUnavailable;
+use crate::access::CredentialUnavailable;
 use crate::controller::services::Services;
+use crate::kit::events::Events;
+use crate::kit::status::{self, Reported};
+use crate::kit::{Key, Kind, Manager, Next, Reconciler, Store};
 use crate::runtime::clock;
 use ichor_certs::access::{Grant, sign};
 use ichor_core::Notice;

@@ -1,6 +1,6 @@
 //! The metrics of the cluster reconciler.
 
-use crate::controller::kit::Stored;
+use crate::kit::Stored;
 use crate::runtime::metrics::gauge;
 use ichor_crds::TalosCluster;
 use ichor_crds::conditions::cluster::{

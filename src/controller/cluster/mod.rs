@@ -4,11 +4,11 @@ mod metrics;
 
 pub use metrics::ClusterMetrics as Metrics;
 
-use crate::controller::kit::events::Events;
-use crate::controller::kit::status::{self, Reported};
-use crate::controller::kit::{Key, Kind, Manager, Next, Reconciler, Store, Stored};
-use crate::controller::node::{CredentialUnavailable, Managed};
+use crate::access::{CredentialUnavailable, Managed};
 use crate::controller::services::Services;
+use crate::kit::events::Events;
+use crate::kit::status::{self, Reported};
+use crate::kit::{Key, Kind, Manager, Next, Reconciler, Store, Stored};
 use crate::runtime::clock;
 use ichor_core::Notice;
 use ichor_core::cluster::{Secrets, add_versions, notices, report, versions};

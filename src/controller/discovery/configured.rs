@@ -2,8 +2,8 @@
 
 use super::Context;
 use super::round::Round;
-use crate::controller::kit::Key;
-use crate::controller::node::{ClusterCheck, Machines, Managed};
+use crate::access::{ClusterCheck, Machines, Managed};
+use crate::kit::Key;
 use ichor_core::discovery::{Finding, KubernetesNode, Membership, report_configured};
 use std::net::IpAddr;
 

@@ -2,8 +2,8 @@
 
 use super::Context;
 use super::round::Round;
-use crate::controller::kit::{Key, Stored, status};
-use crate::controller::node::{Maintenance, Probe};
+use crate::access::{Maintenance, Probe};
+use crate::kit::{Key, Stored, status};
 use crate::runtime::clock;
 use ichor_core::Notice;
 use ichor_core::discovery::{Decision, Finding, Incumbent, Place, Sighting, decide, expected_at};

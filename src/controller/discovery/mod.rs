@@ -17,9 +17,9 @@ mod tests;
 
 pub use metrics::DiscoveryMetrics as Metrics;
 
-use crate::controller::kit::events::Events;
-use crate::controller::kit::{Manager, Next, Reconciler, Store, Stored};
 use crate::controller::services::Services;
+use crate::kit::events::Events;
+use crate::kit::{Manager, Next, Reconciler, Store, Stored};
 use crate::runtime::duration;
 use events::AddressEvents;
 use history::History;

@@ -3,7 +3,7 @@
 
 use super::round::Round;
 use super::{Context, configured, machines};
-use crate::controller::node::Probe;
+use crate::access::Probe;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use ichor_core::discovery::{CONFIGURED, Finding, is_due};
 use ichor_talos::PORT;

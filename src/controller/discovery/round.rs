@@ -1,8 +1,8 @@
 //! Reads what is known when a round begins: TalosMachines, the endpoint of the cluster, and later the secrets of all clusters.
 
 use super::Context;
-use crate::controller::kit::Stored;
-use crate::controller::node::{CredentialUnavailable, Managed, endpoint_addresses};
+use crate::access::{CredentialUnavailable, Managed, endpoint_addresses};
+use crate::kit::Stored;
 use crate::runtime::clock;
 use ichor_core::discovery::{Known, Place};
 use ichor_crds::{Approval, TalosCluster, TalosMachine};

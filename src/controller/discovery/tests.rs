@@ -1,8 +1,8 @@
 //! Tests rounds with simulated machines, and an API server in memory.
 
 use super::*;
-use crate::controller::kit::Stores;
 use crate::controller::services::Settings;
+use crate::kit::Stores;
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use crate::runtime::supervisor::Supervisor;

@@ -15,12 +15,14 @@ mod transition;
 #[cfg(test)]
 mod tests;
 
+use crate::access::ReadError;
 use crate::runtime::clock;
 use crate::runtime::elector::Attempt;
 use crate::runtime::fence::Fence;
 use crate::runtime::lease::{Observed, observe};
 use futures::future::join_all;
 use ichor_core::disruption::Transition;
+use ichor_core::machine::{Cause, ReadFailure};
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::{Api, Client};
 use lease::DisruptionLease;
@@ -79,6 +81,19 @@ pub enum Blocked {
     /// The API server did not answer, or rejected the request.
     #[error("the disruption lock cannot be read or written: {0}")]
     Kubernetes(#[from] kube::Error),
+}
+
+impl From<Blocked> for ReadError {
+    fn from(blocked: Blocked) -> Self {
+        let text = blocked.to_string();
+        let cause = match blocked {
+            Blocked::Kubernetes(error) => return error.into(),
+            Blocked::ShuttingDown { .. } => Cause::ClusterShuttingDown,
+            Blocked::Transitioning { .. } => Cause::ClusterTransitioning,
+            Blocked::Held { .. } => Cause::ClusterLocked,
+        };
+        Self::Machine(ReadFailure::new(cause, text))
+    }
 }
 
 /// A cluster, and the request that needs its lock.

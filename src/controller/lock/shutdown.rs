@@ -3,7 +3,7 @@
 //! operation of a newer version is a mark, too.
 
 use super::Purpose;
-use crate::controller::kit::live;
+use crate::kit::live;
 use ichor_core::disruption::Shutdown;
 use ichor_crds::TalosOperation;
 use kube::api::DynamicObject;

@@ -2,7 +2,7 @@
 //! process yet.
 
 use super::Purpose;
-use crate::controller::kit::live;
+use crate::kit::live;
 use crate::runtime::clock;
 use crate::runtime::lease::Observed;
 use async_trait::async_trait;

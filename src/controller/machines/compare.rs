@@ -3,7 +3,7 @@
 use super::context::Context;
 use super::converged::Converged;
 use super::sources::Sources;
-use crate::controller::node::{Machine, Managed, ReadError};
+use crate::access::{Machine, Managed, ReadError};
 use ichor_core::Parsed;
 use ichor_core::configuration::hash;
 use ichor_core::machine::Cause;

@@ -3,12 +3,12 @@
 use super::args::MachineArgs;
 use super::converged::{Converged, Waits};
 use super::look::Look;
-use crate::controller::kit::events::Events;
-use crate::controller::kit::first_seen::FirstSeen;
-use crate::controller::kit::memory::Memory;
-use crate::controller::kit::{Key, Manager, Store};
 use crate::controller::lock::Purpose;
 use crate::controller::services::Services;
+use crate::kit::events::Events;
+use crate::kit::first_seen::FirstSeen;
+use crate::kit::memory::Memory;
+use crate::kit::{Key, Manager, Store};
 use crate::runtime::clock;
 use ichor_core::Parsed;
 use ichor_core::machines::{

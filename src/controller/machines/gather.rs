@@ -3,8 +3,8 @@
 use super::compare::add_upkeep;
 use super::context::Context;
 use super::sources::Sources;
-use crate::controller::kit::{Key, Kind, live};
-use crate::controller::node::{Machine, Maintenance, Managed, Probe, ReadError};
+use crate::access::{Machine, Maintenance, Managed, Probe, ReadError};
+use crate::kit::{Key, Kind, live};
 use crate::runtime::clock;
 use futures::future::join_all;
 use ichor_certs::CertificateAuthority;

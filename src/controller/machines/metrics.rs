@@ -1,6 +1,6 @@
 //! The metrics of the machine reconciler.
 
-use crate::controller::kit::{Store, Stored};
+use crate::kit::{Store, Stored};
 use crate::runtime::clock;
 use ichor_core::machines::reboot_since;
 use ichor_crds::TalosMachine;

@@ -22,9 +22,9 @@ mod sources;
 pub use args::MachineArgs as Args;
 pub use metrics::MachineMetrics as Metrics;
 
-use crate::controller::kit::status::Reported;
-use crate::controller::kit::{Key, Kind, Manager, Next, Reconciler, Store, spec_changed};
 use crate::controller::services::Services;
+use crate::kit::status::Reported;
+use crate::kit::{Key, Kind, Manager, Next, Reconciler, Store, spec_changed};
 use context::{Context, purpose};
 use ichor_core::Notice;
 use ichor_core::machines::{affects_others, decide, is_waiting, notices, reboot_since};

@@ -1,7 +1,7 @@
 //! Access to the Kubernetes Node of a machine that runs.
 
 use super::context::{Context, cluster_of};
-use crate::controller::node::{AccessRefused, Nodes, OwnNode, node_of};
+use crate::access::{AccessRefused, Nodes, OwnNode, node_of};
 use crate::runtime::fence::Fence;
 use ichor_core::machines::{Facts, Reading};
 use ichor_crds::TalosMachine;

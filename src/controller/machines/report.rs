@@ -1,7 +1,7 @@
 //! Writes the statuses of a machine and its cluster.
 
 use super::context::{Context, purpose};
-use crate::controller::kit::{Next, status};
+use crate::kit::{Next, status};
 use ichor_core::machines::{Facts, Report, reboot_since};
 use ichor_crds::{RETRY, TalosCluster, TalosMachineStatus};
 use kube::ResourceExt;

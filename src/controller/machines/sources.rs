@@ -1,9 +1,9 @@
 //! Renders configurations of machines from the objects and secrets of their cluster.
 
 use super::context::Context;
-use crate::controller::kit::{Kind, Store, live};
-use crate::controller::node::{CheckedSecrets, Managed, ReadError};
+use crate::access::{CheckedSecrets, Managed, ReadError};
 use crate::controller::patches::read_secret;
+use crate::kit::{Kind, Store, live};
 use ichor_core::Parsed;
 use ichor_core::configuration::{ConfigurationError, Objects, Rendered, Update};
 use ichor_core::fleet::{Claim, Fleet, are_contested};

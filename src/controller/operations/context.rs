@@ -2,11 +2,11 @@
 
 use super::args::OperationArgs;
 use super::metrics::OperationMetrics;
-use crate::controller::kit::events::Events;
-use crate::controller::kit::first_seen::FirstSeen;
-use crate::controller::kit::{Manager, Store};
 use crate::controller::lock::Purpose;
 use crate::controller::services::Services;
+use crate::kit::events::Events;
+use crate::kit::first_seen::FirstSeen;
+use crate::kit::{Manager, Store};
 use ichor_core::Parsed;
 use ichor_core::disruption::Transition as _;
 use ichor_core::operations::Settings;

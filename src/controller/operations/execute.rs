@@ -1,7 +1,7 @@
 //! Writes the status of an operation, and the condition `Removal` of its machine.
 
 use super::context::Context;
-use crate::controller::kit::{Next, status};
+use crate::kit::{Next, status};
 use crate::runtime::clock;
 use ichor_core::machine::Answer;
 use ichor_core::operations::node::removal;

@@ -1,8 +1,8 @@
 //! What both kinds of operations read: the objects of an operation, the disruption lock, and what answers at the address of a machine.
 
 use super::context::{Context, purpose, silence_key};
-use crate::controller::kit::live;
-use crate::controller::node::{self, AccessRefused, Managed, ReadError};
+use crate::access::{self, AccessRefused, Managed, ReadError};
+use crate::kit::live;
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use futures::future::join_all;
@@ -164,7 +164,7 @@ pub async fn read(
     cluster: &Managed,
     machine: &TalosMachine,
     lock: &Fence,
-) -> Result<node::Machine, ReadError> {
+) -> Result<access::Machine, ReadError> {
     let (machines, address) = (&context.services.machines, address(machine)?);
     let access = machines.minted(cluster, address)?;
     let seen = machines.read(address, access, Some(lock.clone())).await?;
@@ -224,7 +224,7 @@ pub async fn moved(context: &Context, machine: &TalosMachine) -> Option<NodeAddr
     let machines = &context.services.machines;
     let looks = other_addresses(machine).into_iter().map(|address| async move {
         let seen = Box::pin(machines.maintenance(address.ip(), None)).await;
-        let is_there = matches!(seen, node::Presence::Maintenance { identity, .. } if is_same(machine, &identity));
+        let is_there = matches!(seen, access::Presence::Maintenance { identity, .. } if is_same(machine, &identity));
         is_there.then_some(address)
     });
     join_all(looks).await.into_iter().flatten().next()
@@ -241,22 +241,22 @@ pub async fn presence_at(
     let access = machines.minted(cluster, address).ok();
     let seen = Box::pin(machines.presence(address, access.as_ref())).await;
     match seen {
-        node::Presence::Configured {
+        access::Presence::Configured {
             identity,
             boot_id,
             stage,
             ..
         } if is_same(machine, &identity) => Presence::Running { boot_id, stage },
-        node::Presence::Maintenance { identity, boot_id } if is_same(machine, &identity) => {
+        access::Presence::Maintenance { identity, boot_id } if is_same(machine, &identity) => {
             Presence::Maintenance { boot_id }
         }
-        node::Presence::Configured { identity, .. } if has_other_parts(machine, &identity) => {
+        access::Presence::Configured { identity, .. } if has_other_parts(machine, &identity) => {
             Presence::Unclear
         }
-        node::Presence::Configured { .. }
-        | node::Presence::Maintenance { .. }
-        | node::Presence::OtherCa => Presence::Other,
-        node::Presence::Silence => Presence::Silence,
-        node::Presence::Unclear => Presence::Unclear,
+        access::Presence::Configured { .. }
+        | access::Presence::Maintenance { .. }
+        | access::Presence::OtherCa => Presence::Other,
+        access::Presence::Silence => Presence::Silence,
+        access::Presence::Unclear => Presence::Unclear,
     }
 }

@@ -1,6 +1,6 @@
 //! The metrics of the operation reconciler.
 
-use crate::controller::kit::{Store, Stored};
+use crate::kit::{Store, Stored};
 use crate::runtime::clock;
 use crate::runtime::metrics::gauge;
 use ichor_crds::conditions::WAITING;

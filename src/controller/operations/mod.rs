@@ -16,9 +16,9 @@ mod shutdown;
 pub use args::OperationArgs as Args;
 pub use metrics::OperationMetrics as Metrics;
 
-use crate::controller::kit::status::Reported;
-use crate::controller::kit::{History, Kind, Manager, Next, Reconciler, spec_changed};
 use crate::controller::services::Services;
+use crate::kit::status::Reported;
+use crate::kit::{History, Kind, Manager, Next, Reconciler, spec_changed};
 use context::{Context, purpose};
 use ichor_core::Notice;
 use ichor_core::disruption::Transition as _;

@@ -7,10 +7,10 @@ mod secret;
 
 pub use secret::read_secret;
 
-use crate::controller::kit::events::Events;
-use crate::controller::kit::status::{self, Reported};
-use crate::controller::kit::{Key, Kind, Manager, Next, Reconciler, Store};
 use crate::controller::services::Services;
+use crate::kit::events::Events;
+use crate::kit::status::{self, Reported};
+use crate::kit::{Key, Kind, Manager, Next, Reconciler, Store};
 use crate::runtime::clock;
 use ichor_core::Notice;
 use ichor_core::patches::{Seen, report_with_secret, secret_version, targets};

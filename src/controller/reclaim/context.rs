@@ -2,11 +2,11 @@
 
 use super::args::ReclaimArgs;
 use super::metrics::ReclaimMetrics;
-use crate::controller::kit::events::Events;
-use crate::controller::kit::first_seen::FirstSeen;
-use crate::controller::kit::{Manager, Store, live};
 use crate::controller::lock::Purpose;
 use crate::controller::services::Services;
+use crate::kit::events::Events;
+use crate::kit::first_seen::FirstSeen;
+use crate::kit::{Manager, Store, live};
 use ichor_core::Parsed;
 use ichor_core::disruption::Transition as _;
 use ichor_core::reclaim::Settings;

@@ -2,9 +2,9 @@
 //! decided in core.
 
 use super::context::{Context, purpose};
-use crate::controller::kit::Next;
-use crate::controller::kit::status;
-use crate::controller::node::{AccessRefused, Fresh};
+use crate::access::{AccessRefused, Fresh};
+use crate::kit::Next;
+use crate::kit::status;
 use crate::runtime::clock;
 use ichor_core::Parsed;
 use ichor_core::machine::Answer;

@@ -1,6 +1,6 @@
 //! The metrics of the reclaim reconciler.
 
-use crate::controller::kit::Store;
+use crate::kit::Store;
 use crate::runtime::metrics::gauge;
 use ichor_crds::{MachineReclaim, ReclaimPhase};
 use prometheus_client::encoding::EncodeLabelSet;

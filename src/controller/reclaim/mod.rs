@@ -14,9 +14,9 @@ mod metrics;
 pub use args::ReclaimArgs as Args;
 pub use metrics::ReclaimMetrics as Metrics;
 
-use crate::controller::kit::status::Reported;
-use crate::controller::kit::{History, Key, Kind, Manager, Next, Reconciler, Stored, spec_changed};
 use crate::controller::services::Services;
+use crate::kit::status::Reported;
+use crate::kit::{History, Key, Kind, Manager, Next, Reconciler, Stored, spec_changed};
 use context::{Context, purpose};
 use ichor_core::Notice;
 use ichor_core::reclaim::{self, CompetingReclaim, Snapshot};

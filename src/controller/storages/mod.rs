@@ -1,11 +1,11 @@
 //! Reconciles TalosStorages: shows the volumes of each machine as Talos reports them. The machine reconciler adds the volumes to the
 //! configurations.
 
-use crate::controller::kit::events::Events;
-use crate::controller::kit::status::{self, Reported};
-use crate::controller::kit::{Key, Kind, Manager, Next, Reconciler, Store, Stored};
-use crate::controller::node::{Managed, ReadError};
+use crate::access::{Managed, ReadError};
 use crate::controller::services::Services;
+use crate::kit::events::Events;
+use crate::kit::status::{self, Reported};
+use crate::kit::{Key, Kind, Manager, Next, Reconciler, Store, Stored};
 use crate::runtime::{clock, duration};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use ichor_core::Notice;

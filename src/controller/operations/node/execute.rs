@@ -1,10 +1,10 @@
 //! Carries out the plans for one machine: drains it, records and sends requests, and deletes its objects.
 
-use crate::controller::kit::{Next, status};
-use crate::controller::node::{AccessRefused, Fresh, ReadError, drain_settings, node_of};
+use crate::access::{AccessRefused, Fresh, ReadError, drain_settings, node_of};
 use crate::controller::operations::context::Context;
 use crate::controller::operations::execute::{write_answers, write_machine};
 use crate::controller::operations::look::not_ready;
+use crate::kit::{Next, status};
 use crate::runtime::fence::Fence;
 use ichor_core::drain::Drain;
 use ichor_core::machine::{Answer, NotCarriedOut};

@@ -1,6 +1,6 @@
 //! Reads what the next step of an operation on one machine needs.
 
-use crate::controller::node::{AccessRefused, Fresh, Managed, ReadError, node_of};
+use crate::access::{AccessRefused, Fresh, Managed, ReadError, node_of};
 use crate::controller::operations::context::Context;
 use crate::controller::operations::look::{
     address, keep_lock, limited, lock, moved, not_ready, presence, presence_at, read, silence,

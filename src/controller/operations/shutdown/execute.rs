@@ -1,9 +1,9 @@
 //! Records the requests of a shutdown, and sends them in one burst.
 
-use crate::controller::kit::{Next, status};
-use crate::controller::node::Fresh;
+use crate::access::Fresh;
 use crate::controller::operations::context::Context;
 use crate::controller::operations::execute::write_answers;
+use crate::kit::{Next, status};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use ichor_core::machine::Answer;

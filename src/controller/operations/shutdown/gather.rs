@@ -1,6 +1,6 @@
 //! Reads the machines of a cluster that is shut down.
 
-use crate::controller::node::{Fresh, Managed, ReadError};
+use crate::access::{Fresh, Managed, ReadError};
 use crate::controller::operations::context::Context;
 use crate::controller::operations::look::{
     address, lock, presence, presence_at, read, silence, take_over_lock,

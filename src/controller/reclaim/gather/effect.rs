@@ -2,9 +2,9 @@
 
 use super::inspect::{location, login};
 use super::{address, limited, lock};
-use crate::controller::kit::{Key, Stored};
-use crate::controller::node::{AccessRefused, Fresh, Presence, ReadError};
+use crate::access::{AccessRefused, Fresh, Presence, ReadError};
 use crate::controller::reclaim::context::{Context, purpose};
+use crate::kit::{Key, Stored};
 use ichor_certs::pinned::Fingerprint;
 use ichor_core::disruption::Transition as _;
 use ichor_core::reclaim::{

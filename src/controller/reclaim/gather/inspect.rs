@@ -1,9 +1,9 @@
 //! Reads a machine before its reset: its identity and role, what a reset would wipe, and which approved machines it may be.
 
 use super::{address, check_shutdown, competitors, limited, lock};
-use crate::controller::kit::live;
-use crate::controller::node::{Fresh, Login, Machine, Managed, ReadError};
+use crate::access::{Fresh, Login, Machine, Managed, ReadError};
 use crate::controller::reclaim::context::Context;
+use crate::kit::live;
 use crate::runtime::fence::Fence;
 use ichor_core::identity::{Sign, has_uuid_of};
 use ichor_core::machine::{Cause, ReadFailure};

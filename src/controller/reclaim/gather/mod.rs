@@ -4,8 +4,8 @@ mod effect;
 mod inspect;
 
 use super::context::{Context, purpose};
-use crate::controller::kit::{Key, Kind as _, Store, Stored};
-use crate::controller::node::{Fresh, ReadError};
+use crate::access::{Fresh, ReadError};
+use crate::kit::{Key, Kind as _, Store, Stored};
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use ichor_core::Parsed;

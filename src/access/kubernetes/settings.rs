@@ -1,6 +1,8 @@
 //! Sets the labels and taints of the Kubernetes Node of a worker that its kubelet may not set.
 
-use super::kubernetes::{AccessRefused, Annotations, LABELS, ManagedFields, NODES, Nodes, OwnNode};
+use super::object::{Annotations, ManagedFields};
+use super::own::LABELS;
+use super::{AccessRefused, NODES, Nodes, OwnNode};
 use ichor_core::node_settings::{NodeSettings, OWN_TAINTS};
 use k8s_openapi::api::core::v1::Taint;
 use kube::api::PostParams;

@@ -1,16 +1,12 @@
-//! Access to machines and their clusters. Connections never leave this module. Reconcilers read machines through [`Machines`], and a
+//! Access to machines through the Talos API. Connections never leave this module. Reconcilers read machines through [`Machines`], and a
 //! machine is only reset or rebooted by an order that a decision created.
 
 mod apply;
-mod clusters;
 mod control_planes;
 mod description;
-mod drain;
-mod endpoint;
 mod etcd;
 mod failure;
 mod health;
-mod kubernetes;
 mod machines;
 mod maintenance;
 mod member;
@@ -22,18 +18,12 @@ mod presence;
 mod reboot;
 mod removal;
 mod reset;
-mod secrets;
-mod settings;
-mod shared;
 mod user_volumes;
 mod volumes;
 
 pub use apply::Applied;
-pub use clusters::{CheckedSecrets, Clusters, CredentialUnavailable, Managed};
-pub use drain::drain_settings;
 pub use failure::ReadError;
 pub use ichor_core::machines::node_of;
-pub use kubernetes::{AccessRefused, KubernetesAccess, Nodes, OwnNode};
 pub use machines::{Login, Machine, Machines};
 pub use maintenance::{ClusterCheck, Maintenance, Probe};
 pub use moved::endpoint_addresses;

@@ -1,8 +1,8 @@
 //! Requests to the API server of a cluster. It is not trusted: it may answer without end, or with data that needs many times its size in
 //! memory.
 
+use super::endpoint;
 use super::{AccessRefused, NODES, Nodes, OwnNode, TIMEOUT};
-use crate::controller::node::endpoint;
 use crate::runtime::fence::Fence;
 use http::StatusCode;
 use http_body_util::{BodyExt as _, Limited};
@@ -33,7 +33,7 @@ type Built = Result<http::Request<Vec<u8>>, kube::core::request::Error>;
 impl Nodes {
     /// Sets fields of a Node by server-side apply. Fields that `manager` applied before and does not apply now are removed, unless another
     /// client has set them, too.
-    pub(in crate::controller::node) async fn apply(
+    pub(super) async fn apply(
         &self,
         manager: &str,
         node: &OwnNode,
@@ -50,10 +50,7 @@ impl Nodes {
     }
 
     /// Sends a request that changes something, and fails if the API server rejects it.
-    pub(in crate::controller::node) async fn change(
-        &self,
-        request: Built,
-    ) -> Result<(), AccessRefused> {
+    pub(super) async fn change(&self, request: Built) -> Result<(), AccessRefused> {
         match self.write(request).await? {
             (status, _) if status.is_success() => Ok(()),
             (status, body) => Err(self.rejected(status, &body)),
@@ -61,7 +58,7 @@ impl Nodes {
     }
 
     /// Sends a request that changes something, if this process holds the leases [fenced-by-lease].
-    pub(in crate::controller::node) async fn write(
+    pub(super) async fn write(
         &self,
         request: Built,
     ) -> Result<(StatusCode, Vec<u8>), AccessRefused> {
@@ -97,10 +94,7 @@ impl Nodes {
     }
 
     /// Parses a response.
-    pub(in crate::controller::node) fn parse<T: DeserializeOwned>(
-        &self,
-        body: &[u8],
-    ) -> Result<T, AccessRefused> {
+    pub(super) fn parse<T: DeserializeOwned>(&self, body: &[u8]) -> Result<T, AccessRefused> {
         let mut elements = body.split(|byte| *byte == b',');
         if elements.nth(ELEMENTS_MAX).is_some() {
             return Err(AccessRefused::TooLarge(self.cluster.clone()));
@@ -117,7 +111,7 @@ impl Nodes {
     }
 
     /// Returns the status of a response with the message of the API server, whose certificate was verified [never-show-secrets].
-    pub(in crate::controller::node) fn reason(&self, status: StatusCode, body: &[u8]) -> String {
+    pub(super) fn reason(&self, status: StatusCode, body: &[u8]) -> String {
         #[derive(Deserialize)]
         struct Failure {
             message: String,
@@ -131,7 +125,7 @@ impl Nodes {
     }
 
     /// Logs why a request got no usable response. The peer may not be verified, so the text does not appear in a status.
-    pub(in crate::controller::node) fn unavailable(&self, why: &str) -> AccessRefused {
+    pub(super) fn unavailable(&self, why: &str) -> AccessRefused {
         let error = bounded(why, ERROR_MAX);
         tracing::info!(cluster = %self.cluster, error, "a request to a Kubernetes API failed");
         AccessRefused::Unavailable(self.cluster.clone())

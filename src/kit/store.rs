@@ -217,7 +217,7 @@ impl<K: Kind> Cache<K> for Store<K> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controller::kit::signs::CATCH_UP;
+    use crate::kit::signs::CATCH_UP;
     use ichor_crds::MachineReclaim;
     use serde_json::json;
     use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,8 +1,8 @@
 //! Reads what the health check of a machine needs [one-health-check].
 
-use super::clusters::Managed;
 use super::failure::ReadError;
 use super::machines::{Machine, Machines};
+use crate::access::clusters::Managed;
 use crate::runtime::clock;
 use ichor_core::health::{ApiServer, Etcd, Health, Node};
 use ichor_crds::MachineRole;

@@ -106,7 +106,7 @@ async fn api_server_time(client: Client) -> anyhow::Result<Timestamp> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controller::kit::trim;
+    use crate::kit::trim;
     use http::{Method, Response};
     use ichor_core::operations::is_old;
     use ichor_crds::TalosOperation;

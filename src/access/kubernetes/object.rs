@@ -41,7 +41,7 @@ pub(super) struct Metadata {
 /// The annotations that Ichor sets.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-pub(in crate::controller::node) struct Annotations {
+pub(super) struct Annotations {
     #[serde(rename = "ichor.maesh.dev/taints")]
     pub own_taints: String,
 }
@@ -89,7 +89,7 @@ pub(super) struct Condition {
 /// The fields that one client has set.
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(in crate::controller::node) struct ManagedFields {
+pub(super) struct ManagedFields {
     manager: String,
     operation: String,
     fields_v1: Fields,
@@ -143,12 +143,12 @@ struct SpecFields {
 
 impl ManagedFields {
     /// Whether `manager` has set them by server-side apply.
-    pub(in crate::controller::node) fn are_applied_by(&self, manager: &str) -> bool {
+    pub(super) fn are_applied_by(&self, manager: &str) -> bool {
         self.manager == manager && self.operation == "Apply"
     }
 
     /// Returns the keys of the labels.
-    pub(in crate::controller::node) fn labels(&self) -> impl Iterator<Item = &str> {
+    pub(super) fn labels(&self) -> impl Iterator<Item = &str> {
         let labels = self.fields_v1.metadata.labels.iter();
         labels.filter_map(|label| label.strip_prefix("f:"))
     }

@@ -1,11 +1,10 @@
 //! Removes the etcd member of a machine through another control plane.
 
-use super::clusters::Managed;
 use super::etcd::address;
 use super::failure::{ReadError, answer};
-use super::kubernetes::{AccessRefused, Nodes};
 use super::machines::Machines;
-use crate::controller::kit::Key;
+use crate::access::clusters::Managed;
+use crate::kit::Key;
 use crate::runtime::fence::Fence;
 use futures::StreamExt as _;
 use ichor_certs::Role;
@@ -13,15 +12,10 @@ use ichor_core::etcd::{Candidate, Etcd, Replies, conclude};
 use ichor_core::machine::{Answer, NotCarriedOut};
 use ichor_core::operations::MemberOrder;
 use ichor_crds::TalosMachine;
-use ichor_crds::text::bounded;
 use ichor_talos::{Class, Connection, TalosError};
 use kube::ResourceExt;
-use kube::api::ListParams;
-use serde::Deserialize;
 use std::net::{IpAddr, Ipv4Addr};
 
-/// Maximum number of budgets that are named.
-const BUDGETS_MAX: usize = 64;
 /// Nothing has this address.
 const NOBODY: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 
@@ -120,42 +114,6 @@ fn own_address<'a>(
         is_other && address(other) == own
     });
     own.filter(|_| !is_taken).unwrap_or(NOBODY)
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Budget {
-    metadata: Metadata,
-    status: Status,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Metadata {
-    namespace: String,
-    name: String,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-struct Status {
-    disruptions_allowed: i32,
-    expected_pods: i32,
-}
-
-impl Nodes {
-    /// Returns the PodDisruptionBudgets of the cluster that allow no disruption now.
-    pub async fn exhausted_budgets(&self) -> Result<Vec<String>, AccessRefused> {
-        let path = "/apis/policy/v1/poddisruptionbudgets";
-        let exhausted = |budget: Budget| {
-            let (metadata, status) = (&budget.metadata, &budget.status);
-            let is_exhausted = status.expected_pods > 0 && status.disruptions_allowed == 0;
-            let name = format!("{}/{}", metadata.namespace, metadata.name);
-            is_exhausted.then(|| bounded(&name, 256))
-        };
-        self.list(path, ListParams::default(), BUDGETS_MAX, exhausted)
-            .await
-    }
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! Translates errors of Talos, of credentials and of the API server into the types that decisions use.
 
-use super::clusters::CredentialUnavailable;
-use crate::controller::lock::Blocked;
+use crate::access::clusters::CredentialUnavailable;
 use ichor_core::machine::{Answer, Cause, NotCarriedOut, ReadFailure};
 use ichor_core::text::remote;
 use ichor_talos::{Class, Kind, Outcome, TalosError};
@@ -32,19 +31,6 @@ impl ReadError {
 impl From<kube::Error> for ReadError {
     fn from(error: kube::Error) -> Self {
         Self::Transient(error.into())
-    }
-}
-
-impl From<Blocked> for ReadError {
-    fn from(blocked: Blocked) -> Self {
-        let text = blocked.to_string();
-        let cause = match blocked {
-            Blocked::Kubernetes(error) => return error.into(),
-            Blocked::ShuttingDown { .. } => Cause::ClusterShuttingDown,
-            Blocked::Transitioning { .. } => Cause::ClusterTransitioning,
-            Blocked::Held { .. } => Cause::ClusterLocked,
-        };
-        Self::new(cause, text)
     }
 }
 

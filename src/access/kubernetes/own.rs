@@ -11,9 +11,9 @@ use kube::core::Request;
 use tokio::sync::OnceCell;
 
 /// Field manager of Ichor's cordons. The API server records with it who cordoned a Node.
-pub(in crate::controller::node) const CORDON: &str = "ichor-cordon";
+pub(super) const CORDON: &str = "ichor-cordon";
 /// Field manager of the labels. The API server records with it which labels Ichor removes when they are no longer wanted.
-pub(in crate::controller::node) const LABELS: &str = "ichor-labels";
+pub(super) const LABELS: &str = "ichor-labels";
 /// Maximum number of addresses that are read.
 const ADDRESSES_MAX: usize = 16;
 /// Maximum length of names and UIDs in Kubernetes.
@@ -23,17 +23,17 @@ pub(super) const NAME_MAX: usize = 253;
 /// through this type.
 #[derive(Debug)]
 pub struct OwnNode {
-    pub(in crate::controller::node) name: String,
-    pub(in crate::controller::node) uid: String,
+    pub(super) name: String,
+    pub(super) uid: String,
     resource_version: String,
     machine: SystemUuid,
     proof: Proof,
     boot_id: String,
     addresses: Vec<NodeAddress>,
-    pub(in crate::controller::node) cordon: Cordon,
-    pub(in crate::controller::node) is_unreachable: bool,
+    pub(super) cordon: Cordon,
+    pub(super) is_unreachable: bool,
     /// Whether it may have labels or taints that Ichor set.
-    pub(in crate::controller::node) has_settings: bool,
+    pub(super) has_settings: bool,
     is_ready: bool,
     /// Set when no other Node with the same system UUID was found.
     is_unique: OnceCell<()>,
@@ -52,7 +52,7 @@ enum Proof {
 
 /// Who cordoned a Node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::controller::node) enum Cordon {
+pub(super) enum Cordon {
     /// Nobody.
     None,
     /// Only Ichor, or Ichor before another client.
@@ -143,10 +143,7 @@ impl Nodes {
     }
 
     /// Fails if the Node may be that of another machine, or if another Node has the same system UUID. This lists all Nodes, so it is called only before a change.
-    pub(in crate::controller::node) async fn check_unique(
-        &self,
-        node: &OwnNode,
-    ) -> Result<(), AccessRefused> {
+    pub(super) async fn check_unique(&self, node: &OwnNode) -> Result<(), AccessRefused> {
         match node.proof {
             Proof::None => {
                 let why = "the UUID of the machine is a placeholder, and the Node does not have its boot ID";

@@ -2,7 +2,7 @@
 //! both. A cluster may be declared before its Secret, so the rule is checked again whenever the secrets are used
 //! [declare-in-any-order]. Then a cluster keeps its secrets, which the ID in its status identifies.
 
-use crate::controller::kit::Stored;
+use crate::kit::Stored;
 use ichor_crds::TalosCluster;
 use ichor_webhook::{ClusterSecrets, SharedSecrets};
 use k8s_openapi::jiff::Timestamp;

@@ -1,10 +1,10 @@
 //! Finds out what answers at an address without credentials, and sends a machine in maintenance mode its first configuration.
 
 use super::apply::Applied;
-use super::clusters::Managed;
 use super::description::{id, machine_identity};
 use super::failure::ReadError;
 use super::machines::Machines;
+use crate::access::clusters::Managed;
 use ichor_certs::Role;
 use ichor_core::configuration::Rendered;
 use ichor_core::disks::Disk;

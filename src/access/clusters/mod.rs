@@ -1,9 +1,12 @@
 //! Managed clusters. Their secrets bundles are read when they are needed and never stored. Each credential is made for one node
 //! [short-lived-credentials].
 
-use super::secrets::{Identified, before, earlier, id_of, replaced};
-use super::shared::Shared;
-use crate::controller::kit::{Store, Stored, live};
+mod secrets;
+mod shared;
+
+use self::secrets::{Identified, before, earlier, id_of, replaced};
+use self::shared::Shared;
+use crate::kit::{Store, Stored, live};
 use crate::runtime::clock;
 use ichor_certs::bundle::ValueError;
 use ichor_certs::file::{self, FileError};
@@ -333,7 +336,7 @@ impl Clusters {
     }
 
     /// Makes a credential for one node from the bundle of its cluster. It is only kept in memory.
-    pub(super) fn credential(
+    pub(in crate::access) fn credential(
         &self,
         managed: &Managed,
         address: IpAddr,
@@ -356,7 +359,7 @@ impl Clusters {
     }
 
     /// Reads the credential from the Secret of a pasted talosconfig. Also returns whether the talosconfig has a `proxy-url`.
-    pub(super) async fn pasted(
+    pub(in crate::access) async fn pasted(
         &self,
         name: &str,
     ) -> Result<(Credential, bool), CredentialUnavailable> {

@@ -229,7 +229,7 @@ async fn resync<R: Reconciler>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controller::kit::Next;
+    use crate::kit::Next;
     use crate::runtime::test_api_server::TestApiServer;
     use http::{Request, Response, StatusCode};
     use ichor_core::Parsed;

@@ -1,20 +1,22 @@
 //! The Kubernetes API of a managed cluster. `kubernetesAccess` selects how it is reached [right-kubernetes-api].
 
+mod budgets;
 mod clients;
+mod drain;
+mod endpoint;
 mod list;
 mod object;
 mod own;
 mod request;
+mod settings;
 mod twins;
 
-pub(super) use object::{Annotations, ManagedFields};
+pub use drain::drain_settings;
 pub use own::OwnNode;
-pub(super) use own::{CORDON, Cordon, LABELS};
 
 use self::clients::{Clients, Known};
 use self::twins::Searches;
-use super::clusters::Managed;
-use super::endpoint;
+use crate::access::clusters::Managed;
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use base64::Engine;
@@ -33,7 +35,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 /// The path of Nodes.
-pub(super) const NODES: &str = "/api/v1/nodes";
+const NODES: &str = "/api/v1/nodes";
 /// Time limit for a connection, and for a response.
 const TIMEOUT: Duration = Duration::from_secs(10);
 

@@ -1,8 +1,10 @@
 //! Lists of the API server of a cluster, page by page [read-every-page].
 
-use super::{AccessRefused, Nodes};
+use super::{AccessRefused, NODES, Nodes};
 use http::StatusCode;
+use ichor_crds::text::bounded;
 use kube::api::ListParams;
+use kube::core::PartialObjectMeta;
 use kube::core::Request;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -27,10 +29,20 @@ struct PageMetadata {
     next: Option<String>,
 }
 
+/// Maximum number of Nodes that are listed.
+const NODES_MAX: usize = 20_000;
+
 impl Nodes {
+    /// Lists the names of the Nodes.
+    pub async fn names(&self) -> Result<Vec<String>, AccessRefused> {
+        let name = |node: PartialObjectMeta| Some(bounded(&node.metadata.name?, 253));
+        let all = ListParams::default();
+        self.list(NODES, all, NODES_MAX, name).await
+    }
+
     /// Lists the objects at `path`, and returns what `keep` makes of them. Ends when about `enough` are kept. `keep` must return small values,
     /// because the API server may send objects of any size.
-    pub(in crate::controller::node) async fn list<T: DeserializeOwned, K>(
+    pub(super) async fn list<T: DeserializeOwned, K>(
         &self,
         path: &str,
         which: ListParams,

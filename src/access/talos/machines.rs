@@ -1,12 +1,12 @@
 //! Dials and reads machines while this process is the leader.
 
-use super::clusters::{CheckedSecrets, Clusters, CredentialUnavailable, Managed};
 use super::control_planes::ControlPlanes;
 use super::description::Description;
 use super::failure::ReadError;
-use super::kubernetes::KubernetesAccess;
 use super::volumes::{self, Volumes};
-use crate::controller::kit::{Store, Stored};
+use crate::access::clusters::{CheckedSecrets, Clusters, CredentialUnavailable, Managed};
+use crate::access::kubernetes::KubernetesAccess;
+use crate::kit::{Store, Stored};
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use crate::runtime::metrics::Metrics;

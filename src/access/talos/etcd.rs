@@ -1,11 +1,11 @@
 //! The members of etcd and their health. Each approved control plane of the cluster is asked with its own credential. If the health of a
 //! member is unknown, it counts as unhealthy [unknown-is-unhealthy].
 
-use super::clusters::Managed;
 use super::control_planes::replies;
 use super::failure::ReadError;
 use super::machines::{Machine, Machines};
-use crate::controller::kit::Key;
+use crate::access::clusters::Managed;
+use crate::kit::Key;
 use crate::runtime::clock;
 use futures::StreamExt as _;
 use ichor_certs::Role;

@@ -1,10 +1,10 @@
 //! Reads how far a machine is on its way into its cluster, and bootstraps etcd.
 
-use super::clusters::Managed;
 use super::description::machine_identity;
 use super::failure::{ReadError, answer};
 use super::machines::{Machine, Machines};
 use super::maintenance::Probe;
+use crate::access::clusters::Managed;
 use ichor_certs::Role;
 use ichor_core::access::lacks_rbac;
 use ichor_core::configuration::{hash, install_image, kubernetes_version};

@@ -164,8 +164,8 @@ impl<K: Kind> Reflector<K> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controller::kit::signs::CATCH_UP;
-    use crate::controller::kit::store::Change;
+    use crate::kit::signs::CATCH_UP;
+    use crate::kit::store::Change;
     use crate::runtime::test_api_server::TestApiServer;
     use ichor_crds::{MachineReclaim, TalosMachine};
     use ichor_webhook::{Cache, Selector};

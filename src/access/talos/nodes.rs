@@ -1,17 +1,11 @@
 //! The Kubernetes Node of a machine.
 
-use super::clusters::Managed;
-use super::kubernetes::{AccessRefused, NODES, Nodes, OwnNode, SeenNode};
 use super::machines::Machines;
-use crate::controller::kit::Stored;
+use crate::access::clusters::Managed;
+use crate::access::kubernetes::{AccessRefused, Nodes, OwnNode, SeenNode};
+use crate::kit::Stored;
 use crate::runtime::fence::Fence;
-use ichor_crds::text::bounded;
 use ichor_crds::{SystemUuid, TalosCluster};
-use kube::api::ListParams;
-use kube::core::PartialObjectMeta;
-
-/// Maximum number of Nodes that are listed.
-const NODES_MAX: usize = 20_000;
 
 fn without_bundle(cluster: &str, why: String) -> AccessRefused {
     AccessRefused::Bundle {
@@ -21,6 +15,16 @@ fn without_bundle(cluster: &str, why: String) -> AccessRefused {
 }
 
 impl Machines {
+    /// Returns access to the Nodes of a cluster. They are only changed while this process is the leader and holds the disruption `lock`, if
+    /// there is one.
+    pub fn nodes(&self, cluster: &Managed, lock: Option<Fence>) -> Result<Nodes, AccessRefused> {
+        let leases = std::iter::once(self.leader.clone()).chain(lock);
+        Ok(self
+            .kubernetes
+            .nodes(cluster)?
+            .with_leases(leases.collect()))
+    }
+
     /// Returns a managed cluster with its secrets, for access to its Kubernetes API.
     pub async fn cluster(&self, name: &str) -> Result<Managed, AccessRefused> {
         let managed = self.clusters.managed(self.named(name)?).await;
@@ -57,11 +61,7 @@ impl Machines {
 
     /// Lists the names of a cluster's Nodes.
     pub async fn node_names(&self, cluster: &Managed) -> Result<Vec<String>, AccessRefused> {
-        let name = |node: PartialObjectMeta| Some(bounded(&node.metadata.name?, 253));
-        let nodes = self.kubernetes.nodes(cluster)?;
-        nodes
-            .list(NODES, ListParams::default(), NODES_MAX, name)
-            .await
+        self.kubernetes.nodes(cluster)?.names().await
     }
 
     /// Reads the Node with this name.

@@ -1,10 +1,10 @@
 //! Reads the user volumes of machines that run.
 
-use super::clusters::Managed;
 use super::description::machine_identity;
 use super::etcd::address;
 use super::failure::ReadError;
 use super::machines::Machines;
+use crate::access::clusters::Managed;
 use ichor_certs::Role;
 use ichor_core::machine::Cause;
 use ichor_core::machines::is_same;

@@ -1,8 +1,8 @@
 //! Finds the managed cluster that a machine belongs to.
 
-use super::clusters::{Managed, Unreadable};
 use super::failure::ReadError;
 use super::machines::{Machine, Machines};
+use crate::access::clusters::{Managed, Unreadable};
 use crate::runtime::clock;
 use ichor_core::machine::Cause;
 

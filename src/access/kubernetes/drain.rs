@@ -4,11 +4,9 @@
 mod objects;
 
 use self::objects::{Answer, Budget, Labelled, Pod, Refused};
-use super::clusters::Managed;
-use super::kubernetes::{AccessRefused, CORDON, Cordon, Nodes, OwnNode};
-use super::machines::Machines;
+use super::own::{CORDON, Cordon};
+use super::{AccessRefused, Nodes, OwnNode};
 use crate::runtime::duration;
-use crate::runtime::fence::Fence;
 use http::StatusCode;
 use ichor_core::drain::{self, Drain, DrainSettings, PodFacts};
 use ichor_crds::TalosCluster;
@@ -39,18 +37,6 @@ pub fn drain_settings(cluster: Option<&TalosCluster>) -> DrainSettings {
         timeout: timeout.unwrap_or(defaults.timeout),
         delete_empty_dir_data: wanted.delete_empty_dir_data.unwrap_or_default(),
         force: wanted.force.unwrap_or_default(),
-    }
-}
-
-impl Machines {
-    /// Returns access to the Nodes of a cluster. They are only changed while this process is the leader and holds the disruption `lock`, if
-    /// there is one.
-    pub fn nodes(&self, cluster: &Managed, lock: Option<Fence>) -> Result<Nodes, AccessRefused> {
-        let leases = std::iter::once(self.leader.clone()).chain(lock);
-        Ok(self
-            .kubernetes
-            .nodes(cluster)?
-            .with_leases(leases.collect()))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Looks for a machine that is not at its address (record 0086). A configured one may also get another address when it reboots.
 
-use super::clusters::Managed;
 use super::machines::{Machine, Machines};
+use crate::access::clusters::Managed;
 use futures::future::join_all;
 use http::Uri;
 use ichor_core::machines::node_of;
