@@ -40,7 +40,7 @@ pub use model::{
 };
 pub use observer::{Observer, Unobserved};
 pub use options::{Clock, DialerOptions, PORT};
-pub use reads::{ApiServer, Readiness};
+pub use reads::{Addresses, ApiServer, Readiness};
 #[allow(deprecated)]
 pub use released::{Pool, RebootMode};
 pub use talosconfig::{Talosconfig, TalosconfigError};

@@ -1,5 +1,6 @@
 //! Read calls.
 
+mod addresses;
 mod etcd;
 mod hardware;
 mod health;
@@ -7,6 +8,7 @@ mod identity;
 mod image;
 mod storage;
 
+pub use addresses::Addresses;
 pub use health::{ApiServer, Readiness};
 
 use crate::connection::Connection;

@@ -10,14 +10,16 @@ use ichor_ground::controller::NAMESPACE;
 use ichor_ground::kubectl::CommandOutput;
 use ichor_ground::proxy::{Gate, Proxy, Verdict, When};
 use ichor_ground::{ExistingCluster, ExistingMachine, Kubectl, Sentinels, ensure_eq, eventually};
-use ichor_simulator::{NodeHandle, NodeSpec};
+use ichor_simulator::{NodeHandle, NodeSpec, Subnet};
 use kube::Api;
 use serde_json::{Value, json};
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
+use tokio::task::JoinSet;
 
 const PASSWORD: &str = "correct-horse-battery-staple";
 /// Patches of all machines.
@@ -297,6 +299,47 @@ async fn a_watched_cluster_is_taken_over_and_blocked_machines_follow_later() -> 
     })
     .await?;
     unchanged(&cluster).await
+}
+
+#[tokio::test]
+async fn a_load_balancer_does_not_become_the_address_of_a_machine() -> Result<()> {
+    let balancer = Subnet::claim()?.address(1);
+    let names = format!("machine: {{certSANs: [{balancer}]}}");
+    // Without discovery, no list has the machine's own address.
+    let patches = [&names, "cluster: {discovery: {enabled: false}}"];
+    let machines = [ExistingMachine::new(
+        "balanced-cp",
+        "v1.11",
+        "v1.13.9",
+        &patches,
+    )];
+    let cluster = start("balanced", &machines).await?;
+    let own = cluster.fleet.node("balanced-cp")?.address();
+    let listener = TcpListener::bind((balancer, ichor_talos::PORT)).await?;
+    let mut forwarder = JoinSet::new();
+    forwarder.spawn(async move {
+        let mut connections = JoinSet::new();
+        while let Ok((mut client, _)) = listener.accept().await {
+            connections.spawn(async move {
+                let mut machine = TcpStream::connect((own, ichor_talos::PORT)).await?;
+                tokio::io::copy_bidirectional(&mut client, &mut machine).await
+            });
+        }
+    });
+    let (own, balancer) = (own.to_string(), balancer.to_string());
+    let talosconfig = std::fs::read_to_string(cluster.talosconfig())?;
+    std::fs::write(cluster.talosconfig(), talosconfig.replace(&own, &balancer))?;
+    let nodes = format!("--nodes={balancer}");
+    for (name, flags) in [("endpoint", &[][..]), ("nodes", &[nodes.as_str()])] {
+        let folder = cluster.folder().join(name);
+        let path = folder.to_str().context("UTF-8")?;
+        let flags = [flags, &["--output-dir", path, "--kubeconfig=/nonexistent"]].concat();
+        check_output(&adopt(&cluster, &flags, "").await?, 0, &[])?;
+        let machine = std::fs::read_to_string(folder.join("machines.yaml"))?;
+        let machine: Value = serde_saphyr::from_str(&machine)?;
+        ensure!(machine["spec"]["endpoint"] == own, "{name}: {machine}");
+    }
+    Ok(())
 }
 
 #[tokio::test]

@@ -33,6 +33,8 @@ pub struct Member {
     pub name: String,
     /// The address at which it answered.
     pub address: IpAddr,
+    /// Its addresses, without those that Pods have added.
+    pub addresses: Vec<IpAddr>,
     /// Its identity.
     pub identity: MachineIdentity,
     /// Version of Talos.
@@ -232,6 +234,19 @@ impl Plan {
 }
 
 impl Member {
+    /// Returns the addresses that no other machine can take over. Only these may become `spec.endpoint`.
+    pub fn own_addresses(&self) -> Vec<IpAddr> {
+        let moving = network::virtual_addresses(&self.config);
+        let all = self.addresses.iter().copied();
+        all.filter(|it| !moving.contains(it) && !network::is_link_local(*it))
+            .collect()
+    }
+
+    /// Whether it has answered at one of them, and not through a load balancer or a virtual address.
+    pub fn is_at_own_address(&self) -> bool {
+        self.own_addresses().contains(&self.address)
+    }
+
     /// Returns the role in its configuration.
     pub fn role(&self) -> MachineRole {
         let main = self.config.documents().first();
@@ -279,8 +294,11 @@ fn obstacle(
             "its SMBIOS UUID, serial number and MAC addresses do not identify it; give it a UUID of its own".to_owned(),
         );
     }
-    if network::virtual_addresses(&member.config).contains(&member.address) {
-        return Some("this is a virtual address, which moves between machines; use the machine's own address".to_owned());
+    if !member.is_at_own_address() {
+        return Some(
+            "this is a load balancer or a virtual address, and the machine answers at none of its own. Open port 50000 there, or name the address \
+             that always leads to this machine with --nodes".to_owned(),
+        );
     }
     let stored = stored?;
     let cluster = stored.spec.cluster_ref.as_ref();

@@ -27,6 +27,7 @@ fn member(number: u8, contract: &str, file: &str, patches: &[&str]) -> Member {
     Member {
         name: format!("m{number}"),
         address: IpAddr::from([10, 5, 0, number]),
+        addresses: vec![IpAddr::from([10, 5, 0, number])],
         identity: MachineIdentity {
             uuid: format!("4c4c4544-0042-3510-8052-b4c04f4631{number:02x}"),
             serial: format!("S{number}"),
@@ -268,6 +269,22 @@ fn a_machine_that_no_objects_describe_is_blocked_and_the_others_go_on() {
     let foreign = Secrets::parse(&golden("v1.9", "secrets")).expect("a bundle");
     let refused = try_plan(&members[..2], &foreign, &Stored::default(), false);
     assert_eq!(refused.err().map(|blocked| blocked.len()), Some(2));
+}
+
+#[test]
+fn an_address_that_moves_between_machines_becomes_no_endpoint() {
+    let vip =
+        "machine: {network: {interfaces: [{interface: eth0, dhcp: true, vip: {ip: 10.5.0.10}}]}}";
+    let mut members = [2, 3, 4].map(|number| member(number, "v1.11", CP, &[vip]));
+    members[1].address = IpAddr::from([10, 5, 0, 10]);
+    members[1].addresses.push(IpAddr::from([10, 5, 0, 10]));
+    members[2].address = IpAddr::from([10, 5, 0, 99]);
+    assert_eq!(members[1].own_addresses(), [IpAddr::from([10, 5, 0, 3])]);
+    let plan = try_plan(&members, &secrets(&members), &Stored::default(), false).expect("a plan");
+    let endpoints = plan.machines.iter().map(|it| &it.object.spec.endpoint);
+    assert_eq!(endpoints.flatten().collect::<Vec<_>>(), ["10.5.0.2"]);
+    let texts = plan.blocked.iter().map(ToString::to_string);
+    assert_eq!(texts.filter(|it| it.contains("load balancer")).count(), 2);
 }
 
 #[test]

@@ -18,6 +18,8 @@ use std::net::IpAddr;
 
 /// Maximum number of machines that are read at once.
 const AT_ONCE: usize = 16;
+/// Maximum number of a machine's own addresses that are tried instead of a shared one.
+const TRIED_MAX: usize = 4;
 /// Maximum length of a name from a machine.
 const NAME_MAX: usize = 253;
 
@@ -39,7 +41,7 @@ pub(super) struct Finder<'a> {
     credential: &'a Credential,
     members: Vec<Member>,
     blocked: Vec<Blocked>,
-    /// The addresses that are known to be those of machines, and not of load balancers.
+    /// The addresses that a person, Talos or Kubernetes has listed as those of machines.
     own: HashSet<IpAddr>,
     /// The number of machines that Talos has discovered, if other machines are wanted.
     discovered: Option<usize>,
@@ -77,7 +79,15 @@ impl<'a> Finder<'a> {
         let mut failure = None;
         for (address, read) in reads {
             match read {
-                Ok(member) => finder.members.push(member),
+                Ok(member) => {
+                    if member.address != address && finder.own.contains(&address) {
+                        finder.notes.push(format!(
+                            "{address} does not belong to {}, so Ichor uses its own address {}",
+                            member.name, member.address
+                        ));
+                    }
+                    finder.members.push(member);
+                }
                 Err(Unread::Talos(error)) if !finder.own.contains(&address) => {
                     finder
                         .notes
@@ -134,13 +144,7 @@ impl<'a> Finder<'a> {
 
     /// Returns each machine once, the machines that were not read, and notes.
     pub(super) fn finish(mut self) -> (Vec<Member>, Vec<Blocked>, Vec<String>) {
-        let moving = self.virtual_addresses();
-        let rank = |it: &Member| {
-            (
-                moving.contains(&it.address),
-                !self.own.contains(&it.address),
-            )
-        };
+        let rank = |it: &Member| (!it.is_at_own_address(), !self.own.contains(&it.address));
         self.members.sort_by_key(rank);
         let mut seen: HashMap<String, Vec<_>> = HashMap::new();
         self.members.retain(|Member { identity, .. }| {
@@ -170,14 +174,13 @@ impl<'a> Finder<'a> {
 
     /// Reads the listed machines that were not read yet. Addresses near those that have answered are tried first.
     async fn add(&mut self, mut listed: Vec<Listed>) {
-        let moving = self.virtual_addresses();
         let read = self.members.iter().map(|it| it.address);
         let near = read.clone().next();
         let tried: HashSet<_> = read
             .chain(self.blocked.iter().map(|it| it.address))
             .collect();
         listed.retain_mut(|Listed { addresses, .. }| {
-            addresses.retain(|it| !moving.contains(it) && !network::is_link_local(*it));
+            addresses.retain(|it| !network::is_link_local(*it));
             addresses.sort_by_key(|it| near.map(|near| distance(near, *it)));
             self.own.extend(addresses.iter());
             !addresses.iter().any(|it| tried.contains(it))
@@ -192,24 +195,50 @@ impl<'a> Finder<'a> {
         }
     }
 
-    /// Returns the first success, or else the first failure. `None` without an address.
+    /// Returns the first machine that answers at its own address, or else the first failure. A floating address comes last, because it may have
+    /// moved to another machine since it was listed. `None` without an address.
     async fn read_any(&self, listed: Listed) -> Option<(String, IpAddr, Result<Member, Unread>)> {
-        let mut first = None;
+        let (mut failure, mut shared) = (None, None);
         for address in listed.addresses {
             match self.read(address).await {
-                Ok(member) => return Some((listed.name, address, Ok(member))),
-                failed => first = first.or(Some((address, failed))),
+                Ok((member, _)) if member.is_at_own_address() => {
+                    return Some((listed.name, address, Ok(member)));
+                }
+                Ok(_) => shared = shared.or(Some(address)),
+                Err(unread) => failure = failure.or(Some((address, Err(unread)))),
             }
         }
-        first.map(|(address, failed)| (listed.name, address, failed))
+        let (address, read) = match failure {
+            Some(failure) => failure,
+            None => self.read_at(shared?).await,
+        };
+        Some((listed.name, address, read))
     }
 
+    /// Reads the machine that answers at an address. Behind a load balancer or a floating address, it is read again at one of its own.
     async fn read_at(&self, address: IpAddr) -> (IpAddr, Result<Member, Unread>) {
-        (address, self.read(address).await)
+        let (mut member, floating) = match self.read(address).await {
+            Ok((member, floating)) if !member.is_at_own_address() => (member, floating),
+            read => return (address, read.map(|(member, _)| member)),
+        };
+        let mut candidates = member.own_addresses();
+        candidates.sort_by_key(|it| distance(address, *it));
+        for candidate in candidates.into_iter().take(TRIED_MAX) {
+            if let Ok((direct, _)) = self.read(candidate).await
+                && direct.identity.compare(&member.identity) == IdentityMatch::Same
+            {
+                return (address, Ok(direct));
+            }
+        }
+        // A router may translate an address for one machine, which only the person who has named it can know.
+        if self.own.contains(&address) && !floating.contains(&address) {
+            member.addresses.push(address);
+        }
+        (address, Ok(member))
     }
 
-    /// Reads everything on one connection [same-connection].
-    async fn read(&self, address: IpAddr) -> Result<Member, Unread> {
+    /// Reads everything on one connection [same-connection]. Also returns the floating addresses that the machine has now.
+    async fn read(&self, address: IpAddr) -> Result<(Member, Vec<IpAddr>), Unread> {
         let reads = async {
             let node = self.dialer.connect(address, self.credential).await?;
             tokio::try_join!(
@@ -218,20 +247,23 @@ impl<'a> Finder<'a> {
                 node.version(),
                 node.configuration(),
                 node.disks(),
+                node.addresses(),
             )
         };
         let read = Box::pin(reads).await;
-        let (identity, hostname, version, text, disks) = read.map_err(Unread::Talos)?;
+        let (identity, hostname, version, text, disks, addresses) = read.map_err(Unread::Talos)?;
         let config = Config::parse(&text.unwrap_or_default());
         let system = disks.into_iter().find(|it| it.system);
-        Ok(Member {
+        let member = Member {
             name: hostname.map_or_else(|| address.to_string(), |it| printable(&it, NAME_MAX)),
             address,
+            addresses: addresses.own,
             identity: machine_identity(&identity),
             talos_version: printable(&version.tag, NAME_MAX),
             system_disk: system.map(|it| it.device),
             config: config.map_err(|error| Unread::Config(error.to_string()))?,
-        })
+        };
+        Ok((member, addresses.floating))
     }
 
     fn block(&mut self, name: String, address: IpAddr, unread: &Unread) {
@@ -244,11 +276,6 @@ impl<'a> Finder<'a> {
             address,
             cause,
         });
-    }
-
-    fn virtual_addresses(&self) -> HashSet<IpAddr> {
-        let configs = self.members.iter().map(|it| &it.config);
-        configs.flat_map(network::virtual_addresses).collect()
     }
 }
 

@@ -1,0 +1,107 @@
+//! Reads the addresses of a machine, and distinguishes its own from those that Pods add.
+
+use super::address;
+use crate::connection::Connection;
+use crate::error::TalosError;
+use crate::proto::specs;
+use crate::resource::Type;
+use std::net::IpAddr;
+
+const STATUSES: Type = Type {
+    namespace: "network",
+    name: "AddressStatuses.net.talos.dev",
+};
+/// The addresses that Talos assigns: static ones, and those from DHCP, the platform and its virtual IP addresses.
+const SPECS: Type = Type {
+    namespace: "network",
+    name: "AddressSpecs.net.talos.dev",
+};
+/// The link under which Talos lists the public addresses that a cloud translates.
+const EXTERNAL: &str = "external";
+/// `RT_SCOPE_UNIVERSE` of Linux.
+const GLOBAL: i32 = 0;
+/// `IFA_F_SECONDARY` of Linux. For IPv6, it marks a temporary address.
+const SECONDARY: u32 = 1;
+
+/// The global addresses of a machine.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Addresses {
+    /// Those from Talos or the platform, and the first one in each network. Talos's virtual IP addresses are among them.
+    pub own: Vec<IpAddr>,
+    /// Those that a program such as kube-vip has added, and may move to another machine.
+    pub floating: Vec<IpAddr>,
+}
+
+impl Connection {
+    /// The global addresses that the machine has now.
+    pub async fn addresses(&self) -> Result<Addresses, TalosError> {
+        let assigned = self.list(SPECS, |id, ()| id);
+        let statuses = self.list(STATUSES, |_, status| status);
+        let (assigned, statuses) = futures::future::try_join(assigned, statuses).await?;
+        Ok(Addresses::of(&assigned, statuses))
+    }
+}
+
+impl Addresses {
+    /// `assigned` has the IDs of the specs, such as `eth0/10.5.0.2/24`. They do not suffice, because an address may also come from a router
+    /// advertisement or a container runtime.
+    fn of(assigned: &[String], statuses: Vec<specs::AddressStatus>) -> Self {
+        let assigned = assigned.iter();
+        let assigned = assigned.filter_map(|id| id.rsplit('/').nth(1)?.parse().ok());
+        let assigned: Vec<IpAddr> = assigned.collect();
+        let mut all = Self::default();
+        for status in statuses.into_iter().filter(|it| it.scope == GLOBAL) {
+            let prefix = status.address.unwrap_or_default();
+            let Some(ip) = address(&specs::Ip { ip: prefix.ip }) else {
+                continue;
+            };
+            let has_network = prefix.prefix_length < if ip.is_ipv4() { 32 } else { 128 };
+            let is_first = has_network && status.flags & SECONDARY == 0;
+            if is_first || assigned.contains(&ip) || status.link_name == EXTERNAL {
+                all.own.push(ip);
+            } else {
+                all.floating.push(ip);
+            }
+        }
+        all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::proto::common::NetIpPrefix;
+
+    #[test]
+    fn an_address_that_a_pod_has_added_is_not_the_machines_own() {
+        let assigned = ["net0/203.0.113.7/32", "eth0/10.5.0.3/24"].map(str::to_owned);
+        #[rustfmt::skip]
+        let cases = [
+            ("a container", "eth0", "10.5.0.2", 24, GLOBAL, 0, (1, 0)),
+            ("a second static address", "eth0", "10.5.0.3", 24, GLOBAL, SECONDARY, (1, 0)),
+            ("DHCP in a cloud", "eth0", "203.0.113.7", 32, GLOBAL, 0, (1, 0)),
+            ("a translated address", EXTERNAL, "203.0.113.8", 32, GLOBAL, 0, (1, 0)),
+            ("a router advertisement", "eth0", "fd00::7", 64, GLOBAL, 0, (1, 0)),
+            ("kube-vip", "eth0", "10.5.0.10", 32, GLOBAL, 0, (0, 1)),
+            ("kube-vip with a subnet", "eth0", "10.5.0.10", 24, GLOBAL, SECONDARY, (0, 1)),
+            ("kube-vip with IPv6", "eth0", "fd00::10", 128, GLOBAL, 0, (0, 1)),
+            ("link-local", "eth0", "fe80::7", 64, 253, 0, (0, 0)),
+        ];
+        for (case, link, ip, prefix_length, scope, flags, want) in cases {
+            let ip = match ip.parse().expect("an address") {
+                IpAddr::V4(ip) => ip.octets().to_vec(),
+                IpAddr::V6(ip) => ip.octets().to_vec(),
+            };
+            let status = specs::AddressStatus {
+                address: Some(NetIpPrefix { ip, prefix_length }),
+                link_name: link.to_owned(),
+                scope,
+                flags,
+                ..specs::AddressStatus::default()
+            };
+            let found = Addresses::of(&assigned, vec![status]);
+            assert_eq!((found.own.len(), found.floating.len()), want, "{case}");
+        }
+    }
+}
