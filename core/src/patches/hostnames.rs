@@ -1,4 +1,4 @@
-//! Keeps the host names that patches set unique, like those in the specs [unique-approved-machines].
+//! Keeps the host names that patches set unique in their cluster, like those in the specs [unique-approved-machines].
 
 use super::targets;
 use ichor_crds::text::quoted;
@@ -39,8 +39,9 @@ pub fn is_contested<'a>(
     machine.spec.hostname.is_none() || patches.any(|it| mentions(&it.spec, &node))
 }
 
-/// Fails if the machine with this name would have the same Node as another approved machine of any cluster.
+/// Fails if the machine with this name would have the same Node as another approved machine of its cluster.
 pub fn check<'a>(
+    cluster: &str,
     machine: &str,
     hostname: &str,
     machines: impl Iterator<Item = &'a TalosMachine>,
@@ -55,7 +56,12 @@ pub fn check<'a>(
     let patches: Vec<_> = patches
         .filter(|it| assigned(&it.spec).is_some_and(|name| is_same(&name)))
         .collect();
-    let others = machines.filter(|it| it.is_approved() && it.name_any() != machine);
+    let others = machines.filter(|it| {
+        let reference = it.spec.cluster_ref.as_ref();
+        it.is_approved()
+            && reference.is_some_and(|it| it.name == cluster)
+            && it.name_any() != machine
+    });
     let rivals = others.filter_map(|other| {
         let registered = other.status.as_ref().and_then(|it| it.node_name.as_deref());
         let source = if other.spec.hostname.as_deref().is_some_and(is_same) {

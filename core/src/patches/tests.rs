@@ -153,8 +153,10 @@ fn a_host_name_is_unique_wherever_it_is_set() {
         ("a", "in-patch", "(TalosConfigPatch p)"),
         ("new", "--", "gives no name for a Node"),
     ] {
-        let checked = hostnames::check(machine, hostname, machines.iter(), patches.iter());
-        let error = checked.err().unwrap_or_default();
+        let checked =
+            |cluster| hostnames::check(cluster, machine, hostname, machines.iter(), patches.iter());
+        assert_eq!(checked("lab").is_ok(), hostname != "--", "{hostname}");
+        let error = checked("prod").err().unwrap_or_default();
         assert!(error.contains(want), "{hostname}: {error}");
         assert_eq!(error.is_empty(), want.is_empty(), "{hostname}: {error}");
     }

@@ -81,8 +81,14 @@ impl ClusterObjects {
         let mut verdict = fleet.judge(&objects.machine, current, &rendered, Weight::Dependent);
         let new = network::hostname(&rendered);
         if let Some(new) = new.filter(|_| new != network::hostname(current)) {
-            let name = objects.machine.name_any();
-            let checked = hostnames::check(&name, new, self.machines.iter(), self.patches.iter());
+            let (cluster, name) = (self.cluster.name_any(), objects.machine.name_any());
+            let checked = hostnames::check(
+                &cluster,
+                &name,
+                new,
+                self.machines.iter(),
+                self.patches.iter(),
+            );
             verdict.refusals.extend(checked.err());
         }
         Ok(verdict)

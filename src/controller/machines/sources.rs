@@ -144,7 +144,7 @@ impl Sources {
         Ok((update, objects.patches))
     }
 
-    /// Fails if a machine would get the host name of another one.
+    /// Fails if a machine would get the host name of another one in its cluster.
     fn check_hostname(&self, objects: &Objects, current: Option<&str>) -> Result<(), String> {
         let (machine, patches) = (&objects.machine, self.patches.iter().map(|it| &***it));
         let new = hostnames::of_machine(machine, &objects.patches);
@@ -155,7 +155,13 @@ impl Sources {
         };
         let all = self.machines.all();
         let machines = all.iter().map(|it| &***it);
-        hostnames::check(&machine.name_any(), &new, machines, patches)
+        hostnames::check(
+            &self.cluster.name_any(),
+            &machine.name_any(),
+            &new,
+            machines,
+            patches,
+        )
     }
 
     fn are_contested(&self, machine: &TalosMachine, added: &[Claim]) -> bool {

@@ -66,18 +66,9 @@ impl AdmissionKind for TalosConfigPatch {
         };
         let source = secret::Source::read(facts, lookups).await?;
         let spec = source.spec(facts).unwrap_or(spec);
-        let names_machine = hostnames::may_assign(spec);
-        let machines = async {
-            // A host name must be unique among the machines of all clusters.
-            if names_machine {
-                lookups.list_others(RENDERS, vec![Selector::All], &[]).await
-            } else {
-                rendered::machines(lookups, Some(&spec.cluster_ref)).await
-            }
-        };
         let patches = async {
             // A cache may not have a patch yet that sets the deleted value, or the same host name.
-            if names_machine || may_delete(&spec.patch) {
+            if hostnames::may_assign(spec) || may_delete(&spec.patch) {
                 lookups.list(RENDERS, vec![Selector::All]).await
             } else {
                 lookups.list_others(RENDERS, vec![Selector::All], &[]).await
@@ -85,7 +76,7 @@ impl AdmissionKind for TalosConfigPatch {
         };
         let (cluster, machines, patches, storages) = try_join!(
             lookups.cluster(Some(&spec.cluster_ref)),
-            machines,
+            rendered::machines(lookups, Some(&spec.cluster_ref)),
             patches,
             lookups.list_others(RENDERS, vec![Selector::All], &[]),
         )?;

@@ -45,7 +45,14 @@ fn taken_hostname(snapshot: &Snapshot, spec: &TalosConfigPatchSpec) -> Option<St
     let machines = sources.machines.iter().map(|it| &***it);
     let patches = sources.patches.iter().map(|it| &***it);
     let patches = patches.filter(|it| it.metadata.name.as_ref() != Some(&facts.name));
-    hostnames::check(machine, &hostname, machines, patches).err()
+    hostnames::check(
+        &spec.cluster_ref.name,
+        machine,
+        &hostname,
+        machines,
+        patches,
+    )
+    .err()
 }
 
 pub(super) fn findings(snapshot: &Snapshot) -> Option<String> {

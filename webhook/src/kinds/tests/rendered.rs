@@ -313,7 +313,7 @@ async fn a_patch_may_name_one_machine_and_repeat_the_networks() {
         (NEW, "hostname: edge-1", "set auto: \"off\""),
         (CP, "auto: 'off', hostname: edge-1", "remove the one that it has"),
         (NEW, "auto: 'off', hostname: cp-1.example.com", "is also Node \"cp-1\" (spec.hostname)"),
-        (NEW, "auto: 'off', hostname: lab-1", "host name \"lab-1\" is taken"),
+        (NEW, "auto: 'off', hostname: lab-1", ""),
         (NEW, "auto: 'off', hostname: edge-2", "(TalosConfigPatch q)"),
     ];
     for (uuid, fields, want) in cases {
