@@ -193,11 +193,11 @@ impl Objects {
     ) -> Result<Update, ConfigurationError> {
         let config = self.render(Some(current), secrets)?;
         let config = config.keep_unknown(current);
-        let mut differences = diff(current, &config);
-        let mut risks = Risks::of(&self.machine, current, &config, &differences);
         let concealed = self.concealed();
-        risks.conceal(&concealed);
-        concealed.hide_differences(&mut differences);
+        // An acceptance of a hidden value must not cover another one [accept-risky-changes].
+        let keyed = concealed.clone().with_digests(secrets);
+        let differences = keyed.diff(current, &config);
+        let risks = Risks::of(&self.machine, current, &config, &differences, &keyed);
         Ok(Update {
             rendered: Rendered::new(&config, concealed),
             risks,

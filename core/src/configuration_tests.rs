@@ -235,6 +235,34 @@ fn differences_and_acceptances_hide_the_values_of_a_secret() {
 }
 
 #[test]
+fn an_acceptance_covers_one_hidden_value_and_only_in_its_cluster() {
+    let accepted = |text: &str, secrets: &Secrets| {
+        let mut objects = objects("v1.13", "worker");
+        let current = objects.render(None, secrets).expect("rendered");
+        objects.set_patch(from_secret(text));
+        let update = objects.update(&current, secrets).expect("rendered");
+        let risks = update.risks.to_accept(ichor_machineconfig::Effect::Reboot);
+        let hidden = risks.filter(|it| it.value.starts_with("(hidden"));
+        hidden
+            .map(ichor_crds::RiskyChange::acceptance)
+            .collect::<Vec<_>>()
+    };
+    // Diffs normally show the first field, and never show the second.
+    for text in [
+        "{apiVersion: v1alpha1, kind: LinkConfig, name: eth1, addresses: [{address: 10.77.0.NUMBER/24}]}",
+        "{apiVersion: v1alpha1, kind: SideroLinkConfig, apiUrl: 'https://link.example.com/?jointoken=NUMBER'}",
+    ] {
+        let [one, other] = ["1", "2"].map(|number| text.replace("NUMBER", number));
+        let entries = accepted(&one, &secrets());
+        assert_eq!(entries.len(), 1, "{entries:?}");
+        assert_eq!(entries[0].value.len(), "(hidden 0123456789abcdef)".len());
+        assert_eq!(entries, accepted(&one, &secrets()));
+        assert_ne!(entries, accepted(&other, &secrets()));
+        assert_ne!(entries, accepted(&one, &Secrets::placeholders("other")));
+    }
+}
+
+#[test]
 fn a_patch_names_a_machine_only_while_its_spec_does_not() {
     let mut objects = objects("v1.13", "worker");
     let mut name =

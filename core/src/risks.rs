@@ -4,7 +4,7 @@ use crate::text::hash;
 use ichor_crds::text::bounded;
 use ichor_crds::{Acceptance, NodeAddress, RiskyChange, TalosMachine, node_name};
 use ichor_machineconfig::network::{self, Link};
-use ichor_machineconfig::{Concealed, Config, DIFFERENCES_MAX, Difference, Effect, Keys, diff};
+use ichor_machineconfig::{Concealed, Config, DIFFERENCES_MAX, Difference, Effect, Keys};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -58,12 +58,14 @@ pub struct Risks {
 }
 
 impl Risks {
-    /// Compares the configuration that a machine runs with the rendered one.
+    /// Compares the configuration that a machine runs with the rendered one. Values from Secrets are hidden, as in the `differences`. The
+    /// endpoint stays, because the status of each control plane shows it.
     pub fn of(
         machine: &TalosMachine,
         current: &Config,
         rendered: &Config,
         differences: &[Difference],
+        concealed: &Concealed,
     ) -> Self {
         if differences.is_empty() {
             return Self::default();
@@ -77,12 +79,17 @@ impl Risks {
             (*old != new).then(|| change(&new.setting, &new.value, Some(&old.value)))
         });
         let removed = removed_addresses(current, rendered, dialled, moves_to);
-        let removed = removed.iter();
-        let removed = removed.map(|it| change(Acceptance::REMOVE_ADDRESS, &it.to_string(), None));
+        let removed = removed.iter().map(|address| {
+            let mut value = address.to_string();
+            if concealed.contains(&value) {
+                value = concealed.mask(Acceptance::REMOVE_ADDRESS, &value);
+            }
+            change(Acceptance::REMOVE_ADDRESS, &value, None)
+        });
         let guarded = replaced.chain(removed);
         let guarded = guarded.chain(renaming(machine, current, rendered));
         let network = network_hash(rendered);
-        let mut network_changes = network_changes(rendered, differences);
+        let mut network_changes = network_changes(rendered, differences, concealed);
         if differences.len() >= DIFFERENCES_MAX && network != network_hash(current) {
             network_changes.push(change(Acceptance::OTHER_SETTINGS, &network, None));
         }
@@ -92,15 +99,6 @@ impl Risks {
             network: (!network_changes.is_empty()).then_some(network),
             network_changes,
             moves_to,
-        }
-    }
-
-    /// Hides values from Secrets. The endpoint stays, because the status of each control plane shows it.
-    pub fn conceal(&mut self, concealed: &Concealed) {
-        let guarded = self.guarded.iter_mut();
-        let addresses = guarded.filter(|it| it.setting == Acceptance::REMOVE_ADDRESS);
-        for it in addresses.chain(&mut self.network_changes) {
-            concealed.hide_change(it.current.as_mut(), Some(&mut it.value));
         }
     }
 
@@ -138,7 +136,11 @@ pub(crate) fn of_difference(difference: &Difference) -> RiskyChange {
 }
 
 /// Returns the differences in links, routes and the firewall. A new document is followed by its settings, so that a person sees them.
-fn network_changes(rendered: &Config, differences: &[Difference]) -> Vec<RiskyChange> {
+fn network_changes(
+    rendered: &Config,
+    differences: &[Difference],
+    concealed: &Concealed,
+) -> Vec<RiskyChange> {
     let is_network = |difference: &&Difference| {
         let path = difference.path.trim_start_matches("document ");
         let kind = path.split([' ', ':']).next().unwrap_or_default();
@@ -153,7 +155,9 @@ fn network_changes(rendered: &Config, differences: &[Difference]) -> Vec<RiskyCh
     });
     let empty: Vec<String> = empty.map(|it| it.to_string()).collect();
     let empty = Config::parse(&empty.join("\n---\n")).ok();
-    let mut settings = empty.map(|it| diff(&it, rendered)).unwrap_or_default();
+    let mut settings = empty
+        .map(|it| concealed.diff(&it, rendered))
+        .unwrap_or_default();
     settings.retain(|it| !it.path.starts_with("document "));
     let all = changed.into_iter().chain(&settings);
     all.map(of_difference).collect()

@@ -1,19 +1,27 @@
 //! Hides the values of patches that come from Secrets, also in fields that are normally shown [never-show-secrets].
 
-use crate::diff::{Difference, HIDDEN};
+use crate::diff::{Difference, HIDDEN, differences};
 use crate::network::address;
-use crate::{Error, Patch};
+use crate::{Config, Error, Patch, Secrets};
 use ichor_crds::text::{bounded, quoted};
 use serde_json::Value;
+use sha2::{Digest as _, Sha256};
 use std::collections::BTreeSet;
 use std::fmt;
 
 /// The texts and numbers of some patches, in each spelling that Ichor prints. The names of fields and documents are not
 /// among them.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct Concealed(BTreeSet<String>);
+pub struct Concealed {
+    values: BTreeSet<String>,
+    /// The key of the digests that distinguish hidden values.
+    key: Option<[u8; 32]>,
+}
 
 impl Concealed {
+    /// The text that replaces a value. It does not distinguish values.
+    pub const HIDDEN: &str = HIDDEN;
+
     /// Collects the values of patches.
     pub fn of<'a>(patches: impl IntoIterator<Item = &'a Patch>) -> Self {
         let mut all = Self::default();
@@ -26,13 +34,14 @@ impl Concealed {
     fn add(&mut self, value: &Value) {
         match value {
             Value::String(text) if !text.is_empty() => {
-                self.0.extend([bounded(text, 256), bounded(text, 128)]);
-                self.0.insert(text.clone());
+                self.values.extend([bounded(text, 256), bounded(text, 128)]);
+                self.values.insert(text.clone());
                 if let Some(net) = address(text) {
-                    self.0.extend([net.to_string(), net.addr().to_string()]);
+                    self.values
+                        .extend([net.to_string(), net.addr().to_string()]);
                 }
             }
-            Value::Number(number) => drop(self.0.insert(number.to_string())),
+            Value::Number(number) => drop(self.values.insert(number.to_string())),
             Value::Array(items) => items.iter().for_each(|it| self.add(it)),
             Value::Object(fields) => fields.values().for_each(|it| self.add(it)),
             _ => {}
@@ -41,29 +50,37 @@ impl Concealed {
 
     /// Whether this is one of the values.
     pub fn contains(&self, value: &str) -> bool {
-        self.0.contains(value)
+        self.values.contains(value)
     }
 
-    /// Hides the two sides of a change. What one of the values replaces is probably its previous version.
-    pub fn hide_change(&self, old: Option<&mut String>, new: Option<&mut String>) {
-        let new = new.filter(|it| self.contains(it));
-        let old = old.filter(|it| new.is_some() || self.contains(it));
-        for value in old.into_iter().chain(new) {
-            HIDDEN.clone_into(value);
-        }
+    /// Lets [`Self::mask`] distinguish values, with a key from the cluster's secrets. Without that key, nobody can test a guess.
+    #[must_use]
+    pub fn with_digests(mut self, secrets: &Secrets) -> Self {
+        let key = Sha256::new_with_prefix("hidden values\n").chain_update(&secrets.talos.key.text);
+        self.key = Some(key.finalize().into());
+        self
     }
 
-    /// Hides the values in differences.
-    pub fn hide_differences(&self, differences: &mut [Difference]) {
-        for it in differences {
-            self.hide_change(it.current.as_mut(), it.rendered.as_mut());
-        }
+    /// Returns the text that replaces the new value of a setting: `(hidden)`, or `(hidden 0123456789abcdef)` with digests.
+    pub fn mask(&self, setting: &str, value: &str) -> String {
+        let Some(key) = self.key else {
+            return HIDDEN.to_owned();
+        };
+        // All parts have a fixed length, so a digest cannot be extended.
+        let digest = Sha256::new_with_prefix(key).chain_update(Sha256::digest(setting));
+        let digest = digest.chain_update(Sha256::digest(value)).finalize();
+        format!("(hidden {digest:.16x})")
+    }
+
+    /// Like [`diff`](crate::diff()), and also hides these values.
+    pub fn diff(&self, current: &Config, rendered: &Config) -> Vec<Difference> {
+        differences(current, rendered, self)
     }
 
     /// Hides the values in a message. A short value or a plain word may also be a part of the sentence, so it is hidden
     /// only in quotation marks.
     pub fn message(&self, message: &str) -> String {
-        let mut values: Vec<_> = self.0.iter().collect();
+        let mut values: Vec<_> = self.values.iter().collect();
         values.sort_by_key(|it| std::cmp::Reverse(it.len()));
         values.into_iter().fold(message.to_owned(), |text, value| {
             let text = text.replace(&quoted(value, 256), HIDDEN);

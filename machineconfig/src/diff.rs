@@ -1,5 +1,6 @@
 //! Lists the differences between two configurations.
 
+use crate::Concealed;
 use crate::config::{Config, Document, Id};
 use crate::decode::below;
 use crate::effects::{self, Effect};
@@ -38,13 +39,21 @@ pub fn effect(differences: &[Difference]) -> Effect {
 /// unknown kinds are not compared, because the machine keeps them (see [`Config::keep_unknown`]). Only the first 1,000
 /// differences are listed, and the last of them has the greatest effect of the others.
 pub fn diff(current: &Config, rendered: &Config) -> Vec<Difference> {
+    differences(current, rendered, &Concealed::default())
+}
+
+pub(crate) fn differences(
+    current: &Config,
+    rendered: &Config,
+    concealed: &Concealed,
+) -> Vec<Difference> {
     let mut found = Vec::new();
     let documents = current.documents().iter().filter(|it| it.is_known());
     let mut old: HashMap<_, _> = documents.map(|it| (&it.id, it)).collect();
     for new in rendered.documents().iter().filter(|it| it.is_known()) {
         match old.remove(&new.id) {
             Some(old) if old.value == new.value => {}
-            Some(old) => compare_documents(old, new, &mut found),
+            Some(old) => compare_documents(old, new, concealed, &mut found),
             None => add(&mut found, whole(new, true)),
         }
     }
@@ -119,7 +128,11 @@ fn whole(document: &Document, added: bool) -> Difference {
     } else {
         (Some(&settings), None)
     };
-    Comparison::of(document, &mut found).compare(old, new, Place::top(document));
+    Comparison::of(document, &Concealed::default(), &mut found).compare(
+        old,
+        new,
+        Place::top(document),
+    );
     Difference {
         path: bounded(&format!("document {}", document.id), 512),
         current: old.map(|_| PRESENT.to_owned()),
@@ -191,9 +204,14 @@ const FREE_FORM: [&str; 9] = [
     "webhook",
 ];
 
-fn compare_documents(old: &Document, new: &Document, found: &mut Vec<Difference>) {
+fn compare_documents(
+    old: &Document,
+    new: &Document,
+    concealed: &Concealed,
+    found: &mut Vec<Difference>,
+) {
     let [before, after] = [old, new].map(|it| Some(normalize::of(it)).filter(|it| !it.is_null()));
-    let mut comparison = Comparison::of(new, found);
+    let mut comparison = Comparison::of(new, concealed, found);
     comparison.compare(before.as_ref(), after.as_ref(), Place::top(new));
 }
 
@@ -202,6 +220,7 @@ struct Comparison<'a> {
     kind: &'a str,
     /// The start of all paths, which names the document.
     prefix: String,
+    concealed: &'a Concealed,
     found: &'a mut Vec<Difference>,
 }
 
@@ -245,10 +264,15 @@ impl Place {
 }
 
 impl<'a> Comparison<'a> {
-    fn of(document: &'a Document, found: &'a mut Vec<Difference>) -> Self {
+    fn of(
+        document: &'a Document,
+        concealed: &'a Concealed,
+        found: &'a mut Vec<Difference>,
+    ) -> Self {
         Self {
             kind: document.kind(),
             prefix: document.id.prefix(),
+            concealed,
             found,
         }
     }
@@ -272,12 +296,21 @@ impl<'a> Comparison<'a> {
             }
             (old, new) => {
                 let setting = || effects::of_setting(self.kind, &place.path);
-                // A machine can have any text in its configuration.
-                let shown = |it| bounded(&text(it, place.shown), 256);
+                let path = bounded(&format!("{}{}", self.prefix, place.path), 512);
+                let is_concealed = |it: &Value| self.concealed.contains(&text(it));
+                let shown = |it: &Value| {
+                    let is_public = place.shown || !(it.is_string() || has_parts(it));
+                    // A machine can have any text in its configuration.
+                    (is_public && !is_concealed(it)).then(|| bounded(&text(it), 256))
+                };
+                // What a value from a Secret replaces is probably its previous version.
+                let current = |it| shown(it).filter(|_| !new.is_some_and(is_concealed));
+                let rendered =
+                    |it| shown(it).unwrap_or_else(|| self.concealed.mask(&path, &text(it)));
                 let difference = Difference {
-                    path: bounded(&format!("{}{}", self.prefix, place.path), 512),
-                    current: old.map(shown),
-                    rendered: new.map(shown),
+                    current: old.map(|it| current(it).unwrap_or_else(|| HIDDEN.to_owned())),
+                    rendered: new.map(rendered),
+                    path,
                     effect: place.effect.unwrap_or_else(setting),
                 };
                 add(self.found, difference);
@@ -327,10 +360,9 @@ fn is_shown(name: &str) -> bool {
     SHOWN.contains(&name)
 }
 
-fn text(value: &Value, shown: bool) -> Cow<'_, str> {
+fn text(value: &Value) -> Cow<'_, str> {
     match value {
-        Value::String(text) if shown => text.into(),
-        value if !shown && (value.is_string() || has_parts(value)) => HIDDEN.into(),
+        Value::String(text) => text.into(),
         value => value.to_string().into(),
     }
 }

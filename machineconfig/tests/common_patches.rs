@@ -5,9 +5,7 @@
     reason = "the lints treat test helpers as product code"
 )]
 
-use ichor_machineconfig::{
-    CONTRACTS, Circumstances, Concealed, Config, Patch, diff, findings, sample,
-};
+use ichor_machineconfig::{CONTRACTS, Circumstances, Concealed, Config, Patch, findings, sample};
 use serde_json::{Value, json};
 
 fn document(kind: &str, fields: &str) -> String {
@@ -163,8 +161,7 @@ fn values_from_a_secret_are_hidden_where_others_are_shown() {
     let concealed = Concealed::of([&Patch::parse(text).unwrap()]);
     let old = Config::parse("machine: {sysctls: {a: old, b: up, c: x}}").unwrap();
     let new = "machine: {sysctls: {a: new, b: down, c: z}, kubelet: {extraConfig: {pin: 4711}}}";
-    let mut found = diff(&old, &Config::parse(new).unwrap());
-    concealed.hide_differences(&mut found);
+    let found = concealed.diff(&old, &Config::parse(new).unwrap());
     let mut found: Vec<_> = found.iter().map(ToString::to_string).collect();
     found.sort();
     let want = [

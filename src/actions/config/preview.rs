@@ -6,11 +6,14 @@ use super::overrides::overrides;
 use super::patch::replace_patches;
 use ichor_core::configuration::{ConfigurationError, Objects};
 use ichor_core::fleet::{Fleet, Verdict};
+use ichor_core::patch_text::concealed;
 use ichor_core::patches::hostnames;
 use ichor_core::risks::Risks;
 use ichor_core::target::applies;
 use ichor_crds::{TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
-use ichor_machineconfig::{Config, Difference, Effect, Secrets, Weight, diff, effect, network};
+use ichor_machineconfig::{
+    Concealed, Config, Difference, Effect, Secrets, Weight, effect, network,
+};
 use kube::ResourceExt;
 use std::fmt;
 
@@ -133,15 +136,18 @@ fn compare(
     if let Some(refusal) = verdict.refusals.first() {
         return Err(ConfigurationError::Unusable(refusal.clone()));
     }
-    let mut differences = diff(&old, &new);
-    let mut risks = Risks::of(&after.machine, &old, &new, &differences);
-    for concealed in [before.concealed(), after.concealed()] {
-        risks.conceal(&concealed);
-        concealed.hide_differences(&mut differences);
-    }
-    let entries = risks.to_accept(effect(&differences));
-    let entries =
-        entries.map(|it| format!("waits for this entry in spec.accept: {}", it.acceptance()));
+    let patches = before.patches.iter().chain(&after.patches);
+    let concealed = concealed(patches.map(|it| &it.spec));
+    let differences = concealed.diff(&old, &new);
+    let risks = Risks::of(&after.machine, &old, &new, &differences, &concealed);
+    // The entry for a hidden value has a digest, which requires the cluster's secrets.
+    let entries = risks.to_accept(effect(&differences)).map(|it| match it.value.as_str() {
+        Concealed::HIDDEN => format!(
+            "waits for an acceptance of the hidden value of {}; once the patch is stored, ichor cluster accept shows it",
+            it.setting
+        ),
+        _ => format!("waits for this entry in spec.accept: {}", it.acceptance()),
+    });
     let warnings = verdict.notes().into_iter().chain(entries).collect();
     Ok((differences, warnings))
 }

@@ -3,7 +3,7 @@
 use super::error::ConfigError;
 use super::redact;
 use ichor_core::configuration::Objects;
-use ichor_machineconfig::{Config, Difference, Secrets, diff, protected_changes};
+use ichor_machineconfig::{Config, Difference, Secrets, protected_changes};
 
 /// Renders the configuration of a machine. `current` is the one that it runs, if it was read. Without `secrets`, placeholders take their
 /// place. Like the controller, it keeps documents that Ichor does not know [keep-unknown-documents].
@@ -50,14 +50,13 @@ pub fn compare(
     secrets: Option<&Secrets>,
 ) -> Result<Vec<Difference>, ConfigError> {
     let rendered = render_known(objects, Some(current), secrets)?;
-    let mut found = diff(current, &rendered);
+    let mut found = objects.concealed().diff(current, &rendered);
     if secrets.is_none() {
         let other = objects.render_unpatched(Some(current), &Secrets::placeholders("unknown"))?;
         let secret = protected_changes(&other, &public(objects, Some(current))?);
         let secret: Vec<_> = secret.into_iter().map(ToString::to_string).collect();
         found.retain(|it| !secret.iter().any(|field| is_within(&it.path, field)));
     }
-    objects.concealed().hide_differences(&mut found);
     Ok(found)
 }
 

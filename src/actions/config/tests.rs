@@ -353,3 +353,26 @@ fn a_preview_names_the_patch_that_overrides_a_setting() {
         );
     }
 }
+
+#[test]
+fn a_preview_offers_no_entry_for_a_hidden_value() {
+    let mut objects = objects("v1.13", "worker");
+    objects.machine.spec.cluster_ref = Some(LocalReference::new("prod"));
+    let cluster = ClusterObjects {
+        cluster: objects.cluster,
+        machines: vec![objects.machine],
+        patches: Vec::new(),
+        storages: Vec::new(),
+    };
+    let mut patch = patch_of(
+        "machine: {env: {A: b}, network: {interfaces: [{interface: eth7, addresses: [10.77.0.4/24]}]}}",
+    );
+    patch.spec.secret_ref = Some(ichor_crds::PatchSecretRef::new("s"));
+    let shown = cluster.preview(&cluster.machines, &[patch])[0].to_string();
+    let want = "acceptance of the hidden value of machine.network.interfaces[0].addresses[0]";
+    assert!(shown.contains(want), "{shown}");
+    assert!(
+        !shown.contains("value: \"(hidden") && !shown.contains("10.77"),
+        "{shown}"
+    );
+}
