@@ -6,13 +6,14 @@ use super::{Input, Member};
 use crate::version::Minor;
 use ichor_crds::{MachineRole, TalosCluster};
 use ichor_machineconfig::CONTRACTS;
+use std::cmp::Reverse;
 
 /// Number of members, control planes first, by which the spec of a cluster is chosen.
 const SAMPLE: usize = 24;
 
 /// Returns the cluster that describes the members best. Talos does not record the contract of a configuration, and upgrades do not change
-/// it. So it is the one with the fewest blocked machines, then the one with the fewest settings in patches, and then the newest. `None`
-/// without a control plane.
+/// it. So of those that describe a control plane, it is the one with the fewest blocked machines, then the one with the fewest settings in
+/// patches, and then the newest. `None` without a control plane.
 pub(super) fn choose(
     input: &Input<'_>,
     renderer: &Renderer<'_>,
@@ -46,7 +47,11 @@ pub(super) fn choose(
         Some(cluster)
     });
     candidates.min_by_key(|cluster| {
-        let described = sample.iter().map(|it| renderer.describe(cluster, it));
-        (described.filter(Result::is_err).count(), settings(cluster))
+        let described = sample
+            .iter()
+            .filter(|it| renderer.describe(cluster, it).is_ok());
+        let roles: Vec<_> = described.map(|it| it.role()).collect();
+        let lacks_control_plane = !roles.contains(&MachineRole::ControlPlane);
+        (lacks_control_plane, Reverse(roles.len()), settings(cluster))
     })
 }

@@ -9,6 +9,8 @@ use kube::ResourceExt;
 use std::collections::HashMap;
 
 const PROTECTED: &str = "No patch may change these: they come from the secrets bundle, the TalosCluster or its contract. Make them equal to those of the control planes with talosctl edit machineconfig";
+const NEWER: &str = "It was generated for Talos 1.14 or later, but the cluster's contract is older, and one TalosCluster cannot have both formats. Generate it again with talosctl gen config --with-secrets and the contract as --talos-version, and apply that";
+const OLDER: &str = "It was generated for Talos 1.13 or earlier, but the cluster's contract is newer, and one TalosCluster cannot have both formats. Generate it again with talosctl gen config --with-secrets and the contract as --talos-version, and apply that";
 const UNEXPRESSED: &str =
     "No patch gives these values. Change them with talosctl edit machineconfig";
 
@@ -143,13 +145,17 @@ impl<'a> Renderer<'a> {
             Err(error) => error,
         };
         let base = self.base(&objects.cluster, member, &objects.machine);
-        let protected = base.map(|base| protected_changes(&base, &member.config));
-        let paths = protected.unwrap_or_default().into_iter();
+        let base = base.map_err(|_| Cause::Other(error.to_string()))?;
+        let paths = protected_changes(&base, &member.config).into_iter();
         let paths: Vec<_> = paths.map(ToString::to_string).collect();
         if paths.is_empty() {
             return Err(Cause::Other(error.to_string()));
         }
-        let why = PROTECTED;
+        let why = match [&member.config, &base].map(has_keys_in_documents) {
+            [true, false] => NEWER,
+            [false, true] => OLDER,
+            _ => PROTECTED,
+        };
         Err(Cause::Differs { paths, why })
     }
 
@@ -171,4 +177,10 @@ impl<'a> Renderer<'a> {
             storages: storages.cloned().collect(),
         }
     }
+}
+
+/// Since contract v1.14, the keys of Kubernetes are in documents of their own, and no patch may move them.
+fn has_keys_in_documents(config: &Config) -> bool {
+    let mut documents = config.documents().iter();
+    documents.any(|it| it.kind() == "KubeAPIServerCAConfig")
 }

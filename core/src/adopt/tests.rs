@@ -288,6 +288,34 @@ fn an_address_that_moves_between_machines_becomes_no_endpoint() {
 }
 
 #[test]
+fn the_control_planes_decide_between_the_formats_before_and_since_1_14() {
+    let renewed = |contract: &str, members: &[Member], number| {
+        let mut objects = newcomer(&adopted(members), number, "worker");
+        objects.cluster.spec.version_contract = Some(contract.to_owned());
+        Member {
+            config: objects.render(None, &secrets(members)).expect("rendered"),
+            ..member(number, contract, WORKER, &[])
+        }
+    };
+    for (own, other, want) in [
+        ("v1.13", "v1.14", "generated for Talos 1.14 or later"),
+        ("v1.14", "v1.13", "generated for Talos 1.13 or earlier"),
+    ] {
+        let mut members = vec![member(2, own, CP, &[])];
+        let workers = [3, 4].map(|number| renewed(other, &members, number));
+        members.extend(workers);
+        let plan = try_plan(&members, &secrets(&members), &Stored::default(), false).expect(own);
+        assert_eq!(plan.cluster.spec.version_contract.as_deref(), Some(own));
+        assert_eq!((plan.machines.len(), plan.blocked.len()), (1, 2));
+        let text = plan.blocked[0].to_string();
+        assert!(
+            text.contains(want) && text.contains("--talos-version"),
+            "{text}"
+        );
+    }
+}
+
+#[test]
 fn a_later_adoption_changes_no_other_machine() {
     let members = [
         member(2, "v1.13", CP, &[NTP]),
