@@ -20,7 +20,7 @@ use ichor_crds::{
     ADOPTED, AccessMode, IdentityMatch, MachineIdentity, MachineRole, TalosCluster,
     TalosConfigPatch, TalosMachine, TalosStorage,
 };
-use ichor_machineconfig::{Config, Secrets, Setting, network};
+use ichor_machineconfig::{Config, Keys, Secrets, Setting, network};
 use kube::ResourceExt;
 use render::Renderer;
 use std::collections::{HashMap, HashSet};
@@ -299,6 +299,17 @@ fn obstacle(
             "this is a load balancer or a virtual address, and the machine answers at none of its own. Open port 50000 there, or name the address \
              that always leads to this machine with --nodes".to_owned(),
         );
+    }
+    let replaced = Keys::of_config(&member.config).replaced_in(&Keys::of_bundle(input.secrets));
+    if ["certs.os.crt", "certs.k8s.crt"]
+        .iter()
+        .all(|it| replaced.contains(it))
+    {
+        return Some(format!(
+            "it belongs to another cluster: machine.ca and the Kubernetes CA differ from the secrets bundle of cluster {}. Check --cluster, \
+             --context and --bundle",
+            input.cluster
+        ));
     }
     let stored = stored?;
     let cluster = stored.spec.cluster_ref.as_ref();

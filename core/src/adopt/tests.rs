@@ -268,7 +268,8 @@ fn a_machine_that_no_objects_describe_is_blocked_and_the_others_go_on() {
     }
     let foreign = Secrets::parse(&golden("v1.9", "secrets")).expect("a bundle");
     let refused = try_plan(&members[..2], &foreign, &Stored::default(), false);
-    assert_eq!(refused.err().map(|blocked| blocked.len()), Some(2));
+    let texts = refused.err().into_iter().flatten().map(|it| it.to_string());
+    assert_eq!(texts.filter(|it| it.contains("another cluster")).count(), 2);
 }
 
 #[test]

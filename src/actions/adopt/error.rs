@@ -31,7 +31,9 @@ pub enum AdoptError {
     #[error("the secrets bundle cannot be used: {0}")]
     Bundle(String),
     /// A machine is added to a cluster that does not exist.
-    #[error("TalosCluster {0} was not found; adopt the cluster without --add-machine")]
+    #[error(
+        "TalosCluster {0} was not found; check the name with ichor cluster list, or adopt the cluster without --add-machine"
+    )]
     NoCluster(String),
     /// No control plane can be adopted.
     #[error("the cluster is not adopted, because none of its control planes can be{}", lines(.0))]
