@@ -213,6 +213,17 @@ pub struct DrainSettings {
     pub force: Option<bool>,
 }
 
+impl DrainSettings {
+    /// Returns the settings that the command line gives a new cluster. Nearly every cluster has a pod with an emptyDir volume, which would
+    /// block each drain.
+    pub fn of_new_cluster() -> Self {
+        Self {
+            delete_empty_dir_data: Some(true),
+            ..Self::default()
+        }
+    }
+}
+
 /// Reaction to configuration drift.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

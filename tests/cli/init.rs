@@ -352,6 +352,7 @@ async fn init_is_killed_at_each_write_and_helm_takes_the_installation_over() -> 
     ready.await.map_err(|error| controller.explain(&error))?;
     let cluster = get(&kubectl, "taloscluster/lab").await?;
     ensure!(cluster["spec"]["manage"] == true && cluster["spec"]["kubernetesAccess"] == "self");
+    ensure!(cluster["spec"]["drain"]["deleteEmptyDirData"] == true);
     let count = |node: &NodeHandle| [APPLY, "Bootstrap"].map(|it| node.calls_of(it).len());
     let calls: Vec<_> = fleet.nodes().iter().map(count).collect();
     ensure!(calls == [[2, 2], [1, 0], [1, 0], [1, 0]], "{calls:?}");

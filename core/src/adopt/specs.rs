@@ -4,9 +4,9 @@ use super::{Cause, Input, Member};
 use crate::configuration::{install_image, kubernetes_version};
 use crate::version::Minor;
 use ichor_crds::{
-    ADOPTED, Approval, CniProvider, CniSettings, ControlPlaneSettings, Install, LocalReference,
-    MachineAddressing, MachineNetwork, MachineRole, Network, Route, TalosCluster, TalosClusterSpec,
-    TalosMachine, TalosMachineSpec, is_object_name, kubelet_may_set,
+    ADOPTED, Approval, CniProvider, CniSettings, ControlPlaneSettings, DrainSettings, Install,
+    LocalReference, MachineAddressing, MachineNetwork, MachineRole, Network, Route, TalosCluster,
+    TalosClusterSpec, TalosMachine, TalosMachineSpec, is_object_name, kubelet_may_set,
 };
 use ichor_machineconfig::{Config, is_label_key, is_label_value, network};
 use kube::ResourceExt;
@@ -58,6 +58,7 @@ pub(super) fn plain(
         "secretsBundleRef": {"name": input.bundle}, "kubernetesAccess": input.access,
     });
     let mut spec: TalosClusterSpec = serde_json::from_value(required).ok()?;
+    spec.drain = Some(DrainSettings::of_new_cluster());
     if let Some(stored) = input.stored.cluster.as_ref().map(|it| it.spec.clone()) {
         spec.control_plane = stored.control_plane;
         spec.drift_policy = stored.drift_policy;

@@ -121,6 +121,21 @@ fn a_default_cluster_needs_no_patch() {
 }
 
 #[test]
+fn only_a_new_cluster_gets_a_drain_that_evicts_pods_with_empty_dirs() {
+    let members = [member(2, "v1.13", CP, &[])];
+    let plan = adopted(&members);
+    assert_eq!(
+        json!(plan.cluster.spec.drain),
+        json!({"deleteEmptyDirData": true})
+    );
+    let mut stored = stored(&plan);
+    let spec = &mut stored.cluster.as_mut().expect("a cluster").spec;
+    (spec.manage, spec.drain) = (false, None);
+    let plan = try_plan(&members, &secrets(&members), &stored, false).expect("a plan");
+    assert!(plan.takes_over && plan.cluster.spec.drain.is_none());
+}
+
+#[test]
 fn the_specs_say_what_they_can() {
     for contract in CONTRACTS {
         let mut members = [(2, "controlplane-full"), (3, "worker-full")]
