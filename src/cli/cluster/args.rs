@@ -184,7 +184,7 @@ impl SettingsArgs {
             control_plane: None,
             drift_policy: None,
             reboot_policy: None,
-            drain: None,
+            drain: Some(ichor_crds::DrainSettings::of_new_cluster()),
             paused: None,
             accept: Vec::new(),
             discovery: None,
@@ -238,12 +238,13 @@ mod tests {
         let minimal = json!({
             "endpoint": "https://10.5.0.10:6443", "talosVersion": "v1.14.0", "kubernetesVersion": "v1.37.0",
             "secretsBundleRef": {"name": "prod-bundle"}, "kubernetesAccess": "bundle", "bootstrap": true,
+            "drain": {"deleteEmptyDirData": true},
         });
         let own = "prod --endpoint https://10.5.0.10:6443";
         assert_eq!(spec(own), Ok(minimal));
         let all = json!({
             "endpoint": "https://10.5.0.10:6443", "talosVersion": "v1.13.5", "kubernetesVersion": "v1.36.1",
-            "secretsBundleRef": {"name": "prod-bundle"}, "kubernetesAccess": "self",
+            "secretsBundleRef": {"name": "prod-bundle"}, "kubernetesAccess": "self", "drain": {"deleteEmptyDirData": true},
             "installImage": "registry.internal/installer", "certSANs": ["api.example", "10.5.0.9"],
             "network": {"podCIDRs": ["10.1.0.0/16", "fd00:1::/56"], "serviceCIDRs": ["10.2.0.0/16"], "dnsDomain": "prod.local"},
             "allowSchedulingOnControlPlanes": true, "bootstrap": true,
