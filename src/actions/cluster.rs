@@ -15,7 +15,11 @@ pub async fn find_cluster(
 ) -> anyhow::Result<TalosCluster> {
     let clusters: Api<TalosCluster> = Api::namespaced(client.clone(), namespace);
     if let Some(name) = name {
-        return Ok(bounded("reading the cluster", clusters.get(name)).await?);
+        let found = bounded("reading the cluster", clusters.get_opt(name)).await?;
+        return found.with_context(|| {
+            let list = super::text::ichor_command("cluster list", namespace);
+            format!("TalosCluster {name} not found in namespace {namespace}. To list the clusters: {list}")
+        });
     }
     let everything = ListParams::default();
     let all = bounded("reading the clusters", clusters.list(&everything)).await?;
