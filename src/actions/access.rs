@@ -4,6 +4,7 @@
 use super::credentials::{ClientConfig, Server, talos_folder, write_private};
 use super::error::{ActionError, bounded};
 use super::object::{self, patch_params, random_name, siblings};
+use super::text::ichor_command;
 use anyhow::{Context as _, ensure};
 use ichor_certs::access::{PrivateKey, Signed, Summary};
 use ichor_crds::{
@@ -11,11 +12,25 @@ use ichor_crds::{
     TalosRole,
 };
 use kube::api::{Patch, PatchParams};
-use kube::{Client, ResourceExt as _};
+use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
 use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
+
+/// Returns the request with this name.
+pub async fn find(
+    client: &Client,
+    namespace: &str,
+    name: &str,
+) -> anyhow::Result<TalosAccessRequest> {
+    let requests = Api::namespaced(client.clone(), namespace);
+    let found = bounded("reading the request", requests.get_opt(name)).await?;
+    found.with_context(|| {
+        let list = ichor_command("access list", namespace);
+        format!("TalosAccessRequest {name} not found in namespace {namespace}. To list the requests: {list}")
+    })
+}
 
 /// Creates a request with a new key.
 pub async fn create(

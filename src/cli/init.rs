@@ -77,7 +77,7 @@ pub struct InitArgs {
     #[arg(long, value_name = "ADDRESS=FINGERPRINT", value_parser = assigned_fingerprint)]
     fingerprint: Vec<Assigned>,
     /// File with a Talos patch for all machines, or with TalosConfigPatches.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = super::config::patch_file())]
     patch: Vec<PathBuf>,
     #[command(flatten)]
     settings: SettingsArgs,

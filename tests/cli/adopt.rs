@@ -343,6 +343,34 @@ async fn a_load_balancer_does_not_become_the_address_of_a_machine() -> Result<()
 }
 
 #[tokio::test]
+async fn mistakes_after_an_adoption_are_explained() -> Result<()> {
+    let (cluster, admin) = (pair("typed", "v1.13", "v1.13.9").await?, admin().await?);
+    check_output(&adopt(&cluster, &["--yes"], "").await?, 0, &[])?;
+    let file = cluster.folder().join("patch.yaml");
+    std::fs::write(&file, "machine: {sysctls: {vm.typed: '1'}}")?;
+    let (no_cluster, no_request) = ("To list the clusters", "To list the requests");
+    #[rustfmt::skip]
+    let cases = [
+        ("config diff --cluster tpyed --patch FILE", 2, no_cluster),
+        ("config patch typed-p FILE --cluster tpyed", 1, no_cluster),
+        ("talosconfig --cluster tpyed --file -", 1, no_cluster),
+        ("kubeconfig --cluster tpyed --file -", 1, no_cluster),
+        ("talosconfig --request tpyed --file -", 1, no_request),
+        ("access deny tpyed", 1, no_request),
+        ("config diff --cluster typed --patch @FILE", 1, "vm.typed"),
+        ("config patch typed-p @FILE --cluster typed --machine typed-worker --print", 0, "vm.typed"),
+        ("config patch typed-p FILE --cluster typed --machine typed-worker --role controlplane", 1, "another role"),
+        ("talosconfig --cluster typed --reason disk --file FILE.talosconfig", 0, "The role is os:admin"),
+    ];
+    for (command, code, want) in cases {
+        let command = command.replace("FILE", file.to_str().context("UTF-8")?);
+        let output = run(&admin, &command.split(' ').collect::<Vec<_>>(), "").await?;
+        check_output(&output, code, &[want])?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn wrong_secrets_are_an_error() -> Result<()> {
     let lacking = "cluster: {aggregatorCA: {$patch: delete}}";
     let machines = [ExistingMachine::new(

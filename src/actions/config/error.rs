@@ -21,6 +21,9 @@ pub enum ConfigError {
     /// The cluster does not exist yet, but patches or storages for it do.
     #[error("TalosCluster {0} does not exist yet; create it first")]
     ClusterNotFound(String),
+    /// The cluster has no machine with this name.
+    #[error("cluster {0} has no approved TalosMachine {1}; ichor machine list shows the names")]
+    NoMachine(String, String),
     /// The user may not read the secrets of the cluster.
     #[error(
         "you may not get Secret {secret} in namespace {namespace}, which contains the secrets of cluster {cluster}. Ask an administrator for this right, or use --talosconfig with a talosconfig of this cluster that has the role os:admin"

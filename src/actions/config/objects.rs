@@ -56,15 +56,16 @@ pub async fn read_additions(
 /// Reads the objects that determine the configurations of a cluster's machines, without the Secrets of patches.
 pub async fn read_cluster(
     client: &Client,
-    namespace: &str,
-    name: &str,
+    cluster: TalosCluster,
 ) -> Result<ClusterObjects, ConfigError> {
-    let clusters: Api<TalosCluster> = Api::namespaced(client.clone(), namespace);
-    let cluster = bounded("reading the cluster", clusters.get(name)).await?;
+    let (namespace, name) = (
+        &cluster.namespace().unwrap_or_default(),
+        &cluster.name_any(),
+    );
     let mut machines = list_machines(client, namespace, name).await?;
     machines.retain(TalosMachine::is_approved);
     let (mut patches, storages) = list_additions(client, namespace).await?;
-    patches.retain(|it| it.spec.cluster_ref.name == name);
+    patches.retain(|it| it.spec.cluster_ref.name == *name);
     Ok(ClusterObjects {
         cluster,
         machines,

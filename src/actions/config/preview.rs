@@ -42,6 +42,31 @@ pub struct Preview {
 }
 
 impl ClusterObjects {
+    /// Returns the machines with these names, host names or Node names; all without any name.
+    pub fn select(&self, names: &[String]) -> Result<Vec<TalosMachine>, ConfigError> {
+        let is = |machine: &TalosMachine, name: &String| {
+            let node = machine.status.as_ref().and_then(|it| it.node_name.as_ref());
+            [
+                machine.metadata.name.as_ref(),
+                machine.spec.hostname.as_ref(),
+                node,
+            ]
+            .contains(&Some(name))
+        };
+        let mut machines = self.machines.clone();
+        if let Some(name) = names
+            .iter()
+            .find(|name| !machines.iter().any(|it| is(it, name)))
+        {
+            return Err(ConfigError::NoMachine(
+                self.cluster.name_any(),
+                name.clone(),
+            ));
+        }
+        machines.retain(|machine| names.is_empty() || names.iter().any(|name| is(machine, name)));
+        Ok(machines)
+    }
+
     /// Compares the configurations with and without the patches, which replace the stored ones with the same names. Machines to which none of
     /// them applies are omitted. The addresses of `machines` are compared with those of all machines.
     pub fn preview(&self, machines: &[TalosMachine], patches: &[TalosConfigPatch]) -> Vec<Preview> {

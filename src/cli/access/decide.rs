@@ -1,7 +1,6 @@
 //! `ichor access list`, `approve` and `deny`.
 
 use crate::actions::access;
-use crate::actions::error::bounded;
 use crate::actions::rows::{Row, paragraph, row, visible};
 use crate::actions::text::ichor_command;
 use crate::cli::answers::Answers;
@@ -13,7 +12,6 @@ use crate::cli::screen::{Label, Line, Screen};
 use crate::runtime::{clock, names};
 use ichor_core::access::{State, requester, state};
 use ichor_crds::{AccessApproval, TalosAccessRequest, TalosRole};
-use kube::Api;
 
 /// The subcommands for access requests.
 #[derive(Debug, clap::Subcommand)]
@@ -60,9 +58,7 @@ async fn decide(
     asks: bool,
 ) -> anyhow::Result<Outcome> {
     let (client, namespace) = (args.kube.client().await?, args.kube.namespace());
-    let requests = Api::namespaced(client.clone(), namespace);
-    let request: TalosAccessRequest =
-        bounded("reading the request", requests.get(&args.name)).await?;
+    let request = access::find(&client, namespace, &args.name).await?;
     let is_approval = approval == AccessApproval::Approved;
     if is_approval && let State::Ended(_, why) = state(&request, clock::now()) {
         anyhow::bail!(why);

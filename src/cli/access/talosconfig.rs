@@ -4,7 +4,6 @@ use super::IssueArgs;
 use crate::actions::access;
 use crate::actions::cluster::find_cluster;
 use crate::actions::credentials::{self, ClientConfig};
-use crate::actions::error::bounded;
 use crate::actions::text::ichor_command;
 use crate::cli::connect::KubeArgs;
 use crate::cli::follow::{Follower, Update, still_trying};
@@ -16,7 +15,7 @@ use anyhow::Context as _;
 use ichor_core::access::{endpoints, ready};
 use ichor_crds::conditions::access as reason;
 use ichor_crds::{AccessApproval, TalosAccessRequest, TalosRole};
-use kube::{Api, Client, ResourceExt as _};
+use kube::{Client, ResourceExt as _};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
@@ -58,8 +57,7 @@ pub async fn talosconfig(args: &TalosconfigArgs) -> anyhow::Result<Outcome> {
     let client = args.kube.client().await?;
     let mut screen = Screen::new(issue.prints());
     if let Some(name) = &args.request {
-        let requests = Api::namespaced(client.clone(), namespace);
-        let request = bounded("reading the request", requests.get(name)).await?;
+        let request = access::find(&client, namespace, name).await?;
         return collect(args, &client, request, &mut screen).await;
     }
     let cluster = find_cluster(&client, namespace, issue.cluster.as_deref()).await?;
@@ -69,6 +67,13 @@ pub async fn talosconfig(args: &TalosconfigArgs) -> anyhow::Result<Outcome> {
         let (role, now) = (args.role.unwrap_or(TalosRole::Admin), clock::now());
         let (ca, endpoints) = (bundle.os_ca(now)?, endpoints(machines.iter()));
         let config = ClientConfig::talos(ca, &name, endpoints, role, issue.life()?, now)?;
+        if args.reason.is_some() {
+            let role = role.as_str();
+            let text = format!(
+                "no request is created, because you may read the secrets bundle. The role is {role}"
+            );
+            screen.print(&[Line::step(Label::Warning, text)])?;
+        }
         return issue.deliver(&config, None, &mut screen);
     }
     let reason = args.reason.as_deref().with_context(|| {

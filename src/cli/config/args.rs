@@ -3,6 +3,7 @@
 use crate::cli::connect::{ConnectArgs, KubeArgs};
 use crate::cli::machine::role;
 use crate::runtime::names;
+use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{Args, Subcommand, ValueEnum};
 use ichor_crds::MachineRole;
 use std::path::PathBuf;
@@ -62,7 +63,7 @@ pub struct PatchArgs {
     #[arg(value_name = "NAME", value_parser = names::object)]
     pub name: String,
     /// File with a strategic merge patch or a JSON patch, as for talosctl, or "-" for standard input.
-    #[arg(value_name = "FILE")]
+    #[arg(value_name = "FILE", value_parser = patch_file())]
     pub file: PathBuf,
     /// Cluster of the patch [default: that of the stored patch, or the only one].
     #[arg(long, value_name = "NAME", value_parser = names::object)]
@@ -143,7 +144,7 @@ pub enum Format {
 pub struct CommonArgs {
     /// Also apply the patch in this file, or "-" for standard input. The file contains TalosConfigPatches, which replace the stored ones with the
     /// same names, or only the text of spec.patch, which is applied after all stored patches.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = patch_file())]
     pub patch: Option<PathBuf>,
     /// Read the machine with this talosconfig (role os:admin; "-" for standard input), instead of reading the secrets bundle of its cluster.
     #[arg(long, value_name = "FILE", requires = "name")]
@@ -157,6 +158,16 @@ pub struct CommonArgs {
     /// Flags of the connection.
     #[command(flatten)]
     pub connect: ConnectArgs,
+}
+
+/// Parses the path of a patch. Users of talosctl write `@FILE`.
+pub fn patch_file() -> impl TypedValueParser<Value = PathBuf> {
+    PathBufValueParser::new().map(
+        |path| match path.to_str().and_then(|it| it.strip_prefix('@')) {
+            Some(file) if !path.exists() => file.into(),
+            _ => path,
+        },
+    )
 }
 
 #[cfg(test)]

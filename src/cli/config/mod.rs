@@ -4,11 +4,12 @@
 mod args;
 mod patch;
 
-pub use args::ConfigCommand;
+pub use args::{ConfigCommand, patch_file};
 
 use super::connect::dialer;
 use super::errors;
 use super::objects::{find_machine, remark};
+use crate::actions::cluster::find_cluster;
 use crate::actions::config::{self, Access, ClusterObjects, ConfigError, PatchError};
 use crate::actions::object::random_name;
 use crate::runtime::{clock, file};
@@ -16,8 +17,8 @@ use anyhow::Context as _;
 use args::{CommonArgs, DiffArgs, Format, RenderArgs};
 use ichor_core::configuration::Objects;
 use ichor_core::patch_text::is_unread;
+use ichor_crds::TalosConfigPatch;
 use ichor_crds::text::escape_lines;
-use ichor_crds::{TalosConfigPatch, TalosMachine};
 use ichor_machineconfig::{Config, DIFFERENCES_MAX};
 use kube::ResourceExt as _;
 use std::io::Write as _;
@@ -105,8 +106,7 @@ async fn compare(
     if found.len() >= DIFFERENCES_MAX {
         remark("there may be more differences than are shown");
     }
-    let name = objects.cluster.name_any();
-    let cluster = config::read_cluster(&client, &args.connect.namespace, &name).await?;
+    let cluster = config::read_cluster(&client, objects.cluster.clone()).await?;
     let verdict = cluster.judge(&objects, &current)?;
     for note in verdict.notes() {
         remark(&escape_lines(&note));
@@ -123,8 +123,8 @@ async fn preview(args: &DiffArgs, cluster: &str, patch: &Path) -> anyhow::Result
     let context = args.common.kube_context.as_deref();
     let client = connect.warning_client(context).await?;
     let text = file::input(patch, "patch")?;
-    let objects = read_cluster(&client, &connect.namespace, cluster).await?;
-    let machines = select(&objects, &args.machines)?;
+    let objects = read_cluster(&client, &connect.namespace, Some(cluster)).await?;
+    let machines = objects.select(&args.machines)?;
     let name = random_name("diff-");
     let patches = config::parse_patches(text, &name, cluster, &machines);
     let mut patches = of_cluster(patches, patch, cluster)?;
@@ -159,9 +159,10 @@ async fn preview(args: &DiffArgs, cluster: &str, patch: &Path) -> anyhow::Result
 async fn read_cluster(
     client: &kube::Client,
     namespace: &str,
-    name: &str,
+    name: Option<&str>,
 ) -> anyhow::Result<ClusterObjects> {
-    let mut objects = config::read_cluster(client, namespace, name).await?;
+    let cluster = find_cluster(client, namespace, name).await?;
+    let mut objects = config::read_cluster(client, cluster).await?;
     for unread in config::read_secrets(client, namespace, &mut objects.patches).await? {
         remark(&escape_lines(&format!("the preview leaves out {unread}")));
     }
@@ -177,23 +178,6 @@ async fn require_secrets(
 ) -> Result<(), ConfigError> {
     let unread = config::read_secrets(client, namespace, patches).await?;
     unread.into_iter().next().map_or(Ok(()), Err)
-}
-
-/// Returns the machines with these names or hostnames; all without any name.
-fn select(objects: &ClusterObjects, names: &[String]) -> anyhow::Result<Vec<TalosMachine>> {
-    let is = |machine: &TalosMachine, name: &String| {
-        machine.name_any() == *name || machine.spec.hostname.as_ref() == Some(name)
-    };
-    let mut machines = objects.machines.clone();
-    let unknown = names
-        .iter()
-        .find(|name| !machines.iter().any(|machine| is(machine, name)));
-    if let Some(name) = unknown {
-        let cluster = objects.cluster.name_any();
-        anyhow::bail!("cluster {cluster} has no approved TalosMachine {name}");
-    }
-    machines.retain(|machine| names.is_empty() || names.iter().any(|name| is(machine, name)));
-    Ok(machines)
 }
 
 /// Reads the objects of the machine, and gets access to its cluster.

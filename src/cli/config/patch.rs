@@ -1,8 +1,7 @@
 //! `ichor config patch` stores a plain Talos patch, after it has shown what this changes.
 
 use super::args::PatchArgs;
-use super::{read_cluster, select};
-use crate::actions::cluster::find_cluster;
+use super::read_cluster;
 use crate::actions::config::{self, ClusterObjects, Wanted};
 use crate::actions::error::bounded;
 use crate::cli::answers::Answers;
@@ -27,14 +26,11 @@ pub async fn patch(args: &PatchArgs) -> anyhow::Result<Outcome> {
     let patches: Api<TalosConfigPatch> = Api::namespaced(client.clone(), namespace);
     let stored = bounded("reading the patch", patches.get_opt(name)).await?;
     let known = stored.as_ref().map(|it| &it.spec.cluster_ref.name);
-    let cluster = match args.cluster.as_ref().or(known) {
-        Some(cluster) => cluster.clone(),
-        None => find_cluster(&client, namespace, None).await?.name_any(),
-    };
-    let objects = read_cluster(&client, namespace, &cluster).await?;
+    let cluster = args.cluster.as_ref().or(known).map(String::as_str);
+    let objects = read_cluster(&client, namespace, cluster).await?;
     let wanted = Wanted {
         name: name.clone(),
-        cluster,
+        cluster: objects.cluster.name_any(),
         target: target(args, &objects)?,
         priority: args.priority,
         text,
@@ -96,7 +92,11 @@ fn target(args: &PatchArgs, objects: &ClusterObjects) -> anyhow::Result<Option<M
         ..MachineTarget::default()
     };
     if !args.machines.is_empty() {
-        let machines = select(objects, &args.machines)?;
+        let machines = objects.select(&args.machines)?;
+        anyhow::ensure!(
+            args.role.is_none() || machines.iter().all(|it| it.spec.role == args.role),
+            "--machine names a machine with another role than --role, which would not get the patch; remove one of the flags"
+        );
         target.machines = machines.iter().map(kube::ResourceExt::name_any).collect();
     }
     Ok((target != MachineTarget::default()).then_some(target))
