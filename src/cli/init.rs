@@ -326,6 +326,7 @@ mod tests {
             ("10.5.0.11 --workers 10.100.0.7", "10.100.0.7 is inside the service network"),
             ("10.5.0.11 --pod-cidrs 10.96.0.0/16", "overlaps"),
             ("10.5.0.11 --talos-version v1.12.0", "supports Kubernetes v1.30 to v1.35"),
+            ("10.5.0.11 --talos-version v1.12.0 --kubernetes-version v1.30.9", "Ichor runs only on Kubernetes v1.31 or later"),
             ("127.0.0.1", "--allow-local-addresses"),
         ] {
             let error = request(flags).and_then(Init::open).err().expect(flags);

@@ -7,8 +7,9 @@ mod tests;
 use crate::claims::{Claim, Usage};
 use crate::disks::{self, Disk};
 use crate::health::Etcd;
+use crate::installation::installer;
 use crate::machines::is_same;
-use ichor_crds::{MachineIdentity, MachineRole, TalosMachine};
+use ichor_crds::{Hardware, MachineIdentity, MachineRole, TalosClusterSpec, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
@@ -146,6 +147,18 @@ pub fn decide(facts: &Facts<'_>) -> Vec<Step> {
         Some(step) => vec![step],
         None => steps(false).collect(),
     }
+}
+
+/// Returns the installer for the spec of a machine: that of its booted image, unless the cluster names one [install-what-was-booted].
+pub fn install_image(
+    hardware: &Hardware,
+    booted: &str,
+    cluster: &TalosClusterSpec,
+) -> Result<Option<String>, String> {
+    if cluster.install_image.is_some() {
+        return Ok(None);
+    }
+    installer(hardware, booted, cluster).map_err(|why| format!("{why}; add --install-image"))
 }
 
 /// Returns a static address that would replace the one at which a machine is dialled.

@@ -153,3 +153,29 @@ fn only_another_static_address_of_the_same_family_moves_a_machine() {
         assert_eq!(moves_to(ip("10.5.0.7"), &claims), want.map(ip));
     }
 }
+
+#[test]
+fn a_machine_installs_what_it_has_booted_unless_the_cluster_names_an_installer() {
+    let factory = json!({"platform": "metal", "secureBoot": false, "schematic": "a1"});
+    let own_keys = json!({"platform": "metal", "secureBoot": true});
+    let (derived, named) = (
+        "factory.talos.dev/metal-installer/a1:v1.14.1",
+        Some("r.example.com/installer:v1.14.0"),
+    );
+    for (image, named, want) in [
+        (&factory, None, Ok(Some(derived.to_owned()))),
+        (&factory, named, Ok(None)),
+        (&own_keys, named, Ok(None)),
+        (&own_keys, None, Err(true)),
+    ] {
+        let hardware = serde_json::from_value(json!({"bootImage": image})).expect("hardware");
+        let cluster = json!({
+            "endpoint": "https://10.5.0.1:6443", "talosVersion": "v1.14.0", "kubernetesVersion": "v1.36.1",
+            "secretsBundleRef": {"name": "lab"}, "kubernetesAccess": "self", "installImage": named,
+        });
+        let cluster = serde_json::from_value(cluster).expect("a spec");
+        let found = install_image(&hardware, "v1.14.1", &cluster);
+        let found = found.map_err(|why| why.ends_with("add --install-image"));
+        assert_eq!(found, want, "{image} {named:?}");
+    }
+}

@@ -107,3 +107,43 @@ impl Machine {
         quoted_answer(sent.await, what, |_| WITHHELD.to_owned())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ichor_core::configuration::Objects;
+    use ichor_crds::{TalosCluster, TalosConfigPatch, TalosMachine};
+    use ichor_machineconfig::Secrets;
+    use serde_json::{from_value, json};
+
+    /// Host names of time servers are public, unless they come from a Secret [never-show-secrets].
+    #[test]
+    fn warnings_of_talos_hide_the_values_of_a_secret() -> anyhow::Result<()> {
+        let cluster = json!({
+            "endpoint": "https://10.5.0.2:6443", "talosVersion": "v1.13.0", "versionContract": "v1.13",
+            "kubernetesVersion": "v1.36.1", "secretsBundleRef": {"name": "prod"}, "kubernetesAccess": "bundle",
+        });
+        let machine = json!({"role": "worker", "approval": "Approved", "identity": {"uuid": "a"}, "install": {"disk": "/dev/sda"}});
+        for (secret, want) in [
+            (json!(null), "ntp.example.com"),
+            (json!({"name": "s", "key": "patch"}), "(hidden)"),
+        ] {
+            let text = "machine: {time: {servers: [ntp.example.com]}}";
+            let patch = json!({"clusterRef": {"name": "prod"}, "patch": text, "secretRef": secret});
+            let objects = Objects {
+                machine: TalosMachine::new("a", from_value(machine.clone())?),
+                cluster: TalosCluster::new("prod", from_value(cluster.clone())?),
+                patches: vec![TalosConfigPatch::new("p", from_value(patch)?)],
+                storages: Vec::new(),
+            };
+            let sent = objects.render_first(&Secrets::placeholders("unknown"))?;
+            let report = ApplyReport {
+                warnings: vec!["server ntp.example.com is slow".to_owned()],
+                ..ApplyReport::default()
+            };
+            let applied = Applied::new(Ok(report), &sent, "a test");
+            assert_eq!(applied.warnings, [format!("server {want} is slow")]);
+        }
+        Ok(())
+    }
+}

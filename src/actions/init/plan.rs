@@ -9,8 +9,7 @@ use futures::future::join_all;
 use ichor_core::configuration::Objects;
 use ichor_core::discovery::{self, Decision, Incumbent, Place, Sighting};
 use ichor_core::fleet::Fleet;
-use ichor_core::init::{Member, moves_to};
-use ichor_core::installation::installer;
+use ichor_core::init::{Member, install_image, moves_to};
 use ichor_core::machines::is_same;
 use ichor_core::version::{Minor, too_old};
 use ichor_crds::{NodeAddress, TalosMachine};
@@ -150,9 +149,9 @@ impl Init {
         };
         let mut approval = approval.plan(&machine)?;
         let spec = &self.request.cluster.spec;
-        if let (None, Some(install)) = (&spec.install_image, &mut approval.spec.install) {
-            let image = installer(&seen.hardware, &seen.talos_version, spec);
-            install.image = image.map_err(|why| anyhow!("{why}; add --install-image"))?;
+        if let Some(install) = &mut approval.spec.install {
+            let image = install_image(&seen.hardware, &seen.talos_version, spec);
+            install.image = image.map_err(anyhow::Error::msg)?;
         }
         machine.spec = approval.spec.clone();
         let is_new = known.is_none_or(|member| member.machine.spec != machine.spec);
