@@ -16,6 +16,8 @@ pub struct DrainSettings {
     pub delete_empty_dir_data: bool,
     /// Whether pods are evicted although no controller creates them again.
     pub force: bool,
+    /// The namespace of Ichor, if this process runs on the Node.
+    pub own_namespace: Option<String>,
 }
 
 impl Default for DrainSettings {
@@ -24,17 +26,21 @@ impl Default for DrainSettings {
             timeout: Duration::from_mins(10),
             delete_empty_dir_data: false,
             force: false,
+            own_namespace: None,
         }
     }
 }
 
 /// A pod on the Node that has not finished.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct PodFacts {
     /// Its namespace.
     pub namespace: String,
     /// Its name.
     pub name: String,
+    /// The name of its Node.
+    pub node: String,
     /// UID of the object.
     pub uid: String,
     /// What creates the pod again after its eviction.
@@ -43,6 +49,12 @@ pub struct PodFacts {
     pub has_empty_dir: bool,
     /// Whether it is being deleted.
     pub is_terminating: bool,
+    /// Whether it has a PersistentVolumeClaim.
+    pub has_claim: bool,
+    /// Whether it came to the Node in spite of the cordon. Its replacement would come back, too.
+    pub is_newcomer: bool,
+    /// Whether it has the label of Ichor's pods.
+    pub is_ichor: bool,
 }
 
 impl fmt::Display for PodFacts {
@@ -72,6 +84,9 @@ pub struct DrainPlan<'a> {
     terminating: Vec<&'a PodFacts>,
     bare: Vec<&'a PodFacts>,
     with_data: Vec<&'a PodFacts>,
+    /// Whether a pod that stays has a claim.
+    keeps_claims: bool,
+    attached: Vec<String>,
 }
 
 /// State of a drain.
@@ -93,10 +108,13 @@ pub fn plan<'a>(
 ) -> DrainPlan<'a> {
     let mut plan = DrainPlan::default();
     for pod in pods {
+        // Ichor must keep running to finish the drain. So its own budget never blocks it either.
+        let is_own = pod.is_ichor && settings.own_namespace.as_ref() == Some(&pod.namespace);
         match pod.controller {
-            PodController::DaemonSet | PodController::Kubelet => {}
+            PodController::DaemonSet | PodController::Kubelet => plan.keeps_claims |= pod.has_claim,
             _ if pod.is_terminating && is_unreachable => {}
             _ if pod.is_terminating => plan.terminating.push(pod),
+            _ if pod.is_newcomer || is_own => plan.keeps_claims |= pod.has_claim,
             _ if pod.has_empty_dir && !settings.delete_empty_dir_data => plan.with_data.push(pod),
             PodController::None if !settings.force => plan.bare.push(pod),
             _ => plan.evict.push(pod),
@@ -109,6 +127,13 @@ pub fn plan<'a>(
 }
 
 impl DrainPlan<'_> {
+    /// Also waits until the volumes of the evicted pods are detached. Otherwise, these pods cannot start on another Node for minutes. The
+    /// volumes that are `in_use` may belong to pods that stay.
+    pub fn await_volumes(&mut self, attached: &[String], in_use: &[String]) {
+        let leaves = |name: &&String| !(self.keeps_claims && in_use.contains(name));
+        self.attached = attached.iter().filter(leaves).cloned().collect();
+    }
+
     /// Returns the state of the drain after the evictions. `refusal` says why a pod was not evicted, and `waited` is the time since the
     /// start of the drain.
     pub fn state(
@@ -130,6 +155,10 @@ impl DrainPlan<'_> {
             let waits = !ending.is_empty();
             waits.then(|| format!("pods are being deleted: {}", names(&ending)))
         });
+        let wait = wait.or_else(|| {
+            let waits = !self.attached.is_empty();
+            waits.then(|| format!("volumes are being detached: {}", listed(&self.attached)))
+        });
         match wait {
             None => Drain::Done,
             Some(text) if waited < settings.timeout => Drain::Waiting(shorten(&text, LINE_MAX)),
@@ -140,7 +169,8 @@ impl DrainPlan<'_> {
         }
     }
 
-    fn missing_settings(&self) -> Option<String> {
+    /// Names the pods that the settings do not allow to evict.
+    pub fn missing_settings(&self) -> Option<String> {
         let forbidden = [
             (
                 &self.bare,

@@ -7,10 +7,14 @@ fn pod(name: &str, controller: PodController) -> PodFacts {
     PodFacts {
         namespace: "default".to_owned(),
         name: name.to_owned(),
+        node: String::new(),
         uid: String::new(),
         controller,
         has_empty_dir: false,
         is_terminating: false,
+        has_claim: false,
+        is_newcomer: false,
+        is_ichor: false,
     }
 }
 
@@ -182,5 +186,53 @@ fn a_budget_covers_the_pods_that_its_selector_matches() {
     ] {
         let parsed = serde_json::from_value(selector.clone()).expect("a selector");
         assert_eq!(covers(parsed, &labels), want, "{selector}");
+    }
+}
+
+#[test]
+fn ichor_and_pods_that_came_in_spite_of_the_cordon_stay() {
+    let own = PodFacts {
+        is_ichor: true,
+        ..with_data(web())
+    };
+    let newcomer = PodFacts {
+        is_newcomer: true,
+        ..web()
+    };
+    let pods = [own, newcomer];
+    for (namespace, stays) in [
+        (Some("default"), true),
+        (Some("other"), false),
+        (None, false),
+    ] {
+        let settings = DrainSettings {
+            own_namespace: namespace.map(str::to_owned),
+            ..DrainSettings::default()
+        };
+        assert_eq!(
+            step(&pods, &settings, false) == (Vec::new(), Drain::Done),
+            stays
+        );
+    }
+}
+
+#[test]
+fn a_drain_waits_for_the_volumes_of_pods_that_leave() {
+    let agent = PodFacts {
+        has_claim: true,
+        ..pod("agent", PodController::DaemonSet)
+    };
+    let (settings, volume) = (DrainSettings::default(), ["csi/data".to_owned()]);
+    for (pods, in_use, waits) in [
+        (vec![], &volume[..], true),
+        (vec![], &[], true),
+        (vec![agent.clone()], &[], true),
+        (vec![agent], &volume, false),
+    ] {
+        let mut plan = plan(&pods, &settings, false);
+        plan.await_volumes(&volume, in_use);
+        let waiting = Drain::Waiting("volumes are being detached: csi/data".to_owned());
+        let want = if waits { waiting } else { Drain::Done };
+        assert_eq!(plan.state(None, Duration::ZERO, &settings), want);
     }
 }

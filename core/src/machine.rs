@@ -107,7 +107,7 @@ pub enum Cause {
 }
 
 /// The answer to a call that changes a machine.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Answer {
     /// Talos accepted it. This does not mean that it carries it out [verify-the-effect].
     Accepted,
@@ -119,7 +119,18 @@ pub enum Answer {
         why: String,
     },
     /// The answer was lost, so the machine may carry it out.
+    #[default]
     Unknown,
+}
+
+impl Answer {
+    /// Creates the answer for a call that was not sent, for this reason.
+    pub fn not_sent(why: impl Into<String>) -> Self {
+        Self::NotCarriedOut {
+            cause: NotCarriedOut::NotWritten,
+            why: why.into(),
+        }
+    }
 }
 
 /// Why a call was certainly not carried out.
@@ -135,27 +146,33 @@ pub enum NotCarriedOut {
     Unsupported,
 }
 
-/// The order to reset a machine. Only a decision of this crate creates one, and it requires `F`, the proof that the machine was just read.
-/// The caller defines `F` as the connection on which the machine was read [same-connection]. An order can be used only once [at-most-once].
+/// A call that stops a machine or removes it from etcd. `F` is the proof that the machine was just read: the connection on which it was read
+/// [same-connection].
 #[derive(Debug)]
-pub struct ResetOrder<F> {
-    fresh: F,
-    graceful: bool,
-    wiped: Vec<String>,
+pub enum Order<F> {
+    /// Stop the machine.
+    Power(F, Power),
+    /// Wipe the machine.
+    Reset {
+        /// The proof.
+        fresh: F,
+        /// Whether the machine drains itself and leaves etcd first.
+        graceful: bool,
+        /// A list that has the labels of its separate partitions [name-what-is-wiped].
+        wiped: Vec<String>,
+    },
+    /// Remove the member of this machine, with this ID as lower-case hex, from etcd through another member.
+    RemoveMember(Box<ichor_crds::TalosMachine>, String),
 }
 
-impl<F> ResetOrder<F> {
-    pub(crate) fn new(fresh: F, graceful: bool, wiped: Vec<String>) -> Self {
-        Self {
-            fresh,
-            graceful,
-            wiped,
-        }
-    }
-
-    /// Returns the proof, whether the machine is drained and leaves etcd first, and a list that has the labels of its separate partitions
-    /// [name-what-is-wiped].
-    pub fn into_parts(self) -> (F, bool, Vec<String>) {
-        (self.fresh, self.graceful, self.wiped)
-    }
+/// A request that stops a machine. Pods are evicted before it, by Ichor or by Talos.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Power {
+    /// Reboot it.
+    Reboot,
+    /// Switch it off.
+    Shutdown {
+        /// Whether Talos does not cordon and drain it first.
+        force: bool,
+    },
 }

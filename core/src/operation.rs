@@ -1,7 +1,9 @@
 //! Determines whether an operation is in progress on a machine [one-actor-per-machine].
 
 use crate::Parsed;
-use ichor_crds::{MachineOperationPhase, OperationPhase, TalosOperation, is_copied};
+use ichor_crds::{
+    MachineOperationPhase, OperationPhase, TalosOperation, TalosOperationSpec, is_copied,
+};
 
 /// Whether the operation may affect the machine `name` of its cluster. If it cannot be read completely, it may affect any machine, unless it
 /// is known to be finished or for another one [isolate-undecodable-objects].
@@ -36,6 +38,15 @@ fn acts_on(operation: &TalosOperation, name: &str) -> bool {
 /// Whether the operation does nothing any more: it is completed, or a copy [copies-start-nothing].
 pub fn is_over(operation: &TalosOperation) -> bool {
     is_completed(operation) || is_copied(operation)
+}
+
+/// Whether a new operation does not wait for `other`, because that is a rollout that has failed or waits. A rollout never blocks its own repair.
+pub fn lets_pass(other: &TalosOperation, new: &TalosOperationSpec) -> bool {
+    let is_paused = other
+        .status
+        .as_ref()
+        .is_some_and(|it| it.phase == OperationPhase::Paused);
+    other.spec.is_rollout() && is_paused && !new.is_rollout()
 }
 
 fn is_completed(operation: &TalosOperation) -> bool {

@@ -1,6 +1,8 @@
 //! TalosCluster: one Talos cluster that Ichor manages.
 
-use crate::{Acceptance, CniHandoverStatus, CniSettings, LocalReference};
+use crate::{
+    Acceptance, CniHandoverStatus, CniSettings, HealthCheck, LocalReference, MaintenanceWindow,
+};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
@@ -101,6 +103,14 @@ pub struct TalosClusterSpec {
     /// Eviction of the pods of a machine before Ichor reboots it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain: Option<DrainSettings>,
+    /// Times in which rollouts may take machines down (default always). A machine in progress is finished after the end of a window. Operations on one machine and shutdowns do not wait.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16))]
+    pub maintenance_windows: Vec<MaintenanceWindow>,
+    /// Conditions that must hold before each batch of a rollout. Ichor reads the objects at the endpoint, with a certificate from the secrets bundle.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16))]
+    pub health_checks: Vec<HealthCheck>,
     /// Pauses the work on the machines of the cluster (default false): Ichor starts no change of a machine, but still reads and reports its state. It completes what it has begun, such as a reboot. Reclaims continue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<bool>,
@@ -279,6 +289,10 @@ pub struct TalosClusterStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), inner(length(max = 64)))]
     pub kubernetes_versions: Vec<String>,
+    /// Kubernetes Node on which the leading controller runs, if it runs in this cluster. Rollouts take its machine last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253))]
+    pub controller_node: Option<String>,
     /// Bootstrap of etcd. It is recorded before the request is sent, and a recorded request is never sent again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<BootstrapRecord>,

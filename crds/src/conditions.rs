@@ -186,6 +186,10 @@ pub mod machine {
     pub const CLUSTER_TRANSITIONING: &str = "ClusterTransitioning";
     /// Another disruptive operation holds the cluster's lock.
     pub const CLUSTER_LOCK_HELD: &str = "ClusterLockHeld";
+    /// A rollout waits for a maintenance window of the cluster.
+    pub const OUTSIDE_WINDOW: &str = "OutsideMaintenanceWindow";
+    /// A rollout waits for a health check of the cluster.
+    pub const HEALTH_CHECK_FAILED: &str = "HealthCheckFailed";
     /// A shutdown of the cluster is in progress (record 0067).
     pub const CLUSTER_SHUTTING_DOWN: &str = "ClusterShuttingDown";
     /// The cluster has its maximum number of control planes.

@@ -27,6 +27,7 @@ mod operation;
 mod patch;
 mod reclaim;
 mod released;
+mod rollout;
 mod rules;
 mod selectable;
 mod storage;
@@ -63,14 +64,15 @@ pub use node_name::node_name;
 pub use object_name::{is_namespace_name, is_object_name};
 pub use operation::{
     CiliumUpgrade, EtcdRestore, KubernetesUpgrade, MachineOperationPhase, MachineOperationStatus,
-    NodeOperation, OperationKind, OperationPhase, ReplaceControlPlane, TalosOperation,
-    TalosOperationSpec, TalosOperationStatus, TalosUpgrade,
+    NodeOperation, OperationKind, OperationPhase, ReplaceControlPlane, RollingReboot,
+    TalosOperation, TalosOperationSpec, TalosOperationStatus, TalosUpgrade,
 };
 pub use patch::{PatchSecretRef, TalosConfigPatch, TalosConfigPatchSpec, TalosConfigPatchStatus};
 pub use reclaim::{
     EtcdMemberView, MachineReclaim, MachineReclaimSpec, MachineReclaimStatus, NodeView,
     ReclaimInspection, ReclaimPhase, ReclaimProgress, ResetRecord, ResetTries, VolumeView,
 };
+pub use rollout::{HealthCheck, MaintenanceWindow};
 pub use selectable::Selectable;
 pub use storage::{
     MachineVolume, MachineVolumes, TalosStorage, TalosStorageSpec, TalosStorageStatus, UserVolume,

@@ -43,6 +43,9 @@ spec:
       - key: node-role.kubernetes.io/control-plane
         operator: Exists
         effect: NoSchedule
+      - key: node.kubernetes.io/unschedulable # on a single machine, Ichor must start again to uncordon it
+        operator: Exists
+        effect: NoSchedule
       containers:
       - name: controller
         image: ichor:v0.2.0 # set name and tag with the "images" field of an overlay's kustomization

@@ -84,9 +84,12 @@ priorityClassName: system-cluster-critical
 podAnnotations: {}
 podLabels: {}
 nodeSelector: {}
-# A cluster may have only control planes.
+# A cluster may have only control planes. On a single machine, Ichor must start again to uncordon it.
 tolerations:
   - key: node-role.kubernetes.io/control-plane
+    operator: Exists
+    effect: NoSchedule
+  - key: node.kubernetes.io/unschedulable
     operator: Exists
     effect: NoSchedule
 affinity: {}

@@ -58,7 +58,7 @@ pub enum Command {
     /// Let Ichor manage a cluster that already runs.
     #[command(long_about = adopt::LONG_ABOUT)]
     Adopt(Box<adopt::AdoptArgs>),
-    /// Create clusters, show their state, and shut them down.
+    /// Create clusters, show their state, reboot them, and shut them down.
     #[command(subcommand)]
     Cluster(Box<ClusterCommand>),
     /// Find, approve and reclaim machines.
@@ -101,6 +101,8 @@ pub enum ClusterCommand {
     Show(objects::ShowArgs),
     /// Show the changes that could cut off a cluster, and accept them.
     Accept(cluster::AcceptArgs),
+    /// Reboot the machines of a cluster, one batch after the other.
+    Reboot(Box<cluster::RebootArgs>),
     /// Shut down all machines of a cluster.
     Shutdown(cluster::ShutdownArgs),
 }
@@ -177,6 +179,7 @@ fn execute(command: Command) -> ExitCode {
             ClusterCommand::List(args) => block_on(objects::list_clusters(&args)),
             ClusterCommand::Show(args) => block_on(objects::show_cluster(&args)),
             ClusterCommand::Accept(args) => block_on(cluster::accept(&args)),
+            ClusterCommand::Reboot(args) => block_on(cluster::reboot(&args)),
             ClusterCommand::Shutdown(args) => block_on(cluster::shutdown(&args)),
         }),
         Command::Machine(command) => exit_code(match *command {

@@ -5,7 +5,7 @@ use crate::actions::rows::Row;
 use crate::actions::text::{WIDTH, lay_out};
 use crate::actions::view::machine_view;
 use crate::cli::objects::{find_machine, machine_name};
-use crate::cli::operation::{EXIT_CODES, Plan, Question, WatchArgs, start};
+use crate::cli::operation::{EXIT_CODES, Plan, Question, StartArgs, start};
 use crate::cli::outcome::Outcome;
 use crate::cli::screen::Line;
 use crate::runtime::names;
@@ -37,7 +37,7 @@ pub struct NodeArgs {
     #[arg(long, value_name = "NAME", value_parser = names::object)]
     cluster: Option<String>,
     #[command(flatten)]
-    watch: WatchArgs,
+    start: StartArgs,
 }
 
 /// Arguments of `ichor node reboot` and `ichor node power-off`.
@@ -46,6 +46,9 @@ pub struct PowerArgs {
     /// Do not ask for the name of the machine.
     #[arg(long)]
     yes: bool,
+    /// Do not evict its Pods first, for example while the Kubernetes API is down.
+    #[arg(long)]
+    no_drain: bool,
     #[command(flatten)]
     node: NodeArgs,
 }
@@ -82,7 +85,7 @@ pub async fn run(command: &NodeCommand) -> anyhow::Result<Outcome> {
             (Remove, &reset.node, false, reset.force, args.unreachable)
         }
     };
-    let kube = &args.watch.end.kube;
+    let kube = &args.start.watch.end.kube;
     let (client, namespace) = (kube.client().await?, kube.namespace());
     let machine = find_machine(&client, namespace, args.cluster.as_deref(), &args.name).await?;
     let cluster = machine.spec.cluster_ref.as_ref();
@@ -93,18 +96,25 @@ pub async fn run(command: &NodeCommand) -> anyhow::Result<Outcome> {
         cluster: &cluster.context("the machine has no cluster")?.name,
         force,
         unreachable,
+        no_drain: matches!(command, NodeCommand::Reboot(args) | NodeCommand::PowerOff(args) if args.no_drain),
     };
     let plan = Plan {
         operation: request.build(namespace),
         about: about(&machine, &request),
         questions: if yes { Vec::new() } else { questions(&request) },
     };
-    Box::pin(start(&client, &plan, &args.watch)).await
+    Box::pin(start(&client, &plan, &args.start)).await
 }
 
 /// Describes the machine, and what happens to it.
 fn about(machine: &TalosMachine, request: &NodeRequest<'_>) -> Vec<Line> {
     let text = match request.kind {
+        OperationKind::Reboot if request.no_drain => {
+            "Ichor reboots the machine WITHOUT A DRAIN, and waits until it is back."
+        }
+        OperationKind::PowerOff if request.no_drain => {
+            "Ichor powers the machine off WITHOUT A DRAIN. It stays off until you start it again."
+        }
         OperationKind::Reboot => {
             "Ichor drains the machine, reboots it, and waits until it is back."
         }
@@ -174,6 +184,7 @@ mod tests {
             cluster: "prod",
             force,
             unreachable,
+            no_drain: false,
         }
     }
 

@@ -13,6 +13,7 @@ mod reclaim;
 mod reconcilers;
 mod registrations;
 mod run;
+mod runner;
 mod services;
 mod serving;
 mod storages;

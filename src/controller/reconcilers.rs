@@ -129,7 +129,8 @@ impl Reconcilers {
             events,
             self.metrics.clone(),
         );
-        let services = Arc::new(Services::new(&mut manager, self.settings.clone()));
+        let own_node = self.args.operations.operation_own_node.clone();
+        let services = Arc::new(Services::new(&mut manager, self.settings.clone(), own_node));
         add(&self.args, &self.own_metrics, &mut manager, &services);
         manager.start();
         services

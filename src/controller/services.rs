@@ -4,11 +4,15 @@ use crate::access::{Clusters, KubernetesAccess, Machines};
 use crate::controller::lock::DisruptionLocks;
 use crate::controller::registrations::Registrations;
 use crate::kit::Manager;
+use crate::kit::first_seen::FirstSeen;
 use crate::kit::memory::Memory;
 use crate::runtime::fence::Fence;
 use ichor_core::patches::Verified;
+use ichor_core::procedure::Wait;
+use ichor_crds::TalosMachine;
+use kube::Api;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Services that all reconcilers share.
 #[derive(Debug)]
@@ -23,6 +27,14 @@ pub struct Services {
     pub registrations: Registrations,
     /// The rendered configurations that machines were found to run, for the statuses of patches.
     pub verified: Memory<Verified>,
+    /// Writes the statuses of machines, and deletes them.
+    pub machine_objects: Api<TalosMachine>,
+    /// Measures for how long machines have not answered, by request and machine.
+    pub silences: FirstSeen,
+    /// The last failed health check of each cluster, with its time and the generation of the cluster.
+    pub failed_checks: Memory<(Instant, Option<i64>, Wait)>,
+    /// Name of the Kubernetes Node on which this process runs.
+    pub own_node: Option<String>,
     /// Time between two attempts when time can fix a failure (record 0060).
     pub recheck: Duration,
     /// Whether loopback and link-local addresses are dialled.
@@ -46,7 +58,7 @@ pub struct Settings {
 
 impl Services {
     /// Creates the services for the reconcilers of `manager`.
-    pub fn new(manager: &mut Manager, settings: Settings) -> Self {
+    pub fn new(manager: &mut Manager, settings: Settings, own_node: Option<String>) -> Self {
         let (client, namespace) = (manager.client.clone(), manager.namespace.clone());
         let allow_local_addresses = settings.allow_local_addresses;
         let clusters = Arc::new(Clusters::new(&client, &namespace, manager.store()));
@@ -66,6 +78,10 @@ impl Services {
             locks,
             registrations: Registrations::default(),
             verified: Memory::default(),
+            machine_objects: manager.api(),
+            silences: FirstSeen::default(),
+            failed_checks: Memory::default(),
+            own_node: own_node.filter(|name| !name.is_empty()),
             recheck: settings.recheck,
             allow_local_addresses,
         }

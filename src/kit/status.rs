@@ -59,9 +59,47 @@ pub async fn put<K: Reported>(
     replace(api, object, status, false).await
 }
 
+/// An object after a recorded call.
+#[derive(Debug)]
+pub struct Called<K> {
+    /// The object with the record.
+    pub recorded: K,
+    /// The object with the answer, if that has changed it.
+    pub answered: Option<K>,
+}
+
+impl<K> Called<K> {
+    /// Returns the last version of the object.
+    pub fn latest(&self) -> &K {
+        self.answered.as_ref().unwrap_or(&self.recorded)
+    }
+}
+
+/// Writes a status with the record of a call, sends the call, and writes its answer [at-most-once]. The record is only written over the version
+/// `live`, so only one process can send the call. After that, no failure is an error: the record either remains or is removed.
+///
+/// `prove` returns the order if the stored object has its record. `answered` gets the latest object, the recorded one and the answer.
+pub async fn at_most_once<K: Reported + Sync, O, A: Default + Sync, F: Future<Output = A>>(
+    api: &Api<K>,
+    live: &K,
+    status: K::Status,
+    prove: impl FnOnce(&K) -> Option<O>,
+    send: impl FnOnce(O) -> F,
+    answered: impl Fn(&K, &K, &A) -> Option<K::Status> + Send + Sync,
+) -> Result<Called<K>, kube::Error> {
+    let recorded = put(api, live, status).await?;
+    let answer = match prove(&recorded) {
+        Some(order) => Box::pin(send(order)).await,
+        None => A::default(),
+    };
+    let amended = |latest: &K| answered(latest, &recorded, &answer);
+    let answered = Box::pin(amend(api, &recorded, amended)).await;
+    Ok(Called { recorded, answered })
+}
+
 /// Writes what followed from a recorded call, but no Events. If the object was changed meanwhile or the API server is busy, the object is
 /// read again. `amended` returns the new status, or `None` if the object no longer has the record. If all attempts fail, the record remains.
-pub async fn amend<K: Reported>(
+async fn amend<K: Reported>(
     api: &Api<K>,
     recorded: &K,
     amended: impl Fn(&K) -> Option<K::Status> + Send + Sync,

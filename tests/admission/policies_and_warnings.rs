@@ -201,6 +201,12 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     ),
     (
         "TalosOperation",
+        "quorum",
+        "the reboot of one of two control planes",
+        "the cluster has two control planes, so etcd has no quorum and the Kubernetes API is down while one of them reboots",
+    ),
+    (
+        "TalosOperation",
         "snapshot",
         "a snapshot that is not listed, or belongs to another cluster",
         "status.snapshots of the TalosEtcdBackup does not list …: the restore pauses if the destination does not have it",

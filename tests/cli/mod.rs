@@ -20,4 +20,4 @@ mod saved;
 mod stopped;
 mod story;
 mod talosconfig;
-mod terminal;
+pub mod terminal;

@@ -103,7 +103,7 @@ impl Ground {
     async fn owned(&self) -> Result<Value> {
         let app = json!({"app": "none"});
         let set = json!({
-            "apiVersion": "apps/v1", "kind": "ReplicaSet",
+            "apiVersion": "apps/v1", "kind": "StatefulSet",
             "metadata": {"name": "owner", "namespace": self.name},
             "spec": {"selector": {"matchLabels": app}, "template": {
                 "metadata": {"labels": app}, "spec": {"containers": [{"name": "main", "image": "example.com/app"}]},
@@ -111,9 +111,9 @@ impl Ground {
         });
         self.kubectl.apply(&set.to_string()).await?;
         let uid = "jsonpath={.metadata.uid}";
-        let uid = self.run(&["get", "rs", "owner", "-o", uid]).await?;
+        let uid = self.run(&["get", "sts", "owner", "-o", uid]).await?;
         Ok(json!({"ownerReferences": [
-            {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "owner", "uid": uid, "controller": true},
+            {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "owner", "uid": uid, "controller": true},
         ]}))
     }
 

@@ -225,10 +225,7 @@ pub fn of(
         Scenario::Try => vec![first("(networkTry)", 0)?],
         Scenario::Operation(kind) => match kind {
             OperationKind::Reboot => vec![first("PATCH talosoperations", 0)?],
-            OperationKind::Remove => {
-                vec![first("(EtcdRemoveMemberByID)", 0)?, first("(Reset)", 0)?]
-            }
-            OperationKind::Reset => vec![first("(Reset)", 0)?],
+            OperationKind::Reset | OperationKind::Remove => vec![first("(Reset)", 0)?],
             // The machines of the last stage.
             OperationKind::Shutdown => vec![first("(ShutDown)", 0)?],
             _ => vec![first("(Shutdown)", 0)?],

@@ -23,6 +23,7 @@ mod bounds;
 mod cache;
 mod common;
 mod copies;
+mod cron;
 mod denial;
 mod endpoint;
 mod evaluate;

@@ -289,14 +289,16 @@ pub fn request<'a>(
     reclaim.or_else(|| operation.map(|one| format!("talosoperation/{}", one.name_any())))
 }
 
-/// Returns the boot on which `request` has recorded a reboot.
+/// Returns the boot on which `request` has recorded the reboot of a machine.
 pub fn rebooted_on<'a>(
+    machine: &TalosMachine,
     request: &str,
     operations: impl IntoIterator<Item = &'a Parsed<TalosOperation>>,
 ) -> Option<String> {
     let name = request.strip_prefix("talosoperation/")?;
     let operation = operations.into_iter().find(|it| it.name_any() == name)?;
-    let entry = operation.status.as_ref()?.machines.first()?;
+    let mut entries = operation.status.as_ref()?.machines.iter();
+    let entry = entries.find(|it| it.name == machine.name_any())?;
     let is_reboot = entry.recorded_request.as_deref() == Some("Reboot");
     entry.boot_id.clone().filter(|_| is_reboot)
 }

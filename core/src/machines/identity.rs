@@ -1,5 +1,6 @@
 //! Compares the identity that a machine reports with that of its TalosMachine.
 
+use crate::identity::has_mac;
 use ichor_crds::{IdentityMatch, MachineIdentity, TalosMachine};
 
 /// Whether the reported identity matches the TalosMachine.
@@ -21,4 +22,60 @@ pub(super) fn compare(own: &MachineIdentity, seen: &MachineIdentity) -> Identity
         uuid: own.uuid.clone(),
         ..seen.clone()
     })
+}
+
+/// Whether a machine has only a part of the identity of an approved one: the UUID, or a MAC address. Its board or a network card may have been
+/// replaced, so it may be this machine. But it may also be another one, so Ichor does not stop or wipe it [match-whole-identity].
+pub fn has_other_parts(machine: &TalosMachine, seen: &MachineIdentity) -> bool {
+    let own = &machine.spec.identity;
+    let uuids = own.system_uuid().zip(seen.system_uuid());
+    let has_board = uuids.is_some_and(|(own, seen)| own.same_board(seen));
+    let has_card = seen.macs.iter().any(|mac| has_mac(own, mac));
+    (has_board || has_card) && !is_same(machine, seen)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::operations::tests::{UUID, machine};
+
+    fn identity(uuid: &str, serial: &str, mac: &str) -> MachineIdentity {
+        MachineIdentity {
+            uuid: uuid.to_owned(),
+            serial: serial.to_owned(),
+            macs: vec![mac.to_owned()],
+        }
+    }
+
+    #[test]
+    fn a_machine_with_other_parts_differs_from_one_that_has_taken_over_its_address() {
+        const ANOTHER: &str = "9f0e8d7c-1111-4222-8333-0123456789ab";
+        const MAC: &str = "02:00:00:00:00:07";
+        let mut own = machine(UUID, "worker-7", "worker");
+        own.spec.identity = identity(UUID, "5B5RF13", MAC);
+        for (what, seen, is_own, has_parts) in [
+            ("it", identity(UUID, "5B5RF13", MAC), true, false),
+            (
+                "a new board",
+                identity(ANOTHER, "5B5RF13", MAC),
+                false,
+                true,
+            ),
+            (
+                "a new card",
+                identity(UUID, "5B5RF13", "02:00:00:00:00:09"),
+                false,
+                true,
+            ),
+            (
+                "they have exchanged their addresses",
+                identity(ANOTHER, "OTHER", "02:00:00:00:00:09"),
+                false,
+                false,
+            ),
+        ] {
+            let found = (is_same(&own, &seen), has_other_parts(&own, &seen));
+            assert_eq!(found, (is_own, has_parts), "{what}");
+        }
+    }
 }

@@ -34,7 +34,7 @@ pub use facts::{
     Discovered, Evidence, Facts, Reading, Running, RunningConfiguration, Stored, Trace, Waiting,
     configures_machines, lacks_configuration, rebooted_on, replaces, request,
 };
-pub use identity::is_same;
+pub use identity::{has_other_parts, is_same};
 pub use keys::{control_plane_keys, keys_differ, keys_hash};
 pub(crate) use moved::record_address;
 pub use moved::{is_spec_endpoint, may_have_moved, other_addresses};
@@ -42,9 +42,7 @@ pub use order::{affects_others, is_waiting, may_be_joining};
 pub use plan::{Connection, Plan, decide};
 pub use readiness::{NO_POD_NETWORK, needs_node};
 pub use reboot::reboot_since;
-pub use record::{
-    BootstrapOrder, BootstrapPlan, ConfigurationOrder, ConfigurationPlan, bootstrapped, configured,
-};
+pub use record::{BootstrapPlan, ConfigurationOrder, ConfigurationPlan, bootstrapped, configured};
 pub use report::Report;
 pub use rivals::{addresses, node_of};
 pub use rules::{is_unwell, needs_edit};
@@ -52,9 +50,9 @@ pub use status::{first_status, notices};
 pub use trial::Trial;
 pub use tries::{has_failed_try, is_trying, may_miss_try, tried_address, try_record};
 pub use upkeep::{
-    ApplyPlan, Change, ConfirmPlan, EndPlan, Obstacle, RebootOrder, RebootPlan, Rollout, Turn,
-    converged, end_reboot, may_uncordon, needs_comparison, needs_dry_run, needs_staged,
-    node_settings, reboot_answered, report_obstacle,
+    ApplyPlan, Change, ConfirmPlan, EndPlan, Obstacle, RebootPlan, Rollout, Turn, converged,
+    end_reboot, may_uncordon, needs_comparison, needs_dry_run, needs_staged, node_settings,
+    reboot_answered, report_obstacle,
 };
 pub use versions::{install_image, kubernetes_version};
 

@@ -84,7 +84,7 @@ fn is_ready(machine: &TalosMachine) -> bool {
 
 /// The reasons why a machine that runs as part of its cluster is not ready: it must change, cannot be compared, or has a fault on which no
 /// other machine depends.
-const OUTDATED: [&str; 20] = [
+const OUTDATED: [&str; 22] = [
     reason::APPLY_FAILED,
     reason::AWAITING_ACCEPTANCE,
     reason::BUNDLE_DIFFERS,
@@ -95,10 +95,12 @@ const OUTDATED: [&str; 20] = [
     reason::DRAINING,
     reason::DRAIN_BLOCKED,
     reason::DRY_RUN_FAILED,
+    reason::HEALTH_CHECK_FAILED,
     reason::INSTALL_TIME_ONLY_CHANGE,
     reason::NETWORK_TRY_FAILED,
     reason::NODE_DRIFTED,
     reason::OPERATION_IN_PROGRESS,
+    reason::OUTSIDE_WINDOW,
     reason::PAUSED,
     reason::REBOOT_REQUIRED,
     reason::RENDER_FAILED,

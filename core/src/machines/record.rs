@@ -4,6 +4,7 @@
 use super::bootstrap::has_retry;
 use super::facts::Facts;
 use super::status::set_ready;
+use crate::Recorded;
 use crate::configuration::Rendered;
 use crate::machine::{Answer, NotCarriedOut};
 use ichor_crds::conditions::{BOOTSTRAP_LOST, machine as reason};
@@ -78,13 +79,16 @@ impl<M> ConfigurationPlan<M> {
     }
 
     /// Returns the order to send the configuration if the machine, as stored by the API server, has the record.
-    pub fn recorded(self, written: &TalosMachine) -> Option<ConfigurationOrder<M>> {
+    pub fn recorded(self, written: &TalosMachine) -> Option<Recorded<ConfigurationOrder<M>>> {
         let (hash, boot) = (self.configuration.hash(), self.boot.as_str());
         let is_recorded = record(written) == (Some(hash), Some(boot), Some(self.now));
-        is_recorded.then_some(ConfigurationOrder {
-            connection: self.connection,
-            configuration: self.configuration,
-        })
+        Recorded::if_stored(
+            is_recorded,
+            ConfigurationOrder {
+                connection: self.connection,
+                configuration: self.configuration,
+            },
+        )
     }
 }
 
@@ -148,13 +152,6 @@ pub struct BootstrapPlan<C> {
     record: BootstrapRecord,
 }
 
-/// The order to send a Bootstrap.
-#[derive(Debug)]
-pub struct BootstrapOrder<C> {
-    /// The connection on which the control plane was read.
-    pub connection: C,
-}
-
 impl<C> BootstrapPlan<C> {
     /// Only a decision creates a plan.
     pub(super) fn new(connection: C, cluster: TalosCluster, facts: &Facts) -> Self {
@@ -203,12 +200,10 @@ impl<C> BootstrapPlan<C> {
         is_unchanged.then_some(status)
     }
 
-    /// Returns the order to send the Bootstrap if the cluster, as stored by the API server, has the record.
-    pub fn recorded(self, written: &TalosCluster) -> Option<BootstrapOrder<C>> {
+    /// Returns the connection for the Bootstrap if the cluster, as stored by the API server, has the record.
+    pub fn recorded(self, written: &TalosCluster) -> Option<Recorded<C>> {
         let is_recorded = bootstrap(written) == Some(&self.record);
-        is_recorded.then_some(BootstrapOrder {
-            connection: self.connection,
-        })
+        Recorded::if_stored(is_recorded, self.connection)
     }
 }
 

@@ -1,8 +1,8 @@
 //! Decides whether an operation may continue (record 0095): a failed step runs again once for each request of a person.
 
-use super::{CONSENT, Halt, Report, Snapshot, in_progress, in_words};
+use super::{CONSENT, Halt, Report, Snapshot, in_progress};
 use crate::Next;
-use crate::time::elapsed;
+use crate::time::{elapsed, in_words};
 use ichor_crds::conditions::operation as reason;
 use ichor_crds::{
     COPIED, OperationPhase, RETRY, TalosOperation, TalosOperationStatus, YES, is_copied,

@@ -2,8 +2,9 @@
 
 use super::*;
 use crate::machine::{Cause, ReadFailure};
-use crate::operations::node::{Plan, Reading, decide};
+use crate::operations::run_tests::{Plan, decide};
 use crate::operations::tests::{SETTINGS, at, begun, snapshot};
+use crate::procedure::Reading;
 use ichor_crds::{MachineOperationPhase, MachineOperationStatus, OperationKind};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, Time};
 

@@ -1,31 +1,41 @@
 //! Decides about TalosOperations (records 0067 and 0095).
 //!
-//! [`entry()`] decides whether an operation may continue: it may be paused, wait for a person, or be a copy. Then `node` decides about an operation
-//! on one machine, and `shutdown` about the shutdown of a cluster. Each has a function `visit`, which determines what to read, and `decide`,
-//! which turns what was read into one plan. A plan makes one step.
+//! [`entry()`] decides whether an operation may continue: it may be paused, wait for a person, or be a copy. The planner of its kind (`kinds`)
+//! turns the request into batches of machines with steps. [`next`] selects the machines to work on, the runner (`procedure`) makes one step for
+//! each, and [`conclude`] turns their progress into one status. The shutdown of a cluster has its own state machine (`shutdown`).
 
+mod batch;
+mod conclude;
 mod entry;
-mod halt;
-pub mod node;
+mod kinds;
 mod notices;
-mod presence;
 mod record;
+mod removal;
+mod rules;
+#[cfg(test)]
+mod run_tests;
 pub mod shutdown;
+#[cfg(test)]
+mod simulation_tests;
 mod status;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod transition;
 
+pub use crate::procedure::{Halt, Presence, Wait};
+pub use batch::{Turn, needed, next};
+pub use conclude::{Plan, RequestPlan, conclude, halted};
 pub use entry::{Entry, entry, has_ended, is_old};
-pub use halt::{Halt, Wait};
+pub use kinds::{Batch, Procedure};
 pub use notices::{deletion, notices};
-pub use presence::{Presence, has_other_parts};
-pub use record::{MemberOrder, Power, PowerOrder, answered};
+pub use record::answered;
+pub use removal::{moved, removal, without_removal};
+pub use transition::{needs_lock, only_reboot};
 
 use crate::Next;
-use crate::time::elapsed;
-use halt::has_limit;
-use ichor_crds::conditions::WAITING;
+use crate::procedure::Limits;
+use crate::time::{elapsed, in_words};
+use ichor_crds::conditions::{WAITING, machine, operation};
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, TalosCluster, TalosMachine, TalosOperation,
     TalosOperationStatus,
@@ -56,6 +66,16 @@ pub struct Settings {
     pub history: Duration,
 }
 
+impl Settings {
+    fn limits(&self) -> Limits {
+        Limits {
+            observe: self.observe,
+            silence: self.silence,
+            overdue: self.overdue,
+        }
+    }
+}
+
 /// An operation and the objects that matter for it, read from the API server.
 #[derive(Clone, Debug)]
 pub struct Snapshot {
@@ -65,7 +85,7 @@ pub struct Snapshot {
     pub operation: TalosOperation,
     /// Its cluster; `None` if it does not exist.
     pub cluster: Option<TalosCluster>,
-    /// The machine of the operation, or for a shutdown all approved machines of the cluster.
+    /// The machines that are [`needed`].
     pub machines: Vec<TalosMachine>,
     /// Name of the Kubernetes Node on which this process runs, if it runs in a cluster.
     pub own_node: Option<String>,
@@ -134,15 +154,18 @@ pub fn known_since(operation: &TalosOperation) -> Option<Timestamp> {
     last.chain(retry).map(|at| at.0).max()
 }
 
-/// Returns a duration as text, such as `10 seconds` or `1 minute`.
-fn in_words(duration: Duration) -> String {
-    let seconds = duration.as_secs();
-    let (number, unit) = match seconds {
-        0..60 => (seconds, "second"),
-        _ => (seconds.div_ceil(60), "minute"),
-    };
-    let plural = if number == 1 { "" } else { "s" };
-    format!("{number} {unit}{plural}")
+/// Whether a wait with this reason has a limit [consent-expires]. A person may pause an operation for any time, and another request may take hours.
+fn has_limit(reason: &str) -> bool {
+    let has_none = [
+        operation::COPIED,
+        operation::PAUSED,
+        machine::CLUSTER_SHUTTING_DOWN,
+        machine::CLUSTER_TRANSITIONING,
+        machine::CLUSTER_LOCK_HELD,
+        machine::OUTSIDE_WINDOW,
+        machine::HEALTH_CHECK_FAILED,
+    ];
+    !has_none.contains(&reason)
 }
 
 fn in_progress(status: &TalosOperationStatus) -> impl Iterator<Item = &MachineOperationStatus> {

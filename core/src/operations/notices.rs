@@ -1,6 +1,7 @@
 //! The Events of a TalosOperation.
 
 use crate::Notice;
+use crate::disruption::Transition as _;
 use crate::text::listed;
 use ichor_crds::conditions::{COMPLETE, operation as reason};
 use ichor_crds::{MachineOperationPhase, OperationPhase, TalosOperation, TalosOperationStatus};
@@ -38,7 +39,8 @@ pub fn deletion(operation: &TalosOperation) -> Option<Notice> {
     let names: Vec<String> = machines
         .map(|machine| {
             let called = machine.hostname.as_ref().unwrap_or(&machine.name);
-            let cordon = if machine.cordoned == Some(true) {
+            // Ichor takes back the cordon of a machine that is not away.
+            let cordon = if machine.cordoned == Some(true) && operation.cluster().is_some() {
                 ", whose Node is still cordoned (kubectl uncordon)"
             } else {
                 ""
@@ -70,6 +72,7 @@ mod tests {
         let status = operation.status.get_or_insert_default();
         let mut entry = begun("draining");
         entry.cordoned = Some(true);
+        entry.recorded_at.clone_from(&entry.started_at);
         (status.phase, status.machines) = (OperationPhase::InProgress, vec![entry]);
         let note = deletion(&operation).expect("an Event").note;
         assert!(

@@ -1,72 +1,29 @@
-//! The orders for requests that stop a machine or remove it from etcd. Each becomes available only when its record is stored [at-most-once].
+//! The records of requests in the status of an operation, and what the answers of the machines change in them [at-most-once].
 
 use super::status::Draft;
+use crate::Recorded;
 use crate::machine::{Answer, NotCarriedOut};
 use crate::text::{LINE_MAX, shorten};
-use ichor_crds::{MachineOperationStatus, OperationKind, TalosOperation, TalosOperationStatus};
+use ichor_crds::{OperationKind, TalosOperation, TalosOperationStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 
 /// Number of requests that may be refused, or not be sent, before the machine is no longer asked.
 const TRIES: i32 = 3;
 
-/// A request that stops a machine. Pods are evicted before it, by Ichor or by Talos.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Power {
-    /// Reboot it.
-    Reboot,
-    /// Switch it off.
-    Shutdown {
-        /// Whether Talos does not cordon and drain it first.
-        force: bool,
-    },
-}
-
-/// The order to stop a machine, with `F` as the proof that it was just read. Only a decision of this crate creates one, and it can be used only
-/// once.
-#[derive(Debug)]
-pub struct PowerOrder<F> {
-    fresh: F,
-    request: Power,
-}
-
-impl<F> PowerOrder<F> {
-    pub(super) fn new(fresh: F, request: Power) -> Self {
-        Self { fresh, request }
-    }
-
-    /// Returns the proof, and the request.
-    pub fn into_parts(self) -> (F, Power) {
-        (self.fresh, self.request)
-    }
-}
-
-/// The order to remove a member from etcd through another one. Only a decision of this crate creates one.
-#[derive(Debug, PartialEq, Eq)]
-pub struct MemberOrder(String);
-
-impl MemberOrder {
-    pub(super) fn new(member: String) -> Self {
-        Self(member)
-    }
-
-    /// Returns the ID of the member, as lower-case hex.
-    pub fn member(&self) -> &str {
-        &self.0
-    }
-}
-
-/// Adds the record of a request to the entry of a machine.
-pub(super) fn record(entry: &mut MachineOperationStatus, request: &str, now: Time) {
-    entry.recorded_request = Some(request.to_owned());
-    entry.recorded_at = Some(now);
-    entry.accepted_at = None;
-    entry.stopped_at = None;
-    entry.message = None;
+/// Returns the orders, by machine, if the operation has their records.
+pub(super) fn recorded<O>(
+    orders: Vec<(String, O)>,
+    planned: &TalosOperationStatus,
+    written: &TalosOperation,
+) -> Option<Vec<(String, Recorded<O>)>> {
+    let is_stored = is_stored(planned, written);
+    let prove = |(name, order)| Some((name, Recorded::if_stored(is_stored, order)?));
+    orders.into_iter().map(prove).collect()
 }
 
 /// Whether the operation, as stored by the API server, has all records of `planned`.
-pub(super) fn is_stored(planned: &TalosOperationStatus, written: &TalosOperation) -> bool {
+fn is_stored(planned: &TalosOperationStatus, written: &TalosOperation) -> bool {
     let records = |status: &TalosOperationStatus| {
         let machines = status.machines.iter();
         let records = machines.map(|it| {
@@ -121,7 +78,12 @@ pub fn answered(
                 entry.recorded_at = None;
                 entry.boot_id = None;
                 if is_last || (is_sent && !is_shutdown) {
-                    failure = Some(format!("the request was not carried out: {why}"));
+                    let why = format!("the request was not carried out: {why}");
+                    if latest.spec.is_rollout() {
+                        (entry.failed, entry.message) = (Some(true), Some(shorten(&why, LINE_MAX)));
+                    } else {
+                        failure = Some(why);
+                    }
                 }
             }
         }
@@ -139,6 +101,7 @@ mod tests {
     use super::*;
     use crate::operations::Snapshot;
     use crate::operations::tests::{at, begun, snapshot};
+    use crate::procedure::record;
     use ichor_crds::OperationPhase;
 
     /// Returns an operation whose request is recorded.

@@ -1,7 +1,6 @@
 //! Builds the status of a TalosOperation.
 
-use super::Report;
-use super::halt::{Halt, Wait, has_limit};
+use super::{Halt, Report, Settings, Wait, has_limit};
 use crate::Next;
 use crate::text::{LINE_MAX, listed, shorten};
 use ichor_crds::conditions::operation as reason;
@@ -67,6 +66,20 @@ impl Draft {
         &mut machines[at]
     }
 
+    /// Returns the entries of all machines.
+    pub(super) fn machines(&mut self) -> &mut Vec<MachineOperationStatus> {
+        &mut self.status.machines
+    }
+
+    /// Returns a report that says why the next step cannot be made.
+    pub(super) fn report_halt(self, halt: Halt, settings: &Settings) -> Report {
+        let next = match halt {
+            Halt::Wait(_) => Next::After(settings.recheck),
+            Halt::Fail(_) => Next::OnEvent,
+        };
+        self.halted(halt).report(next)
+    }
+
     /// Reports why the next step cannot be made.
     pub(super) fn halted(self, halt: Halt) -> Self {
         match halt {
@@ -120,6 +133,7 @@ impl Draft {
             machine.recorded_at = None;
             machine.accepted_at = None;
             machine.refusals = None;
+            machine.failed = None;
             machine.stopped_at = None;
             machine.message = None;
         }

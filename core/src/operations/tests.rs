@@ -1,6 +1,7 @@
 //! Examples for the tests of this folder.
 
 use super::{Settings, Snapshot};
+use crate::procedure::Limits;
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, OperationKind, TalosCluster, TalosMachine,
     TalosOperation,
@@ -11,9 +12,9 @@ use serde_json::json;
 use std::time::Duration;
 
 /// UUID of the worker in [`snapshot`].
-pub(super) const UUID: &str = "4c4c4544-0042-3510-8052-b4c04f463133";
+pub(crate) const UUID: &str = "4c4c4544-0042-3510-8052-b4c04f463133";
 
-pub(super) const SETTINGS: Settings = Settings {
+pub(crate) const SETTINGS: Settings = Settings {
     recheck: Duration::from_secs(30),
     watch: Duration::from_secs(5),
     observe: Duration::from_mins(2),
@@ -23,12 +24,18 @@ pub(super) const SETTINGS: Settings = Settings {
     history: Duration::from_hours(24),
 };
 
-pub(super) fn at(second: i64) -> Timestamp {
+pub(crate) const LIMITS: Limits = Limits {
+    observe: SETTINGS.observe,
+    silence: SETTINGS.silence,
+    overdue: SETTINGS.overdue,
+};
+
+pub(crate) fn at(second: i64) -> Timestamp {
     Timestamp::from_second(second).expect("a time")
 }
 
 /// Returns a machine of the cluster `prod`.
-pub(super) fn machine(name: &str, hostname: &str, role: &str) -> TalosMachine {
+pub(crate) fn machine(name: &str, hostname: &str, role: &str) -> TalosMachine {
     let spec = json!({
         "approval": "Approved", "clusterRef": {"name": "prod"}, "role": role, "hostname": hostname,
         "endpoint": "10.5.0.7", "identity": {"uuid": name},
@@ -37,7 +44,7 @@ pub(super) fn machine(name: &str, hostname: &str, role: &str) -> TalosMachine {
 }
 
 /// Returns a new operation on the worker `worker-7`, or on the whole cluster, at second 100.
-pub(super) fn snapshot(kind: OperationKind) -> Snapshot {
+pub(crate) fn snapshot(kind: OperationKind) -> Snapshot {
     let mut spec = json!({"clusterRef": {"name": "prod"}, "kind": kind});
     if kind.is_of_one_machine() {
         spec["node"] = json!({"name": "worker-7", "machine": UUID, "confirm": "worker-7"});
@@ -61,7 +68,7 @@ pub(super) fn snapshot(kind: OperationKind) -> Snapshot {
 }
 
 /// Returns the entry of `worker-7` in an operation that has reached this step.
-pub(super) fn begun(step: &str) -> MachineOperationStatus {
+pub(crate) fn begun(step: &str) -> MachineOperationStatus {
     MachineOperationStatus {
         name: UUID.to_owned(),
         hostname: Some("worker-7".to_owned()),

@@ -2,6 +2,7 @@
 
 use super::in_progress;
 use crate::disruption::Transition;
+use crate::procedure::Step;
 use ichor_crds::{OperationKind, OperationPhase, TalosOperation, is_copied};
 use serde_json::{Value, json};
 
@@ -26,6 +27,19 @@ impl Transition for TalosOperation {
     fn selector(cluster: &str) -> Option<String> {
         Some(format!("spec.clusterRef.name={cluster}"))
     }
+}
+
+/// Whether the operation keeps the disruption lock: it works, or one of its machines is away. "none held in ShutDown" (record 0067, decision 4).
+pub fn needs_lock(operation: &TalosOperation) -> bool {
+    let phase = operation.status.as_ref().map(|status| status.phase);
+    phase == Some(OperationPhase::InProgress) || operation.cluster().is_some()
+}
+
+/// Returns the name of the machine if the only recorded request of the operation is its reboot.
+pub fn only_reboot(operation: &TalosOperation) -> Option<&str> {
+    let mut away = in_progress(operation.status.as_ref()?).filter(|it| it.recorded_at.is_some());
+    let first = away.next().filter(|it| Step::Reboot.was_requested(it))?;
+    away.next().is_none().then_some(&first.name)
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! The record of a reset, which is written before the reset is sent [at-most-once].
 
-use crate::machine::ResetOrder;
+use crate::Recorded;
+use crate::machine::Order;
 use ichor_crds::{MachineReclaim, MachineReclaimStatus};
 
 /// A reset that was decided after a fresh reading of the machine, with `F` as the proof. It becomes the order to send the reset when its
@@ -23,13 +24,21 @@ impl<F> ResetPlan<F> {
     }
 
     /// Returns the order to send the reset if the request, as stored by the API server, has the record.
-    pub fn recorded(self, written: &MachineReclaim) -> Option<ResetOrder<F>> {
+    pub fn recorded(self, written: &MachineReclaim) -> Option<Recorded<Order<F>>> {
         let stored = written.status.as_ref()?.reset.as_ref()?;
         let planned = self.status.reset?;
         let same = stored.boot_id == planned.boot_id && stored.graceful == planned.graceful;
         // This inspection destroys no more than the one that was shown [consent-to-what-was-shown].
         let wiped = self.status.inspection.unwrap_or_default().wiped;
-        same.then(|| ResetOrder::new(self.fresh, planned.graceful, wiped))
+        let (fresh, graceful) = (self.fresh, planned.graceful);
+        Recorded::if_stored(
+            same,
+            Order::Reset {
+                fresh,
+                graceful,
+                wiped,
+            },
+        )
     }
 }
 

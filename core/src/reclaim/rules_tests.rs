@@ -494,6 +494,10 @@ fn a_volume_that_may_become_unreadable_is_a_grave_warning() {
 #[test]
 fn a_node_that_is_ready_is_named_with_its_pods() {
     let pod = |name: &str, controller| PodFacts {
+        node: String::new(),
+        has_claim: false,
+        is_newcomer: false,
+        is_ichor: false,
         namespace: "shop".to_owned(),
         name: name.to_owned(),
         uid: String::new(),

@@ -1,6 +1,6 @@
 //! The parameters of each kind of operation.
 
-use crate::LocalReference;
+use crate::{LocalReference, MachineTarget};
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
@@ -107,4 +107,26 @@ pub struct NodeOperation {
     /// For remove: removes a machine that is gone, without wiping it. Power it off first: Kubernetes starts its Pods elsewhere, and its disk still contains the keys of the cluster. Refused while the machine responds, its Node is ready, or its etcd member is healthy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unreachable: Option<bool>,
+    /// For reboot and powerOff: stops the machine without evicting its Pods first, for example while the Kubernetes API is down.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub no_drain: Option<bool>,
+}
+
+/// Reboot of many machines: control planes one at a time, then workers in batches.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RollingReboot {
+    /// Machines to reboot (default all approved machines of the cluster).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target: Option<MachineTarget>,
+    /// Reboots only the machines whose new configuration requires it (default false).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub only_required: Option<bool>,
+    /// Maximum number of workers that are rebooted at the same time (default 1).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 100))]
+    pub max_unavailable: Option<i32>,
+    /// Reboots without evicting Pods first, for example while the Kubernetes API is down (default false).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub no_drain: Option<bool>,
 }

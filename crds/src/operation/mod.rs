@@ -4,7 +4,8 @@ mod blocks;
 mod status;
 
 pub use blocks::{
-    CiliumUpgrade, EtcdRestore, KubernetesUpgrade, NodeOperation, ReplaceControlPlane, TalosUpgrade,
+    CiliumUpgrade, EtcdRestore, KubernetesUpgrade, NodeOperation, ReplaceControlPlane,
+    RollingReboot, TalosUpgrade,
 };
 pub use status::{
     MachineOperationPhase, MachineOperationStatus, OperationPhase, TalosOperationStatus,
@@ -50,8 +51,13 @@ use serde::{Deserialize, Serialize};
     validation = crate::rules::block_of("ciliumUpgrade"),
     validation = crate::rules::block_of("etcdRestore"),
     validation = crate::rules::block_of("replaceControlPlane"),
-    validation = Rule::new("(self.kind in ['reboot', 'reset', 'remove', 'powerOff']) == has(self.node)")
+    validation = Rule::new("has(self.rollingReboot) || (self.kind in ['reboot', 'reset', 'remove', 'powerOff']) == has(self.node)")
         .message("node is required for kinds reboot, reset, remove and powerOff, and may not be set for other kinds"),
+    validation = Rule::new("!has(self.rollingReboot) || (self.kind == 'reboot' && !has(self.node))")
+        .message("rollingReboot is only for kind reboot, instead of node; remove one of them"),
+    validation = crate::rules::immutable_block("rollingReboot"),
+    validation = Rule::new("!has(self.node) || !has(self.node.noDrain) || self.kind in ['reboot', 'powerOff']")
+        .message("node.noDrain is only for reboot and powerOff; remove the field"),
     validation = crate::rules::immutable_block("talosUpgrade"),
     validation = crate::rules::immutable_block("kubernetesUpgrade"),
     validation = crate::rules::immutable_block("ciliumUpgrade"),
@@ -95,6 +101,16 @@ pub struct TalosOperationSpec {
     /// Machine of the operation, required for kinds reboot, reset, remove and powerOff. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<NodeOperation>,
+    /// For kind reboot, instead of node: reboots many machines. Immutable.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rolling_reboot: Option<RollingReboot>,
+}
+
+impl TalosOperationSpec {
+    /// Whether the operation rolls through many machines. It then honours the maintenance windows and health checks of its cluster.
+    pub fn is_rollout(&self) -> bool {
+        self.rolling_reboot.is_some()
+    }
 }
 
 /// Kind of an operation.
@@ -124,7 +140,7 @@ pub enum OperationKind {
 }
 
 impl OperationKind {
-    /// Whether the operation requires the block `node`.
+    /// Whether the kind has the block `node`. A reboot may have the block `rollingReboot` instead.
     pub fn is_of_one_machine(self) -> bool {
         matches!(
             self,

@@ -77,7 +77,7 @@ pub enum MachineOperationPhase {
     InProgress,
     /// Shut down; a person must power it on (record 0067).
     Stopped,
-    /// Skipped because of its upgradeHold.
+    /// Skipped, because of its upgradeHold or because it has left the cluster.
     Held,
     /// Completed.
     Completed,
@@ -97,6 +97,9 @@ pub struct MachineOperationStatus {
     /// Phase of the machine: Pending, InProgress, Stopped, Held or Completed.
     #[serde(default)]
     pub phase: MachineOperationPhase,
+    /// In a rollout: number of the machine's batch, starting at 1. The machines of a batch are processed at the same time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub batch: Option<i32>,
     /// Current step, such as draining or rebooting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
@@ -146,6 +149,9 @@ pub struct MachineOperationStatus {
     /// Completion time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completed_at: Option<Time>,
+    /// In a rollout: whether the step failed. The operation pauses when the other machines of the batch are done.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed: Option<bool>,
     /// What the machine is waiting for, why it is held or why it failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]

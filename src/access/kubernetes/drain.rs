@@ -6,11 +6,12 @@ mod objects;
 use self::objects::{Answer, Budget, Labelled, Pod, Refused};
 use super::own::{CORDON, Cordon};
 use super::{AccessRefused, Nodes, OwnNode};
-use crate::runtime::duration;
+use crate::runtime::{clock, duration};
 use http::StatusCode;
 use ichor_core::drain::{self, Drain, DrainSettings, PodFacts};
 use ichor_crds::TalosCluster;
 use ichor_crds::text::bounded;
+use jiff::Timestamp;
 use kube::api::{ListParams, PostParams};
 use kube::core::Request;
 use serde_json::json;
@@ -20,6 +21,8 @@ use std::time::Duration;
 const EVICTIONS: Duration = Duration::from_mins(1);
 /// Maximum number of pods that are read. A Node has a few hundred.
 const PODS_MAX: usize = 4096;
+/// Selects the pods that have not finished.
+const UNFINISHED: &str = "status.phase!=Succeeded,status.phase!=Failed";
 /// Maximum number of budgets that are named.
 const BUDGETS_MAX: usize = 8;
 /// Maximum length of names and UIDs in Kubernetes.
@@ -37,6 +40,7 @@ pub fn drain_settings(cluster: Option<&TalosCluster>) -> DrainSettings {
         timeout: timeout.unwrap_or(defaults.timeout),
         delete_empty_dir_data: wanted.delete_empty_dir_data.unwrap_or_default(),
         force: wanted.force.unwrap_or_default(),
+        ..defaults
     }
 }
 
@@ -67,8 +71,13 @@ impl Nodes {
         settings: &DrainSettings,
         waited: Duration,
     ) -> Result<Drain, AccessRefused> {
-        let pods = self.pods(&node.name).await?;
-        let plan = drain::plan(&pods, settings, node.is_unreachable);
+        let begun = clock::now().checked_sub(waited).unwrap_or(Timestamp::MAX);
+        let cordoned_at = node.cordoned_at.unwrap_or(begun);
+        let pods = self.pods(&node.name, Some(cordoned_at)).await?;
+        let mut plan = drain::plan(&pods, settings, node.is_unreachable);
+        if !node.is_unreachable {
+            plan.await_volumes(&node.volumes[0], &node.volumes[1]);
+        }
         if !plan.evict.is_empty() {
             self.check_unique(node).await?;
         }
@@ -78,11 +87,30 @@ impl Nodes {
     }
 
     /// Returns the pods of a Node that have not finished.
-    pub async fn pods(&self, node: &str) -> Result<Vec<PodFacts>, AccessRefused> {
-        let which = format!("spec.nodeName={node},status.phase!=Succeeded,status.phase!=Failed");
-        let which = ListParams::default().fields(&which);
-        let keep = |pod: Pod| Some(pod.facts());
+    pub async fn pods(
+        &self,
+        node: &str,
+        cordoned_at: Option<Timestamp>,
+    ) -> Result<Vec<PodFacts>, AccessRefused> {
+        let which = ListParams::default().fields(&format!("spec.nodeName={node},{UNFINISHED}"));
+        let keep = |pod: Pod| Some(pod.facts(cordoned_at.unwrap_or(Timestamp::MAX)));
         self.list("/api/v1/pods", which, PODS_MAX, keep).await
+    }
+
+    /// Names the pods on these Nodes that the settings do not allow to evict.
+    pub async fn blocking_pods(
+        &self,
+        nodes: &[String],
+        settings: &DrainSettings,
+    ) -> Result<Option<String>, AccessRefused> {
+        let which = match nodes {
+            [node] => format!("spec.nodeName={node},{UNFINISHED}"),
+            _ => UNFINISHED.to_owned(),
+        };
+        let which = ListParams::default().fields(&which);
+        let keep = |pod: Pod| Some(pod.facts(Timestamp::MAX)).filter(|it| nodes.contains(&it.node));
+        let pods = self.list("/api/v1/pods", which, PODS_MAX, keep).await?;
+        Ok(drain::plan(&pods, settings, false).missing_settings())
     }
 
     /// Evicts pods. Returns why the first of those that were not evicted was not.
@@ -179,6 +207,7 @@ mod tests {
                 timeout: Duration::from_mins(minutes),
                 delete_empty_dir_data,
                 force,
+                own_namespace: None,
             };
             assert_eq!(drain_settings(Some(&cluster)), want, "{settings}");
         }

@@ -1,6 +1,7 @@
 //! The Kubernetes API of a managed cluster. `kubernetesAccess` selects how it is reached [right-kubernetes-api].
 
 mod budgets;
+mod checks;
 mod clients;
 mod drain;
 mod endpoint;
@@ -143,6 +144,23 @@ impl KubernetesAccess {
             searches: Arc::clone(all.entry(cluster.name.clone()).or_default()),
             ..Nodes::new(client, &cluster.name, Vec::new())
         })
+    }
+
+    /// Returns access with a certificate from the bundle, whatever `kubernetesAccess` is. It changes nothing.
+    pub fn as_administrator(&self, cluster: &Managed) -> Result<Nodes, AccessRefused> {
+        Ok(Nodes::new(
+            self.by_bundle(cluster)?,
+            &cluster.name,
+            Vec::new(),
+        ))
+    }
+
+    /// Whether the API server of this process may be that of the cluster.
+    pub fn may_be_own(&self, cluster: &Managed) -> bool {
+        !matches!(
+            self.own_cluster(cluster),
+            Err(AccessRefused::NotThisCluster(_))
+        )
     }
 
     /// `self` is rejected if the root CA of the API server is not the one in the bundle [right-kubernetes-api]. Otherwise Ichor would read

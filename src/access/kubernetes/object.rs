@@ -1,6 +1,7 @@
 //! The fields of a Node that are read. Everything else is skipped, because another cluster's API server could send data that needs many
 //! times its size in memory.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::de::{IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use std::collections::BTreeSet;
@@ -35,6 +36,7 @@ pub(super) struct Metadata {
     pub uid: String,
     pub resource_version: String,
     pub annotations: Annotations,
+    pub finalizers: Vec<String>,
     pub managed_fields: Vec<ManagedFields>,
 }
 
@@ -58,6 +60,14 @@ pub(super) struct Status {
     pub node_info: NodeInfo,
     pub addresses: Vec<Address>,
     pub conditions: Vec<Condition>,
+    pub volumes_attached: Vec<Volume>,
+    pub volumes_in_use: Vec<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Volume {
+    pub name: String,
 }
 
 #[derive(Default, Deserialize)]
@@ -92,6 +102,7 @@ pub(super) struct Condition {
 pub(super) struct ManagedFields {
     manager: String,
     operation: String,
+    pub time: Option<Time>,
     fields_v1: Fields,
 }
 

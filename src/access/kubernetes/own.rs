@@ -1,11 +1,12 @@
 //! The Kubernetes Node of a machine. A name alone does not prove that it is the machine's [never-by-name-alone].
 
-use super::object::Node;
+use super::object::{ManagedFields, Node};
 use super::{AccessRefused, NODES, Nodes};
 use http::StatusCode;
 use ichor_core::identity::has_uuid_of;
 use ichor_crds::text::bounded;
 use ichor_crds::{NodeAddress, SystemUuid};
+use jiff::Timestamp;
 use kube::api::{DeleteParams, Preconditions};
 use kube::core::Request;
 use tokio::sync::OnceCell;
@@ -16,6 +17,8 @@ pub(super) const CORDON: &str = "ichor-cordon";
 pub(super) const LABELS: &str = "ichor-labels";
 /// Maximum number of addresses that are read.
 const ADDRESSES_MAX: usize = 16;
+/// Maximum number of volumes or finalizers that are read.
+const NAMES_MAX: usize = 256;
 /// Maximum length of names and UIDs in Kubernetes.
 pub(super) const NAME_MAX: usize = 253;
 
@@ -31,6 +34,11 @@ pub struct OwnNode {
     boot_id: String,
     addresses: Vec<NodeAddress>,
     pub(super) cordon: Cordon,
+    /// When Ichor cordoned it, by the clock of the API server.
+    pub(super) cordoned_at: Option<Timestamp>,
+    /// The volumes that are attached, and those that the kubelet uses.
+    pub(super) volumes: [Vec<String>; 2],
+    finalizers: Vec<String>,
     pub(super) is_unreachable: bool,
     /// Whether it may have labels or taints that Ichor set.
     pub(super) has_settings: bool,
@@ -77,6 +85,11 @@ impl OwnNode {
         &self.addresses
     }
 
+    /// Returns the finalizers, which keep the Node after its deletion.
+    pub fn finalizers(&self) -> &[String] {
+        &self.finalizers
+    }
+
     /// Whether its kubelet reports that the Node is ready.
     pub fn is_ready(&self) -> bool {
         self.is_ready
@@ -111,6 +124,12 @@ impl Nodes {
             boot_id: bounded(&info.boot_id, NAME_MAX),
             addresses: addresses.take(ADDRESSES_MAX).collect(),
             cordon: cordon(&node),
+            cordoned_at: own_cordon(&node).and_then(|it| Some(it.time.as_ref()?.0)),
+            volumes: [
+                names(node.status.volumes_attached.iter().map(|it| &it.name)),
+                names(&node.status.volumes_in_use),
+            ],
+            finalizers: names(&node.metadata.finalizers),
             is_unreachable: node.reports_ready("Unknown"),
             has_settings: has_settings(&node),
             is_ready: node.reports_ready("True"),
@@ -190,10 +209,18 @@ fn has_settings(node: &Node) -> bool {
     has_labels || !node.metadata.annotations.own_taints.is_empty()
 }
 
-fn cordon(node: &Node) -> Cordon {
+fn names<'a>(all: impl IntoIterator<Item = &'a String>) -> Vec<String> {
+    let all = all.into_iter().take(NAMES_MAX);
+    all.map(|name| bounded(name, NAME_MAX)).collect()
+}
+
+fn own_cordon(node: &Node) -> Option<&ManagedFields> {
     let mut fields = node.metadata.managed_fields.iter();
-    let is_own = fields.any(|fields| fields.are_applied_by(CORDON) && fields.have_cordon());
-    match (node.spec.unschedulable, is_own) {
+    fields.find(|fields| fields.are_applied_by(CORDON) && fields.have_cordon())
+}
+
+fn cordon(node: &Node) -> Cordon {
+    match (node.spec.unschedulable, own_cordon(node).is_some()) {
         (false, _) => Cordon::None,
         (true, true) => Cordon::Own,
         (true, false) => Cordon::Foreign,

@@ -15,8 +15,17 @@ pub enum ReadError {
 }
 
 impl ReadError {
-    pub(super) fn new(cause: Cause, message: impl Into<String>) -> Self {
+    /// Creates the error for a machine that cannot be read.
+    pub fn new(cause: Cause, message: impl Into<String>) -> Self {
         Self::Machine(ReadFailure::new(cause, message))
+    }
+
+    /// Returns the reason, for a status.
+    pub fn message(self) -> String {
+        match self {
+            Self::Machine(failure) => failure.message,
+            Self::Transient(_) => "the API server does not answer".to_owned(),
+        }
     }
 
     /// Creates the error for a credential that cannot be used. `cause` is the kind of credential.

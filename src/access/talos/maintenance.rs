@@ -6,9 +6,11 @@ use super::failure::ReadError;
 use super::machines::Machines;
 use crate::access::clusters::Managed;
 use ichor_certs::Role;
+use ichor_core::Recorded;
 use ichor_core::configuration::Rendered;
 use ichor_core::disks::Disk;
 use ichor_core::machine::{Cause, ReadFailure};
+use ichor_core::machines::ConfigurationOrder;
 use ichor_core::text::field;
 use ichor_crds::text::bounded;
 use ichor_crds::{BootImage, Hardware, HardwareDisk, HardwareLink, MachineIdentity};
@@ -194,6 +196,12 @@ impl Maintenance {
             talos_version: bounded(&version.tag, 64),
             connection,
         })
+    }
+
+    /// Sends the first configuration after its record is stored.
+    pub async fn install(order: Recorded<ConfigurationOrder<Self>>) -> Applied {
+        let order = order.into_order();
+        order.connection.apply(&order.configuration).await
     }
 
     /// Sends the first configuration on the connection on which the machine was read [same-connection]. Only a machine from

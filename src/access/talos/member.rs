@@ -6,13 +6,12 @@ use super::machines::{Machine, Machines};
 use super::maintenance::Probe;
 use crate::access::clusters::Managed;
 use ichor_certs::Role;
+use ichor_core::Recorded;
 use ichor_core::access::lacks_rbac;
 use ichor_core::configuration::{hash, install_image, kubernetes_version};
 use ichor_core::health::Etcd;
 use ichor_core::machine::Answer;
-use ichor_core::machines::{
-    BootstrapOrder, Discovered, RunningConfiguration, Trace, control_plane_keys, is_same,
-};
+use ichor_core::machines::{Discovered, RunningConfiguration, Trace, control_plane_keys, is_same};
 use ichor_core::risks::cluster_settings;
 use ichor_core::text::field;
 use ichor_crds::{NodeAddress, TalosMachine};
@@ -54,8 +53,8 @@ impl Machine {
 
 impl Machines {
     /// Sends the Bootstrap on the connection on which the machine was read [same-connection].
-    pub async fn bootstrap(&self, order: BootstrapOrder<Machine>) -> Answer {
-        let connection = order.connection.connection;
+    pub async fn bootstrap(&self, order: Recorded<Machine>) -> Answer {
+        let connection = order.into_order().connection;
         tracing::info!(address = %connection.address(), "sending the Bootstrap");
         answer(connection.bootstrap().await, "the Bootstrap")
     }

@@ -1,5 +1,5 @@
 //! Access to machines through the Talos API. Connections never leave this module. Reconcilers read machines through [`Machines`], and a
-//! machine is only reset or rebooted by an order that a decision created.
+//! machine is only reset or rebooted by an order whose record is stored.
 
 mod apply;
 mod control_planes;
@@ -12,12 +12,10 @@ mod maintenance;
 mod member;
 mod moved;
 mod nodes;
+mod orders;
 mod owner;
-mod power;
 mod presence;
-mod reboot;
 mod removal;
-mod reset;
 mod user_volumes;
 mod volumes;
 
@@ -27,8 +25,8 @@ pub use ichor_core::machines::node_of;
 pub use machines::{Login, Machine, Machines};
 pub use maintenance::{ClusterCheck, Maintenance, Probe};
 pub use moved::endpoint_addresses;
+pub use orders::Fresh;
 pub use presence::Presence;
-pub use reset::Fresh;
 
 // For `ichor init`, which has its own dialer.
 pub use {

@@ -5,7 +5,10 @@ use crate::access::clusters::Managed;
 use crate::access::kubernetes::{AccessRefused, Nodes, OwnNode, SeenNode};
 use crate::kit::Stored;
 use crate::runtime::fence::Fence;
+use ichor_core::procedure::Wait;
+use ichor_core::procedure::check::{Check, failed};
 use ichor_crds::{SystemUuid, TalosCluster};
+use kube::ResourceExt as _;
 
 fn without_bundle(cluster: &str, why: String) -> AccessRefused {
     AccessRefused::Bundle {
@@ -57,6 +60,33 @@ impl Machines {
         let nodes = self.nodes(&cluster, lock)?;
         let node = nodes.own(name, uuid).await?;
         Ok((nodes, node))
+    }
+
+    /// Whether this process uses the API server of a cluster, whatever its `kubernetesAccess` is. If the secrets of the cluster cannot be read, this
+    /// is possible.
+    pub async fn may_run_in(&self, name: &str) -> bool {
+        let cluster = self.visited(name).await;
+        cluster.map_or(true, |cluster| self.kubernetes.may_be_own(&cluster))
+    }
+
+    /// Returns what a rollout waits for if one of the health checks of a cluster does not pass.
+    pub async fn failed_check(&self, cluster: &TalosCluster) -> Option<Wait> {
+        let managed = self.cluster(&cluster.name_any()).await;
+        let access = managed.and_then(|it| self.kubernetes.as_administrator(&it));
+        for (index, spec) in cluster.spec.health_checks.iter().enumerate() {
+            let problem = match (&access, Check::new(spec)) {
+                (Ok(access), Ok(check)) => access
+                    .check(&check)
+                    .await
+                    .unwrap_or_else(|it| Some(it.to_string())),
+                (_, Err((field, why))) => Some(format!("{field}: {why}")),
+                (Err(refused), _) => Some(refused.to_string()),
+            };
+            if let Some(why) = problem {
+                return Some(failed(index, &why));
+            }
+        }
+        None
     }
 
     /// Lists the names of a cluster's Nodes.

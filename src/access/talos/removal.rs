@@ -10,7 +10,6 @@ use futures::StreamExt as _;
 use ichor_certs::Role;
 use ichor_core::etcd::{Candidate, Etcd, Replies, conclude};
 use ichor_core::machine::{Answer, NotCarriedOut};
-use ichor_core::operations::MemberOrder;
 use ichor_crds::TalosMachine;
 use ichor_talos::{Class, Connection, TalosError};
 use kube::ResourceExt;
@@ -54,28 +53,27 @@ impl Machines {
 
     /// Removes a member from etcd through a healthy member on another machine than the one with the address `without`. The request is sent to one
     /// machine only.
-    pub async fn remove_member(
+    pub(super) async fn remove_member(
         &self,
         cluster: &Managed,
-        order: &MemberOrder,
+        id: &str,
         without: IpAddr,
-        lock: Option<Fence>,
+        lock: Option<&Fence>,
     ) -> Answer {
         // A person has to repair this, so the operation must not try again by itself.
         let refused = |why: &str| Answer::NotCarriedOut {
             cause: NotCarriedOut::Refused,
             why: why.to_owned(),
         };
-        let Ok(member) = u64::from_str_radix(order.member(), 16) else {
+        let Ok(member) = u64::from_str_radix(id, 16) else {
             return refused("the ID of the member is not valid");
         };
         let addresses = self.approved_control_planes(&cluster.name, without);
         for address in addresses {
-            let Some(connection) = self.healthy_member(cluster, address, lock.as_ref()).await
-            else {
+            let Some(connection) = self.healthy_member(cluster, address, lock).await else {
                 continue;
             };
-            tracing::info!(%address, member = order.member(), "removing a member from etcd");
+            tracing::info!(%address, member = id, "removing a member from etcd");
             let removed = connection.etcd_remove_member(member).await;
             let is_gone = |error: &TalosError| error.class() == Class::Gone;
             if removed.as_ref().is_err_and(is_gone) {

@@ -5,6 +5,7 @@ use crate::actions::error::ActionError;
 use crate::actions::object::{self, of_cluster, random_name};
 use crate::actions::text::ichor_command;
 use ichor_core::Parsed;
+use ichor_core::operation::lets_pass;
 use ichor_crds::{
     LocalReference, NodeOperation, OperationKind, TalosOperation, TalosOperationSpec,
 };
@@ -25,6 +26,8 @@ pub struct NodeRequest<'a> {
     pub force: bool,
     /// Whether the machine is gone, so that it cannot be wiped.
     pub unreachable: bool,
+    /// Whether the machine stops without a drain.
+    pub no_drain: bool,
 }
 
 impl NodeRequest<'_> {
@@ -36,6 +39,7 @@ impl NodeRequest<'_> {
             name: self.name.to_owned(),
             machine: Some(self.machine.to_owned()),
             confirm: confirms.then(|| self.name.to_owned()),
+            no_drain: self.no_drain.then_some(true),
             ..NodeOperation::default()
         };
         if self.force {
@@ -66,6 +70,7 @@ pub fn new_operation(
         etcd_restore: None,
         replace_control_plane: None,
         node,
+        rolling_reboot: None,
     };
     let prefix = name_prefix(kind);
     let mut operation = TalosOperation::new(&random_name(&prefix), spec);
@@ -103,9 +108,9 @@ pub async fn refusal(
     let others = object::list::<TalosOperation>(client, &namespace, &its).await?;
     let others = others.iter().filter_map(object::parsed::<TalosOperation>);
     let others: Vec<_> = others.collect();
-    let first = others
-        .iter()
-        .find(|other| is_in_the_way(operation.spec.kind, other));
+    let first = others.iter().find(|other| {
+        is_in_the_way(operation.spec.kind, other) && !lets_pass(other, &operation.spec)
+    });
     Ok(first.map(|other| unfinished(other)))
 }
 
@@ -147,6 +152,7 @@ mod tests {
             cluster: "prod",
             force,
             unreachable,
+            no_drain: false,
         };
         for (request, prefix, want) in [
             (

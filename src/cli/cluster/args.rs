@@ -173,6 +173,8 @@ impl SettingsArgs {
             endpoint,
             talos_version: version(&self.talos_version),
             version_contract: None,
+            maintenance_windows: Vec::new(),
+            health_checks: Vec::new(),
             kubernetes_version: version(&self.kubernetes_version),
             secrets_bundle_ref: LocalReference::new(secret),
             install_image: self.install_image.clone(),

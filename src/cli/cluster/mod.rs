@@ -1,11 +1,13 @@
-//! `ichor cluster create`, `ichor cluster accept` and `ichor cluster shutdown`.
+//! `ichor cluster create|accept|reboot|shutdown`.
 
 mod accept;
 mod args;
 mod create;
+mod reboot;
 mod shutdown;
 
 pub use accept::{AcceptArgs, accept};
 pub use args::{Access, CreateArgs, LONG_ABOUT, SettingsArgs};
 pub use create::create;
+pub use reboot::{RebootArgs, reboot};
 pub use shutdown::{ShutdownArgs, shutdown};

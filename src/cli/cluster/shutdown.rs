@@ -4,7 +4,7 @@ use crate::actions::object::{self, of_cluster};
 use crate::actions::operation::new_operation;
 use crate::actions::rows;
 use crate::actions::text::{WIDTH, lay_out};
-use crate::cli::operation::{EXIT_CODES, Plan, Question, WatchArgs, start};
+use crate::cli::operation::{EXIT_CODES, Plan, Question, StartArgs, start};
 use crate::cli::outcome::Outcome;
 use crate::cli::screen::Line;
 use crate::runtime::names;
@@ -23,12 +23,12 @@ pub struct ShutdownArgs {
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
-    watch: WatchArgs,
+    start: StartArgs,
 }
 
 /// Shuts down a cluster.
 pub async fn shutdown(args: &ShutdownArgs) -> anyhow::Result<Outcome> {
-    let (name, kube) = (&args.name, &args.watch.end.kube);
+    let (name, kube) = (&args.name, &args.start.watch.end.kube);
     let (client, namespace) = (kube.client().await?, kube.namespace());
     let machines = object::list::<TalosMachine>(&client, namespace, &of_cluster(name)).await?;
     let machines = machines.iter().filter_map(object::parsed::<TalosMachine>);
@@ -41,7 +41,7 @@ pub async fn shutdown(args: &ShutdownArgs) -> anyhow::Result<Outcome> {
         about: stages(name, &machines.collect::<Vec<_>>()),
         questions: if args.yes { Vec::new() } else { vec![question] },
     };
-    Box::pin(start(&client, &plan, &args.watch)).await
+    Box::pin(start(&client, &plan, &args.start)).await
 }
 
 /// Lists the stages of the shutdown with their machines.
@@ -49,7 +49,8 @@ fn stages(cluster: &str, machines: &[Parsed<TalosMachine>]) -> Vec<Line> {
     let text = format!(
         "SHUT DOWN cluster {cluster}. Every machine is POWERED OFF and stays off until you start it again: the workers first, drained and \
          stopped together, then the control planes at once. If Ichor runs in this cluster, its own machine is the last one. A Node that is \
-         not listed here has no approved TalosMachine, and keeps running."
+         not listed here has no approved TalosMachine, and keeps running. If a PodDisruptionBudget blocks a drain, Talos waits five minutes, and then \
+         stops the Pod anyway."
     );
     let of_role = |role| {
         let machines = machines.iter().filter(|machine| machine.is_approved());
@@ -95,7 +96,8 @@ mod tests {
             "SHUT DOWN cluster prod. Every machine is POWERED OFF and stays off until you start it",
             "again: the workers first, drained and stopped together, then the control planes at once.",
             "If Ichor runs in this cluster, its own machine is the last one. A Node that is not",
-            "listed here has no approved TalosMachine, and keeps running.",
+            "listed here has no approved TalosMachine, and keeps running. If a PodDisruptionBudget",
+            "blocks a drain, Talos waits five minutes, and then stops the Pod anyway.",
             "  1.          worker-1, worker-2",
             "  2.          cp-1, cp-2",
         ];

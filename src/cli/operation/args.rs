@@ -54,6 +54,17 @@ pub struct FollowArgs {
     pub end: EndArgs,
 }
 
+/// Flags of commands that start an operation.
+#[derive(Debug, clap::Args)]
+pub struct StartArgs {
+    /// Only print the plan. With -o, also print the operation, for example for Git.
+    #[arg(long, conflicts_with = "watch")]
+    pub dry_run: bool,
+    /// Flags to follow the operation.
+    #[command(flatten)]
+    pub watch: WatchArgs,
+}
+
 /// Flags of commands after which an operation continues.
 #[derive(Debug, clap::Args)]
 pub struct WatchArgs {

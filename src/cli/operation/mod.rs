@@ -3,9 +3,11 @@
 mod args;
 mod change;
 mod follow;
+mod rollout;
 mod start;
 
-pub use args::{EXIT_CODES, FollowArgs, PauseArgs, ResumeArgs, WatchArgs};
+pub use args::{EXIT_CODES, FollowArgs, PauseArgs, ResumeArgs, StartArgs};
 pub use change::{pause, resume};
 pub use follow::follow;
+pub use rollout::RolloutArgs;
 pub use start::{Plan, Question, start};

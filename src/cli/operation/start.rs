@@ -1,17 +1,18 @@
 //! Starts an operation after a person has seen what will happen.
 
-use super::args::WatchArgs;
+use super::args::StartArgs;
 use super::follow::go_on;
 use crate::actions::object;
-use crate::actions::operation::refusal;
+use crate::actions::operation::{Preview, preview, refusal};
+use crate::actions::rows::visible;
 use crate::actions::text::ichor_command;
 use crate::cli::answers::Answers;
 use crate::cli::creation::{Creation, creation_of};
 use crate::cli::outcome::Outcome;
-use crate::cli::output::resource_name;
+use crate::cli::output::{self, resource_name};
 use crate::cli::screen::{Label, Line, Screen};
 use anyhow::anyhow;
-use ichor_crds::TalosOperation;
+use ichor_crds::{OperationKind, TalosOperation};
 use kube::{Client, ResourceExt as _};
 
 /// An operation to start, and what a person sees and types before.
@@ -35,7 +36,8 @@ pub struct Question {
 }
 
 /// Starts the operation, and follows it with `--watch`.
-pub async fn start(client: &Client, plan: &Plan, args: &WatchArgs) -> anyhow::Result<Outcome> {
+pub async fn start(client: &Client, plan: &Plan, start: &StartArgs) -> anyhow::Result<Outcome> {
+    let args = &start.watch;
     let mut screen = Screen::new(args.end.output.is_some());
     if let Some(text) = refusal(client, &plan.operation).await? {
         screen.print_last(&[Line::step(Label::Refused, text)]);
@@ -43,7 +45,35 @@ pub async fn start(client: &Client, plan: &Plan, args: &WatchArgs) -> anyhow::Re
     }
     // Nobody should type a name for an operation that admission refuses.
     object::create(client, &plan.operation, true).await?;
-    screen.print(&plan.about)?;
+    let (spec, mut lines) = (&plan.operation.spec, plan.about.clone());
+    if spec.kind != OperationKind::Shutdown {
+        let preview = preview(client, &plan.operation).await?;
+        if let Some(block) = spec
+            .rolling_reboot
+            .as_ref()
+            .filter(|_| preview.batches.is_empty())
+        {
+            anyhow::ensure!(
+                block.only_required == Some(true),
+                "no approved machine of the cluster matches; to see the labels: kubectl get talosmachines --show-labels -n {}",
+                plan.operation.namespace().unwrap_or_default()
+            );
+            screen.print(&[Line::step(
+                Label::Done,
+                "no selected machine needs a reboot",
+            )])?;
+            return Ok(Outcome::Done);
+        }
+        lines.extend(described(&preview, start.dry_run));
+    }
+    screen.print(&lines)?;
+    if start.dry_run {
+        args.end
+            .output
+            .map(|format| output::print(&plan.operation, format))
+            .transpose()?;
+        return Ok(Outcome::Done);
+    }
     let mut answers = Answers::new();
     for Question { text, names } in &plan.questions {
         let wrong = format!("that is not {}", names.join(" or "));
@@ -57,6 +87,22 @@ pub async fn start(client: &Client, plan: &Plan, args: &WatchArgs) -> anyhow::Re
     let text = format!("{} created", resource_name(&created));
     screen.print(&[Line::step(Label::Request, text)])?;
     go_on(client, created, args, screen).await
+}
+
+/// Lists the batches with their steps, and the warnings.
+fn described(preview: &Preview, is_dry_run: bool) -> Vec<Line> {
+    let mut lines = vec![Line::Plain(String::new())];
+    for ((machines, steps), number) in preview.batches.iter().zip(1..) {
+        let steps: Vec<_> = steps.iter().map(|step| step.name()).collect();
+        let (machines, steps) = (visible(&machines.join(", ")), steps.join(", "));
+        lines.push(Line::Plain(format!("  {number}. {machines}: {steps}")));
+    }
+    let unchecked = preview.unchecked.iter().filter(|_| is_dry_run);
+    let unchecked =
+        unchecked.map(|why| format!("the Pods that would block a drain are not known: {why}"));
+    let warnings = preview.warnings.iter().cloned().chain(unchecked);
+    lines.extend(warnings.map(|text| Line::step(Label::Warning, text)));
+    lines
 }
 
 /// Creates the operation. If there is no clear answer, it looks for the operation, whose name is random.

@@ -133,8 +133,17 @@ impl ClusterReconciler {
         let mut status = report(&cluster, secrets, now);
         // The times stay while the bundle cannot be read.
         status.ca_expiry = ca_expiry.unwrap_or(status.ca_expiry);
+        status.controller_node = match &self.services.own_node {
+            Some(node) if self.services.machines.may_run_in(&cluster.name_any()).await => {
+                Some(node.clone())
+            }
+            _ => None,
+        };
         let machines = self.machines.find(&Key::Cluster(cluster.name_any()));
         let machines = machines.iter().map(|machine| &***machine);
+        let approved = self.machines.find(&Key::ControlPlane(cluster.name_any()));
+        let approved = approved.iter().filter(|it| it.is_approved()).count();
+        status.control_planes = i32::try_from(approved).ok().filter(|it| *it > 0);
         add_versions(&mut status, &cluster, machines, now);
         status::write(&self.api, &self.events, &**cluster, status, next).await?;
         Ok(next)

@@ -8,6 +8,7 @@
 //! The Lease remembers its holder until that releases it. So if the request of the holder is deleted, whether a controller runs or not,
 //! other requests still wait for as long as its machine may be leaving.
 
+mod abandoned;
 mod lease;
 mod shutdown;
 mod transition;
@@ -111,6 +112,8 @@ pub struct DisruptionLocks {
     /// The Leases that could not be acquired yet, by cluster, as this process saw them last. The Lease of a dead holder expires when it has
     /// not changed for its whole duration.
     observed: Mutex<HashMap<String, Observed>>,
+    /// The reboots whose requests were deleted, by cluster.
+    abandoned: Mutex<HashMap<String, abandoned::Abandoned>>,
 }
 
 impl std::fmt::Debug for DisruptionLocks {
@@ -131,6 +134,7 @@ impl DisruptionLocks {
             duration,
             held: Mutex::default(),
             observed: Mutex::default(),
+            abandoned: Mutex::default(),
         }
     }
 
@@ -159,6 +163,10 @@ impl DisruptionLocks {
             by,
         };
         self.check_shutdown(cluster, purpose).await?;
+        // No other request can have begun a transition since this one acquired the lock, and finding one lists all machines.
+        if let Some(fence) = self.fence(cluster, purpose) {
+            return Ok(fence);
+        }
         if let Some(by) = self.in_transition(purpose, cluster).await? {
             return Err(Blocked::Transitioning {
                 cluster: cluster.to_owned(),
@@ -199,6 +207,9 @@ impl DisruptionLocks {
         purpose: &Purpose,
         cluster: &str,
     ) -> Result<Option<String>, kube::Error> {
+        if let Some(by) = self.abandoned_by(cluster, purpose) {
+            return Ok(Some(by));
+        }
         let all = self.transitions.read();
         let all = all.unwrap_or_else(PoisonError::into_inner).clone();
         let lease = self.observe(cluster).await?;

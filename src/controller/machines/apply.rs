@@ -191,7 +191,7 @@ async fn set_node(context: &Context, facts: &Facts) -> Result<(), AccessRefused>
     if last.is_some_and(|last| !last.is_due(&state, wanted.is_some(), now)) {
         return Ok(());
     }
-    let is_clean = match own_node(context, facts, None).await {
+    let is_clean = match own_node(context, facts).await {
         Err(refused) if wanted.is_some() => return Err(refused),
         Err(_) => false,
         Ok((nodes, node)) => {

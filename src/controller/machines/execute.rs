@@ -51,15 +51,13 @@ fn is_outdated(context: &Context, facts: &Facts) -> bool {
         || context.failed_try(&facts.machine) != facts.other_try
 }
 
-/// Writes the record of the first configuration, then sends it at most once [at-most-once]. After the record was written, no failure is
-/// returned as an error: the record either remains or is removed.
+/// Writes the record of the first configuration, then sends it at most once [at-most-once].
 async fn configure(
     context: &Context,
     facts: &Facts,
     plan: ConfigurationPlan<Maintenance>,
 ) -> anyhow::Result<Next> {
     let settings = &context.settings;
-    // Only the process whose write succeeds may send it. The write only succeeds on the version that was read.
     let name = facts.machine.name_any();
     let live = context.machines_live.get_opt(&name).await?;
     let Some(live) = live.and_then(Parsed::into_complete) else {
@@ -75,22 +73,17 @@ async fn configure(
     let Some(changed) = changed else {
         return Ok(Next::After(settings.watch));
     };
-    let recorded = status::put(&context.statuses, &live, changed).await?;
-    let answer = match plan.recorded(&recorded) {
-        Some(order) => {
-            let configuration = order.configuration;
-            let applied = order.connection.apply(&configuration).await;
-            apply::show_warnings(context, facts, applied).await
-        }
-        None => Answer::Unknown,
+    let send = |order| async {
+        apply::show_warnings(context, facts, Maintenance::install(order).await).await
     };
-    let before = live.status.as_ref();
-    let answered =
-        |latest: &TalosMachine| configured(latest, &recorded, before, &answer, clock::now());
-    let withdrawn = Box::pin(status::amend(&context.statuses, &recorded, answered)).await;
-    let latest = withdrawn.as_ref().unwrap_or(&recorded);
-    status::publish(&context.events, &live, latest).await;
-    let again = if withdrawn.is_some() {
+    let answered = |latest: &TalosMachine, recorded: &TalosMachine, answer: &Answer| {
+        configured(latest, recorded, live.status.as_ref(), answer, clock::now())
+    };
+    let prove = |written: &_| plan.recorded(written);
+    let called =
+        status::at_most_once(&context.statuses, &live, changed, prove, send, answered).await?;
+    status::publish(&context.events, &live, called.latest()).await;
+    let again = if called.answered.is_some() {
         settings.recheck
     } else {
         settings.watch
@@ -120,14 +113,11 @@ async fn bootstrap(
     if plan.is_requested() {
         live = remove_retry(context, &live).await?;
     }
-    let recorded = status::put(&context.clusters, &live, changed).await?;
-    let before = live.status.as_ref();
-    let answer = match plan.recorded(&recorded) {
-        Some(order) => context.services.machines.bootstrap(order).await,
-        None => Answer::Unknown,
+    let send = |order| context.services.machines.bootstrap(order);
+    let answered = |latest: &TalosCluster, recorded: &TalosCluster, answer: &Answer| {
+        bootstrapped(latest, recorded, live.status.as_ref(), answer, clock::now())
     };
-    let answered =
-        |latest: &TalosCluster| bootstrapped(latest, &recorded, before, &answer, clock::now());
-    Box::pin(status::amend(&context.clusters, &recorded, answered)).await;
+    let prove = |written: &_| plan.recorded(written);
+    status::at_most_once(&context.clusters, &live, changed, prove, send, answered).await?;
     Ok(next)
 }

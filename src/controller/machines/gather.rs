@@ -150,7 +150,7 @@ fn stored(context: &Context, machine: &TalosMachine) -> Facts {
             context.first_seen.age(&uid, Some(at.0))
         }),
         rivals: keys.iter().flat_map(others).chain(namesakes).collect(),
-        rebooted_on: (request.as_ref()).and_then(|it| rebooted_on(it, operations())),
+        rebooted_on: (request.as_ref()).and_then(|it| rebooted_on(machine, it, operations())),
         request,
         replaces: replaces(machine, operations()),
         cluster: Err(ReadFailure::new(

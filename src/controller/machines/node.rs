@@ -2,18 +2,12 @@
 
 use super::context::{Context, cluster_of};
 use crate::access::{AccessRefused, Nodes, OwnNode, node_of};
-use crate::runtime::fence::Fence;
 use ichor_core::machines::{Facts, Reading};
 use ichor_crds::TalosMachine;
 use kube::ResourceExt;
 
-/// Finds the Node of a machine by the name that the machine has just reported. With a disruption `lock`, the Node is only changed while the lock
-/// is held.
-pub async fn own_node(
-    context: &Context,
-    facts: &Facts,
-    lock: Option<Fence>,
-) -> Result<(Nodes, OwnNode), AccessRefused> {
+/// Finds the Node of a machine by the name that the machine has just reported.
+pub async fn own_node(context: &Context, facts: &Facts) -> Result<(Nodes, OwnNode), AccessRefused> {
     let (name, boot) = match &facts.reading {
         Reading::Running(seen) => (seen.node_name.as_deref(), seen.boot_id.as_deref()),
         _ => (None, None),
@@ -21,7 +15,7 @@ pub async fn own_node(
     let (machine, machines) = (&facts.machine, &context.services.machines);
     let uuid = machine.spec.identity.system_uuid();
     let cluster = cluster_of(machine);
-    let (nodes, node) = machines.own_node(cluster, name, uuid, lock).await?;
+    let (nodes, node) = machines.own_node(cluster, name, uuid, None).await?;
     Ok((nodes, node.on_boot(boot)))
 }
 

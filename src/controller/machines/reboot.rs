@@ -1,28 +1,27 @@
-//! Reboots a machine that needs it for its new configuration. Each reconcile makes one step.
+//! Reboots a machine that needs it for its new configuration. The runner takes it down, and `status.reboot` keeps the progress.
 
 use super::apply::show_warnings;
 use super::context::{Context, cluster_of, purpose};
 use super::node::own_node;
 use super::report::{report, with_trial};
 use super::sources::Sources;
-use crate::access::{AccessRefused, Machine, ReadError, drain_settings};
+use crate::access::{AccessRefused, Fresh, Machine, ReadError};
+use crate::controller::runner::Runner;
 use crate::kit::{Key, Next, status};
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use ichor_core::Parsed;
 use ichor_core::configuration::Rendered;
-use ichor_core::drain::Drain;
-use ichor_core::machine::Answer;
+use ichor_core::disruption::Transition as _;
+use ichor_core::machine::{Answer, Order};
 use ichor_core::machines::{
     EndPlan, Facts, Obstacle, RebootPlan, end_reboot, reboot_answered, reboot_since,
     report_obstacle,
 };
-use ichor_crds::{MachineRole, TalosMachine};
+use ichor_core::procedure::{Action, Progress, State};
+use ichor_crds::{TalosMachine, TalosMachineStatus};
 use kube::ResourceExt;
-use std::time::{Duration, Instant};
-
-/// Maximum age of the reading of a machine when its reboot is recorded.
-const MAX_AGE: Duration = Duration::from_mins(1);
+use std::time::Duration;
 
 /// Makes the next step: begins the drain, evicts pods, or requests the reboot.
 pub async fn advance(
@@ -30,100 +29,94 @@ pub async fn advance(
     facts: &Facts,
     plan: RebootPlan<Machine>,
 ) -> anyhow::Result<Next> {
-    let read_at = clock::monotonic();
-    let obstacle = if let Some(begins) = plan.begin(facts, &context.settings) {
-        match Box::pin(may_begin(context, facts, &plan)).await? {
-            None => return report(context, facts, begins).await,
-            Some(obstacle) => obstacle,
-        }
-    } else {
-        match Box::pin(drain(context, facts, &plan)).await? {
-            Ok(lock) => return Box::pin(request(context, facts, plan, &lock, read_at)).await,
-            // Its Node is needed now, and the reason may last.
-            Err(Obstacle::Etcd(_)) => {
-                let ended = end_reboot(facts, &context.settings);
-                return Box::pin(end(context, facts, ended)).await;
-            }
-            Err(obstacle) => obstacle,
-        }
-    };
-    let waits = report_obstacle(facts, obstacle, &context.settings);
-    report(context, facts, waits).await
-}
-
-/// Acquires the disruption lock when the machine has its turn. Returns why the machine must wait. No machine is drained for nothing.
-async fn may_begin(
-    context: &Context,
-    facts: &Facts,
-    plan: &RebootPlan<Machine>,
-) -> anyhow::Result<Option<Obstacle>> {
-    let machine = &facts.machine;
-    if let Err(waited) = context.begin(facts, plan.turn.clone()) {
-        return Ok(Some(Obstacle::Turn(waited)));
-    }
-    let obstacle = if is_other_draining(context, machine) {
-        Some(Obstacle::Turn(Duration::MAX))
-    } else if let Some(why) = etcd_needs(context, facts, plan).await? {
-        Some(Obstacle::Etcd(why))
-    } else if let Err(obstacle) = lock(context, machine).await? {
-        Some(obstacle)
-    } else {
-        // Without a Node, the machine cannot be drained.
-        let node = own_node(context, facts, None).await.err();
-        node.map(|refused| Obstacle::Kubernetes(refused.to_string()))
-    };
-    if obstacle.is_some() {
+    let (machine, settings) = (&facts.machine, &context.settings);
+    let runner = Runner::new(&context.services, cluster_of(machine), purpose(machine));
+    let obstacle = if let Err(waited) = context.begin(facts, plan.turn.clone()) {
+        Obstacle::Turn(waited)
+    } else if let Some(begins) = plan.begin(facts, settings) {
+        let Some(obstacle) = Box::pin(hindrance(context, facts, &runner, &plan)).await? else {
+            return report(context, facts, begins).await;
+        };
         // Meanwhile, others may change.
         context.rollout(machine, |it| it.withdraw(&machine.name_any()));
-    }
-    Ok(obstacle)
+        obstacle
+    } else {
+        match Box::pin(take_down(context, facts, &runner, &plan)).await? {
+            Ok(next) => return Ok(next),
+            // Its Node is needed now, and the reason may last.
+            Err(Obstacle::Etcd(_)) => {
+                return Box::pin(end(context, facts, end_reboot(facts, settings))).await;
+            }
+            Err(obstacle @ Obstacle::Draining(_)) => obstacle,
+            Err(obstacle) => {
+                // This may take long, and others need the lock and the turn.
+                context.services.locks.release(&purpose(machine)).await;
+                context.leave(machine);
+                obstacle
+            }
+        }
+    };
+    report(context, facts, report_obstacle(facts, obstacle, settings)).await
 }
 
-/// Evicts the pods of the machine. Returns the lock under which it may reboot, or why it must wait.
-async fn drain(
+/// Returns why the drain may not begin. No machine is drained for nothing.
+async fn hindrance(
     context: &Context,
     facts: &Facts,
+    runner: &Runner<'_>,
     plan: &RebootPlan<Machine>,
-) -> anyhow::Result<Result<Fence, Obstacle>> {
-    let (machine, locks) = (&facts.machine, &context.services.locks);
-    if let Err(waited) = context.begin(facts, plan.turn.clone()) {
-        return Ok(Err(Obstacle::Turn(waited)));
+) -> anyhow::Result<Option<Obstacle>> {
+    if is_other_draining(context, &facts.machine) {
+        return Ok(Some(Obstacle::Turn(Duration::MAX)));
     }
-    let purpose = purpose(machine);
-    let held = match locks.fence(cluster_of(machine), &purpose) {
-        Some(held) => held,
-        None => match lock(context, machine).await? {
-            Ok(acquired) => acquired,
-            Err(obstacle) => return Ok(Err(obstacle)),
-        },
+    if let Some(wait) = runner.gate(facts.cluster.as_ref().ok()).await {
+        return Ok(Some(Obstacle::Gate(wait)));
+    }
+    let lock = match runner.try_lock().await? {
+        Ok(lock) => lock,
+        Err(failure) => return Ok(Some(Obstacle::Lock(failure))),
     };
-    let obstacle = match evict(context, facts, held).await {
-        Ok(Drain::Done) => match etcd_needs(context, facts, plan).await? {
-            // Meanwhile, a shutdown of the cluster may have begun.
-            None => return lock(context, machine).await,
-            Some(why) => Obstacle::Etcd(why),
-        },
-        Ok(Drain::Waiting(text)) => return Ok(Err(Obstacle::Draining(text))),
-        Ok(Drain::Blocked(text)) => Obstacle::DrainBlocked(text),
-        Err(refused) => Obstacle::Kubernetes(refused.to_string()),
-    };
-    // This may take long, and others need the lock and the turn.
-    locks.release(&purpose).await;
-    context.leave(machine);
-    Ok(Err(obstacle))
+    let mut job = plan.job(facts, &context.settings);
+    if let Action::None(progress) = runner.decide(&mut job, Some(&lock)).await?
+        && let State::Halted(halt) = progress.state
+    {
+        return Ok(Some(halt.into()));
+    }
+    // Without a Node, the machine cannot be drained.
+    let node = own_node(context, facts).await.err();
+    Ok(node.map(|refused| Obstacle::Kubernetes(refused.to_string())))
 }
 
-/// Acquires the disruption lock, or keeps it.
-async fn lock(
+/// Evicts the pods of the machine, and reboots it when none is left.
+async fn take_down(
     context: &Context,
-    machine: &TalosMachine,
-) -> anyhow::Result<Result<Fence, Obstacle>> {
-    let (locks, purpose) = (&context.services.locks, purpose(machine));
-    let lock = locks.acquire_disruptive_lock(cluster_of(machine), &purpose);
-    match lock.await.map_err(ReadError::from) {
-        Ok(lock) => Ok(Ok(lock)),
-        Err(ReadError::Machine(failure)) => Ok(Err(Obstacle::Lock(failure))),
-        Err(ReadError::Transient(error)) => Err(error),
+    facts: &Facts,
+    runner: &Runner<'_>,
+    plan: &RebootPlan<Machine>,
+) -> anyhow::Result<Result<Next, Obstacle>> {
+    let soon = Next::After(context.settings.watch);
+    let (mut job, mut record) = (plan.job(facts, &context.settings), None);
+    loop {
+        // Meanwhile, a shutdown of the cluster may have begun.
+        let lock = match runner.try_lock().await? {
+            Ok(lock) => lock,
+            Err(failure) => return Ok(Err(Obstacle::Lock(failure))),
+        };
+        let Progress { entry, state } = runner.step(&mut job, Some(&lock)).await?;
+        match (state, record) {
+            (State::Advanced, _) => job.entry = entry,
+            (State::Requests(order), Some(record)) => {
+                return Ok(Ok(
+                    request(context, facts, plan, record, order, &lock).await?
+                ));
+            }
+            (State::Halted(halt), _) => return Ok(Err(halt.into())),
+            _ => return Ok(Err(Obstacle::Draining(entry.message.unwrap_or_default()))),
+        }
+        record = Box::pin(planned(context, facts, plan)).await?;
+        if record.is_none() {
+            return Ok(Ok(soon));
+        }
     }
 }
 
@@ -135,78 +128,53 @@ fn is_other_draining(context: &Context, machine: &TalosMachine) -> bool {
     others.any(|it| reboot_since(it).is_some())
 }
 
-async fn evict(context: &Context, facts: &Facts, lock: Fence) -> Result<Drain, AccessRefused> {
-    let (nodes, node) = own_node(context, facts, Some(lock)).await?;
-    nodes.cordon(&node).await?;
-    let settings = drain_settings(facts.cluster.as_ref().ok());
-    nodes.drain_step(&node, &settings, facts.reboot_for).await
-}
-
-/// Asks the other control planes whether etcd keeps its quorum without this one. Returns why it does not.
-async fn etcd_needs(
+/// Returns the machine as the API server has it, and its status with the record of the reboot; `None` if something has changed since the decision.
+async fn planned(
     context: &Context,
     facts: &Facts,
     plan: &RebootPlan<Machine>,
-) -> anyhow::Result<Option<String>> {
-    let (machines, machine) = (&context.services.machines, &facts.machine);
-    if machine.spec.role != Some(MachineRole::ControlPlane) {
-        return Ok(None);
-    }
-    let asked = async {
-        let cluster = machines.managed(cluster_of(machine)).await?;
-        let etcd = machines.etcd(&plan.connection, Some(&cluster), None, true);
-        etcd.await
-    };
-    match Box::pin(asked).await {
-        Ok(etcd) => Ok(etcd.forbids_reboot(machine.metadata.namespace.as_deref())),
-        Err(ReadError::Machine(failure)) => Ok(Some(failure.message)),
-        Err(ReadError::Transient(error)) => Err(error),
-    }
-}
-
-/// Writes the record of the reboot, then requests it at most once [at-most-once].
-async fn request(
-    context: &Context,
-    facts: &Facts,
-    plan: RebootPlan<Machine>,
-    lock: &Fence,
-    read_at: Instant,
-) -> anyhow::Result<Next> {
-    let soon = Next::After(context.settings.watch);
-    if clock::monotonic().saturating_duration_since(read_at) > MAX_AGE {
-        return Ok(soon);
-    }
-    // Only the process whose write succeeds may send it.
+) -> anyhow::Result<Option<(TalosMachine, TalosMachineStatus)>> {
     let live = context.machines_live.get_opt(&plan.turn.machine).await?;
     let Some(live) = live.and_then(Parsed::into_complete) else {
-        return Ok(Next::OnEvent);
+        return Ok(None);
     };
     let rendered = latest(context, &live, &plan.connection).await?;
     let changed = rendered.and_then(|rendered| plan.status(&live, &rendered));
-    let Some(changed) = changed else {
-        return Ok(soon);
-    };
-    let changed = with_trial(context, facts, changed);
-    let recorded = status::put(&context.statuses, &live, changed).await?;
-    let answer = match plan.recorded(&recorded) {
-        Some(order) => {
-            let applied = context.services.machines.reboot(order, lock).await;
-            show_warnings(context, facts, applied).await
+    Ok(changed.map(|changed| (live, with_trial(context, facts, changed))))
+}
+
+/// Writes the record, sends the configuration for the next boot, and requests the reboot at most once [at-most-once].
+async fn request(
+    context: &Context,
+    facts: &Facts,
+    plan: &RebootPlan<Machine>,
+    (live, record): (TalosMachine, TalosMachineStatus),
+    order: Order<Fresh>,
+    lock: &Fence,
+) -> anyhow::Result<Next> {
+    let prove = |written: &_| plan.recorded(written, order);
+    let send = |order| async {
+        let staged = plan.connection.apply(&plan.configuration, true).await;
+        match show_warnings(context, facts, staged).await {
+            Answer::Accepted => context.services.machines.send(order, Some(lock)).await,
+            Answer::Unknown => Answer::not_sent("it did not answer to its new configuration"),
+            refused @ Answer::NotCarriedOut { .. } => refused,
         }
-        None => Answer::Unknown,
     };
-    let answered =
-        |latest: &TalosMachine| reboot_answered(latest, &recorded, &answer, clock::now());
-    let written = Box::pin(status::amend(&context.statuses, &recorded, answered)).await;
-    let latest = written.as_ref().unwrap_or(&recorded);
-    status::publish(&context.events, &live, latest).await;
+    let answered = |latest: &_, recorded: &_, answer: &_| {
+        reboot_answered(latest, recorded, answer, clock::now())
+    };
+    let called =
+        status::at_most_once(&context.statuses, &live, record, prove, send, answered).await?;
+    status::publish(&context.events, &live, called.latest()).await;
     // `ApplyFailed` has the interval of record 0060.
-    let is_refused = matches!(answer, Answer::NotCarriedOut { .. });
-    Ok(if is_refused {
-        Next::After(context.settings.recheck)
+    let is_refused = called.latest().cluster().is_none();
+    let settings = &context.settings;
+    Ok(Next::After(if is_refused {
+        settings.recheck
     } else {
-        soon
-    })
+        settings.watch
+    }))
 }
 
 /// Renders the configuration again from objects that are read from the API server [read-live-before-acting].
@@ -244,7 +212,7 @@ pub async fn end(context: &Context, facts: &Facts, plan: EndPlan) -> anyhow::Res
 }
 
 async fn uncordon(context: &Context, facts: &Facts) -> Result<(), Obstacle> {
-    let uncordoned = match own_node(context, facts, None).await {
+    let uncordoned = match own_node(context, facts).await {
         Ok((nodes, node)) => nodes.uncordon(&node).await,
         // Somebody has deleted it.
         Err(AccessRefused::NoNode { .. }) => Ok(()),

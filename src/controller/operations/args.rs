@@ -28,7 +28,7 @@ pub struct OperationArgs {
     /// Time for which a completed TalosOperation with a generated name is kept as a record. One with a fixed name is always kept.
     #[arg(long, value_name = "DURATION", default_value = "90d", value_parser = duration::parse)]
     pub operation_history: Duration,
-    /// Kubernetes Node on which this process runs. The shutdown of a cluster stops it last.
+    /// Kubernetes Node on which this process runs. Rollouts and shutdowns stop it last, and its drain does not evict Ichor.
     #[arg(long, value_name = "NAME", env = "NODE_NAME")]
     pub operation_own_node: Option<String>,
     /// Maximum number of operations that are processed at the same time. Each may wait for a machine that does not answer.

@@ -4,8 +4,7 @@ use super::context::Context;
 use crate::kit::{Next, status};
 use crate::runtime::clock;
 use ichor_core::machine::Answer;
-use ichor_core::operations::node::removal;
-use ichor_core::operations::{Report, Snapshot, answered};
+use ichor_core::operations::{Report, Snapshot, answered, removal};
 use ichor_crds::{RETRY, TalosMachine, TalosMachineStatus, TalosOperation, TalosOperationStatus};
 use kube::ResourceExt;
 use kube::api::{Patch, PatchParams, PostParams};
@@ -48,16 +47,37 @@ pub async fn remove_retry(context: &Context, snapshot: &mut Snapshot) -> Result<
     Ok(())
 }
 
-/// Writes the answers to recorded requests, by machine. If this fails, the records remain, and the machines are watched.
-pub async fn write_answers(
+/// Writes a status with records, then sends their orders at most once [at-most-once]. Everything that the next process needs is in the status
+/// then: this one may stop with its machine.
+pub async fn request<O, F: Future<Output = Vec<(String, Answer)>>>(
     context: &Context,
     snapshot: &mut Snapshot,
-    recorded: TalosOperation,
-    answers: &[(String, Answer)],
-) {
-    let amended = |live: &TalosOperation| answered(live, &recorded, answers, clock::now());
-    let written = Box::pin(status::amend(&context.operations, &recorded, amended)).await;
-    publish(context, snapshot, written.unwrap_or(recorded)).await;
+    record: TalosOperationStatus,
+    prove: impl FnOnce(&TalosOperation) -> Option<O>,
+    send: impl FnOnce(O) -> F,
+) -> anyhow::Result<Report> {
+    let answered = |latest: &_, recorded: &_, answers: &Vec<_>| {
+        answered(latest, recorded, answers, clock::now())
+    };
+    let called = status::at_most_once(
+        &context.operations,
+        &snapshot.operation,
+        record,
+        prove,
+        send,
+        answered,
+    )
+    .await?;
+    publish(
+        context,
+        snapshot,
+        called.answered.unwrap_or(called.recorded),
+    )
+    .await;
+    Ok(Report {
+        status: None,
+        next: Next::After(context.settings.watch),
+    })
 }
 
 /// Stores the new version of an operation, and reports what has changed.
@@ -90,7 +110,11 @@ pub async fn write_machine(
     let mut changed = machine.clone();
     changed.status = Some(status);
     let (name, how) = (machine.name_any(), PostParams::default());
-    let written = context.machines.replace_status(&name, &how, &changed).await;
+    let written = context
+        .services
+        .machine_objects
+        .replace_status(&name, &how, &changed)
+        .await;
     let failed = |error: &kube::Error| {
         tracing::debug!(%error, machine = name, "the progress of a removal could not be written");
     };

@@ -1,8 +1,8 @@
 //! Reconciles TalosOperations: what a person asked for that stops or removes machines (records 0067 and 0095).
 //!
 //! The reconciler is woken by a change of the spec of a TalosOperation, by a request for a retry, and by a change of the cluster that an operation
-//! may wait for. It reads the objects ([`look`]) and decides whether the operation may continue. Then it makes one step: [`node`] for an operation
-//! on one machine, and [`shutdown`] for a whole cluster. Each of them reads the machines, decides once (`ichor_core::operations`), and carries out
+//! may wait for. It reads the objects ([`look`]) and decides whether the operation may continue. Then it makes one step: [`run`] for the kinds
+//! that have a planner, and [`shutdown`] for the shutdown of a cluster. Each of them reads the machines, decides once (`ichor_core::operations`), and carries out
 //! the plan.
 
 mod args;
@@ -10,7 +10,7 @@ mod context;
 mod execute;
 mod look;
 mod metrics;
-mod node;
+mod run;
 mod shutdown;
 
 pub use args::OperationArgs as Args;
@@ -93,9 +93,13 @@ impl Reconciler for Operations {
         let span = tracing::info_span!("operation", request_id, operation = name, %uid);
         async {
             let next = Box::pin(steps(context, &mut snapshot)).await;
-            context.release_unused_lock(&snapshot.operation).await;
+            let (locks, holder) = (&context.services.locks, purpose(&snapshot.operation));
+            if !operations::needs_lock(&snapshot.operation) {
+                locks.release(&holder).await;
+            }
             if has_ended(&snapshot.operation) {
                 context.forget(&snapshot.operation);
+                locks.repaired(&holder);
             }
             next
         }
@@ -110,11 +114,17 @@ impl Reconciler for Operations {
         context.forget(operation);
         if operation.cluster().is_some() {
             // The machine may still be leaving, and nobody watches it now.
+            if let Some(machine) = operations::only_reboot(operation) {
+                context
+                    .services
+                    .locks
+                    .abandon(&purpose, machine, context.settings.overdue);
+            }
             context.services.locks.stop_renewing(&purpose);
         } else {
             context.services.locks.release(&purpose).await;
         }
-        node::forget(context, operation).await;
+        run::forget(context, operation).await;
         if let Some(notice) = operations::deletion(operation) {
             let regarding = operation.object_ref(&());
             context.events.publish(&regarding, &notice).await;
@@ -135,7 +145,7 @@ async fn steps(context: &Context, snapshot: &mut Snapshot) -> anyhow::Result<Nex
     let report = if snapshot.operation.spec.kind == OperationKind::Shutdown {
         Box::pin(shutdown::step(context, snapshot)).await?
     } else {
-        Box::pin(node::step(context, snapshot)).await?
+        Box::pin(run::step(context, snapshot)).await?
     };
     let next = execute::report(context, snapshot, report).await?;
     tracing::debug!(?next, "reconciled");

@@ -50,48 +50,35 @@ pub async fn report(
     Ok(report.next)
 }
 
-/// Writes the record, then sends the reset at most once [at-most-once]. After the record was written, no failure is returned as an error:
-/// the record either remains or is removed. Returns the request as stored; `None` if it changed before the record.
+/// Writes the record, then sends the reset at most once [at-most-once]. Returns the request as stored; `None` if it changed before the record.
 async fn reset(
     context: &Context,
     request: &MachineReclaim,
     plan: ResetPlan<Fresh>,
 ) -> anyhow::Result<Option<MachineReclaim>> {
-    // Only the process whose write succeeds may send the reset. The write only succeeds on the version that was read.
     let live = context.requests.get_opt(&request.name_any()).await?;
     let live = live.and_then(Parsed::into_complete);
     let Some(live) = live.filter(|live| is_unchanged(request, live)) else {
         return Ok(None);
     };
-    let recorded = status::put(&context.statuses, &live, plan.status().clone()).await?;
-    let answer = match plan.recorded(&recorded) {
-        Some(order) => context.services.machines.reset(order).await,
-        None => Answer::Unknown,
+    let answered = |latest: &MachineReclaim, recorded: &MachineReclaim, answer: &Answer| {
+        let draft = Draft::of(latest, clock::now()).answered(answer, context.settings.recheck);
+        has_record_of(latest, recorded).then(|| draft.finish())
     };
-    let written = write_answer(context, &recorded, &answer).await;
-    let latest = written.unwrap_or_else(|| recorded.clone());
+    let (record, prove) = (plan.status().clone(), |written: &_| plan.recorded(written));
+    let send = |order| context.services.machines.send(order, None);
+    let called =
+        status::at_most_once(&context.statuses, &live, record, prove, send, answered).await?;
+    let (recorded, latest) = (&called.recorded, called.latest().clone());
+    if let Some(answered) = &called.answered {
+        publish(context, recorded, answered).await;
+    }
     // Between the reading and the reset, only the record is written, so its Event comes last. If the record was removed, that has its own
     // Event.
     if latest.status.as_ref().is_some_and(|it| it.reset.is_some()) {
-        publish(context, request, &recorded).await;
+        publish(context, request, recorded).await;
     }
     Ok(Some(latest))
-}
-
-/// Writes the answer to a recorded reset. If this fails, the record remains, and the controller watches the machine.
-async fn write_answer(
-    context: &Context,
-    recorded: &MachineReclaim,
-    answer: &Answer,
-) -> Option<MachineReclaim> {
-    let recheck = context.settings.recheck;
-    let answered = |request: &MachineReclaim| {
-        let draft = Draft::of(request, clock::now()).answered(answer, recheck);
-        has_record_of(request, recorded).then(|| draft.finish())
-    };
-    let written = Box::pin(status::amend(&context.statuses, recorded, answered)).await?;
-    publish(context, recorded, &written).await;
-    Some(written)
 }
 
 /// Completes the request of a machine that is back. Its Kubernetes Node is deleted or kept.

@@ -174,7 +174,31 @@ pub fn upgrades() -> Vec<Row> {
 #[allow(clippy::too_many_lines, reason = "a table")]
 pub fn clusters() -> Vec<Row> {
     let kind = "TalosCluster";
+    let window = |zone: &str| {
+        create(
+            json!({"maintenanceWindows": [{"schedule": "0 2 * * sat", "duration": "4h", "timeZone": zone}]}),
+        )
+    };
+    let check = |kind: &str| {
+        create(
+            json!({"healthChecks": [{"apiVersion": "v1", "kind": kind, "expression": "has(object.data)"}]}),
+        )
+    };
     vec![
+        row(
+            kind,
+            "a maintenance window needs a valid schedule and time zone",
+            window("Europe/Berlin"),
+            window("Berlin"),
+            "spec.maintenanceWindows[0].timeZone: Invalid value: \"Berlin\": must be an IANA time zone such as Europe/Berlin or Etc/UTC",
+        ),
+        row(
+            kind,
+            "a health check needs a valid expression, and may not read Secrets",
+            check("ConfigMap"),
+            check("Secret"),
+            "spec.healthChecks[0].kind: Forbidden: a health check never reads Secrets; check the object that uses the Secret",
+        ),
         row(
             kind,
             "the secrets bundle must be valid, if it exists",

@@ -42,6 +42,7 @@ var controllers = []string{
 	"disruption-controller",
 	"job-controller",
 	"daemonset-controller",
+	"replicaset-controller",
 }
 
 // layout describes the folder of one control plane: its files, and the arguments that refer to them.

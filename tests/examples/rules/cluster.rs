@@ -115,6 +115,12 @@ fn discovery_drain_and_cni() -> Vec<Case> {
         ),
         rule(
             "prod",
+            "must be a duration from 1m to 168h in hours, minutes and seconds, such as 4h",
+            json!({"maintenanceWindows": [{"schedule": "0 2 * * *", "duration": "2d"}]}),
+            json!({"maintenanceWindows": [{"schedule": "0 2 * * *", "duration": "48h"}]}),
+        ),
+        rule(
+            "prod",
             "handover moves a cluster to Cilium; set provider to cilium, or handover to disabled",
             json!({"cni": {"provider": "flannel", "handover": "manual"}}),
             json!({"cni": {"provider": "cilium", "handover": "manual", "cilium": {"version": "v1.18.2"}}}),

@@ -12,7 +12,7 @@ const CONFIRM_ONLY: &str =
 const FORCE: &str = "node.force requires node.confirmClusterName: the name of the cluster";
 
 pub fn cases() -> Vec<Case> {
-    [shape(), blocks(), consent(), fixed()]
+    [shape(), blocks(), consent(), fixed(), rollouts()]
         .into_iter()
         .flatten()
         .collect()
@@ -281,5 +281,48 @@ fn fixed() -> Vec<Case> {
             json!({"paused": false}),
         )
         .of_stored(json!({}), json!({"phase": "InProgress"})),
+    ]
+}
+
+fn rollouts() -> Vec<Case> {
+    let target = |target: Value| json!({"rollingReboot": {"target": target}});
+    let labels =
+        |length: usize| target(json!({"selector": {"matchLabels": {"l".repeat(length): ""}}}));
+    let expression = |operator: &str| {
+        target(json!({"selector": {"matchExpressions": [{"key": "rack", "operator": operator}]}}))
+    };
+    vec![
+        rule(
+            "reboot-workers",
+            "rollingReboot is only for kind reboot, instead of node; remove one of them",
+            json!({"node": {"name": "worker-7"}}),
+            json!({}),
+        ),
+        rule(
+            "reset-worker-7",
+            "node.noDrain is only for reboot and powerOff; remove the field",
+            json!({"node": {"noDrain": true}}),
+            json!({}),
+        ),
+        rule(
+            "reboot-workers",
+            "must be names of TalosMachines: lower-case UUIDs, as shown by \"kubectl get talosmachines\"",
+            target(json!({"machines": ["worker-7"]})),
+            target(json!({"machines": [WORKER_7]})),
+        ),
+        rule("reboot-workers", "the key of a label may have at most 317 characters", labels(318), labels(317)),
+        rule(
+            "reboot-workers",
+            "In and NotIn require values; Exists and DoesNotExist may not have any",
+            expression("In"),
+            expression("Exists"),
+        ),
+        rule(
+            "reboot-workers",
+            "rollingReboot cannot be set, cleared or changed after creation; create another TalosOperation",
+            json!({"rollingReboot": {"maxUnavailable": 9}}),
+            json!({"paused": true}),
+        )
+        .of_stored(json!({}), Value::Null),
     ]
 }

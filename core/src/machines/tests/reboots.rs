@@ -4,6 +4,7 @@ use super::upkeep::{ENV, joined, member, outcome, spec, update, upkeep};
 use super::*;
 use crate::disruption::Transition;
 use crate::etcd;
+use crate::machine::{Order, Power};
 use ichor_crds::conditions::reclaim;
 use ichor_crds::{EtcdMemberView, RebootPolicy, RebootRecord};
 
@@ -32,6 +33,7 @@ fn a_reboot_is_requested_once_for_each_boot() {
         Plan::Reboot(plan) => *plan,
         other => panic!("{other:?}"),
     };
+    let order = || Order::Power((), Power::Reboot);
     let begins = decided(&facts).begin(&facts, &SETTINGS).expect("a drain");
     assert_eq!(ready(&begins.status).1, reason::DRAINING);
     facts.machine.status = Some(begins.status);
@@ -41,8 +43,8 @@ fn a_reboot_is_requested_once_for_each_boot() {
     let mut recorded = facts.machine.clone();
     recorded.status = decided(&facts).status(&recorded, &rendered());
     let recorded = read_again(&recorded);
-    assert!(decided(&facts).recorded(&facts.machine).is_none());
-    assert!(decided(&facts).recorded(&recorded).is_some());
+    assert!(decided(&facts).recorded(&facts.machine, order()).is_none());
+    assert!(decided(&facts).recorded(&recorded, order()).is_some());
     assert_eq!(recorded.cluster().as_deref(), Some("prod"));
     let again = decided(&facts).status(&recorded, &rendered());
     assert_eq!(again, None, "another process has recorded it");

@@ -18,7 +18,7 @@ pub use network::ConfirmPlan;
 pub use node::{may_uncordon, node_settings};
 pub use obstacle::{Obstacle, report_obstacle};
 pub use plan::{ApplyPlan, Change, EndPlan, end_reboot};
-pub use record::{RebootOrder, RebootPlan, reboot_answered};
+pub use record::{RebootPlan, reboot_answered};
 pub use rollout::Rollout;
 pub use rules::{converged, needs_comparison, needs_dry_run, needs_staged};
 pub use turn::Turn;

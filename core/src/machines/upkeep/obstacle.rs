@@ -5,6 +5,7 @@ use crate::machines::hold::Hold;
 use crate::machines::order::ready;
 use crate::machines::report::report;
 use crate::machines::{Facts, Report, Settings, rules};
+use crate::procedure::{Halt, Wait};
 use ichor_crds::conditions::{machine as reason, reclaim};
 use std::time::Duration;
 
@@ -22,6 +23,8 @@ pub enum Obstacle {
     Turn(Duration),
     /// The disruption lock of the cluster cannot be acquired.
     Lock(ReadFailure),
+    /// The cluster is outside its maintenance windows, or a health check does not pass.
+    Gate(Wait),
     /// Pods are being evicted from the Node. The message has the details.
     Draining(String),
     /// Pods cannot be evicted until a person acts. The message says why.
@@ -32,6 +35,19 @@ pub enum Obstacle {
     Etcd(String),
     /// The machine did not accept the configuration, for this reason.
     Refused(String),
+}
+
+impl From<Halt> for Obstacle {
+    /// Converts a halt of the runner, which drains the machine and asks etcd.
+    fn from(halt: Halt) -> Self {
+        match halt {
+            Halt::Fail(why) => Self::DrainBlocked(why),
+            Halt::Wait(wait) if wait.reason == reclaim::KUBERNETES_UNAVAILABLE => {
+                Self::Kubernetes(wait.message)
+            }
+            Halt::Wait(wait) => Self::Etcd(wait.message),
+        }
+    }
 }
 
 impl Obstacle {
@@ -51,6 +67,7 @@ impl Obstacle {
                 };
                 Hold::time(reason, failure.message, recheck)
             }
+            Self::Gate(wait) => Hold::time(wait.reason, wait.message, recheck),
             Self::Draining(text) => Hold::time(reason::DRAINING, text, settings.watch),
             // Pods and budgets are not watched.
             Self::DrainBlocked(text) => {

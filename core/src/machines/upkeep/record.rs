@@ -3,14 +3,16 @@
 
 use super::obstacle::{Obstacle, report_obstacle};
 use super::turn::Turn;
+use crate::Recorded;
 use crate::configuration::Rendered;
-use crate::machine::Answer;
+use crate::machine::{Answer, Order};
 use crate::machines::reboot::{is_active, record};
 use crate::machines::record::{as_stored, is_unchanged_since};
 use crate::machines::status::set_ready;
 use crate::machines::{Facts, Report, Settings};
+use crate::procedure::{Job, Limits, Step, Terms};
 use ichor_crds::conditions::machine as reason;
-use ichor_crds::{RebootRecord, TalosMachine, TalosMachineStatus};
+use ichor_crds::{MachineOperationStatus, RebootRecord, TalosMachine, TalosMachineStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 
@@ -22,20 +24,12 @@ pub struct RebootPlan<C> {
     pub connection: C,
     /// The turn that the machine needs.
     pub turn: Turn,
-    configuration: Rendered,
+    /// The configuration for the next boot.
+    pub configuration: Rendered,
     /// The machine for which this was decided.
     machine: TalosMachine,
     has_begun: bool,
     now: Timestamp,
-}
-
-/// The order to reboot a machine with a changed configuration.
-#[derive(Debug)]
-pub struct RebootOrder<C> {
-    /// The connection on which the machine was read.
-    pub connection: C,
-    /// The configuration.
-    pub configuration: Rendered,
 }
 
 impl<C> RebootPlan<C> {
@@ -48,6 +42,26 @@ impl<C> RebootPlan<C> {
             machine: facts.machine.clone(),
             has_begun: record(&facts.machine).is_some_and(is_active),
             now: as_stored(facts.now),
+        }
+    }
+
+    /// Returns the job with which the runner takes the machine down. Its return is judged like that after any other change.
+    pub fn job(&self, facts: &Facts, settings: &Settings) -> Job {
+        Job {
+            machine: self.machine.clone(),
+            steps: vec![Step::Drain, Step::Reboot],
+            entry: MachineOperationStatus::default(),
+            terms: Terms {
+                is_unasked: true,
+                ..Terms::default()
+            },
+            limits: Limits {
+                observe: settings.observe,
+                silence: settings.observe,
+                overdue: settings.overdue,
+            },
+            now: self.now,
+            waited: facts.reboot_for,
         }
     }
 
@@ -102,12 +116,12 @@ impl<C> RebootPlan<C> {
     }
 
     /// Returns the order to reboot the machine if it has the record, as stored by the API server.
-    pub fn recorded(self, written: &TalosMachine) -> Option<RebootOrder<C>> {
-        let is_recorded = record(written) == Some(&self.request());
-        is_recorded.then_some(RebootOrder {
-            connection: self.connection,
-            configuration: self.configuration,
-        })
+    pub fn recorded<F>(
+        &self,
+        written: &TalosMachine,
+        order: Order<F>,
+    ) -> Option<Recorded<Order<F>>> {
+        Recorded::if_stored(record(written) == Some(&self.request()), order)
     }
 }
 

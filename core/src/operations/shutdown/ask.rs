@@ -1,11 +1,13 @@
 //! The first look at machines that must be shut down, and the requests that follow.
 
 use super::stage::{entry, is_last, is_own};
-use crate::machine::{Cause, ReadFailure};
+use crate::Recorded;
+use crate::machine::{Cause, Order, Power, ReadFailure};
 use crate::machines::node_of;
-use crate::operations::record::{is_stored, record};
+use crate::operations::record::recorded;
 use crate::operations::status::Draft;
-use crate::operations::{Halt, Power, PowerOrder, Report, Settings, Snapshot};
+use crate::operations::{Halt, Report, Settings, Snapshot};
+use crate::procedure::record;
 use crate::text::{LINE_MAX, listed, shorten};
 use ichor_crds::conditions::{operation as reason, reclaim::NOT_READY};
 use ichor_crds::{
@@ -30,17 +32,17 @@ pub struct FirstLook<F> {
 
 /// Requests to several machines, by name.
 #[derive(Debug)]
-pub struct Burst<F> {
+pub struct Burst<O> {
     /// The machines to ask at the same time.
-    pub first: Vec<(String, PowerOrder<F>)>,
+    pub first: Vec<(String, O)>,
     /// The machine of this process, which is asked after all others.
-    pub last: Vec<(String, PowerOrder<F>)>,
+    pub last: Vec<(String, O)>,
 }
 
 /// Requests that become orders when their records are stored.
 #[derive(Debug)]
 pub struct BurstPlan<F> {
-    burst: Burst<F>,
+    burst: Burst<Order<F>>,
     status: TalosOperationStatus,
 }
 
@@ -51,8 +53,11 @@ impl<F> BurstPlan<F> {
     }
 
     /// Returns the orders if the operation, as stored by the API server, has all records.
-    pub fn recorded(self, written: &TalosOperation) -> Option<Burst<F>> {
-        is_stored(&self.status, written).then_some(self.burst)
+    pub fn recorded(self, written: &TalosOperation) -> Option<Burst<Recorded<Order<F>>>> {
+        Some(Burst {
+            first: recorded(self.burst.first, &self.status, written)?,
+            last: recorded(self.burst.last, &self.status, written)?,
+        })
     }
 }
 
@@ -86,7 +91,7 @@ pub(super) fn ask<F>(
             Ok(Some(fresh)) => {
                 let name = machine.name_any();
                 let force = is_last_stage;
-                let order = PowerOrder::new(fresh, Power::Shutdown { force });
+                let order = Order::Power(fresh, Power::Shutdown { force });
                 if is_own(snapshot, machine) {
                     last.push((name, order));
                 } else {
@@ -217,6 +222,5 @@ fn unread(
         }
         wait @ Halt::Wait(_) => wait,
     };
-    let next = halt.next_look(settings);
-    draft.halted(halt).report(next)
+    draft.report_halt(halt, settings)
 }

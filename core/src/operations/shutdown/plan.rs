@@ -5,7 +5,8 @@ use super::stage::is_shut_down;
 use super::watch::{Budgets, Seen, interrupted, watch};
 use crate::Next;
 use crate::machine::{Answer, NotCarriedOut, ReadFailure};
-use crate::operations::{Halt, Report, Settings, Snapshot};
+use crate::operations::halted;
+use crate::operations::{Report, Settings, Snapshot};
 
 /// The result of a [`Visit`](super::Visit).
 #[derive(Debug)]
@@ -92,13 +93,6 @@ fn unchanged(settings: &Settings) -> Report {
         status: None,
         next: Next::After(settings.recheck),
     }
-}
-
-/// Reports why no machine can be asked.
-fn halted(snapshot: &Snapshot, halt: Halt, settings: &Settings) -> Report {
-    let halt = snapshot.limited(halt);
-    let next = halt.next_look(settings);
-    snapshot.draft().halted(halt).report(next)
 }
 
 /// Returns the answer for the requests that follow these answers in a burst, if they must not be sent. "A request that fails synchronously removes

@@ -1,10 +1,10 @@
 //! Tests the sentences of record 0067 about the order of a shutdown and the return of the machines.
 
 use super::*;
-use crate::machine::{Cause, Stage};
+use crate::machine::{Cause, Order, Power, Stage};
 use crate::operations::shutdown::{Burst, Visit, is_superseded, visit};
 use crate::operations::tests::{SETTINGS, at, machine, snapshot};
-use crate::operations::{CONSENT, Entry, Power, PowerOrder, Presence, entry};
+use crate::operations::{CONSENT, Entry, Presence, entry};
 use ichor_crds::{
     Approval, MachineOperationPhase, OperationKind, OperationPhase, TalosMachineStatus,
     TalosOperationStatus,
@@ -82,9 +82,11 @@ fn ask(snapshot: &mut Snapshot, looks: Vec<FirstLook<Proof>>) -> (Vec<String>, V
     snapshot.operation.status = Some(plan.status().clone());
     let Burst { first, last } = plan.recorded(&snapshot.operation).expect("orders");
     let mut power = Power::Reboot;
-    let mut names = |orders: Vec<(String, PowerOrder<Proof>)>| {
+    let mut names = |orders: Vec<(String, crate::Recorded<Order<Proof>>)>| {
         let names = orders.into_iter().map(|(name, order)| {
-            power = order.into_parts().1;
+            if let Order::Power(_, request) = order.into_order() {
+                power = request;
+            }
             name
         });
         names.collect::<Vec<_>>()

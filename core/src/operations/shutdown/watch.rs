@@ -3,8 +3,9 @@
 use super::ask::FirstLook;
 use super::stage::is_shut_down;
 use crate::Next;
-use crate::operations::{Presence, Report, Settings, Snapshot, in_words};
+use crate::operations::{Presence, Report, Settings, Snapshot};
 use crate::text::{LINE_MAX, listed, shorten};
+use crate::time::in_words;
 use ichor_crds::conditions::operation as reason;
 use ichor_crds::{MachineOperationPhase, MachineOperationStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

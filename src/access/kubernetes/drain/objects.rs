@@ -5,7 +5,8 @@ use super::NAME_MAX;
 use http::StatusCode;
 use ichor_core::drain::{PodController, PodFacts};
 use ichor_crds::text::bounded;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, Time};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
@@ -65,7 +66,9 @@ struct PodMetadata {
     namespace: String,
     name: String,
     uid: String,
+    creation_timestamp: Option<Time>,
     deletion_timestamp: Option<IgnoredAny>,
+    labels: PodLabels,
     owner_references: Vec<OwnerReference>,
     annotations: PodAnnotations,
 }
@@ -87,18 +90,47 @@ struct PodAnnotations {
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
+struct PodLabels {
+    #[serde(rename = "app.kubernetes.io/name")]
+    name: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
 struct PodSpec {
+    node_name: String,
     volumes: Vec<PodVolume>,
+    tolerations: Vec<Toleration>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Toleration {
+    key: String,
+    effect: String,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct PodVolume {
     empty_dir: Option<IgnoredAny>,
+    persistent_volume_claim: Option<IgnoredAny>,
+    ephemeral: Option<IgnoredAny>,
 }
 
 impl Pod {
-    pub fn facts(&self) -> PodFacts {
+    /// Whether the pod came to its Node in spite of a cordon at this time. The scheduler may learn of a cordon a moment late.
+    fn is_newcomer(&self, cordoned_at: Timestamp) -> bool {
+        let tolerates = self.spec.tolerations.iter().any(|it| {
+            matches!(it.key.as_str(), "" | "node.kubernetes.io/unschedulable")
+                && matches!(it.effect.as_str(), "" | "NoSchedule")
+        });
+        let created = self.metadata.creation_timestamp.as_ref();
+        let after = created.map(|it| cordoned_at.duration_until(it.0).as_secs_f64());
+        after.is_some_and(|after| after >= if tolerates { 0.0 } else { 10.0 })
+    }
+
+    pub fn facts(&self, cordoned_at: Timestamp) -> PodFacts {
         let metadata = &self.metadata;
         let mut owners = metadata.owner_references.iter();
         let controller = match owners.find(|owner| owner.controller) {
@@ -109,13 +141,18 @@ impl Pod {
             }
             Some(_) => PodController::Other,
         };
-        let mut volumes = self.spec.volumes.iter();
+        let volumes = || self.spec.volumes.iter();
         PodFacts {
             namespace: bounded(&metadata.namespace, NAME_MAX),
             name: bounded(&metadata.name, NAME_MAX),
             uid: bounded(&metadata.uid, NAME_MAX),
             controller,
-            has_empty_dir: volumes.any(|volume| volume.empty_dir.is_some()),
+            node: bounded(&self.spec.node_name, NAME_MAX),
+            has_empty_dir: volumes().any(|volume| volume.empty_dir.is_some()),
+            has_claim: volumes()
+                .any(|it| it.persistent_volume_claim.is_some() || it.ephemeral.is_some()),
+            is_newcomer: self.is_newcomer(cordoned_at),
+            is_ichor: metadata.labels.name == "ichor",
             is_terminating: metadata.deletion_timestamp.is_some(),
         }
     }
@@ -180,7 +217,7 @@ mod tests {
         ] {
             let pod = json!({"metadata": metadata});
             let parsed: Pod = serde_json::from_value(pod.clone()).expect("a pod");
-            assert_eq!(parsed.facts().controller, want, "{pod}");
+            assert_eq!(parsed.facts(Timestamp::MAX).controller, want, "{pod}");
         }
     }
 

@@ -2,12 +2,11 @@
 
 use crate::access::Fresh;
 use crate::controller::operations::context::Context;
-use crate::controller::operations::execute::write_answers;
-use crate::kit::{Next, status};
+use crate::controller::operations::execute::request;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use ichor_core::machine::Answer;
-use ichor_core::operations::shutdown::{BurstPlan, Plan, withheld};
+use ichor_core::operations::shutdown::{Burst, Plan, withheld};
 use ichor_core::operations::{Report, Snapshot};
 use std::time::Duration;
 use tokio::time::timeout;
@@ -24,31 +23,13 @@ pub async fn carry_out(
 ) -> anyhow::Result<Report> {
     match plan {
         Plan::Report(report) => Ok(*report),
-        Plan::Burst(plan) => Box::pin(burst(context, snapshot, *plan)).await,
-    }
-}
-
-/// Writes all records, then sends each request at most once [at-most-once]. Everything that the next process needs is in the status then: this one
-/// may stop with its machine.
-async fn burst(
-    context: &Context,
-    snapshot: &mut Snapshot,
-    plan: BurstPlan<Fresh>,
-) -> anyhow::Result<Report> {
-    let planned = plan.status().clone();
-    let recorded = status::put(&context.operations, &snapshot.operation, planned).await?;
-    let answers = match plan.recorded(&recorded) {
-        Some(burst) => {
-            let power = |order| context.services.machines.power(order);
-            send(burst.first, burst.last, power).await
+        Plan::Burst(plan) => {
+            let (record, prove) = (plan.status().clone(), |written: &_| plan.recorded(written));
+            let power = |order| context.services.machines.send(order, None);
+            let send = |burst: Burst<_>| send(burst.first, burst.last, power);
+            Box::pin(request(context, snapshot, record, prove, send)).await
         }
-        None => Vec::new(),
-    };
-    write_answers(context, snapshot, recorded, &answers).await;
-    Ok(Report {
-        status: None,
-        next: Next::After(context.settings.watch),
-    })
+    }
 }
 
 /// Sends the `first` orders, and then the `last` ones unless a machine has rejected its order by then.

@@ -2,9 +2,7 @@
 
 use crate::access::{Fresh, Managed, ReadError};
 use crate::controller::operations::context::Context;
-use crate::controller::operations::look::{
-    address, lock, presence, presence_at, read, silence, take_over_lock,
-};
+use crate::controller::runner::address;
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use futures::StreamExt as _;
@@ -51,6 +49,14 @@ pub async fn machines(
     }
 }
 
+/// Notes that this process tries to acquire the lock of a shutdown. Returns whether it has not tried before.
+fn is_first_try(context: &Context, operation: &TalosOperation) -> bool {
+    context
+        .locked
+        .age(&operation.uid().unwrap_or_default(), None)
+        .is_zero()
+}
+
 fn named<'a>(snapshot: &'a Snapshot, names: &[String]) -> Vec<&'a TalosMachine> {
     let mut machines: Vec<_> = snapshot.machines.iter().collect();
     machines.retain(|machine| names.contains(&machine.name_any()));
@@ -67,7 +73,8 @@ async fn first_looks(
     later: &[String],
 ) -> Result<Reading<Fresh>, ReadError> {
     let operation = &snapshot.operation;
-    let lock = lock(context, operation).await?;
+    is_first_try(context, operation);
+    let lock = context.runner(operation).lock().await?;
     let cluster = &operation.spec.cluster_ref.name;
     let cluster = context.services.machines.managed(cluster).await?;
     let mut statuses = operation.status.iter();
@@ -82,7 +89,7 @@ async fn first_looks(
         Vec::new()
     };
     let later = named(snapshot, later).into_iter();
-    let later = later.map(|machine| boot(context, &cluster, machine));
+    let later = later.map(|machine| boot(context, operation, &cluster, machine));
     let (asked, later) = tokio::join!(seen(context, snapshot, &cluster, asked), join_all(later));
     let machines = named(snapshot, names).into_iter();
     let looks = machines.map(|machine| first_look(context, operation, &cluster, machine, &lock));
@@ -98,10 +105,14 @@ async fn first_looks(
 /// Returns the name of a machine, and the ID of its boot; `None` if it does not run.
 async fn boot(
     context: &Context,
+    operation: &TalosOperation,
     cluster: &Managed,
     machine: &TalosMachine,
 ) -> Option<(String, String)> {
-    let seen = presence_at(context, cluster, machine, address(machine).ok()?).await;
+    let seen = context
+        .runner(operation)
+        .presence_at(cluster, machine, address(machine).ok()?)
+        .await;
     let Presence::Running { boot_id, .. } = seen else {
         return None;
     };
@@ -116,7 +127,11 @@ async fn first_look(
     lock: &Fence,
 ) -> Result<FirstLook<Fresh>, ReadError> {
     let begun = clock::monotonic();
-    let reading = timeout(FIRST_LOOK, Box::pin(read(context, cluster, machine, lock)));
+    let runner = context.runner(operation);
+    let reading = timeout(
+        FIRST_LOOK,
+        Box::pin(runner.read(cluster, machine, Some(lock))),
+    );
     let result = match reading.await {
         Ok(Ok(seen)) => Ok((seen.description.boot_id.clone(), seen.into_fresh())),
         Ok(Err(ReadError::Machine(failure))) => Err(failure),
@@ -127,7 +142,7 @@ async fn first_look(
     Ok(FirstLook {
         name: machine.name_any(),
         result,
-        silent_for: silence(context, operation, machine, hangs),
+        silent_for: runner.silence(machine, hangs),
     })
 }
 
@@ -138,7 +153,11 @@ async fn watched(
     is_late: bool,
 ) -> Result<Reading<Fresh>, ReadError> {
     let operation = &snapshot.operation;
-    take_over_lock(context, operation).await;
+    // A process that was killed has left the Lease, and only a holder can release it. Otherwise, the next shutdown would wait for minutes after
+    // this one is deleted.
+    if is_first_try(context, operation) {
+        context.runner(operation).keep_lock().await;
+    }
     let machines = &context.services.machines;
     let cluster = machines.managed(&operation.spec.cluster_ref.name).await?;
     let seen = seen(context, snapshot, &cluster, names).await;
@@ -200,7 +219,7 @@ async fn watch(
     cluster: &Managed,
     machine: &TalosMachine,
 ) -> Seen {
-    let (presence, silent_for) = presence(context, operation, cluster, machine).await;
+    let (presence, silent_for) = context.runner(operation).presence(cluster, machine).await;
     Seen {
         name: machine.name_any(),
         presence,

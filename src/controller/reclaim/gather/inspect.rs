@@ -185,7 +185,7 @@ async fn add_node(context: &Context, own: &Managed, node_name: Option<&str>, fac
                 .is_some_and(|it| it.is_ready && has_uuid_of(&it.system_uuid, uuid))
             {
                 let pods = match machines.nodes(own, None) {
-                    Ok(nodes) => Box::pin(nodes.pods(&name)).await.ok(),
+                    Ok(nodes) => Box::pin(nodes.pods(&name, None)).await.ok(),
                     Err(_) => None,
                 };
                 let name = name.clone();

@@ -76,13 +76,13 @@ impl Worker {
         let labels = json!({"app": "web"});
         let spec = json!({"nodeName": self.name, "containers": [{"name": "main", "image": "example.com/app"}]});
         let set = json!({
-            "apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": {"name": "web", "namespace": self.name},
+            "apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "web", "namespace": self.name},
             "spec": {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": spec}},
         });
         kubectl.apply(&set.to_string()).await?;
-        let uid = ["get", "rs", "web", "-o", "jsonpath={.metadata.uid}"];
+        let uid = ["get", "sts", "web", "-o", "jsonpath={.metadata.uid}"];
         let owner = json!({
-            "apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web", "uid": self.run(&uid).await?, "controller": true,
+            "apiVersion": "apps/v1", "kind": "StatefulSet", "name": "web", "uid": self.run(&uid).await?, "controller": true,
         });
         let metadata = json!({"name": "web", "namespace": self.name, "labels": labels, "ownerReferences": [owner]});
         let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec});

@@ -5,6 +5,7 @@ mod deletion;
 mod discovery;
 mod endpoint;
 pub(crate) mod networks;
+mod rollouts;
 mod shape;
 mod shared_secrets;
 #[cfg(test)]
@@ -65,6 +66,8 @@ impl AdmissionKind for TalosCluster {
         discovery::networks,
         networks::networks,
         networks::endpoint_outside_networks,
+        rollouts::windows,
+        rollouts::health_checks,
         shape::immutable_bundle,
         shape::immutable_bootstrap,
     ];

@@ -1,17 +1,14 @@
 //! Validates the schedule of snapshots: cron with a time zone.
 
+use crate::cron::{self, START};
 use crate::field::FieldError;
 use croner::Cron;
 use ichor_crds::TalosEtcdBackup;
-use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use std::str::FromStr;
 
 /// Snapshots at shorter intervals, in minutes, cause a warning.
 const OFTEN: i64 = 5;
-/// Start of the year 4900. Schedules contain no year, and croner stops searching in the year 5000, so a schedule that
-/// never occurs is detected in milliseconds.
-const START: Timestamp = Timestamp::constant(92_461_910_400, 0);
 
 type Facts = crate::request::Facts<TalosEtcdBackup>;
 type Snapshot = crate::request::Snapshot<TalosEtcdBackup>;
@@ -23,19 +20,9 @@ pub(super) fn schedule(facts: &Facts) -> Vec<FieldError> {
     let Some(text) = text.filter(|text| old != Some(*text)) else {
         return Vec::new();
     };
-    let why = match Cron::from_str(text) {
-        _ if text.split_whitespace().count() != 5 => {
-            "must have the five fields of cron (minute, hour, day of month, month, day of week), such as \"0 3 * * *\" for every day at 3:00"
-        }
-        Err(_) => {
-            "is not a valid cron schedule (minute, hour, day of month, month, day of week), such as \"0 3 * * *\" for every day at 3:00"
-        }
-        Ok(cron) => match cron.find_next_occurrence(&START.to_zoned(TimeZone::UTC), false) {
-            Ok(_) => return Vec::new(),
-            Err(_) => "never occurs: no month has this day",
-        },
-    };
-    vec![FieldError::invalid("spec.schedule", text, why)]
+    cron::schedule_error("spec.schedule".to_owned(), text)
+        .into_iter()
+        .collect()
 }
 
 /// Warns about frequent snapshots: each reads all of etcd from a control plane.
@@ -68,10 +55,7 @@ fn shortest_minutes(text: &str) -> Option<i64> {
 
 pub(super) fn time_zone(facts: &Facts) -> Vec<FieldError> {
     let name = facts.spec().and_then(|spec| spec.time_zone.as_ref());
-    let unknown = name.filter(|name| TimeZone::get(name).is_err());
-    let error = unknown.map(|name| {
-        let why = "must be an IANA time zone such as Europe/Berlin or Etc/UTC";
-        FieldError::invalid("spec.timeZone", name, why)
-    });
-    error.into_iter().collect()
+    cron::zone_error("spec.timeZone".to_owned(), name)
+        .into_iter()
+        .collect()
 }

@@ -19,6 +19,7 @@ pub(super) fn only_paused_changes(facts: &Facts) -> Vec<FieldError> {
         etcd_restore,
         replace_control_plane,
         node,
+        rolling_reboot,
     } = spec;
     [
         ("spec.clusterRef", *cluster_ref == old.cluster_ref),
@@ -35,6 +36,7 @@ pub(super) fn only_paused_changes(facts: &Facts) -> Vec<FieldError> {
             *replace_control_plane == old.replace_control_plane,
         ),
         ("spec.node", *node == old.node),
+        ("spec.rollingReboot", *rolling_reboot == old.rolling_reboot),
     ]
     .into_iter()
     .filter(|(_, same)| !same)

@@ -73,6 +73,7 @@ impl AdmissionKind for TalosOperation {
         warning::not_carried_out,
         warning::waits,
         warning::unreachable,
+        warning::quorum,
         warning::snapshot,
         warning::retry,
         warning::retry_value,

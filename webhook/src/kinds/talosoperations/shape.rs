@@ -26,6 +26,8 @@ pub(super) fn block_of_the_kind(facts: &Facts) -> Vec<FieldError> {
         return Vec::new();
     };
     let kind = spec.kind;
+    let rolls =
+        kind == OperationKind::Reboot && spec.node.is_none() && spec.rolling_reboot.is_some();
     let blocks = [
         (
             "spec.talosUpgrade",
@@ -52,7 +54,12 @@ pub(super) fn block_of_the_kind(facts: &Facts) -> Vec<FieldError> {
             kind == OperationKind::ReplaceControlPlane,
             spec.replace_control_plane.is_some(),
         ),
-        ("spec.node", kind.is_of_one_machine(), spec.node.is_some()),
+        ("spec.rollingReboot", rolls, spec.rolling_reboot.is_some()),
+        (
+            "spec.node",
+            kind.is_of_one_machine() && !rolls,
+            spec.node.is_some(),
+        ),
     ];
     let kind = kind_name(kind);
     let errors = blocks

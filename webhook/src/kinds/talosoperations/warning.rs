@@ -2,7 +2,8 @@
 
 use super::{Snapshot, kind_name};
 use crate::common::short;
-use ichor_crds::{OperationKind, OperationPhase, RETRY, TalosOperation, YES, is_copied};
+use ichor_core::operation::{is_over, lets_pass};
+use ichor_crds::{MachineRole, OperationKind, OperationPhase, RETRY, TalosOperation, YES};
 
 /// Like [`crate::common::no_controller`], for the kinds of operations that this version does not carry out.
 pub(super) fn not_carried_out(snapshot: &Snapshot) -> Option<String> {
@@ -23,6 +24,30 @@ pub(super) fn unreachable(snapshot: &Snapshot) -> Option<String> {
     })
 }
 
+/// Warns about the reboot of one of two control planes.
+pub(super) fn quorum(snapshot: &Snapshot) -> Option<String> {
+    let spec = snapshot
+        .facts
+        .created()
+        .filter(|it| it.kind == OperationKind::Reboot)?;
+    let cluster = snapshot.findings.cluster.as_ref()?.found()?;
+    let role = match &spec.rolling_reboot {
+        Some(block) => block.target.as_ref().and_then(|it| it.role),
+        None => {
+            snapshot
+                .findings
+                .candidates
+                .as_ref()?
+                .machines
+                .first()?
+                .spec
+                .role
+        }
+    };
+    let has_two = cluster.status.as_ref()?.control_planes == Some(2);
+    (has_two && role != Some(MachineRole::Worker)).then(|| "the cluster has two control planes, so etcd has no quorum and the Kubernetes API is down while one of them reboots".to_owned())
+}
+
 /// Warns that the operation has to wait for another one in the cluster, with the text of record 0067. A `shutdown`
 /// waits only for another shutdown.
 pub(super) fn waits(snapshot: &Snapshot) -> Option<String> {
@@ -31,7 +56,7 @@ pub(super) fn waits(snapshot: &Snapshot) -> Option<String> {
     let mut others = others.filter(|other| {
         let conflicts =
             spec.kind != OperationKind::Shutdown || other.spec.kind == OperationKind::Shutdown;
-        conflicts && phase(other) != OperationPhase::Completed && !is_copied(&***other)
+        conflicts && !is_over(other) && !lets_pass(other, spec)
     });
     let other = others.next()?;
     let name = other.metadata.name.as_deref().unwrap_or_default();

@@ -1,22 +1,15 @@
-//! The rules that hold before an operation on one machine begins. They need no reading of the machine.
+//! The rules that hold before an operation makes a step. They need no reading of a machine.
 
-use super::steps::{Step, current, entry, target};
-use crate::operations::{Halt, Snapshot};
+use super::kinds::is_member;
+use super::{Halt, Snapshot, in_progress};
+use ichor_crds::OperationKind;
 use ichor_crds::conditions::{machine::PAUSED, reclaim::CLUSTER_NOT_FOUND};
-use ichor_crds::{OperationKind, TalosMachine};
 use kube::ResourceExt;
 
 /// Returns why the operation cannot make its next step; `None` if the rule does not apply.
 type Rule = fn(&Snapshot) -> Option<Halt>;
 
-const RULES: [Rule; 6] = [
-    cluster_exists,
-    machine_is_resolved,
-    machine_exists,
-    wipe_is_confirmed,
-    cluster_is_paused,
-    machine_is_paused,
-];
+const RULES: [Rule; 4] = [cluster_exists, machine_exists, wipe_is_confirmed, is_paused];
 
 /// Returns why the operation cannot make its next step.
 pub(super) fn obstacle(snapshot: &Snapshot) -> Option<Halt> {
@@ -31,33 +24,16 @@ fn cluster_exists(snapshot: &Snapshot) -> Option<Halt> {
 }
 
 /// "The server resolves the name it is given" (record 0095): admission writes it into `spec.node.machine`.
-fn machine_is_resolved(snapshot: &Snapshot) -> Option<Halt> {
-    let text = "admission has not set spec.node.machine, so it is not known which machine is meant. Delete this operation and create it again";
-    let is_missing = target(&snapshot.operation).is_none();
-    is_missing.then(|| Halt::Fail(text.to_owned()))
-}
-
-/// Only approved machines of the cluster are stopped or removed. The last step of a removal deletes the TalosMachine.
 fn machine_exists(snapshot: &Snapshot) -> Option<Halt> {
-    if is_forgotten(snapshot) {
-        return None;
-    }
-    let cluster = &snapshot.operation.spec.cluster_ref;
-    let is_own = snapshot.machines.first().is_some_and(|machine| {
-        machine.is_approved() && machine.spec.cluster_ref.as_ref() == Some(cluster)
-    });
-    let name = target(&snapshot.operation).unwrap_or_default();
-    let text = format!(
-        "TalosMachine {name} is no longer an approved machine of cluster {}",
-        cluster.name
-    );
-    (!is_own).then_some(Halt::Fail(text))
-}
-
-/// Whether only the TalosMachine was left to delete, and it is deleted. Discovery may have registered the machine again since then.
-pub(super) fn is_forgotten(snapshot: &Snapshot) -> bool {
-    let is_left = snapshot.machines.iter().any(TalosMachine::is_approved);
-    current(snapshot) == Some(Step::DeleteMachine) && !is_left
+    let spec = &snapshot.operation.spec;
+    let Some(name) = &spec.node.as_ref()?.machine else {
+        let text = "admission has not set spec.node.machine, so it is not known which machine is meant. Delete this operation and create it again";
+        return Some(Halt::Fail(text.to_owned()));
+    };
+    let exists = snapshot.machines.iter().any(|it| is_member(spec, it));
+    let cluster = &spec.cluster_ref.name;
+    let text = format!("TalosMachine {name} is no longer an approved machine of cluster {cluster}");
+    (!exists).then_some(Halt::Fail(text))
 }
 
 /// "the reset and remove confirmations accept the machine's own name or the name the caller used" (record 0095). The API server checks this as
@@ -73,20 +49,28 @@ fn wipe_is_confirmed(snapshot: &Snapshot) -> Option<Halt> {
     (!is_confirmed).then(|| Halt::Fail(text.to_owned()))
 }
 
-/// Operations on a paused cluster wait. What has begun is completed.
-fn cluster_is_paused(snapshot: &Snapshot) -> Option<Halt> {
-    let cluster = snapshot.cluster.as_ref()?;
-    let is_paused = cluster.spec.paused == Some(true) && entry(&snapshot.operation).is_none();
-    let text = format!("spec.paused of TalosCluster {} is set", cluster.name_any());
-    is_paused.then(|| Halt::wait(PAUSED, text))
-}
-
-/// Operations on a paused machine wait, too.
-fn machine_is_paused(snapshot: &Snapshot) -> Option<Halt> {
-    let machine = snapshot.machines.first()?;
-    let is_paused = machine.spec.paused == Some(true) && entry(&snapshot.operation).is_none();
-    let text = format!("spec.paused of TalosMachine {} is set", machine.name_any());
-    is_paused.then(|| Halt::wait(PAUSED, text))
+/// No machine is started while it or its cluster is paused. What has begun is completed.
+fn is_paused(snapshot: &Snapshot) -> Option<Halt> {
+    let cluster = snapshot
+        .cluster
+        .iter()
+        .filter(|it| it.spec.paused == Some(true));
+    let machines = snapshot
+        .machines
+        .iter()
+        .filter(|it| it.spec.paused == Some(true));
+    let mut paused = cluster
+        .map(|it| format!("TalosCluster {}", it.name_any()))
+        .chain(machines.map(|it| format!("TalosMachine {}", it.name_any())));
+    let text = format!("spec.paused of {} is set", paused.next()?);
+    let has_begun = snapshot
+        .operation
+        .status
+        .iter()
+        .flat_map(in_progress)
+        .next()
+        .is_some();
+    (!has_begun).then(|| Halt::wait(PAUSED, text))
 }
 
 #[cfg(test)]
@@ -147,7 +131,7 @@ mod tests {
     fn record_0095_either_name_confirms_a_wipe() {
         assert_eq!(after(|it| confirm(it, Some("worker-7"))), None);
         let own = |it: &mut Snapshot| {
-            let own = target(&it.operation).map(str::to_owned);
+            let own = it.machines[0].metadata.name.clone();
             confirm(it, own.as_deref());
         };
         assert_eq!(after(own), None);

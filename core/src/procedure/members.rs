@@ -1,18 +1,34 @@
 //! Rules about the members of etcd before a control plane stops or leaves (record 0136, "Quorum") [keep-quorum].
 
+use super::halt::Halt;
 use crate::etcd::Etcd;
 use crate::machine::EtcdAnswer;
-use crate::operations::Halt;
 use crate::quorum::{self, Effect};
 use crate::text::{listed, namespace_flag};
 use ichor_crds::conditions::{machine::CLUSTER_TRANSITIONING, reclaim::NOT_READY};
 
-/// A control plane reboots only while all other members are healthy.
-pub(super) fn may_reboot(etcd: &Etcd, namespace: Option<&str>) -> Result<(), Halt> {
-    match etcd.unhealthy_other(namespace) {
-        Some(why) => Err(Halt::wait(CLUSTER_TRANSITIONING, why)),
-        None => Ok(()),
-    }
+/// A control plane reboots only while all other members are healthy. Unless a person asked for it, etcd must also keep its quorum.
+pub(super) fn may_reboot(
+    etcd: &Etcd,
+    is_unasked: bool,
+    namespace: Option<&str>,
+) -> Result<(), Halt> {
+    let why = if is_unasked {
+        etcd.forbids_reboot(namespace)
+    } else {
+        etcd.unhealthy_other(namespace)
+    };
+    why.map_or(Ok(()), |why| Err(Halt::wait(CLUSTER_TRANSITIONING, why)))
+}
+
+/// Whether the machine can leave etcd in a graceful reset. Talos then hands over its virtual IP address first. If another member removes it, the
+/// Kubernetes endpoint is away for a minute.
+pub(super) fn leaves_by_itself(etcd: &Etcd) -> bool {
+    let mut members = etcd.members.iter();
+    let own = members.find(|it| Some(&it.id) == etcd.own.as_ref() && it.healthy && !it.learner);
+    let effect = own.map(|own| quorum::effect(&etcd.members, &own.id, true));
+    let holds = matches!(effect, Some(Effect::Holds | Effect::OneOfTwo { .. }));
+    etcd.answer == EtcdAnswer::Answers && holds
 }
 
 /// A control plane may be switched off if etcd keeps its quorum without it.
@@ -140,9 +156,30 @@ mod tests {
     #[test]
     fn a_control_plane_reboots_while_all_others_are_healthy() {
         for (kinds, may) in [("v", true), ("vvv", true), ("dvv", true), ("vvd", false)] {
-            assert_eq!(may_reboot(&etcd(kinds), None).is_ok(), may, "{kinds}");
+            assert_eq!(
+                may_reboot(&etcd(kinds), false, None).is_ok(),
+                may,
+                "{kinds}"
+            );
         }
-        assert!(may_reboot(&Etcd::default(), None).is_err(), "unknown");
+        assert!(
+            may_reboot(&Etcd::default(), false, None).is_err(),
+            "unknown"
+        );
+    }
+
+    #[test]
+    fn only_a_healthy_member_that_etcd_can_spare_leaves_by_itself() {
+        for (kinds, want) in [
+            ("vvv", true),
+            ("vv", true),
+            ("dvv", false),
+            ("vvd", false),
+            ("v", false),
+            ("lv", false),
+        ] {
+            assert_eq!(leaves_by_itself(&etcd(kinds)), want, "{kinds}");
+        }
     }
 
     #[test]

@@ -1,9 +1,7 @@
-//! The reasons why an operation cannot make its next step.
+//! The reasons why a step cannot be made.
 
-use super::Settings;
-use crate::Next;
 use crate::machine::{Cause, ReadFailure};
-use ichor_crds::conditions::{machine, operation, reclaim as reason};
+use ichor_crds::conditions::{machine, reclaim as reason};
 
 /// Why an operation cannot make its next step.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,25 +30,13 @@ impl Halt {
         })
     }
 
-    /// Returns when the operation is reconciled again.
-    pub(super) fn next_look(&self, settings: &Settings) -> Next {
+    /// Returns the message.
+    pub fn text(&self) -> &str {
         match self {
-            Self::Wait(_) => Next::After(settings.recheck),
-            Self::Fail(_) => Next::OnEvent,
+            Self::Wait(wait) => &wait.message,
+            Self::Fail(why) => why,
         }
     }
-}
-
-/// Whether a wait with this reason has a limit [consent-expires]. A person may pause an operation for any time, and another request may take hours.
-pub(super) fn has_limit(reason: &str) -> bool {
-    let has_none = [
-        operation::COPIED,
-        operation::PAUSED,
-        machine::CLUSTER_SHUTTING_DOWN,
-        machine::CLUSTER_TRANSITIONING,
-        machine::CLUSTER_LOCK_HELD,
-    ];
-    !has_none.contains(&reason)
 }
 
 impl From<ReadFailure> for Halt {

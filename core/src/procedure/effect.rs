@@ -1,8 +1,10 @@
 //! Determines the effect of a recorded request from what answers at the address of the machine [verify-the-effect].
 
-use super::steps::Step;
+use super::job::Limits;
+use super::presence::Presence;
+use super::step::Step;
 use crate::machine::Stage;
-use crate::operations::{Presence, Settings, in_words};
+use crate::time::in_words;
 use ichor_crds::MachineOperationStatus;
 use std::time::Duration;
 
@@ -24,7 +26,7 @@ pub(super) fn judge(
     seen: &Presence,
     age: Duration,
     silent_for: Duration,
-    settings: &Settings,
+    limits: &Limits,
 ) -> Effect {
     let is_new = seen.is_new_boot(entry.boot_id.as_deref());
     let effect = match (step, seen) {
@@ -35,16 +37,20 @@ pub(super) fn judge(
         (Step::Reboot, Presence::Maintenance { .. }) => {
             Effect::Failed("the machine came back without its configuration".to_owned())
         }
-        // "or answers on another boot" (record 0067): somebody has switched it on again.
-        (Step::PowerOff, _) | (Step::Reset, Presence::Maintenance { .. }) if is_new => Effect::Done,
+        (Step::Reset, Presence::Maintenance { .. }) if is_new => Effect::Done,
+        // Talos turns a shutdown that fails into a reboot, and somebody may be about to pull the plug.
+        (Step::PowerOff, _) if is_new => Effect::Failed(
+            "the machine runs again on a new boot, so it is not powered off. Resume the operation to power it off again, or delete the operation"
+                .to_owned(),
+        ),
         // "a brief network loss does not count" (record 0067).
-        (Step::PowerOff, _) if seen.is_silent() && silent_for >= settings.silence => Effect::Done,
+        (Step::PowerOff, _) if seen.is_silent() && silent_for >= limits.silence => Effect::Done,
         (Step::Reset, Presence::Running { .. }) if is_new => Effect::Failed(
             "the machine rebooted with its old configuration, so it was not wiped".to_owned(),
         ),
         (_, Presence::Running { stage, .. }) => {
             let is_idle = matches!(stage, Stage::Running | Stage::Booting);
-            if is_idle && age >= settings.observe {
+            if is_idle && age >= limits.observe {
                 return Effect::Failed(not_carried_out(entry));
             }
             Effect::Waiting("the request is recorded, and Ichor waits until the machine stops")
@@ -52,13 +58,13 @@ pub(super) fn judge(
         _ => Effect::Waiting("the machine does not answer at the moment"),
     };
     match effect {
-        Effect::Waiting(_) if age >= settings.overdue => Effect::Failed(overdue(step, settings)),
+        Effect::Waiting(_) if age >= limits.overdue => Effect::Failed(overdue(step, limits)),
         effect => effect,
     }
 }
 
-fn overdue(step: Step, settings: &Settings) -> String {
-    let time = in_words(settings.overdue);
+fn overdue(step: Step, limits: &Limits) -> String {
+    let time = in_words(limits.overdue);
     // Discovery does not follow a machine that had a configuration (record 0086, amendment).
     let moved = match step {
         Step::Reset => {
@@ -83,7 +89,7 @@ fn not_carried_out(entry: &MachineOperationStatus) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::operations::tests::{SETTINGS, begun};
+    use crate::operations::tests::{LIMITS, begun};
 
     const SOON: Duration = Duration::from_secs(10);
 
@@ -98,7 +104,7 @@ mod tests {
     fn effect(step: Step, seen: &Presence, age: Duration, silent_for: Duration) -> &'static str {
         let mut entry = begun(step.name());
         entry.boot_id = Some("boot-1".to_owned());
-        match judge(step, &entry, seen, age, silent_for, &SETTINGS) {
+        match judge(step, &entry, seen, age, silent_for, &LIMITS) {
             Effect::Done => "done",
             Effect::Waiting(_) => "waiting",
             Effect::Failed(_) => "failed",
@@ -114,11 +120,11 @@ mod tests {
             (90, "within 2 minutes"),
             (600, "within 10 minutes"),
         ] {
-            let settings = Settings {
+            let limits = Limits {
                 overdue: Duration::from_secs(seconds),
-                ..SETTINGS
+                ..LIMITS
             };
-            let why = overdue(Step::Reboot, &settings);
+            let why = overdue(Step::Reboot, &limits);
             assert!(why.ends_with(want), "{why}");
         }
     }
@@ -127,18 +133,14 @@ mod tests {
     fn only_a_new_boot_shows_a_reboot() {
         for (seen, age, want) in [
             (running("boot-1", Stage::Running), SOON, "waiting"),
-            (
-                running("boot-1", Stage::Running),
-                SETTINGS.observe,
-                "failed",
-            ),
+            (running("boot-1", Stage::Running), LIMITS.observe, "failed"),
             (
                 running("boot-1", Stage::Rebooting),
-                SETTINGS.observe,
+                LIMITS.observe,
                 "waiting",
             ),
-            (Presence::Silence, SETTINGS.observe, "waiting"),
-            (Presence::Silence, SETTINGS.overdue, "failed"),
+            (Presence::Silence, LIMITS.observe, "waiting"),
+            (Presence::Silence, LIMITS.overdue, "failed"),
             (running("boot-2", Stage::Booting), SOON, "waiting"),
             (running("boot-2", Stage::Running), SOON, "done"),
             (Presence::Maintenance { boot_id: None }, SOON, "failed"),
@@ -155,7 +157,7 @@ mod tests {
             (Presence::Silence, Duration::from_secs(90), "done"),
             (Presence::Other, Duration::from_secs(90), "done"),
             (Presence::Unclear, Duration::from_secs(90), "waiting"),
-            (running("boot-2", Stage::Booting), Duration::ZERO, "done"),
+            (running("boot-2", Stage::Booting), Duration::ZERO, "failed"),
         ] {
             let effect = effect(Step::PowerOff, &seen, SOON, silent_for);
             assert_eq!(effect, want, "{seen:?} for {silent_for:?}");

@@ -1,19 +1,63 @@
 //! Tests the plans for what was read from one machine.
 
-use super::*;
 use crate::Next;
-use crate::machine::Cause;
-use crate::operations::node::{removal, without_removal};
+use crate::etcd::Etcd;
+use crate::machine::{Cause, EtcdAnswer, Order, Power, ReadFailure};
 use crate::operations::tests::{SETTINGS, at, begun, snapshot};
-use crate::operations::{CONSENT, Entry, entry as enter};
+use crate::operations::{
+    CONSENT, Entry, Report, RequestPlan, Settings, Snapshot, Turn, conclude, entry as enter, moved,
+    next, removal, without_removal,
+};
+use crate::procedure::{
+    self, Absence, Action, Change, Presence, Reading, Running, State, Step, Visit, cleaned,
+};
 use ichor_crds::conditions::machine::CLUSTER_SHUTTING_DOWN;
 use ichor_crds::{
     Approval, EtcdMemberView, MachineOperationPhase, MachineRole, OperationPhase,
     TalosOperationStatus,
 };
+use ichor_crds::{NodeAddress, OperationKind};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use std::time::Duration;
 
 /// Represents the connection on which the machine was read.
 type Proof = &'static str;
+
+/// What the controller does after a reading.
+#[derive(Debug)]
+pub(super) enum Plan<F> {
+    Report(Box<Report>),
+    Request(Box<RequestPlan<F>>),
+    Follow(NodeAddress),
+    Drain,
+    CleanUp(Step),
+}
+
+pub(super) fn decide<F>(snapshot: &Snapshot, reading: Reading<F>, settings: &Settings) -> Plan<F> {
+    let job = match next(snapshot, settings) {
+        Turn::Report(report) => return Plan::Report(report),
+        Turn::Start(mut jobs) | Turn::Continue(mut jobs) => jobs.remove(0),
+    };
+    let progress = match procedure::decide(&job, reading) {
+        Action::None(progress) => *progress,
+        Action::Drain { .. } => return Plan::Drain,
+        Action::CleanUp(step) => return Plan::CleanUp(step),
+    };
+    if let State::Moved(address) = progress.state {
+        return Plan::Follow(address);
+    }
+    match conclude(snapshot, vec![progress], settings) {
+        super::Plan::Report(report) => Plan::Report(report),
+        super::Plan::Request(plan) => Plan::Request(plan),
+    }
+}
+
+fn visit(snapshot: &Snapshot) -> Visit {
+    match next(snapshot, &SETTINGS) {
+        Turn::Report(_) => Visit::Nothing,
+        Turn::Start(jobs) | Turn::Continue(jobs) => procedure::visit(&jobs[0]),
+    }
+}
 
 /// Returns an operation whose machine has reached this step.
 fn reached(kind: OperationKind, step: Step) -> Snapshot {
@@ -59,11 +103,12 @@ fn a_reboot_is_recorded_with_its_boot_before_it_is_ordered() {
     let without = snapshot.operation.clone();
     snapshot.operation.status = Some(plan.status().clone());
     assert_eq!(visit(&snapshot), Visit::Effect, "it is never sent again");
-    let order = plan.recorded(&snapshot.operation).expect("an order");
-    let Order::Power(order) = order else {
-        panic!("{order:?}");
-    };
-    assert_eq!(order.into_parts(), ("fresh", Power::Reboot));
+    let mut orders = plan.recorded(&snapshot.operation).expect("an order");
+    let order = orders.remove(0).1.into_order();
+    assert!(
+        matches!(order, Order::Power("fresh", Power::Reboot)),
+        "{order:?}"
+    );
 
     snapshot.operation = without.clone();
     let plan = decide(&snapshot, running("boot-1"), &SETTINGS);
@@ -174,7 +219,7 @@ fn the_first_control_plane_is_wiped_in_its_boot_without_a_drain() {
         };
         let reading = Reading::Running(Box::new(seen), "fresh");
         let step = match decide(&snapshot, reading, &SETTINGS) {
-            Plan::Drain { .. } => None,
+            Plan::Drain => None,
             plan => reported(plan).machines.remove(0).step,
         };
         assert_eq!(step.as_deref(), want, "{force} {stage}");
@@ -410,12 +455,16 @@ fn members(answer: EtcdAnswer) -> Etcd {
 }
 
 #[test]
-fn a_control_plane_that_has_joined_again_leaves_etcd_before_its_reset() {
-    for (answer, want) in [
-        (EtcdAnswer::NoMember, Step::Reset),
-        (EtcdAnswer::Answers, Step::LeaveEtcd),
+fn a_control_plane_leaves_etcd_by_itself_if_it_can_and_otherwise_before_its_reset() {
+    for (answer, has_tried, want, is_graceful) in [
+        (EtcdAnswer::NoMember, false, Step::Reset, false),
+        (EtcdAnswer::Answers, false, Step::Reset, true),
+        (EtcdAnswer::Answers, true, Step::LeaveEtcd, false),
+        (EtcdAnswer::Silent, false, Step::LeaveEtcd, false),
     ] {
         let mut snapshot = reached(OperationKind::Reset, Step::Reset);
+        let status = snapshot.operation.status.as_mut().expect("a status");
+        status.machines[0].recorded_request = has_tried.then(|| "Reset".to_owned());
         snapshot.machines[0].spec.role = Some(MachineRole::ControlPlane);
         assert_eq!(visit(&snapshot), Visit::Machine);
         let Reading::Running(mut seen, fresh) = running("boot-1") else {
@@ -428,6 +477,13 @@ fn a_control_plane_that_has_joined_again_leaves_etcd_before_its_reset() {
         };
         let step = plan.status().machines[0].step.as_deref();
         assert_eq!(step, Some(want.name()), "{answer:?}");
+        snapshot.operation.status = Some(plan.status().clone());
+        let mut orders = plan.recorded(&snapshot.operation).expect("an order");
+        let order = orders.remove(0).1.into_order();
+        assert_eq!(
+            matches!(order, Order::Reset { graceful: true, .. }),
+            is_graceful
+        );
     }
 }
 
@@ -445,7 +501,7 @@ fn a_control_plane_that_was_approved_as_a_worker_leaves_etcd_before_its_reset() 
         Plan::Request(plan) => plan.status().clone(),
         plan => panic!("{plan:?}"),
     };
-    let member = reports("running", EtcdAnswer::Answers);
+    let member = reports("running", EtcdAnswer::Silent);
     let status = requested(decide(&snapshot, member, &SETTINGS));
     snapshot.operation.status = Some(status);
     assert_eq!(visit(&snapshot), Visit::Member("a".to_owned()));
@@ -510,10 +566,26 @@ fn a_wiped_machine_is_followed_to_its_first_address() {
     let mut snapshot = reached(OperationKind::Reset, Step::Reset);
     let address = "10.5.0.99".parse().expect("an address");
     let plan: Plan<Proof> = decide(&snapshot, Reading::Moved(address), &SETTINGS);
-    let Plan::Follow(status) = plan else {
+    let Plan::Follow(address) = plan else {
         panic!("{plan:?}");
     };
     let machine = &mut snapshot.machines[0];
-    machine.status = Some(*status);
+    machine.status = Some(moved(machine, address));
     assert_eq!(machine.dial_endpoint(), Some("10.5.0.99"));
+}
+
+#[test]
+fn a_reset_ends_when_the_node_is_gone() {
+    let snapshot = reached(OperationKind::Reset, Step::DeleteNode);
+    let Turn::Continue(mut jobs) = next(&snapshot, &SETTINGS) else {
+        panic!("no job");
+    };
+    let kept = || Change::Pending("a finalizer".to_owned());
+    let mut state = |change, waited| {
+        jobs[0].waited = waited;
+        cleaned::<Proof>(&jobs[0], Step::DeleteNode, change).state
+    };
+    assert!(matches!(state(kept(), Duration::ZERO), State::Watching));
+    assert!(matches!(state(kept(), SETTINGS.overdue), State::Halted(_)));
+    assert!(matches!(state(Change::Done, SETTINGS.overdue), State::Done));
 }

@@ -1,0 +1,182 @@
+//! Selects the machines on which an operation works next.
+
+use super::conclude::{halted, reported};
+use super::kinds::{Planner, Procedure, is_member, planner};
+use super::rules::obstacle;
+use super::{Halt, Report, Settings, Snapshot};
+use crate::Next;
+use crate::procedure::{Job, Step, Terms};
+use crate::text::listed;
+use ichor_crds::MachineOperationPhase::{Completed, Held, InProgress, Pending};
+use ichor_crds::{MachineOperationStatus, TalosCluster, TalosOperation};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::ResourceExt;
+use std::time::Duration;
+
+/// What an operation does next.
+#[derive(Debug)]
+pub enum Turn {
+    /// It only writes its status.
+    Report(Box<Report>),
+    /// A rollout starts these machines, if the maintenance windows and health checks of its cluster allow it.
+    Start(Vec<Job>),
+    /// It makes one step for each of these machines.
+    Continue(Vec<Job>),
+}
+
+impl From<Report> for Turn {
+    fn from(report: Report) -> Self {
+        Self::Report(Box::new(report))
+    }
+}
+
+/// Returns the names of the machines that the next step needs; `None` for all machines of the cluster.
+pub fn needed(operation: &TalosOperation) -> Option<Vec<String>> {
+    if let Some(node) = &operation.spec.node {
+        return Some(node.machine.iter().cloned().collect());
+    }
+    let entries = &operation.status.as_ref()?.machines;
+    let is_planned = operation.spec.is_rollout() && !entries.is_empty();
+    is_planned.then(|| current(entries).iter().map(|it| it.name.clone()).collect())
+}
+
+/// Returns the machines that are in progress, or else those of the next batch.
+fn current(entries: &[MachineOperationStatus]) -> Vec<&MachineOperationStatus> {
+    let begun: Vec<_> = entries.iter().filter(|it| it.phase == InProgress).collect();
+    if !begun.is_empty() {
+        return begun;
+    }
+    let pending = || entries.iter().filter(|it| it.phase == Pending);
+    let batch = pending().next().map(|it| it.batch);
+    pending().filter(|it| Some(it.batch) == batch).collect()
+}
+
+/// Decides what an operation does next.
+pub fn next(snapshot: &Snapshot, settings: &Settings) -> Turn {
+    turn(snapshot, settings).unwrap_or_else(|halt| halted(snapshot, halt, settings).into())
+}
+
+fn turn(snapshot: &Snapshot, settings: &Settings) -> Result<Turn, Halt> {
+    let (spec, mut entries) = (&snapshot.operation.spec, snapshot.status().machines);
+    let planner =
+        planner(spec).ok_or_else(|| Halt::Fail("the operation has no steps".to_owned()))?;
+    if spec.is_rollout() && entries.is_empty() {
+        return Ok(stored(snapshot, planned(snapshot)?));
+    }
+    if end_departed(snapshot, &mut entries) {
+        return Ok(stored(snapshot, entries));
+    }
+    if let Some(halt) = obstacle(snapshot) {
+        return Err(halt);
+    }
+    if entries.is_empty() {
+        entries = planned(snapshot)?;
+    }
+    let (failed, mut working): (Vec<_>, Vec<_>) = current(&entries)
+        .into_iter()
+        .partition(|it| it.failed == Some(true));
+    // A pause or a deletion stops every machine before its request.
+    if spec.paused == Some(true) || snapshot.operation.metadata.deletion_timestamp.is_some() {
+        working.retain(|it| it.recorded_at.is_some());
+    }
+    if working.is_empty() && !failed.is_empty() {
+        return Err(Halt::Fail(listed(
+            &failed.into_iter().map(said).collect::<Vec<_>>(),
+        )));
+    }
+    let starts = spec.is_rollout() && working.iter().all(|it| it.phase == Pending);
+    let jobs = working
+        .into_iter()
+        .filter_map(|it| job(snapshot, &*planner, it, settings));
+    Ok(match jobs.collect::<Vec<_>>() {
+        jobs if jobs.is_empty() => {
+            reported(snapshot, snapshot.draft(), Next::After(settings.watch)).into()
+        }
+        jobs if starts => Turn::Start(jobs),
+        jobs => Turn::Continue(jobs),
+    })
+}
+
+/// Returns the message of a machine with its name.
+pub(super) fn said(entry: &MachineOperationStatus) -> String {
+    let name = entry.hostname.as_ref().unwrap_or(&entry.name);
+    format!("{name}: {}", entry.message.as_deref().unwrap_or_default())
+}
+
+fn stored(snapshot: &Snapshot, entries: Vec<MachineOperationStatus>) -> Turn {
+    let mut draft = snapshot.draft();
+    *draft.machines() = entries;
+    reported(snapshot, draft, Next::After(Duration::ZERO)).into()
+}
+
+/// Returns the entries of a new operation.
+fn planned(snapshot: &Snapshot) -> Result<Vec<MachineOperationStatus>, Halt> {
+    let spec = &snapshot.operation.spec;
+    let own = snapshot
+        .own_node
+        .as_deref()
+        .filter(|_| snapshot.is_own_cluster);
+    let plan = Procedure::of(spec, &snapshot.machines, own).map_err(Halt::Fail)?;
+    let entries = plan.batches.iter().zip(1..).flat_map(|(batch, number)| {
+        batch
+            .machines
+            .iter()
+            .map(move |machine| MachineOperationStatus {
+                name: machine.name_any(),
+                hostname: machine.spec.hostname.clone(),
+                batch: spec.is_rollout().then_some(number),
+                ..MachineOperationStatus::default()
+            })
+    });
+    Ok(entries.collect())
+}
+
+/// Ends the current entries whose machines have left the cluster, and returns whether there was one. For a removal, this is its last step, and
+/// discovery may have registered the machine again. A rollout skips a machine that a person has removed.
+fn end_departed(snapshot: &Snapshot, entries: &mut [MachineOperationStatus]) -> bool {
+    let spec = &snapshot.operation.spec;
+    let members = snapshot.machines.iter().filter(|it| is_member(spec, it));
+    let members: Vec<String> = members.map(ResourceExt::name_any).collect();
+    let mut names = needed(&snapshot.operation).unwrap_or_default();
+    names.retain(|name| !members.contains(name));
+    let mut has_ended = false;
+    for entry in entries.iter_mut().filter(|it| names.contains(&it.name)) {
+        if entry.step.as_deref() == Some(Step::DeleteMachine.name()) {
+            entry.phase = Completed;
+        } else if spec.is_rollout() {
+            (entry.phase, entry.message) = (Held, Some("it has left the cluster".to_owned()));
+        } else {
+            continue;
+        }
+        (entry.step, entry.failed, entry.completed_at) = (None, None, Some(Time(snapshot.now)));
+        has_ended = true;
+    }
+    has_ended
+}
+
+fn job(
+    snapshot: &Snapshot,
+    planner: &dyn Planner,
+    entry: &MachineOperationStatus,
+    settings: &Settings,
+) -> Option<Job> {
+    let mut machines = snapshot.machines.iter();
+    let since = entry.recorded_at.as_ref().or(entry.started_at.as_ref());
+    Some(Job {
+        machine: machines.find(|it| it.name_any() == entry.name)?.clone(),
+        steps: planner.steps(),
+        entry: entry.clone(),
+        terms: Terms {
+            awaits_bootstrap: snapshot.cluster.as_ref().is_some_and(awaits_bootstrap),
+            ..planner.terms()
+        },
+        limits: settings.limits(),
+        now: snapshot.now,
+        waited: since.map_or(Duration::ZERO, |at| snapshot.since(at.0)),
+    })
+}
+
+fn awaits_bootstrap(cluster: &TalosCluster) -> bool {
+    let record = cluster.status.as_ref().and_then(|it| it.bootstrap.as_ref());
+    cluster.spec.bootstrap && record.is_none_or(|it| it.completed_at.is_none())
+}

@@ -1,0 +1,156 @@
+//! Turns the progress of the machines of an operation into one status.
+
+use super::batch::said;
+use super::kinds::planner;
+use super::record::recorded;
+use super::status::Draft;
+use super::{Halt, Report, Settings, Snapshot};
+use crate::machine::Order;
+use crate::procedure::{Progress, State};
+use crate::text::{LINE_MAX, shorten};
+use crate::{Next, Recorded};
+use ichor_crds::MachineOperationPhase::{InProgress, Pending};
+use ichor_crds::conditions::operation::IN_PROGRESS;
+use ichor_crds::{MachineOperationStatus, TalosOperation, TalosOperationStatus};
+use std::time::Duration;
+
+/// What to write after one step of each machine.
+#[derive(Debug)]
+pub enum Plan<F> {
+    /// Write the status.
+    Report(Box<Report>),
+    /// Record requests, then send them.
+    Request(Box<RequestPlan<F>>),
+}
+
+/// Requests that become orders when their records are stored [at-most-once].
+#[derive(Debug)]
+pub struct RequestPlan<F> {
+    orders: Vec<(String, Order<F>)>,
+    status: TalosOperationStatus,
+}
+
+impl<F> RequestPlan<F> {
+    /// Returns the status with the records.
+    pub fn status(&self) -> &TalosOperationStatus {
+        &self.status
+    }
+
+    /// Returns the orders, by machine, if the operation, as stored by the API server, has all records.
+    pub fn recorded(self, written: &TalosOperation) -> Option<Vec<(String, Recorded<Order<F>>)>> {
+        recorded(self.orders, &self.status, written)
+    }
+}
+
+/// Reports why no machine can make its next step.
+pub fn halted(snapshot: &Snapshot, halt: Halt, settings: &Settings) -> Report {
+    snapshot
+        .draft()
+        .report_halt(snapshot.limited(halt), settings)
+}
+
+/// Combines the progress of machines. The operation halts only if all of them do, so that a machine in progress is finished.
+pub fn conclude<F>(snapshot: &Snapshot, all: Vec<Progress<F>>, settings: &Settings) -> Plan<F> {
+    let is_rollout = snapshot.operation.spec.is_rollout();
+    let mut draft = snapshot.draft();
+    let (mut orders, mut halts, mut again) = (Vec::new(), Vec::new(), Vec::new());
+    for Progress { mut entry, state } in all {
+        match state {
+            State::Halted(halt) if is_rollout => halts.push(noted(&mut entry, halt)),
+            State::Halted(halt) => halts.push(halt),
+            State::Requests(order) => orders.push((entry.name.clone(), order)),
+            State::Watching | State::Moved(_) => again.push(settings.watch),
+            State::Advanced => again.push(Duration::ZERO),
+            State::Done => {
+                again.push(Duration::ZERO);
+                entry = if is_rollout { brief(entry) } else { entry };
+            }
+        }
+        if is_rollout || entry.phase != Pending {
+            let name = entry.name.clone();
+            *draft.machine(&name) = entry;
+        }
+    }
+    if !orders.is_empty() {
+        let status = progress(snapshot, draft).finish();
+        return Plan::Request(Box::new(RequestPlan { orders, status }));
+    }
+    let halt = halts
+        .into_iter()
+        .min_by_key(|it| matches!(it, Halt::Wait(_)));
+    Plan::Report(Box::new(match (again.into_iter().min(), halt) {
+        (None, Some(halt)) => draft.report_halt(snapshot.limited(halt), settings),
+        (again, _) => reported(
+            snapshot,
+            draft,
+            Next::After(again.unwrap_or(settings.watch)),
+        ),
+    }))
+}
+
+/// Notes a halt in the entry of its machine, and returns it with the name of the machine.
+fn noted(entry: &mut MachineOperationStatus, halt: Halt) -> Halt {
+    entry.message = Some(shorten(halt.text(), LINE_MAX));
+    match halt {
+        Halt::Wait(wait) => Halt::wait(wait.reason, shorten(&said(entry), LINE_MAX)),
+        Halt::Fail(_) => {
+            entry.failed = (entry.phase == InProgress).then_some(true);
+            Halt::Fail(said(entry))
+        }
+    }
+}
+
+/// Drops the records of a machine that is done, because the status of a rollout may have thousands.
+fn brief(entry: MachineOperationStatus) -> MachineOperationStatus {
+    MachineOperationStatus {
+        name: entry.name,
+        hostname: entry.hostname,
+        phase: entry.phase,
+        batch: entry.batch,
+        started_at: entry.started_at,
+        completed_at: entry.completed_at,
+        message: entry.message,
+        ..MachineOperationStatus::default()
+    }
+}
+
+/// Reports the progress, or the end if no machine is left.
+pub(super) fn reported(snapshot: &Snapshot, mut draft: Draft, next: Next) -> Report {
+    let operation = &snapshot.operation;
+    let is_open = |it: &MachineOperationStatus| matches!(it.phase, Pending | InProgress);
+    let has_begun = operation.spec.is_rollout() || !draft.machines().is_empty();
+    if !has_begun || draft.machines().iter().any(is_open) {
+        return progress(snapshot, draft).report(next);
+    }
+    let namespace = operation.metadata.namespace.as_deref();
+    let result = planner(&operation.spec).map(|it| it.result(draft.machines(), namespace));
+    let result = shorten(&result.unwrap_or_default(), 2 * LINE_MAX);
+    draft.completed(&result).report(Next::OnEvent)
+}
+
+/// Reports the current step. A rollout has only one reason, because each change of it is an Event.
+fn progress(snapshot: &Snapshot, mut draft: Draft) -> Draft {
+    let (spec, entries) = (&snapshot.operation.spec, draft.machines());
+    let steps = planner(spec).map(|it| it.steps()).unwrap_or_default();
+    let one = spec
+        .node
+        .as_ref()
+        .zip(entries.first())
+        .and_then(|(node, entry)| {
+            let step = steps
+                .iter()
+                .find(|it| entry.step.as_deref() == Some(it.name()))?;
+            let name = entry.hostname.as_ref().unwrap_or(&node.name);
+            Some((step.reason(), format!("{name}: {}", step.name())))
+        });
+    let (reason, text) = one.unwrap_or_else(|| {
+        let left = entries
+            .iter()
+            .filter(|it| matches!(it.phase, Pending | InProgress));
+        (
+            IN_PROGRESS,
+            format!("{} of {} machines are left", left.count(), entries.len()),
+        )
+    });
+    draft.running(reason, &text)
+}

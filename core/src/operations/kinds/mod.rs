@@ -1,0 +1,113 @@
+//! The planners. Each turns a request of one kind into batches of machines with steps, which the runner carries out.
+
+mod node;
+mod reboot;
+mod rollout;
+
+use crate::procedure::{Step, Terms};
+use ichor_crds::{MachineOperationStatus, MachineRole, TalosMachine, TalosOperationSpec};
+
+/// Maximum number of machines in the status of an operation.
+const MACHINES_MAX: usize = 2048;
+
+/// A kind of operation.
+pub(super) trait Planner {
+    /// Selects machines from the approved ones of the cluster, and puts them in batches. The status keeps the result.
+    fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>>;
+
+    /// Returns the steps of each machine.
+    fn steps(&self) -> Vec<Step>;
+
+    /// Returns what the request allows.
+    fn terms(&self) -> Terms {
+        Terms::default()
+    }
+
+    /// Says what the operation has done, and what is left to do.
+    fn result(&self, machines: &[MachineOperationStatus], namespace: Option<&str>) -> String;
+}
+
+/// Returns the planner of a request; `None` if the runner does not carry out its kind.
+pub(super) fn planner(spec: &TalosOperationSpec) -> Option<Box<dyn Planner + '_>> {
+    if let Some(block) = &spec.rolling_reboot {
+        return Some(Box::new(block));
+    }
+    Some(Box::new(node::OneMachine(spec.kind, spec.node.as_ref()?)))
+}
+
+/// What a planner knows about a cluster.
+pub(super) struct Cluster<'a> {
+    /// Its approved machines.
+    machines: Vec<&'a TalosMachine>,
+    /// The Node on which Ichor runs, if it runs in this cluster.
+    own_node: Option<&'a str>,
+}
+
+/// The plan of an operation.
+#[derive(Debug)]
+pub struct Procedure<'a> {
+    /// The batches, in order.
+    pub batches: Vec<Batch<'a>>,
+    /// Whether a control plane reboots in a cluster that has exactly two, so that etcd is without quorum meanwhile.
+    pub interrupts_etcd: bool,
+}
+
+/// Machines that are processed at the same time.
+#[derive(Debug)]
+pub struct Batch<'a> {
+    /// The machines.
+    pub machines: Vec<&'a TalosMachine>,
+    /// The steps of each.
+    pub steps: Vec<Step>,
+}
+
+impl<'a> Procedure<'a> {
+    /// Plans a request. `own_node` is the Node on which Ichor runs, if that is in the cluster. The error says why the request is refused.
+    pub fn of(
+        spec: &TalosOperationSpec,
+        machines: &'a [TalosMachine],
+        own_node: Option<&'a str>,
+    ) -> Result<Self, String> {
+        let planner = planner(spec).ok_or("the operation has no steps")?;
+        let machines: Vec<_> = machines.iter().filter(|it| is_member(spec, it)).collect();
+        let is_control_plane =
+            |it: &&&TalosMachine| it.spec.role == Some(MachineRole::ControlPlane);
+        let has_two = machines.iter().filter(is_control_plane).count() == 2;
+        let batches = planner.batches(&Cluster { machines, own_node });
+        let number = batches.iter().flatten().count();
+        if number > MACHINES_MAX {
+            return Err(format!(
+                "the operation selects {number} machines, but its status can hold only {MACHINES_MAX}. Split it with a role or a label selector"
+            ));
+        }
+        let steps = planner.steps();
+        let reboots = steps.contains(&Step::Reboot)
+            && batches.iter().flatten().any(|it| is_control_plane(&it));
+        let batch = |machines: Vec<&'a TalosMachine>| {
+            let applies = |step: &Step| machines.iter().any(|it| step.applies(it));
+            let steps = steps.iter().copied().filter(applies).collect();
+            Batch { machines, steps }
+        };
+        Ok(Self {
+            batches: batches.into_iter().map(batch).collect(),
+            interrupts_etcd: has_two && reboots,
+        })
+    }
+}
+
+/// Whether the machine is an approved machine of the operation's cluster. Only those are stopped or removed.
+pub(super) fn is_member(spec: &TalosOperationSpec, machine: &TalosMachine) -> bool {
+    machine.is_approved() && machine.spec.cluster_ref.as_ref() == Some(&spec.cluster_ref)
+}
+
+/// Returns a step that stops a machine, with a drain around it unless the request says `noDrain`.
+fn drained(step: Step, no_drain: Option<bool>) -> Vec<Step> {
+    if no_drain == Some(true) {
+        vec![step]
+    } else {
+        vec![Step::Drain, step, Step::Uncordon]
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,66 @@
+//! Plans the operations on one machine: `reboot`, `powerOff`, `reset` and `remove`.
+
+use super::{Cluster, Planner, drained};
+use crate::procedure::Step::{
+    self, DeleteMachine, DeleteNode, Drain, LeaveEtcd, PowerOff, Reboot, Reset,
+};
+use crate::procedure::Terms;
+use crate::text::namespace_flag;
+use ichor_crds::{MachineOperationStatus, NodeOperation, OperationKind, TalosMachine};
+
+pub(super) struct OneMachine<'a>(pub OperationKind, pub &'a NodeOperation);
+
+impl Planner for OneMachine<'_> {
+    fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
+        let machines = cluster.machines.iter().copied();
+        let named = machines.filter(|it| it.metadata.name == self.1.machine);
+        named.map(|machine| vec![machine]).collect()
+    }
+
+    /// A machine that is gone can be neither drained nor reset.
+    fn steps(&self) -> Vec<Step> {
+        match self.0 {
+            OperationKind::Reboot => drained(Reboot, self.1.no_drain),
+            OperationKind::PowerOff => drained(PowerOff, self.1.no_drain),
+            OperationKind::Reset => vec![Drain, LeaveEtcd, Reset, DeleteNode],
+            OperationKind::Remove if self.terms().is_gone => {
+                vec![LeaveEtcd, DeleteNode, DeleteMachine]
+            }
+            OperationKind::Remove => vec![Drain, LeaveEtcd, Reset, DeleteNode, DeleteMachine],
+            _ => Vec::new(),
+        }
+    }
+
+    fn terms(&self) -> Terms {
+        Terms {
+            force: self.1.force == Some(true),
+            is_gone: self.1.unreachable == Some(true),
+            ..Terms::default()
+        }
+    }
+
+    fn result(&self, machines: &[MachineOperationStatus], namespace: Option<&str>) -> String {
+        let entry = machines.first().cloned().unwrap_or_default();
+        let name = entry.hostname.as_ref().unwrap_or(&self.1.name);
+        let result = match self.0 {
+            OperationKind::Reboot => format!("{name} has rebooted"),
+            OperationKind::PowerOff => format!("{name} is powered off"),
+            OperationKind::Reset => format!(
+                "{name} is wiped and in maintenance mode. To configure it again, approve its new certificate: ichor machine approve {}{}",
+                entry.name,
+                namespace_flag(namespace)
+            ),
+            _ if self.terms().is_gone => format!(
+                "{name} is removed, but not wiped: its disk still contains the keys of the cluster. Keep the machine off until the disk is wiped"
+            ),
+            _ if !Reset.was_requested(&entry) => {
+                format!(
+                    "{name} is removed. It was in maintenance mode already, so it was not wiped"
+                )
+            }
+            _ => format!("{name} is wiped and removed"),
+        };
+        let left = entry.message.map(|left| format!(". {left}"));
+        format!("{result}{}", left.unwrap_or_default())
+    }
+}

@@ -1,0 +1,29 @@
+//! Plans the reboot of many machines.
+
+use super::{Cluster, Planner, drained, rollout};
+use crate::procedure::Step;
+use crate::target::includes;
+use ichor_crds::{MachineOperationStatus, RollingReboot, TalosMachine};
+
+impl Planner for &RollingReboot {
+    fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
+        rollout::batches(cluster, self.max_unavailable, |machine| {
+            let is_wanted = self.only_required != Some(true) || is_staged(machine);
+            is_wanted && includes(self.target.as_ref(), machine)
+        })
+    }
+
+    fn steps(&self) -> Vec<Step> {
+        drained(Step::Reboot, self.no_drain)
+    }
+
+    fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {
+        rollout::result("rebooted", machines)
+    }
+}
+
+/// Whether Ichor has sent the machine a configuration for its next boot.
+fn is_staged(machine: &TalosMachine) -> bool {
+    let record = machine.status.as_ref().and_then(|it| it.reboot.as_ref());
+    record.is_some_and(|record| record.config_hash.is_some())
+}

@@ -1,0 +1,45 @@
+//! What all rollouts share: their order, and their result.
+
+use super::Cluster;
+use crate::machines::node_of;
+use crate::text::listed;
+use ichor_crds::{MachineOperationPhase, MachineOperationStatus, MachineRole, TalosMachine};
+
+/// Returns the selected machines in batches: control planes one at a time, then the workers, and Ichor's own machine last.
+pub(super) fn batches<'a>(
+    cluster: &Cluster<'a>,
+    max_unavailable: Option<i32>,
+    is_selected: impl Fn(&TalosMachine) -> bool,
+) -> Vec<Vec<&'a TalosMachine>> {
+    let mut machines = cluster.machines.clone();
+    machines.retain(|machine| is_selected(machine));
+    machines.sort_by_key(|it| (&it.spec.hostname, &it.metadata.name));
+    let is_own = |it: &&TalosMachine| {
+        cluster.own_node.is_some() && node_of(it).as_deref() == cluster.own_node
+    };
+    let (own, others): (Vec<_>, Vec<_>) = machines.into_iter().partition(is_own);
+    let is_worker = |it: &&TalosMachine| it.spec.role == Some(MachineRole::Worker);
+    let (workers, control_planes): (Vec<_>, Vec<_>) = others.into_iter().partition(is_worker);
+    let size = max_unavailable.and_then(|it| usize::try_from(it).ok());
+    let workers = workers.chunks(size.unwrap_or(1).max(1));
+    let all = control_planes.chunks(1).chain(workers).chain(own.chunks(1));
+    all.map(<[_]>::to_vec).collect()
+}
+
+/// Counts the machines that are `done`, and names those that need a look.
+pub(super) fn result(done: &str, machines: &[MachineOperationStatus]) -> String {
+    let is_done = |it: &&MachineOperationStatus| it.phase == MachineOperationPhase::Completed;
+    let number = machines.iter().filter(is_done).count();
+    let result = format!(
+        "{number} of {} selected machines were {done}",
+        machines.len()
+    );
+    let noted = machines.iter().filter_map(|it| {
+        let name = it.hostname.as_ref().unwrap_or(&it.name);
+        Some(format!("{name} ({})", it.message.as_ref()?))
+    });
+    match noted.collect::<Vec<_>>().as_slice() {
+        [] => result,
+        noted => format!("{result}. Check {}", listed(noted)),
+    }
+}

@@ -1,0 +1,480 @@
+//! Runs planners and runner on a model of a cluster, with seeded schedules of crashes, lost answers, refusals and dead machines.
+
+use super::tests::{SETTINGS, at, machine, snapshot};
+use super::{
+    Entry, Halt, Plan, Snapshot, Turn, answered, conclude, entry, halted, needed, needs_lock, next,
+};
+use crate::disruption::Transition as _;
+use crate::drain::Drain;
+use crate::etcd::Etcd;
+use crate::machine::{Answer, Cause, EtcdAnswer, NotCarriedOut, Order, Power, ReadFailure, Stage};
+use crate::procedure::{
+    Action, Change, Job, Presence, Progress, Reading, Running, Step, Visit, cleaned, decide,
+    drained, visit,
+};
+use crate::quorum::majority;
+use ichor_crds::conditions::machine::OUTSIDE_WINDOW;
+use ichor_crds::{
+    EtcdMemberView, MachineOperationPhase, OperationKind, OperationPhase, RETRY, TalosMachine,
+    TalosOperation, TalosOperationStatus,
+};
+use kube::ResourceExt;
+use serde_json::json;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+const SCHEDULES: u64 = 2000;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Life {
+    Up,
+    /// It has accepted a request, and still answers until this second.
+    Stopping(i64),
+    /// It returns at this second.
+    Down(i64),
+    Dead,
+    Wiped,
+}
+
+struct Machine {
+    object: TalosMachine,
+    exists: bool,
+    life: Life,
+    /// What it becomes after its request.
+    becomes: Life,
+    boot: u32,
+    is_member: bool,
+    /// The operation whose request it carries out.
+    ordered_by: Option<usize>,
+}
+
+struct World {
+    seed: u64,
+    random: u64,
+    now: i64,
+    has_faults: bool,
+    is_window_open: bool,
+    machines: Vec<Machine>,
+    operations: Vec<TalosOperation>,
+    holder: Option<usize>,
+    /// The calls that were sent: operation, machine, attempt and method.
+    sent: BTreeSet<(usize, String, Option<i32>, Option<String>)>,
+}
+
+impl World {
+    fn new(seed: u64) -> Self {
+        let mut world = Self {
+            seed,
+            random: seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1,
+            now: 100,
+            has_faults: true,
+            is_window_open: true,
+            machines: Vec::new(),
+            operations: Vec::new(),
+            holder: None,
+            sent: BTreeSet::new(),
+        };
+        for number in 0..6 {
+            let role = if number < 3 { "controlplane" } else { "worker" };
+            world.machines.push(Machine {
+                object: machine(&number.to_string(), &number.to_string(), role),
+                exists: true,
+                life: Life::Up,
+                becomes: Life::Up,
+                boot: 0,
+                is_member: number < 3,
+                ordered_by: None,
+            });
+        }
+        for _ in 0..=world.below(3) {
+            let name = world.below(6).to_string();
+            let node = json!({"name": name, "machine": name, "confirm": name});
+            let mut spec = match world.below(6) {
+                0..3 => {
+                    json!({"kind": "reboot", "rollingReboot": {"maxUnavailable": 1 + world.below(2), "noDrain": world.below(4) == 0}})
+                }
+                kind => json!({"kind": (["reboot", "remove", "powerOff"][kind - 3]), "node": node}),
+            };
+            spec["clusterRef"] = json!({"name": "prod"});
+            let spec = serde_json::from_value(spec).expect("a spec");
+            world
+                .operations
+                .push(TalosOperation::new("operation", spec));
+        }
+        world
+    }
+
+    fn below(&mut self, limit: usize) -> usize {
+        self.random ^= self.random << 13;
+        self.random ^= self.random >> 7;
+        self.random ^= self.random << 17;
+        usize::try_from(self.random >> 40).expect("24 bits") % limit
+    }
+
+    /// Whether a fault happens, which it does once in so many times.
+    fn fault(&mut self, times: usize) -> bool {
+        self.below(times) == 0 && self.has_faults
+    }
+
+    /// Lets time pass for machines and people, then reconciles one operation.
+    fn tick(&mut self, at: usize) {
+        self.now += [1, 5, 5, 40][self.below(4)];
+        for index in 0..self.machines.len() {
+            let dies = self.fault(400);
+            let machine = &mut self.machines[index];
+            match machine.life {
+                Life::Stopping(until) if until <= self.now => {
+                    machine.life = Life::Down(self.now + 30)
+                }
+                Life::Down(until) if until <= self.now => {
+                    (machine.life, machine.ordered_by) = (machine.becomes, None);
+                    machine.boot += 1;
+                }
+                Life::Up | Life::Down(_) if dies => {
+                    (machine.life, machine.ordered_by) = (Life::Dead, None)
+                }
+                _ => {}
+            }
+        }
+        self.is_window_open ^= self.fault(25);
+        // A process was killed, and its Lease has expired.
+        if self.fault(20) {
+            self.holder = None;
+        }
+        if self.fault(30) {
+            self.operations[at].spec.paused = Some(self.below(3) == 0);
+        }
+        if self.below(4) == 0 && self.status(at).failure_reason.is_some() {
+            self.operations[at]
+                .annotations_mut()
+                .insert(RETRY.to_owned(), "true".to_owned());
+        }
+        let before = self.status(at);
+        self.reconcile(at);
+        if self.holder == Some(at) && !needs_lock(&self.operations[at]) {
+            self.holder = None;
+        }
+        let pending = |status: &TalosOperationStatus| {
+            status
+                .machines
+                .iter()
+                .filter(|it| it.started_at.is_none() && it.phase == MachineOperationPhase::Pending)
+                .count()
+        };
+        let skipped = |status: &TalosOperationStatus| {
+            status
+                .machines
+                .iter()
+                .filter(|it| it.phase == MachineOperationPhase::Held)
+                .count()
+        };
+        let after = self.status(at);
+        let has_started = pending(&after) + skipped(&after) < pending(&before) + skipped(&before);
+        assert!(
+            self.is_window_open || !has_started,
+            "seed {}: a machine started outside the window",
+            self.seed
+        );
+    }
+
+    fn status(&self, at: usize) -> TalosOperationStatus {
+        self.operations[at].status.clone().unwrap_or_default()
+    }
+
+    fn snapshot(&self, index: usize, template: &Snapshot) -> Snapshot {
+        let operation = self.operations[index].clone();
+        let names = needed(&operation);
+        let is_read = |it: &&Machine| {
+            it.exists
+                && names
+                    .as_ref()
+                    .is_none_or(|names| names.contains(&it.object.name_any()))
+        };
+        Snapshot {
+            now: at(self.now),
+            machines: self
+                .machines
+                .iter()
+                .filter(is_read)
+                .map(|it| it.object.clone())
+                .collect(),
+            operation,
+            ..template.clone()
+        }
+    }
+
+    /// Does what the controller does.
+    fn reconcile(&mut self, index: usize) {
+        thread_local!(static TEMPLATE: Snapshot = snapshot(OperationKind::Reboot));
+        let snapshot = TEMPLATE.with(|it| self.snapshot(index, it));
+        let report = match entry(&snapshot) {
+            Entry::Stop(report) => report,
+            Entry::Retry(status) => return self.operations[index].status = Some(status),
+            Entry::RemoveRetry => return self.operations[index].annotations_mut().clear(),
+            Entry::Continue => match next(&snapshot, &SETTINGS) {
+                Turn::Report(report) => *report,
+                Turn::Start(_) if !self.is_window_open => {
+                    halted(&snapshot, Halt::wait(OUTSIDE_WINDOW, "closed"), &SETTINGS)
+                }
+                Turn::Start(jobs) | Turn::Continue(jobs) => {
+                    let progress = jobs.iter().map(|job| self.step(index, job)).collect();
+                    match conclude(&snapshot, progress, &SETTINGS) {
+                        Plan::Report(report) => *report,
+                        Plan::Request(plan) => return self.request(index, *plan),
+                    }
+                }
+            },
+        };
+        if report.status.is_some() && !self.fault(15) {
+            self.operations[index].status = report.status;
+        }
+    }
+
+    fn step(&mut self, operation: usize, job: &Job) -> Progress<usize> {
+        let index: usize = job.entry.name.parse().expect("a number");
+        if visit(job).needs_lock() && self.holder != Some(operation) {
+            let mut all = self.operations.iter().enumerate();
+            if self.holder.is_some()
+                || all.any(|(at, it)| at != operation && it.cluster().is_some())
+            {
+                return job.halted(ReadFailure::new(Cause::ClusterLocked, "locked").into());
+            }
+            self.holder = Some(operation);
+        }
+        match decide(job, self.reading(index, &visit(job))) {
+            Action::None(progress) => *progress,
+            Action::Drain { .. } if self.fault(25) => {
+                drained(job, None, Ok(Drain::Blocked("a budget".to_owned())))
+            }
+            Action::Drain { .. } if self.fault(3) => {
+                drained(job, None, Ok(Drain::Waiting("a pod".to_owned())))
+            }
+            Action::Drain { .. } => drained(job, None, Ok(Drain::Done)),
+            Action::CleanUp(step) => {
+                self.machines[index].exists &= step != Step::DeleteMachine;
+                cleaned(job, step, Change::Done)
+            }
+        }
+    }
+
+    /// A machine that has accepted a request may still look as if it had not.
+    fn reading(&self, index: usize, visit: &Visit) -> Reading<usize> {
+        let machine = &self.machines[index];
+        let answers = |it: &Machine| matches!(it.life, Life::Up | Life::Stopping(_));
+        let boot_id = Some(machine.boot.to_string());
+        let members = self.machines.iter().filter(|it| it.is_member);
+        let etcd = Etcd {
+            answer: match (machine.is_member, answers(machine)) {
+                (false, _) => EtcdAnswer::NoMember,
+                (true, true) => EtcdAnswer::Answers,
+                (true, false) => EtcdAnswer::Silent,
+            },
+            own: machine.is_member.then(|| index.to_string()),
+            members: members
+                .map(|it| EtcdMemberView {
+                    id: it.object.name_any(),
+                    healthy: answers(it),
+                    ..EtcdMemberView::default()
+                })
+                .collect(),
+            ..Etcd::default()
+        };
+        let silent_for = if machine.life == Life::Dead {
+            SETTINGS.silence
+        } else {
+            Duration::ZERO
+        };
+        match (visit, machine.life) {
+            (Visit::Machine, Life::Wiped) => Reading::Maintenance(Box::new(etcd)),
+            (Visit::Machine, _) if answers(machine) => {
+                let stage = Some("running".to_owned());
+                let (node_name, etcd) = (Some(index.to_string()), (index < 3).then_some(etcd));
+                let running = Running {
+                    node_name,
+                    boot_id,
+                    stage,
+                    etcd,
+                    is_healthy: true,
+                    ..Running::default()
+                };
+                Reading::Running(Box::new(running), index)
+            }
+            (Visit::Machine, _) => Reading::Silent {
+                failure: ReadFailure::new(Cause::Unreachable, "no answer"),
+                silent_for,
+            },
+            (Visit::Effect, life) => {
+                let presence = match life {
+                    Life::Wiped => Presence::Maintenance { boot_id },
+                    Life::Up | Life::Stopping(_) => Presence::Running {
+                        boot_id,
+                        stage: Stage::Running,
+                    },
+                    Life::Down(_) | Life::Dead => Presence::Silence,
+                };
+                Reading::Effect {
+                    presence,
+                    problem: None,
+                    silent_for,
+                }
+            }
+            (Visit::Member(_), _) => Reading::Member {
+                is_gone: !machine.is_member,
+            },
+            (Visit::Nothing | Visit::Absence, _) => Reading::Nothing,
+        }
+    }
+
+    /// The process may be killed before the record, before the calls, or before it writes their answers.
+    fn request(&mut self, index: usize, plan: super::RequestPlan<usize>) {
+        if !self.fault(10) {
+            self.operations[index].status = Some(plan.status().clone());
+        }
+        let recorded = self.operations[index].clone();
+        let Some(orders) = plan.recorded(&recorded).filter(|_| !self.fault(10)) else {
+            return;
+        };
+        let answers: Vec<_> = orders
+            .into_iter()
+            .map(|(name, order)| (name, self.call(index, order.into_order())))
+            .collect();
+        if !self.fault(10) {
+            self.operations[index].status = answered(&recorded, &recorded, &answers, at(self.now));
+        }
+    }
+
+    fn call(&mut self, operation: usize, order: Order<usize>) -> Answer {
+        if self.fault(15) {
+            return Answer::not_sent("the connection is closed");
+        }
+        let (index, becomes, leaves) = match order {
+            Order::Power(index, Power::Reboot) => (index, Some(Life::Up), false),
+            Order::Power(index, Power::Shutdown { .. }) => (index, Some(Life::Dead), false),
+            Order::Reset {
+                fresh, graceful, ..
+            } => (fresh, Some(Life::Wiped), graceful),
+            Order::RemoveMember(_, member) => (member.parse().expect("a number"), None, true),
+        };
+        let (seed, mut entries) = (self.seed, self.status(operation).machines.into_iter());
+        let entry = entries
+            .find(|it| it.name == index.to_string())
+            .expect("an entry");
+        let is_new =
+            self.sent
+                .insert((operation, entry.name, entry.attempt, entry.recorded_request));
+        assert!(
+            is_new,
+            "seed {seed}: a call to machine {index} was sent twice"
+        );
+        if self.fault(15) {
+            let (cause, why) = (NotCarriedOut::Refused, "busy".to_owned());
+            return Answer::NotCarriedOut { cause, why };
+        }
+        let voters = self.machines.iter().filter(|it| it.is_member).count();
+        let (was_member, stops_at) = (self.machines[index].is_member, self.now + 20);
+        let machine = &mut self.machines[index];
+        machine.is_member &= !leaves;
+        if let Some(becomes) = becomes {
+            (machine.life, machine.becomes, machine.ordered_by) =
+                (Life::Stopping(stops_at), becomes, Some(operation));
+        }
+        let members = || self.machines.iter().filter(|it| it.is_member);
+        let has_quorum =
+            members().filter(|it| it.life == Life::Up).count() >= majority(members().count());
+        let was_asked = voters <= 2 && becomes == Some(Life::Up);
+        assert!(
+            !was_member || has_quorum || was_asked,
+            "seed {seed}: machine {index} has cost the quorum"
+        );
+        let away: Vec<usize> = self
+            .machines
+            .iter()
+            .filter_map(|it| it.ordered_by)
+            .collect();
+        let block = self.operations[operation].spec.rolling_reboot.as_ref();
+        let allowed = block
+            .filter(|_| index >= 3)
+            .and_then(|it| it.max_unavailable)
+            .unwrap_or(1);
+        let is_allowed = i32::try_from(away.len()).is_ok_and(|it| it <= allowed)
+            && away.iter().all(|it| *it == operation);
+        assert!(
+            is_allowed,
+            "seed {seed}: too many machines are down: {away:?}"
+        );
+        if self.fault(8) {
+            Answer::Unknown
+        } else {
+            Answer::Accepted
+        }
+    }
+
+    /// Ends the faults, and switches the dead machines on. Then each operation must end or need a person. If the window stays closed, the rollouts
+    /// may also wait for it.
+    fn calm_down(&mut self) {
+        self.has_faults = false;
+        let mut ended = BTreeSet::new();
+        for _ in 0..400 {
+            for index in 0..self.operations.len() {
+                self.operations[index].spec.paused = None;
+                if self.operations.iter().all(|it| it.cluster().is_none()) {
+                    for machine in self.machines.iter_mut().filter(|it| it.life == Life::Dead) {
+                        (machine.life, machine.boot) = (Life::Up, machine.boot + 1);
+                    }
+                }
+                self.tick(index);
+                let status = self.status(index);
+                let is_outside = status
+                    .conditions
+                    .iter()
+                    .any(|it| it.reason == OUTSIDE_WINDOW)
+                    && !self.is_window_open;
+                if status.phase == OperationPhase::Completed
+                    || status.failure_reason.is_some()
+                    || is_outside
+                {
+                    assert_ne!(
+                        self.holder,
+                        Some(index),
+                        "seed {}: {status:?} holds the lock",
+                        self.seed
+                    );
+                    ended.insert(index);
+                } else {
+                    ended.remove(&index);
+                }
+            }
+            if ended.len() == self.operations.len() {
+                return;
+            }
+        }
+        let statuses: Vec<_> = self.operations.iter().map(|it| &it.status).collect();
+        panic!(
+            "seed {}: requests wait for each other: {statuses:#?}",
+            self.seed
+        );
+    }
+}
+
+/// No call is sent twice, no quorum is lost unasked, no more machines are down than allowed, and no two requests wait for each other.
+#[test]
+fn every_schedule_keeps_the_promises() {
+    let (mut calls, mut completed) = (0, 0);
+    for seed in 0..SCHEDULES {
+        let mut world = World::new(seed);
+        for _ in 0..world.below(120) {
+            let at = world.below(world.operations.len());
+            world.tick(at);
+        }
+        world.calm_down();
+        calls += world.sent.len();
+        let statuses = world.operations.iter().filter_map(|it| it.status.as_ref());
+        completed += statuses
+            .filter(|it| it.phase == OperationPhase::Completed)
+            .count();
+    }
+    assert!(
+        calls > 8000 && completed > 2000,
+        "{calls} calls, {completed} completed"
+    );
+}

@@ -1,0 +1,28 @@
+//! The runner, which takes one machine through a list of steps. Operations and the rolling reboot after a change of the configuration use it.
+//!
+//! A [`Job`] is a machine with its steps and its progress. [`visit`] determines what to read for the current step, and [`decide`] turns that
+//! into an [`Action`]. Each action ends in a [`Progress`], which the owner of the job stores. A rollout starts its next jobs only inside a
+//! maintenance window ([`window`]), and while the health checks of its cluster pass ([`check`]).
+
+mod absence;
+pub mod check;
+mod decide;
+mod effect;
+mod halt;
+mod job;
+mod members;
+mod objects;
+mod presence;
+mod reading;
+mod step;
+pub mod window;
+
+pub use absence::Absence;
+pub use decide::{Action, decide};
+pub use halt::{Halt, Wait};
+pub(crate) use job::record;
+pub use job::{Job, Limits, Progress, State, Terms};
+pub use objects::{Change, cleaned, drained};
+pub use presence::Presence;
+pub use reading::{Reading, Running, Visit, visit};
+pub use step::Step;

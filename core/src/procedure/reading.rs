@@ -1,0 +1,105 @@
+//! What the runner reads for a step.
+
+use super::absence::Absence;
+use super::job::Job;
+use super::presence::Presence;
+use super::step::Step;
+use crate::etcd::Etcd;
+use crate::machine::ReadFailure;
+use ichor_crds::NodeAddress;
+use std::time::Duration;
+
+/// What to read before a decision.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Visit {
+    /// Nothing. The objects are enough.
+    Nothing,
+    /// The machine, under the disruption lock, on the connection that will carry the next request. For a control plane, also the members of etcd.
+    Machine,
+    /// What answers at the address of the machine after the record of a request.
+    Effect,
+    /// Whether the other control planes still list this member of etcd.
+    Member(String),
+    /// The signs of a machine that a person says is gone, under the disruption lock.
+    Absence,
+}
+
+impl Visit {
+    /// Whether the disruption lock must be acquired first.
+    pub fn needs_lock(&self) -> bool {
+        matches!(self, Self::Machine | Self::Absence)
+    }
+}
+
+/// Determines what to read.
+pub fn visit(job: &Job) -> Visit {
+    let Some(step) = job.step() else {
+        return Visit::Nothing;
+    };
+    let is_recorded = step.is_recorded(&job.entry);
+    match step {
+        Step::LeaveEtcd if is_recorded => {
+            Visit::Member(job.entry.etcd_member_id.clone().unwrap_or_default())
+        }
+        _ if is_recorded => Visit::Effect,
+        Step::LeaveEtcd | Step::DeleteNode if job.terms.is_gone => Visit::Absence,
+        Step::Uncordon | Step::DeleteNode | Step::DeleteMachine => Visit::Nothing,
+        _ => Visit::Machine,
+    }
+}
+
+/// What a machine reports.
+#[derive(Debug, Default)]
+pub struct Running {
+    /// Name with which its kubelet registers.
+    pub node_name: Option<String>,
+    /// Its boot ID.
+    pub boot_id: Option<String>,
+    /// Its stage, as Talos names it.
+    pub stage: Option<String>,
+    /// The members of etcd; `None` for a worker.
+    pub etcd: Option<Etcd>,
+    /// The labels of its separate partitions, if the operation wipes it [name-what-is-wiped].
+    pub partitions: Vec<String>,
+    /// Whether it passes the health check.
+    pub is_healthy: bool,
+}
+
+/// The result of a [`Visit`].
+#[derive(Debug)]
+pub enum Reading<F> {
+    /// Nothing had to be read.
+    Nothing,
+    /// The machine could not be read, or the operation may not act on it yet.
+    Failed(ReadFailure),
+    /// The machine does not answer.
+    Silent {
+        /// What happened.
+        failure: ReadFailure,
+        /// For how long it has not answered.
+        silent_for: Duration,
+    },
+    /// The machine was read. `F` is the proof, and holds the connection.
+    Running(Box<Running>, F),
+    /// The machine is in maintenance mode, and its identity was compared [match-whole-identity]. These are the members of etcd, as the other
+    /// control planes see them; empty for a worker.
+    Maintenance(Box<Etcd>),
+    /// The machine is not at its address, but in maintenance mode at this one.
+    Moved(NodeAddress),
+    /// What answers at its address.
+    Effect {
+        /// What answers.
+        presence: Presence,
+        /// Why a machine that has rebooted is not healthy.
+        problem: Option<String>,
+        /// For how long the machine has not answered.
+        silent_for: Duration,
+    },
+    /// Whether the other control planes no longer list the member; false if this is unknown.
+    Member {
+        /// Whether it is gone.
+        is_gone: bool,
+    },
+    /// The signs of a machine that a person says is gone.
+    Absence(Box<Absence>),
+}

@@ -1,0 +1,80 @@
+//! The steps that the runner knows.
+
+use ichor_crds::conditions::{machine, operation as reason, reclaim};
+use ichor_crds::{MachineOperationStatus, MachineRole, TalosMachine};
+
+/// A step for one machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// Cordon the Node and evict its pods.
+    Drain,
+    /// Remove the machine from etcd through another member, unless it can leave by itself in its reset.
+    LeaveEtcd,
+    /// Reboot the machine.
+    Reboot,
+    /// Switch the machine off.
+    PowerOff,
+    /// Wipe the machine, which returns in maintenance mode.
+    Reset,
+    /// Take back the cordon.
+    Uncordon,
+    /// Delete the Kubernetes Node.
+    DeleteNode,
+    /// Delete the TalosMachine.
+    DeleteMachine,
+}
+
+impl Step {
+    /// Returns the name in `status.machines[].step`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Drain => "draining",
+            Self::LeaveEtcd => "leaving etcd",
+            Self::Reboot => "rebooting",
+            Self::PowerOff => "powering off",
+            Self::Reset => "resetting",
+            Self::Uncordon => "uncordoning",
+            Self::DeleteNode => "deleting the Node",
+            Self::DeleteMachine => "deleting the TalosMachine",
+        }
+    }
+
+    /// Returns the reason in the conditions while the step is in progress.
+    pub fn reason(self) -> &'static str {
+        match self {
+            Self::Drain => machine::DRAINING,
+            Self::LeaveEtcd => reason::LEAVING_ETCD,
+            Self::Reboot => machine::REBOOTING,
+            Self::PowerOff => reason::POWERING_OFF,
+            Self::Reset => reclaim::RESETTING,
+            Self::Uncordon | Self::DeleteNode | Self::DeleteMachine => reason::CLEANING_UP,
+        }
+    }
+
+    /// Returns the method of the Talos API that the step calls.
+    pub(super) fn request(self) -> Option<&'static str> {
+        match self {
+            Self::LeaveEtcd => Some("EtcdRemoveMemberByID"),
+            Self::Reboot => Some("Reboot"),
+            Self::PowerOff => Some("Shutdown"),
+            Self::Reset => Some("Reset"),
+            _ => None,
+        }
+    }
+
+    /// Whether the step applies to the machine. A worker is no member of etcd.
+    pub fn applies(self, machine: &TalosMachine) -> bool {
+        self != Self::LeaveEtcd || machine.spec.role == Some(MachineRole::ControlPlane)
+    }
+
+    /// Whether the request of this step was recorded, in this attempt or an earlier one.
+    pub(crate) fn was_requested(self, entry: &MachineOperationStatus) -> bool {
+        let last = entry.recorded_request.as_deref();
+        last.is_some() && last == self.request()
+    }
+
+    /// Whether the request of this step is recorded in this attempt, so it is never sent again.
+    pub(super) fn is_recorded(self, entry: &MachineOperationStatus) -> bool {
+        self.was_requested(entry) && entry.recorded_at.is_some()
+    }
+}

@@ -1,0 +1,67 @@
+//! Reads the objects that a health check of a cluster is about.
+
+use super::{AccessRefused, Nodes};
+use http::StatusCode;
+use ichor_core::procedure::check::Check;
+use ichor_crds::is_object_name;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{APIResource, APIResourceList};
+use kube::api::ListParams;
+use kube::core::request::Error;
+use serde_json::Value;
+
+impl Nodes {
+    /// Returns why a health check does not pass.
+    pub async fn check(&self, check: &Check<'_>) -> Result<Option<String>, AccessRefused> {
+        let (spec, kind) = (check.spec, &check.spec.kind);
+        let root = if spec.api_version.contains('/') {
+            "apis"
+        } else {
+            "api"
+        };
+        let group = format!("/{root}/{}", spec.api_version);
+        let Some(resource) = self.resource(&group, kind).await? else {
+            let version = &spec.api_version;
+            return Ok(Some(format!("the cluster has no kind {kind} in {version}")));
+        };
+        let path = match spec.namespace.as_ref().filter(|_| resource.namespaced) {
+            Some(namespace) => format!("{group}/namespaces/{namespace}/{}", resource.name),
+            None => format!("{group}/{}", resource.name),
+        };
+        let which = ListParams {
+            field_selector: spec
+                .name
+                .as_ref()
+                .map(|name| format!("metadata.name={name}")),
+            ..ListParams::default()
+        };
+        let mut exists = false;
+        let problem = |object: Value| {
+            exists = true;
+            check.problem(&object)
+        };
+        let first = self
+            .list(&path, which, 1, problem)
+            .await?
+            .into_iter()
+            .next();
+        Ok(first.or_else(|| {
+            (!exists).then(|| format!("no {kind} with this namespace and name exists"))
+        }))
+    }
+
+    /// Finds the resource of a kind. The name of a subresource has a slash.
+    async fn resource(
+        &self,
+        group: &str,
+        kind: &str,
+    ) -> Result<Option<APIResource>, AccessRefused> {
+        let request = http::Request::get(group).body(Vec::new());
+        let all: APIResourceList = match self.send(request.map_err(Error::BuildRequest)).await? {
+            (StatusCode::OK, body) => self.parse(&body)?,
+            (StatusCode::NOT_FOUND, _) => return Ok(None),
+            (status, body) => return Err(self.rejected(status, &body)),
+        };
+        let mut all = all.resources.into_iter();
+        Ok(all.find(|it| it.kind == kind && is_object_name(&it.name)))
+    }
+}

@@ -1,0 +1,98 @@
+//! Sends a reset, a reboot or a shutdown whose record is stored, on the connection on which the machine was just read.
+
+use super::failure::{ReadError, answer};
+use super::machines::{Machine, Machines};
+use super::volumes::separate;
+use crate::runtime::clock;
+use crate::runtime::fence::Fence;
+use ichor_core::Recorded;
+use ichor_core::machine::{Answer, Order, Power};
+use ichor_talos::{Connection, ResetRequest};
+use std::time::{Duration, Instant};
+
+/// Maximum age of the reading when the call is sent. In between, only calls to the API server are made, but these may take minutes.
+const MAX_AGE: Duration = Duration::from_secs(10);
+
+/// Proof that a machine was just read. It holds the connection on which the machine was read, and which will carry the call
+/// [same-connection].
+#[derive(Debug)]
+pub struct Fresh {
+    connection: Connection,
+    read_at: Instant,
+    lock: Option<Fence>,
+}
+
+impl Machine {
+    /// Reads the labels of the partitions that a reset must wipe together with EPHEMERAL.
+    pub async fn separate_partitions(&self) -> Result<Vec<String>, ReadError> {
+        let volumes = self.connection.volumes().await?;
+        Ok(separate(&volumes).map(str::to_owned).collect())
+    }
+
+    /// Completes the reading of the machine. The result is valid for a short time.
+    pub fn into_fresh(self) -> Fresh {
+        Fresh {
+            connection: self.connection,
+            read_at: clock::monotonic(),
+            lock: self.lock,
+        }
+    }
+}
+
+impl Fresh {
+    /// Returns the connection for a request, unless a lease has expired or the reading is too old.
+    fn into_connection(self, leader: &Fence) -> Result<Connection, Answer> {
+        let mut fences = std::iter::once(leader).chain(&self.lock);
+        if fences.any(|fence| fence.deadline().is_err()) {
+            return Err(Answer::not_sent("the lease of this controller has expired"));
+        }
+        // Meanwhile, the request may have been deleted, or another member of etcd may have failed.
+        if clock::monotonic().saturating_duration_since(self.read_at) > MAX_AGE {
+            return Err(Answer::not_sent(
+                "the API server was slow, and the last reading of the machine is too old",
+            ));
+        }
+        Ok(self.connection)
+    }
+}
+
+impl Machines {
+    /// Sends an order, unless a lease has expired or the reading is too old. A member of etcd is only removed while the disruption `lock` is held.
+    pub async fn send(&self, order: Recorded<Order<Fresh>>, lock: Option<&Fence>) -> Answer {
+        let sent = Box::pin(self.call(order.into_order(), lock)).await;
+        sent.unwrap_or_else(|not_sent| not_sent)
+    }
+
+    async fn call(&self, order: Order<Fresh>, lock: Option<&Fence>) -> Result<Answer, Answer> {
+        Ok(match order {
+            Order::Power(fresh, request) => {
+                let connection = fresh.into_connection(&self.leader)?;
+                tracing::info!(address = %connection.address(), ?request, "stopping the machine");
+                match request {
+                    Power::Reboot => answer(connection.reboot().await, "the reboot"),
+                    Power::Shutdown { force } => {
+                        answer(connection.shutdown(force).await, "the shutdown")
+                    }
+                }
+            }
+            Order::Reset {
+                fresh,
+                graceful,
+                wiped,
+            } => {
+                let connection = fresh.into_connection(&self.leader)?;
+                tracing::info!(address = %connection.address(), graceful, "sending the reset");
+                self.metrics.reset_sent();
+                let sent = connection.reset_with(ResetRequest { graceful }, &wiped);
+                answer(sent.await, "the reset")
+            }
+            Order::RemoveMember(machine, member) => {
+                let cluster = machine.spec.cluster_ref.as_ref().map_or("", |it| &it.name);
+                let managed = self.managed(cluster).await;
+                let managed = managed.map_err(|error| Answer::not_sent(error.message()))?;
+                let without = self.own_address(cluster, &machine);
+                self.remove_member(&managed, &member, without, lock).await
+            }
+        })
+    }
+}

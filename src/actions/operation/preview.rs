@@ -1,0 +1,110 @@
+//! Shows what an operation would do, with the planner of the controller and the rights of the user.
+
+use crate::access::{KubernetesAccess, Managed, Nodes, drain_settings};
+use crate::actions::cluster::find_cluster;
+use crate::actions::credentials::bundle;
+use crate::actions::object::{self, of_cluster};
+use crate::runtime::clock;
+use anyhow::Context as _;
+use ichor_core::machines::node_of;
+use ichor_core::operations::Procedure;
+use ichor_core::procedure::{Step, window};
+use ichor_crds::{AccessMode, TalosCluster, TalosMachine, TalosOperation};
+use kube::{Client, ResourceExt as _};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Time limit for reading the Pods of the cluster, whose API may be down.
+const PODS: Duration = Duration::from_secs(5);
+
+/// What an operation would do.
+#[derive(Debug, Default)]
+pub struct Preview {
+    /// The names of the machines in each batch, and their steps.
+    pub batches: Vec<(Vec<String>, Vec<Step>)>,
+    /// What would stop the operation or delay it, and what it risks.
+    pub warnings: Vec<String>,
+    /// Why the Pods that would block a drain are not known.
+    pub unchecked: Option<String>,
+}
+
+/// Plans an operation. Fails if the controller would refuse it.
+pub async fn preview(client: &Client, operation: &TalosOperation) -> anyhow::Result<Preview> {
+    let (spec, namespace) = (&operation.spec, operation.namespace().unwrap_or_default());
+    let name = &spec.cluster_ref.name;
+    let cluster = find_cluster(client, &namespace, Some(name)).await?;
+    let listed = object::list::<TalosMachine>(client, &namespace, &of_cluster(name)).await?;
+    let listed = listed.iter().filter_map(object::parsed::<TalosMachine>);
+    let machines: Vec<_> = listed.map(|it| TalosMachine::clone(&it)).collect();
+    let own = cluster
+        .status
+        .as_ref()
+        .and_then(|it| it.controller_node.as_deref());
+    let plan = Procedure::of(spec, &machines, own).map_err(anyhow::Error::msg)?;
+    let mut preview = Preview::default();
+    if plan.interrupts_etcd {
+        let text = "etcd has no quorum, and the Kubernetes API is down, while one of the two control planes reboots";
+        preview.warnings.push(text.to_owned());
+    }
+    if spec.is_rollout() {
+        let closed = window::closed(&cluster.spec.maintenance_windows, clock::now());
+        preview.warnings.extend(closed.map(|wait| wait.message));
+    }
+    let drained = plan
+        .batches
+        .iter()
+        .filter(|it| it.steps.contains(&Step::Drain));
+    let drained = drained.flat_map(|it| &it.machines).filter(|it| has_run(it));
+    let nodes: Vec<String> = drained.filter_map(|it| node_of(it)).collect();
+    if !nodes.is_empty() {
+        let pods = tokio::time::timeout(PODS, blocking_pods(client, &cluster, &nodes)).await;
+        match pods
+            .context("the Kubernetes API of the cluster does not answer")
+            .flatten()
+        {
+            Ok(pods) => preview
+                .warnings
+                .extend(pods.map(|it| format!("a drain would be blocked: {it}"))),
+            Err(error) => preview.unchecked = Some(error.to_string()),
+        }
+    }
+    let called = |it: &&TalosMachine| it.spec.hostname.clone().unwrap_or_else(|| it.name_any());
+    let batches = plan.batches.into_iter();
+    preview.batches = batches
+        .map(|it| (it.machines.iter().map(called).collect(), it.steps))
+        .collect();
+    Ok(preview)
+}
+
+/// Whether Ichor has seen the machine run, so that it may have Pods.
+fn has_run(machine: &TalosMachine) -> bool {
+    machine
+        .status
+        .as_ref()
+        .is_some_and(|it| it.node_name.is_some() || it.stage.as_deref() == Some("running"))
+}
+
+async fn blocking_pods(
+    client: &Client,
+    cluster: &TalosCluster,
+    nodes: &[String],
+) -> anyhow::Result<Option<String>> {
+    let name = cluster.name_any();
+    let access = if cluster.spec.kubernetes_access == AccessMode::OwnCluster {
+        Nodes::new(client.clone(), &name, Vec::new())
+    } else {
+        let bundle = bundle(client, cluster).await?;
+        let bundle =
+            Arc::new(bundle.context("you may not read the secrets bundle of the cluster")?);
+        let object = Arc::new(cluster.clone().into());
+        let access = KubernetesAccess::new(client.clone(), Vec::new(), true);
+        access.as_administrator(&Managed {
+            name,
+            object,
+            bundle,
+        })?
+    };
+    Ok(access
+        .blocking_pods(nodes, &drain_settings(Some(cluster)))
+        .await?)
+}

@@ -1,0 +1,57 @@
+//! `ichor cluster reboot`.
+
+use crate::actions::operation::new_operation;
+use crate::actions::text::{WIDTH, lay_out};
+use crate::cli::operation::{EXIT_CODES, Plan, Question, RolloutArgs, StartArgs, start};
+use crate::cli::outcome::Outcome;
+use crate::cli::screen::Line;
+use crate::runtime::names;
+use ichor_crds::{OperationKind, RollingReboot};
+
+/// Arguments of `ichor cluster reboot`.
+#[derive(Debug, clap::Args)]
+#[command(after_long_help = EXIT_CODES)]
+pub struct RebootArgs {
+    /// Name of the cluster.
+    #[arg(value_name = "NAME", value_parser = names::object)]
+    name: String,
+    #[command(flatten)]
+    rollout: RolloutArgs,
+    /// Only the machines whose new configuration requires a reboot.
+    #[arg(long)]
+    required: bool,
+    /// Do not evict Pods first, for example while the Kubernetes API is down.
+    #[arg(long)]
+    no_drain: bool,
+    /// Do not ask for the name of the cluster.
+    #[arg(long)]
+    yes: bool,
+    #[command(flatten)]
+    start: StartArgs,
+}
+
+/// Reboots the machines of a cluster.
+pub async fn reboot(args: &RebootArgs) -> anyhow::Result<Outcome> {
+    let (name, kube) = (&args.name, &args.start.watch.end.kube);
+    let mut operation = new_operation(OperationKind::Reboot, name, kube.namespace(), None);
+    operation.spec.rolling_reboot = Some(RollingReboot {
+        target: args.rollout.target(),
+        only_required: args.required.then_some(true),
+        max_unavailable: args.rollout.max_unavailable,
+        no_drain: args.no_drain.then_some(true),
+    });
+    let text = format!(
+        "Ichor reboots machines of cluster {name} in this order. A batch starts when the one before it is back, inside a maintenance window, \
+         and while the health checks of the cluster pass."
+    );
+    let question = Question {
+        text: format!("Type {name} to reboot them: "),
+        names: vec![name.clone()],
+    };
+    let plan = Plan {
+        operation,
+        about: lay_out(&text, WIDTH).into_iter().map(Line::Plain).collect(),
+        questions: if args.yes { Vec::new() } else { vec![question] },
+    };
+    Box::pin(start(&kube.client().await?, &plan, &args.start)).await
+}

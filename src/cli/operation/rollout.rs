@@ -1,0 +1,85 @@
+//! The flags that select the machines of a rollout.
+
+use ichor_crds::{LabelOperator, LabelRequirement, MachineRole, MachineSelector, MachineTarget};
+
+/// Flags of commands that roll through many machines.
+#[derive(Debug, clap::Args)]
+pub struct RolloutArgs {
+    /// Only the machines with this role.
+    #[arg(long, value_name = "controlplane|worker", value_parser = crate::cli::machine::role)]
+    role: Option<MachineRole>,
+    /// Only the machines whose TalosMachine has these labels: KEY=VALUE, KEY!=VALUE, KEY or !KEY.
+    #[arg(short = 'l', long, value_name = "LABEL,...", value_delimiter = ',', value_parser = requirement)]
+    selector: Vec<LabelRequirement>,
+    /// Maximum number of workers that are down at the same time [default: 1].
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(i32).range(1..=100))]
+    pub max_unavailable: Option<i32>,
+}
+
+impl RolloutArgs {
+    /// Returns the selected machines; `None` for all.
+    pub fn target(&self) -> Option<MachineTarget> {
+        let selector = MachineSelector {
+            match_expressions: self.selector.clone(),
+            ..MachineSelector::default()
+        };
+        let target = MachineTarget {
+            role: self.role,
+            machines: Vec::new(),
+            selector: (!self.selector.is_empty()).then_some(selector),
+        };
+        (target != MachineTarget::default()).then_some(target)
+    }
+}
+
+fn requirement(text: &str) -> Result<LabelRequirement, String> {
+    let text = text.trim();
+    let (key, operator, value) = match (text.split_once('='), text.strip_prefix('!')) {
+        (Some((key, value)), _) => match key.strip_suffix('!') {
+            Some(key) => (key, LabelOperator::NotIn, Some(value)),
+            None => (key, LabelOperator::In, Some(value.trim_start_matches('='))),
+        },
+        (None, Some(key)) => (key, LabelOperator::DoesNotExist, None),
+        (None, None) => (text, LabelOperator::Exists, None),
+    };
+    let is_plain = |text: &str| {
+        text.trim()
+            .chars()
+            .all(|it| it.is_ascii_alphanumeric() || "-_./".contains(it))
+    };
+    if key.trim().is_empty() || !is_plain(key) || !value.is_none_or(is_plain) {
+        return Err("must be KEY=VALUE, KEY!=VALUE, KEY or !KEY".to_owned());
+    }
+    Ok(LabelRequirement {
+        key: key.trim().to_owned(),
+        operator,
+        values: value.map(|it| it.trim().to_owned()).into_iter().collect(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_selector_is_written_as_for_kubectl() {
+        for (text, want) in [
+            ("rack=7", Some("rack In [\"7\"]")),
+            (" rack == 7", Some("rack In [\"7\"]")),
+            (
+                "example.com/rack!=7",
+                Some("example.com/rack NotIn [\"7\"]"),
+            ),
+            ("gpu", Some("gpu Exists []")),
+            ("!gpu", Some("gpu DoesNotExist []")),
+            ("rack in (7)", None),
+            ("rack:7", None),
+            ("=7", None),
+            ("", None),
+        ] {
+            let found =
+                requirement(text).map(|it| format!("{} {:?} {:?}", it.key, it.operator, it.values));
+            assert_eq!(found.ok().as_deref(), want, "{text}");
+        }
+    }
+}

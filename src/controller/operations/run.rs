@@ -1,0 +1,154 @@
+//! Makes one step for each machine on which an operation works.
+
+use super::context::{Context, purpose};
+use super::execute::{request, write_machine};
+use crate::access::Fresh;
+use crate::controller::runner::Runner;
+use crate::runtime::clock;
+use crate::runtime::fence::Fence;
+use futures::StreamExt as _;
+use futures::future::join_all;
+use futures::stream::FuturesUnordered;
+use ichor_core::Parsed;
+use ichor_core::disruption::Transition as _;
+use ichor_core::machine::ReadFailure;
+use ichor_core::operation::may_act_on;
+use ichor_core::operations::{
+    Halt, Plan, Report, Snapshot, Turn, conclude, halted, moved, needed, next, without_removal,
+};
+use ichor_core::procedure::{Job, Progress, State, Step, Visit, visit};
+use ichor_crds::{MachineOperationPhase, TalosOperation};
+use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
+
+/// Time for which a request waits for the other machines of its batch. Its reading would be too old if it waited for one that hangs.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// Reads the machines, decides, and carries out what was decided.
+pub async fn step(context: &Context, snapshot: &mut Snapshot) -> anyhow::Result<Report> {
+    let (settings, runner) = (&context.settings, context.runner(&snapshot.operation));
+    let jobs = match next(snapshot, settings) {
+        Turn::Report(report) => return Ok(*report),
+        Turn::Continue(jobs) => jobs,
+        Turn::Start(jobs) => match runner.gate(snapshot.cluster.as_ref()).await {
+            Some(wait) => return Ok(halted(snapshot, Halt::Wait(wait), settings)),
+            None => jobs,
+        },
+    };
+    let lock = lock(context, &snapshot.operation, &jobs).await?;
+    let progress = steps(context, &runner, jobs, &lock).await?;
+    snapshot.now = clock::now();
+    let plan = match conclude(snapshot, progress, settings) {
+        Plan::Report(report) => return Ok(*report),
+        Plan::Request(plan) => plan,
+    };
+    let (machines, lock) = (
+        &context.services.machines,
+        lock.as_ref().ok().and_then(Option::as_ref),
+    );
+    let send = |orders: Vec<_>| {
+        let orders = orders.into_iter();
+        join_all(
+            orders
+                .map(move |(name, order)| async move { (name, machines.send(order, lock).await) }),
+        )
+    };
+    let (record, prove) = (plan.status().clone(), |written: &_| plan.recorded(written));
+    Box::pin(request(context, snapshot, record, prove, send)).await
+}
+
+/// The disruption lock if a job needs it, or what these jobs wait for.
+type Lock = Result<Option<Fence>, ReadFailure>;
+
+async fn lock(context: &Context, operation: &TalosOperation, jobs: &[Job]) -> anyhow::Result<Lock> {
+    let runner = context.runner(operation);
+    if !jobs.iter().any(|job| visit(job).needs_lock()) {
+        if jobs.iter().any(|job| visit(job) != Visit::Nothing) {
+            runner.keep_lock().await;
+        }
+        return Ok(Ok(None));
+    }
+    if let Some(machine) = operation
+        .spec
+        .node
+        .as_ref()
+        .and_then(|it| it.machine.as_ref())
+    {
+        context
+            .services
+            .locks
+            .take_over(machine, &purpose(operation))
+            .await;
+    }
+    Ok(runner.try_lock().await?.map(Some))
+}
+
+/// Makes the steps at the same time. A step that has not ended when the requests of others are due is made again later.
+async fn steps(
+    context: &Context,
+    runner: &Runner<'_>,
+    jobs: Vec<Job>,
+    lock: &Lock,
+) -> anyhow::Result<Vec<Progress<Fresh>>> {
+    let step = |mut job: Job| async move {
+        let lock = match lock {
+            Err(failure) if visit(&job).needs_lock() => {
+                return Ok(job.halted(failure.clone().into()));
+            }
+            lock => lock.as_ref().ok().and_then(Option::as_ref),
+        };
+        let progress = Box::pin(runner.step(&mut job, lock)).await?;
+        if let State::Moved(address) = progress.state {
+            write_machine(context, &job.machine, moved(&job.machine, address)).await;
+        }
+        anyhow::Ok(progress)
+    };
+    let mut running: FuturesUnordered<_> = jobs.into_iter().map(step).collect();
+    let (mut all, mut due) = (Vec::new(), None);
+    loop {
+        let ended = match due {
+            Some(due) => timeout_at(due, running.next()).await.ok().flatten(),
+            None => running.next().await,
+        };
+        let Some(progress) = ended.transpose()? else {
+            return Ok(all);
+        };
+        if matches!(progress.state, State::Requests(_)) {
+            due.get_or_insert_with(|| Instant::now() + PATIENCE);
+        }
+        all.push(progress);
+    }
+}
+
+/// Cleans up after a deleted operation: removes the condition `Removal`, and takes back the cordons of machines that are not away.
+pub async fn forget(context: &Context, operation: &TalosOperation) {
+    for name in needed(operation).unwrap_or_default() {
+        let found = context.machines_live.get_opt(&name).await.ok().flatten();
+        let Some(machine) = found.and_then(Parsed::into_complete) else {
+            continue;
+        };
+        let mut entries = operation.status.iter().flat_map(|it| &it.machines);
+        let entry =
+            entries.find(|it| it.name == name && it.phase == MachineOperationPhase::InProgress);
+        let stays =
+            entry.is_some_and(|it| it.recorded_at.is_none() || operation.cluster().is_none());
+        if stays
+            && !context
+                .store
+                .all()
+                .iter()
+                .any(|other| may_act_on(other, &name))
+        {
+            let runner = context.runner(operation);
+            let change = Box::pin(runner.clean_up(&machine, Step::Uncordon)).await;
+            tracing::debug!(
+                machine = name,
+                ?change,
+                "took back the cordon of a deleted operation"
+            );
+        }
+        if let Some(changed) = without_removal(&machine, operation) {
+            write_machine(context, &machine, changed).await;
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! Makes one step of a job (`ichor_core::procedure`): reads the machine, decides, and changes its Kubernetes objects. The owner of the job stores
+//! the progress, and sends an order after its record is stored.
+
+mod execute;
+mod gather;
+mod look;
+
+pub use look::address;
+
+use crate::access::{Fresh, ReadError};
+use crate::controller::lock::Purpose;
+use crate::controller::services::Services;
+use crate::runtime::clock;
+use crate::runtime::fence::Fence;
+use ichor_core::machine::ReadFailure;
+use ichor_core::procedure::{Action, Job, Progress, Wait, cleaned, decide, window};
+use ichor_crds::TalosCluster;
+use kube::ResourceExt;
+use std::time::Duration;
+
+/// Time for which a failed health check is not repeated. Thousands of machines may wait for it.
+const CHECKED: Duration = Duration::from_secs(5);
+
+/// Works on the machines of one cluster for one request.
+pub struct Runner<'a> {
+    services: &'a Services,
+    cluster: &'a str,
+    holder: Purpose,
+}
+
+impl<'a> Runner<'a> {
+    /// `holder` is the request, which holds the disruption lock.
+    pub fn new(services: &'a Services, cluster: &'a str, holder: Purpose) -> Self {
+        Self {
+            services,
+            cluster,
+            holder,
+        }
+    }
+
+    /// Returns what a rollout waits for before it starts its next machines: a maintenance window, or a health check.
+    pub async fn gate(&self, cluster: Option<&TalosCluster>) -> Option<Wait> {
+        let (cluster, failed) = (cluster?, &self.services.failed_checks);
+        let closed = || window::closed(&cluster.spec.maintenance_windows, clock::now());
+        if closed().is_some() || cluster.spec.health_checks.is_empty() {
+            return closed();
+        }
+        let (uid, generation) = (
+            cluster.uid().unwrap_or_default(),
+            cluster.metadata.generation,
+        );
+        if let Some((at, of, wait)) = failed.get(&uid)
+            && of == generation
+            && clock::monotonic() < at + CHECKED.min(self.services.recheck)
+        {
+            return Some(wait);
+        }
+        let Some(wait) = Box::pin(self.services.machines.failed_check(cluster)).await else {
+            failed.forget(&uid);
+            return closed();
+        };
+        failed.set(uid, (clock::monotonic(), generation, wait.clone()));
+        Some(wait)
+    }
+
+    /// Acquires the disruption lock of the cluster, or keeps it.
+    pub async fn lock(&self) -> Result<Fence, ReadError> {
+        let locks = &self.services.locks;
+        Ok(locks
+            .acquire_disruptive_lock(self.cluster, &self.holder)
+            .await?)
+    }
+
+    /// Does the same. The inner error says what the request waits for.
+    pub async fn try_lock(&self) -> anyhow::Result<Result<Fence, ReadFailure>> {
+        match self.lock().await {
+            Ok(lock) => Ok(Ok(lock)),
+            Err(ReadError::Machine(failure)) => Ok(Err(failure)),
+            Err(ReadError::Transient(error)) => Err(error),
+        }
+    }
+
+    /// Keeps the lock while a machine is away, also after another process became the leader [hold-lock-until-gone]. If the lock is not available,
+    /// the record alone blocks other requests.
+    pub async fn keep_lock(&self) {
+        let is_held = self.services.locks.holds(self.cluster, &self.holder);
+        if !is_held && let Err(error) = self.lock().await {
+            tracing::debug!(
+                ?error,
+                "the disruption lock could not be acquired for a recorded request"
+            );
+        }
+    }
+
+    /// Reads what the current step needs, and decides about it. The caller acquires the `lock` if the visit needs it.
+    pub async fn decide(
+        &self,
+        job: &mut Job,
+        lock: Option<&Fence>,
+    ) -> anyhow::Result<Action<Fresh>> {
+        let reading = Box::pin(self.reading(job, lock)).await?;
+        job.now = clock::now();
+        Ok(decide(job, reading))
+    }
+
+    /// Decides about the current step, and carries out what needs no record.
+    pub async fn step(
+        &self,
+        job: &mut Job,
+        lock: Option<&Fence>,
+    ) -> anyhow::Result<Progress<Fresh>> {
+        Ok(match self.decide(job, lock).await? {
+            Action::None(progress) => *progress,
+            Action::Drain { node, boot } => {
+                Box::pin(self.drain(job, &node, boot.as_deref(), lock)).await
+            }
+            Action::CleanUp(step) => cleaned(
+                job,
+                step,
+                Box::pin(self.clean_up(&job.machine, step)).await?,
+            ),
+        })
+    }
+}

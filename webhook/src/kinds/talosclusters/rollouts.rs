@@ -1,0 +1,33 @@
+//! Validates the maintenance windows and health checks of a cluster. A mistake in one would stop every rollout.
+
+use super::Facts;
+use crate::cron::{schedule_error, zone_error};
+use crate::field::FieldError;
+use ichor_core::procedure::check::Check;
+
+pub(super) fn windows(facts: &Facts) -> Vec<FieldError> {
+    let all = facts
+        .spec()
+        .into_iter()
+        .flat_map(|it| &it.maintenance_windows);
+    let errors = all.enumerate().flat_map(|(index, window)| {
+        let path = |field: &str| format!("spec.maintenanceWindows[{index}].{field}");
+        [
+            schedule_error(path("schedule"), &window.schedule),
+            zone_error(path("timeZone"), window.time_zone.as_ref()),
+        ]
+    });
+    errors.flatten().collect()
+}
+
+pub(super) fn health_checks(facts: &Facts) -> Vec<FieldError> {
+    let all = facts.spec().into_iter().flat_map(|it| &it.health_checks);
+    let errors = all.enumerate().filter_map(|(index, check)| {
+        let (field, why) = Check::new(check).err()?;
+        Some(FieldError::forbidden(
+            format!("spec.healthChecks[{index}].{field}"),
+            why,
+        ))
+    });
+    errors.collect()
+}
