@@ -1,9 +1,11 @@
 //! Tests operations that stop or remove machines (records 0067 and 0095).
 
 mod budget;
+mod ends;
 mod hardware;
 mod health;
 mod own_controller;
+mod rollouts;
 mod surprises;
 
 use crate::common;
@@ -111,7 +113,7 @@ impl Target {
             "nodeName": node, "containers": [{"name": "main", "image": "example.com/app"}],
         });
         let set = json!({
-            "apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": metadata,
+            "apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": metadata,
             "spec": {"selector": selector, "template": {"metadata": {"labels": labels}, "spec": pod}},
         });
         let uid = self.create(&set, "uid").await?;
@@ -121,7 +123,7 @@ impl Target {
         });
         self.create(&budget, "name").await?;
         metadata["ownerReferences"] = json!([
-            {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": name, "uid": uid, "controller": true},
+            {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": name, "uid": uid, "controller": true},
         ]);
         let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": pod});
         self.create(&pod, "name").await?;
@@ -162,6 +164,11 @@ impl Target {
     async fn completed(&self, name: &str) -> Result<TalosOperation> {
         let is_completed = |it: &TalosOperation| phase(it) == OperationPhase::Completed;
         self.seen(name, is_completed).await
+    }
+
+    async fn is_cordoned(&self, node: &NodeHandle) -> Result<bool> {
+        let node = self.nodes.get(&node.hostname()).await?;
+        Ok(node.spec.and_then(|spec| spec.unschedulable) == Some(true))
     }
 
     /// Whether a machine has neither a Kubernetes Node nor a TalosMachine.

@@ -276,3 +276,62 @@ async fn record_0067_a_shutdown_that_cannot_finish_is_deleted() -> Result<()> {
     ensure_eq!(worker.calls_of("Shutdown").len(), 1);
     Ok(())
 }
+
+/// Its Pods have no budget left, as on a single machine.
+#[tokio::test]
+async fn ichor_reboots_its_own_machine_last_and_does_not_evict_itself() -> Result<()> {
+    let _turn = TURN.lock().await;
+    let (plane, options) = World::exclusive(common::ichor()).await?;
+    let options = options
+        .with("--operation-watch-interval", "200ms")
+        .with("--operation-own-node", "home-cp-1");
+    let controller = Controller::start(&plane, &options).await?;
+    let target = start(&plane, &setup("home", 1)).await?;
+    let labels = json!({"app.kubernetes.io/name": "ichor", "app": "home"});
+    let metadata = json!({"name": "home", "namespace": NAMESPACE, "labels": labels});
+    let container = json!({
+        "name": "main", "image": "example.com/ichor",
+        "securityContext": {"allowPrivilegeEscalation": false, "runAsNonRoot": true, "capabilities": {"drop": ["ALL"]}, "seccompProfile": {"type": "RuntimeDefault"}},
+    });
+    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"nodeName": "home-cp-1", "containers": [container]}});
+    let uid = target.create(&pod, "uid").await?;
+    let budget = json!({
+        "apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": metadata,
+        "spec": {"maxUnavailable": 0, "selector": {"matchLabels": labels}},
+    });
+    target.create(&budget, "name").await?;
+    let kubectl = target.cluster.kubectl();
+    let plan =
+        crate::cli::terminal::run(kubectl, &["cluster", "reboot", "home", "--dry-run"], "").await?;
+    crate::cli::terminal::check_order(&plan, &["1. home-worker-1:", "2. home-cp-1:"])?;
+    target
+        .request("home", json!({"kind": "reboot", "rollingReboot": {}}))
+        .await?;
+    seen(&target, &controller, "home", |it| {
+        phase(it) == OperationPhase::Completed
+    })
+    .await?;
+    let rebooted = |name: &str| {
+        anyhow::Ok(
+            target
+                .cluster
+                .node(name)?
+                .calls_of("Reboot")
+                .first()
+                .context("a reboot")?
+                .time,
+        )
+    };
+    ensure!(rebooted("worker-1")? < rebooted("cp-1")?);
+    let get = [
+        "get",
+        "pod",
+        "home",
+        "-n",
+        NAMESPACE,
+        "-o",
+        "jsonpath={.metadata.uid}{.metadata.deletionTimestamp}",
+    ];
+    ensure_eq!(kubectl.run(&get).await?, uid);
+    Ok(())
+}
