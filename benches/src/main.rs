@@ -26,6 +26,7 @@ mod operations;
 mod process;
 mod report;
 mod review;
+mod rollout;
 mod run;
 mod scale;
 mod serve;
@@ -46,6 +47,8 @@ enum Part {
     Run(run::Args),
     /// Adopt clusters of several sizes, and print the time and the memory.
     Adopt(adopt::Args),
+    /// Reboot clusters of several sizes, and print the time and the memory.
+    Rollout(rollout::Args),
     /// Serve admission reviews until standard input ends.
     Serve(serve::Args),
     /// Send admission reviews and print how they were answered.
@@ -72,6 +75,7 @@ fn main() -> anyhow::Result<()> {
         Part::Mint => mint::mint(),
         Part::Render(args) => configurations::render(&args),
         Part::Compare => configurations::compare(),
+        Part::Rollout(args) => tokio::runtime::Runtime::new()?.block_on(rollout::run(args)),
         Part::Adopt(args) => tokio::runtime::Runtime::new()?.block_on(adopt::run(args)),
         Part::Run(args) => tokio::runtime::Runtime::new()?.block_on(run::run(args)),
     }

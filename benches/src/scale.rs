@@ -84,7 +84,7 @@ pub async fn restart(world: &mut World) -> Result<Instant> {
 }
 
 /// Returns the memory of a controller.
-fn memory_of(controller: &Controller) -> Result<Memory> {
+pub fn memory_of(controller: &Controller) -> Result<Memory> {
     memory(u32::try_from(controller.pid()?)?)
 }
 

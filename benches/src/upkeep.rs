@@ -72,7 +72,7 @@ pub async fn measure(world: &mut World, nodes: u16) -> Result<Upkeep> {
 }
 
 /// Waits until the controller reports that all machines run what the objects say. A list of all objects would slow down the API server.
-async fn converged(controller: &Controller, nodes: u16) -> Result<()> {
+pub async fn converged(controller: &Controller, nodes: u16) -> Result<()> {
     let all = format!("ichor_machines{{reason=\"{CONVERGED}\"}} {nodes}");
     within(TIMEOUT, "all machines to be up to date", async || {
         let (_, metrics) = controller.get("/metrics").await?;
