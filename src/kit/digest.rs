@@ -4,10 +4,10 @@ use std::hash::{BuildHasher, Hash, RandomState};
 use std::sync::LazyLock;
 
 /// A hash with 128 bits and a random seed, so different values have different digests.
-pub(super) type Digest = [u64; 2];
+pub type Digest = [u64; 2];
 
 /// Returns the digest of a value. It is valid only in this process.
-pub(super) fn digest(of: impl Hash) -> Digest {
+pub fn digest(of: impl Hash) -> Digest {
     static SEED: LazyLock<RandomState> = LazyLock::new(RandomState::new);
     [0_u8, 1].map(|half| SEED.hash_one((half, &of)))
 }

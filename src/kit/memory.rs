@@ -14,10 +14,26 @@ impl<T> Default for Memory<T> {
     }
 }
 
-impl<T: Clone> Memory<T> {
+impl<T> Memory<T> {
     /// Returns what was found about a machine.
-    pub fn get(&self, uid: &str) -> Option<T> {
-        self.lock().get(&digest(uid)).cloned()
+    pub fn get(&self, uid: &str) -> Option<T>
+    where
+        T: Clone,
+    {
+        self.known(uid, |found| found.clone())
+    }
+
+    /// Reads or changes what was found about a machine; `None` if nothing was.
+    pub fn known<R>(&self, uid: &str, with: impl FnOnce(&mut T) -> R) -> Option<R> {
+        self.lock().get_mut(&digest(uid)).map(with)
+    }
+
+    /// Adds to what was found about a machine.
+    pub fn note<R>(&self, uid: &str, with: impl FnOnce(&mut T) -> R) -> R
+    where
+        T: Default,
+    {
+        with(self.lock().entry(digest(uid)).or_default())
     }
 
     /// Replaces what was found about a machine.

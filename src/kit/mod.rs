@@ -4,7 +4,7 @@
 //! A reconciler is a folder beside this one. It implements [`Reconciler`] and adds itself to the [`Manager`]. One line in
 //! `controller/reconcilers.rs` registers it. Reconcilers do not import each other.
 
-mod digest;
+pub mod digest;
 pub mod events;
 pub mod first_seen;
 mod history;

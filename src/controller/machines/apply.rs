@@ -1,11 +1,12 @@
 //! Changes the configuration of a machine that runs, and its Kubernetes Node.
 
-use super::context::{Context, cluster_of};
+use super::context::{Context, cluster_of, uid};
 use super::converged::Converged;
 use super::look::Look;
 use super::node::own_node;
 use super::report::{report, with_trial};
 use crate::access::{AccessRefused, Applied, Machine};
+use crate::kit::digest::digest;
 use crate::kit::{Next, spec_changed, status};
 use crate::runtime::clock;
 use ichor_core::Notice;
@@ -150,9 +151,9 @@ fn remember_replaced(context: &Context, facts: &Facts) {
         && let Comparison::Update(update) = &upkeep.comparison
         && update.differences.is_empty()
     {
-        let (state, hash) = (upkeep.state.clone(), update.rendered.hash().to_owned());
-        let uid = facts.machine.uid().unwrap_or_default();
-        context.converged.set(uid, Converged { state, hash });
+        let (memory, uid) = (&context.memory, uid(&facts.machine));
+        let converged = Converged::new(&upkeep.state, update.rendered.hash());
+        memory.note(uid, |it| it.converged = Some(converged));
     }
 }
 
@@ -181,14 +182,14 @@ async fn set_node(context: &Context, facts: &Facts) -> Result<(), AccessRefused>
     if wanted.is_none() && !may_uncordon(facts) {
         return Ok(());
     }
-    let uid = facts.machine.uid().unwrap_or_default();
+    let uid = uid(&facts.machine);
     let boot = match &facts.reading {
         Reading::Running(seen) => seen.boot_id.as_deref(),
         _ => None,
     };
-    let state = format!("{:?} {boot:?}", facts.machine.metadata.generation);
-    let last = context.nodes.get(&uid);
-    if last.is_some_and(|last| !last.is_due(&state, wanted.is_some(), now)) {
+    let state = digest((facts.machine.metadata.generation, boot));
+    let last = context.memory.known(uid, |it| it.node).flatten();
+    if last.is_some_and(|last| !last.is_due(state, wanted.is_some(), now)) {
         return Ok(());
     }
     let is_clean = match own_node(context, facts, None).await {
@@ -213,6 +214,6 @@ async fn set_node(context: &Context, facts: &Facts) -> Result<(), AccessRefused>
         at: now,
         is_clean,
     };
-    context.nodes.set(uid, look);
+    context.memory.note(uid, |it| it.node = Some(look));
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! Compares the configuration that a machine runs with the rendered one, and asks Talos about the change.
 
-use super::context::Context;
+use super::context::{Context, uid};
 use super::converged::Converged;
 use super::sources::Sources;
 use crate::access::{Machine, Managed, ReadError};
@@ -67,10 +67,9 @@ pub async fn add_upkeep(
         return Ok(());
     }
     if let Some(rendered) = converged(facts) {
-        let hash = rendered.hash().to_owned();
-        let uid = facts.machine.uid().unwrap_or_default();
-        context.waiting.forget(&uid);
-        context.converged.set(uid, Converged { state, hash });
+        context.memory.note(uid(&facts.machine), |it| {
+            (it.converged, it.waits) = (Some(Converged::new(&state, rendered.hash())), None);
+        });
     }
     let needs_dry_run = needs_dry_run(facts, &context.settings);
     if let Some(upkeep) = facts.upkeep.as_mut().filter(|_| needs_dry_run)
@@ -101,15 +100,15 @@ fn if_allowed(read: Result<Option<String>, ReadError>) -> Result<Option<String>,
 /// because of it.
 fn known(context: &Context, facts: &Facts, state: &str) -> Option<Comparison> {
     let machine = &facts.machine;
-    let uid = machine.uid().unwrap_or_default();
-    let converged = context.converged.get(&uid);
+    let (converged, waits) = context
+        .memory
+        .known(uid(machine), |it| (it.converged, it.waits.clone()))?;
     if converged.is_some_and(|it| it.is_current(state, machine.status.as_ref())) {
         return Some(Comparison::Unchanged);
     }
     let may_wait = facts.request.is_none()
         && reboot_since(machine).is_none()
         && !is_unwell(facts, &context.settings);
-    let waits = context.waiting.get(&uid);
     let waits = waits.filter(|waits| may_wait && waits.state == state)?;
     let waited = context.wait(machine, &waits.turn)?;
     Some(Comparison::Waits(waited))

@@ -1,23 +1,22 @@
 //! Clients, stores and settings of the machine reconciler.
 
 use super::args::MachineArgs;
-use super::converged::{Converged, Waits};
-use super::look::Look;
+use super::converged::Waits;
+use super::memory::{Remembered, Timer};
 use crate::controller::lock::Purpose;
 use crate::controller::services::Services;
 use crate::kit::events::Events;
-use crate::kit::first_seen::FirstSeen;
+use crate::kit::first_seen::{FirstSeen, Seen};
 use crate::kit::memory::Memory;
 use crate::kit::{Key, Manager, Store};
 use crate::runtime::clock;
 use ichor_core::Parsed;
-use ichor_core::machines::{
-    Facts, Outcome, Rollout, RunningConfiguration, Settings, Turn, is_unwell, try_record,
-};
+use ichor_core::machines::{Facts, Outcome, Rollout, Settings, Turn, is_unwell, try_record};
 use ichor_crds::{
     MachineReclaim, TalosCluster, TalosConfigPatch, TalosMachine, TalosOperation, TalosStorage,
 };
 use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::jiff::Timestamp;
 use kube::{Api, ResourceExt};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -53,24 +52,10 @@ pub struct Context {
     pub reclaims: Store<MachineReclaim>,
     /// The operations in the store.
     pub operations: Store<TalosOperation>,
-    /// Measures for how long this process has known the times in a status.
-    pub first_seen: FirstSeen,
-    /// Measures for how long this process has known the last step of a reboot.
-    pub rebooting: FirstSeen,
-    /// Measures for how long this process has known the try of a network change.
-    pub trying: FirstSeen,
-    /// Measures for how long this process has read what a machine without etcd discovers.
-    pub discovering: FirstSeen,
-    /// Measures for how long a machine has answered without being healthy.
-    pub stopped: FirstSeen,
-    /// The configurations that machines ran.
-    pub configurations: Memory<RunningConfiguration>,
-    /// The machines whose configuration was up to date.
-    pub converged: Memory<Converged>,
-    /// The machines that had to wait for others.
-    pub waiting: Memory<Waits>,
-    /// When the Kubernetes Nodes of machines were read last.
-    pub nodes: Memory<Look>,
+    /// Measures for how long this process has known the Bootstrap of a cluster.
+    pub bootstraps: FirstSeen,
+    /// What this process remembers about each machine. The box keeps the free slots of the map small.
+    pub memory: Memory<Box<Remembered>>,
     /// The changes of machines, by cluster.
     rollouts: Mutex<HashMap<String, Rollout>>,
     /// Wakes the reconciler for a machine.
@@ -96,15 +81,8 @@ impl Context {
             storages_live: manager.api(),
             reclaims: manager.store(),
             operations: manager.store(),
-            first_seen: FirstSeen::default(),
-            rebooting: FirstSeen::default(),
-            trying: FirstSeen::default(),
-            discovering: FirstSeen::default(),
-            stopped: FirstSeen::default(),
-            configurations: Memory::default(),
-            converged: Memory::default(),
-            waiting: Memory::default(),
-            nodes: Memory::default(),
+            bootstraps: FirstSeen::default(),
+            memory: Memory::default(),
             rollouts: Mutex::default(),
             wake: OnceLock::new(),
             events: manager.events.clone(),
@@ -127,24 +105,40 @@ impl Context {
     pub fn observe(&self, facts: &mut Facts) {
         let (now, settings) = (clock::monotonic(), &self.settings);
         facts.trial = self.rollout(&facts.machine, |it| it.observe(facts, now, settings));
-        let uid = facts.machine.uid().unwrap_or_default();
         facts.stopped_for = if is_unwell(facts, settings) {
-            self.stopped.age(&uid, None)
+            self.age(&facts.machine, Timer::Unwell, None)
         } else {
-            self.stopped.forget(&uid);
+            self.stop(&facts.machine, Timer::Unwell);
             Duration::ZERO
         };
     }
 
     /// Returns for how long this process has known the try of a machine.
     pub fn tried_for(&self, machine: &TalosMachine) -> Duration {
-        let uid = machine.uid().unwrap_or_default();
         let Some(record) = try_record(machine) else {
-            self.trying.forget(&uid);
+            self.stop(machine, Timer::Try);
             return Duration::ZERO;
         };
-        let recorded_at = record.recorded_at.as_ref().map(|at| at.0);
-        self.trying.age(&uid, recorded_at)
+        self.age(
+            machine,
+            Timer::Try,
+            record.recorded_at.as_ref().map(|at| at.0),
+        )
+    }
+
+    /// Returns for how long a timer of a machine has run. It starts at the first call, and again with another time `at` in the status.
+    pub fn age(&self, machine: &TalosMachine, timer: Timer, at: Option<Timestamp>) -> Duration {
+        let now = clock::monotonic();
+        self.memory.note(uid(machine), |it| {
+            let seen = it.timers[timer as usize].get_or_insert_with(|| Box::new(Seen(at, now)));
+            seen.age(at, now)
+        })
+    }
+
+    /// Stops a timer of a machine.
+    pub fn stop(&self, machine: &TalosMachine, timer: Timer) {
+        self.memory
+            .known(uid(machine), |it| it.timers[timer as usize] = None);
     }
 
     /// Returns another machine of the cluster whose try has failed.
@@ -178,8 +172,8 @@ impl Context {
         let begun = self.rollout(&facts.machine, begins);
         if let (Err(_), Some(upkeep)) = (&begun, &facts.upkeep) {
             let state = upkeep.state.clone();
-            let uid = facts.machine.uid().unwrap_or_default();
-            self.waiting.set(uid, Waits { state, turn });
+            let waits = Some(Box::new(Waits { state, turn }));
+            self.memory.note(uid(&facts.machine), |it| it.waits = waits);
         }
         begun
     }
@@ -220,10 +214,15 @@ pub fn cluster_of(machine: &TalosMachine) -> &str {
     cluster.map_or("", |cluster| &cluster.name)
 }
 
+/// Returns the UID of a machine.
+pub fn uid(machine: &TalosMachine) -> &str {
+    machine.metadata.uid.as_deref().unwrap_or_default()
+}
+
 /// Identifies the machine that holds a disruption lock.
 pub fn purpose(machine: &TalosMachine) -> Purpose {
     Purpose {
         name: format!("talosmachine/{}", machine.name_any()),
-        uid: machine.metadata.uid.clone().unwrap_or_default(),
+        uid: uid(machine).to_owned(),
     }
 }

@@ -1,5 +1,6 @@
 //! Determines whether the result of the last comparison of a machine's configuration is still valid. Then it is not rendered and compared again.
 
+use crate::kit::digest::{Digest, digest};
 use ichor_core::machines::Turn;
 use ichor_crds::TalosMachineStatus;
 
@@ -13,23 +14,23 @@ pub struct Waits {
 }
 
 /// A machine whose configuration was up to date.
-#[derive(Clone, Debug, Default)]
-pub struct Converged {
-    /// Identifies the configuration of the machine, and the objects from which another one was rendered.
-    pub state: String,
-    /// Hash of the rendered configuration.
-    pub hash: String,
-}
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Converged(Digest);
 
 impl Converged {
+    /// `state` identifies the configuration of the machine, and the objects from which another one was rendered. `hash` is the hash of that one.
+    pub fn new(state: &str, hash: &str) -> Self {
+        Self(digest((state, hash)))
+    }
+
     /// Whether nothing has changed since then. The status must contain the hash, and say that Ichor knows the machine. Otherwise it was not written, for example because of a conflict,
     /// and a later difference would not be recognized as drift.
-    pub fn is_current(&self, state: &str, status: Option<&TalosMachineStatus>) -> bool {
+    pub fn is_current(self, state: &str, status: Option<&TalosMachineStatus>) -> bool {
         // Another configuration may wait for the next boot.
         let status = status.filter(|status| status.reboot.is_none());
         let status = status.filter(|it| it.applied_at.is_some() || it.matched_at.is_some());
-        let applied = status.and_then(|status| status.applied_hash.as_ref());
-        self.state == state && applied == Some(&self.hash)
+        let applied = status.and_then(|status| status.applied_hash.as_deref());
+        applied.is_some_and(|hash| self == Self::new(state, hash))
     }
 }
 
@@ -41,10 +42,7 @@ mod tests {
 
     #[test]
     fn a_machine_is_compared_again_until_its_status_was_written() {
-        let converged = Converged {
-            state: "state".to_owned(),
-            hash: "hash".to_owned(),
-        };
+        let converged = Converged::new("state", "hash");
         let applied = |hash: &str| TalosMachineStatus {
             applied_hash: Some(hash.to_owned()),
             matched_at: Some(Time(Timestamp::UNIX_EPOCH)),

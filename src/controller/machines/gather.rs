@@ -1,7 +1,8 @@
 //! Reads everything that the decision about a machine needs: related objects, the machine, and before a Bootstrap the other control planes.
 
 use super::compare::add_upkeep;
-use super::context::Context;
+use super::context::{Context, uid};
+use super::memory::Timer;
 use super::sources::Sources;
 use crate::access::{Machine, Maintenance, Managed, Probe, ReadError};
 use crate::kit::{Key, Kind, live};
@@ -97,9 +98,7 @@ pub async fn facts(context: &Context, machine: &TalosMachine) -> anyhow::Result<
         Connection::Running(read) if needs_evidence(&facts, &context.settings) => {
             facts.evidence = Box::pin(evidence(context, &cluster, machine, read)).await?;
         }
-        _ => context
-            .discovering
-            .forget(&machine.uid().unwrap_or_default()),
+        _ => context.stop(machine, Timer::Discovery),
     }
     facts.now = clock::now();
     Ok((facts, connection))
@@ -141,14 +140,11 @@ fn stored(context: &Context, machine: &TalosMachine) -> Facts {
     let operations = context.operations.all();
     let operations = || operations.iter().map(|one| &**one);
     let applied = status.and_then(|status| status.applied_at.as_ref());
-    let uid = machine.uid().unwrap_or_default();
-    let reboot = reboot_since(machine);
+    let age = |timer, at: Option<_>| at.map_or(Duration::ZERO, |_| context.age(machine, timer, at));
     let request = request(machine, reclaims.iter().map(|one| &**one), operations());
     Facts {
         now: clock::now(),
-        applied_for: applied.map_or(Duration::ZERO, |at| {
-            context.first_seen.age(&uid, Some(at.0))
-        }),
+        applied_for: age(Timer::Applied, applied.map(|at| at.0)),
         rivals: keys.iter().flat_map(others).chain(namesakes).collect(),
         rebooted_on: (request.as_ref()).and_then(|it| rebooted_on(it, operations())),
         request,
@@ -164,7 +160,7 @@ fn stored(context: &Context, machine: &TalosMachine) -> Facts {
         trial: Trial::default(),
         stopped_for: Duration::ZERO,
         upkeep: None,
-        reboot_for: reboot.map_or(Duration::ZERO, |at| context.rebooting.age(&uid, Some(at))),
+        reboot_for: age(Timer::Reboot, reboot_since(machine)),
         tried_for: context.tried_for(machine),
         other_try: context.failed_try(machine),
         keys: None,
@@ -181,9 +177,9 @@ fn bootstrap_age(context: &Context, cluster: &TalosCluster) -> Duration {
     let record = status.and_then(|status| status.bootstrap.as_ref());
     if let Some(record) = record.filter(|record| record.completed_at.is_none()) {
         let recorded_at = record.recorded_at.as_ref().map(|at| at.0);
-        return context.first_seen.age(&uid, recorded_at);
+        return context.bootstraps.age(&uid, recorded_at);
     }
-    context.first_seen.forget(&uid);
+    context.bootstraps.forget(&uid);
     Duration::ZERO
 }
 
@@ -282,11 +278,11 @@ async fn running(
     read: Machine,
 ) -> Result<(Reading, ReadOn), ReadError> {
     let seen = &read.description;
-    let uid = machine.uid().unwrap_or_default();
-    let known = context.configurations.get(&uid);
-    let configuration = read.configuration(known).await?;
-    if let Some(configuration) = &configuration {
-        context.configurations.set(uid, configuration.clone());
+    let (memory, uid) = (&context.memory, uid(machine));
+    let known = memory.known(uid, |it| it.configuration.clone());
+    let configuration = read.configuration(known.flatten()).await?;
+    if configuration.is_some() {
+        memory.note(uid, |it| it.configuration.clone_from(&configuration));
     }
     let is_control_plane = [machine.spec.role, seen.role] == [Some(MachineRole::ControlPlane); 2];
     let reading = Running {
@@ -349,8 +345,7 @@ async fn evidence(
         Ok(discovered) => discovered,
         Err(error) => return failure(error).map(|_| None),
     };
-    let uid = machine.uid().unwrap_or_default();
-    let discovering_for = context.discovering.age(&uid, None);
+    let discovering_for = context.age(machine, Timer::Discovery, None);
     let selector = format!("spec.clusterRef.name={}", cluster.name);
     let name = machine.name_any();
     let listed = live::list(&context.machines_live, Some(&selector), |other| {

@@ -1,15 +1,16 @@
 //! Determines when the Kubernetes Node of a machine is read again.
 
+use crate::kit::digest::Digest;
 use std::time::{Duration, Instant};
 
 /// Time between two readings of a Node if nothing has changed.
 const RARELY: Duration = Duration::from_mins(30);
 
 /// The last reading of the Kubernetes Node of a machine.
-#[derive(Clone, Debug)]
+#[derive(Clone, Copy, Debug)]
 pub struct Look {
     /// Identifies the spec and the boot of the machine.
-    pub state: String,
+    pub state: Digest,
     /// Its time.
     pub at: Instant,
     /// Whether the Node has no cordon of Ichor that nothing explains.
@@ -18,7 +19,7 @@ pub struct Look {
 
 impl Look {
     /// Whether the Node must be read again. `has_settings` says whether Ichor sets labels or taints on it.
-    pub fn is_due(&self, state: &str, has_settings: bool, now: Instant) -> bool {
+    pub fn is_due(&self, state: Digest, has_settings: bool, now: Instant) -> bool {
         let is_late = now.saturating_duration_since(self.at) >= RARELY;
         self.state != state || (is_late && (has_settings || !self.is_clean))
     }
@@ -27,6 +28,7 @@ impl Look {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::kit::digest::digest;
 
     #[test]
     fn a_node_is_read_after_a_change_and_otherwise_rarely() {
@@ -48,10 +50,11 @@ mod tests {
             ("a while after a failure", false, "a", false, RARELY, true),
         ] {
             let look = Look {
-                state: "a".to_owned(),
+                state: digest("a"),
                 at,
                 is_clean,
             };
+            let state = digest(state);
             assert_eq!(look.is_due(state, has_settings, at + after), want, "{what}");
         }
     }

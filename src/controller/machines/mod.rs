@@ -13,6 +13,7 @@ mod converged;
 mod execute;
 mod gather;
 mod look;
+mod memory;
 mod metrics;
 mod node;
 mod reboot;
@@ -159,20 +160,8 @@ impl Reconciler for Machines {
 
     async fn deleted(&self, machine: &TalosMachine) {
         let (context, purpose) = (&self.0, purpose(machine));
-        for seen in [
-            &context.first_seen,
-            &context.rebooting,
-            &context.trying,
-            &context.discovering,
-            &context.stopped,
-        ] {
-            seen.forget(&purpose.uid);
-        }
-        context.configurations.forget(&purpose.uid);
-        context.converged.forget(&purpose.uid);
+        context.memory.forget(&purpose.uid);
         context.services.verified.forget(&purpose.uid);
-        context.waiting.forget(&purpose.uid);
-        context.nodes.forget(&purpose.uid);
         context.rollout(machine, |it| it.forget(&machine.name_any()));
         let locks = &context.services.locks;
         if reboot_since(machine).is_some() {
