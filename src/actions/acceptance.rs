@@ -1,7 +1,9 @@
 //! Collects the changes that the machines of a cluster wait with, and accepts them [accept-risky-changes].
 
+use super::conditions::if_true;
 use super::error::{ActionError, bounded};
 use super::object::{patch_params, siblings};
+use super::rows::display_name;
 use ichor_crds::conditions::READY;
 use ichor_crds::{Acceptance, RiskyChange, TalosCluster, TalosMachine};
 use kube::api::Patch;
@@ -29,8 +31,6 @@ impl Pending {
         let accepted = &cluster.spec.accept;
         let (mut changes, mut accept) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
         for machine in machines.into_iter().filter(|it| it.is_approved()) {
-            let name = machine.spec.hostname.clone();
-            let name = name.unwrap_or_else(|| machine.name_any());
             let awaited = machine.status.iter().flat_map(|it| &it.awaiting_acceptance);
             for change in awaited.clone() {
                 accept.insert(change.acceptance());
@@ -38,7 +38,7 @@ impl Pending {
                     changes
                         .entry(change.clone())
                         .or_default()
-                        .push(name.clone());
+                        .push(display_name(machine));
                 }
             }
             if awaited.count() == 0 && !is_converged(machine) {
@@ -59,9 +59,7 @@ impl Pending {
 
 fn is_converged(machine: &TalosMachine) -> bool {
     machine.status.as_ref().is_some_and(|status| {
-        let mut conditions = status.conditions.iter();
-        let is_ready = conditions.any(|one| one.type_ == READY && one.status == "True");
-        is_ready && status.config_hash == status.applied_hash
+        if_true(&status.conditions, READY).is_some() && status.config_hash == status.applied_hash
     })
 }
 

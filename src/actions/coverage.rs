@@ -1,6 +1,6 @@
 //! Checks whether the discovery of a cluster already covers an address [register-uncovered-addresses].
 
-use ichor_crds::{Discovery, NodeAddress};
+use ichor_crds::{Cidr, Discovery, NodeAddress};
 use std::net::IpAddr;
 
 /// Returns the entry of `discovery` that covers the address, as it is written there.
@@ -28,27 +28,9 @@ fn network_contains(cidr: &str, address: IpAddr) -> bool {
     let Some((network, length)) = cidr.trim().split_once('/') else {
         return false;
     };
-    let (Ok(network), Ok(length)) = (network.parse::<IpAddr>(), length.parse::<u32>()) else {
-        return false;
-    };
-    match (network, address) {
-        (IpAddr::V4(network), IpAddr::V4(address)) => {
-            same_prefix(u32::from(network) ^ u32::from(address), length, u32::BITS)
-        }
-        (IpAddr::V6(network), IpAddr::V6(address)) => same_prefix(
-            u128::from(network) ^ u128::from(address),
-            length,
-            u128::BITS,
-        ),
-        _ => false,
-    }
-}
-
-/// Whether the first `length` of `bits` bits of a difference are zero.
-fn same_prefix(difference: impl Into<u128>, length: u32, bits: u32) -> bool {
-    let difference: u128 = difference.into();
-    // With a prefix of length 0, all bits are shifted out, for which `checked_shr` returns `None`.
-    length <= bits && difference.checked_shr(bits - length).unwrap_or(0) == 0
+    let network = network.parse().ok().zip(length.parse().ok());
+    let network = network.and_then(|(network, length)| Cidr::around(network, length));
+    network.is_some_and(|network| network.contains(address))
 }
 
 #[cfg(test)]

@@ -1,10 +1,8 @@
 //! Shows an inspection to a person, who then types the UUID of the machine (record 0136) [show-before-asking].
 //!
-//! [`InspectionView`] is the content, and [`InspectionView::lines`] formats it for a terminal. The texts come from a machine that may be
-//! hostile, so hidden characters are escaped.
+//! The texts come from a machine that may be hostile, so hidden characters are escaped.
 
-use super::rows::{self, Row, list, paragraph, row, visible};
-use super::text::columns;
+use super::rows::{self, Row, Values, list, row, visible};
 use ichor_crds::{
     EtcdMemberView, MachineRole, NodeView, ReclaimInspection, ReclaimPhase, VolumeView,
 };
@@ -29,8 +27,9 @@ impl InspectionView {
         } else {
             ("will", "wiped", "kept")
         };
+        let board = [&inspection.manufacturer, &inspection.product].map(Option::as_deref);
         let rows = [
-            Some(row("machine", machine(inspection))),
+            Some(rows::identity(&inspection.identity, board)),
             Some(row("hostname", hostname(inspection))),
             node(inspection, will).map(|text| row("node", text)),
             members(inspection),
@@ -46,31 +45,10 @@ impl InspectionView {
             refusals: visible_all(&inspection.refusals),
         }
     }
-
-    /// Formats the view for a terminal, without colours.
-    pub fn lines(&self) -> Vec<String> {
-        let mut lines: Vec<String> = self.rows.iter().flat_map(Row::lines).collect();
-        for (label, texts) in [("warning", &self.warnings), ("refused", &self.refusals)] {
-            for text in texts {
-                lines.push(String::new());
-                lines.extend(paragraph(label, text).lines());
-            }
-        }
-        lines
-    }
 }
 
 fn visible_all(texts: &[String]) -> Vec<String> {
     texts.iter().map(|text| visible(text)).collect()
-}
-
-fn machine(inspection: &ReclaimInspection) -> String {
-    let (manufacturer, product) = (&inspection.manufacturer, &inspection.product);
-    rows::machine(
-        &inspection.identity,
-        manufacturer.as_deref(),
-        product.as_deref(),
-    )
 }
 
 fn volume(volume: &VolumeView) -> String {
@@ -132,7 +110,7 @@ fn cluster(inspection: &ReclaimInspection) -> Option<String> {
 /// Shortens a cluster ID to its first characters, which are enough to recognise it.
 fn shorten(id: &str) -> String {
     const SHOWN: usize = 7;
-    if columns(id) <= SHOWN + 1 {
+    if id.chars().count() <= SHOWN + 1 {
         return id.to_owned();
     }
     let head: String = id.chars().take(SHOWN).collect();
@@ -141,30 +119,16 @@ fn shorten(id: &str) -> String {
 
 /// Describes what happens to the Kubernetes Node. For an unmanaged cluster, there is no such line.
 fn node(inspection: &ReclaimInspection, will: &str) -> Option<String> {
-    match (&inspection.node, &inspection.managed_cluster) {
-        (
-            Some(NodeView {
-                name,
-                matches: true,
-            }),
-            _,
-        ) => Some(format!(
-            "{} (its system UUID matches: it {will} be deleted)",
-            visible(name)
-        )),
-        (
-            Some(NodeView {
-                name,
-                matches: false,
-            }),
-            _,
-        ) => Some(format!(
-            "{} (its system UUID is not this machine's: it {will} be kept)",
-            visible(name)
-        )),
-        (None, Some(_)) => Some("none with this host name".to_owned()),
-        (None, None) => None,
-    }
+    let Some(NodeView { name, matches }) = &inspection.node else {
+        let managed = inspection.managed_cluster.as_ref();
+        return managed.map(|_| "none with this host name".to_owned());
+    };
+    let effect = if *matches {
+        format!("matches: it {will} be deleted")
+    } else {
+        format!("is not this machine's: it {will} be kept")
+    };
+    Some(format!("{} (its system UUID {effect})", visible(name)))
 }
 
 /// Lists the members of etcd with their health, for a control plane.
@@ -174,15 +138,13 @@ fn members(inspection: &ReclaimInspection) -> Option<Row> {
         let control_plane = inspection.role == Some(MachineRole::ControlPlane);
         return control_plane.then(|| row("etcd", "members unknown".to_owned()));
     }
-    let names: Vec<_> = members.iter().map(member_name).collect();
-    let width = names.iter().map(|name| columns(name)).max().unwrap_or(0);
-    let values = members.iter().zip(names).map(|(member, name)| {
+    let values = members.iter().map(|member| {
         let own = inspection.etcd_member_id.as_deref() == Some(member.id.as_str());
-        format!("{name:width$}   {}", member_state(member, own))
+        (member_name(member), member_state(member, own))
     });
     Some(Row {
         label: "etcd",
-        values: values.collect(),
+        values: Values::Described(values.collect()),
     })
 }
 

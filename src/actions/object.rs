@@ -1,13 +1,9 @@
 //! Creates and reads objects with the rights of the user.
 
 use super::error::{ActionError, bounded};
-use super::table::Table;
-use http::HeaderValue;
-use http::header::ACCEPT;
 use ichor_core::{InPart, Parsed};
 use k8s_openapi::NamespaceResourceScope;
 use kube::api::{ApiResource, DynamicObject, ListParams, PatchParams, PostParams};
-use kube::core::Request;
 use kube::{Api, Client, Resource};
 use rand::Rng as _;
 use serde::Serialize;
@@ -16,8 +12,6 @@ use std::fmt::Debug;
 
 /// Field manager of changes by the command line.
 pub const FIELD_MANAGER: &str = "ichor-cli";
-/// Media type of a list as a table, with the same columns as in kubectl.
-const TABLE: &str = "application/json;as=Table;g=meta.k8s.io;v=v1";
 
 /// A kind whose objects are in a namespace.
 pub trait Namespaced:
@@ -118,20 +112,6 @@ pub async fn list<K: Namespaced>(
     let objects: Api<DynamicObject> = Api::namespaced_with(client.clone(), namespace, &kind);
     let listed = bounded("reading the objects", objects.list(selector)).await?;
     Ok(listed.items)
-}
-
-/// Reads the same objects as a table.
-pub async fn table<K: Namespaced>(
-    client: &Client,
-    namespace: &str,
-    selector: &ListParams,
-) -> Result<Table, ActionError> {
-    let objects: Api<K> = Api::namespaced(client.clone(), namespace);
-    let request = Request::new(objects.resource_url()).list(selector);
-    let mut request = request.map_err(kube::Error::BuildRequest)?;
-    let table = HeaderValue::from_static(TABLE);
-    request.headers_mut().insert(ACCEPT, table);
-    bounded("reading the objects", client.request(request)).await
 }
 
 #[cfg(test)]

@@ -1,70 +1,52 @@
 //! Facts about an object as rows with a label and a value. The texts may come from a machine that is hostile, so hidden characters are
 //! escaped.
 
-use super::text::{columns, lay_out};
-use ichor_crds::MachineIdentity;
-use ichor_crds::text::escape;
-
-/// Width of the labels.
-const LABEL: usize = 12;
-/// Width of a value. A longer list continues on the next line.
-const VALUE: usize = 76;
+use ichor_crds::text::{escape, escape_lines};
+use ichor_crds::{MachineIdentity, TalosMachine};
 
 /// One fact about an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {
     /// A label of one or two words.
     pub label: &'static str,
-    /// The values, one per line.
-    pub values: Vec<String>,
+    /// The values.
+    pub values: Values,
 }
 
-impl Row {
-    /// `  label     value`, with further lines under the value.
-    pub fn lines(&self) -> Vec<String> {
-        let labels = std::iter::once(self.label).chain(std::iter::repeat(""));
-        labels
-            .zip(&self.values)
-            .map(|(label, value)| format!("  {label:LABEL$}{value}"))
-            .collect()
+/// The values of a row. The caller lays them out.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Values {
+    /// Values that are shown separately, and never wrapped.
+    Separate(Vec<String>),
+    /// A text of any length.
+    Text(String),
+    /// The entries of a list.
+    List(Vec<String>),
+    /// Names with their descriptions.
+    Described(Vec<(String, String)>),
+}
+
+impl FromIterator<String> for Values {
+    fn from_iter<I: IntoIterator<Item = String>>(values: I) -> Self {
+        Self::Separate(values.into_iter().collect())
     }
 }
 
 /// Creates a row with a short value.
 pub fn row(label: &'static str, value: String) -> Row {
-    Row {
-        label,
-        values: vec![value],
-    }
+    let values = Values::Separate(vec![value]);
+    Row { label, values }
 }
 
-/// Creates a row with a text, which may need several lines.
+/// Creates a row with a text.
 pub fn paragraph(label: &'static str, text: &str) -> Row {
-    Row {
-        label,
-        values: lay_out(text, VALUE),
-    }
+    let values = Values::Text(escape_lines(text).into_owned());
+    Row { label, values }
 }
 
-/// Creates a row with a list in as few lines as possible.
+/// Creates a row with a list.
 pub fn list(label: &'static str, entries: impl Iterator<Item = String>) -> Row {
-    let mut values: Vec<String> = Vec::new();
-    for entry in entries {
-        match values.last_mut() {
-            Some(line) if columns(line) + 2 + columns(&entry) <= VALUE => {
-                line.push_str(", ");
-                line.push_str(&entry);
-            }
-            Some(line) => {
-                line.push(',');
-                values.push(entry);
-            }
-            None => values.push(entry),
-        }
-    }
-    if values.is_empty() {
-        values.push("nothing".to_owned());
-    }
+    let values = Values::List(entries.collect());
     Row { label, values }
 }
 
@@ -73,23 +55,34 @@ pub fn visible(text: &str) -> String {
     escape(text).into_owned()
 }
 
-/// `4c4c4544-…   Dell PowerEdge R640, serial 5B5RF13`
-pub fn machine(
-    identity: &MachineIdentity,
-    manufacturer: Option<&str>,
-    product: Option<&str>,
-) -> String {
-    let board = [manufacturer, product].into_iter().flatten();
-    let board: Vec<_> = board.map(visible).collect();
+/// Returns the host name of a machine, or else the name of its object.
+pub fn display_name(machine: &TalosMachine) -> String {
+    let name = machine.spec.hostname.as_ref();
+    name.or(machine.metadata.name.as_ref())
+        .cloned()
+        .unwrap_or_default()
+}
+
+/// Creates the row that identifies a machine.
+pub fn machine(machine: &TalosMachine) -> Row {
+    let hardware = machine.status.as_ref().and_then(|it| it.hardware.as_ref());
+    let board = hardware.map(|it| [&it.manufacturer, &it.product].map(Option::as_deref));
+    identity(&machine.spec.identity, board.unwrap_or_default())
+}
+
+/// The UUID, described like `Dell PowerEdge R640, serial 5B5RF13`. `board` is the manufacturer and the product.
+pub fn identity(identity: &MachineIdentity, board: [Option<&str>; 2]) -> Row {
+    let board: Vec<_> = board.into_iter().flatten().map(visible).collect();
     let serial = visible(&identity.serial);
     let serial = (!serial.is_empty()).then(|| format!("serial {serial}"));
     let board = (!board.is_empty()).then(|| board.join(" "));
     let about: Vec<_> = [board, serial].into_iter().flatten().collect();
-    let uuid = visible(&identity.uuid);
+    let (label, uuid) = ("machine", visible(&identity.uuid));
     if about.is_empty() {
-        return uuid;
+        return row(label, uuid);
     }
-    format!("{uuid}   {}", about.join(", "))
+    let values = Values::Described(vec![(uuid, about.join(", "))]);
+    Row { label, values }
 }
 
 /// `/dev/nvme1n1 (1.9 TB, user volume "data")`

@@ -10,17 +10,13 @@ pub fn hardware_rows(machine: &TalosMachine) -> Vec<Row> {
     let status = machine.status.as_ref();
     let hardware = status.and_then(|status| status.hardware.clone());
     let hardware = hardware.unwrap_or_default();
-    let board = [&hardware.manufacturer, &hardware.product].map(Option::as_deref);
     let address = machine.dial_endpoint().map(visible);
     let links = hardware.links.iter().map(|link| {
         let state = if link.up == Some(true) { "up" } else { "down" };
         format!("{} ({}, {state})", visible(&link.name), visible(&link.mac))
     });
     let mut rows = vec![
-        row(
-            "machine",
-            rows::machine(&machine.spec.identity, board[0], board[1]),
-        ),
+        rows::machine(machine),
         row("address", address.unwrap_or_else(|| "unknown".to_owned())),
         rows::list("links", links),
         Row {

@@ -28,7 +28,7 @@ mod tests {
         let ends = json!({"etcd": "2035-03-01T10:00:00Z", "kubernetes": "2035-03-01T10:00:02Z", "talos": "2031-07-09T00:00:00Z"});
         let row = expiry(&serde_json::from_value(ends).expect("times")).expect("a row");
         let want = ["2031-07-09 (talos)", "2035-03-01 (etcd, kubernetes)"];
-        assert_eq!(row.values, want);
+        assert_eq!(Vec::from_iter(row.values), want);
         assert_eq!(expiry(&BTreeMap::new()), None);
     }
 }

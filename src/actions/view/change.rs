@@ -1,6 +1,7 @@
 //! The last change of a machine's configuration. `Ready` names the settings only until the machine has proved itself, and Events for an hour.
 
-use super::{View, find, machine_view};
+use super::{View, machine_view};
+use crate::actions::conditions::find;
 use crate::actions::error::bounded;
 use crate::actions::rows::{Row, paragraph};
 use ichor_crds::conditions::READY;

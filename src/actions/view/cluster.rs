@@ -1,7 +1,8 @@
 //! The view of a TalosCluster.
 
-use super::{State, TRYING, View, WAITING, is_true, name_and_creator, states, unreported};
-use crate::actions::rows::{paragraph, row, visible};
+use super::{State, TRYING, View, WAITING, name_and_creator, states, unreported};
+use crate::actions::conditions::if_true;
+use crate::actions::rows::{display_name, paragraph, row, visible};
 use crate::actions::text::ichor_command;
 use ichor_core::text::listed;
 use ichor_core::{Parsed, discovery};
@@ -65,17 +66,10 @@ impl Counts {
         let unaccepted = statuses.filter(|it| !it.awaiting_acceptance.is_empty());
         let unready = machines.iter().filter(|machine| {
             let mut statuses = machine.status.iter();
-            machine.is_approved() && !statuses.any(|it| is_true(&it.conditions, READY))
+            machine.is_approved() && !statuses.any(|it| if_true(&it.conditions, READY).is_some())
         });
-        let called = |machine: &Parsed<TalosMachine>| {
-            machine
-                .spec
-                .hostname
-                .clone()
-                .unwrap_or_else(|| machine.name_any())
-        };
         Self {
-            unready: unready.map(called).collect(),
+            unready: unready.map(|it| display_name(it)).collect(),
             unaccepted: unaccepted.count(),
             control_planes: approved(MachineRole::ControlPlane),
             workers: approved(MachineRole::Worker),
@@ -140,7 +134,7 @@ fn next(cluster: &TalosCluster, conditions: &[Condition], counts: &Counts) -> St
         ),
         State::Trying(_) => TRYING.to_owned(),
         State::Waiting(_) => WAITING.to_owned(),
-        State::Ready if is_true(conditions, BOOTSTRAP_LOST) => format!(
+        State::Ready if if_true(conditions, BOOTSTRAP_LOST).is_some() => format!(
             "Start all approved control planes, then request another bootstrap: \
              kubectl annotate taloscluster {name} -n {namespace} {RETRY}={YES}"
         ),

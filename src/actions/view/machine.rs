@@ -25,9 +25,8 @@ pub fn machine_view(machine: &TalosMachine) -> View {
         Approval::Rejected => "rejected",
     };
     let or_unknown = |text: Option<&str>| text.map_or_else(|| "unknown".to_owned(), visible);
-    let board = [&hardware.manufacturer, &hardware.product].map(Option::as_deref);
     let mut rows = vec![
-        row("machine", rows::machine(&spec.identity, board[0], board[1])),
+        rows::machine(machine),
         row("hostname", or_unknown(spec.hostname.as_deref())),
         row("role", format!("{role}, {cluster}")),
         row("address", or_unknown(machine.dial_endpoint())),

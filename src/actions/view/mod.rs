@@ -11,6 +11,7 @@ pub use cluster::cluster_view;
 pub use machine::machine_view;
 pub use operation::operation_view;
 
+use super::conditions::{find, if_true};
 use super::rows::{Row, paragraph, visible};
 use ichor_crds::REQUESTED_BY;
 use ichor_crds::conditions::{READY, RECONCILING, STALLED};
@@ -47,16 +48,6 @@ pub struct View {
     pub next: String,
 }
 
-impl View {
-    /// Formats the view for a terminal, without colours.
-    pub fn lines(&self) -> Vec<String> {
-        let mut lines: Vec<String> = self.rows.iter().flat_map(Row::lines).collect();
-        lines.push(String::new());
-        lines.extend(paragraph("next", &self.next).lines());
-        lines
-    }
-}
-
 /// What `Ready` says about an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State<'a> {
@@ -75,19 +66,10 @@ impl<'a> State<'a> {
         match find(conditions, READY) {
             None => Self::Unknown,
             Some(ready) if ready.status == "True" => Self::Ready,
-            Some(ready) if is_true(conditions, STALLED) => Self::Waiting(&ready.reason),
+            Some(ready) if if_true(conditions, STALLED).is_some() => Self::Waiting(&ready.reason),
             Some(ready) => Self::Trying(&ready.reason),
         }
     }
-}
-
-/// Whether a condition is true.
-fn is_true(conditions: &[Condition], kind: &str) -> bool {
-    find(conditions, kind).is_some_and(|condition| condition.status == "True")
-}
-
-fn find<'a>(conditions: &'a [Condition], kind: &str) -> Option<&'a Condition> {
-    conditions.iter().find(|condition| condition.type_ == kind)
 }
 
 /// Returns a row for `Ready`, and one for each other condition that is true.

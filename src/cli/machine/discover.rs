@@ -148,12 +148,8 @@ fn next(found: &Found, cluster: &TalosCluster, added: Option<NodeAddress>) -> (S
 
 /// `found     10.5.1.18   4c4c4544-…   Dell PowerEdge R640, serial 5B5RF18`
 fn machine(machine: &Parsed<TalosMachine>) -> Line {
-    let status = machine.status.as_ref();
-    let hardware = status.and_then(|status| status.hardware.as_ref());
-    let board = hardware.map(|it| [it.manufacturer.as_deref(), it.product.as_deref()]);
-    let [manufacturer, product] = board.unwrap_or_default();
     let address = machine.dial_endpoint().unwrap_or("no address");
-    let about = rows::machine(&machine.spec.identity, manufacturer, product);
+    let about = String::from_iter(rows::machine(machine).values);
     Line::step(Label::Found, format!("{address}   {about}"))
 }
 

@@ -1,6 +1,8 @@
 //! Prints the output of a command: lines with a label, a text and the elapsed time. Only labels are coloured, and only on a terminal, so
 //! that the colours have no meaning of their own [meaning-without-colour].
 
+mod layout;
+
 use crate::actions::text::{clock, columns, lay_out};
 use ichor_crds::text::escape_lines;
 use indicatif::{ProgressBar, ProgressStyle};

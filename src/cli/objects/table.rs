@@ -1,9 +1,19 @@
 //! Tables of objects. The API server makes them, so they have the columns and the ages that kubectl shows.
 
-use super::text::columns;
+use crate::actions::error::{ActionError, bounded};
+use crate::actions::object::Namespaced;
+use crate::actions::text::columns;
+use http::HeaderValue;
+use http::header::ACCEPT;
 use ichor_crds::text::escape;
+use kube::Client;
+use kube::api::ListParams;
+use kube::core::Request;
 use serde::Deserialize;
 use serde_json::Value;
+
+/// Media type of a list as a table.
+const TABLE: &str = "application/json;as=Table;g=meta.k8s.io;v=v1";
 
 /// A table of objects, as the API server sends it.
 #[derive(Debug, Deserialize)]
@@ -28,6 +38,19 @@ struct Row {
 }
 
 impl Table {
+    /// Reads the objects of a kind that match the field selector.
+    pub async fn read<K: Namespaced>(
+        client: &Client,
+        namespace: &str,
+        selector: &ListParams,
+    ) -> Result<Self, ActionError> {
+        let request = Request::new(K::url_path(&(), Some(namespace))).list(selector);
+        let mut request = request.map_err(kube::Error::BuildRequest)?;
+        let table = HeaderValue::from_static(TABLE);
+        request.headers_mut().insert(ACCEPT, table);
+        bounded("reading the objects", client.request(request)).await
+    }
+
     /// Whether there are no objects.
     pub fn is_empty(&self) -> bool {
         self.rows.as_ref().is_none_or(Vec::is_empty)

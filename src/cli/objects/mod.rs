@@ -1,5 +1,7 @@
 //! The commands `list` and `show`. They read objects with the rights of the user, so they show what kubectl shows.
 
+mod table;
+
 use super::connect::KubeArgs;
 use super::outcome::Outcome;
 use super::output::{self, OutputFormat};
@@ -13,6 +15,7 @@ use ichor_crds::{NodeAddress, TalosCluster, TalosMachine, TalosOperation};
 use kube::api::{DynamicObject, ListParams};
 use kube::{Client, Resource as _, ResourceExt};
 use std::io::Write as _;
+use table::Table;
 
 /// The formats of `-o`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -323,7 +326,7 @@ async fn print_table<K: Namespaced>(
     selector: &ListParams,
     format: Format,
 ) -> anyhow::Result<bool> {
-    let mut table = object::table::<K>(client, namespace, selector).await?;
+    let mut table = Table::read::<K>(client, namespace, selector).await?;
     if table.is_empty() {
         return Ok(false);
     }
