@@ -2,12 +2,12 @@
 
 use super::conditions::if_true;
 use super::error::{ActionError, bounded};
-use super::object::{patch_params, siblings};
+use super::find::machines_of;
+use super::object::{merge, siblings};
 use super::rows::display_name;
 use ichor_crds::conditions::READY;
 use ichor_crds::{Acceptance, RiskyChange, TalosCluster, TalosMachine};
-use kube::api::Patch;
-use kube::{Client, ResourceExt as _};
+use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -63,6 +63,41 @@ fn is_converged(machine: &TalosMachine) -> bool {
     })
 }
 
+/// Describes a change. Hidden characters are not escaped.
+pub fn describe(change: &RiskyChange) -> String {
+    let (setting, value) = (change.setting.as_str(), &change.value);
+    match setting {
+        Acceptance::REMOVE_ADDRESS => format!("{setting}: the address {value} is removed"),
+        Acceptance::SHARED_ADDRESS => format!("{setting}: several machines get {value}"),
+        Acceptance::TRY_AGAIN => {
+            format!("{setting}: the network change that was reverted is tried again ({value})")
+        }
+        Acceptance::NEXT_BOOT => format!(
+            "{setting}: another configuration is saved for the next boot, and is replaced by the running one"
+        ),
+        Acceptance::OTHER_SETTINGS => {
+            format!("{setting}: {value}; to see them: ichor config diff MACHINE")
+        }
+        _ => {
+            let current = change.current.as_deref().unwrap_or("(none)");
+            format!("{setting}: {current} -> {value}")
+        }
+    }
+}
+
+/// Reads a cluster, and the changes that its machines wait with.
+pub async fn pending(
+    client: &Client,
+    namespace: &str,
+    name: &str,
+) -> Result<(TalosCluster, Pending), ActionError> {
+    let clusters: Api<TalosCluster> = Api::namespaced(client.clone(), namespace);
+    let cluster = bounded("reading the cluster", clusters.get(name)).await?;
+    let machines = machines_of(client, namespace, name).await?;
+    let pending = Pending::of(&cluster, machines.iter().map(|machine| &**machine));
+    Ok((cluster, pending))
+}
+
 /// Writes `spec.accept`, unless somebody has changed the spec since it was shown.
 pub async fn accept(
     client: &Client,
@@ -74,12 +109,11 @@ pub async fn accept(
     if live.uid() != cluster.uid() || live.spec != cluster.spec {
         return Err(ActionError::Changed(format!("taloscluster/{name}")));
     }
-    let change = Patch::Merge(json!({
+    let change = json!({
         "metadata": {"resourceVersion": live.resource_version()}, "spec": {"accept": pending.accept},
-    }));
-    let params = patch_params();
-    let written = clusters.patch(&name, &params, &change);
-    bounded("accepting the changes", written).await.map(drop)
+    });
+    merge(client, cluster, change, "accepting the changes").await?;
+    Ok(())
 }
 
 #[cfg(test)]

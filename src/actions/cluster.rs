@@ -1,9 +1,13 @@
-//! Finds the cluster that a command is about.
+//! Finds and creates clusters.
 
+use super::bundle::CONTENT;
+use super::creation::{self, Caller, Fate, NotCreated};
 use super::error::bounded;
+use super::text::ichor_command;
 use anyhow::{Context as _, ensure};
 use ichor_core::text::listed;
 use ichor_crds::TalosCluster;
+use k8s_openapi::api::core::v1::Secret;
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 
@@ -29,4 +33,37 @@ pub async fn find_cluster(
     all.pop().with_context(|| {
         format!("there is no TalosCluster in namespace {namespace}; create one first")
     })
+}
+
+/// Fails if there is a cluster with this name.
+pub async fn refuse_existing(client: &Client, namespace: &str, name: &str) -> anyhow::Result<()> {
+    let clusters: Api<TalosCluster> = Api::namespaced(client.clone(), namespace);
+    let found = bounded("reading the cluster", clusters.get_metadata_opt(name)).await?;
+    ensure!(
+        found.is_none(),
+        "TalosCluster {name} already exists, and was not changed. To see it: {}",
+        ichor_command(&format!("cluster show {name}"), namespace)
+    );
+    Ok(())
+}
+
+/// Creates a cluster with the Secret of its bundle. The Secret is created first, because admission reads it. It is deleted again if the
+/// cluster was certainly not created.
+pub async fn create_cluster(
+    client: &Client,
+    secret: &Secret,
+    cluster: &TalosCluster,
+    caller: &mut impl Caller,
+) -> Result<TalosCluster, Box<NotCreated>> {
+    let stored = creation::store(client, secret, CONTENT, caller).await?;
+    // The name of the Secret is random, so a cluster that uses it is from this call.
+    let is_own = |it: &TalosCluster| it.spec.secrets_bundle_ref == cluster.spec.secrets_bundle_ref;
+    match creation::create(client, cluster, is_own, caller).await {
+        Err(mut failure) if failure.fate == Fate::Refused => {
+            failure.fate = Fate::Abandoned;
+            failure.secret = Some(creation::discard(stored, caller).await);
+            Err(failure)
+        }
+        created => created,
+    }
 }

@@ -1,6 +1,7 @@
 //! Starts the discovery of a cluster at once, and reads what it found, with the rights of the user.
 
 use super::error::{ActionError, bounded};
+use super::find::machines_of;
 use super::object;
 use ichor_core::Parsed;
 use ichor_core::discovery::{DISCOVER_NOW, ENDPOINT, Reason};
@@ -41,12 +42,14 @@ pub fn is_requested(cluster: &TalosCluster) -> bool {
     cluster.annotations().contains_key(DISCOVER_NOW)
 }
 
-/// Reads what discovery has found for the cluster.
-pub async fn found(client: &Client, namespace: &str, cluster: &str) -> Result<Found, ActionError> {
-    let its = object::of_cluster(cluster);
-    let machines = object::list::<TalosMachine>(client, namespace, &its).await?;
-    let machines = machines.iter().filter_map(object::parsed::<TalosMachine>);
-    let mut machines: Vec<_> = machines.collect();
+/// Reads what discovery has found for the cluster. If an address was just `added`, only its machine is listed as pending.
+pub async fn found(
+    client: &Client,
+    namespace: &str,
+    cluster: &str,
+    added: Option<NodeAddress>,
+) -> Result<Found, ActionError> {
+    let mut machines = machines_of(client, namespace, cluster).await?;
     let about = format!("involvedObject.kind=TalosCluster,involvedObject.name={cluster}");
     let about = ListParams::default().fields(&about);
     let events: Api<Event> = Api::namespaced(client.clone(), namespace);
@@ -56,7 +59,11 @@ pub async fn found(client: &Client, namespace: &str, cluster: &str) -> Result<Fo
         machine.is_approved() && machine.spec.role == Some(MachineRole::ControlPlane)
     };
     let has_control_plane = machines.iter().any(is_control_plane);
-    machines.retain(|machine| machine.spec.approval == Approval::Pending);
+    machines.retain(|machine| {
+        // If the address was mistyped, other pending machines would look like a success.
+        let address = machine.dial_endpoint().and_then(|it| it.parse().ok());
+        machine.spec.approval == Approval::Pending && (added.is_none() || address == added)
+    });
     Ok(Found {
         pending: machines,
         notes,

@@ -1,6 +1,7 @@
 //! Errors of requests to the API server.
 
 use kube::client::AuthError;
+use kube::core::dynamic::ParseDynamicObjectError;
 use std::future::Future;
 use std::time::Duration;
 
@@ -16,6 +17,15 @@ pub enum ActionError {
     /// The API server received the request but did not answer.
     #[error("the API server did not answer in time while {0}")]
     Deadline(&'static str),
+    /// The caller stopped waiting for the answer.
+    #[error("the API server did not answer")]
+    Unanswered,
+    /// A name belongs to no object, or to several.
+    #[error("{0}")]
+    Unresolved(String),
+    /// An object cannot be decoded.
+    #[error(transparent)]
+    Undecodable(#[from] ParseDynamicObjectError),
     /// The user does not have the required rights. Nothing was sent.
     #[error("{0}")]
     NotAllowed(String),
@@ -41,14 +51,19 @@ impl ActionError {
                 (400..500).contains(&status.code) && status.code != 408
             }
             Self::Kube(kube::Error::Service(cause)) => cause.is::<AuthError>(),
-            Self::NotAllowed(_) | Self::Changed(_) => true,
-            Self::Kube(_) | Self::Deadline(_) | Self::Contended { .. } => false,
+            Self::NotAllowed(_) | Self::Changed(_) | Self::Unresolved(_) => true,
+            _ => false,
         }
     }
 
     /// Whether an object with this name already exists.
     pub fn is_already_exists(&self) -> bool {
         matches!(self, Self::Kube(kube::Error::Api(status)) if status.is_already_exists())
+    }
+
+    /// Whether an object with a random name was certainly not created. If the name exists, a proxy has sent the request twice.
+    pub fn is_not_created(&self) -> bool {
+        self.is_refusal() && !self.is_already_exists()
     }
 
     /// Whether the API server itself failed, for example because it cannot reach a webhook. Errors of a proxy are not included.
@@ -65,7 +80,7 @@ impl ActionError {
             Self::Kube(kube::Error::Service(_) | kube::Error::HyperError(_))
             | Self::Deadline(_)
             | Self::Contended { .. } => true,
-            Self::Kube(_) | Self::NotAllowed(_) | Self::Changed(_) => false,
+            _ => false,
         }
     }
 }

@@ -3,11 +3,12 @@
 use super::error::{ActionError, bounded};
 use ichor_core::{InPart, Parsed};
 use k8s_openapi::NamespaceResourceScope;
-use kube::api::{ApiResource, DynamicObject, ListParams, PatchParams, PostParams};
+use kube::api::{ApiResource, DynamicObject, ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client, Resource};
 use rand::Rng as _;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 use std::fmt::Debug;
 
 /// Field manager of changes by the command line.
@@ -76,6 +77,18 @@ pub async fn find<K: Namespaced>(client: &Client, object: &K) -> Result<Option<K
     let name = object.meta().name.as_deref().unwrap_or_default();
     let objects = siblings(client, object);
     bounded("reading the object", objects.get_opt(name)).await
+}
+
+/// Sends a merge patch for the object. `action` is for the message about a timeout.
+pub async fn merge<K: Namespaced>(
+    client: &Client,
+    object: &K,
+    patch: Value,
+    action: &'static str,
+) -> Result<K, ActionError> {
+    let name = object.meta().name.as_deref().unwrap_or_default();
+    let (objects, params) = (siblings(client, object), patch_params());
+    bounded(action, objects.patch(name, &params, &Patch::Merge(patch))).await
 }
 
 /// Returns the parameters of a patch.

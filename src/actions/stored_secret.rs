@@ -53,10 +53,9 @@ impl StoredSecret {
     }
 
     /// Creates the Secret.
-    pub async fn create(&mut self, secret: &Secret) -> Result<Secret, ActionError> {
-        let created = object::create(&self.client, secret, false).await?;
-        self.uid.clone_from(&created.metadata.uid);
-        Ok(created)
+    pub async fn create(&mut self, secret: &Secret) -> Result<(), ActionError> {
+        self.uid = object::create(&self.client, secret, false).await?.uid();
+        Ok(())
     }
 
     /// Makes the request the owner of the Secret, so that it is deleted with the request.
@@ -97,6 +96,7 @@ impl StoredSecret {
             }
             uid = found.metadata.uid;
         }
+        let has_existed = uid.is_some();
         let params = DeleteParams {
             preconditions: uid.map(|uid| Preconditions {
                 uid: Some(uid),
@@ -108,7 +108,11 @@ impl StoredSecret {
         match bounded("deleting the Secret", deleted).await {
             Ok(_) => Ok(Deletion::Deleted),
             Err(ActionError::Kube(kube::Error::Api(status))) if status.is_not_found() => {
-                Ok(Deletion::Absent)
+                Ok(if has_existed {
+                    Deletion::Absent
+                } else {
+                    Deletion::NotYetCreated
+                })
             }
             Err(error) => Err(error),
         }
@@ -126,6 +130,8 @@ pub enum Deletion {
     Deleted,
     /// It does not exist.
     Absent,
+    /// It does not exist, but its creation was not answered.
+    NotYetCreated,
     /// It exists and has no owner, so it is never deleted automatically.
     WithoutOwner,
     /// It exists, and is deleted with another object that owns it.

@@ -5,6 +5,8 @@ use super::dry_run::DryRun;
 use super::interrupt::{Interrupts, Stop};
 use super::outcome::Outcome;
 use super::output::{self, OutputFormat, resource_name};
+use crate::actions::creation::Caller as _;
+use crate::actions::error::ActionError;
 use crate::actions::object;
 use crate::actions::reclaim::{Credential, ReclaimRequest};
 use crate::runtime::names;
@@ -101,8 +103,10 @@ fn create(args: &CreateCli) -> anyhow::Result<Outcome> {
             let client = kube.client().await?;
             let mut interrupts = Interrupts::new()?;
             let sent = object::create(&client, &wanted, *dry_run == DryRun::Server);
-            let answer = interrupts.answer(sent).await.transpose()?;
-            anyhow::Ok(answer.ok_or(interrupts.stop()))
+            match (interrupts.answer(sent).await, interrupts.stop()) {
+                (Err(ActionError::Unanswered), Some(stop)) => Ok(Err(stop)),
+                (answer, _) => anyhow::Ok(Ok(answer?)),
+            }
         })?,
     };
     let created = match created {
@@ -120,10 +124,7 @@ fn create(args: &CreateCli) -> anyhow::Result<Outcome> {
 }
 
 /// Reports that a signal stopped the command before the API server answered.
-fn unanswered(stop: Option<Stop>, namespace: &str) -> Outcome {
-    let Some(stop) = stop else {
-        return Outcome::Failed;
-    };
+fn unanswered(stop: Stop, namespace: &str) -> Outcome {
     let word = stop.word();
     let text = format!(
         "{word}; it is not known whether the request was created. To check: kubectl get machinereclaims -n {namespace}"
@@ -134,14 +135,11 @@ fn unanswered(stop: Option<Stop>, namespace: &str) -> Outcome {
 
 impl CreateCli {
     fn request(&self) -> MachineReclaim {
-        let credential = match &self.credential_secret {
-            Some(name) => Credential::Secret(name.clone()),
-            None => Credential::Cluster,
-        };
+        let secret = self.credential_secret.clone();
         ReclaimRequest {
             address: self.address,
             cluster: self.cluster.clone(),
-            credential,
+            credential: secret.map_or(Credential::Cluster, Credential::Secret),
             force: self.force,
             force_ungraceful: self.force_ungraceful,
             name: self.name.clone(),

@@ -1,33 +1,12 @@
-//! Follows one object with a watch, and reads it every few seconds in case the watch fails or is not allowed. So the user sees each change
-//! even if the connection is lost for a while [recover-watches].
+//! Shows what happens while a command follows an object.
+
+pub use crate::actions::follow::{Follower, Update};
 
 use super::errors;
-use super::screen::{Label, Line};
-use crate::actions::error::{ActionError, bounded};
+use super::screen::{Label, Line, Screen};
+use crate::actions::error::ActionError;
 use crate::actions::object::Namespaced;
-use futures::stream::BoxStream;
-use futures::{StreamExt as _, TryStreamExt as _};
-use kube::runtime::{WatchStreamExt as _, watcher};
-use kube::{Api, Client};
-use std::time::Duration;
-use tokio::time::{Interval, MissedTickBehavior};
-
-/// Time between two reads in addition to the watch.
-const READ_EVERY: Duration = Duration::from_secs(5);
-/// Number of consecutive failed reads after which the user is informed.
-const REPORTED_FAILURES: u32 = 2;
-/// Number of consecutive reads that the API server may refuse after an outage. When it starts, it does not know its users and roles yet.
-const REFUSALS_AFTER_OUTAGE: u32 = 24;
-
-/// An update of an object.
-pub enum Update<K> {
-    /// The object changed. This is its new version.
-    Changed(Box<K>),
-    /// The object was deleted.
-    Deleted,
-    /// The API server cannot be reached. The follower continues to try.
-    Unreachable(ActionError),
-}
+use tokio::time::{Instant, timeout_at};
 
 /// Returns the line to print for [`Update::Unreachable`].
 pub fn still_trying(error: ActionError) -> Line {
@@ -36,132 +15,21 @@ pub fn still_trying(error: ActionError) -> Line {
     Line::step(Label::Wait, text)
 }
 
-/// Follows one object.
-pub struct Follower<K> {
-    objects: Api<K>,
-    name: String,
-    uid: Option<String>,
-    version: Option<u128>,
-    watch: Option<BoxStream<'static, Result<Option<K>, watcher::Error>>>,
-    reads: Interval,
-    failures: u32,
-    refusals: u32,
-}
-
-impl<K: Namespaced + Send + 'static> Follower<K> {
-    /// Creates a follower that starts after this version of the object.
-    pub fn new(client: &Client, object: &K) -> Self {
-        let metadata = object.meta();
-        let namespace = metadata.namespace.as_deref().unwrap_or_default();
-        let objects: Api<K> = Api::namespaced(client.clone(), namespace);
-        let name = metadata.name.clone().unwrap_or_default();
-        let watch = watcher::watch_object(objects.clone(), &name).default_backoff();
-        let mut reads = tokio::time::interval(READ_EVERY);
-        reads.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        Self {
-            objects,
-            name,
-            uid: metadata.uid.clone(),
-            version: version(object),
-            watch: Some(watch.boxed()),
-            reads,
-            failures: 0,
-            refusals: 0,
-        }
+/// Waits for one update of `object`, which messages call `name`. Returns false if the deadline passes first.
+pub async fn update<K: Namespaced + Send + 'static>(
+    follower: &mut Follower<K>,
+    object: &mut K,
+    name: &str,
+    screen: &mut Screen,
+    deadline: Instant,
+) -> anyhow::Result<bool> {
+    let Ok(update) = timeout_at(deadline, follower.next()).await else {
+        return Ok(false);
+    };
+    match update? {
+        Update::Changed(changed) => *object = *changed,
+        Update::Deleted => anyhow::bail!("{name} was deleted"),
+        Update::Unreachable(error) => screen.print(&[still_trying(error)])?,
     }
-
-    /// Returns the next update. Only permanent errors are returned. If the future is dropped, no update is lost, because the object is
-    /// read again.
-    pub async fn next(&mut self) -> Result<Update<K>, ActionError> {
-        loop {
-            let seen = tokio::select! {
-                seen = watched(&mut self.watch) => seen,
-                // It is time for a read, like after an interrupted watch.
-                _ = self.reads.tick() => Some(Ok(None)),
-            };
-            let object = match seen {
-                Some(Ok(Some(object))) => Some(object),
-                // The object was deleted, or the watch was interrupted and continues. A read shows which.
-                Some(_) => match self.read().await? {
-                    Read::Object(object) => Some(*object),
-                    Read::Nothing => return Ok(Update::Deleted),
-                    Read::Unreachable(error) => return Ok(Update::Unreachable(error)),
-                    Read::TryAgain => None,
-                },
-                None => {
-                    self.watch = None;
-                    None
-                }
-            };
-            let Some(object) = object else { continue };
-            if object.meta().uid != self.uid {
-                return Ok(Update::Deleted);
-            }
-            if self.note(&object) {
-                return Ok(Update::Changed(Box::new(object)));
-            }
-        }
-    }
-
-    /// Stores a version that the caller has. Returns whether it is newer than the last one.
-    pub fn note(&mut self, object: &K) -> bool {
-        let version = version(object);
-        let newer = version.is_none() || version > self.version;
-        if newer {
-            self.version = version;
-        }
-        newer
-    }
-
-    /// Whether a later read may succeed after this error.
-    fn may_pass(&mut self, error: &ActionError) -> bool {
-        if error.is_transient() {
-            self.refusals = 0;
-            return true;
-        }
-        self.refusals += 1;
-        self.failures > 0 && self.refusals <= REFUSALS_AFTER_OUTAGE
-    }
-
-    async fn read(&mut self) -> Result<Read<K>, ActionError> {
-        let error = match bounded("reading the object", self.objects.get_opt(&self.name)).await {
-            Ok(object) => {
-                (self.failures, self.refusals) = (0, 0);
-                return Ok(object.map_or(Read::Nothing, |object| Read::Object(Box::new(object))));
-            }
-            Err(error) => error,
-        };
-        if !self.may_pass(&error) {
-            return Err(error);
-        }
-        self.failures += 1;
-        if self.failures == REPORTED_FAILURES {
-            return Ok(Read::Unreachable(error));
-        }
-        Ok(Read::TryAgain)
-    }
-}
-
-enum Read<K> {
-    Object(Box<K>),
-    Nothing,
-    Unreachable(ActionError),
-    TryAgain,
-}
-
-/// Returns the next event of the watch. If the watch has ended, this never completes, and only the reads continue.
-async fn watched<S, K>(watch: &mut Option<S>) -> Option<Result<Option<K>, watcher::Error>>
-where
-    S: futures::Stream<Item = Result<Option<K>, watcher::Error>> + Unpin,
-{
-    match watch {
-        Some(stream) => stream.try_next().await.transpose(),
-        None => std::future::pending().await,
-    }
-}
-
-/// Returns the resourceVersion as a number. Since Kubernetes 1.35, clients may compare these numbers. A read may be newer than the next
-/// event of the watch.
-fn version<K: Namespaced>(object: &K) -> Option<u128> {
-    object.meta().resource_version.as_deref()?.parse().ok()
+    Ok(true)
 }

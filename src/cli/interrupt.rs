@@ -1,10 +1,12 @@
 //! Handles SIGINT, SIGTERM and SIGHUP. A command listens before it creates anything, so that it can delete or list the objects that it
 //! created.
 
-use std::future::Future;
+use crate::actions::creation::{Answer, Caller};
+use crate::actions::error::ActionError;
 use std::pin::pin;
 use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::time::timeout;
 
 /// Time for which an interrupted command waits for a response of the API server.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -92,33 +94,34 @@ impl Interrupts {
         }
         *self.stop.get_or_insert(stop)
     }
+}
 
-    /// Returns the result of a request that only reads; `None` if a signal arrives first.
-    pub async fn unless_stopped<T>(&mut self, request: impl Future<Output = T>) -> Option<T> {
+impl Caller for Interrupts {
+    fn is_stopped(&self) -> bool {
+        self.stop.is_some()
+    }
+
+    async fn unless_stopped<T>(&mut self, request: impl Answer<T>) -> Result<T, ActionError> {
         tokio::select! {
-            answer = request => Some(answer),
-            _ = self.next() => None,
+            answer = request => answer,
+            _ = self.next() => Err(ActionError::Unanswered),
         }
     }
 
-    /// Returns the result of a request that changes something. After the first signal, it still waits a few seconds, because the API server
-    /// may carry out the request. A second signal ends the wait. Returns `None` if there was no response.
-    pub async fn answer<T>(&mut self, request: impl Future<Output = T>) -> Option<T> {
+    /// After the first signal, it still waits a few seconds. A second signal ends the wait.
+    async fn answer<T>(&mut self, request: impl Answer<T>) -> Result<T, ActionError> {
         let mut request = pin!(request);
         if self.stop.is_none() {
             tokio::select! {
-                answer = &mut request => return Some(answer),
+                answer = &mut request => return answer,
                 _ = self.next() => {}
             }
         }
         if self.stopped_twice {
-            return None;
+            return Err(ActionError::Unanswered);
         }
-        tokio::select! {
-            answer = &mut request => Some(answer),
-            () = tokio::time::sleep(TIMEOUT) => None,
-            _ = self.next() => None,
-        }
+        let answer = timeout(TIMEOUT, self.unless_stopped(request)).await;
+        answer.unwrap_or(Err(ActionError::Unanswered))
     }
 }
 
@@ -160,10 +163,10 @@ mod tests {
     #[tokio::test]
     async fn a_response_is_used_after_one_signal_but_not_after_two() {
         let mut interrupts = Interrupts::new().expect("handlers");
-        assert_eq!(interrupts.answer(async { 1 }).await, Some(1));
+        assert_eq!(interrupts.answer(async { Ok(1) }).await.ok(), Some(1));
         interrupts.stop = Some(Stop::Terminated);
-        assert_eq!(interrupts.answer(async { 2 }).await, Some(2));
+        assert_eq!(interrupts.answer(async { Ok(2) }).await.ok(), Some(2));
         interrupts.stopped_twice = true;
-        assert_eq!(interrupts.answer(async { 3 }).await, None);
+        assert_eq!(interrupts.answer(async { Ok(3) }).await.ok(), None);
     }
 }

@@ -1,60 +1,69 @@
-//! Deletes Secrets that commands store. They hold keys, so a command deletes them as soon as nothing needs them, or prints the command that
-//! deletes them.
+//! Explains what became of the Secrets that commands store. They hold keys, so the user gets the command that deletes a Secret that is left.
 
 use super::errors;
-use super::interrupt::Interrupts;
+use crate::actions::creation::Cleanup;
+use crate::actions::error::ActionError;
 use crate::actions::stored_secret::{Deletion, StoredSecret};
 
-/// Deletes a Secret. Returns whether the user does not have to do anything, and a text for the user. `exists` is false if the request to
-/// create the Secret was not answered.
-pub async fn delete(
-    secret: &StoredSecret,
-    exists: bool,
-    interrupts: &mut Interrupts,
-) -> (bool, String) {
+/// Returns whether the user does not have to do anything after the deletion of a Secret, and a text for the user.
+pub fn describe(Cleanup(secret, deletion): Cleanup) -> (bool, String) {
     let what = format!("Secret {} with the {}", secret.name, secret.content);
-    let why = match interrupts.answer(secret.delete()).await {
-        Some(Ok(Deletion::Deleted)) => {
-            let text = format!("{what} was deleted again");
-            return (true, text);
-        }
-        Some(Ok(Deletion::Absent)) if exists => {
-            let text = format!("{what} is gone");
-            return (true, text);
-        }
-        Some(Ok(Deletion::OfAnother)) => {
-            let text = format!("{what} belongs to another object");
-            return (true, text);
-        }
-        Some(Ok(Deletion::WithoutOwner)) => {
+    let why = match deletion {
+        Ok(Deletion::Deleted) => return (true, format!("{what} was deleted again")),
+        Ok(Deletion::Absent) => return (true, format!("{what} is gone")),
+        Ok(Deletion::OfAnother) => return (true, format!("{what} belongs to another object")),
+        Ok(Deletion::WithoutOwner) => {
             let text = format!(
                 "{what} has no owner, so nothing deletes it. It holds keys of a cluster. \
                  Unless another request uses it, delete it: {}",
-                removal(secret)
+                removal(&secret)
             );
             return (false, text);
         }
-        Some(Ok(Deletion::Absent)) => {
+        Ok(Deletion::NotYetCreated) => {
             "does not exist yet, but the API server may still create it, because it did not answer"
                 .to_owned()
         }
-        Some(Err(error)) => {
+        Err(ActionError::Unanswered) => "may still exist: its deletion was not answered".to_owned(),
+        Err(error) => {
             let cause = errors::render(&error.into());
             format!("may still exist: it could not be deleted ({cause})")
         }
-        None => "may still exist: its deletion was not answered".to_owned(),
     };
     let text = format!(
         "{what} {why}. It holds keys of a cluster. \
          Somebody who may delete Secrets in namespace {} has to remove it: {}",
         secret.namespace,
-        removal(secret)
+        removal(&secret)
     );
     (false, text)
 }
 
+/// Explains what to do with the Secret of a reclaim that has not ended.
+pub fn still_needed(secret: &StoredSecret) -> String {
+    format!(
+        "Secret {} contains a key of the other cluster, which Ichor needs until the request ends. After that, \"ichor machine reclaim --request\" \
+         deletes the Secret, if the request owns it. To delete it yourself: {}",
+        secret.name,
+        removal(secret)
+    )
+}
+
+/// Explains what to do with a Secret that the reclaim does not own.
+pub fn not_owned(secret: &StoredSecret, error: ActionError) -> String {
+    let cause = match error {
+        ActionError::Unanswered => error.to_string(),
+        error => errors::render(&error.into()),
+    };
+    format!(
+        "Secret {} with the talosconfig is not deleted together with the request ({cause}). If you delete the request, delete the Secret after it: {}",
+        secret.name,
+        removal(secret)
+    )
+}
+
 /// Returns the command that deletes the Secret.
-pub fn removal(secret: &StoredSecret) -> String {
+fn removal(secret: &StoredSecret) -> String {
     format!(
         "kubectl delete secret {} -n {} --ignore-not-found",
         secret.name, secret.namespace

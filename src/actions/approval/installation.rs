@@ -1,7 +1,7 @@
 //! Determines who installs Talos on an approved machine, which patches and storages apply to it, and on which other disks Talos may create
 //! volumes [one-certain-disk].
 
-use super::plan::{Approval, describe};
+use super::plan::Approval;
 use crate::actions::config::{ConfigError, read_additions, render};
 use crate::actions::error::bounded;
 use crate::actions::rows::{Row, list};
@@ -105,36 +105,6 @@ impl Installation {
         let all = all.into_iter().filter(|(_, names)| !names.is_empty());
         all.map(|(label, names)| list(label, names.iter().cloned()))
             .collect()
-    }
-
-    /// Describes what happens to the disks. Talos is installed on `disk`.
-    pub fn describe(&self, disk: &HardwareDisk) -> String {
-        let name = describe(disk);
-        let volumes = match self {
-            Self::ByIchor(additions) => &additions.disks,
-            Self::ByUser => {
-                return format!(
-                    "Ichor did not create this cluster, so it does not configure its machines. After the approval, install Talos on {name}: talosctl apply-config --insecure -n ADDRESS --file FILE"
-                );
-            }
-        };
-        let mut lines: Vec<_> = volumes.iter().map(VolumeDisk::line).collect();
-        if !lines.is_empty() {
-            let text = "Talos may create volumes on these disks. It keeps the data that it recognizes, and destroys everything else:";
-            lines.insert(0, text.to_owned());
-        }
-        lines.push(if disk.system == Some(true) {
-            format!("Talos is already installed on {name}, and is not installed again.")
-        } else {
-            format!("Talos will be installed on {name}. Everything on it will be destroyed.")
-        });
-        lines.join("\n")
-    }
-}
-
-impl VolumeDisk {
-    fn line(&self) -> String {
-        format!("  {}: {}", describe(&self.disk), self.volumes.join(", "))
     }
 }
 

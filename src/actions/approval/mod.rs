@@ -1,20 +1,23 @@
 //! Approves and rejects machines with the rights of the user.
 
+mod fingerprint;
 mod installation;
+mod joining;
 mod plan;
 mod rows;
 #[cfg(test)]
 mod tests;
 
+pub use fingerprint::{TYPED, confirms_fingerprint, fingerprint};
 pub use installation::{Additions, Installation, VolumeDisk};
-pub use plan::{Approval, ApprovalRequest, NotApprovable};
+pub use joining::{Joining, joining};
+pub use plan::{Approval, ApprovalRequest, NotApprovable, describe as describe_disk};
 pub use rows::hardware_rows;
 
 use super::error::{ActionError, bounded};
-use super::object::{patch_params, siblings};
+use super::object::{merge, siblings};
 use ichor_crds::TalosMachine;
 use installation::disks;
-use kube::api::Patch;
 use kube::{Client, ResourceExt as _};
 use serde_json::{Value, json};
 
@@ -30,12 +33,10 @@ pub async fn approve(
     confirmed: &Approval,
 ) -> Result<TalosMachine, ActionError> {
     let (machines, name) = (siblings(client, machine), machine.name_any());
-    let (params, mut seen) = (patch_params(), machine.clone());
+    let mut seen = machine.clone();
     for _ in 0..ATTEMPTS {
         let patch = approval_patch(&seen, confirmed).map_err(kube::Error::SerdeError)?;
-        let patch = Patch::Merge(patch);
-        let patched = machines.patch(&name, &params, &patch);
-        match bounded("approving the machine", patched).await {
+        match merge(client, machine, patch, "approving the machine").await {
             Err(ActionError::Kube(kube::Error::Api(status))) if status.is_conflict() => {}
             answer => return answer,
         }
@@ -55,14 +56,9 @@ pub async fn approve(
 
 /// Rejects a machine, so that Ichor does nothing with it.
 pub async fn reject(client: &Client, machine: &TalosMachine) -> Result<TalosMachine, ActionError> {
-    let patch = Patch::Merge(json!({
-        "metadata": {"uid": machine.metadata.uid},
-        "spec": {"approval": "Rejected"},
-    }));
-    let (machines, params) = (siblings(client, machine), patch_params());
-    let name = machine.name_any();
-    let patched = machines.patch(&name, &params, &patch);
-    bounded("rejecting the machine", patched).await
+    let patch =
+        json!({"metadata": {"uid": machine.metadata.uid}, "spec": {"approval": "Rejected"}});
+    merge(client, machine, patch, "rejecting the machine").await
 }
 
 /// Returns the merge patch for the approval. The API server accepts it only for the version that was seen.

@@ -1,8 +1,6 @@
 //! `ichor cluster accept` [accept-risky-changes].
 
-use crate::actions::acceptance::{self, Pending};
-use crate::actions::error::bounded;
-use crate::actions::object::{self, of_cluster};
+use crate::actions::acceptance::{self, Pending, describe};
 use crate::actions::rows::{self, visible};
 use crate::cli::answers::Answers;
 use crate::cli::connect::KubeArgs;
@@ -10,8 +8,6 @@ use crate::cli::outcome::Outcome;
 use crate::cli::screen::{Label, Line, Screen};
 use crate::runtime::names;
 use ichor_core::text::listed;
-use ichor_crds::{Acceptance, RiskyChange, TalosCluster, TalosMachine};
-use kube::Api;
 
 /// Arguments of `ichor cluster accept`.
 #[derive(Debug, clap::Args)]
@@ -33,12 +29,7 @@ pub struct AcceptArgs {
 pub async fn accept(args: &AcceptArgs) -> anyhow::Result<Outcome> {
     let (name, namespace) = (&args.name, args.kube.namespace());
     let client = args.kube.client().await?;
-    let clusters: Api<TalosCluster> = Api::namespaced(client.clone(), namespace);
-    let cluster = bounded("reading the cluster", clusters.get(name)).await?;
-    let machines = object::list::<TalosMachine>(&client, namespace, &of_cluster(name)).await?;
-    let machines = machines.iter().filter_map(object::parsed::<TalosMachine>);
-    let machines: Vec<_> = machines.collect();
-    let pending = Pending::of(&cluster, machines.iter().map(|machine| &**machine));
+    let (cluster, pending) = acceptance::pending(&client, namespace, name).await?;
     let mut screen = Screen::new(args.print);
     if pending.changes.is_empty() {
         let text = format!("no machine of cluster {name} is waiting for an acceptance");
@@ -86,27 +77,6 @@ fn diff(cluster: &str, pending: &Pending) -> Vec<Line> {
     }
     lines.push(String::new());
     lines.into_iter().map(Line::Plain).collect()
-}
-
-fn describe(change: &RiskyChange) -> String {
-    let (setting, value) = (change.setting.as_str(), &change.value);
-    match setting {
-        Acceptance::REMOVE_ADDRESS => format!("{setting}: the address {value} is removed"),
-        Acceptance::SHARED_ADDRESS => format!("{setting}: several machines get {value}"),
-        Acceptance::TRY_AGAIN => {
-            format!("{setting}: the network change that was reverted is tried again ({value})")
-        }
-        Acceptance::NEXT_BOOT => format!(
-            "{setting}: another configuration is saved for the next boot, and is replaced by the running one"
-        ),
-        Acceptance::OTHER_SETTINGS => {
-            format!("{setting}: {value}; to see them: ichor config diff MACHINE")
-        }
-        _ => {
-            let current = change.current.as_deref().unwrap_or("(none)");
-            format!("{setting}: {current} -> {value}")
-        }
-    }
 }
 
 fn manifest(pending: &Pending) -> Vec<Line> {

@@ -1,13 +1,14 @@
 //! `ichor machine approve` and `ichor machine reject`.
 
 use super::wait::until_ready;
-use crate::actions::approval::{self, Approval, ApprovalRequest, Installation, hardware_rows};
+use crate::actions::approval::{self, Approval, ApprovalRequest, Installation, TYPED};
+use crate::actions::approval::{confirms_fingerprint, fingerprint, hardware_rows};
+use crate::actions::find::{find_machine, find_new_machine};
 use crate::actions::rows::{Row, row, visible};
 use crate::actions::text::{WIDTH, ichor_command, lay_out};
 use crate::cli::answers::Answers;
 use crate::cli::connect::KubeArgs;
 use crate::cli::errors;
-use crate::cli::objects::{find_machine, find_new_machine};
 use crate::cli::outcome::Outcome;
 use crate::cli::output::resource_name;
 use crate::cli::screen::{Label, Line, Screen};
@@ -41,10 +42,6 @@ the command then prints the machine's progress until it is a member of its clust
 
 With several machines, you confirm each of them before the first approval is written. Give --hostname,
 --fingerprint and --disk once for each machine, in the order of the names. One --disk applies to all.";
-
-/// Number of characters of the fingerprint that a person types: 96 bits. A key whose fingerprint starts with 48 given bits can be computed
-/// within hours [compare-at-the-console].
-const TYPED: usize = 16;
 
 /// What to do about a fingerprint that differs.
 const OTHER_FINGERPRINT: &str = "Talos issues a new certificate at each boot, and with each new address or host name. Use the last line \"server \
@@ -131,31 +128,10 @@ pub fn role(text: &str) -> Result<MachineRole, String> {
     }
 }
 
-/// Parses a whole fingerprint: a SHA-256 in base64.
-pub fn fingerprint(text: &str) -> Result<String, String> {
-    let text = bare(text);
-    let is_base64 = |byte: u8| byte.is_ascii_alphanumeric() || b"+/".contains(&byte);
-    match text.strip_suffix('=') {
-        Some(digits) if digits.len() == 43 && digits.bytes().all(is_base64) => Ok(text),
-        _ => Err("must be the whole fingerprint: 44 characters that end with \"=\"".to_owned()),
-    }
-}
-
-/// Removes the quotes that the console shows around a fingerprint, and the spaces with which people group it.
-fn bare(typed: &str) -> String {
-    typed.replace(|it: char| it.is_whitespace() || "\"'“”".contains(it), "")
-}
-
 /// Rejects a machine.
 pub async fn reject(args: &RejectArgs) -> anyhow::Result<Outcome> {
-    let client = args.kube.client().await?;
-    let machine = find_machine(
-        &client,
-        args.kube.namespace(),
-        args.cluster.as_deref(),
-        &args.name,
-    )
-    .await?;
+    let (client, namespace) = (args.kube.client().await?, args.kube.namespace());
+    let machine = find_machine(&client, namespace, args.cluster.as_deref(), &args.name).await?;
     let rejected = approval::reject(&client, &machine).await?;
     let text = format!(
         "{} rejected; Ichor does nothing with this machine",
@@ -384,12 +360,6 @@ impl Dialogue {
     }
 }
 
-/// Whether a person typed enough of the fingerprint to confirm it.
-fn confirms_fingerprint(typed: &str, fingerprint: &str) -> bool {
-    let typed = bare(typed);
-    typed.len() >= TYPED && fingerprint.starts_with(&typed)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -398,36 +368,6 @@ mod tests {
     use clap::error::ErrorKind;
 
     const PRINT: &str = "5MyYvGEYNLhaDCqSeI9zIZPmSsO3a7hQnaMsmcjM2aU=";
-
-    #[test]
-    fn the_first_16_characters_confirm_a_fingerprint() {
-        for (typed, want) in [
-            ("5MyYvGEYNLhaDCqS", true),
-            ("5MyYvGEYNLhaDCqSeI", true),
-            (PRINT, true),
-            (&format!("\"{PRINT}\""), true),
-            ("\"5MyYvGEYNLhaDCqS", true),
-            ("5MyY vGEY NLha DCqS", true),
-            ("5MyY vGEY NLha DCq", false),
-            ("5myy vgey nlha dcqs", false),
-            ("\"              \"", false),
-            ("5MyYvGEYNLhaDCq", false),
-            ("5myyvgeynlhadcqs", false),
-            ("eI9zIZPmSsO3a7hQ", false),
-            (&format!("{PRINT}x"), false),
-            ("", false),
-        ] {
-            assert_eq!(confirms_fingerprint(typed, PRINT), want, "{typed:?}");
-        }
-    }
-
-    #[test]
-    fn the_flag_takes_a_fingerprint_as_it_is_pasted() {
-        let (start, end) = PRINT.split_at(20);
-        for pasted in [format!("\"{PRINT}\""), format!("'{start} {end}'\r")] {
-            assert_eq!(fingerprint(&pasted).as_deref(), Ok(PRINT), "{pasted}");
-        }
-    }
 
     #[test]
     fn several_machines_need_different_host_names() {

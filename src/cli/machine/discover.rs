@@ -5,17 +5,16 @@ use crate::actions::register::register_address;
 use crate::actions::rows;
 use crate::actions::text::{WIDTH, ichor_command, lay_out};
 use crate::cli::connect::KubeArgs;
-use crate::cli::follow::{Follower, Update, still_trying};
+use crate::cli::follow::{Follower, update};
 use crate::cli::outcome::Outcome;
 use crate::cli::screen::{Label, Line, Screen};
 use crate::runtime::{duration, names};
-use anyhow::bail;
 use ichor_core::Parsed;
 use ichor_core::discovery::settings;
 use ichor_crds::{NodeAddress, TalosCluster, TalosMachine};
 use kube::{Client, ResourceExt as _};
 use std::time::Duration;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 /// Arguments of `ichor machine discover`.
 #[derive(Debug, clap::Args)]
@@ -72,26 +71,17 @@ async fn run(
     let deadline = Instant::now() + args.timeout;
     let mut seen = discovery::request(client, namespace, cluster).await?;
     let mut follower = Follower::new(client, &seen);
+    let name = format!("TalosCluster {cluster}");
     screen.show_spinner("looking for machines");
     while discovery::is_requested(&seen) {
-        let Ok(update) = timeout_at(deadline, follower.next()).await else {
+        if !update(&mut follower, &mut seen, &name, &mut screen, deadline).await? {
             let list = ichor_command(&format!("machine list --cluster {cluster}"), namespace);
             let text = format!("Timed out; discovery continues. To see new machines later: {list}");
             screen.print(&[Line::step(Label::Waiting, text)])?;
             return Ok(Outcome::Continues);
-        };
-        match update? {
-            Update::Changed(cluster) => seen = *cluster,
-            Update::Deleted => bail!("TalosCluster {cluster} was deleted"),
-            Update::Unreachable(error) => screen.print(&[still_trying(error)])?,
         }
     }
-    let mut found = discovery::found(client, namespace, cluster).await?;
-    // If the address was mistyped, other pending machines would look like a success.
-    found.pending.retain(|machine| {
-        let address = machine.dial_endpoint().and_then(|it| it.parse().ok());
-        added.is_none() || address == added
-    });
+    let found = discovery::found(client, namespace, cluster, added).await?;
     screen.print(&report(&found, &seen, added))?;
     Ok(Outcome::Done)
 }

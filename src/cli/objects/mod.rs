@@ -2,14 +2,16 @@
 
 mod table;
 
+pub use crate::actions::find::{find_machine, find_operation};
+
 use super::connect::KubeArgs;
 use super::outcome::Outcome;
 use super::output::{self, OutputFormat};
+use crate::actions::find::{check_cluster, find, machines_of, named, stored_machine};
 use crate::actions::object::{self, Namespaced, of_cluster};
 use crate::actions::text::ichor_command;
 use crate::actions::view::{View, cluster_view, machine_view_with_change, operation_view};
 use crate::runtime::{clock, names};
-use anyhow::Context as _;
 use ichor_core::{InPart, Parsed};
 use ichor_crds::{NodeAddress, TalosCluster, TalosMachine, TalosOperation};
 use kube::api::{DynamicObject, ListParams};
@@ -148,10 +150,7 @@ pub async fn show_cluster(args: &ShowArgs) -> anyhow::Result<Outcome> {
     let Some(cluster) = describable::<TalosCluster>(&client, args, &found).await? else {
         return Ok(Outcome::Done);
     };
-    let selector = of_cluster(&cluster.name_any());
-    let machines = object::list::<TalosMachine>(&client, args.kube.namespace(), &selector).await?;
-    let machines = machines.iter().filter_map(object::parsed::<TalosMachine>);
-    let machines: Vec<_> = machines.collect();
+    let machines = machines_of(&client, namespace, &cluster.name_any()).await?;
     describe(&cluster_view(&cluster, &machines))
 }
 
@@ -175,109 +174,6 @@ pub async fn show_operation(args: &ShowArgs) -> anyhow::Result<Outcome> {
         Some(operation) => describe(&operation_view(&operation, clock::now())),
         None => Ok(Outcome::Done),
     }
-}
-
-/// Finds an operation by its name.
-pub async fn find_operation(
-    client: &Client,
-    namespace: &str,
-    name: &str,
-) -> anyhow::Result<TalosOperation> {
-    let found = find::<TalosOperation>(client, namespace, name).await?;
-    Ok(found.try_parse()?)
-}
-
-/// Finds a machine by one of its names: "the TalosMachine name first; otherwise the machine whose `spec.hostname` is that name; otherwise the
-/// machine whose Kubernetes Node has that name (or the address match)" (record 0095). With a `cluster`, other machines are ignored.
-pub async fn find_machine(
-    client: &Client,
-    namespace: &str,
-    cluster: Option<&str>,
-    name: &str,
-) -> anyhow::Result<TalosMachine> {
-    let found = stored_machine(client, namespace, cluster, name).await?;
-    Ok(found.try_parse()?)
-}
-
-/// Finds a machine that is to join `cluster`. It may have been discovered by another one.
-pub async fn find_new_machine(
-    client: &Client,
-    namespace: &str,
-    cluster: Option<&str>,
-    name: &str,
-) -> anyhow::Result<TalosMachine> {
-    match machine_named(client, namespace, cluster, name).await? {
-        Some(found) => Ok(found.try_parse()?),
-        None => find_machine(client, namespace, None, name).await,
-    }
-}
-
-/// Finds the same machine as [`find_machine`], with all fields that the API server has.
-async fn stored_machine(
-    client: &Client,
-    namespace: &str,
-    cluster: Option<&str>,
-    name: &str,
-) -> anyhow::Result<DynamicObject> {
-    if let Some(found) = machine_named(client, namespace, cluster, name).await? {
-        return Ok(found);
-    }
-    let within = cluster.map_or(String::new(), |name| format!("cluster {name} of "));
-    let missing = format!("TalosMachine {name} not found in {within}namespace {namespace}");
-    let checked = check_cluster(client, namespace, cluster).await;
-    checked.with_context(|| missing.clone())?;
-    anyhow::bail!(missing)
-}
-
-async fn machine_named(
-    client: &Client,
-    namespace: &str,
-    cluster: Option<&str>,
-    name: &str,
-) -> anyhow::Result<Option<DynamicObject>> {
-    let cluster = cluster.map_or(String::new(), |name| {
-        format!(",spec.clusterRef.name={name}")
-    });
-    for field in [
-        "metadata.name",
-        "spec.hostname",
-        "status.nodeName",
-        "status.observedEndpoint",
-        "spec.endpoint",
-    ] {
-        let selector = ListParams::default().fields(&format!("{field}={name}{cluster}"));
-        let mut found = object::list::<TalosMachine>(client, namespace, &selector).await?;
-        if found.len() > 1 {
-            anyhow::bail!("{name} is ambiguous; {}", choices(&found));
-        }
-        if let Some(found) = found.pop() {
-            return Ok(Some(found));
-        }
-    }
-    Ok(None)
-}
-
-/// Says how to select one of several machines.
-fn choices(machines: &[DynamicObject]) -> String {
-    let cluster = |machine: &DynamicObject| {
-        let name = machine.data["spec"]["clusterRef"]["name"].as_str();
-        name.map_or("no cluster".to_owned(), |name| format!("cluster {name}"))
-    };
-    let is_one_cluster = machines
-        .windows(2)
-        .all(|two| cluster(&two[0]) == cluster(&two[1]));
-    let flag = if is_one_cluster {
-        ""
-    } else {
-        "add --cluster, or "
-    };
-    let names = machines
-        .iter()
-        .map(|it| format!("{} ({})", it.name_any(), cluster(it)));
-    format!(
-        "{flag}use one of these names: {}",
-        names.collect::<Vec<_>>().join(", ")
-    )
 }
 
 /// Lists objects, or only those of a cluster. If there are none, it prints the next step.
@@ -305,20 +201,6 @@ async fn list<K: Namespaced>(
     Ok(Outcome::Done)
 }
 
-/// Fails if a cluster is known not to exist. The user may not be allowed to read clusters.
-async fn check_cluster(client: &Client, namespace: &str, name: Option<&str>) -> anyhow::Result<()> {
-    let Some(name) = name else {
-        return Ok(());
-    };
-    let found = object::list::<TalosCluster>(client, namespace, &named(name)).await;
-    anyhow::ensure!(
-        !found.is_ok_and(|found| found.is_empty()),
-        "TalosCluster {name} not found in namespace {namespace}. To list the clusters: {}",
-        ichor_command("cluster list", namespace)
-    );
-    Ok(())
-}
-
 /// Prints a table of objects. Returns whether there are any.
 async fn print_table<K: Namespaced>(
     client: &Client,
@@ -338,22 +220,6 @@ async fn print_table<K: Namespaced>(
     let lines = table.lines(format == Format::Wide);
     output::write(&(lines.join("\n") + "\n"))?;
     Ok(true)
-}
-
-/// Finds the object with this name.
-async fn find<K: Namespaced>(
-    client: &Client,
-    namespace: &str,
-    name: &str,
-) -> anyhow::Result<DynamicObject> {
-    let found = object::list::<K>(client, namespace, &named(name))
-        .await?
-        .pop();
-    found.with_context(|| format!("{} {name} not found in namespace {namespace}", K::kind(&())))
-}
-
-fn named(name: &str) -> ListParams {
-    ListParams::default().fields(&format!("metadata.name={name}"))
 }
 
 /// Prints the object if `-o` is set. Otherwise, returns it for its description.

@@ -1,15 +1,18 @@
 //! Registers the address of the machine at the end of a reclaim. If the command ends earlier, it reports what continues, and how to follow
 //! it.
 
-use super::super::errors;
-use super::super::interrupt::{Interrupts, Stop};
-use super::super::outcome::Outcome;
-use super::super::screen::{Label, Line, Screen, WIDE};
+use crate::actions::creation::Caller as _;
+use crate::actions::error::ActionError;
 use crate::actions::inspection::role_name;
+use crate::actions::reclaim::returned_address;
 use crate::actions::register::register_address;
 use crate::actions::text::{ichor_command, join};
+use crate::cli::errors;
+use crate::cli::interrupt::Interrupts;
+use crate::cli::outcome::Outcome;
+use crate::cli::screen::{Label, Line, Screen, WIDE};
 use ichor_crds::text::escape;
-use ichor_crds::{MachineReclaim, NodeAddress};
+use ichor_crds::{LocalReference, MachineReclaim, NodeAddress};
 use kube::Client;
 
 /// Registers the address of a reclaimed machine, and shows the next step (record 0136).
@@ -19,79 +22,47 @@ pub async fn register(
     screen: &mut Screen,
     interrupts: &mut Interrupts,
 ) -> anyhow::Result<Outcome> {
-    let status = request.status.clone().unwrap_or_default();
-    let result = status
-        .result
-        .map_or("wiped and in maintenance mode".to_owned(), |result| {
-            escape(&result).into_owned()
-        });
+    let result = request.status.as_ref().and_then(|it| it.result.as_deref());
+    let result = escape(result.unwrap_or("wiped and in maintenance mode"));
     // The previous line already has this information.
-    let result = result
-        .strip_prefix("wiped and in maintenance mode; ")
-        .map_or(result.clone(), str::to_owned);
-    let Some(cluster) = request
-        .spec
-        .cluster_ref
-        .as_ref()
-        .map(|cluster| cluster.name.as_str())
-    else {
-        screen.print(&[Line::step(Label::Done, join(&[&result], WIDE))])?;
+    let rest = result.strip_prefix("wiped and in maintenance mode; ");
+    let result = rest.unwrap_or(&result);
+    let Some(LocalReference { name: cluster }) = &request.spec.cluster_ref else {
+        screen.print(&[Line::step(Label::Done, join(&[result], WIDE))])?;
         return Ok(Outcome::Done);
     };
-    // The machine may have returned at another address.
-    let returned = status
-        .progress
-        .and_then(|progress| progress.returned_address);
-    let address = returned.unwrap_or_else(|| request.spec.address.clone());
-    let namespace = request.metadata.namespace.as_deref().unwrap_or_default();
+    let (address, (_, namespace)) = (returned_address(request), names(request));
     screen.show_spinner("adding the address to discovery");
     let registered = match address.parse::<NodeAddress>() {
         Ok(address) => {
             let registered = register_address(client, namespace, cluster, address);
-            let Some(answer) = interrupts.answer(registered).await else {
-                let stop = interrupts.stop();
-                let why = stop.map_or("Interrupted", Stop::word);
-                screen.print_last(&registration_unknown(
-                    request,
-                    &address.to_string(),
-                    cluster,
-                    why,
-                ));
-                return Ok(stop.map_or(Outcome::Failed, Outcome::Stopped));
-            };
+            let answer = interrupts.answer(registered).await;
+            if let (Err(ActionError::Unanswered), Some(stop)) = (&answer, interrupts.stop()) {
+                let text = format!(
+                    "{}; the machine is wiped, but it is not known whether {address} was added to discovery of {cluster}. To add it if it is missing:\n  {}",
+                    stop.word(),
+                    resume_command(request)
+                );
+                screen.print_last(&[Line::step(Label::Failed, text)]);
+                return Ok(Outcome::Stopped(stop));
+            }
             answer.map_err(|error| errors::render(&error.into()))
         }
         Err(error) => Err(error.to_string()),
     };
     let registration = match registered {
-        Ok(registration) => registration.describe(&address, cluster),
+        Ok(registration) => registration.describe(address, cluster),
         Err(error) => {
-            screen.print(&not_registered(
-                &result, &address, cluster, namespace, &error,
-            ))?;
+            screen.print(&not_registered(result, address, cluster, namespace, &error))?;
             return Ok(Outcome::Failed);
         }
     };
     screen.print(&[
-        Line::step(Label::Done, join(&[&result, &registration], WIDE)),
+        Line::step(Label::Done, join(&[result, &registration], WIDE)),
         Line::Plain(String::new()),
         next_step(request, cluster),
     ])?;
     Ok(Outcome::Done)
-}
-
-/// The machine is wiped, but the request to register its address was not answered.
-fn registration_unknown(
-    request: &MachineReclaim,
-    address: &str,
-    cluster: &str,
-    why: &str,
-) -> Vec<Line> {
-    let text = format!(
-        "{why}; the machine is wiped, but it is not known whether {address} was added to discovery of {cluster}. To add it if it is missing:\n  {}",
-        resume_command(request)
-    );
-    vec![Line::step(Label::Failed, text)]
 }
 
 /// The machine is wiped, but its address could not be registered. There are separate lines for both, so that nobody wipes the machine
@@ -134,10 +105,7 @@ fn next_step(request: &MachineReclaim, cluster: &str) -> Line {
 
 /// The command ends, but the controller continues.
 pub fn continues(request: &MachineReclaim, why: &str) -> Vec<Line> {
-    let sent = request
-        .status
-        .as_ref()
-        .is_some_and(|status| status.reset.is_some());
+    let sent = request.status.as_ref().is_some_and(|it| it.reset.is_some());
     let what = if sent {
         "the wipe continues without this command and cannot be recalled"
     } else if request.spec.confirm_uuid.is_some() {
@@ -153,8 +121,7 @@ pub fn continues(request: &MachineReclaim, why: &str) -> Vec<Line> {
 
 /// The consent was sent, but not answered.
 pub fn confirmation_unknown(request: &MachineReclaim, why: &str) -> Vec<Line> {
-    let name = request.metadata.name.as_deref().unwrap_or_default();
-    let namespace = request.metadata.namespace.as_deref().unwrap_or_default();
+    let (name, namespace) = names(request);
     let text = format!(
         "{why}; it is not known whether the API server received the consent. If it did, Ichor wipes the machine without this command.\n{}\n\
          To withdraw the consent before the reset is sent to the machine:\n  kubectl delete machinereclaim {name} -n {namespace}",
@@ -174,8 +141,7 @@ pub fn show_again(request: &MachineReclaim) -> Vec<Line> {
 
 /// The request waits for its confirmation, but this command can no longer ask for it.
 pub fn waits_for_confirmation(request: &MachineReclaim, why: &str) -> Vec<Line> {
-    let name = request.metadata.name.as_deref().unwrap_or_default();
-    let namespace = request.metadata.namespace.as_deref().unwrap_or_default();
+    let (name, namespace) = names(request);
     let forced = request.spec.force == Some(true);
     let cluster = if forced {
         ",\"confirmClusterName\":\"CLUSTER\""
@@ -195,10 +161,7 @@ pub fn waits_for_confirmation(request: &MachineReclaim, why: &str) -> Vec<Line> 
 /// The request was deleted while the command followed it.
 pub fn deleted(request: &MachineReclaim) -> Vec<Line> {
     let name = request.metadata.name.as_deref().unwrap_or_default();
-    let sent = request
-        .status
-        .as_ref()
-        .is_some_and(|status| status.reset.is_some());
+    let sent = request.status.as_ref().is_some_and(|it| it.reset.is_some());
     let text = if sent {
         format!(
             "machinereclaim/{name} was deleted after its reset was recorded; a reset that was sent cannot be recalled"
@@ -210,8 +173,7 @@ pub fn deleted(request: &MachineReclaim) -> Vec<Line> {
 }
 
 fn follow(request: &MachineReclaim) -> String {
-    let name = request.metadata.name.as_deref().unwrap_or_default();
-    let namespace = request.metadata.namespace.as_deref().unwrap_or_default();
+    let (name, namespace) = names(request);
     format!(
         "Follow it with\n  {}\nor\n  kubectl get machinereclaim {name} -n {namespace} --watch",
         resume_command(request)
@@ -220,9 +182,14 @@ fn follow(request: &MachineReclaim) -> String {
 
 /// Returns the command that shows the request again and continues with it.
 pub fn resume_command(request: &MachineReclaim) -> String {
-    let name = request.metadata.name.as_deref().unwrap_or_default();
-    let namespace = request.metadata.namespace.as_deref().unwrap_or_default();
+    let (name, namespace) = names(request);
     ichor_command(&format!("machine reclaim --request {name}"), namespace)
+}
+
+/// Returns the name and the namespace of the request.
+fn names(request: &MachineReclaim) -> (&str, &str) {
+    let names = [&request.metadata.name, &request.metadata.namespace];
+    names.map(|it| it.as_deref().unwrap_or_default()).into()
 }
 
 #[cfg(test)]

@@ -3,10 +3,8 @@
 //! registers the address. `progress` turns the versions of the request into lines of output.
 
 mod args;
-mod ask;
 mod finish;
 mod progress;
-mod secret;
 mod session;
 mod start;
 
@@ -18,7 +16,7 @@ use super::output;
 use super::screen::Screen;
 use anyhow::Context as _;
 use session::Session;
-use start::Start;
+use std::ops::ControlFlow;
 
 /// Runs the command.
 pub async fn reclaim(args: ReclaimArgs) -> anyhow::Result<Outcome> {
@@ -28,19 +26,12 @@ pub async fn reclaim(args: ReclaimArgs) -> anyhow::Result<Outcome> {
     // From here on, objects may be created.
     let mut interrupts = Interrupts::new().context("listening for signals")?;
     let mut screen = Screen::new(args.output.is_some());
-    let started = Box::pin(start::start(
-        &client,
-        &args,
-        talosconfig,
-        &mut screen,
-        &mut interrupts,
-    ))
-    .await?;
-    let started = match started {
-        Start::Started(started) => *started,
-        Start::Ended(outcome) => return Ok(outcome),
+    let started = start::start(&client, &args, talosconfig, &mut screen, &mut interrupts);
+    let started = match Box::pin(started).await? {
+        ControlFlow::Continue(started) => started,
+        ControlFlow::Break(outcome) => return Ok(outcome),
     };
-    let mut session = Session::new(client, started, screen, interrupts, args.timeout);
+    let mut session = Session::new(client, started, screen, interrupts, &args);
     let ended = match session.run().await {
         Ok(outcome) => match args.output {
             Some(format) => output::print(session.request(), format).map(|()| outcome),

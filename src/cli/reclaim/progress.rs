@@ -1,12 +1,14 @@
-//! Turns the versions of a request into lines of output, and finds the next step of the command. These functions are pure: the output is
-//! the same whether the request is watched or read at its end.
+//! Turns the versions of a request into lines of output. These functions are pure: the output is the same whether the request is watched or
+//! read at its end.
 
 use super::super::screen::{Label, Line};
+use crate::actions::conditions::{find, if_true};
 use crate::actions::inspection::InspectionView;
+use crate::actions::reclaim::{Next, next};
 use ichor_crds::conditions::{self, reclaim as reasons};
 use ichor_crds::text::escape;
 use ichor_crds::{MachineReclaim, MachineReclaimStatus, ReclaimInspection, ReclaimPhase};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -28,49 +30,6 @@ enum Event {
     Returned,
     Overdue,
     Ended,
-}
-
-/// The next step of the command.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Next {
-    /// Wait for the controller.
-    Wait,
-    /// Ask for the UUID.
-    Ask,
-    /// The request has ended.
-    End(ReclaimPhase),
-}
-
-/// Returns the next step for a request.
-pub fn next(request: &MachineReclaim) -> Next {
-    let Some(status) = &request.status else {
-        return Next::Wait;
-    };
-    if status.phase.is_final() {
-        return Next::End(status.phase);
-    }
-    let asks = status.phase == ReclaimPhase::AwaitingConfirmation && status.inspection.is_some();
-    if asks && (!is_confirmed(request) || objection(request).is_some()) {
-        return Next::Ask;
-    }
-    Next::Wait
-}
-
-/// Whether the request has the complete consent.
-fn is_confirmed(request: &MachineReclaim) -> bool {
-    let spec = &request.spec;
-    spec.confirm_uuid.is_some() && (spec.force != Some(true) || spec.confirm_cluster_name.is_some())
-}
-
-/// Returns the objection of the controller to the consent: the UUID is wrong, or the name of the cluster is missing or wrong.
-pub fn objection(request: &MachineReclaim) -> Option<&str> {
-    let status = request.status.as_ref()?;
-    let waits = |condition: &&Condition| condition.reason == reasons::AWAITING_CONFIRMATION;
-    let condition = true_condition(status, conditions::UUID_MISMATCH)
-        .or_else(|| true_condition(status, conditions::WAITING).filter(waits))?;
-    let seen = condition.observed_generation.or(status.observed_generation);
-    let answers = seen >= request.metadata.generation && is_confirmed(request);
-    answers.then_some(condition.message.as_str())
 }
 
 impl Progress {
@@ -103,7 +62,7 @@ impl Progress {
 
     /// Adds a line each time when the request waits for something else.
     fn add_waiting(&mut self, status: &MachineReclaimStatus, lines: &mut Vec<Line>) {
-        let waiting = true_condition(status, conditions::WAITING)
+        let waiting = if_true(&status.conditions, conditions::WAITING)
             // The question or the end of the request already shows these reasons.
             .filter(|condition| {
                 condition.reason != reasons::AWAITING_CONFIRMATION
@@ -197,7 +156,7 @@ fn wipe(status: &MachineReclaimStatus) -> Vec<(Event, Line)> {
         let text = "the machine stopped answering".to_owned();
         Line::Step(Label::Reboot, text, since(stopped))
     });
-    let overdue = true_condition(status, conditions::OVERDUE)
+    let overdue = if_true(&status.conditions, conditions::OVERDUE)
         .filter(|_| !status.phase.is_final())
         .map(|condition| Line::step(Label::Warning, escape(&condition.message)));
     let place = progress
@@ -248,18 +207,12 @@ fn ending(status: &MachineReclaimStatus, label: Label) -> Vec<Line> {
         let lines = refusals.iter().map(|text| Line::step(label, escape(text)));
         return lines.collect();
     }
-    let mut all = status.conditions.iter();
-    let complete = all.find(|condition| condition.type_ == conditions::COMPLETE);
+    let complete = find(&status.conditions, conditions::COMPLETE);
     let result = status.result.iter();
     let mut texts = result.chain(complete.map(|condition| &condition.message));
     let text = texts.find(|text| !text.is_empty());
     let text = text.map_or("no reason was given".into(), |text| escape(text));
     vec![Line::step(label, text)]
-}
-
-fn true_condition<'a>(status: &'a MachineReclaimStatus, kind: &str) -> Option<&'a Condition> {
-    let mut conditions = status.conditions.iter();
-    conditions.find(|condition| condition.type_ == kind && condition.status == "True")
 }
 
 fn elapsed(from: Option<&Time>, to: &Time) -> Option<Duration> {

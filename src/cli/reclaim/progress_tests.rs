@@ -1,9 +1,10 @@
 use super::*;
-use crate::cli::reclaim::progress;
+use crate::actions::reclaim;
 use ichor_crds::{
     LocalReference, MachineIdentity, MachineReclaimSpec, MachineRole, NodeView, ReclaimProgress,
     ResetRecord,
 };
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 const UUID: &str = "4c4c4544-0042-3510-8052-b4c04f463133";
 
@@ -169,7 +170,7 @@ fn a_finished_reclaim_is_shown_completely() {
 
 #[test]
 fn the_next_step_depends_only_on_the_object() {
-    let steps: Vec<_> = versions().iter().map(progress::next).collect();
+    let steps: Vec<_> = versions().iter().map(reclaim::next).collect();
     let wait = Next::Wait;
     assert_eq!(
         steps,
@@ -206,20 +207,20 @@ fn a_wrong_uuid_is_asked_again_after_the_controller_has_read_it() {
             status.conditions = vec![wrong];
         })
     };
-    assert_eq!(progress::next(&with(wrong.clone())), Next::Wait);
+    assert_eq!(reclaim::next(&with(wrong.clone())), Next::Wait);
     wrong.observed_generation = Some(2);
-    assert_eq!(progress::next(&with(wrong.clone())), Next::Ask);
+    assert_eq!(reclaim::next(&with(wrong.clone())), Next::Ask);
     wrong.status = "False".to_owned();
-    assert_eq!(progress::next(&with(wrong)), Next::Wait);
+    assert_eq!(reclaim::next(&with(wrong)), Next::Wait);
 }
 
 #[test]
 fn force_needs_the_clusters_name_before_it_is_confirmed() {
     let mut request = versions().swap_remove(3);
     request.spec.force = Some(true);
-    assert_eq!(progress::next(&request), Next::Ask);
+    assert_eq!(reclaim::next(&request), Next::Ask);
     request.spec.confirm_cluster_name = Some("prd".to_owned());
-    assert_eq!(progress::next(&request), Next::Wait);
+    assert_eq!(reclaim::next(&request), Next::Wait);
     // The controller has read the name, and still asks.
     let mut asks = condition(
         conditions::WAITING,
@@ -230,8 +231,8 @@ fn force_needs_the_clusters_name_before_it_is_confirmed() {
     let asked = change(&request, ReclaimPhase::AwaitingConfirmation, |status| {
         status.conditions = vec![asks];
     });
-    assert_eq!(progress::next(&asked), Next::Ask);
-    assert_eq!(progress::objection(&asked), Some("type prod"));
+    assert_eq!(reclaim::next(&asked), Next::Ask);
+    assert_eq!(reclaim::objection(&asked), Some("type prod"));
 }
 
 #[test]

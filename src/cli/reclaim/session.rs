@@ -1,20 +1,21 @@
 //! Follows one request and asks for the consent, until the request or the command ends.
 
-use super::super::answers::{Answers, TRIES};
-use super::super::errors;
-use super::super::follow::{Follower, Update, still_trying};
-use super::super::interrupt::{Interrupts, Stop};
-use super::super::outcome::Outcome;
-use super::super::screen::{Label, Line, Screen};
-use super::ask;
-use super::progress::{self, Next, Progress};
-use super::start::{StartedRequest, announcement};
-use super::{finish, secret};
-use crate::actions::reclaim::{Consent, confirm_reclaim};
+use super::args::ReclaimArgs;
+use super::finish;
+use super::progress::Progress;
+use super::start::announce;
+use crate::actions::creation::{Caller as _, discard};
+use crate::actions::error::ActionError;
+use crate::actions::reclaim::{self, Consent, Next, Started, confirm_reclaim};
 use crate::actions::stored_secret::StoredSecret;
-use ichor_crds::{MachineReclaim, ReclaimInspection, ReclaimPhase};
+use crate::cli::answers::{Answers, TRIES};
+use crate::cli::follow::{Follower, Update, still_trying};
+use crate::cli::interrupt::{Interrupts, Stop};
+use crate::cli::outcome::Outcome;
+use crate::cli::screen::{Label, Line, Screen};
+use crate::cli::{errors, secret};
+use ichor_crds::{MachineReclaim, ReclaimPhase};
 use kube::Client;
-use std::time::Duration;
 use tokio::time::Instant;
 
 /// A run of the command with one request.
@@ -27,42 +28,31 @@ pub struct Session {
     answers: Answers,
     follower: Follower<MachineReclaim>,
     interrupts: Interrupts,
-    announcement: Option<Line>,
+    /// When this command created the request, if it did.
     began: Option<Instant>,
     deadline: Instant,
-}
-
-/// The result of waiting.
-enum Waited {
-    /// The request changed. The session has the new version.
-    Changed,
-    /// The command ends.
-    Ended(Outcome),
 }
 
 /// The result of a question.
 enum Asked {
     /// The correct answer was typed.
-    Typed(String),
-    /// The request no longer needs this answer.
-    Superseded,
-    /// There is no answer, and the command ends.
-    Ended(Outcome),
+    Typed,
+    /// There is no answer. The command ends with this outcome, or the request no longer needs the answer.
+    Unanswered(Option<Outcome>),
 }
 
 impl Session {
     /// Creates a session for a request.
     pub fn new(
         client: Client,
-        started: StartedRequest,
+        started: Started,
         screen: Screen,
         interrupts: Interrupts,
-        timeout: Duration,
+        args: &ReclaimArgs,
     ) -> Self {
         let now = Instant::now();
         Self {
             follower: Follower::new(&client, &started.request),
-            announcement: Some(announcement(&started)),
             interrupts,
             client,
             request: started.request,
@@ -70,8 +60,8 @@ impl Session {
             progress: Progress::default(),
             screen,
             answers: Answers::new(),
-            began: started.created.then_some(now),
-            deadline: now + timeout,
+            began: args.request.is_none().then_some(now),
+            deadline: now + args.timeout,
         }
     }
 
@@ -82,7 +72,7 @@ impl Session {
 
     /// Removes the spinner, and the Secret if it is no longer needed.
     pub async fn close(&mut self) {
-        if matches!(progress::next(&self.request), Next::End(_)) {
+        if matches!(reclaim::next(&self.request), Next::End(_)) {
             self.delete_secret().await;
         } else if let Some(secret) = self.secret.take() {
             // The controller needs it until the request ends.
@@ -97,7 +87,7 @@ impl Session {
         let Some(secret) = self.secret.take() else {
             return;
         };
-        let (done, text) = secret::delete(&secret, true, &mut self.interrupts).await;
+        let (done, text) = secret::describe(discard(secret, &mut self.interrupts).await);
         if !done {
             self.screen.print_last(&[Line::step(Label::Warning, text)]);
         }
@@ -107,7 +97,7 @@ impl Session {
     pub fn failed(&mut self, error: &anyhow::Error) {
         self.screen.clear_spinner();
         errors::print(error);
-        let lines = match progress::next(&self.request) {
+        let lines = match reclaim::next(&self.request) {
             Next::End(_) => finish::show_again(&self.request),
             Next::Ask => finish::waits_for_confirmation(&self.request, "The command ended"),
             Next::Wait => finish::continues(&self.request, "The command ended"),
@@ -117,34 +107,24 @@ impl Session {
 
     /// Follows the request until it ends, or until this command has to end.
     pub async fn run(&mut self) -> anyhow::Result<Outcome> {
-        if let Some(line) = self.announcement.take() {
-            self.screen.print(&[line])?;
-        }
+        let text = announce(&self.request, self.began.is_some());
+        self.screen.print(&[Line::step(Label::Request, text)])?;
         loop {
             let answered_in = self.began.map(|began| began.elapsed());
             let lines = self.progress.new_lines(&self.request, answered_in);
             self.screen.print(&lines)?;
-            let next = progress::next(&self.request);
+            let next = reclaim::next(&self.request);
             if matches!(next, Next::End(_)) {
                 self.delete_secret().await;
             }
             let ended = match next {
                 Next::End(ReclaimPhase::Done) => {
-                    let (client, request) = (&self.client, &self.request);
-                    return finish::register(
-                        client,
-                        request,
-                        &mut self.screen,
-                        &mut self.interrupts,
-                    )
-                    .await;
+                    let (screen, interrupts) = (&mut self.screen, &mut self.interrupts);
+                    return finish::register(&self.client, &self.request, screen, interrupts).await;
                 }
                 Next::End(_) => return Ok(Outcome::Failed),
                 Next::Ask => self.consent().await?,
-                Next::Wait => match self.wait().await? {
-                    Waited::Changed => None,
-                    Waited::Ended(outcome) => Some(outcome),
-                },
+                Next::Wait => self.wait().await?,
             };
             if let Some(outcome) = ended {
                 return Ok(outcome);
@@ -153,7 +133,7 @@ impl Session {
     }
 
     /// Waits for an update. Ctrl-C and the timeout end this command, but not the reclaim.
-    async fn wait(&mut self) -> anyhow::Result<Waited> {
+    async fn wait(&mut self) -> anyhow::Result<Option<Outcome>> {
         let phase = self.request.status.as_ref().map(|status| status.phase);
         self.screen
             .show_spinner(waiting_for(phase.unwrap_or_default()));
@@ -161,24 +141,19 @@ impl Session {
             update = self.follower.next() => update?,
             stop = self.interrupts.next() => {
                 self.screen.print_last(&finish::continues(&self.request, stop.word()));
-                return Ok(Waited::Ended(Outcome::Continues));
+                return Ok(Some(Outcome::Continues));
             }
             () = tokio::time::sleep_until(self.deadline) => {
                 self.screen.print(&finish::continues(&self.request, "Timed out"))?;
-                return Ok(Waited::Ended(Outcome::Continues));
+                return Ok(Some(Outcome::Continues));
             }
         };
-        Ok(match update {
-            Update::Changed(request) => {
-                self.request = *request;
-                Waited::Changed
-            }
-            Update::Deleted => Waited::Ended(self.deleted().await?),
-            Update::Unreachable(error) => {
-                self.screen.print(&[still_trying(error)])?;
-                Waited::Changed
-            }
-        })
+        match update {
+            Update::Changed(request) => self.request = *request,
+            Update::Deleted => return self.deleted().await.map(Some),
+            Update::Unreachable(error) => self.screen.print(&[still_trying(error)])?,
+        }
+        Ok(None)
     }
 
     /// Handles the deletion of the request. If the request did not own its Secret, the Secret still exists and is deleted.
@@ -200,18 +175,14 @@ impl Session {
     }
 
     async fn ask_and_confirm(&mut self) -> anyhow::Result<Option<Outcome>> {
-        let Some(inspection) = self
-            .request
-            .status
-            .clone()
-            .and_then(|status| status.inspection)
-        else {
+        let status = self.request.status.as_ref();
+        let Some(inspection) = status.and_then(|status| status.inspection.clone()) else {
             return Ok(None);
         };
-        if let Some(text) = progress::objection(&self.request) {
+        if let Some(text) = reclaim::objection(&self.request) {
             self.screen.print(&[Line::step(Label::Waiting, text)])?;
         }
-        let preamble = ask::preamble(&self.request, &inspection);
+        let preamble = reclaim::preamble(&self.request, &inspection);
         let mut preamble: Vec<_> = preamble.into_iter().map(Line::Plain).collect();
         if !self.answers.on_terminal() {
             let text = "Standard input is not a terminal: the answer is read from it until --timeout passes.";
@@ -223,35 +194,34 @@ impl Session {
             "that is not the machine's UUID, which is {}; nothing was wiped",
             inspection.identity.uuid
         );
-        let uuid = match self
-            .ask(question, &wrong, |typed| ask::is_uuid(typed, &inspection))
-            .await?
-        {
-            Asked::Typed(_) => inspection.identity.uuid.clone(),
-            Asked::Superseded => return Ok(None),
-            Asked::Ended(outcome) => return Ok(Some(outcome)),
-        };
-        let cluster_name = match self.ask_cluster_name(&inspection).await? {
-            None => None,
-            Some(Asked::Typed(name)) => Some(name),
-            Some(Asked::Superseded) => return Ok(None),
-            Some(Asked::Ended(outcome)) => return Ok(Some(outcome)),
-        };
-        let consent = Consent { uuid, cluster_name };
+        let is_uuid = |typed: &str| reclaim::is_uuid(typed, &inspection);
+        if let Asked::Unanswered(ended) = self.ask(question, &wrong, is_uuid).await? {
+            return Ok(ended);
+        }
+        let consent = Consent::required(&self.request, &inspection);
+        if let Some(name) = &consent.cluster_name {
+            let question = "Type the cluster's name to force it: ";
+            let wrong =
+                format!("that is not the cluster's name, which is {name}; nothing was wiped");
+            let is_name = |typed: &str| reclaim::is_cluster_name(typed, name);
+            if let Asked::Unanswered(ended) = self.ask(question, &wrong, is_name).await? {
+                return Ok(ended);
+            }
+        }
         let confirmed = confirm_reclaim(&self.client, &self.request, &consent);
         match self.interrupts.answer(confirmed).await {
-            Some(Ok(confirmed)) => self.request = confirmed,
-            Some(Err(error)) if error.is_refusal() => return Err(error.into()),
-            Some(Err(error)) => {
-                let lines = finish::confirmation_unknown(&self.request, "The command ended");
-                self.screen.print_last(&lines);
-                return Err(error.into());
-            }
-            None => {
+            Ok(confirmed) => self.request = confirmed,
+            Err(ActionError::Unanswered) => {
                 let word = self.interrupts.stop().map_or("Interrupted", Stop::word);
                 let lines = finish::confirmation_unknown(&self.request, word);
                 self.screen.print_last(&lines);
                 return Ok(Some(Outcome::Continues));
+            }
+            Err(error) if error.is_refusal() => return Err(error.into()),
+            Err(error) => {
+                let lines = finish::confirmation_unknown(&self.request, "The command ended");
+                self.screen.print_last(&lines);
+                return Err(error.into());
             }
         }
         self.follower.note(&self.request);
@@ -261,29 +231,6 @@ impl Session {
         let lines = finish::continues(&self.request, stop.word());
         self.screen.print_last(&lines);
         Ok(Some(Outcome::Continues))
-    }
-
-    /// With `force`, the name of the cluster that may lose its quorum must also be typed.
-    async fn ask_cluster_name(
-        &mut self,
-        inspection: &ReclaimInspection,
-    ) -> anyhow::Result<Option<Asked>> {
-        if self.request.spec.force != Some(true) {
-            return Ok(None);
-        }
-        let name = ask::cluster_name(&self.request, inspection).map(str::to_owned);
-        let Some(name) = name else {
-            return Ok(None);
-        };
-        let wrong = format!("that is not the cluster's name, which is {name}; nothing was wiped");
-        let question = "Type the cluster's name to force it: ";
-        let asked = self
-            .ask(question, &wrong, |typed| ask::is_cluster_name(typed, &name))
-            .await?;
-        Ok(Some(match asked {
-            Asked::Typed(_) => Asked::Typed(name),
-            other => other,
-        }))
     }
 
     /// Asks one question, and repeats it after a wrong answer. Meanwhile, it follows the request, because somebody else may answer.
@@ -301,14 +248,14 @@ impl Session {
                     update = self.follower.next() => match update? {
                         Update::Changed(request) => {
                             self.request = *request;
-                            if progress::next(&self.request) != Next::Ask {
+                            if reclaim::next(&self.request) != Next::Ask {
                                 self.screen.prompt("\n")?;
-                                return Ok(Asked::Superseded);
+                                return Ok(Asked::Unanswered(None));
                             }
                         }
                         Update::Deleted => {
                             self.screen.prompt("\n")?;
-                            return Ok(Asked::Ended(self.deleted().await?));
+                            return Ok(Asked::Unanswered(Some(self.deleted().await?)));
                         }
                         Update::Unreachable(_) => {}
                     },
@@ -317,7 +264,7 @@ impl Session {
                         self.screen.prompt("\n").ok();
                         let lines = finish::waits_for_confirmation(&self.request, stop.word());
                         self.screen.print_last(&lines);
-                        return Ok(Asked::Ended(Outcome::Waiting));
+                        return Ok(Asked::Unanswered(Some(Outcome::Waiting)));
                     }
                     () = tokio::time::sleep_until(self.deadline), if !self.answers.on_terminal() => {
                         self.screen.prompt("\n")?;
@@ -329,7 +276,7 @@ impl Session {
                 return self.unanswered("Standard input ended");
             };
             if right(&line) {
-                return Ok(Asked::Typed(line));
+                return Ok(Asked::Typed);
             }
             self.screen.print(&[Line::step(Label::Waiting, wrong)])?;
         }
@@ -339,7 +286,7 @@ impl Session {
     fn unanswered(&mut self, why: &str) -> anyhow::Result<Asked> {
         self.screen
             .print(&finish::waits_for_confirmation(&self.request, why))?;
-        Ok(Asked::Ended(Outcome::Waiting))
+        Ok(Asked::Unanswered(Some(Outcome::Waiting)))
     }
 }
 

@@ -1,10 +1,56 @@
-//! Asks for the consent: the UUID of the machine, and with `force` the name of the cluster (record 0136: the typed UUID is the consent).
+//! Checks and writes the consent: the UUID of the machine, and with `force` the name of the cluster (record 0136: the typed UUID is the consent).
 //! There is no flag that replaces typing.
 
+use crate::actions::error::ActionError;
+use crate::actions::object::merge;
 use ichor_crds::text::escape;
 use ichor_crds::{MachineReclaim, ReclaimInspection, SystemUuid};
+use kube::Client;
+use serde_json::{Value, json};
 
-/// Returns the lines before the question.
+/// The input of a person after the inspection.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Consent {
+    /// The machine's UUID.
+    pub uuid: String,
+    /// The name of the cluster, if `force` is set.
+    pub cluster_name: Option<String>,
+}
+
+impl Consent {
+    /// Returns what a person must type for this request. With `force`, it includes the name of the cluster that may lose its quorum.
+    pub fn required(request: &MachineReclaim, inspection: &ReclaimInspection) -> Self {
+        let name = cluster_name(request, inspection).filter(|_| request.spec.force == Some(true));
+        Self {
+            uuid: inspection.identity.uuid.clone(),
+            cluster_name: name.map(str::to_owned),
+        }
+    }
+}
+
+/// Returns the merge patch that adds the consent to the request with this UID. It fails for another request with the same name.
+fn consent_patch(consent: &Consent, uid: Option<&str>) -> Value {
+    let mut patch = json!({"spec": {"confirmUUID": consent.uuid}});
+    if let Some(name) = &consent.cluster_name {
+        patch["spec"]["confirmClusterName"] = json!(name);
+    }
+    if let Some(uid) = uid {
+        patch["metadata"] = json!({ "uid": uid });
+    }
+    patch
+}
+
+/// Writes the consent with the rights of the user.
+pub async fn confirm_reclaim(
+    client: &Client,
+    request: &MachineReclaim,
+    consent: &Consent,
+) -> Result<MachineReclaim, ActionError> {
+    let patch = consent_patch(consent, request.metadata.uid.as_deref());
+    merge(client, request, patch, "confirming the request").await
+}
+
+/// Returns the sentences that a person reads before the consent.
 pub fn preamble(request: &MachineReclaim, inspection: &ReclaimInspection) -> Vec<String> {
     let wiped = match inspection.wiped.as_slice() {
         [] => "STATE and EPHEMERAL".to_owned(),
@@ -45,7 +91,7 @@ pub fn is_cluster_name(typed: &str, name: &str) -> bool {
 
 /// Returns the name of the cluster that must be typed with `force`: the one that the inspection requires, or else the name of the
 /// TalosCluster, or the name that the machine reports.
-pub fn cluster_name<'a>(
+fn cluster_name<'a>(
     request: &'a MachineReclaim,
     inspection: &'a ReclaimInspection,
 ) -> Option<&'a str> {
@@ -140,6 +186,22 @@ mod tests {
                 "Everything on STATE and EPHEMERAL will be destroyed.",
                 "With force, the machine is wiped even if etcd loses its quorum or its last control plane.",
             ]
+        );
+    }
+
+    #[test]
+    fn a_consent_is_bound_to_one_request() {
+        let consent = |cluster_name: Option<&str>| Consent {
+            uuid: "4c4c4544-0042-3510-8052-b4c04f463133".to_owned(),
+            cluster_name: cluster_name.map(str::to_owned),
+        };
+        assert_eq!(
+            consent_patch(&consent(None), Some("u-1")),
+            json!({"metadata": {"uid": "u-1"}, "spec": {"confirmUUID": "4c4c4544-0042-3510-8052-b4c04f463133"}})
+        );
+        assert_eq!(
+            consent_patch(&consent(Some("prod")), None),
+            json!({"spec": {"confirmUUID": "4c4c4544-0042-3510-8052-b4c04f463133", "confirmClusterName": "prod"}})
         );
     }
 }

@@ -1,11 +1,6 @@
-//! Builds and confirms MachineReclaims (record 0136).
+//! Builds MachineReclaims (record 0136).
 
-use super::error::{ActionError, bounded};
-use super::object::{patch_params, siblings};
 use ichor_crds::{LocalReference, MachineReclaim, MachineReclaimSpec, NodeAddress};
-use kube::Client;
-use kube::api::Patch;
-use serde_json::{Map, Value, json};
 
 /// Prefix of the names of requests.
 pub const NAME_PREFIX: &str = "reclaim-";
@@ -61,46 +56,10 @@ impl ReclaimRequest {
     }
 }
 
-/// The input of a person after the inspection.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Consent {
-    /// The machine's UUID.
-    pub uuid: String,
-    /// The name of the cluster, if `force` is set.
-    pub cluster_name: Option<String>,
-}
-
-/// Returns the merge patch that adds the consent to the request with this UID. It fails for another request with the same name.
-pub fn consent_patch(consent: &Consent, uid: Option<&str>) -> Value {
-    let mut spec = Map::new();
-    spec.insert("confirmUUID".to_owned(), json!(consent.uuid));
-    if let Some(name) = &consent.cluster_name {
-        spec.insert("confirmClusterName".to_owned(), json!(name));
-    }
-    let mut patch = json!({ "spec": spec });
-    if let Some(uid) = uid {
-        patch["metadata"] = json!({ "uid": uid });
-    }
-    patch
-}
-
-/// Writes the consent with the rights of the user.
-pub async fn confirm_reclaim(
-    client: &Client,
-    request: &MachineReclaim,
-    consent: &Consent,
-) -> Result<MachineReclaim, ActionError> {
-    let patch = consent_patch(consent, request.metadata.uid.as_deref());
-    let (params, patch) = (patch_params(), Patch::Merge(patch));
-    let name = request.metadata.name.as_deref().unwrap_or_default();
-    let requests = siblings(client, request);
-    let patched = requests.patch(name, &params, &patch);
-    bounded("confirming the request", patched).await
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
     fn request(cluster: Option<&str>, credential: Credential) -> ReclaimRequest {
         ReclaimRequest {
@@ -157,21 +116,5 @@ mod tests {
         let built = named.build("ichor-system");
         assert_eq!(built.metadata.name.as_deref(), Some("worker-7"));
         assert_eq!(built.metadata.generate_name, None);
-    }
-
-    #[test]
-    fn a_consent_is_bound_to_one_request() {
-        let consent = |cluster_name: Option<&str>| Consent {
-            uuid: "4c4c4544-0042-3510-8052-b4c04f463133".to_owned(),
-            cluster_name: cluster_name.map(str::to_owned),
-        };
-        assert_eq!(
-            consent_patch(&consent(None), Some("u-1")),
-            json!({"metadata": {"uid": "u-1"}, "spec": {"confirmUUID": "4c4c4544-0042-3510-8052-b4c04f463133"}})
-        );
-        assert_eq!(
-            consent_patch(&consent(Some("prod")), None),
-            json!({"spec": {"confirmUUID": "4c4c4544-0042-3510-8052-b4c04f463133", "confirmClusterName": "prod"}})
-        );
     }
 }
