@@ -7,30 +7,20 @@ use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// A time in a status, and when this process first saw it.
-#[derive(Debug)]
-pub struct Seen(pub Option<Timestamp>, pub Instant);
-
-impl Seen {
-    /// Returns for how long this process has known `recorded_at`. Another time than before starts at zero.
-    pub fn age(&mut self, recorded_at: Option<Timestamp>, now: Instant) -> Duration {
-        if self.0 != recorded_at {
-            *self = Self(recorded_at, now);
-        }
-        now.saturating_duration_since(self.1)
-    }
-}
-
 /// For each UID of an object: the time in its status, and when this process first saw that time.
 #[derive(Debug, Default)]
-pub struct FirstSeen(Mutex<HashMap<String, Seen>>);
+pub struct FirstSeen(Mutex<HashMap<String, (Option<Timestamp>, Instant)>>);
 
 impl FirstSeen {
     /// Returns for how long this process has known the time `recorded_at` in the status of an object.
     pub fn age(&self, uid: &str, recorded_at: Option<Timestamp>) -> Duration {
-        let (now, mut all) = (clock::monotonic(), self.lock());
-        let seen = all.entry(uid.to_owned()).or_insert(Seen(recorded_at, now));
-        seen.age(recorded_at, now)
+        let now = clock::monotonic();
+        let mut seen = self.lock();
+        let (of, since) = seen.entry(uid.to_owned()).or_insert((recorded_at, now));
+        if *of != recorded_at {
+            (*of, *since) = (recorded_at, now);
+        }
+        now.saturating_duration_since(*since)
     }
 
     /// Forgets an object that has ended or was deleted.
@@ -38,7 +28,7 @@ impl FirstSeen {
         self.lock().remove(uid);
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<String, Seen>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<String, (Option<Timestamp>, Instant)>> {
         // Nothing panics while the map is locked, so a poisoned map is still valid.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -14,12 +14,9 @@ impl<T> Default for Memory<T> {
     }
 }
 
-impl<T> Memory<T> {
+impl<T: Clone> Memory<T> {
     /// Returns what was found about a machine.
-    pub fn get(&self, uid: &str) -> Option<T>
-    where
-        T: Clone,
-    {
+    pub fn get(&self, uid: &str) -> Option<T> {
         self.known(uid, |found| found.clone())
     }
 

@@ -1,8 +1,7 @@
 //! Changes the configuration of a machine that runs, and its Kubernetes Node.
 
 use super::context::{Context, cluster_of, uid};
-use super::converged::Converged;
-use super::look::Look;
+use super::memory::{Converged, Look};
 use super::node::own_node;
 use super::report::{report, with_trial};
 use crate::access::{AccessRefused, Applied, Machine};

@@ -1,7 +1,7 @@
 //! Compares the configuration that a machine runs with the rendered one, and asks Talos about the change.
 
 use super::context::{Context, uid};
-use super::converged::Converged;
+use super::memory::Converged;
 use super::sources::Sources;
 use crate::access::{Machine, Managed, ReadError};
 use ichor_core::Parsed;

@@ -1,12 +1,11 @@
 //! Clients, stores and settings of the machine reconciler.
 
 use super::args::MachineArgs;
-use super::converged::Waits;
-use super::memory::{Remembered, Timer};
+use super::memory::{Remembered, Timer, Waits};
 use crate::controller::lock::Purpose;
 use crate::controller::services::Services;
 use crate::kit::events::Events;
-use crate::kit::first_seen::{FirstSeen, Seen};
+use crate::kit::first_seen::FirstSeen;
 use crate::kit::memory::Memory;
 use crate::kit::{Key, Manager, Store};
 use crate::runtime::clock;
@@ -130,8 +129,9 @@ impl Context {
     pub fn age(&self, machine: &TalosMachine, timer: Timer, at: Option<Timestamp>) -> Duration {
         let now = clock::monotonic();
         self.memory.note(uid(machine), |it| {
-            let seen = it.timers[timer as usize].get_or_insert_with(|| Box::new(Seen(at, now)));
-            seen.age(at, now)
+            let timer = &mut it.timers[timer as usize];
+            timer.take_if(|seen| seen.0 != at);
+            now.saturating_duration_since(timer.get_or_insert_with(|| Box::new((at, now))).1)
         })
     }
 
