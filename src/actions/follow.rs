@@ -3,8 +3,8 @@
 
 use super::error::{ActionError, bounded};
 use super::object::{Namespaced, siblings};
-use futures::stream::BoxStream;
-use futures::{StreamExt as _, TryStreamExt as _};
+use futures::StreamExt as _;
+use futures::stream::{BoxStream, Fuse};
 use kube::runtime::{WatchStreamExt as _, watcher};
 use kube::{Api, Client};
 use std::time::Duration;
@@ -33,7 +33,7 @@ pub struct Follower<K> {
     name: String,
     uid: Option<String>,
     version: Option<u128>,
-    watch: Option<BoxStream<'static, Result<Option<K>, watcher::Error>>>,
+    watch: Fuse<BoxStream<'static, Result<Option<K>, watcher::Error>>>,
     reads: Interval,
     failures: u32,
     refusals: u32,
@@ -53,7 +53,7 @@ impl<K: Namespaced + Send + 'static> Follower<K> {
             name,
             uid: metadata.uid.clone(),
             version: version(object),
-            watch: Some(watch.boxed()),
+            watch: watch.boxed().fuse(),
             reads,
             failures: 0,
             refusals: 0,
@@ -65,22 +65,19 @@ impl<K: Namespaced + Send + 'static> Follower<K> {
     pub async fn next(&mut self) -> Result<Update<K>, ActionError> {
         loop {
             let seen = tokio::select! {
-                seen = watched(&mut self.watch) => seen,
+                // If the watch has ended, only the reads continue.
+                Some(seen) = self.watch.next() => seen,
                 // It is time for a read, like after an interrupted watch.
-                _ = self.reads.tick() => Some(Ok(None)),
+                _ = self.reads.tick() => Ok(None),
             };
             let object = match seen {
-                Some(Ok(Some(object))) => Box::new(object),
+                Ok(Some(object)) => Box::new(object),
                 // The object was deleted, or the watch was interrupted and continues. A read shows which.
-                Some(_) => match self.read().await? {
+                _ => match self.read().await? {
                     Some(Update::Changed(object)) => object,
                     Some(update) => return Ok(update),
                     None => continue,
                 },
-                None => {
-                    self.watch = None;
-                    continue;
-                }
             };
             if object.meta().uid != self.uid {
                 return Ok(Update::Deleted);
@@ -129,17 +126,6 @@ impl<K: Namespaced + Send + 'static> Follower<K> {
         }
         self.failures += 1;
         Ok((self.failures == REPORTED_FAILURES).then_some(Update::Unreachable(error)))
-    }
-}
-
-/// Returns the next event of the watch. If the watch has ended, this never completes, and only the reads continue.
-async fn watched<S, K>(watch: &mut Option<S>) -> Option<Result<Option<K>, watcher::Error>>
-where
-    S: futures::Stream<Item = Result<Option<K>, watcher::Error>> + Unpin,
-{
-    match watch {
-        Some(stream) => stream.try_next().await.transpose(),
-        None => std::future::pending().await,
     }
 }
 

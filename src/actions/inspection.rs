@@ -69,10 +69,7 @@ fn hostname(inspection: &ReclaimInspection) -> String {
         .hostname
         .as_deref()
         .map_or_else(|| "unknown".to_owned(), visible);
-    let role = match inspection.role {
-        Some(role) => format!("role {}", role_name(role)),
-        None => "role unknown".to_owned(),
-    };
+    let role = format!("role {}", inspection.role.map_or("unknown", role_name));
     let version = inspection
         .talos_version
         .as_deref()
@@ -86,25 +83,15 @@ fn hostname(inspection: &ReclaimInspection) -> String {
 
 /// `cluster prod (R59Lxzv…)`. For a managed cluster, this is the name of the TalosCluster.
 fn cluster(inspection: &ReclaimInspection) -> Option<String> {
-    let name = inspection
-        .managed_cluster
-        .as_ref()
-        .or(inspection.cluster_name.as_ref());
-    let id = inspection
-        .cluster_id
-        .as_deref()
-        .map(|id| shorten(&visible(id)));
-    let managed = inspection.managed_cluster.is_some();
-    match (name, id) {
-        (Some(name), Some(id)) if managed => Some(format!("cluster {} ({id})", visible(name))),
-        (Some(name), Some(id)) => Some(format!(
-            "cluster {} ({id}, not managed by Ichor)",
-            visible(name)
-        )),
-        (Some(name), None) => Some(format!("cluster {}", visible(name))),
-        (None, Some(id)) => Some(format!("cluster {id}")),
-        (None, None) => None,
-    }
+    let managed = inspection.managed_cluster.as_deref();
+    let name = managed.or(inspection.cluster_name.as_deref()).map(visible);
+    let id = inspection.cluster_id.as_deref().map(visible);
+    let text = match (name, id.as_deref().map(shorten)) {
+        (Some(name), Some(id)) if managed.is_some() => format!("{name} ({id})"),
+        (Some(name), Some(id)) => format!("{name} ({id}, not managed by Ichor)"),
+        (name, id) => name.or(id)?,
+    };
+    Some(format!("cluster {text}"))
 }
 
 /// Shortens a cluster ID to its first characters, which are enough to recognise it.

@@ -1,7 +1,7 @@
 //! Actions of users, with their own credentials. The command line and the web UI share them, so that both send the same requests and show
-//! the same information [shared-actions].
+//! the same information [shared-actions]. They return typed values, and never read standard input or print.
 //!
-//! Functions that build objects, format inspections and check addresses are pure. The others send requests to the API server, or
+//! Functions that build objects and views, or check addresses, are pure. The others send requests to the API server, or
 //! read a machine.
 
 pub mod acceptance;
@@ -12,7 +12,6 @@ pub mod bundle;
 pub mod cluster;
 pub mod conditions;
 pub mod config;
-pub mod coverage;
 pub mod creation;
 pub mod credentials;
 pub mod discovery;

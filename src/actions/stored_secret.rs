@@ -1,11 +1,11 @@
 //! A Secret that a command stores for another object. The command deletes it if that object is not created, or no longer needs it.
 
 use super::error::{ActionError, bounded};
-use super::object;
-use ichor_crds::{GROUP, MachineReclaim, VERSION};
+use super::{object, talosconfig};
+use ichor_crds::MachineReclaim;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{DeleteParams, Patch, Preconditions};
-use kube::{Api, Client, ResourceExt};
+use kube::{Api, Client, Resource as _, ResourceExt};
 use serde_json::json;
 
 /// A Secret that a command stores for one object. Its name is random, so no other command uses it.
@@ -35,18 +35,15 @@ impl StoredSecret {
         }
     }
 
-    /// Returns the Secret that an earlier command stored for this request.
-    pub fn of(
-        client: &Client,
-        request: &MachineReclaim,
-        name: &str,
-        content: &'static str,
-    ) -> Option<Self> {
+    /// Returns the talosconfig that an earlier command stored for this request; `None` if an administrator stored the Secret, which is
+    /// visible from its name.
+    pub fn of(client: &Client, request: &MachineReclaim) -> Option<Self> {
+        let name = &request.spec.credential_secret_ref.as_ref()?.name;
         Some(Self {
             client: client.clone(),
-            name: name.to_owned(),
+            name: Some(name.clone()).filter(|it| it.starts_with(talosconfig::NAME_PREFIX))?,
             namespace: request.metadata.namespace.clone()?,
-            content,
+            content: talosconfig::CONTENT,
             uid: None,
             owner: Some(request.metadata.uid.clone()?),
         })
@@ -60,17 +57,8 @@ impl StoredSecret {
 
     /// Makes the request the owner of the Secret, so that it is deleted with the request.
     pub async fn set_owner(&self, request: &MachineReclaim) -> Result<(), ActionError> {
-        let patch = json!({
-            "metadata": {
-                "uid": self.uid,
-                "ownerReferences": [{
-                    "apiVersion": format!("{GROUP}/{VERSION}"),
-                    "kind": "MachineReclaim",
-                    "name": request.metadata.name,
-                    "uid": request.metadata.uid,
-                }],
-            },
-        });
+        let owners = Vec::from_iter(request.owner_ref(&()));
+        let patch = json!({"metadata": {"uid": self.uid, "ownerReferences": owners}});
         let (params, patch) = (object::patch_params(), Patch::Merge(patch));
         let secrets = self.secrets();
         let patched = secrets.patch_metadata(&self.name, &params, &patch);

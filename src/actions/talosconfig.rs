@@ -3,8 +3,7 @@
 
 use super::error::{ActionError, bounded};
 use super::object::random_name;
-use super::stored_secret::StoredSecret;
-use ichor_crds::{MachineReclaim, TALOSCONFIG_KEY, TALOSCONFIG_SECRET_TYPE};
+use ichor_crds::{TALOSCONFIG_KEY, TALOSCONFIG_SECRET_TYPE};
 use ichor_talos::{Talosconfig, TalosconfigError};
 use k8s_openapi::api::authorization::v1::{
     ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec,
@@ -74,7 +73,7 @@ fn select(text: &str, name: Option<&str>) -> Option<SingleContext> {
 }
 
 /// Prefix of the names of the Secrets that commands store.
-const NAME_PREFIX: &str = "reclaim-talosconfig-";
+pub const NAME_PREFIX: &str = "reclaim-talosconfig-";
 /// What these Secrets contain, for messages.
 pub const CONTENT: &str = "talosconfig";
 
@@ -136,16 +135,6 @@ async fn is_allowed(client: &Client, namespace: &str, verb: &str) -> Result<bool
     )
     .await?;
     Ok(answer.status.is_some_and(|status| status.allowed))
-}
-
-/// Returns the Secret that an earlier command stored for this request; `None` if an administrator stored the Secret, which is visible from
-/// its name.
-pub fn stored_for(client: &Client, request: &MachineReclaim) -> Option<StoredSecret> {
-    let name = &request.spec.credential_secret_ref.as_ref()?.name;
-    if !name.starts_with(NAME_PREFIX) {
-        return None;
-    }
-    StoredSecret::of(client, request, name, CONTENT)
 }
 
 #[cfg(test)]

@@ -2,13 +2,14 @@
 
 use super::connect::KubeArgs;
 use super::dry_run::DryRun;
-use super::interrupt::{Interrupts, Stop};
+use super::interrupt::Interrupts;
+use super::objects::remark;
 use super::outcome::Outcome;
 use super::output::{self, OutputFormat, resource_name};
 use crate::actions::creation::Caller as _;
 use crate::actions::error::ActionError;
 use crate::actions::object;
-use crate::actions::reclaim::{Credential, ReclaimRequest};
+use crate::actions::reclaim::ReclaimRequest;
 use crate::runtime::names;
 use anyhow::Context as _;
 use clap::Parser;
@@ -90,56 +91,43 @@ pub fn main(args: &CreateCli) -> ExitCode {
 }
 
 fn create(args: &CreateCli) -> anyhow::Result<Outcome> {
-    let CreateCli {
-        dry_run,
-        output,
-        kube,
-        ..
-    } = args;
     let wanted = args.request();
-    let created = match dry_run {
-        DryRun::Client => Ok(wanted),
-        DryRun::None | DryRun::Server => super::block_on(async {
-            let client = kube.client().await?;
-            let mut interrupts = Interrupts::new()?;
-            let sent = object::create(&client, &wanted, *dry_run == DryRun::Server);
-            match (interrupts.answer(sent).await, interrupts.stop()) {
-                (Err(ActionError::Unanswered), Some(stop)) => Ok(Err(stop)),
-                (answer, _) => anyhow::Ok(Ok(answer?)),
-            }
-        })?,
-    };
-    let created = match created {
-        Ok(created) => created,
-        Err(stop) => return Ok(unanswered(stop, kube.namespace())),
-    };
-    if let Some(format) = output {
-        output::print(&created, *format)?;
+    if args.dry_run == DryRun::Client {
+        return report(args, &wanted);
+    }
+    super::block_on(async {
+        let (client, namespace) = (args.kube.client().await?, args.kube.namespace());
+        let mut interrupts = Interrupts::new()?;
+        let sent = object::create(&client, &wanted, args.dry_run == DryRun::Server);
+        let answer = interrupts.answer(sent).await;
+        let (Err(ActionError::Unanswered), Some(stop)) = (&answer, interrupts.stop()) else {
+            return report(args, &answer?);
+        };
+        remark(&format!(
+            "{}; it is not known whether the request was created. To check: kubectl get machinereclaims -n {namespace}",
+            stop.word()
+        ));
+        Ok(Outcome::Stopped(stop))
+    })
+}
+
+fn report(args: &CreateCli, created: &MachineReclaim) -> anyhow::Result<Outcome> {
+    if let Some(format) = args.output {
+        output::print(created, format)?;
     } else {
-        let name = resource_name(&created);
-        writeln!(std::io::stdout(), "{name} created{}", dry_run.suffix())
+        let name = resource_name(created);
+        writeln!(std::io::stdout(), "{name} created{}", args.dry_run.suffix())
             .with_context(|| format!("{name} was created, but the output could not be written"))?;
     }
     Ok(Outcome::Done)
 }
 
-/// Reports that a signal stopped the command before the API server answered.
-fn unanswered(stop: Stop, namespace: &str) -> Outcome {
-    let word = stop.word();
-    let text = format!(
-        "{word}; it is not known whether the request was created. To check: kubectl get machinereclaims -n {namespace}"
-    );
-    writeln!(std::io::stderr(), "{text}").ok();
-    Outcome::Stopped(stop)
-}
-
 impl CreateCli {
     fn request(&self) -> MachineReclaim {
-        let secret = self.credential_secret.clone();
         ReclaimRequest {
             address: self.address,
             cluster: self.cluster.clone(),
-            credential: secret.map_or(Credential::Cluster, Credential::Secret),
+            credential_secret: self.credential_secret.clone(),
             force: self.force,
             force_ungraceful: self.force_ungraceful,
             name: self.name.clone(),

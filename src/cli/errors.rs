@@ -34,7 +34,8 @@ fn as_kubectl(error: &anyhow::Error) -> String {
     match kube {
         Some(kube::Error::Api(status)) => render_status(status),
         Some(kube::Error::Service(_) | kube::Error::HyperError(_)) => {
-            format!("Unable to connect to the server: {}", root_cause(error))
+            // The outer errors only say that a request failed.
+            format!("Unable to connect to the server: {}", error.root_cause())
         }
         Some(kube::Error::ProxyProtocolUnsupported { proxy_url }) => {
             format!("error: {}", describe_proxy(proxy_url))
@@ -87,11 +88,6 @@ fn causes(details: &StatusDetails) -> Vec<String> {
         }
     }
     causes
-}
-
-/// Returns the innermost cause. The outer errors only say that a request failed.
-fn root_cause(error: &anyhow::Error) -> String {
-    error.root_cause().to_string()
 }
 
 #[cfg(test)]

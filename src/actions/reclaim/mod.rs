@@ -7,6 +7,6 @@ mod start;
 mod state;
 
 pub use consent::{Consent, confirm_reclaim, is_cluster_name, is_uuid, preamble};
-pub use request::{Credential, ReclaimRequest};
+pub use request::ReclaimRequest;
 pub use start::{Started, resume, start};
 pub use state::{Next, next, objection, returned_address};

@@ -5,15 +5,6 @@ use ichor_crds::{LocalReference, MachineReclaim, MachineReclaimSpec, NodeAddress
 /// Prefix of the names of requests.
 pub const NAME_PREFIX: &str = "reclaim-";
 
-/// The credential with which the machine is dialled.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Credential {
-    /// A certificate made from the bundle of the cluster that the request names.
-    Cluster,
-    /// The talosconfig in the Secret with this name.
-    Secret(String),
-}
-
 /// The parameters of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReclaimRequest {
@@ -21,8 +12,8 @@ pub struct ReclaimRequest {
     pub address: NodeAddress,
     /// The managed cluster. Its credentials are used, and its discovery covers the machine afterwards.
     pub cluster: Option<String>,
-    /// The credential with which the machine is dialled.
-    pub credential: Credential,
+    /// The Secret with the talosconfig that dials the machine. Without it, a certificate is made from the bundle of the cluster.
+    pub credential_secret: Option<String>,
     /// Whether to wipe even if etcd loses its quorum.
     pub force: bool,
     /// Whether to wipe without leaving etcd first.
@@ -37,11 +28,8 @@ impl ReclaimRequest {
         let spec = MachineReclaimSpec {
             address: self.address.to_string(),
             cluster_ref: self.cluster.as_deref().map(LocalReference::new),
-            cluster_credentials: (self.credential == Credential::Cluster).then_some(true),
-            credential_secret_ref: match &self.credential {
-                Credential::Cluster => None,
-                Credential::Secret(name) => Some(LocalReference::new(name)),
-            },
+            cluster_credentials: self.credential_secret.is_none().then_some(true),
+            credential_secret_ref: self.credential_secret.as_deref().map(LocalReference::new),
             force: self.force.then_some(true),
             force_ungraceful: self.force_ungraceful.then_some(true),
             ..MachineReclaimSpec::default()
@@ -61,11 +49,11 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn request(cluster: Option<&str>, credential: Credential) -> ReclaimRequest {
+    fn request(cluster: Option<&str>, credential_secret: Option<String>) -> ReclaimRequest {
         ReclaimRequest {
             address: "10.5.0.7".parse().expect("address"),
             cluster: cluster.map(str::to_owned),
-            credential,
+            credential_secret,
             force: false,
             force_ungraceful: false,
             name: None,
@@ -74,10 +62,10 @@ mod tests {
 
     #[test]
     fn a_request_has_only_the_given_fields() {
-        let secret = || Credential::Secret("pasted".to_owned());
+        let secret = || Some("pasted".to_owned());
         for (asked, want) in [
             (
-                request(Some("prod"), Credential::Cluster),
+                request(Some("prod"), None),
                 json!({"address": "10.5.0.7", "clusterRef": {"name": "prod"}, "clusterCredentials": true}),
             ),
             (
@@ -92,7 +80,7 @@ mod tests {
                 ReclaimRequest {
                     force: true,
                     force_ungraceful: true,
-                    ..request(Some("prod"), Credential::Cluster)
+                    ..request(Some("prod"), None)
                 },
                 json!({"address": "10.5.0.7", "clusterRef": {"name": "prod"}, "clusterCredentials": true,
                        "force": true, "forceUngraceful": true}),
@@ -111,7 +99,7 @@ mod tests {
     fn a_given_name_is_kept() {
         let named = ReclaimRequest {
             name: Some("worker-7".to_owned()),
-            ..request(Some("prod"), Credential::Cluster)
+            ..request(Some("prod"), None)
         };
         let built = named.build("ichor-system");
         assert_eq!(built.metadata.name.as_deref(), Some("worker-7"));

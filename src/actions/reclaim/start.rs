@@ -1,6 +1,6 @@
 //! Creates a request with the Secret for its talosconfig, or reads an existing one.
 
-use super::request::{Credential, NAME_PREFIX, ReclaimRequest};
+use super::request::{NAME_PREFIX, ReclaimRequest};
 use crate::actions::creation::{self, Caller, NotCreated};
 use crate::actions::error::{ActionError, bounded};
 use crate::actions::object::random_name;
@@ -34,7 +34,7 @@ pub async fn start(
             .await?;
         let content = talosconfig::secret(namespace, talosconfig.text);
         let stored = creation::store(client, &content, CONTENT, caller).await?;
-        wanted.credential = Credential::Secret(stored.name.clone());
+        wanted.credential_secret = Some(stored.name.clone());
         secret = Some(stored);
     }
     wanted.name = Some(random_name(NAME_PREFIX));
@@ -64,7 +64,7 @@ pub async fn resume(client: &Client, namespace: &str, name: &str) -> Result<Star
     let requests: Api<MachineReclaim> = Api::namespaced(client.clone(), namespace);
     let request = bounded("reading the request", requests.get(name)).await?;
     Ok(Started {
-        secret: talosconfig::stored_for(client, &request),
+        secret: StoredSecret::of(client, &request),
         request,
         not_owned: None,
     })

@@ -50,47 +50,45 @@ fn next(machine: &TalosMachine, state: State<'_>) -> String {
     let cluster = cluster.map_or("NAME", |cluster| cluster.name.as_str());
     let status = machine.status.as_ref();
     let awaits_acceptance = status.is_some_and(|it| !it.awaiting_acceptance.is_empty());
-    match (machine.spec.approval, state) {
-        (Approval::Pending, _) => format!(
+    match state {
+        _ if machine.spec.approval == Approval::Pending => format!(
             "Open the console of the machine to compare its fingerprint, and approve the machine as worker or controlplane: {}",
             approve("--role worker")
         ),
-        (Approval::Rejected, _) => format!(
+        _ if machine.spec.approval == Approval::Rejected => format!(
             "Ichor does nothing with this machine. To approve it after all: {}",
             approve("--role worker")
         ),
-        (Approval::Approved, State::Unknown) => unreported(&namespace),
-        (Approval::Approved, State::Ready) => {
-            "Nothing to do. The machine is protected from reclaims.".to_owned()
-        }
-        (Approval::Approved, State::Trying(reasons::INSTALL_DISK_REFUSED)) => format!(
+        State::Unknown => unreported(&namespace),
+        State::Ready => "Nothing to do. The machine is protected from reclaims.".to_owned(),
+        State::Trying(reasons::INSTALL_DISK_REFUSED) => format!(
             "{TRYING} To install Talos on another disk: {}",
             approve("--disk DISK")
         ),
-        (Approval::Approved, State::Waiting(reasons::BOOTSTRAP_LOST)) => {
+        State::Waiting(reasons::BOOTSTRAP_LOST) => {
             format!(
                 "To see how to request another bootstrap: {}",
                 command(&format!("cluster show {cluster}"))
             )
         }
-        (Approval::Approved, State::Waiting(_)) if awaits_acceptance => format!(
+        State::Waiting(_) if awaits_acceptance => format!(
             "Revert the change, or show and accept it: {}",
             command(&format!("cluster accept {cluster}"))
         ),
-        (Approval::Approved, State::Waiting(reasons::REBOOT_REQUIRED)) => {
+        State::Waiting(reasons::REBOOT_REQUIRED) => {
             format!("To reboot it: {}", command(&format!("node reboot {name}")))
         }
-        (Approval::Approved, State::Trying(reasons::RENDER_FAILED | reasons::DRY_RUN_FAILED)) => {
+        State::Trying(reasons::RENDER_FAILED | reasons::DRY_RUN_FAILED) => {
             format!(
                 "Correct the setting in the message. To see what Ichor would change: {}",
                 command(&format!("config diff {name}"))
             )
         }
-        (Approval::Approved, State::Trying(reasons::CURRENT_CONFIG_UNAVAILABLE)) => {
+        State::Trying(reasons::CURRENT_CONFIG_UNAVAILABLE) => {
             format!("If the machine is off, for example after a shutdown, power it on. {TRYING}")
         }
-        (Approval::Approved, State::Trying(_)) => TRYING.to_owned(),
-        (Approval::Approved, State::Waiting(_)) => WAITING.to_owned(),
+        State::Trying(_) => TRYING.to_owned(),
+        State::Waiting(_) => WAITING.to_owned(),
     }
 }
 

@@ -12,7 +12,6 @@ pub use args::{LONG_ABOUT, ReclaimArgs};
 
 use super::interrupt::Interrupts;
 use super::outcome::Outcome;
-use super::output;
 use super::screen::Screen;
 use anyhow::Context as _;
 use session::Session;
@@ -31,19 +30,6 @@ pub async fn reclaim(args: ReclaimArgs) -> anyhow::Result<Outcome> {
         ControlFlow::Continue(started) => started,
         ControlFlow::Break(outcome) => return Ok(outcome),
     };
-    let mut session = Session::new(client, started, screen, interrupts, &args);
-    let ended = match session.run().await {
-        Ok(outcome) => match args.output {
-            Some(format) => output::print(session.request(), format).map(|()| outcome),
-            None => Ok(outcome),
-        },
-        Err(error) => Err(error),
-    };
-    let outcome = ended.unwrap_or_else(|error| {
-        // The request exists. The error ends only this command and not the reclaim.
-        session.failed(&error);
-        Outcome::Failed
-    });
-    session.close().await;
-    Ok(outcome)
+    let session = Session::new(client, started, screen, interrupts, &args);
+    Ok(Box::pin(session.run(args.output)).await)
 }

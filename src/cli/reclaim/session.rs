@@ -12,6 +12,7 @@ use crate::cli::answers::{Answers, TRIES};
 use crate::cli::follow::{Follower, Update, still_trying};
 use crate::cli::interrupt::{Interrupts, Stop};
 use crate::cli::outcome::Outcome;
+use crate::cli::output::{self, OutputFormat};
 use crate::cli::screen::{Label, Line, Screen};
 use crate::cli::{errors, secret};
 use ichor_crds::{MachineReclaim, ReclaimPhase};
@@ -65,13 +66,13 @@ impl Session {
         }
     }
 
-    /// Returns the last known version of the request.
-    pub fn request(&self) -> &MachineReclaim {
-        &self.request
-    }
-
-    /// Removes the spinner, and the Secret if it is no longer needed.
-    pub async fn close(&mut self) {
+    /// Follows the request, and prints it in this `format`. At the end, it removes the spinner, and the Secret if it is no longer needed.
+    pub async fn run(mut self, format: Option<OutputFormat>) -> Outcome {
+        let mut ended = self.follow().await;
+        if let (Ok(outcome), Some(format)) = (&ended, format) {
+            ended = output::print(&self.request, format).map(|()| *outcome);
+        }
+        let outcome = ended.unwrap_or_else(|error| self.failed(&error));
         if matches!(reclaim::next(&self.request), Next::End(_)) {
             self.delete_secret().await;
         } else if let Some(secret) = self.secret.take() {
@@ -80,6 +81,7 @@ impl Session {
             self.screen.print_last(&[Line::step(Label::Warning, text)]);
         }
         self.screen.clear_spinner();
+        outcome
     }
 
     /// Deletes the Secret of `--talosconfig`, or shows the command that deletes it.
@@ -93,8 +95,8 @@ impl Session {
         }
     }
 
-    /// Reports the error that ends this command, and what continues without it.
-    pub fn failed(&mut self, error: &anyhow::Error) {
+    /// Reports the error that ends this command but not the reclaim, and what continues.
+    fn failed(&mut self, error: &anyhow::Error) -> Outcome {
         self.screen.clear_spinner();
         errors::print(error);
         let lines = match reclaim::next(&self.request) {
@@ -103,10 +105,11 @@ impl Session {
             Next::Wait => finish::continues(&self.request, "The command ended"),
         };
         self.screen.print_last(&lines);
+        Outcome::Failed
     }
 
     /// Follows the request until it ends, or until this command has to end.
-    pub async fn run(&mut self) -> anyhow::Result<Outcome> {
+    async fn follow(&mut self) -> anyhow::Result<Outcome> {
         let text = announce(&self.request, self.began.is_some());
         self.screen.print(&[Line::step(Label::Request, text)])?;
         loop {

@@ -3,7 +3,7 @@
 use super::args::ReclaimArgs;
 use super::finish;
 use crate::actions::creation::Caller as _;
-use crate::actions::reclaim::{self, Credential, ReclaimRequest, Started};
+use crate::actions::reclaim::{self, ReclaimRequest, Started};
 use crate::actions::talosconfig::{self, SingleContext, select_context};
 use crate::cli::creation::not_created;
 use crate::cli::interrupt::Interrupts;
@@ -66,11 +66,10 @@ pub async fn start(
         let found = reclaim::resume(client, namespace, name);
         interrupts.unless_stopped(found).await.map_err(Into::into)
     } else {
-        let secret = args.credential_secret.clone();
         let wanted = ReclaimRequest {
             address: args.address.context("an address is required")?,
             cluster: args.cluster.clone(),
-            credential: secret.map_or(Credential::Cluster, Credential::Secret),
+            credential_secret: args.credential_secret.clone(),
             force: args.force,
             force_ungraceful: args.force_ungraceful,
             name: None,
