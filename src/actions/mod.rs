@@ -1,7 +1,7 @@
 //! Actions of users, with their own credentials. The command line and the web UI share them, so that both send the same requests and show
-//! the same information [shared-actions].
+//! the same information [shared-actions]. They return typed values, and never read standard input or print.
 //!
-//! Functions that build objects, format inspections and check addresses are pure. The others send requests to the API server, or
+//! Functions that build objects and views, or check addresses, are pure. The others send requests to the API server, or
 //! read a machine.
 
 pub mod acceptance;
@@ -10,11 +10,14 @@ pub mod adopt;
 pub mod approval;
 pub mod bundle;
 pub mod cluster;
+pub mod conditions;
 pub mod config;
-pub mod coverage;
+pub mod creation;
 pub mod credentials;
 pub mod discovery;
 pub mod error;
+pub mod find;
+pub mod follow;
 pub mod init;
 pub mod inspection;
 pub mod object;
@@ -23,7 +26,6 @@ pub mod reclaim;
 pub mod register;
 pub mod rows;
 pub mod stored_secret;
-pub mod table;
 pub mod talosconfig;
 pub mod text;
 pub mod view;

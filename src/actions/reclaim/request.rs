@@ -1,23 +1,9 @@
-//! Builds and confirms MachineReclaims (record 0136).
+//! Builds MachineReclaims (record 0136).
 
-use super::error::{ActionError, bounded};
-use super::object::{patch_params, siblings};
 use ichor_crds::{LocalReference, MachineReclaim, MachineReclaimSpec, NodeAddress};
-use kube::Client;
-use kube::api::Patch;
-use serde_json::{Map, Value, json};
 
 /// Prefix of the names of requests.
 pub const NAME_PREFIX: &str = "reclaim-";
-
-/// The credential with which the machine is dialled.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Credential {
-    /// A certificate made from the bundle of the cluster that the request names.
-    Cluster,
-    /// The talosconfig in the Secret with this name.
-    Secret(String),
-}
 
 /// The parameters of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,8 +12,8 @@ pub struct ReclaimRequest {
     pub address: NodeAddress,
     /// The managed cluster. Its credentials are used, and its discovery covers the machine afterwards.
     pub cluster: Option<String>,
-    /// The credential with which the machine is dialled.
-    pub credential: Credential,
+    /// The Secret with the talosconfig that dials the machine. Without it, a certificate is made from the bundle of the cluster.
+    pub credential_secret: Option<String>,
     /// Whether to wipe even if etcd loses its quorum.
     pub force: bool,
     /// Whether to wipe without leaving etcd first.
@@ -42,11 +28,8 @@ impl ReclaimRequest {
         let spec = MachineReclaimSpec {
             address: self.address.to_string(),
             cluster_ref: self.cluster.as_deref().map(LocalReference::new),
-            cluster_credentials: (self.credential == Credential::Cluster).then_some(true),
-            credential_secret_ref: match &self.credential {
-                Credential::Cluster => None,
-                Credential::Secret(name) => Some(LocalReference::new(name)),
-            },
+            cluster_credentials: self.credential_secret.is_none().then_some(true),
+            credential_secret_ref: self.credential_secret.as_deref().map(LocalReference::new),
             force: self.force.then_some(true),
             force_ungraceful: self.force_ungraceful.then_some(true),
             ..MachineReclaimSpec::default()
@@ -61,52 +44,16 @@ impl ReclaimRequest {
     }
 }
 
-/// The input of a person after the inspection.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Consent {
-    /// The machine's UUID.
-    pub uuid: String,
-    /// The name of the cluster, if `force` is set.
-    pub cluster_name: Option<String>,
-}
-
-/// Returns the merge patch that adds the consent to the request with this UID. It fails for another request with the same name.
-pub fn consent_patch(consent: &Consent, uid: Option<&str>) -> Value {
-    let mut spec = Map::new();
-    spec.insert("confirmUUID".to_owned(), json!(consent.uuid));
-    if let Some(name) = &consent.cluster_name {
-        spec.insert("confirmClusterName".to_owned(), json!(name));
-    }
-    let mut patch = json!({ "spec": spec });
-    if let Some(uid) = uid {
-        patch["metadata"] = json!({ "uid": uid });
-    }
-    patch
-}
-
-/// Writes the consent with the rights of the user.
-pub async fn confirm_reclaim(
-    client: &Client,
-    request: &MachineReclaim,
-    consent: &Consent,
-) -> Result<MachineReclaim, ActionError> {
-    let patch = consent_patch(consent, request.metadata.uid.as_deref());
-    let (params, patch) = (patch_params(), Patch::Merge(patch));
-    let name = request.metadata.name.as_deref().unwrap_or_default();
-    let requests = siblings(client, request);
-    let patched = requests.patch(name, &params, &patch);
-    bounded("confirming the request", patched).await
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
-    fn request(cluster: Option<&str>, credential: Credential) -> ReclaimRequest {
+    fn request(cluster: Option<&str>, credential_secret: Option<String>) -> ReclaimRequest {
         ReclaimRequest {
             address: "10.5.0.7".parse().expect("address"),
             cluster: cluster.map(str::to_owned),
-            credential,
+            credential_secret,
             force: false,
             force_ungraceful: false,
             name: None,
@@ -115,10 +62,10 @@ mod tests {
 
     #[test]
     fn a_request_has_only_the_given_fields() {
-        let secret = || Credential::Secret("pasted".to_owned());
+        let secret = || Some("pasted".to_owned());
         for (asked, want) in [
             (
-                request(Some("prod"), Credential::Cluster),
+                request(Some("prod"), None),
                 json!({"address": "10.5.0.7", "clusterRef": {"name": "prod"}, "clusterCredentials": true}),
             ),
             (
@@ -133,7 +80,7 @@ mod tests {
                 ReclaimRequest {
                     force: true,
                     force_ungraceful: true,
-                    ..request(Some("prod"), Credential::Cluster)
+                    ..request(Some("prod"), None)
                 },
                 json!({"address": "10.5.0.7", "clusterRef": {"name": "prod"}, "clusterCredentials": true,
                        "force": true, "forceUngraceful": true}),
@@ -152,26 +99,10 @@ mod tests {
     fn a_given_name_is_kept() {
         let named = ReclaimRequest {
             name: Some("worker-7".to_owned()),
-            ..request(Some("prod"), Credential::Cluster)
+            ..request(Some("prod"), None)
         };
         let built = named.build("ichor-system");
         assert_eq!(built.metadata.name.as_deref(), Some("worker-7"));
         assert_eq!(built.metadata.generate_name, None);
-    }
-
-    #[test]
-    fn a_consent_is_bound_to_one_request() {
-        let consent = |cluster_name: Option<&str>| Consent {
-            uuid: "4c4c4544-0042-3510-8052-b4c04f463133".to_owned(),
-            cluster_name: cluster_name.map(str::to_owned),
-        };
-        assert_eq!(
-            consent_patch(&consent(None), Some("u-1")),
-            json!({"metadata": {"uid": "u-1"}, "spec": {"confirmUUID": "4c4c4544-0042-3510-8052-b4c04f463133"}})
-        );
-        assert_eq!(
-            consent_patch(&consent(Some("prod")), None),
-            json!({"spec": {"confirmUUID": "4c4c4544-0042-3510-8052-b4c04f463133", "confirmClusterName": "prod"}})
-        );
     }
 }
