@@ -124,14 +124,14 @@ impl World {
             let machine = &mut self.machines[index];
             match machine.life {
                 Life::Stopping(until) if until <= self.now => {
-                    machine.life = Life::Down(self.now + 30)
+                    machine.life = Life::Down(self.now + 30);
                 }
                 Life::Down(until) if until <= self.now => {
                     (machine.life, machine.ordered_by) = (machine.becomes, None);
                     machine.boot += 1;
                 }
                 Life::Up | Life::Down(_) if dies => {
-                    (machine.life, machine.ordered_by) = (Life::Dead, None)
+                    (machine.life, machine.ordered_by) = (Life::Dead, None);
                 }
                 _ => {}
             }

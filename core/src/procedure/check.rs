@@ -197,33 +197,33 @@ mod tests {
         type Change = fn(&mut HealthCheck);
         let rows: [(&str, Change); 11] = [
             ("apiVersion", |it| {
-                it.api_version = "v1/secrets/..".to_owned()
+                it.api_version = "v1/secrets/..".to_owned();
             }),
             ("apiVersion", |it| it.api_version = "../api".to_owned()),
             ("kind", |it| {
-                (it.api_version, it.kind) = ("v1".to_owned(), "Secret".to_owned())
+                (it.api_version, it.kind) = ("v1".to_owned(), "Secret".to_owned());
             }),
             ("namespace", |it| {
-                it.namespace = Some("default/secrets?".to_owned())
+                it.namespace = Some("default/secrets?".to_owned());
             }),
             ("name", |it| it.name = Some("a,type=b".to_owned())),
             ("expression", |it| {
-                it.expression = "object.status.health = 'HEALTH_OK'".to_owned()
+                it.expression = "object.status.health = 'HEALTH_OK'".to_owned();
             }),
             ("expression", |it| {
-                it.expression = "status.health == 'HEALTH_OK'".to_owned()
+                it.expression = "status.health == 'HEALTH_OK'".to_owned();
             }),
             ("expression", |it| {
-                it.expression = "object.a.map (x, x + x) == []".to_owned()
+                it.expression = "object.a.map (x, x + x) == []".to_owned();
             }),
             ("expression", |it| {
-                it.expression = "object.a.all(x, x.all(y, y.all(z, z)))".to_owned()
+                it.expression = "object.a.all(x, x.all(y, y.all(z, z)))".to_owned();
             }),
             ("expression", |it| {
-                it.expression = format!("{}object{}", "(".repeat(250), ")".repeat(250))
+                it.expression = format!("{}object{}", "(".repeat(250), ")".repeat(250));
             }),
             ("expression", |it| {
-                it.expression = format!("object{}", "+1".repeat(250))
+                it.expression = format!("object{}", "+1".repeat(250));
             }),
         ];
         for (want, change) in rows {

@@ -7,11 +7,9 @@ use crate::actions::operation::{Preview, preview, refusal};
 use crate::actions::rows::visible;
 use crate::actions::text::ichor_command;
 use crate::cli::answers::Answers;
-use crate::cli::creation::{Creation, creation_of};
 use crate::cli::outcome::Outcome;
 use crate::cli::output::{self, resource_name};
 use crate::cli::screen::{Label, Line, Screen};
-use anyhow::anyhow;
 use ichor_crds::{OperationKind, TalosOperation};
 use kube::{Client, ResourceExt as _};
 
@@ -111,10 +109,9 @@ async fn create(
     wanted: &TalosOperation,
     screen: &mut Screen,
 ) -> anyhow::Result<TalosOperation> {
-    let error = match creation_of(Some(object::create(client, wanted, false).await)) {
-        Creation::Created(created) => return Ok(created),
-        Creation::Refused(error) => return Err(error.into()),
-        Creation::Unknown(error) => error,
+    let error = match object::create(client, wanted, false).await {
+        Err(error) if !error.is_not_created() => error,
+        created => return Ok(created?),
     };
     if let Ok(Some(created)) = object::find(client, wanted).await {
         return Ok(created);
@@ -123,5 +120,5 @@ async fn create(
     let show = ichor_command(&format!("operation show {name}"), &namespace);
     let text = format!("it is not known whether the operation was created. To check: {show}");
     screen.print_last(&[Line::step(Label::Warning, text)]);
-    Err(error.map_or_else(|| anyhow!("the API server did not answer"), Into::into))
+    Err(error.into())
 }

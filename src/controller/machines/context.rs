@@ -102,6 +102,10 @@ impl Context {
 
     /// Adds what this process has seen of a machine over time.
     pub fn observe(&self, facts: &mut Facts) {
+        if facts.request.is_some() {
+            // The request may be deleted, and leave its cordon.
+            self.memory.known(uid(&facts.machine), |it| it.node = None);
+        }
         let (now, settings) = (clock::monotonic(), &self.settings);
         facts.trial = self.rollout(&facts.machine, |it| it.observe(facts, now, settings));
         facts.stopped_for = if is_unwell(facts, settings) {
