@@ -221,6 +221,49 @@ spec:
                 x-kubernetes-validations:
                 - message: must be an https URL such as https://10.5.0.2:6443
                   rule: isURL(self) && url(self).getScheme() == 'https'
+              healthChecks:
+                description: >-
+                  Conditions that must hold before each batch of a rollout. Ichor reads the
+                  objects at the endpoint, with a certificate from the secrets bundle.
+                items:
+                  description: >-
+                    Condition on objects of the managed cluster that must hold before a rollout
+                    takes its next machines down.
+                  properties:
+                    apiVersion:
+                      description: API group and version of the objects, such as ceph.rook.io/v1.
+                      maxLength: 317
+                      minLength: 1
+                      type: string
+                    expression:
+                      description: >-
+                        CEL expression that must be true for each object, such as
+                        object.status.ceph.health == "HEALTH_OK".
+                      maxLength: 512
+                      minLength: 1
+                      type: string
+                    kind:
+                      description: Kind of the objects, such as CephCluster. Secrets cannot be checked.
+                      maxLength: 63
+                      minLength: 1
+                      type: string
+                    name:
+                      description: Name of the object (default all objects of the kind). At least one must exist.
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    namespace:
+                      description: Namespace of the objects (default all).
+                      maxLength: 63
+                      minLength: 1
+                      type: string
+                  required:
+                  - apiVersion
+                  - expression
+                  - kind
+                  type: object
+                maxItems: 16
+                type: array
               installImage:
                 description: Installer image for new machines and upgrades.
                 maxLength: 512
@@ -244,6 +287,37 @@ spec:
                 x-kubernetes-validations:
                 - message: must be a version such as v1.36.1
                   rule: self.matches('^v[0-9]+[.][0-9]+[.][0-9]+(-[0-9A-Za-z.-]+)?$')
+              maintenanceWindows:
+                description: >-
+                  Times in which rollouts may take machines down (default always). A machine in
+                  progress is finished after the end of a window. Operations on one machine and
+                  shutdowns do not wait.
+                items:
+                  description: Recurring time in which rollouts may take machines down.
+                  properties:
+                    duration:
+                      description: Length of the window, such as 4h.
+                      maxLength: 32
+                      type: string
+                      x-kubernetes-validations:
+                      - message: must be a duration from 1m to 168h in hours, minutes and seconds, such as 4h
+                        rule: >-
+                          self.matches('^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?$') && self != '' &&
+                          duration(self) >= duration('1m') && duration(self) <= duration('168h')
+                    schedule:
+                      description: Start of the window in cron format, such as "0 2 * * sat" for Saturdays at 2:00.
+                      maxLength: 128
+                      type: string
+                    timeZone:
+                      description: Time zone of the schedule, such as Europe/Berlin (default Etc/UTC).
+                      maxLength: 64
+                      type: string
+                  required:
+                  - duration
+                  - schedule
+                  type: object
+                maxItems: 16
+                type: array
               manage:
                 description: >-
                   Whether Ichor configures the machines of a cluster that it did not create. It
@@ -482,6 +556,12 @@ spec:
                 description: Number of approved control planes.
                 format: int32
                 type: integer
+              controllerNode:
+                description: >-
+                  Kubernetes Node on which the leading controller runs, if it runs in this
+                  cluster. Rollouts take its machine last.
+                maxLength: 253
+                type: string
               kubernetesVersions:
                 description: Kubernetes versions of the machines.
                 items:

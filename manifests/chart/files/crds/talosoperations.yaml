@@ -186,6 +186,9 @@ spec:
                     maxLength: 253
                     minLength: 1
                     type: string
+                  noDrain:
+                    description: "For reboot and powerOff: stops the machine without evicting its Pods first, for example while the Kubernetes API is down."
+                    type: boolean
                   unreachable:
                     description: "For remove: removes a machine that is gone, without wiping it. Power it off first: Kubernetes starts its Pods elsewhere, and its disk still contains the keys of the cluster. Refused while the machine responds, its Node is ready, or its etcd member is healthy."
                     type: boolean
@@ -231,6 +234,98 @@ spec:
                   rule: self.machine != self.replacement
                 - message: confirm must be the name of the replaced machine, to confirm the wipe
                   rule: self.confirm == self.machine
+              rollingReboot:
+                description: "For kind reboot, instead of node: reboots many machines. Immutable."
+                properties:
+                  maxUnavailable:
+                    description: Maximum number of workers that are rebooted at the same time (default 1).
+                    format: int32
+                    maximum: 100.0
+                    minimum: 1.0
+                    type: integer
+                  noDrain:
+                    description: >-
+                      Reboots without evicting Pods first, for example while the Kubernetes API is
+                      down (default false).
+                    type: boolean
+                  onlyRequired:
+                    description: Reboots only the machines whose new configuration requires it (default false).
+                    type: boolean
+                  target:
+                    description: Machines to reboot (default all approved machines of the cluster).
+                    properties:
+                      machines:
+                        description: Names of the TalosMachines (lower-case UUIDs).
+                        items:
+                          maxLength: 36
+                          type: string
+                        maxItems: 256
+                        type: array
+                        x-kubernetes-list-type: set
+                        x-kubernetes-validations:
+                        - message: "must be names of TalosMachines: lower-case UUIDs, as shown by \"kubectl get talosmachines\""
+                          rule: self.all(name, name.matches('^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$'))
+                      role:
+                        description: "Role of the machines: controlplane or worker."
+                        enum:
+                        - controlplane
+                        - worker
+                        type: string
+                      selector:
+                        description: >-
+                          Selects machines whose TalosMachine carries these labels (metadata.labels, not
+                          spec.labels).
+                        properties:
+                          matchExpressions:
+                            description: Requirements on labels.
+                            items:
+                              description: Requirement for one label.
+                              properties:
+                                key:
+                                  description: Key of the label.
+                                  maxLength: 317
+                                  minLength: 1
+                                  type: string
+                                operator:
+                                  description: "Operator: In, NotIn, Exists or DoesNotExist."
+                                  enum:
+                                  - In
+                                  - NotIn
+                                  - Exists
+                                  - DoesNotExist
+                                  type: string
+                                values:
+                                  description: Values for In and NotIn.
+                                  items:
+                                    maxLength: 63
+                                    type: string
+                                  maxItems: 64
+                                  type: array
+                                  x-kubernetes-list-type: set
+                              required:
+                              - key
+                              - operator
+                              type: object
+                              x-kubernetes-validations:
+                              - message: In and NotIn require values; Exists and DoesNotExist may not have any
+                                rule: >-
+                                  (self.operator in ['In', 'NotIn']) == (has(self.values) && size(self.values) >
+                                  0)
+                            maxItems: 32
+                            type: array
+                          matchLabels:
+                            additionalProperties:
+                              maxLength: 63
+                              type: string
+                            description: Required labels with their values.
+                            maxProperties: 32
+                            type: object
+                            x-kubernetes-validations:
+                            - message: the key of a label may have at most 317 characters
+                              rule: self.all(key, size(key) <= 317)
+                        type: object
+                    type: object
+                type: object
               talosUpgrade:
                 description: Required for kind talosUpgrade. Immutable.
                 properties:
@@ -294,7 +389,20 @@ spec:
             - message: >-
                 node is required for kinds reboot, reset, remove and powerOff, and may not be
                 set for other kinds
-              rule: (self.kind in ['reboot', 'reset', 'remove', 'powerOff']) == has(self.node)
+              rule: >-
+                has(self.rollingReboot) || (self.kind in ['reboot', 'reset', 'remove',
+                'powerOff']) == has(self.node)
+            - message: rollingReboot is only for kind reboot, instead of node; remove one of them
+              rule: "!has(self.rollingReboot) || (self.kind == 'reboot' && !has(self.node))"
+            - fieldPath: .rollingReboot
+              message: >-
+                rollingReboot cannot be set, cleared or changed after creation; create another
+                TalosOperation
+              rule: >-
+                has(self.rollingReboot) == has(oldSelf.rollingReboot) &&
+                (!has(self.rollingReboot) || self.rollingReboot == oldSelf.rollingReboot)
+            - message: node.noDrain is only for reboot and powerOff; remove the field
+              rule: "!has(self.node) || !has(self.node.noDrain) || self.kind in ['reboot', 'powerOff']"
             - fieldPath: .talosUpgrade
               message: >-
                 talosUpgrade cannot be set, cleared or changed after creation; create another
@@ -440,6 +548,10 @@ spec:
                       format: int32
                       minimum: 1.0
                       type: integer
+                    batch:
+                      description: "In a rollout: number of the machine's batch, starting at 1. The machines of a batch are processed at the same time."
+                      format: int32
+                      type: integer
                     bootID:
                       description: >-
                         Boot ID at the time of the record. A different one later means another boot.
@@ -457,6 +569,9 @@ spec:
                       description: ID of the etcd member that is removed with the machine, as lower-case hex.
                       maxLength: 32
                       type: string
+                    failed:
+                      description: "In a rollout: whether the step failed. The operation pauses when the other machines of the batch are done."
+                      type: boolean
                     hostname:
                       description: Hostname of the machine.
                       maxLength: 253
