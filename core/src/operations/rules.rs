@@ -1,0 +1,149 @@
+//! The rules that hold before an operation makes a step. They need no reading of a machine.
+
+use super::kinds::is_member;
+use super::{Halt, Snapshot, in_progress};
+use ichor_crds::OperationKind;
+use ichor_crds::conditions::{machine::PAUSED, reclaim::CLUSTER_NOT_FOUND};
+use kube::ResourceExt;
+
+/// Returns why the operation cannot make its next step; `None` if the rule does not apply.
+type Rule = fn(&Snapshot) -> Option<Halt>;
+
+const RULES: [Rule; 4] = [cluster_exists, machine_exists, wipe_is_confirmed, is_paused];
+
+/// Returns why the operation cannot make its next step.
+pub(super) fn obstacle(snapshot: &Snapshot) -> Option<Halt> {
+    RULES.iter().find_map(|rule| rule(snapshot))
+}
+
+fn cluster_exists(snapshot: &Snapshot) -> Option<Halt> {
+    let name = &snapshot.operation.spec.cluster_ref.name;
+    let text = format!("TalosCluster {name} does not exist");
+    let halt = Halt::wait(CLUSTER_NOT_FOUND, text);
+    snapshot.cluster.is_none().then_some(halt)
+}
+
+/// "The server resolves the name it is given" (record 0095): admission writes it into `spec.node.machine`.
+fn machine_exists(snapshot: &Snapshot) -> Option<Halt> {
+    let spec = &snapshot.operation.spec;
+    let Some(name) = &spec.node.as_ref()?.machine else {
+        let text = "admission has not set spec.node.machine, so it is not known which machine is meant. Delete this operation and create it again";
+        return Some(Halt::Fail(text.to_owned()));
+    };
+    let exists = snapshot.machines.iter().any(|it| is_member(spec, it));
+    let cluster = &spec.cluster_ref.name;
+    let text = format!("TalosMachine {name} is no longer an approved machine of cluster {cluster}");
+    (!exists).then_some(Halt::Fail(text))
+}
+
+/// "the reset and remove confirmations accept the machine's own name or the name the caller used" (record 0095). The API server checks this as
+/// well, but the CRD may be older than the controller.
+fn wipe_is_confirmed(snapshot: &Snapshot) -> Option<Halt> {
+    let spec = &snapshot.operation.spec;
+    let wipes = matches!(spec.kind, OperationKind::Reset | OperationKind::Remove);
+    let node = spec.node.as_ref().filter(|_| wipes)?;
+    let confirmed = node.confirm.as_ref();
+    let names = [Some(&node.name), node.machine.as_ref()];
+    let is_confirmed = confirmed.is_some() && names.contains(&confirmed);
+    let text = "spec.node.confirm is not the name of the machine, so nothing is wiped";
+    (!is_confirmed).then(|| Halt::Fail(text.to_owned()))
+}
+
+/// No machine is started while it or its cluster is paused. What has begun is completed.
+fn is_paused(snapshot: &Snapshot) -> Option<Halt> {
+    let cluster = snapshot
+        .cluster
+        .iter()
+        .filter(|it| it.spec.paused == Some(true));
+    let machines = snapshot
+        .machines
+        .iter()
+        .filter(|it| it.spec.paused == Some(true));
+    let mut paused = cluster
+        .map(|it| format!("TalosCluster {}", it.name_any()))
+        .chain(machines.map(|it| format!("TalosMachine {}", it.name_any())));
+    let text = format!("spec.paused of {} is set", paused.next()?);
+    let has_begun = snapshot
+        .operation
+        .status
+        .iter()
+        .flat_map(in_progress)
+        .next()
+        .is_some();
+    (!has_begun).then(|| Halt::wait(PAUSED, text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::operations::tests::{begun, snapshot};
+    use ichor_crds::Approval;
+
+    type Change = fn(&mut Snapshot);
+
+    /// Returns what a new removal waits for after a change.
+    fn after(change: Change) -> Option<Halt> {
+        let mut snapshot = snapshot(OperationKind::Remove);
+        change(&mut snapshot);
+        obstacle(&snapshot)
+    }
+
+    fn pause_machine(snapshot: &mut Snapshot) {
+        snapshot.machines[0].spec.paused = Some(true);
+    }
+
+    fn confirm(snapshot: &mut Snapshot, name: Option<&str>) {
+        let node = snapshot.operation.spec.node.as_mut().expect("a node");
+        node.confirm = name.map(str::to_owned);
+    }
+
+    #[test]
+    fn a_removal_begins_only_if_nothing_stands_against_it() {
+        let waits: [(&str, Change, Option<bool>); 8] = [
+            ("nothing", |_| {}, None),
+            ("no cluster", |it| it.cluster = None, Some(true)),
+            (
+                "a paused cluster",
+                |it| it.cluster.as_mut().expect("a cluster").spec.paused = Some(true),
+                Some(true),
+            ),
+            ("a paused machine", pause_machine, Some(true)),
+            ("no machine", |it| it.machines.clear(), Some(false)),
+            (
+                "a machine that is not approved",
+                |it| it.machines[0].spec.approval = Approval::Rejected,
+                Some(false),
+            ),
+            ("no confirmation", |it| confirm(it, None), Some(false)),
+            (
+                "another name",
+                |it| confirm(it, Some("worker-8")),
+                Some(false),
+            ),
+        ];
+        for (what, change, want) in waits {
+            let waits = after(change).map(|halt| matches!(halt, Halt::Wait(_)));
+            assert_eq!(waits, want, "{what}");
+        }
+    }
+
+    #[test]
+    fn record_0095_either_name_confirms_a_wipe() {
+        assert_eq!(after(|it| confirm(it, Some("worker-7"))), None);
+        let own = |it: &mut Snapshot| {
+            let own = it.machines[0].metadata.name.clone();
+            confirm(it, own.as_deref());
+        };
+        assert_eq!(after(own), None);
+    }
+
+    #[test]
+    fn what_has_begun_is_completed_on_a_paused_machine() {
+        let begun = |it: &mut Snapshot| {
+            pause_machine(it);
+            let status = it.operation.status.get_or_insert_default();
+            status.machines = vec![begun("resetting")];
+        };
+        assert_eq!(after(begun), None);
+    }
+}

@@ -1,0 +1,591 @@
+//! Tests the plans for what was read from one machine.
+
+use crate::Next;
+use crate::etcd::Etcd;
+use crate::machine::{Cause, EtcdAnswer, Order, Power, ReadFailure};
+use crate::operations::tests::{SETTINGS, at, begun, snapshot};
+use crate::operations::{
+    CONSENT, Entry, Report, RequestPlan, Settings, Snapshot, Turn, conclude, entry as enter, moved,
+    next, removal, without_removal,
+};
+use crate::procedure::{
+    self, Absence, Action, Change, Presence, Reading, Running, State, Step, Visit, cleaned,
+};
+use ichor_crds::conditions::machine::CLUSTER_SHUTTING_DOWN;
+use ichor_crds::{
+    Approval, EtcdMemberView, MachineOperationPhase, MachineRole, OperationPhase,
+    TalosOperationStatus,
+};
+use ichor_crds::{NodeAddress, OperationKind};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use std::time::Duration;
+
+/// Represents the connection on which the machine was read.
+type Proof = &'static str;
+
+/// What the controller does after a reading.
+#[derive(Debug)]
+pub(super) enum Plan<F> {
+    Report(Box<Report>),
+    Request(Box<RequestPlan<F>>),
+    Follow(NodeAddress),
+    Drain,
+    CleanUp(Step),
+}
+
+pub(super) fn decide<F>(snapshot: &Snapshot, reading: Reading<F>, settings: &Settings) -> Plan<F> {
+    let job = match next(snapshot, settings) {
+        Turn::Report(report) => return Plan::Report(report),
+        Turn::Start(mut jobs) | Turn::Continue(mut jobs) => jobs.remove(0),
+    };
+    let progress = match procedure::decide(&job, reading) {
+        Action::None(progress) => *progress,
+        Action::Drain { .. } => return Plan::Drain,
+        Action::CleanUp(step) => return Plan::CleanUp(step),
+    };
+    if let State::Moved(address) = progress.state {
+        return Plan::Follow(address);
+    }
+    match conclude(snapshot, vec![progress], settings) {
+        super::Plan::Report(report) => Plan::Report(report),
+        super::Plan::Request(plan) => Plan::Request(plan),
+    }
+}
+
+fn visit(snapshot: &Snapshot) -> Visit {
+    match next(snapshot, &SETTINGS) {
+        Turn::Report(_) => Visit::Nothing,
+        Turn::Start(jobs) | Turn::Continue(jobs) => procedure::visit(&jobs[0]),
+    }
+}
+
+/// Returns an operation whose machine has reached this step.
+fn reached(kind: OperationKind, step: Step) -> Snapshot {
+    let mut snapshot = snapshot(kind);
+    snapshot.operation.status = Some(TalosOperationStatus {
+        phase: OperationPhase::InProgress,
+        machines: vec![begun(step.name())],
+        ..TalosOperationStatus::default()
+    });
+    snapshot
+}
+
+fn running(boot: &str) -> Reading<Proof> {
+    let running = Running {
+        node_name: Some("worker-7".to_owned()),
+        boot_id: Some(boot.to_owned()),
+        stage: Some("running".to_owned()),
+        ..Running::default()
+    };
+    Reading::Running(Box::new(running), "fresh")
+}
+
+/// Returns the status in a report.
+fn reported(plan: Plan<Proof>) -> TalosOperationStatus {
+    match plan {
+        Plan::Report(report) => report.status.expect("a status"),
+        plan => panic!("{plan:?}"),
+    }
+}
+
+#[test]
+fn a_reboot_is_recorded_with_its_boot_before_it_is_ordered() {
+    let mut snapshot = reached(OperationKind::Reboot, Step::Reboot);
+    let plan = decide(&snapshot, running("boot-1"), &SETTINGS);
+    let Plan::Request(plan) = plan else {
+        panic!("{plan:?}");
+    };
+    let entry = &plan.status().machines[0];
+    assert_eq!(entry.boot_id.as_deref(), Some("boot-1"));
+    assert_eq!(entry.recorded_request.as_deref(), Some("Reboot"));
+    assert!(entry.recorded_at.is_some());
+
+    let without = snapshot.operation.clone();
+    snapshot.operation.status = Some(plan.status().clone());
+    assert_eq!(visit(&snapshot), Visit::Effect, "it is never sent again");
+    let mut orders = plan.recorded(&snapshot.operation).expect("an order");
+    let order = orders.remove(0).1.into_order();
+    assert!(
+        matches!(order, Order::Power("fresh", Power::Reboot)),
+        "{order:?}"
+    );
+
+    snapshot.operation = without.clone();
+    let plan = decide(&snapshot, running("boot-1"), &SETTINGS);
+    let Plan::Request(plan) = plan else {
+        panic!("{plan:?}");
+    };
+    assert!(plan.recorded(&without).is_none(), "no record was stored");
+}
+
+#[test]
+fn a_reboot_ends_when_the_machine_is_as_healthy_as_before() {
+    let (soon, late) = (Duration::ZERO, SETTINGS.overdue);
+    for (was_healthy, problem, waited, step, is_paused) in [
+        (true, None, soon, Step::Uncordon, false),
+        (true, Some("no kubelet"), soon, Step::Reboot, false),
+        (true, Some("no kubelet"), late, Step::Reboot, true),
+        (false, Some("no kubelet"), soon, Step::Uncordon, false),
+    ] {
+        let mut snapshot = reached(OperationKind::Reboot, Step::Reboot);
+        let mut before = running("boot-1");
+        if let Reading::Running(seen, _) = &mut before {
+            seen.is_healthy = was_healthy;
+        }
+        let Plan::Request(plan) = decide(&snapshot, before, &SETTINGS) else {
+            panic!("no request");
+        };
+        snapshot.operation.status = Some(plan.status().clone());
+        (snapshot.now, snapshot.known) = (snapshot.now + waited, waited);
+        let back = Reading::Effect {
+            presence: Presence::Running {
+                boot_id: Some("boot-2".to_owned()),
+                stage: crate::machine::Stage::Running,
+            },
+            problem: problem.map(str::to_owned),
+            silent_for: Duration::ZERO,
+        };
+        let status = reported(decide(&snapshot, back, &SETTINGS));
+        let entry = &status.machines[0];
+        assert_eq!(entry.step.as_deref(), Some(step.name()), "{status:?}");
+        assert_eq!(status.phase == OperationPhase::Paused, is_paused);
+        let text = status.failure_reason.as_ref().or(entry.message.as_ref());
+        assert_eq!(
+            text.is_some_and(|it| it.contains("no kubelet")),
+            problem.is_some()
+        );
+    }
+}
+
+#[test]
+fn record_0095_a_failed_machine_stays_in_progress() {
+    let mut snapshot = reached(OperationKind::Reboot, Step::Reboot);
+    let status = snapshot.operation.status.as_mut().expect("a status");
+    let entry = &mut status.machines[0];
+    entry.boot_id = Some("boot-1".to_owned());
+    entry.recorded_request = Some("Reboot".to_owned());
+    entry.recorded_at = Some(Time(at(100)));
+    snapshot.now = at(100) + SETTINGS.overdue;
+    let reading = || Reading::Effect {
+        presence: Presence::Silence,
+        problem: None,
+        silent_for: SETTINGS.overdue,
+    };
+    let status = reported(decide(&snapshot, reading(), &SETTINGS));
+    assert_eq!(status.phase, OperationPhase::Paused);
+    let why = status.failure_reason.as_deref().expect("a reason");
+    assert!(why.contains("did not come back within 10 minutes"), "{why}");
+    assert_eq!(status.machines[0].phase, MachineOperationPhase::InProgress);
+
+    // A clock that is ahead does not end the wait.
+    snapshot.known = SETTINGS.watch;
+    let status = reported(decide(&snapshot, reading(), &SETTINGS));
+    assert_eq!(status.failure_reason, None);
+}
+
+#[test]
+fn a_machine_that_came_back_after_the_failure_is_not_rebooted_again() {
+    let mut snapshot = reached(OperationKind::Reboot, Step::Reboot);
+    let status = snapshot.operation.status.as_mut().expect("a status");
+    let entry = &mut status.machines[0];
+    entry.boot_id = Some("boot-1".to_owned());
+    entry.recorded_request = Some("Reboot".to_owned());
+    let status = reported(decide(&snapshot, running("boot-2"), &SETTINGS));
+    let step = status.machines[0].step.as_deref();
+    assert_eq!(step, Some(Step::Uncordon.name()));
+    let again = decide(&snapshot, running("boot-1"), &SETTINGS);
+    assert!(matches!(again, Plan::Request(_)), "{again:?}");
+}
+
+/// Its cluster has no Kubernetes API.
+#[test]
+fn the_first_control_plane_is_wiped_in_its_boot_without_a_drain() {
+    for (force, stage, want) in [
+        (true, "booting", Some(Step::Reset.name())),
+        (true, "running", None),
+        (false, "booting", Some(Step::Drain.name())),
+    ] {
+        let mut snapshot = reached(OperationKind::Reset, Step::Drain);
+        let node = snapshot.operation.spec.node.as_mut().expect("a node");
+        node.force = Some(force);
+        let seen = Running {
+            node_name: Some("cp-1".to_owned()),
+            stage: Some(stage.to_owned()),
+            etcd: Some(Etcd {
+                answer: EtcdAnswer::Silent,
+                ..Etcd::default()
+            }),
+            ..Running::default()
+        };
+        let reading = Reading::Running(Box::new(seen), "fresh");
+        let step = match decide(&snapshot, reading, &SETTINGS) {
+            Plan::Drain => None,
+            plan => reported(plan).machines.remove(0).step,
+        };
+        assert_eq!(step.as_deref(), want, "{force} {stage}");
+    }
+}
+
+/// [reset-when-booting-or-running]
+#[test]
+fn a_machine_is_reset_while_it_boots_or_runs() {
+    for (is_worker, stage, want) in [
+        (true, "running", true),
+        (true, "booting", true),
+        (true, "installing", false),
+        (false, "booting", true),
+        (false, "upgrading", false),
+    ] {
+        let snapshot = reached(OperationKind::Reset, Step::Reset);
+        let Reading::Running(mut seen, fresh) = running("boot-1") else {
+            panic!("it runs");
+        };
+        seen.stage = Some(stage.to_owned());
+        seen.etcd = (!is_worker).then(|| members(EtcdAnswer::NoMember));
+        let plan = decide(&snapshot, Reading::Running(seen, fresh), &SETTINGS);
+        let is_reset = matches!(plan, Plan::Request(_));
+        assert_eq!(is_reset, want, "{is_worker} {stage}");
+    }
+}
+
+/// Otherwise, a lock that another request holds would let the phase change twice.
+#[test]
+fn an_operation_that_waits_for_the_lock_has_no_failure_reason() {
+    for cause in [
+        Cause::ClusterShuttingDown,
+        Cause::ClusterTransitioning,
+        Cause::ClusterLocked,
+    ] {
+        let snapshot = snapshot(OperationKind::Remove);
+        let failure = ReadFailure::new(cause, "another request");
+        let reading: Reading<Proof> = Reading::Failed(failure);
+        let Plan::Report(report) = decide(&snapshot, reading, &SETTINGS) else {
+            panic!("{cause:?}");
+        };
+        assert_eq!(report.next, Next::After(SETTINGS.recheck));
+        let status = report.status.expect("a status");
+        assert_eq!(status.phase, OperationPhase::Paused);
+        assert_eq!(status.failure_reason, None);
+        assert!(status.machines.is_empty(), "it has not begun");
+    }
+}
+
+/// "The callers report `ClusterShuttingDown` (a machine's `Ready` or `Removal` condition…)" (record 0067, decision 3).
+#[test]
+fn record_0067_the_condition_removal_says_what_a_removal_waits_for() {
+    for (kind, want) in [
+        (OperationKind::Remove, Some(CLUSTER_SHUTTING_DOWN)),
+        (OperationKind::Reset, None),
+    ] {
+        let mut snapshot = snapshot(kind);
+        let failure = ReadFailure::new(Cause::ClusterShuttingDown, "another request");
+        let plan = decide(&snapshot, Reading::Failed(failure), &SETTINGS);
+        snapshot.operation.status = Some(reported(plan));
+        let machine = &snapshot.machines[0];
+        let changed = removal(machine, &snapshot.operation, snapshot.now);
+        let conditions = changed.map(|status| status.conditions).unwrap_or_default();
+        let reason = conditions.first().map(|one| one.reason.as_str());
+        assert_eq!(reason, want, "{kind:?}");
+    }
+}
+
+#[test]
+fn a_removal_that_is_deleted_before_its_first_step_leaves_no_condition() {
+    for cause in [Cause::ClusterShuttingDown, Cause::WrongCa] {
+        let mut snapshot = snapshot(OperationKind::Remove);
+        let failure = ReadFailure::new(cause, "it cannot begin");
+        let plan = decide(&snapshot, Reading::Failed(failure), &SETTINGS);
+        snapshot.operation.status = Some(reported(plan));
+        let mut machine = snapshot.machines[0].clone();
+        machine.status = removal(&machine, &snapshot.operation, snapshot.now);
+        let changed = without_removal(&machine, &snapshot.operation);
+        let left = changed.map(|status| status.conditions.len());
+        assert_eq!(left, Some(0), "{cause:?}");
+    }
+}
+
+/// "The refusal for an approved machine points to Remove node, which neither command refuses" (record 0136).
+#[test]
+fn record_0136_remove_node_accepts_every_approved_machine() {
+    for role in [MachineRole::Worker, MachineRole::ControlPlane] {
+        let mut snapshot = snapshot(OperationKind::Remove);
+        snapshot.machines[0].spec.role = Some(role);
+        assert_eq!(visit(&snapshot), Visit::Machine, "{role:?}");
+        let node = snapshot.operation.spec.node.as_mut().expect("a node");
+        node.unreachable = Some(true);
+        assert_eq!(visit(&snapshot), Visit::Absence, "{role:?}");
+    }
+}
+
+#[test]
+fn a_removal_ends_when_its_talosmachine_is_deleted() {
+    let mut snapshot = reached(OperationKind::Remove, Step::DeleteMachine);
+    let plan: Plan<Proof> = decide(&snapshot, Reading::Nothing, &SETTINGS);
+    assert!(matches!(plan, Plan::CleanUp(Step::DeleteMachine)));
+    // Discovery may register the machine again before the status is written.
+    snapshot.machines[0].spec.approval = Approval::Pending;
+    let again = snapshot.clone();
+    snapshot.machines.clear();
+    for snapshot in [snapshot, again] {
+        assert_eq!(visit(&snapshot), Visit::Nothing);
+        let status = reported(decide(&snapshot, Reading::Nothing, &SETTINGS));
+        assert_eq!(status.phase, OperationPhase::Completed);
+    }
+}
+
+#[test]
+fn a_machine_that_is_gone_is_neither_drained_nor_reset() {
+    let mut snapshot = snapshot(OperationKind::Remove);
+    let node = snapshot.operation.spec.node.as_mut().expect("a node");
+    node.unreachable = Some(true);
+    assert_eq!(visit(&snapshot), Visit::Absence);
+    let gone = || Reading::<Proof>::Absence(Box::default());
+    let plan = decide(&snapshot, gone(), &SETTINGS);
+    assert!(matches!(plan, Plan::CleanUp(Step::DeleteNode)), "{plan:?}");
+    let answers = Absence {
+        answers_at: Some("10.5.0.7".to_owned()),
+        ..Absence::default()
+    };
+    let reading: Reading<Proof> = Reading::Absence(Box::new(answers));
+    let status = reported(decide(&snapshot, reading, &SETTINGS));
+    assert!(status.failure_reason.is_some());
+}
+
+/// [consent-expires]
+#[test]
+fn a_machine_that_was_away_for_long_is_not_wiped_when_it_answers_again() {
+    for (cause, ends) in [
+        (Cause::Unreachable, true),
+        (Cause::NotReady, true),
+        (Cause::Rejected, true),
+        (Cause::ClusterLocked, false),
+    ] {
+        let mut snapshot = snapshot(OperationKind::Remove);
+        for (waited, has_failed) in [
+            (Duration::ZERO, false),
+            (CONSENT / 2, false),
+            (CONSENT, ends),
+        ] {
+            snapshot.now = at(100) + waited;
+            let reading = Reading::Failed(ReadFailure::new(cause, "no answer"));
+            let status = reported(decide(&snapshot, reading, &SETTINGS));
+            let failure = status.failure_reason.is_some();
+            assert_eq!(failure, has_failed, "{cause:?} after {waited:?}");
+            snapshot.operation.status = Some(status);
+        }
+    }
+}
+
+/// The time for which it waits for another request does not count.
+#[test]
+fn a_machine_has_15_minutes_to_answer_after_the_lock_is_free() {
+    let mut snapshot = snapshot(OperationKind::Remove);
+    for (cause, at) in [
+        (Cause::ClusterLocked, at(100)),
+        (Cause::Unreachable, at(100) + CONSENT),
+        (Cause::NotReady, at(130) + CONSENT),
+    ] {
+        snapshot.now = at;
+        let reading = Reading::Failed(ReadFailure::new(cause, "no answer"));
+        let status = reported(decide(&snapshot, reading, &SETTINGS));
+        assert_eq!(status.failure_reason, None, "{cause:?}");
+        snapshot.operation.status = Some(status);
+    }
+}
+
+#[test]
+fn a_machine_that_is_silent_for_a_moment_is_not_powered_off() {
+    for (request, silent_for, want) in [
+        (
+            Some("Shutdown"),
+            SETTINGS.silence,
+            OperationPhase::InProgress,
+        ),
+        (
+            Some("Shutdown"),
+            Duration::from_secs(5),
+            OperationPhase::Paused,
+        ),
+        (None, SETTINGS.silence, OperationPhase::Paused),
+    ] {
+        let mut snapshot = reached(OperationKind::PowerOff, Step::PowerOff);
+        snapshot.now = at(100) + SETTINGS.silence;
+        let status = snapshot.operation.status.as_mut().expect("a status");
+        status.machines[0].recorded_request = request.map(str::to_owned);
+        let failure = ReadFailure::new(Cause::Unreachable, "no answer");
+        let reading = Reading::Silent {
+            failure,
+            silent_for,
+        };
+        let status = reported(decide(&snapshot, reading, &SETTINGS));
+        assert_eq!(status.phase, want, "{request:?} {silent_for:?}");
+    }
+}
+
+/// Its request is not recorded yet, so a pause or the deletion of the operation still prevents it.
+#[test]
+fn a_control_plane_that_has_left_etcd_is_not_wiped_during_a_pause() {
+    let mut snapshot = reached(OperationKind::Remove, Step::LeaveEtcd);
+    snapshot.machines[0].spec.role = Some(MachineRole::ControlPlane);
+    let status = snapshot.operation.status.as_mut().expect("a status");
+    status.machines[0].recorded_request = Some("EtcdRemoveMemberByID".to_owned());
+    status.machines[0].recorded_at = Some(Time(at(100)));
+    snapshot.operation.spec.paused = Some(true);
+    assert_eq!(enter(&snapshot), Entry::Continue);
+    let gone = Reading::Member { is_gone: true };
+    let status = reported(decide(&snapshot, gone, &SETTINGS));
+    assert_eq!(status.machines[0].step.as_deref(), Some(Step::Reset.name()));
+    snapshot.operation.status = Some(status);
+    assert!(matches!(enter(&snapshot), Entry::Stop(_)));
+}
+
+/// Returns the members of etcd. The first one is that of the machine, unless it has left.
+fn members(answer: EtcdAnswer) -> Etcd {
+    let member = |id: &str| EtcdMemberView {
+        id: id.to_owned(),
+        healthy: true,
+        ..EtcdMemberView::default()
+    };
+    Etcd {
+        answer,
+        own: (answer != EtcdAnswer::NoMember).then(|| "a".to_owned()),
+        members: ["a", "b", "c"].map(member).into(),
+        ..Etcd::default()
+    }
+}
+
+#[test]
+fn a_control_plane_leaves_etcd_by_itself_if_it_can_and_otherwise_before_its_reset() {
+    for (answer, has_tried, want, is_graceful) in [
+        (EtcdAnswer::NoMember, false, Step::Reset, false),
+        (EtcdAnswer::Answers, false, Step::Reset, true),
+        (EtcdAnswer::Answers, true, Step::LeaveEtcd, false),
+        (EtcdAnswer::Silent, false, Step::LeaveEtcd, false),
+    ] {
+        let mut snapshot = reached(OperationKind::Reset, Step::Reset);
+        let status = snapshot.operation.status.as_mut().expect("a status");
+        status.machines[0].recorded_request = has_tried.then(|| "Reset".to_owned());
+        snapshot.machines[0].spec.role = Some(MachineRole::ControlPlane);
+        assert_eq!(visit(&snapshot), Visit::Machine);
+        let Reading::Running(mut seen, fresh) = running("boot-1") else {
+            panic!("it runs");
+        };
+        seen.etcd = Some(members(answer));
+        let plan = decide(&snapshot, Reading::Running(seen, fresh), &SETTINGS);
+        let Plan::Request(plan) = plan else {
+            panic!("{plan:?}");
+        };
+        let step = plan.status().machines[0].step.as_deref();
+        assert_eq!(step, Some(want.name()), "{answer:?}");
+        snapshot.operation.status = Some(plan.status().clone());
+        let mut orders = plan.recorded(&snapshot.operation).expect("an order");
+        let order = orders.remove(0).1.into_order();
+        assert_eq!(
+            matches!(order, Order::Reset { graceful: true, .. }),
+            is_graceful
+        );
+    }
+}
+
+#[test]
+fn a_control_plane_that_was_approved_as_a_worker_leaves_etcd_before_its_reset() {
+    let mut snapshot = reached(OperationKind::Reset, Step::Reset);
+    let reports = |stage: &str, answer| {
+        let Reading::Running(mut seen, fresh) = running("boot-1") else {
+            panic!("it runs");
+        };
+        (seen.stage, seen.etcd) = (Some(stage.to_owned()), Some(members(answer)));
+        Reading::Running(seen, fresh)
+    };
+    let requested = |plan: Plan<Proof>| match plan {
+        Plan::Request(plan) => plan.status().clone(),
+        plan => panic!("{plan:?}"),
+    };
+    let member = reports("running", EtcdAnswer::Silent);
+    let status = requested(decide(&snapshot, member, &SETTINGS));
+    snapshot.operation.status = Some(status);
+    assert_eq!(visit(&snapshot), Visit::Member("a".to_owned()));
+
+    let gone = Reading::Member { is_gone: true };
+    let status = reported(decide(&snapshot, gone, &SETTINGS));
+    snapshot.operation.status = Some(status);
+    // Its own etcd never runs again, so it may stay at this stage.
+    let left = reports("booting", EtcdAnswer::NoMember);
+    let status = requested(decide(&snapshot, left, &SETTINGS));
+    let request = status.machines[0].recorded_request.as_deref();
+    assert_eq!(request, Some("Reset"));
+}
+
+#[test]
+fn a_worker_that_was_approved_as_a_control_plane_has_nothing_to_leave() {
+    let mut snapshot = reached(OperationKind::Reset, Step::LeaveEtcd);
+    snapshot.machines[0].spec.role = Some(MachineRole::ControlPlane);
+    let status = reported(decide(&snapshot, running("boot-1"), &SETTINGS));
+    let step = status.machines[0].step.as_deref();
+    assert_eq!(step, Some(Step::Reset.name()));
+}
+
+/// [maintenance-is-wiped]
+#[test]
+fn a_machine_in_maintenance_mode_is_removed_without_a_reset() {
+    let mut snapshot = snapshot(OperationKind::Remove);
+    snapshot.machines[0].spec.role = Some(MachineRole::ControlPlane);
+    let mut steps = Vec::new();
+    while let Visit::Machine | Visit::Member(_) = visit(&snapshot) {
+        let is_recorded = matches!(visit(&snapshot), Visit::Member(_));
+        let reading: Reading<Proof> = if is_recorded {
+            Reading::Member { is_gone: true }
+        } else {
+            Reading::Maintenance(Box::new(members(EtcdAnswer::Silent)))
+        };
+        let status = match decide(&snapshot, reading, &SETTINGS) {
+            Plan::Report(report) => report.status.expect("a status"),
+            Plan::Request(plan) => plan.status().clone(),
+            plan => panic!("{plan:?}"),
+        };
+        steps.push(status.machines[0].step.clone().expect("a step"));
+        snapshot.operation.status = Some(status);
+    }
+    let want = [
+        "leaving etcd",
+        "leaving etcd",
+        "resetting",
+        "deleting the Node",
+    ];
+    assert_eq!(steps, want);
+
+    let reboot = reached(OperationKind::Reboot, Step::Reboot);
+    let reading: Reading<Proof> = Reading::Maintenance(Box::default());
+    let status = reported(decide(&reboot, reading, &SETTINGS));
+    assert!(status.failure_reason.is_some());
+}
+
+/// [follow-moved-machines]
+#[test]
+fn a_wiped_machine_is_followed_to_its_first_address() {
+    let mut snapshot = reached(OperationKind::Reset, Step::Reset);
+    let address = "10.5.0.99".parse().expect("an address");
+    let plan: Plan<Proof> = decide(&snapshot, Reading::Moved(address), &SETTINGS);
+    let Plan::Follow(address) = plan else {
+        panic!("{plan:?}");
+    };
+    let machine = &mut snapshot.machines[0];
+    machine.status = Some(moved(machine, address));
+    assert_eq!(machine.dial_endpoint(), Some("10.5.0.99"));
+}
+
+#[test]
+fn a_reset_ends_when_the_node_is_gone() {
+    let snapshot = reached(OperationKind::Reset, Step::DeleteNode);
+    let Turn::Continue(mut jobs) = next(&snapshot, &SETTINGS) else {
+        panic!("no job");
+    };
+    let kept = || Change::Pending("a finalizer".to_owned());
+    let mut state = |change, waited| {
+        jobs[0].waited = waited;
+        cleaned::<Proof>(&jobs[0], Step::DeleteNode, change).state
+    };
+    assert!(matches!(state(kept(), Duration::ZERO), State::Watching));
+    assert!(matches!(state(kept(), SETTINGS.overdue), State::Halted(_)));
+    assert!(matches!(state(Change::Done, SETTINGS.overdue), State::Done));
+}

@@ -1,0 +1,258 @@
+//! The commands `list` and `show`. They read objects with the rights of the user, so they show what kubectl shows.
+
+mod table;
+
+pub use crate::actions::find::{find_machine, find_operation};
+
+use super::connect::KubeArgs;
+use super::outcome::Outcome;
+use super::output::{self, OutputFormat};
+use crate::actions::find::{check_cluster, find, machines_of, named, stored_machine};
+use crate::actions::object::{self, Namespaced, of_cluster};
+use crate::actions::text::ichor_command;
+use crate::actions::view::{View, cluster_view, machine_view_with_change, operation_view};
+use crate::runtime::{clock, names};
+use ichor_core::{InPart, Parsed};
+use ichor_crds::{NodeAddress, TalosCluster, TalosMachine, TalosOperation};
+use kube::api::{DynamicObject, ListParams};
+use kube::{Client, Resource as _, ResourceExt};
+use std::io::Write as _;
+use table::Table;
+
+/// The formats of `-o`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Format {
+    /// A table.
+    Table,
+    /// A table with more columns.
+    Wide,
+    /// The objects as JSON.
+    Json,
+    /// The objects as YAML.
+    Yaml,
+    /// The kinds and names of the objects.
+    Name,
+}
+
+impl Format {
+    /// Returns the format of an object; `None` for tables.
+    fn object_format(self) -> Option<OutputFormat> {
+        match self {
+            Self::Table | Self::Wide => None,
+            Self::Json => Some(OutputFormat::Json),
+            Self::Yaml => Some(OutputFormat::Yaml),
+            Self::Name => Some(OutputFormat::Name),
+        }
+    }
+}
+
+/// Arguments of `ichor cluster list` and `ichor access list`.
+#[derive(Debug, clap::Args)]
+pub struct ListArgs {
+    /// Output format; "wide" is a table with more columns.
+    #[arg(
+        short,
+        long,
+        value_enum,
+        value_name = "table|wide|json|yaml|name",
+        hide_possible_values = true,
+        default_value_t = Format::Table
+    )]
+    output: Format,
+    #[command(flatten)]
+    kube: KubeArgs,
+}
+
+/// Arguments of `ichor machine list` and `ichor operation list`.
+#[derive(Debug, clap::Args)]
+pub struct ClusterListArgs {
+    /// Only list the objects of this cluster.
+    #[arg(long, value_name = "NAME", value_parser = names::object)]
+    cluster: Option<String>,
+    #[command(flatten)]
+    list: ListArgs,
+}
+
+/// Arguments of `show`.
+#[derive(Debug, clap::Args)]
+pub struct ShowArgs {
+    /// Name of the object.
+    #[arg(value_name = "NAME", value_parser = machine_name)]
+    name: String,
+    /// Print the object in this format, instead of a description with the next step.
+    #[arg(
+        short,
+        long,
+        value_enum,
+        value_name = "table|wide|json|yaml|name",
+        hide_possible_values = true
+    )]
+    output: Option<Format>,
+    #[command(flatten)]
+    kube: KubeArgs,
+}
+
+/// Arguments of `ichor machine show`.
+#[derive(Debug, clap::Args)]
+pub struct ShowMachineArgs {
+    /// Cluster of the machine, if several clusters have a machine with this name.
+    #[arg(long, value_name = "NAME", value_parser = names::object)]
+    cluster: Option<String>,
+    #[command(flatten)]
+    show: ShowArgs,
+}
+
+/// Parses the name of an object. A machine may be named by its address.
+pub fn machine_name(name: &str) -> Result<String, String> {
+    match name.parse::<NodeAddress>() {
+        Ok(address) => Ok(address.to_string()),
+        Err(_) => names::machine(name),
+    }
+}
+
+/// Lists clusters.
+pub async fn list_clusters(args: &ListArgs) -> anyhow::Result<Outcome> {
+    let create = "cluster create NAME --endpoint URL";
+    let create = ichor_command(create, args.kube.namespace());
+    let next = format!("To create a cluster: {create}");
+    list::<TalosCluster>(args, None, &next).await
+}
+
+/// Lists machines.
+pub async fn list_machines(args: &ClusterListArgs) -> anyhow::Result<Outcome> {
+    let cluster = args.cluster.as_deref();
+    let show = format!("cluster show {}", cluster.unwrap_or("NAME"));
+    let show = ichor_command(&show, args.list.kube.namespace());
+    let next = format!("To see how to add machines to a cluster: {show}");
+    list::<TalosMachine>(&args.list, cluster, &next).await
+}
+
+/// Lists operations.
+pub async fn list_operations(args: &ClusterListArgs) -> anyhow::Result<Outcome> {
+    let cluster = args.cluster.as_deref();
+    let reboot = ichor_command("node reboot NAME", args.list.kube.namespace());
+    let next = format!("To start one, for example: {reboot}");
+    list::<TalosOperation>(&args.list, cluster, &next).await
+}
+
+/// Lists requests for access to the Talos API.
+pub async fn list_access_requests(args: &ListArgs) -> anyhow::Result<Outcome> {
+    let request = ichor_command("talosconfig --reason TEXT", args.kube.namespace());
+    let next = format!("To request access: {request}");
+    list::<ichor_crds::TalosAccessRequest>(args, None, &next).await
+}
+
+/// Shows a cluster with its machines.
+pub async fn show_cluster(args: &ShowArgs) -> anyhow::Result<Outcome> {
+    let client = args.kube.client().await?;
+    let (name, namespace) = (&args.name, args.kube.namespace());
+    let found = find::<TalosCluster>(&client, namespace, name).await?;
+    let Some(cluster) = describable::<TalosCluster>(&client, args, &found).await? else {
+        return Ok(Outcome::Done);
+    };
+    let machines = machines_of(&client, namespace, &cluster.name_any()).await?;
+    describe(&cluster_view(&cluster, &machines))
+}
+
+/// Shows a machine.
+pub async fn show_machine(args: &ShowMachineArgs) -> anyhow::Result<Outcome> {
+    let (cluster, args) = (args.cluster.as_deref(), &args.show);
+    let client = args.kube.client().await?;
+    let found = stored_machine(&client, args.kube.namespace(), cluster, &args.name).await?;
+    match describable::<TalosMachine>(&client, args, &found).await? {
+        Some(machine) => describe(&machine_view_with_change(&client, &machine).await),
+        None => Ok(Outcome::Done),
+    }
+}
+
+/// Shows an operation with the progress of its machines.
+pub async fn show_operation(args: &ShowArgs) -> anyhow::Result<Outcome> {
+    let client = args.kube.client().await?;
+    let (name, namespace) = (&args.name, args.kube.namespace());
+    let found = find::<TalosOperation>(&client, namespace, name).await?;
+    match describable::<TalosOperation>(&client, args, &found).await? {
+        Some(operation) => describe(&operation_view(&operation, clock::now())),
+        None => Ok(Outcome::Done),
+    }
+}
+
+/// Lists objects, or only those of a cluster. If there are none, it prints the next step.
+async fn list<K: Namespaced>(
+    args: &ListArgs,
+    cluster: Option<&str>,
+    next: &str,
+) -> anyhow::Result<Outcome> {
+    let (client, namespace) = (args.kube.client().await?, args.kube.namespace());
+    let selector = cluster.map_or_else(ListParams::default, of_cluster);
+    let Some(format) = args.output.object_format() else {
+        if !print_table::<K>(&client, namespace, &selector, args.output).await? {
+            check_cluster(&client, namespace, cluster).await?;
+            let kind = K::plural(&());
+            remark(&format!("no {kind} found in namespace {namespace}\n{next}"));
+        }
+        return Ok(Outcome::Done);
+    };
+    let objects = object::list::<K>(&client, namespace, &selector).await?;
+    if objects.is_empty() {
+        check_cluster(&client, namespace, cluster).await?;
+    }
+    let objects: Result<Vec<_>, _> = objects.iter().map(serde_json::to_value).collect();
+    output::print(&output::list(objects?), format)?;
+    Ok(Outcome::Done)
+}
+
+/// Prints a table of objects. Returns whether there are any.
+async fn print_table<K: Namespaced>(
+    client: &Client,
+    namespace: &str,
+    selector: &ListParams,
+    format: Format,
+) -> anyhow::Result<bool> {
+    let mut table = Table::read::<K>(client, namespace, selector).await?;
+    if table.is_empty() {
+        return Ok(false);
+    }
+    // The names of machines mean nothing to people.
+    if K::kind(&()) == TalosMachine::kind(&()) {
+        table.sort_by(&["Cluster", "Hostname", "Address"]);
+        table.show_if_different("Cluster");
+    }
+    let lines = table.lines(format == Format::Wide);
+    output::write(&(lines.join("\n") + "\n"))?;
+    Ok(true)
+}
+
+/// Prints the object if `-o` is set. Otherwise, returns it for its description.
+async fn describable<K: Namespaced + InPart>(
+    client: &Client,
+    args: &ShowArgs,
+    found: &DynamicObject,
+) -> anyhow::Result<Option<Parsed<K>>> {
+    let Some(format) = args.output else {
+        let object = object::parsed::<K>(found);
+        if let Some(incomplete) = object.as_ref().filter(|object| !object.is_complete()) {
+            remark(&format!(
+                "Warning{}",
+                incomplete.note().replacen(';', ":", 1)
+            ));
+        }
+        return Ok(object);
+    };
+    if let Some(format) = format.object_format() {
+        output::print(found, format)?;
+    } else {
+        let selector = named(&found.name_any());
+        print_table::<K>(client, args.kube.namespace(), &selector, format).await?;
+    }
+    Ok(None)
+}
+
+/// Prints a text on standard error. If that is closed, the text is lost.
+pub(super) fn remark(text: &str) {
+    writeln!(std::io::stderr(), "{text}").ok();
+}
+
+fn describe(view: &View) -> anyhow::Result<Outcome> {
+    output::write(&(view.lines().join("\n") + "\n"))?;
+    Ok(Outcome::Done)
+}

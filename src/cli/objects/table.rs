@@ -1,0 +1,199 @@
+//! Tables of objects. The API server makes them, so they have the columns and the ages that kubectl shows.
+
+use crate::actions::error::{ActionError, bounded};
+use crate::actions::object::Namespaced;
+use crate::actions::text::columns;
+use http::HeaderValue;
+use http::header::ACCEPT;
+use ichor_crds::text::escape;
+use kube::Client;
+use kube::api::ListParams;
+use kube::core::Request;
+use serde::Deserialize;
+use serde_json::Value;
+
+/// Media type of a list as a table.
+const TABLE: &str = "application/json;as=Table;g=meta.k8s.io;v=v1";
+
+/// A table of objects, as the API server sends it.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Table {
+    column_definitions: Vec<Column>,
+    /// `None` if there are no objects.
+    rows: Option<Vec<Row>>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Column {
+    name: String,
+    /// Columns with a priority above 0 are only in wide tables.
+    #[serde(default)]
+    priority: i32,
+}
+
+#[derive(Debug, Deserialize)]
+struct Row {
+    cells: Vec<Value>,
+}
+
+impl Table {
+    /// Reads the objects of a kind that match the field selector.
+    pub async fn read<K: Namespaced>(
+        client: &Client,
+        namespace: &str,
+        selector: &ListParams,
+    ) -> Result<Self, ActionError> {
+        let request = Request::new(K::url_path(&(), Some(namespace))).list(selector);
+        let mut request = request.map_err(kube::Error::BuildRequest)?;
+        let table = HeaderValue::from_static(TABLE);
+        request.headers_mut().insert(ACCEPT, table);
+        bounded("reading the objects", client.request(request)).await
+    }
+
+    /// Whether there are no objects.
+    pub fn is_empty(&self) -> bool {
+        self.rows.as_ref().is_none_or(Vec::is_empty)
+    }
+
+    /// Sorts the rows by these columns. Numbers are compared by their values, and empty cells come last.
+    pub fn sort_by(&mut self, names: &[&str]) {
+        let columns: Vec<_> = names.iter().filter_map(|it| self.position(it)).collect();
+        let key = |row: &Row| {
+            let cells = columns.iter().map(|at| text(row.cells.get(*at)));
+            let keys = cells.map(|cell| (cell.is_empty(), padded(&cell)));
+            keys.collect::<Vec<_>>()
+        };
+        self.rows.get_or_insert_default().sort_by_cached_key(key);
+    }
+
+    /// Shows a column of wide tables in every table, if the rows differ in it.
+    pub fn show_if_different(&mut self, name: &str) {
+        let Some(at) = self.position(name) else {
+            return;
+        };
+        let mut pairs = self.rows.as_deref().unwrap_or_default().windows(2);
+        if pairs.any(|two| two[0].cells.get(at) != two[1].cells.get(at)) {
+            self.column_definitions[at].priority = 0;
+        }
+    }
+
+    fn position(&self, name: &str) -> Option<usize> {
+        let mut columns = self.column_definitions.iter();
+        columns.position(|column| column.name == name)
+    }
+
+    /// Formats the table with its header.
+    pub fn lines(&self, wide: bool) -> Vec<String> {
+        let all = self.column_definitions.iter().enumerate();
+        let shown: Vec<_> = all
+            .filter(|(_, column)| wide || column.priority == 0)
+            .collect();
+        let header = shown.iter().map(|(_, column)| column.name.to_uppercase());
+        let mut lines: Vec<Vec<String>> = vec![header.collect()];
+        lines.extend(self.rows.iter().flatten().map(|row| {
+            let cells = shown.iter().map(|(at, _)| text(row.cells.get(*at)));
+            cells.collect()
+        }));
+        let width = |at: usize| lines.iter().map(|line| columns(&line[at])).max();
+        let widths: Vec<usize> = (0..shown.len())
+            .map(|at| width(at).unwrap_or_default())
+            .collect();
+        let aligned = lines.iter().map(|line| {
+            let cells = line.iter().zip(&widths);
+            let cells: Vec<_> = cells
+                .map(|(cell, &width)| format!("{cell:width$}"))
+                .collect();
+            cells.join("   ").trim_end().to_owned()
+        });
+        aligned.collect()
+    }
+}
+
+/// Gives all numbers in a text the same width, so that `cp-2` sorts before `cp-10`.
+fn padded(text: &str) -> Vec<u8> {
+    const WIDTH: usize = 20;
+    let is_same = |one: &u8, other: &u8| one.is_ascii_digit() && other.is_ascii_digit();
+    let mut padded = Vec::new();
+    for part in text.as_bytes().chunk_by(is_same) {
+        if part[0].is_ascii_digit() {
+            padded.resize(padded.len() + WIDTH.saturating_sub(part.len()), b'0');
+        }
+        padded.extend(part);
+    }
+    padded
+}
+
+/// The text of a cell. An object without the value has an empty cell.
+fn text(cell: Option<&Value>) -> String {
+    match cell {
+        None | Some(Value::Null) => String::new(),
+        Some(Value::String(text)) => escape(text).into_owned(),
+        Some(other) => other.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn columns_are_aligned_and_wide_tables_have_more() {
+        let table = json!({
+            "kind": "Table",
+            "columnDefinitions": [
+                {"name": "Name", "type": "string", "priority": 0},
+                {"name": "Reason", "type": "string", "priority": 1},
+                {"name": "Ready", "type": "string"},
+                {"name": "Age", "type": "date"},
+            ],
+            "rows": [
+                {"cells": ["prod", "Conflict", "False", "41d"], "object": {}},
+                {"cells": ["a\u{202e}b", null, null, 5]},
+            ],
+        });
+        let table: Table = serde_json::from_value(table).expect("a table");
+        assert!(!table.is_empty());
+        let narrow = [
+            "NAME         READY   AGE",
+            "prod         False   41d",
+            r"a\u{202e}b           5",
+        ];
+        assert_eq!(table.lines(false), narrow);
+        let wide = [
+            "NAME         REASON     READY   AGE",
+            "prod         Conflict   False   41d",
+            r"a\u{202e}b                      5",
+        ];
+        assert_eq!(table.lines(true), wide);
+    }
+
+    #[test]
+    fn rows_are_sorted_as_people_count() {
+        let rows = [
+            ["lab", ""],
+            ["prod", "cp-10"],
+            ["prod", "cp-2"],
+            ["lab", "w"],
+        ];
+        let table = json!({
+            "columnDefinitions": [{"name": "Cluster", "priority": 1}, {"name": "Host"}],
+            "rows": rows.map(|cells| json!({"cells": cells})),
+        });
+        let mut table: Table = serde_json::from_value(table).expect("a table");
+        table.sort_by(&["Cluster", "Unknown", "Host"]);
+        assert_eq!(table.lines(false), ["HOST", "w", "", "cp-2", "cp-10"]);
+        table.show_if_different("Cluster");
+        assert_eq!(table.lines(false)[4], "prod      cp-10");
+    }
+
+    #[test]
+    fn a_table_may_have_no_rows() {
+        for rows in [json!(null), json!([])] {
+            let table = json!({"columnDefinitions": [{"name": "Name"}], "rows": rows});
+            let table: Table = serde_json::from_value(table).expect("a table");
+            assert!(table.is_empty());
+        }
+    }
+}

@@ -1,0 +1,266 @@
+//! Prints the output of a command: lines with a label, a text and the elapsed time. Only labels are coloured, and only on a terminal, so
+//! that the colours have no meaning of their own [meaning-without-colour].
+
+mod layout;
+
+use crate::actions::text::{clock, columns, lay_out};
+use ichor_crds::text::escape_lines;
+use indicatif::{ProgressBar, ProgressStyle};
+use std::io::{IsTerminal, Write};
+use std::time::Duration;
+
+/// Width of the labels.
+const LABEL: usize = 10;
+/// Width of the text before the elapsed time.
+const TEXT: usize = 68;
+/// Width of a text without elapsed time.
+pub const WIDE: usize = 86;
+
+/// A line of output.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Line {
+    /// A label, a text, and the time since the start of the step, if known.
+    Step(Label, String, Option<Duration>),
+    /// Text that is already formatted.
+    Plain(String),
+}
+
+/// The label of a line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Label {
+    Request,
+    Inspect,
+    Found,
+    Wait,
+    Waiting,
+    Reset,
+    Etcd,
+    Reboot,
+    Done,
+    Paused,
+    Warning,
+    Blocked,
+    Refused,
+    Failed,
+}
+
+impl Label {
+    fn word(self) -> &'static str {
+        match self {
+            Self::Request => "request",
+            Self::Inspect => "inspect",
+            Self::Found => "found",
+            Self::Wait => "wait",
+            Self::Waiting => "waiting",
+            Self::Reset => "reset",
+            Self::Etcd => "etcd",
+            Self::Reboot => "reboot",
+            Self::Done => "done",
+            Self::Paused => "paused",
+            Self::Warning => "warning",
+            Self::Blocked => "blocked",
+            Self::Refused => "refused",
+            Self::Failed => "failed",
+        }
+    }
+
+    /// Returns the number of the colour in an escape sequence.
+    fn colour(self) -> Option<&'static str> {
+        match self {
+            Self::Done => Some("32"),
+            Self::Warning | Self::Waiting | Self::Paused => Some("33"),
+            Self::Blocked | Self::Refused | Self::Failed => Some("31"),
+            Self::Request
+            | Self::Inspect
+            | Self::Found
+            | Self::Wait
+            | Self::Reset
+            | Self::Etcd
+            | Self::Reboot => None,
+        }
+    }
+}
+
+impl Line {
+    /// Creates a step without a time.
+    pub fn step(label: Label, text: impl Into<String>) -> Self {
+        Self::Step(label, text.into(), None)
+    }
+
+    /// Formats the line, which may have several lines of text.
+    pub fn render(&self, colours: bool) -> String {
+        let (label, text, elapsed) = match self {
+            Self::Plain(text) => return escape_lines(text).into_owned(),
+            Self::Step(label, text, elapsed) => (label, text, elapsed),
+        };
+        let mut parts = lay_out(text, if elapsed.is_some() { TEXT } else { WIDE });
+        if let (Some(elapsed), Some(last)) = (elapsed, parts.last_mut()) {
+            let gap = TEXT.saturating_sub(columns(last));
+            *last = format!("{last}{:gap$}{:>4}", "", clock(*elapsed));
+        }
+        let word = label.word();
+        let gap = LABEL - columns(word);
+        let head = match label.colour() {
+            Some(colour) if colours => format!("\u{1b}[{colour}m{word}\u{1b}[0m{:gap$}", ""),
+            _ => format!("{word}{:gap$}", ""),
+        };
+        let indent = format!("\n{:LABEL$}", "");
+        format!("{head}{}", parts.join(&indent))
+            .trim_end()
+            .to_owned()
+    }
+}
+
+/// Writes lines to standard output, or to standard error if `-o` prints an object.
+pub struct Screen {
+    to_stderr: bool,
+    colours: bool,
+    spinner: Option<ProgressBar>,
+}
+
+impl Screen {
+    /// Creates a screen. With `objects_on_stdout`, it writes to standard error.
+    pub fn new(objects_on_stdout: bool) -> Self {
+        let terminal = if objects_on_stdout {
+            std::io::stderr().is_terminal()
+        } else {
+            std::io::stdout().is_terminal()
+        };
+        Self {
+            to_stderr: objects_on_stdout,
+            colours: terminal && colours_wanted(|name| std::env::var(name).ok()),
+            spinner: (terminal && std::io::stderr().is_terminal()).then(ProgressBar::hidden),
+        }
+    }
+
+    /// Prints the lines.
+    pub fn print(&mut self, lines: &[Line]) -> std::io::Result<()> {
+        if lines.is_empty() {
+            return Ok(());
+        }
+        self.clear_spinner();
+        let mut text = String::new();
+        for line in lines {
+            text.push_str(&line.render(self.colours));
+            text.push('\n');
+        }
+        self.write(&text)
+    }
+
+    /// Prints a question. The answer is typed on the same line.
+    pub fn prompt(&mut self, question: &str) -> std::io::Result<()> {
+        self.clear_spinner();
+        self.write(question)
+    }
+
+    /// Shows a spinner on a terminal while the command waits.
+    pub fn show_spinner(&mut self, what: &'static str) {
+        let Some(spinner) = &mut self.spinner else {
+            return;
+        };
+        if spinner.is_hidden() || spinner.is_finished() {
+            let style = ProgressStyle::with_template("{spinner} {msg} {elapsed}");
+            *spinner = ProgressBar::new_spinner()
+                .with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()));
+            spinner.enable_steady_tick(Duration::from_millis(200));
+        }
+        spinner.set_message(what);
+    }
+
+    /// Removes the spinner.
+    pub fn clear_spinner(&mut self) {
+        if let Some(spinner) = &self.spinner {
+            spinner.finish_and_clear();
+        }
+    }
+
+    /// Prints the last lines before the command ends: on standard error, or else on standard output. Errors are ignored, because the
+    /// terminal may be closed.
+    pub fn print_last(&mut self, lines: &[Line]) {
+        self.clear_spinner();
+        let colours = self.colours && std::io::stderr().is_terminal();
+        let text: String = lines
+            .iter()
+            .map(|line| line.render(colours) + "\n")
+            .collect();
+        if std::io::stderr().write_all(text.as_bytes()).is_err() {
+            self.write(&text).ok();
+        }
+    }
+
+    fn write(&self, text: &str) -> std::io::Result<()> {
+        if self.to_stderr {
+            std::io::stderr().write_all(text.as_bytes())
+        } else {
+            let mut out = std::io::stdout();
+            out.write_all(text.as_bytes())?;
+            out.flush()
+        }
+    }
+}
+
+/// Whether to use colours. `NO_COLOR` disables them if it is not empty (no-color.org), and so does a terminal without colours.
+fn colours_wanted(variable: impl Fn(&str) -> Option<String>) -> bool {
+    let no_color = variable("NO_COLOR").is_some_and(|value| !value.is_empty());
+    let dumb = variable("TERM").is_some_and(|term| term == "dumb");
+    !no_color && !dumb
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lines_are_aligned() {
+        let lines = [
+            Line::step(
+                Label::Request,
+                "machinereclaim/reclaim-x7k2p created as alice",
+            ),
+            Line::Step(
+                Label::Reset,
+                "sent (graceful)".to_owned(),
+                Some(Duration::ZERO),
+            ),
+            Line::Step(
+                Label::Wait,
+                "in maintenance mode, same UUID, serial and MACs".to_owned(),
+                Some(Duration::from_secs(94)),
+            ),
+            Line::step(
+                Label::Refused,
+                "10.5.0.9 is the approved machine 4c4c4544-0042-3510-8052-b4c04f463133 (worker-3) of cluster prod. \
+                 Use Remove node: ichor node remove worker-3",
+            ),
+        ];
+        let text = lines.map(|line| line.render(false)).join("\n");
+        insta::assert_snapshot!(text);
+    }
+
+    #[test]
+    fn colours_do_not_change_the_text() {
+        let line = Line::step(Label::Done, "Kubernetes node worker-7 deleted");
+        let coloured = line.render(true);
+        assert_eq!(
+            coloured.replace("\u{1b}[32m", "").replace("\u{1b}[0m", ""),
+            line.render(false)
+        );
+    }
+
+    #[test]
+    fn no_color_and_dumb_terminals_disable_colours() {
+        for (no_color, term, want) in [
+            (None, Some("xterm"), true),
+            (Some("1"), Some("xterm"), false),
+            (Some(""), Some("xterm"), true),
+            (None, Some("dumb"), false),
+            (None, None, true),
+        ] {
+            let variable = |name: &str| match name {
+                "NO_COLOR" => no_color.map(str::to_owned),
+                _ => term.map(str::to_owned),
+            };
+            assert_eq!(colours_wanted(variable), want, "{no_color:?} {term:?}");
+        }
+    }
+}
