@@ -30,6 +30,17 @@ pub fn installer(
         return Ok(None);
     }
     let version = Minor::of(booted).map_or(cluster.talos_version.as_str(), |_| booted);
+    let has_default = Minor::of(version).is_some_and(|it| it < WITHOUT_DEFAULT);
+    let is_stock =
+        image.schematic.is_none() && image.secure_boot != Some(true) && image.extensions.is_empty();
+    if has_default && is_stock {
+        return Ok(None);
+    }
+    same_image(image, version).map(Some)
+}
+
+/// Returns the installer of this version with the schematic, the platform and the Secure Boot variant of an image.
+pub fn same_image(image: &BootImage, version: &str) -> Result<String, String> {
     let is_older = |than| Minor::of(version).is_some_and(|it| it < than);
     let schematic = match &image.schematic {
         Some(schematic) => schematic.as_str(),
@@ -42,7 +53,6 @@ pub fn installer(
                 listed(&image.extensions)
             ));
         }
-        None if is_older(WITHOUT_DEFAULT) => return Ok(None),
         None => EMPTY_SCHEMATIC,
     };
     let factory = image.factory.as_deref().unwrap_or(FACTORY);
@@ -51,7 +61,20 @@ pub fn installer(
     if !parts.into_iter().all(is_part_of_image) {
         return Err("what it reports about its image is not a valid name".to_owned());
     }
-    Ok(Some(format!("{factory}/{name}/{schematic}:{version}")))
+    Ok(format!("{factory}/{name}/{schematic}:{version}"))
+}
+
+/// Returns the schematic in the name of an installer from an Image Factory.
+pub fn schematic(installer: &str) -> Option<&str> {
+    let (_, last) = installer.rsplit_once('/')?;
+    let id = last.split([':', '@']).next()?;
+    (id.len() == EMPTY_SCHEMATIC.len() && id.bytes().all(|it| it.is_ascii_hexdigit())).then_some(id)
+}
+
+/// Returns the schematic that a machine runs. An image of Talos itself counts as the empty one.
+pub fn running_schematic(image: &BootImage) -> Option<&str> {
+    let stock = image.extensions.is_empty().then_some(EMPTY_SCHEMATIC);
+    image.schematic.as_deref().or(stock)
 }
 
 /// `metal-installer-secureboot`

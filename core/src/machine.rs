@@ -161,8 +161,29 @@ pub enum Order<F> {
         /// A list that has the labels of its separate partitions [name-what-is-wiped].
         wiped: Vec<String>,
     },
+    /// Install an image beside the running version.
+    Install {
+        /// The proof.
+        fresh: F,
+        /// The record for the status of the machine, with the image.
+        record: Box<ichor_crds::InstallationRecord>,
+        /// The call.
+        call: InstallCall,
+    },
     /// Remove the member of this machine, with this ID as lower-case hex, from etcd through another member.
     RemoveMember(Box<ichor_crds::TalosMachine>, String),
+}
+
+/// The call with which a machine installs an image.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum InstallCall {
+    /// From v1.13 on: it answers when the image is installed, and does not reboot.
+    Lifecycle,
+    /// Before: it answers first, then installs and reboots.
+    Upgrade {
+        /// Whether Talos skips its check of etcd, which refuses every cluster with two members.
+        force: bool,
+    },
 }
 
 /// A request that stops a machine. Pods are evicted before it, by Ichor or by Talos.

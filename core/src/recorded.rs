@@ -11,6 +11,11 @@ impl<T> Recorded<T> {
         is_stored.then_some(Self(order))
     }
 
+    /// Returns the order, to look at it.
+    pub fn order(&self) -> &T {
+        &self.0
+    }
+
     /// Returns the order, to send it.
     pub fn into_order(self) -> T {
         self.0

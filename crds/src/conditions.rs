@@ -103,6 +103,8 @@ pub mod operation {
     pub const IN_PROGRESS: &str = "InProgress";
     /// The machine is removed from etcd.
     pub const LEAVING_ETCD: &str = "LeavingEtcd";
+    /// An image is pulled, installed or checked on the machine.
+    pub const UPGRADING: &str = "Upgrading";
     /// The machine is powered off.
     pub const POWERING_OFF: &str = "PoweringOff";
     /// The machine is done. Its Kubernetes Node is uncordoned or deleted, and its TalosMachine may be deleted.

@@ -25,6 +25,7 @@ mod reclaim;
 pub mod reference;
 mod screen;
 mod secret;
+mod upgrade;
 mod warnings;
 
 use crate::controller;
@@ -67,6 +68,9 @@ pub enum Command {
     /// Reboot, reset, remove or power off the machines of a cluster.
     #[command(subcommand)]
     Node(Box<node::NodeCommand>),
+    /// Upgrade Talos.
+    #[command(subcommand)]
+    Upgrade(Box<upgrade::UpgradeCommand>),
     /// Show, pause, resume and follow operations.
     #[command(subcommand)]
     Operation(Box<OperationCommand>),
@@ -191,6 +195,7 @@ fn execute(command: Command) -> ExitCode {
             MachineCommand::Reject(args) => block_on(machine::reject(&args)),
             MachineCommand::Reclaim(args) => block_on(reclaim::reclaim(*args)),
         }),
+        Command::Upgrade(command) => exit_code(block_on(upgrade::run(&command))),
         Command::Node(command) => exit_code(block_on(node::run(&command))),
         Command::Operation(command) => exit_code(match *command {
             OperationCommand::List(args) => block_on(objects::list_operations(&args)),

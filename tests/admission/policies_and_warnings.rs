@@ -184,7 +184,7 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     (
         "TalosOperation",
         "not_carried_out",
-        "an upgrade, a restore or the replacement of a control plane",
+        "an upgrade of Kubernetes or Cilium, a restore, or the replacement of a control plane",
         "this version of Ichor has no controller for operations of kind …: the operation is validated and stored, and other requests may wait for it until it is deleted",
     ),
     (

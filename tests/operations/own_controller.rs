@@ -104,6 +104,7 @@ fn record_0095_two_requests_in_the_same_second_are_two_retries() -> Result<()> {
         own_node: None,
         is_own_cluster: false,
         known: Duration::ZERO,
+        leads_since: "2026-10-27T09:00:00Z".parse()?,
     };
     let begins = entry(&snapshot);
     ensure!(matches!(begins, Entry::Retry(_)), "{begins:?}");

@@ -1,7 +1,7 @@
 //! Compares the versions that the machines of a cluster run with those in its spec. An edit of the spec upgrades no machine that has a configuration.
 
 use crate::machines::configures_machines;
-use crate::version::Minor;
+use crate::text::namespace_flag;
 use ichor_crds::conditions::{VERSIONS_DIFFER, cluster as reason};
 use ichor_crds::{TalosCluster, TalosClusterStatus, TalosMachine, condition};
 use k8s_openapi::jiff::Timestamp;
@@ -80,12 +80,14 @@ fn difference(
 ) -> Option<String> {
     let spec = &cluster.spec;
     let (talos_version, kubernetes_version) = (&spec.talos_version, &spec.kubernetes_version);
-    let installer = spec.install_image.clone();
-    let installer = installer.unwrap_or_else(|| default_installer(talos_version));
+    let (name, namespace) = (
+        cluster.name_any(),
+        namespace_flag(cluster.metadata.namespace.as_deref()),
+    );
     let number = kubernetes_version.trim_start_matches('v');
     let talos = others(talos, talos_version).map(|others| {
         format!(
-            "machines run Talos {others} instead of {talos_version} (talosctl upgrade --nodes ADDRESS --image {installer})"
+            "machines run Talos {others} instead of {talos_version} (ichor upgrade talos {talos_version} --cluster {name}{namespace})"
         )
     });
     // This upgrade also installs another image.
@@ -106,18 +108,6 @@ fn difference(
         all.join(", and ")
     );
     (!all.is_empty()).then_some(text)
-}
-
-/// Returns Talos's installer without system extensions. From v1.14 on, only the image factory publishes it.
-fn default_installer(version: &str) -> String {
-    const FACTORY: &str = "factory.talos.dev/metal-installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba";
-    let is_old = Minor::of(version).is_some_and(|minor| minor < Minor::new(1, 14));
-    let repository = if is_old {
-        "ghcr.io/siderolabs/installer"
-    } else {
-        FACTORY
-    };
-    format!("{repository}:{version}")
 }
 
 /// Lists the versions other than the wanted one.
@@ -190,7 +180,9 @@ mod tests {
             (
                 "another Talos, whose upgrade installs the image",
                 vec![has_other_image(runs("v1.13.4", "v1.37.2"))],
-                vec!["machines: machines run Talos v1.13.4 instead of v1.14.0 (talosctl upgrade"],
+                vec![
+                    "machines: machines run Talos v1.13.4 instead of v1.14.0 (ichor upgrade talos v1.14.0",
+                ],
             ),
             // It was only booted with this version.
             (

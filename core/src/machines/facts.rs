@@ -171,6 +171,8 @@ pub struct Running {
     pub boot_id: Option<String>,
     /// Version of Talos.
     pub talos_version: Option<String>,
+    /// The image that it runs. It is read once for each boot.
+    pub image: Option<Box<ichor_crds::BootImage>>,
     /// Name with which the kubelet registers.
     pub node_name: Option<String>,
     /// Its configuration.

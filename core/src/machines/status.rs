@@ -147,9 +147,11 @@ fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
             status.cluster_settings.clear();
             status.pod_network_seen = None;
             status.ignores_roles = None;
+            status.running_image = None;
             status.network_try = None;
         }
         Reading::Running(seen) => {
+            status.running_image.clone_from(&seen.image);
             status.stage.clone_from(&seen.stage);
             status.boot_id.clone_from(&seen.boot_id);
             status.talos_version.clone_from(&seen.talos_version);

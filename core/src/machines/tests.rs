@@ -122,6 +122,7 @@ fn in_maintenance(number: u8) -> Reading {
 
 fn runs(number: u8, etcd: Etcd) -> Reading {
     Reading::Running(Box::new(Running {
+        image: None,
         identity: identity(number),
         stage: Some("running".to_owned()),
         boot_id: Some("boot-2".to_owned()),

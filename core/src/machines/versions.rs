@@ -3,7 +3,7 @@
 
 use super::facts::{Facts, Running, configures_machines};
 use super::order::{is_in_maintenance, is_new, is_running, ready};
-use crate::installation::installer;
+use crate::installation::{installer, schematic};
 use crate::version::{Minor, too_old};
 use ichor_crds::{MachineRole, TalosCluster, TalosMachine};
 
@@ -82,7 +82,11 @@ pub(super) fn other_image(
 ) -> Option<String> {
     let wanted = wanted_image(machine, cluster).filter(|_| configures_machines(cluster))?;
     let own = seen.configuration.as_ref()?.install_image.as_deref();
-    if is_installed(wanted, own, seen.talos_version.as_deref()) {
+    let version = seen.talos_version.as_deref();
+    let runs = schematic(wanted).zip(seen.image.as_ref().and_then(|it| it.schematic.as_deref()));
+    let is_upgraded = runs.is_some_and(|(wanted, runs)| wanted == runs)
+        && tagged(wanted).map(|it| it.1) == version;
+    if is_upgraded || is_installed(wanted, own, version) {
         return None;
     }
     let (own, address) = (own.unwrap_or("not set"), machine.dial_endpoint()?);

@@ -2,7 +2,7 @@
 
 use super::conclude::{halted, reported};
 use super::kinds::{Planner, Procedure, is_member, planner};
-use super::rules::obstacle;
+use super::rules::{missing_cluster, obstacle};
 use super::{Halt, Report, Settings, Snapshot};
 use crate::Next;
 use crate::procedure::{Job, Step, Terms};
@@ -63,7 +63,7 @@ fn turn(snapshot: &Snapshot, settings: &Settings) -> Result<Turn, Halt> {
     if spec.is_rollout() && entries.is_empty() {
         return Ok(stored(snapshot, planned(snapshot)?));
     }
-    if end_departed(snapshot, &mut entries) {
+    if end_departed(snapshot, &mut entries) || hold(snapshot, &*planner, &mut entries) {
         return Ok(stored(snapshot, entries));
     }
     if let Some(halt) = obstacle(snapshot) {
@@ -87,8 +87,8 @@ fn turn(snapshot: &Snapshot, settings: &Settings) -> Result<Turn, Halt> {
     let starts = spec.is_rollout() && working.iter().all(|it| it.phase == Pending);
     let jobs = working
         .into_iter()
-        .filter_map(|it| job(snapshot, &*planner, it, settings));
-    Ok(match jobs.collect::<Vec<_>>() {
+        .filter_map(|it| job(snapshot, &*planner, it, settings).transpose());
+    Ok(match jobs.collect::<Result<Vec<_>, _>>()? {
         jobs if jobs.is_empty() => {
             reported(snapshot, snapshot.draft(), Next::After(settings.watch)).into()
         }
@@ -116,7 +116,11 @@ fn planned(snapshot: &Snapshot) -> Result<Vec<MachineOperationStatus>, Halt> {
         .own_node
         .as_deref()
         .filter(|_| snapshot.is_own_cluster);
-    let plan = Procedure::of(spec, &snapshot.machines, own).map_err(Halt::Fail)?;
+    let cluster = snapshot
+        .cluster
+        .as_ref()
+        .ok_or_else(|| missing_cluster(snapshot))?;
+    let plan = Procedure::of(spec, cluster, &snapshot.machines, own).map_err(Halt::Fail)?;
     let entries = plan.batches.iter().zip(1..).flat_map(|(batch, number)| {
         batch
             .machines
@@ -128,7 +132,17 @@ fn planned(snapshot: &Snapshot) -> Result<Vec<MachineOperationStatus>, Halt> {
                 ..MachineOperationStatus::default()
             })
     });
-    Ok(entries.collect())
+    let held = plan
+        .held
+        .iter()
+        .map(|(machine, why)| MachineOperationStatus {
+            name: machine.name_any(),
+            hostname: machine.spec.hostname.clone(),
+            phase: Held,
+            message: Some(why.clone()),
+            ..MachineOperationStatus::default()
+        });
+    Ok(entries.chain(held).collect())
 }
 
 /// Ends the current entries whose machines have left the cluster, and returns whether there was one. For a removal, this is its last step, and
@@ -154,26 +168,57 @@ fn end_departed(snapshot: &Snapshot, entries: &mut [MachineOperationStatus]) -> 
     has_ended
 }
 
+/// Skips the current machines that a person has put on hold since the start, unless they are away. Returns whether there was one.
+fn hold(
+    snapshot: &Snapshot,
+    planner: &dyn Planner,
+    entries: &mut [MachineOperationStatus],
+) -> bool {
+    let mut has_skipped = false;
+    for machine in &snapshot.machines {
+        let is_open = |it: &&mut MachineOperationStatus| {
+            matches!(it.phase, Pending | InProgress) && it.recorded_at.is_none()
+        };
+        if let Some(why) = planner.hold(machine)
+            && let Some(entry) = entries
+                .iter_mut()
+                .filter(is_open)
+                .find(|it| it.name == machine.name_any())
+        {
+            (entry.phase, entry.step, entry.failed, entry.message) = (Held, None, None, Some(why));
+            has_skipped = true;
+        }
+    }
+    has_skipped
+}
+
 fn job(
     snapshot: &Snapshot,
     planner: &dyn Planner,
     entry: &MachineOperationStatus,
     settings: &Settings,
-) -> Option<Job> {
-    let mut machines = snapshot.machines.iter();
+) -> Result<Option<Job>, Halt> {
+    let machine = snapshot
+        .machines
+        .iter()
+        .find(|it| it.name_any() == entry.name);
+    let Some((cluster, machine)) = snapshot.cluster.as_ref().zip(machine) else {
+        return Ok(None);
+    };
     let since = entry.recorded_at.as_ref().or(entry.started_at.as_ref());
-    Some(Job {
-        machine: machines.find(|it| it.name_any() == entry.name)?.clone(),
+    Ok(Some(Job {
+        machine: machine.clone(),
+        upgrade: planner.upgrade(cluster, machine).map_err(Halt::Fail)?,
         steps: planner.steps(),
         entry: entry.clone(),
         terms: Terms {
-            awaits_bootstrap: snapshot.cluster.as_ref().is_some_and(awaits_bootstrap),
+            awaits_bootstrap: awaits_bootstrap(cluster),
             ..planner.terms()
         },
         limits: settings.limits(),
         now: snapshot.now,
         waited: since.map_or(Duration::ZERO, |at| snapshot.since(at.0)),
-    })
+    }))
 }
 
 fn awaits_bootstrap(cluster: &TalosCluster) -> bool {

@@ -55,6 +55,7 @@ pub fn entry(snapshot: &Snapshot) -> Entry {
         (false, false) if status.phase == OperationPhase::Completed => stop,
         (false, false) if is_paused && !is_under_way => Entry::Stop(paused(snapshot)),
         (false, false) if is_found_late(snapshot) => Entry::Stop(found_late(snapshot)),
+        (false, false) if may_be_inherited(snapshot) => Entry::Stop(inherited(snapshot)),
         (false, false) => Entry::Continue,
     }
 }
@@ -112,6 +113,20 @@ fn found_late(snapshot: &Snapshot) -> Report {
     );
     let draft = snapshot.draft().failed(&text);
     draft.report(Next::OnEvent)
+}
+
+/// Whether an upgrade may have been stored by a version that did not carry out upgrades, so that nobody expects it to start.
+fn may_be_inherited(snapshot: &Snapshot) -> bool {
+    let created = snapshot.operation.metadata.creation_timestamp.as_ref();
+    let is_earlier = created.is_some_and(|it| it.0.as_second() < snapshot.leads_since.as_second());
+    is_earlier
+        && snapshot.operation.spec.talos_upgrade.is_some()
+        && snapshot.status() == TalosOperationStatus::default()
+}
+
+fn inherited(snapshot: &Snapshot) -> Report {
+    let text = "the upgrade was created before this controller started, perhaps when upgrades had no effect. Resume the operation, or delete it";
+    snapshot.draft().failed(text).report(Next::OnEvent)
 }
 
 /// Whether an operation needs no more work.

@@ -250,7 +250,7 @@ fn an_operation_that_is_found_long_after_its_creation_needs_a_new_consent() {
 #[test]
 fn kinds_that_are_not_carried_out_are_left_alone() {
     let mut snapshot = snapshot(OperationKind::Reboot);
-    snapshot.operation.spec.kind = OperationKind::TalosUpgrade;
+    snapshot.operation.spec.kind = OperationKind::CiliumUpgrade;
     annotate(&mut snapshot, RETRY, "true");
     assert_eq!(begins(&snapshot), "rest");
     assert!(has_ended(&snapshot.operation));
@@ -312,5 +312,16 @@ fn an_operation_that_a_tool_has_applied_is_never_deleted() {
         }]);
         let is_old = is_old(operation, at(100) + SETTINGS.history, SETTINGS.history);
         assert_eq!(is_old, want, "{manager} {annotation:?}");
+    }
+}
+
+#[test]
+fn an_upgrade_from_before_this_controller_needs_a_person() {
+    for (created, want) in [(49, "wait"), (50, "continue")] {
+        let mut snapshot = snapshot(OperationKind::TalosUpgrade);
+        snapshot.operation.spec.talos_upgrade = Some(ichor_crds::TalosUpgrade::default());
+        snapshot.operation.metadata.creation_timestamp = Some(Time(at(created)));
+        snapshot.leads_since = at(50);
+        assert_eq!(begins(&snapshot), want, "{created}");
     }
 }

@@ -93,6 +93,8 @@ pub struct Snapshot {
     pub is_own_cluster: bool,
     /// For how long this process has known the time that [`known_since`] returns; zero if there is none.
     pub known: Duration,
+    /// When this process became the leader.
+    pub leads_since: Timestamp,
     /// Another shutdown of the cluster that takes the place of this one.
     pub superseded_by: Option<String>,
 }

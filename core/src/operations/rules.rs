@@ -17,10 +17,16 @@ pub(super) fn obstacle(snapshot: &Snapshot) -> Option<Halt> {
 }
 
 fn cluster_exists(snapshot: &Snapshot) -> Option<Halt> {
+    snapshot
+        .cluster
+        .is_none()
+        .then(|| missing_cluster(snapshot))
+}
+
+pub(super) fn missing_cluster(snapshot: &Snapshot) -> Halt {
     let name = &snapshot.operation.spec.cluster_ref.name;
     let text = format!("TalosCluster {name} does not exist");
-    let halt = Halt::wait(CLUSTER_NOT_FOUND, text);
-    snapshot.cluster.is_none().then_some(halt)
+    Halt::wait(CLUSTER_NOT_FOUND, text)
 }
 
 /// "The server resolves the name it is given" (record 0095): admission writes it into `spec.node.machine`.

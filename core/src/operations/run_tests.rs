@@ -40,7 +40,7 @@ pub(super) fn decide<F>(snapshot: &Snapshot, reading: Reading<F>, settings: &Set
     };
     let progress = match procedure::decide(&job, reading) {
         Action::None(progress) => *progress,
-        Action::Drain { .. } => return Plan::Drain,
+        Action::Drain { .. } | Action::Pull { .. } => return Plan::Drain,
         Action::CleanUp(step) => return Plan::CleanUp(step),
     };
     if let State::Moved(address) = progress.state {

@@ -63,6 +63,7 @@ pub(crate) fn snapshot(kind: OperationKind) -> Snapshot {
         own_node: None,
         is_own_cluster: true,
         known: Duration::MAX,
+        leads_since: at(0),
         superseded_by: None,
     }
 }

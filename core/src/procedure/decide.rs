@@ -7,7 +7,8 @@ use super::job::{Job, Progress, State, record};
 use super::members::{has_rejoined, leaves_by_itself, may_power_off, may_reboot, member_to_remove};
 use super::presence::Presence;
 use super::reading::{Reading, Running};
-use super::step::Step;
+use super::step::{OLD_UPGRADE, Step};
+use super::upgrade;
 use crate::etcd::Etcd;
 use crate::machine::{EtcdAnswer, Order, Power};
 use ichor_crds::conditions::reclaim::NOT_READY;
@@ -26,6 +27,15 @@ pub enum Action<F> {
         /// The boot ID of the machine.
         boot: Option<String>,
     },
+    /// Pull an installer image.
+    Pull {
+        /// The proof, which holds the connection.
+        fresh: F,
+        /// The image.
+        image: String,
+        /// Whether the machine has the calls of v1.13.
+        has_lifecycle: bool,
+    },
     /// Change only Kubernetes objects: uncordon or delete the Node, or delete the TalosMachine.
     CleanUp(Step),
 }
@@ -36,7 +46,7 @@ impl<F> From<Progress<F>> for Action<F> {
     }
 }
 
-type Decided<F> = Result<Action<F>, Halt>;
+pub(super) type Decided<F> = Result<Action<F>, Halt>;
 
 /// Decides about the current step of a machine.
 pub fn decide<F>(job: &Job, reading: Reading<F>) -> Action<F> {
@@ -144,8 +154,14 @@ fn in_maintenance<F>(job: &Job, step: Step, etcd: &Etcd) -> Decided<F> {
 fn running<F>(job: &Job, step: Step, seen: &Running, fresh: F) -> Decided<F> {
     let boots = job.entry.boot_id.as_ref().zip(seen.boot_id.as_ref());
     let is_new_boot = boots.is_some_and(|(last, now)| last != now);
-    if step == Step::Reboot && is_new_boot && step.was_requested(&job.entry) {
+    if step == Step::Reboot
+        && is_new_boot
+        && (step.was_requested(&job.entry) || job.upgrade.is_some())
+    {
         return Ok(done(job, step));
+    }
+    if let Some(decided) = upgrade::outcome(job, step, seen) {
+        return decided;
     }
     // At other stages, Talos ignores the request [reset-when-booting-or-running].
     if !matches!(seen.stage.as_deref(), Some("running" | "booting")) {
@@ -170,6 +186,14 @@ fn running<F>(job: &Job, step: Step, seen: &Running, fresh: F) -> Decided<F> {
             let (node, boot) = (name.clone(), seen.boot_id.clone());
             return Ok(Action::Drain { node, boot });
         }
+        (Step::PullImage, _) => return upgrade::pull(job, seen, fresh),
+        (Step::Install | Step::Reboot, _) if let Some(call) = upgrade::call(job, step, seen) => {
+            Order::Install {
+                fresh,
+                record: upgrade::record(job, seen),
+                call,
+            }
+        }
         (Step::Reboot, _) => Order::Power(fresh, Power::Reboot),
         // Its pods were evicted before.
         (Step::PowerOff, _) => Order::Power(fresh, Power::Shutdown { force: true }),
@@ -178,7 +202,7 @@ fn running<F>(job: &Job, step: Step, seen: &Running, fresh: F) -> Decided<F> {
             graceful,
             wiped: seen.partitions.clone(),
         },
-        // It has no Node to drain, reports that it is a worker, or leaves etcd in its reset.
+        // It has no Node to drain, reports that it is a worker, leaves etcd in its reset, or installs in its reboot.
         _ => return Ok(done(job, step)),
     };
     if seen.boot_id.is_none() {
@@ -226,7 +250,12 @@ fn remove_member<F>(job: &Job, etcd: &Etcd) -> Decided<F> {
 
 fn request<F>(job: &Job, step: Step, order: Order<F>) -> Progress<F> {
     let mut entry = job.at(step, None);
-    let method = step.request().unwrap_or_default();
+    let is_old = step == Step::Reboot && matches!(order, Order::Install { .. });
+    let method = if is_old {
+        OLD_UPGRADE
+    } else {
+        step.request().unwrap_or_default()
+    };
     record(&mut entry, method, Time(job.now));
     let state = State::Requests(order);
     Progress { entry, state }

@@ -2,6 +2,7 @@
 
 use super::halt::Halt;
 use super::step::Step;
+use super::upgrade::Upgrade;
 use crate::machine::Order;
 use crate::text::{LINE_MAX, shorten};
 use ichor_crds::{MachineOperationPhase, MachineOperationStatus, NodeAddress, TalosMachine};
@@ -18,6 +19,8 @@ pub struct Job {
     pub steps: Vec<Step>,
     /// Its progress, as it is stored.
     pub entry: MachineOperationStatus,
+    /// What it must run afterwards, if it is upgraded.
+    pub upgrade: Option<Upgrade>,
     /// What the request allows.
     pub terms: Terms,
     /// The time limits.

@@ -15,6 +15,7 @@ mod objects;
 mod presence;
 mod reading;
 mod step;
+mod upgrade;
 pub mod window;
 
 pub use absence::Absence;
@@ -26,3 +27,4 @@ pub use objects::{Change, cleaned, drained};
 pub use presence::Presence;
 pub use reading::{Reading, Running, Visit, visit};
 pub use step::Step;
+pub use upgrade::{Upgrade, pulled};

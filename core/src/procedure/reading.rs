@@ -6,7 +6,7 @@ use super::presence::Presence;
 use super::step::Step;
 use crate::etcd::Etcd;
 use crate::machine::ReadFailure;
-use ichor_crds::NodeAddress;
+use ichor_crds::{BootImage, NodeAddress};
 use std::time::Duration;
 
 /// What to read before a decision.
@@ -16,6 +16,8 @@ pub enum Visit {
     Nothing,
     /// The machine, under the disruption lock, on the connection that will carry the next request. For a control plane, also the members of etcd.
     Machine,
+    /// The same, to see what an installation has done. This needs no lock: a shutdown that waits for the machine must not stop it.
+    Installation,
     /// What answers at the address of the machine after the record of a request.
     Effect,
     /// Whether the other control planes still list this member of etcd.
@@ -41,6 +43,8 @@ pub fn visit(job: &Job) -> Visit {
         Step::LeaveEtcd if is_recorded => {
             Visit::Member(job.entry.etcd_member_id.clone().unwrap_or_default())
         }
+        Step::Install if is_recorded => Visit::Installation,
+        Step::Verify => Visit::Installation,
         _ if is_recorded => Visit::Effect,
         Step::LeaveEtcd | Step::DeleteNode if job.terms.is_gone => Visit::Absence,
         Step::Uncordon | Step::DeleteNode | Step::DeleteMachine => Visit::Nothing,
@@ -57,6 +61,10 @@ pub struct Running {
     pub boot_id: Option<String>,
     /// Its stage, as Talos names it.
     pub stage: Option<String>,
+    /// Its version of Talos.
+    pub version: String,
+    /// The image that it runs, if it is upgraded.
+    pub image: BootImage,
     /// The members of etcd; `None` for a worker.
     pub etcd: Option<Etcd>,
     /// The labels of its separate partitions, if the operation wipes it [name-what-is-wiped].

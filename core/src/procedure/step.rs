@@ -3,15 +3,24 @@
 use ichor_crds::conditions::{machine, operation as reason, reclaim};
 use ichor_crds::{MachineOperationStatus, MachineRole, TalosMachine};
 
+/// The method that installs an image and then reboots the machine.
+pub(super) const OLD_UPGRADE: &str = "Upgrade";
+
 /// A step for one machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
+    /// Pull the installer image, so that a wrong one costs no drain.
+    PullImage,
     /// Cordon the Node and evict its pods.
     Drain,
     /// Remove the machine from etcd through another member, unless it can leave by itself in its reset.
     LeaveEtcd,
-    /// Reboot the machine.
+    /// Install the image beside the running version.
+    Install,
+    /// Reboot the machine. Before v1.13, Talos installs the image in the same request.
     Reboot,
+    /// Check that the machine runs the installed version.
+    Verify,
     /// Switch the machine off.
     PowerOff,
     /// Wipe the machine, which returns in maintenance mode.
@@ -28,6 +37,9 @@ impl Step {
     /// Returns the name in `status.machines[].step`.
     pub fn name(self) -> &'static str {
         match self {
+            Self::PullImage => "pulling the image",
+            Self::Install => "installing",
+            Self::Verify => "checking the version",
             Self::Drain => "draining",
             Self::LeaveEtcd => "leaving etcd",
             Self::Reboot => "rebooting",
@@ -42,6 +54,7 @@ impl Step {
     /// Returns the reason in the conditions while the step is in progress.
     pub fn reason(self) -> &'static str {
         match self {
+            Self::PullImage | Self::Install | Self::Verify => reason::UPGRADING,
             Self::Drain => machine::DRAINING,
             Self::LeaveEtcd => reason::LEAVING_ETCD,
             Self::Reboot => machine::REBOOTING,
@@ -55,6 +68,7 @@ impl Step {
     pub(super) fn request(self) -> Option<&'static str> {
         match self {
             Self::LeaveEtcd => Some("EtcdRemoveMemberByID"),
+            Self::Install => Some("LifecycleService.Upgrade"),
             Self::Reboot => Some("Reboot"),
             Self::PowerOff => Some("Shutdown"),
             Self::Reset => Some("Reset"),
@@ -70,7 +84,8 @@ impl Step {
     /// Whether the request of this step was recorded, in this attempt or an earlier one.
     pub(crate) fn was_requested(self, entry: &MachineOperationStatus) -> bool {
         let last = entry.recorded_request.as_deref();
-        last.is_some() && last == self.request()
+        last.is_some()
+            && (last == self.request() || (self == Self::Reboot && last == Some(OLD_UPGRADE)))
     }
 
     /// Whether the request of this step is recorded in this attempt, so it is never sent again.

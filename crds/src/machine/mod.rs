@@ -4,7 +4,7 @@ mod network;
 mod status;
 
 pub use network::{MachineAddressing, MachineNetwork, Route};
-pub use status::{RebootRecord, TalosMachineStatus, TrialRecord, TryRecord};
+pub use status::{InstallationRecord, RebootRecord, TalosMachineStatus, TrialRecord, TryRecord};
 
 use crate::{DriftPolicy, LocalReference, MachineIdentity};
 use kube::{CustomResource, KubeSchema};

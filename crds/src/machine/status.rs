@@ -1,6 +1,6 @@
 //! The status of a TalosMachine.
 
-use crate::{Acceptance, Hardware, RiskyChange};
+use crate::{Acceptance, BootImage, Hardware, RiskyChange};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
@@ -38,6 +38,12 @@ pub struct TalosMachineStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub talos_version: Option<String>,
+    /// Image that the configured machine runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub running_image: Option<Box<BootImage>>,
+    /// Last installation by an upgrade. It is never repeated on the same boot, because that would overwrite the version to which Talos falls back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub installation: Option<Box<InstallationRecord>>,
     /// Current fingerprint of the maintenance certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
@@ -178,4 +184,23 @@ pub struct RebootRecord {
     /// Time when Talos accepted the request. Absent if no answer was received.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted_at: Option<Time>,
+}
+
+/// Record of an installation by an upgrade, written before the request is sent.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct InstallationRecord {
+    /// Installer image.
+    #[schemars(length(max = 640))]
+    pub image: String,
+    /// Boot ID of the machine at the time of the record.
+    #[serde(default, rename = "bootID", skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub boot_id: Option<String>,
+    /// Time of the record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recorded_at: Option<Time>,
+    /// Time when the installer reported its success. Absent if no answer was received.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub completed_at: Option<Time>,
 }

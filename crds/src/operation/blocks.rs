@@ -12,7 +12,7 @@ pub struct TalosUpgrade {
     #[schemars(length(max = 64))]
     #[x_kube(validation = crate::rules::version("v1.14.3"))]
     pub version: String,
-    /// Installer image to use instead of the cluster's spec.installImage. Without a tag, the version is used as the tag.
+    /// Installer image. Without a tag, the version is used as the tag. The default is the image of each TalosMachine, else that of the cluster, else that of the schematic that the machine runs. Requires the verb "wipe" on talosmachines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
     #[x_kube(validation = crate::rules::image())]
@@ -21,6 +21,9 @@ pub struct TalosUpgrade {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100))]
     pub max_unavailable: Option<i32>,
+    /// Machines to upgrade (default all approved machines of the cluster).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target: Option<MachineTarget>,
 }
 
 /// Upgrade of Kubernetes, component by component.

@@ -240,7 +240,7 @@ fn disk(seen: ichor_talos::HardwareDisk) -> Disk {
     }
 }
 
-fn boot_image(seen: &ichor_talos::BootImage) -> BootImage {
+pub(super) fn boot_image(seen: &ichor_talos::BootImage) -> BootImage {
     BootImage {
         schematic: field(&seen.schematic, TEXT_MAX),
         factory: field(&seen.factory, TEXT_MAX),

@@ -1,4 +1,4 @@
-//! Sends a reset, a reboot or a shutdown whose record is stored, on the connection on which the machine was just read.
+//! Sends a reset, a reboot, a shutdown or an installation whose record is stored, on the connection on which the machine was just read.
 
 use super::failure::{ReadError, answer};
 use super::machines::{Machine, Machines};
@@ -6,8 +6,10 @@ use super::volumes::separate;
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use ichor_core::Recorded;
-use ichor_core::machine::{Answer, Order, Power};
-use ichor_talos::{Connection, ResetRequest};
+use ichor_core::machine::{Answer, InstallCall, NotCarriedOut, Order, Power};
+use ichor_core::text::remote;
+use ichor_crds::BootImage;
+use ichor_talos::{Connection, ResetRequest, UpgradeApi};
 use std::time::{Duration, Instant};
 
 /// Maximum age of the reading when the call is sent. In between, only calls to the API server are made, but these may take minutes.
@@ -29,6 +31,13 @@ impl Machine {
         Ok(separate(&volumes).map(str::to_owned).collect())
     }
 
+    /// Reads which image the machine runs.
+    pub async fn image(&self) -> Result<BootImage, ReadError> {
+        Ok(super::maintenance::boot_image(
+            &self.connection.boot_image().await?,
+        ))
+    }
+
     /// Completes the reading of the machine. The result is valid for a short time.
     pub fn into_fresh(self) -> Fresh {
         Fresh {
@@ -40,6 +49,17 @@ impl Machine {
 }
 
 impl Fresh {
+    /// Pulls an installer image, which may be repeated. The error is the answer of Talos.
+    pub async fn pull(self, image: &str, has_lifecycle: bool) -> Result<(), String> {
+        let api = if has_lifecycle {
+            UpgradeApi::Lifecycle
+        } else {
+            UpgradeApi::Machine
+        };
+        let pulled = self.connection.pull_image(api, image).await;
+        pulled.map(drop).map_err(|error| error.describe(remote))
+    }
+
     /// Returns the connection for a request, unless a lease has expired or the reading is too old.
     fn into_connection(self, leader: &Fence) -> Result<Connection, Answer> {
         let mut fences = std::iter::once(leader).chain(&self.lock);
@@ -85,6 +105,30 @@ impl Machines {
                 self.metrics.reset_sent();
                 let sent = connection.reset_with(ResetRequest { graceful }, &wiped);
                 answer(sent.await, "the reset")
+            }
+            Order::Install {
+                fresh,
+                record,
+                call,
+            } => {
+                let (connection, image) = (fresh.into_connection(&self.leader)?, &record.image);
+                tracing::info!(address = %connection.address(), image, ?call, "installing an image");
+                match call {
+                    InstallCall::Upgrade { force } => {
+                        answer(connection.upgrade(image, force).await, "the upgrade")
+                    }
+                    InstallCall::Lifecycle => match connection.install(image).await {
+                        Ok(ended) if ended.exit_code != 0 => Answer::NotCarriedOut {
+                            cause: NotCarriedOut::Refused,
+                            why: format!(
+                                "the installer failed with exit code {}: {}",
+                                ended.exit_code,
+                                remote(&ended.output)
+                            ),
+                        },
+                        ended => answer(ended, "the installation"),
+                    },
+                }
             }
             Order::RemoveMember(machine, member) => {
                 let cluster = machine.spec.cluster_ref.as_ref().map_or("", |it| &it.name);

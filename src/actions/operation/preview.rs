@@ -9,8 +9,11 @@ use anyhow::Context as _;
 use ichor_core::machines::node_of;
 use ichor_core::operations::Procedure;
 use ichor_core::procedure::{Step, window};
+use ichor_core::target::applies;
+use ichor_core::text::listed;
 use ichor_crds::{AccessMode, TalosCluster, TalosMachine, TalosOperation};
 use kube::{Client, ResourceExt as _};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,6 +25,10 @@ const PODS: Duration = Duration::from_secs(5);
 pub struct Preview {
     /// The names of the machines in each batch, and their steps.
     pub batches: Vec<(Vec<String>, Vec<Step>)>,
+    /// Whether the target of a rollout matches a machine at all.
+    pub has_matches: bool,
+    /// The installer images of an upgrade, each with the names of its machines. `None` stands for a running image that is not known yet.
+    pub images: BTreeMap<Option<String>, Vec<String>>,
     /// What would stop the operation or delay it, and what it risks.
     pub warnings: Vec<String>,
     /// Why the Pods that would block a drain are not known.
@@ -33,15 +40,28 @@ pub async fn preview(client: &Client, operation: &TalosOperation) -> anyhow::Res
     let (spec, namespace) = (&operation.spec, operation.namespace().unwrap_or_default());
     let name = &spec.cluster_ref.name;
     let cluster = find_cluster(client, &namespace, Some(name)).await?;
-    let listed = object::list::<TalosMachine>(client, &namespace, &of_cluster(name)).await?;
-    let listed = listed.iter().filter_map(object::parsed::<TalosMachine>);
-    let machines: Vec<_> = listed.map(|it| TalosMachine::clone(&it)).collect();
+    let stored = object::list::<TalosMachine>(client, &namespace, &of_cluster(name)).await?;
+    let stored = stored.iter().filter_map(object::parsed::<TalosMachine>);
+    let machines: Vec<_> = stored.map(|it| TalosMachine::clone(&it)).collect();
     let own = cluster
         .status
         .as_ref()
         .and_then(|it| it.controller_node.as_deref());
-    let plan = Procedure::of(spec, &machines, own).map_err(anyhow::Error::msg)?;
-    let mut preview = Preview::default();
+    let plan = Procedure::of(spec, &cluster, &machines, own).map_err(anyhow::Error::msg)?;
+    let reboot = spec
+        .rolling_reboot
+        .as_ref()
+        .and_then(|it| it.target.as_ref());
+    let target = reboot.or(spec
+        .talos_upgrade
+        .as_ref()
+        .and_then(|it| it.target.as_ref()));
+    let mut preview = Preview {
+        has_matches: machines
+            .iter()
+            .any(|it| it.is_approved() && applies(&spec.cluster_ref, target, it)),
+        ..Preview::default()
+    };
     if plan.interrupts_etcd {
         let text = "etcd has no quorum, and the Kubernetes API is down, while one of the two control planes reboots";
         preview.warnings.push(text.to_owned());
@@ -69,6 +89,33 @@ pub async fn preview(client: &Client, operation: &TalosOperation) -> anyhow::Res
         }
     }
     let called = |it: &&TalosMachine| it.spec.hostname.clone().unwrap_or_else(|| it.name_any());
+    for (machine, why) in &plan.held {
+        preview
+            .warnings
+            .push(format!("{} is skipped: {why}", called(machine)));
+    }
+    let mut changing = Vec::new();
+    for (machine, upgrade) in &plan.upgrades {
+        let runs = machine
+            .status
+            .as_ref()
+            .and_then(|it| it.running_image.as_deref());
+        let installer = runs.map(|runs| upgrade.installer(runs)).transpose();
+        let installer = installer.map_err(|why| anyhow::anyhow!("{}: {why}", called(machine)))?;
+        let machines = preview.images.entry(installer.or(upgrade.image.clone()));
+        machines.or_default().push(called(machine));
+        let changes = runs.filter(|runs| upgrade.changes_image(runs));
+        changing.extend(changes.map(|runs| match runs.extensions.as_slice() {
+            [] => called(machine),
+            all => format!("{} (now with {})", called(machine), all.join(", ")),
+        }));
+    }
+    if !changing.is_empty() {
+        let text = "these machines get another schematic, which can add or remove extensions and kernel arguments";
+        preview
+            .warnings
+            .push(format!("{text}: {}", listed(&changing)));
+    }
     let batches = plan.batches.into_iter();
     preview.batches = batches
         .map(|it| (it.machines.iter().map(called).collect(), it.steps))

@@ -125,7 +125,7 @@ mod tests {
         let resume = "ichor operation resume reboot-x7k2p9wd";
         let follow = "ichor operation follow reboot-x7k2p9wd";
         let mut unsupported = operation("Pending", None, false, "");
-        unsupported.spec.kind = OperationKind::TalosUpgrade;
+        unsupported.spec.kind = OperationKind::CiliumUpgrade;
         unsupported.status = None;
         for (operation, state, next) in [
             (

@@ -10,6 +10,7 @@ use crate::cli::answers::Answers;
 use crate::cli::outcome::Outcome;
 use crate::cli::output::{self, resource_name};
 use crate::cli::screen::{Label, Line, Screen};
+use ichor_core::text::listed;
 use ichor_crds::{OperationKind, TalosOperation};
 use kube::{Client, ResourceExt as _};
 
@@ -46,20 +47,23 @@ pub async fn start(client: &Client, plan: &Plan, start: &StartArgs) -> anyhow::R
     let (spec, mut lines) = (&plan.operation.spec, plan.about.clone());
     if spec.kind != OperationKind::Shutdown {
         let preview = preview(client, &plan.operation).await?;
-        if let Some(block) = spec
-            .rolling_reboot
-            .as_ref()
-            .filter(|_| preview.batches.is_empty())
-        {
+        if spec.is_rollout() && preview.batches.is_empty() {
             anyhow::ensure!(
-                block.only_required == Some(true),
+                preview.has_matches,
                 "no approved machine of the cluster matches; to see the labels: kubectl get talosmachines --show-labels -n {}",
                 plan.operation.namespace().unwrap_or_default()
             );
-            screen.print(&[Line::step(
+            let what = if spec.talos_upgrade.is_some() {
+                "an upgrade"
+            } else {
+                "a reboot"
+            };
+            let mut lines = described(&preview, false);
+            lines.push(Line::step(
                 Label::Done,
-                "no selected machine needs a reboot",
-            )])?;
+                format!("no selected machine needs {what}"),
+            ));
+            screen.print(&lines)?;
             return Ok(Outcome::Done);
         }
         lines.extend(described(&preview, start.dry_run));
@@ -94,6 +98,13 @@ fn described(preview: &Preview, is_dry_run: bool) -> Vec<Line> {
         let steps: Vec<_> = steps.iter().map(|step| step.name()).collect();
         let (machines, steps) = (visible(&machines.join(", ")), steps.join(", "));
         lines.push(Line::Plain(format!("  {number}. {machines}: {steps}")));
+    }
+    for (image, machines) in &preview.images {
+        let image = image.as_deref().unwrap_or("the schematic that they run");
+        lines.push(Line::Plain(visible(&format!(
+            "  image for {}: {image}",
+            listed(machines)
+        ))));
     }
     let unchecked = preview.unchecked.iter().filter(|_| is_dry_run);
     let unchecked =

@@ -285,7 +285,19 @@ async fn running(
         memory.note(uid, |it| it.configuration.clone_from(&configuration));
     }
     let is_control_plane = [machine.spec.role, seen.role] == [Some(MachineRole::ControlPlane); 2];
+    let on_this_boot = machine
+        .status
+        .as_ref()
+        .filter(|it| it.boot_id == seen.boot_id);
+    let image = match on_this_boot.and_then(|it| it.running_image.clone()) {
+        // A machine that boots may not list its extensions yet.
+        None if seen.stage.as_deref() == Some("running") => {
+            Box::pin(read.image()).await.ok().map(Box::new)
+        }
+        known => known,
+    };
     let reading = Running {
+        image,
         identity: seen.identity.clone(),
         stage: seen.stage.clone(),
         boot_id: seen.boot_id.clone(),

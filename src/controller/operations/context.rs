@@ -8,9 +8,11 @@ use crate::controller::services::Services;
 use crate::kit::events::Events;
 use crate::kit::first_seen::FirstSeen;
 use crate::kit::{Manager, Store};
+use crate::runtime::clock;
 use ichor_core::Parsed;
 use ichor_core::operations::Settings;
 use ichor_crds::{TalosMachine, TalosOperation};
+use jiff::Timestamp;
 use kube::{Api, ResourceExt};
 use std::sync::Arc;
 
@@ -30,6 +32,8 @@ pub struct Context {
     pub first_seen: FirstSeen,
     /// Notes for which shutdowns this process has tried to acquire the disruption lock.
     pub locked: FirstSeen,
+    /// When this process became the leader.
+    pub leads_since: Timestamp,
     /// Writes Events.
     pub events: Events,
     /// Metrics.
@@ -52,6 +56,7 @@ impl Context {
             machines_live: manager.api(),
             first_seen: FirstSeen::default(),
             locked: FirstSeen::default(),
+            leads_since: clock::now(),
             events: manager.events.clone(),
             metrics,
             settings: Settings {

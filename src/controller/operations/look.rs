@@ -29,6 +29,7 @@ pub async fn objects(context: &Context, name: &str) -> anyhow::Result<Option<Sna
         own_node,
         is_own_cluster: may_be_own && context.services.machines.may_run_in(cluster).await,
         known: context.first_seen.age(&uid, known_since(&operation)),
+        leads_since: context.leads_since,
         superseded_by: superseded_by(context, &operation).await?,
         operation,
     }))

@@ -3,7 +3,7 @@
 use super::context::{Context, purpose};
 use super::execute::{request, write_machine};
 use crate::access::Fresh;
-use crate::controller::runner::Runner;
+use crate::controller::runner::{Runner, send};
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use futures::StreamExt as _;
@@ -42,17 +42,12 @@ pub async fn step(context: &Context, snapshot: &mut Snapshot) -> anyhow::Result<
         Plan::Report(report) => return Ok(*report),
         Plan::Request(plan) => plan,
     };
-    let (machines, lock) = (
-        &context.services.machines,
-        lock.as_ref().ok().and_then(Option::as_ref),
-    );
-    let send = |orders: Vec<_>| {
-        let orders = orders.into_iter();
-        join_all(
-            orders
-                .map(move |(name, order)| async move { (name, machines.send(order, lock).await) }),
-        )
+    let lock = lock.as_ref().ok().and_then(Option::as_ref);
+    let one = |(name, order): (String, _)| async move {
+        let answer = Box::pin(send(&context.services, &name, order, lock)).await;
+        (name, answer)
     };
+    let send = |orders: Vec<_>| join_all(orders.into_iter().map(one));
     let (record, prove) = (plan.status().clone(), |written: &_| plan.recorded(written));
     Box::pin(request(context, snapshot, record, prove, send)).await
 }

@@ -9,7 +9,7 @@ use ichor_core::etcd::Etcd;
 use ichor_core::machine::{Cause, Stage};
 use ichor_core::machines::addresses;
 use ichor_core::procedure::{Absence, Job, Presence, Reading, Running, Step, Visit, visit};
-use ichor_crds::{MachineRole, NodeAddress, TalosMachine};
+use ichor_crds::{BootImage, MachineRole, NodeAddress, TalosMachine};
 use kube::ResourceExt;
 use std::time::Duration;
 
@@ -50,7 +50,7 @@ impl Runner<'_> {
         let managed = || machines.managed(self.cluster);
         match visit(job) {
             Visit::Nothing => Ok(Reading::Nothing),
-            Visit::Machine => {
+            Visit::Machine | Visit::Installation => {
                 let cluster = managed().await?;
                 let read = Box::pin(self.running(job, &cluster, lock)).await;
                 let is = |cause| matches!(&read, Err(ReadError::Machine(it)) if it.cause == cause);
@@ -126,11 +126,17 @@ impl Runner<'_> {
         } else {
             Vec::new()
         };
+        let image = match job.upgrade {
+            Some(_) => Box::pin(seen.image()).await?,
+            None => BootImage::default(),
+        };
         let said = &seen.description;
         let running = Running {
             node_name: said.node_name.clone(),
             boot_id: said.boot_id.clone(),
             stage: said.stage.clone(),
+            version: said.version.clone(),
+            image,
             partitions,
             etcd,
             is_healthy,

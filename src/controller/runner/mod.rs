@@ -4,8 +4,10 @@
 mod execute;
 mod gather;
 mod look;
+mod send;
 
 pub use look::address;
+pub use send::send;
 
 use crate::access::{Fresh, ReadError};
 use crate::controller::lock::Purpose;
@@ -13,7 +15,7 @@ use crate::controller::services::Services;
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use ichor_core::machine::ReadFailure;
-use ichor_core::procedure::{Action, Job, Progress, Wait, cleaned, decide, window};
+use ichor_core::procedure::{Action, Job, Progress, Wait, cleaned, decide, pulled, window};
 use ichor_crds::TalosCluster;
 use kube::ResourceExt;
 use std::time::Duration;
@@ -114,6 +116,11 @@ impl<'a> Runner<'a> {
             Action::Drain { node, boot } => {
                 Box::pin(self.drain(job, &node, boot.as_deref(), lock)).await
             }
+            Action::Pull {
+                fresh,
+                image,
+                has_lifecycle,
+            } => pulled(job, Box::pin(fresh.pull(&image, has_lifecycle)).await),
             Action::CleanUp(step) => cleaned(
                 job,
                 step,

@@ -255,7 +255,7 @@ pub fn clusters() -> Vec<Row> {
             "edits of the versions follow the rules of upgrades: no downgrade, and no skipped minor release",
             Attempt::Patch("prod", spec(json!({"talosVersion": "v1.13.6"}))),
             Attempt::Patch("prod", spec(json!({"talosVersion": "v1.12.9"}))),
-            "spec.talosVersion: Invalid value: \"v1.12.9\": is older than the running Talos v1.13: a downgrade to an earlier minor release is not supported; to upgrade machines, use talosctl upgrade",
+            "spec.talosVersion: Invalid value: \"v1.12.9\": is older than the running Talos v1.13: a downgrade to an earlier minor release is not supported; to upgrade machines, use ichor upgrade talos",
         ),
         row(
             kind,

@@ -12,10 +12,18 @@ const CONFIRM_ONLY: &str =
 const FORCE: &str = "node.force requires node.confirmClusterName: the name of the cluster";
 
 pub fn cases() -> Vec<Case> {
-    [shape(), blocks(), consent(), fixed(), rollouts()]
-        .into_iter()
-        .flatten()
-        .collect()
+    [
+        shape(),
+        blocks(),
+        consent(),
+        fixed(),
+        rollouts(),
+        targets("reboot-workers", "rollingReboot"),
+        targets("talos-v1-14-3", "talosUpgrade"),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }
 
 fn shape() -> Vec<Case> {
@@ -285,12 +293,6 @@ fn fixed() -> Vec<Case> {
 }
 
 fn rollouts() -> Vec<Case> {
-    let target = |target: Value| json!({"rollingReboot": {"target": target}});
-    let labels =
-        |length: usize| target(json!({"selector": {"matchLabels": {"l".repeat(length): ""}}}));
-    let expression = |operator: &str| {
-        target(json!({"selector": {"matchExpressions": [{"key": "rack", "operator": operator}]}}))
-    };
     vec![
         rule(
             "reboot-workers",
@@ -306,23 +308,39 @@ fn rollouts() -> Vec<Case> {
         ),
         rule(
             "reboot-workers",
-            "must be names of TalosMachines: lower-case UUIDs, as shown by \"kubectl get talosmachines\"",
-            target(json!({"machines": ["worker-7"]})),
-            target(json!({"machines": [WORKER_7]})),
-        ),
-        rule("reboot-workers", "the key of a label may have at most 317 characters", labels(318), labels(317)),
-        rule(
-            "reboot-workers",
-            "In and NotIn require values; Exists and DoesNotExist may not have any",
-            expression("In"),
-            expression("Exists"),
-        ),
-        rule(
-            "reboot-workers",
             "rollingReboot cannot be set, cleared or changed after creation; create another TalosOperation",
             json!({"rollingReboot": {"maxUnavailable": 9}}),
             json!({"paused": true}),
         )
         .of_stored(json!({}), Value::Null),
+    ]
+}
+
+fn targets(example: &'static str, block: &str) -> Vec<Case> {
+    let target = |target: Value| json!({block: {"target": target}});
+    let labels =
+        |length: usize| target(json!({"selector": {"matchLabels": {"l".repeat(length): ""}}}));
+    let expression = |operator: &str| {
+        target(json!({"selector": {"matchExpressions": [{"key": "rack", "operator": operator}]}}))
+    };
+    vec![
+        rule(
+            example,
+            "must be names of TalosMachines: lower-case UUIDs, as shown by \"kubectl get talosmachines\"",
+            target(json!({"machines": ["worker-7"]})),
+            target(json!({"machines": [WORKER_7]})),
+        ),
+        rule(
+            example,
+            "the key of a label may have at most 317 characters",
+            labels(318),
+            labels(317),
+        ),
+        rule(
+            example,
+            "In and NotIn require values; Exists and DoesNotExist may not have any",
+            expression("In"),
+            expression("Exists"),
+        ),
     ]
 }

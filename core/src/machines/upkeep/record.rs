@@ -51,6 +51,7 @@ impl<C> RebootPlan<C> {
             machine: self.machine.clone(),
             steps: vec![Step::Drain, Step::Reboot],
             entry: MachineOperationStatus::default(),
+            upgrade: None,
             terms: Terms {
                 is_unasked: true,
                 ..Terms::default()

@@ -3,9 +3,12 @@
 mod node;
 mod reboot;
 mod rollout;
+mod talos_upgrade;
 
-use crate::procedure::{Step, Terms};
-use ichor_crds::{MachineOperationStatus, MachineRole, TalosMachine, TalosOperationSpec};
+use crate::procedure::{Step, Terms, Upgrade};
+use ichor_crds::{
+    MachineOperationStatus, MachineRole, TalosCluster, TalosMachine, TalosOperationSpec,
+};
 
 /// Maximum number of machines in the status of an operation.
 const MACHINES_MAX: usize = 2048;
@@ -17,6 +20,20 @@ pub(super) trait Planner {
 
     /// Returns the steps of each machine.
     fn steps(&self) -> Vec<Step>;
+
+    /// Returns why a selected machine is skipped.
+    fn hold(&self, _machine: &TalosMachine) -> Option<String> {
+        None
+    }
+
+    /// Returns what a machine must run afterwards. The error says why the request is refused.
+    fn upgrade(
+        &self,
+        _cluster: &TalosCluster,
+        _machine: &TalosMachine,
+    ) -> Result<Option<Upgrade>, String> {
+        Ok(None)
+    }
 
     /// Returns what the request allows.
     fn terms(&self) -> Terms {
@@ -32,11 +49,15 @@ pub(super) fn planner(spec: &TalosOperationSpec) -> Option<Box<dyn Planner + '_>
     if let Some(block) = &spec.rolling_reboot {
         return Some(Box::new(block));
     }
+    if let Some(block) = &spec.talos_upgrade {
+        return Some(Box::new(block));
+    }
     Some(Box::new(node::OneMachine(spec.kind, spec.node.as_ref()?)))
 }
 
 /// What a planner knows about a cluster.
 pub(super) struct Cluster<'a> {
+    object: &'a TalosCluster,
     /// Its approved machines.
     machines: Vec<&'a TalosMachine>,
     /// The Node on which Ichor runs, if it runs in this cluster.
@@ -48,6 +69,10 @@ pub(super) struct Cluster<'a> {
 pub struct Procedure<'a> {
     /// The batches, in order.
     pub batches: Vec<Batch<'a>>,
+    /// The machines that are skipped, and why.
+    pub held: Vec<(&'a TalosMachine, String)>,
+    /// What each machine of an upgrade must run afterwards.
+    pub upgrades: Vec<(&'a TalosMachine, Upgrade)>,
     /// Whether a control plane reboots in a cluster that has exactly two, so that etcd is without quorum meanwhile.
     pub interrupts_etcd: bool,
 }
@@ -65,6 +90,7 @@ impl<'a> Procedure<'a> {
     /// Plans a request. `own_node` is the Node on which Ichor runs, if that is in the cluster. The error says why the request is refused.
     pub fn of(
         spec: &TalosOperationSpec,
+        object: &'a TalosCluster,
         machines: &'a [TalosMachine],
         own_node: Option<&'a str>,
     ) -> Result<Self, String> {
@@ -73,14 +99,28 @@ impl<'a> Procedure<'a> {
         let is_control_plane =
             |it: &&&TalosMachine| it.spec.role == Some(MachineRole::ControlPlane);
         let has_two = machines.iter().filter(is_control_plane).count() == 2;
-        let batches = planner.batches(&Cluster { machines, own_node });
-        let number = batches.iter().flatten().count();
+        let mut cluster = Cluster {
+            object,
+            machines,
+            own_node,
+        };
+        let selected: Vec<_> = planner.batches(&cluster).into_iter().flatten().collect();
+        let number = selected.len();
         if number > MACHINES_MAX {
             return Err(format!(
                 "the operation selects {number} machines, but its status can hold only {MACHINES_MAX}. Split it with a role or a label selector"
             ));
         }
-        let steps = planner.steps();
+        let held = selected
+            .into_iter()
+            .filter_map(|it| Some((it, planner.hold(it)?)))
+            .collect();
+        cluster.machines.retain(|it| planner.hold(it).is_none());
+        let (batches, steps) = (planner.batches(&cluster), planner.steps());
+        let mut upgrades = Vec::new();
+        for machine in batches.iter().flatten() {
+            upgrades.extend(planner.upgrade(object, machine)?.map(|it| (*machine, it)));
+        }
         let reboots = steps.contains(&Step::Reboot)
             && batches.iter().flatten().any(|it| is_control_plane(&it));
         let batch = |machines: Vec<&'a TalosMachine>| {
@@ -90,6 +130,8 @@ impl<'a> Procedure<'a> {
         };
         Ok(Self {
             batches: batches.into_iter().map(batch).collect(),
+            held,
+            upgrades,
             interrupts_etcd: has_two && reboots,
         })
     }

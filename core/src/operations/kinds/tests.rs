@@ -1,10 +1,17 @@
 //! Tests the plans of all kinds.
 
 use super::*;
-use crate::operations::tests::machine;
+use crate::operations::tests::{machine, snapshot};
 use ichor_crds::{Approval, RebootRecord};
 use kube::ResourceExt;
 use serde_json::{Value, json};
+use std::sync::LazyLock;
+
+static CLUSTER: LazyLock<TalosCluster> = LazyLock::new(|| {
+    snapshot(ichor_crds::OperationKind::Reboot)
+        .cluster
+        .expect("a cluster")
+});
 
 /// Returns machines with these host names. `worker-2` is in rack 7 and has a staged configuration, and `worker-9` is not approved.
 fn machines(names: &str) -> Vec<TalosMachine> {
@@ -71,7 +78,7 @@ fn a_rollout_takes_control_planes_one_at_a_time_then_workers_and_its_own_machine
         ),
     ] {
         let spec = spec(json!({"kind": "reboot", "rollingReboot": block}));
-        let plan = Procedure::of(&spec, &machines, own).expect("a plan");
+        let plan = Procedure::of(&spec, &CLUSTER, &machines, own).expect("a plan");
         let names = |batch: &Batch| {
             batch
                 .machines
@@ -113,7 +120,7 @@ fn every_kind_has_its_steps_in_order() {
     ] {
         let spec =
             spec(json!({"kind": kind, "node": {"name": machine, "machine": machine, flag: true}}));
-        let plan = Procedure::of(&spec, &machines, None).expect("a plan");
+        let plan = Procedure::of(&spec, &CLUSTER, &machines, None).expect("a plan");
         let names: Vec<&str> = plan.batches[0].steps.iter().map(|it| it.name()).collect();
         assert_eq!(names.join(", "), want, "{kind} {machine}");
     }
@@ -128,7 +135,7 @@ fn a_plan_warns_if_one_of_two_control_planes_reboots() {
     ] {
         let spec = spec(json!({"kind": "reboot", "rollingReboot": {"target": {"role": role}}}));
         let machines = machines(names);
-        let plan = Procedure::of(&spec, &machines, None).expect("a plan");
+        let plan = Procedure::of(&spec, &CLUSTER, &machines, None).expect("a plan");
         assert_eq!(plan.interrupts_etcd, want, "{names} {role}");
     }
 }
@@ -137,8 +144,67 @@ fn a_plan_warns_if_one_of_two_control_planes_reboots() {
 fn a_rollout_that_its_status_cannot_hold_is_refused() {
     let spec = spec(json!({"kind": "reboot", "rollingReboot": {}}));
     let mut machines = vec![machines("worker-1").remove(0); MACHINES_MAX];
-    assert!(Procedure::of(&spec, &machines, None).is_ok());
+    assert!(Procedure::of(&spec, &CLUSTER, &machines, None).is_ok());
     machines.push(machines[0].clone());
-    let why = Procedure::of(&spec, &machines, None).expect_err("too many");
+    let why = Procedure::of(&spec, &CLUSTER, &machines, None).expect_err("too many");
     assert!(why.contains("selects 2049 machines"), "{why}");
+}
+
+#[test]
+fn an_upgrade_selects_the_machines_that_run_another_version_or_schematic() {
+    let [old, new] = ["a", "b"].map(|it| it.repeat(64));
+    let mut machines = machines("cp-1 worker-1 worker-3 worker-4");
+    for (machine, version) in machines.iter_mut().zip(["v1.14.3", "v1.13.9", "v1.13.9"]) {
+        let status = json!({"talosVersion": version, "runningImage": {"schematic": old, "platform": "nocloud", "secureBoot": true}});
+        machine.status = serde_json::from_value(status).expect("a status");
+    }
+    machines[2].spec.upgrade_hold = Some("a disk fails".to_owned());
+    let running = format!("factory.talos.dev/nocloud-installer-secureboot/{old}:v1.14.3");
+    let other = format!("factory.talos.dev/metal-installer/{new}");
+    for (in_request, in_machine, in_cluster, selected, want) in [
+        (None, None, None, "worker-1 worker-4", running),
+        (
+            None,
+            None,
+            Some(other.as_str()),
+            "cp-1 worker-1 worker-4",
+            format!("{other}:v1.14.3"),
+        ),
+        (
+            None,
+            Some("own:v1.13.9"),
+            Some("all"),
+            "worker-1 worker-4",
+            "own:v1.14.3".to_owned(),
+        ),
+        (
+            Some("once"),
+            Some("own"),
+            Some("all"),
+            "worker-1 worker-4",
+            "once:v1.14.3".to_owned(),
+        ),
+    ] {
+        let mut cluster = CLUSTER.clone();
+        cluster.spec.install_image = in_cluster.map(str::to_owned);
+        machines[1].spec.install =
+            serde_json::from_value(json!({"image": in_machine})).expect("an installation");
+        let spec = spec(
+            json!({"kind": "talosUpgrade", "talosUpgrade": {"version": "v1.14.3", "image": in_request}}),
+        );
+        let plan = Procedure::of(&spec, &cluster, &machines, None).expect("a plan");
+        let names: Vec<String> = plan.upgrades.iter().map(|it| it.0.name_any()).collect();
+        assert_eq!(names.join(" "), selected);
+        let (machine, upgrade) = &plan.upgrades[names.len() - 2];
+        let runs = machine
+            .status
+            .as_ref()
+            .and_then(|it| it.running_image.as_ref())
+            .expect("an image");
+        assert_eq!(upgrade.installer(runs), Ok(want));
+        assert_eq!(
+            plan.held,
+            [(&machines[2], "upgradeHold: a disk fails".to_owned())]
+        );
+    }
 }

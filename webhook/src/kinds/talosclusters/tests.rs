@@ -310,7 +310,7 @@ async fn version_edits_follow_the_rules_of_upgrades() {
         (
             as_spec(),
             contract(talos("v1.12.0")),
-            "spec.talosVersion: Invalid value: \"v1.12.0\": is older than the running Talos v1.13: a downgrade to an earlier minor release is not supported; to upgrade machines, use talosctl upgrade",
+            "spec.talosVersion: Invalid value: \"v1.12.0\": is older than the running Talos v1.13: a downgrade to an earlier minor release is not supported; to upgrade machines, use ichor upgrade talos",
         ),
         (
             as_spec(),
@@ -364,7 +364,7 @@ async fn version_edits_follow_the_rules_of_upgrades() {
     }
     update(as_spec(), &old, &talos("v1.14.0"))
         .await
-        .check_warning("spec.talosVersion is now \"v1.14.0\", but machines run v1.13; to upgrade them, use talosctl upgrade");
+        .check_warning("spec.talosVersion is now \"v1.14.0\", but machines run v1.13; to upgrade them, use ichor upgrade talos");
     update(as_spec(), &old, &talos("v1.13.9"))
         .await
         .check_warning("");

@@ -68,7 +68,7 @@ fn edits(snapshot: &Snapshot) -> Vec<Edit<'_>> {
         (
             "spec.talosVersion",
             "Talos",
-            "talosctl upgrade",
+            "ichor upgrade talos",
             &spec.talos_version,
             old_talos,
             RunningVersions::talos(machines, old_talos),

@@ -191,7 +191,7 @@ fn of_cluster(spec: &TalosOperationSpec) -> Vec<Selector> {
 }
 
 /// `reset`, `remove` and `etcdRestore` require verb `wipe` on `talosmachines` [dedicated-verbs]. So does
-/// `replaceControlPlane`, which wipes the old machine.
+/// `replaceControlPlane`, which wipes the old machine, and an upgrade with its own installer, which can read and overwrite every disk.
 fn permission(spec: &TalosOperationSpec) -> Option<Permission> {
     let node = spec.node.as_ref().and_then(|node| node.machine.as_deref());
     let replaced = spec
@@ -203,6 +203,13 @@ fn permission(spec: &TalosOperationSpec) -> Option<Permission> {
         OperationKind::Remove => ("remove machines", node),
         OperationKind::ReplaceControlPlane => ("replace control planes", replaced),
         OperationKind::EtcdRestore => ("restore etcd", None),
+        _ if spec
+            .talos_upgrade
+            .as_ref()
+            .is_some_and(|it| it.image.is_some()) =>
+        {
+            ("choose installer images", None)
+        }
         _ => return None,
     };
     Some(Permission {

@@ -658,7 +658,7 @@ async fn kinds_that_are_not_carried_out_draw_a_warning() {
         (node("reset", "cp-1"), true),
         (node("remove", "cp-1"), true),
         (node("powerOff", "cp-1"), true),
-        (upgrade, false),
+        (upgrade, true),
         (operation("replaceControlPlane", &replace), false),
     ] {
         let response = create(two(), &operation).await;

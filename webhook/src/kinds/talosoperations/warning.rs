@@ -26,14 +26,12 @@ pub(super) fn unreachable(snapshot: &Snapshot) -> Option<String> {
 
 /// Warns about the reboot of one of two control planes.
 pub(super) fn quorum(snapshot: &Snapshot) -> Option<String> {
-    let spec = snapshot
-        .facts
-        .created()
-        .filter(|it| it.kind == OperationKind::Reboot)?;
+    let spec = snapshot.facts.created()?;
     let cluster = snapshot.findings.cluster.as_ref()?.found()?;
-    let role = match &spec.rolling_reboot {
-        Some(block) => block.target.as_ref().and_then(|it| it.role),
-        None => {
+    let role = match (&spec.rolling_reboot, &spec.talos_upgrade) {
+        (Some(block), _) => block.target.as_ref().and_then(|it| it.role),
+        (_, Some(block)) => block.target.as_ref().and_then(|it| it.role),
+        _ if spec.kind == OperationKind::Reboot => {
             snapshot
                 .findings
                 .candidates
@@ -43,6 +41,7 @@ pub(super) fn quorum(snapshot: &Snapshot) -> Option<String> {
                 .spec
                 .role
         }
+        _ => return None,
     };
     let has_two = cluster.status.as_ref()?.control_planes == Some(2);
     (has_two && role != Some(MachineRole::Worker)).then(|| "the cluster has two control planes, so etcd has no quorum and the Kubernetes API is down while one of them reboots".to_owned())
