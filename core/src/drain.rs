@@ -49,7 +49,7 @@ pub struct PodFacts {
     pub has_empty_dir: bool,
     /// Whether it is being deleted.
     pub is_terminating: bool,
-    /// Whether it has a PersistentVolumeClaim.
+    /// Whether it has a claim or another volume that may be attached.
     pub has_claim: bool,
     /// Whether it came to the Node in spite of the cordon. Its replacement would come back, too.
     pub is_newcomer: bool,

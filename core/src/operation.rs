@@ -20,7 +20,9 @@ pub fn may_act_on(operation: &Parsed<TalosOperation>, name: &str) -> bool {
 /// Whether an unfinished operation is for the machine `name`, or in progress on it.
 fn acts_on(operation: &TalosOperation, name: &str) -> bool {
     let status = operation.status.as_ref();
-    if is_over(operation) {
+    // A rollout that has failed lets a person repair its machine, also by a new installation.
+    let has_failed = status.is_some_and(|it| it.failure_reason.is_some());
+    if is_over(operation) || (has_failed && operation.spec.is_rollout()) {
         return false;
     }
     let spec = &operation.spec;

@@ -213,6 +213,7 @@ fn job(
         entry: entry.clone(),
         terms: Terms {
             awaits_bootstrap: awaits_bootstrap(cluster),
+            is_rollout: snapshot.operation.spec.is_rollout(),
             ..planner.terms()
         },
         limits: settings.limits(),

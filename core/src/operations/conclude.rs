@@ -6,7 +6,7 @@ use super::record::recorded;
 use super::status::Draft;
 use super::{Halt, Report, Settings, Snapshot};
 use crate::machine::Order;
-use crate::procedure::{Progress, State};
+use crate::procedure::{Progress, State, Step};
 use crate::text::{LINE_MAX, shorten};
 use crate::{Next, Recorded};
 use ichor_crds::MachineOperationPhase::{InProgress, Pending};
@@ -54,7 +54,12 @@ pub fn conclude<F>(snapshot: &Snapshot, all: Vec<Progress<F>>, settings: &Settin
     let is_rollout = snapshot.operation.spec.is_rollout();
     let mut draft = snapshot.draft();
     let (mut orders, mut halts, mut again) = (Vec::new(), Vec::new(), Vec::new());
+    let mut is_cleaning = false;
     for Progress { mut entry, state } in all {
+        // A machine that was already stopped needs no more consent, and its clean-up has its own limit.
+        is_cleaning |= [Step::Uncordon, Step::DeleteNode, Step::DeleteMachine]
+            .iter()
+            .any(|it| entry.step.as_deref() == Some(it.name()));
         match state {
             State::Halted(halt) if is_rollout => halts.push(noted(&mut entry, halt)),
             State::Halted(halt) => halts.push(halt),
@@ -79,6 +84,7 @@ pub fn conclude<F>(snapshot: &Snapshot, all: Vec<Progress<F>>, settings: &Settin
         .into_iter()
         .min_by_key(|it| matches!(it, Halt::Wait(_)));
     Plan::Report(Box::new(match (again.into_iter().min(), halt) {
+        (None, Some(halt)) if is_cleaning => draft.report_halt(halt, settings),
         (None, Some(halt)) => draft.report_halt(snapshot.limited(halt), settings),
         (again, _) => reported(
             snapshot,
@@ -90,14 +96,17 @@ pub fn conclude<F>(snapshot: &Snapshot, all: Vec<Progress<F>>, settings: &Settin
 
 /// Notes a halt in the entry of its machine, and returns it with the name of the machine.
 fn noted(entry: &mut MachineOperationStatus, halt: Halt) -> Halt {
-    entry.message = Some(shorten(halt.text(), LINE_MAX));
-    match halt {
-        Halt::Wait(wait) => Halt::wait(wait.reason, shorten(&said(entry), LINE_MAX)),
-        Halt::Fail(_) => {
-            entry.failed = (entry.phase == InProgress).then_some(true);
-            Halt::Fail(said(entry))
-        }
+    let before = entry.message.replace(shorten(halt.text(), LINE_MAX));
+    let text = said(entry);
+    let Halt::Wait(wait) = halt else {
+        entry.failed = (entry.phase == InProgress).then_some(true);
+        return Halt::Fail(text);
+    };
+    // After its request, the message of a machine is a part of the result.
+    if entry.recorded_at.is_some() {
+        entry.message = before;
     }
+    Halt::wait(wait.reason, shorten(&text, LINE_MAX))
 }
 
 /// Drops the records of a machine that is done, because the status of a rollout may have thousands.

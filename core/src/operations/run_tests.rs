@@ -589,3 +589,108 @@ fn a_reset_ends_when_the_node_is_gone() {
     assert!(matches!(state(kept(), SETTINGS.overdue), State::Halted(_)));
     assert!(matches!(state(Change::Done, SETTINGS.overdue), State::Done));
 }
+
+/// The cluster may have ended with its last control plane.
+#[test]
+fn a_node_that_cannot_be_deleted_is_left_to_the_person() {
+    let mut snapshot = reached(OperationKind::Remove, Step::DeleteNode);
+    for (waited, want) in [
+        (Duration::ZERO, Step::DeleteNode),
+        (CONSENT, Step::DeleteNode),
+        (SETTINGS.overdue * 2, Step::DeleteMachine),
+    ] {
+        snapshot.now = at(100) + waited;
+        let Turn::Continue(jobs) = next(&snapshot, &SETTINGS) else {
+            panic!("no job");
+        };
+        let progress = cleaned::<Proof>(
+            &jobs[0],
+            Step::DeleteNode,
+            Change::Unavailable("no answer".to_owned()),
+        );
+        let super::Plan::Report(report) = conclude(&snapshot, vec![progress], &SETTINGS) else {
+            panic!("no report");
+        };
+        let status = report.status.expect("a status");
+        assert_eq!(status.failure_reason, None);
+        assert_eq!(status.machines[0].step.as_deref(), Some(want.name()));
+        snapshot.operation.status = Some(status);
+    }
+}
+
+#[test]
+fn a_control_plane_that_was_wiped_by_hand_still_leaves_etcd() {
+    let mut snapshot = reached(OperationKind::Remove, Step::Reset);
+    snapshot.machines[0].spec.role = Some(MachineRole::ControlPlane);
+    let wiped = |answer| Reading::<Proof>::Maintenance(Box::new(members(answer)));
+    let plan = decide(&snapshot, wiped(EtcdAnswer::Silent), &SETTINGS);
+    assert!(matches!(plan, Plan::Request(_)), "{plan:?}");
+    let status = reported(decide(&snapshot, wiped(EtcdAnswer::NoMember), &SETTINGS));
+    assert_eq!(
+        status.machines[0].step.as_deref(),
+        Some(Step::DeleteNode.name())
+    );
+}
+
+/// Returns a rollout whose healthy machine did not come back in time.
+fn failed_rollout() -> Snapshot {
+    let mut snapshot = reached(OperationKind::Reboot, Step::Reboot);
+    let spec = &mut snapshot.operation.spec;
+    (spec.node, spec.rolling_reboot) = (None, Some(ichor_crds::RollingReboot::default()));
+    let entry = &mut snapshot
+        .operation
+        .status
+        .as_mut()
+        .expect("a status")
+        .machines[0];
+    procedure::record(entry, "Reboot", Time(at(50)));
+    (
+        entry.boot_id,
+        entry.cordoned,
+        entry.was_healthy,
+        entry.failed,
+    ) = (
+        Some("boot-1".to_owned()),
+        Some(true),
+        Some(true),
+        Some(true),
+    );
+    snapshot
+}
+
+#[test]
+fn a_failed_machine_of_a_rollout_holds_nobody_up() {
+    let mut snapshot = failed_rollout();
+    assert_eq!(
+        crate::disruption::Transition::cluster(&snapshot.operation),
+        None
+    );
+    snapshot.operation.status = Some(reported(decide(&snapshot, Reading::Nothing, &SETTINGS)));
+    let name = snapshot.status().machines[0].name.clone();
+    assert!(!crate::operation::may_act_on(
+        &snapshot.operation.into(),
+        &name
+    ));
+}
+
+#[test]
+fn a_resumed_rollout_drains_again_or_waits_for_the_health_of_its_machine() {
+    for (boot, stage, is_healthy, want) in [
+        ("boot-1", "running", true, None),
+        ("boot-2", "booting", false, Some(Step::Reboot)),
+        ("boot-2", "running", false, Some(Step::Reboot)),
+        ("boot-2", "running", true, Some(Step::Uncordon)),
+    ] {
+        let mut snapshot = failed_rollout();
+        snapshot.operation.status = Some(snapshot.draft().retried().finish());
+        let Reading::Running(mut seen, fresh) = running(boot) else {
+            panic!("it runs");
+        };
+        (seen.stage, seen.is_healthy) = (Some(stage.to_owned()), is_healthy);
+        let step = match decide(&snapshot, Reading::Running(seen, fresh), &SETTINGS) {
+            Plan::Drain => None,
+            plan => reported(plan).machines.remove(0).step,
+        };
+        assert_eq!(step.as_deref(), want.map(Step::name), "{boot} {stage}");
+    }
+}

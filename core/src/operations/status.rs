@@ -2,6 +2,7 @@
 
 use super::{Halt, Report, Settings, Wait, has_limit};
 use crate::Next;
+use crate::procedure::Step;
 use crate::text::{LINE_MAX, listed, shorten};
 use ichor_crds::conditions::operation as reason;
 use ichor_crds::conditions::{COMPLETE, FAILED, SHUTDOWN, UNMANAGED_NODES, WAITING};
@@ -20,6 +21,7 @@ const FAILURE_MAX: usize = 2048;
 pub(super) struct Draft {
     status: TalosOperationStatus,
     is_shutdown: bool,
+    is_rollout: bool,
     generation: Option<i64>,
     now: Timestamp,
 }
@@ -32,6 +34,7 @@ impl Draft {
         Self {
             status,
             is_shutdown: operation.spec.kind == OperationKind::Shutdown,
+            is_rollout: operation.spec.is_rollout(),
             generation: operation.metadata.generation,
             now,
         }
@@ -94,6 +97,7 @@ impl Draft {
             self.status.phase = OperationPhase::Paused;
         }
         self.clear(FAILED);
+        self.drain_again();
         // The time of the condition is the start of a wait with a limit.
         let is_limited = has_limit(wait.reason);
         let conditions = &mut self.status.conditions;
@@ -137,7 +141,21 @@ impl Draft {
             machine.stopped_at = None;
             machine.message = None;
         }
+        self.drain_again();
         self.running(reason::IN_PROGRESS, "the step that failed runs again")
+    }
+
+    /// While a rollout is paused, other requests may uncordon its machines. So it drains them again before it stops them.
+    fn drain_again(&mut self) {
+        let stops = [Step::Install, Step::Reboot].map(|it| Some(it.name()));
+        for machine in self.status.machines.iter_mut().filter(|_| self.is_rollout) {
+            if stops.contains(&machine.step.as_deref())
+                && machine.cordoned.is_some()
+                && machine.recorded_at.is_none()
+            {
+                machine.step = Some(Step::Drain.name().to_owned());
+            }
+        }
     }
 
     /// Reports the current step.

@@ -12,7 +12,8 @@ impl Transition for TalosOperation {
     fn cluster(&self) -> Option<String> {
         let status = self.status.as_ref()?;
         let is_active = status.failure_reason.is_none() && !is_copied(self);
-        let is_recorded = in_progress(status).any(|machine| machine.recorded_at.is_some());
+        let is_recorded =
+            in_progress(status).any(|it| it.recorded_at.is_some() && it.failed.is_none());
         let is_leaving = is_active && is_recorded && self.spec.kind != OperationKind::Shutdown;
         is_leaving.then(|| self.spec.cluster_ref.name.clone())
     }

@@ -104,6 +104,14 @@ fn compile(source: &str) -> Result<IdedExpr, String> {
     if source.len() > LENGTH_MAX {
         return Err(format!("may have at most {LENGTH_MAX} bytes"));
     }
+    // A comment could hide a loop from the count below.
+    if source
+        .trim_end()
+        .split_once("//")
+        .is_some_and(|(_, rest)| rest.contains(['\n', '\r']))
+    {
+        return Err("may have a comment only in its last line".to_owned());
+    }
     let parsed = Parser::new().max_recursion_depth(DEPTH_MAX).parse(source);
     let expression = parsed.map_err(|failure| {
         let first = failure.errors.first().map(|it| bounded(&it.msg, 200));
@@ -195,7 +203,10 @@ mod tests {
     #[test]
     fn a_mistake_in_a_check_names_its_field() {
         type Change = fn(&mut HealthCheck);
-        let rows: [(&str, Change); 11] = [
+        let rows: [(&str, Change); 12] = [
+            ("expression", |it| {
+                it.expression = "object.a.map // c\n(x, x) == []".to_owned();
+            }),
             ("apiVersion", |it| {
                 it.api_version = "v1/secrets/..".to_owned();
             }),

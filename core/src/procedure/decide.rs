@@ -11,6 +11,7 @@ use super::step::{OLD_UPGRADE, Step};
 use super::upgrade;
 use crate::etcd::Etcd;
 use crate::machine::{EtcdAnswer, Order, Power};
+use ichor_crds::MachineRole;
 use ichor_crds::conditions::reclaim::NOT_READY;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use std::time::Duration;
@@ -138,6 +139,22 @@ fn unhealthy<F>(job: &Job, step: Step, problem: &str) -> Decided<F> {
     Ok(job.watching(step, problem).into())
 }
 
+/// Decides about a machine that has rebooted while its step was failed or paused. A resume accepts it as it is, unless other machines follow.
+fn returned<F>(job: &Job, seen: &Running) -> Decided<F> {
+    let step = Step::Reboot;
+    if !job.terms.is_rollout || seen.is_healthy {
+        return Ok(done(job, step));
+    }
+    if seen.stage.as_deref() != Some("running") && job.waited < job.limits.overdue {
+        return Ok(job.watching(step, "the machine is starting").into());
+    }
+    unhealthy(
+        job,
+        step,
+        "it does not pass the health check; ichor machine show says why",
+    )
+}
+
 /// Decides about a machine in maintenance mode. It runs no pods and has no configuration, as after a wipe [maintenance-is-wiped].
 fn in_maintenance<F>(job: &Job, step: Step, etcd: &Etcd) -> Decided<F> {
     if !job.wipes() {
@@ -146,6 +163,14 @@ fn in_maintenance<F>(job: &Job, step: Step, etcd: &Etcd) -> Decided<F> {
     }
     match step {
         Step::LeaveEtcd => remove_member(job, etcd),
+        // It was to leave etcd by itself, and may have been wiped in another way.
+        Step::Reset
+            if etcd.own.is_some()
+                && job.entry.etcd_member_id.is_none()
+                && member_to_remove(etcd, job.terms.force)?.is_some() =>
+        {
+            remove_member(job, etcd)
+        }
         step => Ok(done(job, step)),
     }
 }
@@ -154,11 +179,9 @@ fn in_maintenance<F>(job: &Job, step: Step, etcd: &Etcd) -> Decided<F> {
 fn running<F>(job: &Job, step: Step, seen: &Running, fresh: F) -> Decided<F> {
     let boots = job.entry.boot_id.as_ref().zip(seen.boot_id.as_ref());
     let is_new_boot = boots.is_some_and(|(last, now)| last != now);
-    if step == Step::Reboot
-        && is_new_boot
-        && (step.was_requested(&job.entry) || job.upgrade.is_some())
-    {
-        return Ok(done(job, step));
+    let was_asked = Step::Reboot.was_requested(&job.entry) || job.upgrade.is_some();
+    if is_new_boot && was_asked && matches!(step, Step::Drain | Step::Install | Step::Reboot) {
+        return returned(job, seen);
     }
     if let Some(decided) = upgrade::outcome(job, step, seen) {
         return decided;
@@ -218,7 +241,10 @@ fn running<F>(job: &Job, step: Step, seen: &Running, fresh: F) -> Decided<F> {
 /// Whether etcd allows that a control plane stops or leaves.
 fn may_continue(job: &Job, etcd: &Etcd) -> Result<(), Halt> {
     let namespace = job.machine.metadata.namespace.as_deref();
-    if job.wipes() {
+    if job.terms.is_rollout && job.machine.spec.role == Some(MachineRole::Worker) {
+        let text = "the machine is a control plane, but was approved as a worker, so other control planes could stop at the same time";
+        Err(Halt::Fail(text.to_owned()))
+    } else if job.wipes() {
         member_to_remove(etcd, job.terms.force).map(drop)
     } else if job.reboots() {
         may_reboot(etcd, job.terms.is_unasked, namespace)

@@ -41,6 +41,8 @@ pub struct Terms {
     pub is_gone: bool,
     /// No person has asked for the reboot, so it may not interrupt etcd.
     pub is_unasked: bool,
+    /// Other machines follow this one, or stop at the same time.
+    pub is_rollout: bool,
     /// The cluster is new, and has never had a Kubernetes API to wait for.
     pub awaits_bootstrap: bool,
 }

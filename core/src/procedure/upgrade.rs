@@ -60,12 +60,10 @@ impl Upgrade {
 pub(super) fn outcome<F>(job: &Job, step: Step, seen: &Running) -> Option<Decided<F>> {
     let upgrade = job.upgrade.as_ref()?;
     let is_reached = upgrade.is_reached(&seen.version, &seen.image);
-    let has_rebooted = job.entry.boot_id.is_some() && job.entry.boot_id != seen.boot_id;
     Some(Ok(match (step, installed(job, seen)) {
         (Step::Verify, _) if is_reached => job.after(step, job.entry.message.as_deref()).into(),
         (Step::Verify, _) => fallen_back(job, upgrade, seen).into(),
         (Step::PullImage, None) if is_reached => job.after(Step::Verify, None).into(),
-        (Step::Install, _) if has_rebooted => job.after(step, None).into(),
         (Step::Install, Some(record)) => awaited(job, record).into(),
         // The record of the machine is written before the request is sent, and removed if the installer fails.
         (Step::Install, None) if step.is_recorded(&job.entry) => {

@@ -11,7 +11,7 @@ pub use status::{
     MachineOperationPhase, MachineOperationStatus, OperationPhase, TalosOperationStatus,
 };
 
-use crate::LocalReference;
+use crate::{LocalReference, MachineTarget};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -110,6 +110,18 @@ impl TalosOperationSpec {
     /// Whether the operation rolls through many machines. It then honours the maintenance windows and health checks of its cluster.
     pub fn is_rollout(&self) -> bool {
         self.rolling_reboot.is_some() || self.talos_upgrade.is_some()
+    }
+
+    /// Returns the machines that a rollout selects; `None` for all.
+    pub fn target(&self) -> Option<&MachineTarget> {
+        let reboot = self
+            .rolling_reboot
+            .as_ref()
+            .and_then(|it| it.target.as_ref());
+        reboot.or(self
+            .talos_upgrade
+            .as_ref()
+            .and_then(|it| it.target.as_ref()))
     }
 }
 

@@ -9,7 +9,6 @@ use anyhow::Context as _;
 use ichor_core::machines::node_of;
 use ichor_core::operations::Procedure;
 use ichor_core::procedure::{Step, window};
-use ichor_core::target::applies;
 use ichor_core::text::listed;
 use ichor_crds::{AccessMode, TalosCluster, TalosMachine, TalosOperation};
 use kube::{Client, ResourceExt as _};
@@ -25,8 +24,6 @@ const PODS: Duration = Duration::from_secs(5);
 pub struct Preview {
     /// The names of the machines in each batch, and their steps.
     pub batches: Vec<(Vec<String>, Vec<Step>)>,
-    /// Whether the target of a rollout matches a machine at all.
-    pub has_matches: bool,
     /// The installer images of an upgrade, each with the names of its machines. `None` stands for a running image that is not known yet.
     pub images: BTreeMap<Option<String>, Vec<String>>,
     /// What would stop the operation or delay it, and what it risks.
@@ -48,20 +45,7 @@ pub async fn preview(client: &Client, operation: &TalosOperation) -> anyhow::Res
         .as_ref()
         .and_then(|it| it.controller_node.as_deref());
     let plan = Procedure::of(spec, &cluster, &machines, own).map_err(anyhow::Error::msg)?;
-    let reboot = spec
-        .rolling_reboot
-        .as_ref()
-        .and_then(|it| it.target.as_ref());
-    let target = reboot.or(spec
-        .talos_upgrade
-        .as_ref()
-        .and_then(|it| it.target.as_ref()));
-    let mut preview = Preview {
-        has_matches: machines
-            .iter()
-            .any(|it| it.is_approved() && applies(&spec.cluster_ref, target, it)),
-        ..Preview::default()
-    };
+    let mut preview = Preview::default();
     if plan.interrupts_etcd {
         let text = "etcd has no quorum, and the Kubernetes API is down, while one of the two control planes reboots";
         preview.warnings.push(text.to_owned());

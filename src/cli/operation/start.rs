@@ -48,11 +48,6 @@ pub async fn start(client: &Client, plan: &Plan, start: &StartArgs) -> anyhow::R
     if spec.kind != OperationKind::Shutdown {
         let preview = preview(client, &plan.operation).await?;
         if spec.is_rollout() && preview.batches.is_empty() {
-            anyhow::ensure!(
-                preview.has_matches,
-                "no approved machine of the cluster matches; to see the labels: kubectl get talosmachines --show-labels -n {}",
-                plan.operation.namespace().unwrap_or_default()
-            );
             let what = if spec.talos_upgrade.is_some() {
                 "an upgrade"
             } else {

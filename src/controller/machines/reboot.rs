@@ -18,7 +18,7 @@ use ichor_core::machines::{
     EndPlan, Facts, Obstacle, RebootPlan, end_reboot, reboot_answered, reboot_since,
     report_obstacle,
 };
-use ichor_core::procedure::{Action, Progress, State};
+use ichor_core::procedure::{Action, Progress, State, window};
 use ichor_crds::{TalosMachine, TalosMachineStatus};
 use kube::ResourceExt;
 use std::time::Duration;
@@ -95,6 +95,22 @@ async fn take_down(
     plan: &RebootPlan<Machine>,
 ) -> anyhow::Result<Result<Next, Obstacle>> {
     let soon = Next::After(context.settings.watch);
+    // A drain that was blocked may go on days later. It is no longer in progress then.
+    let mut windows = facts.cluster.iter().map(|it| &it.spec.maintenance_windows);
+    let is_closed = windows.any(|it| window::closed(it, facts.now).is_some());
+    if is_closed
+        && !context
+            .services
+            .locks
+            .holds(cluster_of(&facts.machine), &purpose(&facts.machine))
+    {
+        return Ok(Ok(Box::pin(end(
+            context,
+            facts,
+            end_reboot(facts, &context.settings),
+        ))
+        .await?));
+    }
     let (mut job, mut record) = (plan.job(facts, &context.settings), None);
     loop {
         // Meanwhile, a shutdown of the cluster may have begun.

@@ -113,7 +113,8 @@ impl Runner<'_> {
             not_ready("the machine does not say whether it is a control plane or a worker")
         })?;
         // This may wait for the Kubernetes API, and the members of etcd must be read last.
-        let is_healthy = job.step() == Some(Step::Reboot)
+        let is_healthy = (job.step() == Some(Step::Reboot)
+            || (job.reboots() && job.entry.boot_id.is_some()))
             && Box::pin(machines.problem(cluster, &seen)).await.is_none();
         let etcd = if role == MachineRole::ControlPlane {
             // The machine does not have to leave etcd itself.

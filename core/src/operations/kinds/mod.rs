@@ -6,6 +6,7 @@ mod rollout;
 mod talos_upgrade;
 
 use crate::procedure::{Step, Terms, Upgrade};
+use crate::target::includes;
 use ichor_crds::{
     MachineOperationStatus, MachineRole, TalosCluster, TalosMachine, TalosOperationSpec,
 };
@@ -58,7 +59,7 @@ pub(super) fn planner(spec: &TalosOperationSpec) -> Option<Box<dyn Planner + '_>
 /// What a planner knows about a cluster.
 pub(super) struct Cluster<'a> {
     object: &'a TalosCluster,
-    /// Its approved machines.
+    /// Its approved machines that match the target of the request.
     machines: Vec<&'a TalosMachine>,
     /// The Node on which Ichor runs, if it runs in this cluster.
     own_node: Option<&'a str>,
@@ -95,10 +96,14 @@ impl<'a> Procedure<'a> {
         own_node: Option<&'a str>,
     ) -> Result<Self, String> {
         let planner = planner(spec).ok_or("the operation has no steps")?;
-        let machines: Vec<_> = machines.iter().filter(|it| is_member(spec, it)).collect();
+        let mut machines: Vec<_> = machines.iter().filter(|it| is_member(spec, it)).collect();
         let is_control_plane =
             |it: &&&TalosMachine| it.spec.role == Some(MachineRole::ControlPlane);
         let has_two = machines.iter().filter(is_control_plane).count() == 2;
+        machines.retain(|it| includes(spec.target(), it));
+        if machines.is_empty() {
+            return Err("no approved machine of the cluster matches; kubectl get talosmachines --show-labels lists them".to_owned());
+        }
         let mut cluster = Cluster {
             object,
             machines,

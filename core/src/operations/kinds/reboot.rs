@@ -2,14 +2,12 @@
 
 use super::{Cluster, Planner, drained, rollout};
 use crate::procedure::Step;
-use crate::target::includes;
 use ichor_crds::{MachineOperationStatus, RollingReboot, TalosMachine};
 
 impl Planner for &RollingReboot {
     fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
         rollout::batches(cluster, self.max_unavailable, |machine| {
-            let is_wanted = self.only_required != Some(true) || is_staged(machine);
-            is_wanted && includes(self.target.as_ref(), machine)
+            self.only_required != Some(true) || is_staged(machine)
         })
     }
 

@@ -3,7 +3,6 @@
 use super::{Cluster, Planner, rollout};
 use crate::procedure::Step::{self, Drain, Install, PullImage, Reboot, Uncordon, Verify};
 use crate::procedure::Upgrade;
-use crate::target::includes;
 use crate::version::Minor;
 use ichor_crds::{MachineOperationStatus, TalosCluster, TalosMachine, TalosUpgrade};
 
@@ -19,7 +18,7 @@ impl Planner for &TalosUpgrade {
             let is_reached = upgrade
                 .zip(runs)
                 .is_some_and(|(it, (version, image))| it.is_reached(version, image));
-            !is_reached && includes(self.target.as_ref(), machine)
+            !is_reached
         })
     }
 

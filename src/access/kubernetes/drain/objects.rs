@@ -116,6 +116,8 @@ struct PodVolume {
     empty_dir: Option<IgnoredAny>,
     persistent_volume_claim: Option<IgnoredAny>,
     ephemeral: Option<IgnoredAny>,
+    iscsi: Option<IgnoredAny>,
+    fc: Option<IgnoredAny>,
 }
 
 impl Pod {
@@ -149,8 +151,13 @@ impl Pod {
             controller,
             node: bounded(&self.spec.node_name, NAME_MAX),
             has_empty_dir: volumes().any(|volume| volume.empty_dir.is_some()),
-            has_claim: volumes()
-                .any(|it| it.persistent_volume_claim.is_some() || it.ephemeral.is_some()),
+            has_claim: volumes().any(|it| {
+                it.persistent_volume_claim
+                    .or(it.ephemeral)
+                    .or(it.iscsi)
+                    .or(it.fc)
+                    .is_some()
+            }),
             is_newcomer: self.is_newcomer(cordoned_at),
             is_ichor: metadata.labels.name == "ichor",
             is_terminating: metadata.deletion_timestamp.is_some(),
