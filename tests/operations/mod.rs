@@ -7,6 +7,7 @@ mod health;
 mod own_controller;
 mod rollouts;
 mod surprises;
+mod upgrades;
 
 use crate::common;
 use anyhow::{Context as _, Result, ensure};

@@ -11,7 +11,7 @@ use ichor_simulator::{Action, Fault, NodeHandle};
 use serde_json::{Value, json};
 
 impl Target {
-    async fn set(&self, spec: Value) -> Result<()> {
+    pub(super) async fn set(&self, spec: Value) -> Result<()> {
         let (kubectl, change) = (self.cluster.kubectl(), json!({"spec": spec}));
         let changed = kubectl
             .merge("taloscluster", &self.cluster.name, &change, &[])

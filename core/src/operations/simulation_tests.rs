@@ -7,10 +7,12 @@ use super::{
 use crate::disruption::Transition as _;
 use crate::drain::Drain;
 use crate::etcd::Etcd;
-use crate::machine::{Answer, Cause, EtcdAnswer, NotCarriedOut, Order, Power, ReadFailure, Stage};
+use crate::machine::{
+    Answer, Cause, EtcdAnswer, InstallCall, NotCarriedOut, Order, Power, ReadFailure, Stage,
+};
 use crate::procedure::{
     Action, Change, Job, Presence, Progress, Reading, Running, Step, Visit, cleaned, decide,
-    drained, visit,
+    drained, pulled, visit,
 };
 use crate::quorum::majority;
 use ichor_crds::conditions::machine::OUTSIDE_WINDOW;
@@ -23,6 +25,7 @@ use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+const NEW: &str = "v1.13.9";
 const SCHEDULES: u64 = 2000;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -44,6 +47,9 @@ struct Machine {
     becomes: Life,
     boot: u32,
     is_member: bool,
+    version: &'static str,
+    /// The boot on which it has installed the new version.
+    installed_on: Option<u32>,
     /// The operation whose request it carries out.
     ordered_by: Option<usize>,
 }
@@ -83,13 +89,18 @@ impl World {
                 becomes: Life::Up,
                 boot: 0,
                 is_member: number < 3,
+                version: ["v1.12.9", "v1.13.0"][usize::from(seed.is_multiple_of(2))],
+                installed_on: None,
                 ordered_by: None,
             });
         }
         for _ in 0..=world.below(3) {
             let name = world.below(6).to_string();
             let node = json!({"name": name, "machine": name, "confirm": name});
-            let mut spec = match world.below(6) {
+            let mut spec = match world.below(8) {
+                6.. => {
+                    json!({"kind": "talosUpgrade", "talosUpgrade": {"version": NEW, "image": "installer", "maxUnavailable": 1 + world.below(2)}})
+                }
                 0..3 => {
                     json!({"kind": "reboot", "rollingReboot": {"maxUnavailable": 1 + world.below(2), "noDrain": world.below(4) == 0}})
                 }
@@ -120,7 +131,7 @@ impl World {
     fn tick(&mut self, at: usize) {
         self.now += [1, 5, 5, 40][self.below(4)];
         for index in 0..self.machines.len() {
-            let dies = self.fault(400);
+            let (dies, falls_back) = (self.fault(400), self.fault(6));
             let machine = &mut self.machines[index];
             match machine.life {
                 Life::Stopping(until) if until <= self.now => {
@@ -128,6 +139,9 @@ impl World {
                 }
                 Life::Down(until) if until <= self.now => {
                     (machine.life, machine.ordered_by) = (machine.becomes, None);
+                    if machine.installed_on == Some(machine.boot) && !falls_back {
+                        machine.version = NEW;
+                    }
                     machine.boot += 1;
                 }
                 Life::Up | Life::Down(_) if dies => {
@@ -250,6 +264,7 @@ impl World {
                 drained(job, None, Ok(Drain::Waiting("a pod".to_owned())))
             }
             Action::Drain { .. } => drained(job, None, Ok(Drain::Done)),
+            Action::Pull { .. } => pulled(job, Ok(())),
             Action::CleanUp(step) => {
                 self.machines[index].exists &= step != Step::DeleteMachine;
                 cleaned(job, step, Change::Done)
@@ -285,8 +300,10 @@ impl World {
             Duration::ZERO
         };
         match (visit, machine.life) {
-            (Visit::Machine, Life::Wiped) => Reading::Maintenance(Box::new(etcd)),
-            (Visit::Machine, _) if answers(machine) => {
+            (Visit::Machine | Visit::Installation, Life::Wiped) => {
+                Reading::Maintenance(Box::new(etcd))
+            }
+            (Visit::Machine | Visit::Installation, _) if answers(machine) => {
                 let stage = Some("running".to_owned());
                 let (node_name, etcd) = (Some(index.to_string()), (index < 3).then_some(etcd));
                 let running = Running {
@@ -295,11 +312,12 @@ impl World {
                     stage,
                     etcd,
                     is_healthy: true,
+                    version: machine.version.to_owned(),
                     ..Running::default()
                 };
                 Reading::Running(Box::new(running), index)
             }
-            (Visit::Machine, _) => Reading::Silent {
+            (Visit::Machine | Visit::Installation, _) => Reading::Silent {
                 failure: ReadFailure::new(Cause::Unreachable, "no answer"),
                 silent_for,
             },
@@ -347,7 +365,20 @@ impl World {
         if self.fault(15) {
             return Answer::not_sent("the connection is closed");
         }
+        let mut installation = None;
         let (index, becomes, leaves) = match order {
+            Order::Install {
+                fresh,
+                record,
+                call,
+            } => {
+                installation = Some(record);
+                (
+                    fresh,
+                    (call != InstallCall::Lifecycle).then_some(Life::Up),
+                    false,
+                )
+            }
             Order::Power(index, Power::Reboot) => (index, Some(Life::Up), false),
             Order::Power(index, Power::Shutdown { .. }) => (index, Some(Life::Dead), false),
             Order::Reset {
@@ -370,6 +401,29 @@ impl World {
             let (cause, why) = (NotCarriedOut::Refused, "busy".to_owned());
             return Answer::NotCarriedOut { cause, why };
         }
+        let is_answered = !self.fault(8);
+        let answer = if is_answered {
+            Answer::Accepted
+        } else {
+            Answer::Unknown
+        };
+        if let Some(mut record) = installation {
+            let machine = &mut self.machines[index];
+            let before = machine.installed_on.replace(machine.boot);
+            assert_ne!(
+                before,
+                Some(machine.boot),
+                "seed {seed}: machine {index} has installed twice on one boot"
+            );
+            record.completed_at = record
+                .recorded_at
+                .clone()
+                .filter(|_| is_answered && becomes.is_none());
+            machine.object.status.get_or_insert_default().installation = Some(record);
+            if becomes.is_none() {
+                return answer;
+            }
+        }
         let voters = self.machines.iter().filter(|it| it.is_member).count();
         let (was_member, stops_at) = (self.machines[index].is_member, self.now + 20);
         let machine = &mut self.machines[index];
@@ -391,22 +445,23 @@ impl World {
             .iter()
             .filter_map(|it| it.ordered_by)
             .collect();
-        let block = self.operations[operation].spec.rolling_reboot.as_ref();
-        let allowed = block
-            .filter(|_| index >= 3)
-            .and_then(|it| it.max_unavailable)
-            .unwrap_or(1);
+        let spec = &self.operations[operation].spec;
+        let size = spec
+            .rolling_reboot
+            .as_ref()
+            .and_then(|it| it.max_unavailable);
+        let size = size.or(spec
+            .talos_upgrade
+            .as_ref()
+            .and_then(|it| it.max_unavailable));
+        let allowed = size.filter(|_| index >= 3).unwrap_or(1);
         let is_allowed = i32::try_from(away.len()).is_ok_and(|it| it <= allowed)
             && away.iter().all(|it| *it == operation);
         assert!(
             is_allowed,
             "seed {seed}: too many machines are down: {away:?}"
         );
-        if self.fault(8) {
-            Answer::Unknown
-        } else {
-            Answer::Accepted
-        }
+        answer
     }
 
     /// Ends the faults, and switches the dead machines on. Then each operation must end or need a person. If the window stays closed, the rollouts
@@ -456,7 +511,7 @@ impl World {
     }
 }
 
-/// No call is sent twice, no quorum is lost unasked, no more machines are down than allowed, and no two requests wait for each other.
+/// No call is sent twice, no image is installed twice on one boot, no quorum is lost unasked, no more machines are down than allowed, and no two requests wait for each other.
 #[test]
 fn every_schedule_keeps_the_promises() {
     let (mut calls, mut completed) = (0, 0);

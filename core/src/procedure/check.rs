@@ -9,11 +9,14 @@ use ichor_crds::conditions::machine::HEALTH_CHECK_FAILED;
 use ichor_crds::text::bounded;
 use ichor_crds::{HealthCheck, is_object_name};
 use serde_json::Value;
+use std::collections::HashMap;
 
 /// Maximum length of an expression.
 const LENGTH_MAX: usize = 512;
-/// Maximum nesting of an expression. The parser and the interpreter use the stack.
-const DEPTH_MAX: u16 = 16;
+/// Maximum nesting of an expression.
+const DEPTH_MAX: u16 = 32;
+/// Size of the stack for that nesting. Only the used part needs memory.
+const STACK: usize = 32 << 20;
 /// Maximum number of loops in an expression. The interpreter has no cost limit.
 const LOOPS_MAX: usize = 2;
 /// The macros that loop.
@@ -64,13 +67,16 @@ impl<'a> Check<'a> {
 
     /// Returns why an object does not pass the check.
     pub fn problem(&self, object: &Value) -> Option<String> {
-        let mut context = Context::default();
-        let result = context.add_variable("object", object);
-        let why = match result.map(|()| context.resolve(&self.expression)) {
-            Ok(Ok(cel::Value::Bool(true))) => return None,
-            Ok(Ok(cel::Value::Bool(false))) => "is false".to_owned(),
-            Ok(Ok(_)) => "is neither true nor false".to_owned(),
-            Ok(Err(ExecutionError::NoSuchKey(key)))
+        let result = with_stack(|| {
+            let mut context = Context::default();
+            context.add_variable_from_value("object", converted(object));
+            context.resolve(&self.expression)
+        });
+        let why = match result {
+            Some(Ok(cel::Value::Bool(true))) => return None,
+            Some(Ok(cel::Value::Bool(false))) => "is false".to_owned(),
+            Some(Ok(_)) => "is neither true nor false".to_owned(),
+            Some(Err(ExecutionError::NoSuchKey(key)))
                 if self.spec.expression.contains(key.as_str()) =>
             {
                 format!("needs the missing field {key}")
@@ -100,6 +106,33 @@ pub fn failed(index: usize, why: &str) -> Wait {
     }
 }
 
+/// Runs the parser or the interpreter, which may need more stack than a thread of the controller has. `None` if it panics.
+fn with_stack<T: Send>(run: impl FnOnce() -> T + Send) -> Option<T> {
+    std::thread::scope(|scope| {
+        let thread = std::thread::Builder::new().stack_size(STACK);
+        thread.spawn_scoped(scope, run).ok()?.join().ok()
+    })
+}
+
+/// Converts an object as Kubernetes does. The library would make a positive number unsigned, so that `replicas - 1` fails.
+fn converted(value: &Value) -> cel::Value {
+    match value {
+        Value::Null => cel::Value::Null,
+        Value::Bool(it) => (*it).into(),
+        Value::Number(it) => it
+            .as_i64()
+            .map_or_else(|| it.as_f64().unwrap_or_default().into(), Into::into),
+        Value::String(it) => it.as_str().into(),
+        Value::Array(all) => all.iter().map(converted).collect::<Vec<_>>().into(),
+        Value::Object(all) => {
+            let fields = all
+                .iter()
+                .map(|(key, value)| (key.clone(), converted(value)));
+            fields.collect::<HashMap<_, _>>().into()
+        }
+    }
+}
+
 fn compile(source: &str) -> Result<IdedExpr, String> {
     if source.len() > LENGTH_MAX {
         return Err(format!("may have at most {LENGTH_MAX} bytes"));
@@ -112,11 +145,13 @@ fn compile(source: &str) -> Result<IdedExpr, String> {
     {
         return Err("may have a comment only in its last line".to_owned());
     }
-    let parsed = Parser::new().max_recursion_depth(DEPTH_MAX).parse(source);
-    let expression = parsed.map_err(|failure| {
-        let first = failure.errors.first().map(|it| bounded(&it.msg, 200));
-        format!("is not a CEL expression: {}", first.unwrap_or_default())
-    })?;
+    let parse = || {
+        let parsed = Parser::new().max_recursion_depth(DEPTH_MAX).parse(source);
+        parsed.map_err(|failure| failure.errors.first().map(|it| bounded(&it.msg, 200)))
+    };
+    let parsed = with_stack(parse).unwrap_or(Err(None));
+    let expression =
+        parsed.map_err(|why| format!("is not a CEL expression: {}", why.unwrap_or_default()))?;
     let is_name = |it: char| it.is_ascii_alphanumeric() || it == '_';
     let calls = source
         .match_indices('(')

@@ -9,7 +9,7 @@ use ichor_core::Recorded;
 use ichor_core::machine::{Answer, InstallCall, NotCarriedOut, Order, Power};
 use ichor_core::text::remote;
 use ichor_crds::BootImage;
-use ichor_talos::{Connection, ResetRequest, UpgradeApi};
+use ichor_talos::{Class, Connection, ResetRequest, UpgradeApi};
 use std::time::{Duration, Instant};
 
 /// Maximum age of the reading when the call is sent. In between, only calls to the API server are made, but these may take minutes.
@@ -117,17 +117,7 @@ impl Machines {
                     InstallCall::Upgrade { force } => {
                         answer(connection.upgrade(image, force).await, "the upgrade")
                     }
-                    InstallCall::Lifecycle => match connection.install(image).await {
-                        Ok(ended) if ended.exit_code != 0 => Answer::NotCarriedOut {
-                            cause: NotCarriedOut::Refused,
-                            why: format!(
-                                "the installer failed with exit code {}: {}",
-                                ended.exit_code,
-                                remote(&ended.output)
-                            ),
-                        },
-                        ended => answer(ended, "the installation"),
-                    },
+                    InstallCall::Lifecycle => install(&connection, image).await,
                 }
             }
             Order::RemoveMember(machine, member) => {
@@ -138,5 +128,27 @@ impl Machines {
                 self.remove_member(&managed, &member, without, lock).await
             }
         })
+    }
+}
+
+/// The installer needs the image by its digest, which only a pull returns. The layers are already on the machine.
+async fn install(connection: &Connection, image: &str) -> Answer {
+    let refused = |why| Answer::NotCarriedOut {
+        cause: NotCarriedOut::Refused,
+        why,
+    };
+    let pulled = match connection.pull_image(UpgradeApi::Lifecycle, image).await {
+        Ok(pulled) => pulled,
+        Err(error) => return refused(error.describe(remote)),
+    };
+    match connection.install(&pulled).await {
+        Ok(ended) if ended.exit_code != 0 => refused(format!(
+            "the installer failed with exit code {}: {}",
+            ended.exit_code,
+            remote(&ended.output)
+        )),
+        // Another installer runs, so this boot must not get a second installation either.
+        Err(error) if error.class() == Class::Busy => Answer::Unknown,
+        ended => answer(ended, "the installation"),
     }
 }

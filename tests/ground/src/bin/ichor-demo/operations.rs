@@ -1,4 +1,4 @@
-//! The third part of the demo: alice reboots a machine that hangs, shuts down the new cluster, and removes a worker.
+//! The third part of the demo: alice reboots a machine that hangs, upgrades Talos, shuts down the new cluster, and removes a worker.
 
 use crate::person::Person;
 use crate::print;
@@ -19,6 +19,7 @@ pub(crate) async fn run(alice: &Person, fleet: &Fleet) -> Result<()> {
     print("\n=== 3. Operations ===");
     let worker = fleet.node("edge-worker-1")?;
     reboot(alice, &worker).await?;
+    upgrade(alice, fleet.nodes(), &worker).await?;
     shut_down(alice, fleet.nodes()).await?;
     remove(alice, &worker).await
 }
@@ -43,6 +44,27 @@ async fn reboot(alice: &Person, worker: &NodeHandle) -> Result<()> {
     let resume = format!("ichor operation resume {name} --watch --timeout 1m");
     alice.run(&resume).await?;
     got_one(worker, "Reboot")
+}
+
+/// Upgrades Talos. One machine falls back at first.
+async fn upgrade(alice: &Person, nodes: &[NodeHandle], worker: &NodeHandle) -> Result<()> {
+    print(
+        "\nalice upgrades Talos. On edge-worker-1, the new version does not boot, and Talos falls back to the old one.",
+    );
+    worker.fail_next_boot();
+    let upgrade = "ichor upgrade talos v1.14.3 --cluster edge --yes --watch --timeout 3m";
+    let output = alice.run_with_code(upgrade, WAITING).await?;
+    print("\nalice resumes the operation, and Ichor installs the image again.");
+    let resume = format!(
+        "ichor operation resume {} --watch --timeout 1m",
+        created(&output)?
+    );
+    alice.run(&resume).await?;
+    ensure!(
+        nodes.iter().all(|node| node.talos_version() == "v1.14.3"),
+        "not all machines were upgraded"
+    );
+    Ok(())
 }
 
 /// Shuts down the cluster, and switches its machines on again.

@@ -1,0 +1,229 @@
+//! Tests upgrades of Talos.
+
+use super::{Target, failure};
+use crate::cli::terminal::{check_order, check_output, run};
+use anyhow::{Result, ensure};
+use ichor_ground::controller::NAMESPACE;
+use ichor_ground::{ClusterSetup, ensure_eq, eventually};
+use ichor_simulator::{Action, Fault, NodeHandle, NodeSpec};
+use serde_json::{Value, json};
+
+async fn start(
+    name: &str,
+    control_planes: u8,
+    workers: u8,
+    adjust: fn(&mut NodeSpec),
+) -> Result<Target> {
+    let setup = ClusterSetup {
+        control_planes,
+        workers,
+        orphans: 0,
+        adjust,
+        ..ClusterSetup::new(name)
+    };
+    Target::start_as(&setup).await
+}
+
+fn upgrade(version: &str, image: Option<&str>) -> Value {
+    json!({"kind": "talosUpgrade", "talosUpgrade": {"version": version, "image": image, "target": {"role": "worker"}}})
+}
+
+/// Returns the calls of an upgrade, in order.
+fn calls(node: &NodeHandle) -> Vec<String> {
+    let calls = node.calls().into_iter().map(|call| call.name().to_owned());
+    calls
+        .filter(|name| ["Pull", "ImagePull", "Upgrade", "Reboot"].contains(&name.as_str()))
+        .collect()
+}
+
+#[tokio::test]
+async fn a_cluster_is_upgraded_in_the_order_of_its_plan_and_a_fallback_pauses_it() -> Result<()> {
+    let target = start("newer", 3, 3, |it| it.talos_version = "v1.13.9".to_owned()).await?;
+    let kubectl = target.cluster.kubectl();
+    let (falls_back, held) = (
+        target.cluster.node("worker-1")?,
+        target.cluster.node("worker-3")?,
+    );
+    let hold = json!({"spec": {"upgradeHold": "a disk fails"}});
+    kubectl
+        .merge("talosmachine", &held.uuid().to_lowercase(), &hold, &[])
+        .await?;
+    let ichor =
+        async |line: &str| run(kubectl, &line.split(' ').collect::<Vec<_>>(), "newer\n").await;
+    let plan = ichor("upgrade talos 1.14.3 --cluster newer --dry-run").await?;
+    let words = [
+        "spec.talosVersion to v1.14.3",
+        "1. newer-cp-1: pulling the image, draining, installing, rebooting, checking the version, uncordoning",
+        "5. newer-worker-2:",
+        "factory.talos.dev/metal-installer/",
+        "newer-worker-3 is skipped: upgradeHold: a disk fails",
+    ];
+    check_order(&plan, &words)?;
+
+    falls_back.fail_next_boot();
+    let paused = ichor("upgrade talos v1.14.3 --cluster newer --watch -o name").await?;
+    check_output(
+        &paused,
+        3,
+        &["newer-worker-1: after its reboot, the machine runs v1.13.9 instead of v1.14.3"],
+    )?;
+    let versions = || {
+        target
+            .cluster
+            .fleet
+            .nodes()
+            .iter()
+            .map(NodeHandle::talos_version)
+            .collect::<Vec<_>>()
+            .join(" ")
+    };
+    ensure_eq!(
+        versions(),
+        "v1.14.3 v1.14.3 v1.14.3 v1.13.9 v1.13.9 v1.13.9"
+    );
+    let name = paused.out.trim().rsplit('/').next().unwrap_or_default();
+    let done = ichor(&format!("operation resume {name} --watch")).await?;
+    check_output(
+        &done,
+        0,
+        &[
+            "5 of 6 selected machines were upgraded to v1.14.3",
+            "a disk fails",
+        ],
+    )?;
+    ensure_eq!(
+        versions(),
+        "v1.14.3 v1.14.3 v1.14.3 v1.14.3 v1.14.3 v1.13.9"
+    );
+    let nodes = &target.cluster.fleet.nodes()[..5];
+    ensure!(
+        nodes
+            .iter()
+            .map(|it| it.calls_of("Upgrade")[0].time)
+            .is_sorted()
+    );
+    for node in nodes {
+        let attempts = 1 + usize::from(node.name() == falls_back.name());
+        ensure_eq!(
+            calls(node),
+            ["Pull", "Pull", "Upgrade", "Reboot"].repeat(attempts)
+        );
+        ensure!(
+            !target.is_cordoned(node).await?,
+            "{} is cordoned",
+            node.name()
+        );
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_older_talos_installs_and_reboots_in_one_call_and_a_wrong_image_costs_nothing()
+-> Result<()> {
+    let target = start("older", 1, 1, |it| it.talos_version = "v1.12.9".to_owned()).await?;
+    let worker = target.cluster.node("worker-1")?;
+    target
+        .request("older-wrong", upgrade("v1.13.9", Some("r.example/missing")))
+        .await?;
+    let names_image = |why: &str| why.contains("could not pull r.example/missing:v1.13.9");
+    target
+        .seen("older-wrong", |it| failure(it).is_some_and(names_image))
+        .await?;
+    ensure!(
+        !target.is_cordoned(&worker).await?,
+        "it was drained for nothing"
+    );
+
+    worker.forget_calls();
+    let schematic = "ab".repeat(32);
+    target
+        .request(
+            "older",
+            upgrade("v1.13.9", Some(&format!("r.example/installer/{schematic}"))),
+        )
+        .await?;
+    target.completed("older").await?;
+    ensure_eq!(calls(&worker), ["ImagePull", "Upgrade"]);
+    ensure_eq!(
+        (worker.talos_version().as_str(), worker.schematic()),
+        ("v1.13.9", Some(schematic))
+    );
+
+    // A new schematic at the same version is an upgrade, too.
+    let schematic = "cd".repeat(32);
+    target
+        .request(
+            "older-again",
+            upgrade("v1.13.9", Some(&format!("r.example/installer/{schematic}"))),
+        )
+        .await?;
+    target.completed("older-again").await?;
+    ensure_eq!(worker.schematic(), Some(schematic));
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_installation_that_may_have_finished_is_not_repeated_by_a_new_operation() -> Result<()> {
+    let target = start("once", 1, 1, |it| it.talos_version = "v1.13.9".to_owned()).await?;
+    let (kubectl, worker) = (target.cluster.kubectl(), target.cluster.node("worker-1")?);
+    worker.fail_next_install();
+    worker.fault(
+        Fault::on(
+            "Reboot",
+            Action::Refuse {
+                code: 9,
+                message: "busy".to_owned(),
+            },
+        )
+        .times(1),
+    );
+    target
+        .request("once-first", upgrade("v1.14.3", None))
+        .await?;
+    let fails = async |name: &str, text: &str| {
+        target
+            .seen(name, |it| failure(it).is_some_and(|why| why.contains(text)))
+            .await
+    };
+    fails("once-first", "the installer failed").await?;
+    target.retry("once-first").await?;
+    fails("once-first", "busy").await?;
+    kubectl
+        .run(&["delete", "talosoperation", "once-first", "-n", NAMESPACE])
+        .await?;
+
+    target
+        .request("once-other", upgrade("v1.14.4", None))
+        .await?;
+    fails("once-other", "may have installed").await?;
+    target
+        .request("once-again", upgrade("v1.14.3", None))
+        .await?;
+    target.completed("once-again").await?;
+    ensure_eq!(
+        (worker.talos_version().as_str(), worker.installs().len()),
+        ("v1.14.3", 1)
+    );
+
+    // The stream breaks, and the installer goes on.
+    worker.fault(Fault::on("Upgrade", Action::DropMidStream { messages: 1 }));
+    target
+        .request("once-broken", upgrade("v1.14.4", None))
+        .await?;
+    eventually("the installation", async || {
+        Ok((worker.installs().len() == 2).then_some(()))
+    })
+    .await?;
+    let waits = |it: &ichor_crds::TalosOperation| {
+        format!("{:?}", it.status).contains("the installer has not answered")
+    };
+    target.seen("once-broken", waits).await?;
+    worker.power_off();
+    worker.power_on();
+    target.completed("once-broken").await?;
+    ensure_eq!(
+        (worker.talos_version().as_str(), worker.installs().len()),
+        ("v1.14.4", 2)
+    );
+    Ok(())
+}
