@@ -17,7 +17,10 @@ pub(crate) fn status(address: IpAddr, method: &str, status: &Status) -> TalosErr
     // A configuration contains secrets [never-show-secrets].
     let quotes = transport.is_none() && method == APPLY;
     let text = if quotes { "" } else { status.message() };
-    let verdict = transport.unwrap_or_else(|| answer(status.code(), status.message()));
+    let verdict = transport.unwrap_or_else(|| {
+        let refused = refused_upgrade(status.message()).filter(|_| method.ends_with("Upgrade"));
+        refused.unwrap_or_else(|| answer(status.code(), status.message()))
+    });
     let volume = volume(status.message()).filter(|_| verdict.kind == Kind::Volume);
     let volume = volume.map_or(String::new(), |name| format!(": {name}"));
     let summary = format!("{address} {}{volume} ({method})", verdict.what);
@@ -102,6 +105,27 @@ fn transport(status: &Status) -> Option<Verdict> {
         outcome,
         "closed the connection",
     ))
+}
+
+/// The checks before an installer starts. Their status code is that of the cause, or none.
+fn refused_upgrade(text: &str) -> Option<Verdict> {
+    const ETCD: [&str; 3] = [
+        "error validating etcd for upgrade: ",
+        "failed to acquire upgrade mutex: ",
+        "failed to create etcd client: ",
+    ];
+    let (class, what) = if text.starts_with("error validating installer image ") {
+        (Class::NotReady, "could not pull or run the installer image")
+    } else if text.starts_with("upgrade failed: installer image ")
+        && text.contains(" not found in containerd store")
+    {
+        (Class::Gone, "has not pulled the installer image")
+    } else if ETCD.iter().any(|known| text.starts_with(known)) {
+        (Class::NotReady, "refused the upgrade because of etcd")
+    } else {
+        return None;
+    };
+    Some(verdict(class, Kind::Answer, Outcome::NotCarriedOut, what))
 }
 
 /// An answer of the node. The status code decides; texts are used only where Talos has one code for two different

@@ -173,6 +173,10 @@ impl Connection {
         self.0.options.call_timeout
     }
 
+    pub(crate) fn meter(&self) -> &Meter {
+        &self.0.meter
+    }
+
     pub(crate) fn wire(&self) -> Wire {
         self.0.wire.clone()
     }

@@ -23,6 +23,7 @@ mod released;
 mod resource;
 mod talosconfig;
 mod tls;
+mod upgrade;
 mod wire;
 
 pub use actions::{ApplyMode, ApplyReport, ResetRequest};
@@ -44,3 +45,4 @@ pub use reads::{ApiServer, Readiness};
 #[allow(deprecated)]
 pub use released::{Pool, RebootMode};
 pub use talosconfig::{Talosconfig, TalosconfigError};
+pub use upgrade::{Installed, UpgradeApi};

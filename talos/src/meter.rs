@@ -94,6 +94,18 @@ impl Meter {
         Measured(self.clone())
     }
 
+    /// Counts from zero again and releases the slot, for a call that has not kept what it has read. Returns the bytes that
+    /// no longer count. Flow control limits what has arrived and is not decoded yet.
+    pub(crate) fn restart(&self) -> usize {
+        let mut state = self.state();
+        // The bytes may be those of another call, and a reader that waits for a slot must take it.
+        if state.calls != 1 || (state.read >= SMALL && state.slot.is_none()) {
+            return 0;
+        }
+        state.slot = None;
+        std::mem::take(&mut state.read)
+    }
+
     /// Whether the node exceeded the limit.
     pub(crate) fn exceeded(&self) -> bool {
         self.state().exceeded

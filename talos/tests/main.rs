@@ -8,3 +8,4 @@ mod power;
 mod provision;
 mod race;
 mod talosconfig;
+mod upgrade;

@@ -73,12 +73,12 @@ pub enum Action {
     DropAfter,
     /// Processes the call, but never sends a response.
     LoseAnswer,
-    /// Answers OK without running the sequence, as Talos does while another sequence holds the lock (`LOCKED`). This applies to Reset and
-    /// Reboot, but not to Shutdown, which replaces any other sequence. A Bootstrap is lost, as if the machine rebooted before etcd started.
-    /// Other methods are not affected.
+    /// Answers OK without running the sequence, as Talos does while another sequence holds the lock (`LOCKED`). This applies to Reset,
+    /// Reboot and MachineService.Upgrade, but not to Shutdown, which replaces any other sequence. A Bootstrap is lost, as if the machine
+    /// rebooted before etcd started. Other methods are not affected.
     Ignore,
-    /// Processes the call, but the sequence that it starts hangs, so the machine does not boot by itself. This applies to Reset, Reboot and
-    /// Shutdown.
+    /// Processes the call, but the sequence that it starts hangs, so the machine does not boot by itself. This applies to Reset, Reboot,
+    /// Shutdown and MachineService.Upgrade.
     Stall {
         /// Whether the API continues to respond, at the stage of the sequence. Then another request can replace the sequence. Otherwise, only
         /// switching the machine off and on helps.

@@ -100,6 +100,7 @@ fn describe(node: &NodeHandle) -> Value {
         "stage": node.stage(),
         "fingerprint": node.fingerprint(),
         "bootID": node.boot_id(),
+        "talosVersion": node.talos_version(),
         "nodeIdentity": node.node_identity(),
         "etcdMemberID": node.etcd_member_id().map(|id| format!("{id:016x}")),
         "waitsForBoot": node.waits_for_boot(),

@@ -199,7 +199,7 @@ impl Kubelet {
                     .clone()
                     .unwrap_or_else(|| state.address.to_string()),
                 registration: config.registration.clone(),
-                talos_version: node.machine.spec.talos_version.clone(),
+                talos_version: state.slots.running.version.clone(),
                 ready: ready && !state.lacks_pod_network,
                 lacks_pod_network: state.lacks_pod_network,
                 hostname,

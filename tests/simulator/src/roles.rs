@@ -82,6 +82,7 @@ pub fn allowed(service: &str, method: &str, maintenance: bool) -> Roles {
             "MetaWrite" | "MetaDelete" => ADMIN.or(META_WRITER),
             _ => ADMIN,
         },
+        ("machine.ImageService", "Pull") => operators,
         ("machine.StorageService", "Statfs")
         | ("storage.StorageService", "Disks")
         | ("cosi.resource.State", "Get" | "List" | "Watch")

@@ -115,9 +115,9 @@ pub struct NodeSpec {
     pub user_directories: Vec<String>,
     /// Which of the volumes ETCD, KUBELET, CRI and LOG are partitions, and not directories on EPHEMERAL.
     pub separate_partitions: Vec<String>,
-    /// The image that the machine has booted.
+    /// The image that the machine has booted, until an upgrade.
     pub image: ImageSpec,
-    /// The reported version of Talos.
+    /// The version of Talos, until an upgrade.
     pub talos_version: String,
     /// Container mode as in the recordings, without disks and without permanent addresses of links.
     pub container: bool,

@@ -73,7 +73,7 @@ fn version(node: &Node) -> Reply {
         messages: vec![pb::Version {
             metadata: None,
             version: Some(pb::VersionInfo {
-                tag: spec.talos_version.clone(),
+                tag: node.release().version,
                 sha: "undefined".to_owned(),
                 built: String::new(),
                 go_version: "go1.26.8".to_owned(),

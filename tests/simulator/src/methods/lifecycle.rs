@@ -65,7 +65,7 @@ pub async fn handle(node: &Arc<Node>, request: &Request) -> Result<Reply, Status
     }
 }
 
-/// Upgrade, rollback, install and META are not simulated. Container mode has its own error message.
+/// Staged upgrades, rollback, LifecycleService.Install and META are not simulated. Container mode has its own error message.
 pub fn unsupported(node: &Node) -> Status {
     if node.machine.spec.container {
         Status::failed_precondition("method is not supported in container mode")
@@ -133,7 +133,7 @@ fn check_located(node: &Node, label: &str, labels: &[String]) -> Result<(), Stat
     let why = match (is_installed, is_directory) {
         _ if node.machine.spec.container => return Ok(()),
         (true, false) => return Ok(()),
-        _ if node.machine.minor_version() < 14 => "is not located".to_owned(),
+        _ if node.minor_version() < 14 => "is not located".to_owned(),
         (false, _) => "is not located and doesn't reside on another volume".to_owned(),
         _ if labels.iter().any(|it| it == "EPHEMERAL") => return Ok(()),
         _ => format!(

@@ -6,6 +6,7 @@ mod info;
 mod lifecycle;
 mod older;
 mod storage;
+mod upgrade;
 
 use std::sync::Arc;
 
@@ -30,6 +31,10 @@ pub async fn handle(node: &Arc<Node>, request: &Request) -> Result<Reply, Status
     }
     match service {
         "machine.MachineService" => machine_service(node, request).await,
+        "machine.ImageService" if request.method() == "Pull" => upgrade::pull(node, request),
+        "machine.LifecycleService" if request.method() == "Upgrade" => {
+            upgrade::install(node, request)
+        }
         "machine.LifecycleService" => Err(lifecycle::unsupported(node)),
         "machine.StorageService" | "storage.StorageService" => storage::handle(node, request),
         "cosi.resource.State" => cosi::handle(node, request),
@@ -40,7 +45,7 @@ pub async fn handle(node: &Arc<Node>, request: &Request) -> Result<Reply, Status
 /// Like `handle`, but a sequence does not start, because another one holds the lock, and a Bootstrap is lost.
 pub async fn without_effect(node: &Arc<Node>, request: &Request) -> Result<Reply, Status> {
     match request.method() {
-        "Reset" | "Reboot" => {
+        "Reset" | "Reboot" | "Upgrade" => {
             let other = node.change(|state| state.sequence.replace(Sequence::Shutdown));
             let outcome = handle(node, request).await;
             node.change(|state| state.sequence = other);
@@ -87,12 +92,13 @@ async fn machine_service(node: &Arc<Node>, request: &Request) -> Result<Reply, S
         | "Reboot"
         | "Shutdown"
         | "Bootstrap"
-        | "Upgrade"
         | "Rollback"
         | "MetaWrite"
         | "MetaDelete"
         | "Kubeconfig"
         | "GenerateClientConfiguration" => lifecycle::handle(node, request).await,
+        "ImagePull" => upgrade::image_pull(node, request),
+        "Upgrade" => upgrade::upgrade(node, request),
         _ => Err(unknown(request)),
     }
 }

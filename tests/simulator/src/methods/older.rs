@@ -13,7 +13,7 @@ const SINCE: [(&str, u32); 2] = [
 
 /// Rejects a call that the version of the machine does not support.
 pub fn check(node: &Node, request: &Request) -> Result<(), Status> {
-    let minor = node.machine.minor_version();
+    let minor = node.minor_version();
     if let Some(kind) = request.resource()
         && SINCE
             .iter()
@@ -22,6 +22,10 @@ pub fn check(node: &Node, request: &Request) -> Result<(), Status> {
         return Err(Status::permission_denied(format!(
             "resource type \"{kind}\" is not supported"
         )));
+    }
+    let service = request.service();
+    if minor < 13 && ["machine.ImageService", "machine.LifecycleService"].contains(&service) {
+        return Err(Status::unimplemented(format!("unknown service {service}")));
     }
     if minor >= 13 || node.read(|state| state.config.is_some()) {
         return Ok(());

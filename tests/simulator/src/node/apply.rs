@@ -68,7 +68,7 @@ impl Node {
         let diff = unified(&current, loaded.text());
         let mut warned = Vec::new();
         if !request.dry_run {
-            warned = warnings(loaded.text(), self.machine.minor_version());
+            warned = warnings(loaded.text(), self.minor_version());
             match loaded {
                 Loaded::Complete(config) => self.take(
                     &config,
@@ -98,11 +98,11 @@ impl Node {
     fn chosen_mode(&self, wanted: Mode, change: Option<&Change>) -> Result<Mode, Status> {
         let Some(change) = change else {
             // Talos 1.12 and earlier have a separate server for maintenance mode, which keeps a tried configuration.
-            let ignores = wanted == Mode::Try && self.machine.minor_version() < 13;
+            let ignores = wanted == Mode::Try && self.minor_version() < 13;
             let decides = ignores || matches!(wanted, Mode::Reboot | Mode::Auto);
             return Ok(if decides { Mode::NoReboot } else { wanted });
         };
-        if self.machine.minor_version() < 14 {
+        if self.minor_version() < 14 {
             return match (wanted, change.refused_without_reboot()) {
                 (Mode::Auto, None) => Ok(Mode::NoReboot),
                 (Mode::Auto, Some(_)) => Ok(Mode::Reboot),

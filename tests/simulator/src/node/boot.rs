@@ -62,6 +62,7 @@ impl Node {
             state.api_server.defined.0 = 0;
             state.api_server.started = None;
             state.draining = false;
+            state.installing = false;
             state.bootstrap = false;
         });
     }
@@ -71,7 +72,9 @@ impl Node {
         if self.read(|state| state.on) {
             return;
         }
+        let boots = self.change(|state| state.slots.boot());
         let renewed = self.change(|state| {
+            state.images.boot(state.ephemeral);
             state.on = true;
             state.sequence = Some(Sequence::Boot);
             state.stage = Stage::Booting;
@@ -89,6 +92,9 @@ impl Node {
         let node = Arc::clone(self);
         self.spawn(async move {
             tokio::time::sleep(ms(node.shared.timings.boot)).await;
+            if !boots {
+                return node.restart().await;
+            }
             node.start_services().await;
         });
     }

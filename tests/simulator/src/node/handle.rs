@@ -85,6 +85,31 @@ impl NodeHandle {
         self.node.read(|state| state.boot_id.clone())
     }
 
+    /// Returns the version of the Talos that it runs, such as `v1.14.0`.
+    pub fn talos_version(&self) -> String {
+        self.node.release().version
+    }
+
+    /// Returns the schematic of the Talos that it runs.
+    pub fn schematic(&self) -> Option<String> {
+        self.node.release().schematic
+    }
+
+    /// Returns the images that upgrades have installed, in order. They have the names with which they were pulled.
+    pub fn installs(&self) -> Vec<String> {
+        self.node.read(|state| state.installs.clone())
+    }
+
+    /// Lets the next boot of a new installation fail before its API starts. The machine then boots its other slot.
+    pub fn fail_next_boot(&self) {
+        self.node.change(|state| state.slots.fails_next_boot = true);
+    }
+
+    /// Lets the next installer of an upgrade fail, without a change of the disk.
+    pub fn fail_next_install(&self) {
+        self.node.change(|state| state.fails_next_install = true);
+    }
+
     /// Returns the node identity, which changes when STATE is wiped.
     pub fn node_identity(&self) -> String {
         self.node.read(|state| state.identity.clone())

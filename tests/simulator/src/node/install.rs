@@ -57,7 +57,7 @@ impl Node {
             let disk = install
                 .as_ref()
                 .and_then(|install| self.read(|state| install.disk(&state.disks)));
-            let has_schematic = self.machine.spec.image.schematic.is_some();
+            let has_schematic = self.release().schematic.is_some();
             match (disk, install) {
                 // "failed to determine installer image": the machine stays at stage `booting`.
                 (

@@ -5,14 +5,18 @@ mod api_server;
 mod apply;
 mod boot;
 mod handle;
+mod images;
 mod install;
+mod installer;
 mod listener;
 mod sequence;
+mod slots;
 mod state;
 pub(crate) use state::mac;
 mod tls;
 
 pub use handle::NodeHandle;
+pub use images::Image;
 pub use sequence::ResetPlan;
 pub use state::{Machine, Sequence, Stage, State};
 
@@ -81,6 +85,16 @@ impl Node {
     /// Changes the state.
     pub fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
         change(&mut lock(&self.state))
+    }
+
+    /// Returns the Talos that it runs.
+    pub fn release(&self) -> slots::Release {
+        self.read(|state| state.slots.running.clone())
+    }
+
+    /// Returns the minor version of the Talos that it runs, such as 14.
+    pub fn minor_version(&self) -> u32 {
+        self.read(|state| state.slots.running.minor())
     }
 
     /// Runs a task until it ends or the machine loses its power.

@@ -1,4 +1,4 @@
-//! Reset, reboot and shutdown [talos-sequences]. OK only means that the request was accepted.
+//! Reset, reboot, upgrade and shutdown [talos-sequences]. OK only means that the request was accepted.
 //!
 //! The phases of each sequence were read in Talos's source (`v1alpha1_sequencer.go`). A recording shows a shutdown and the next boot in
 //! container mode, in which nothing is drained.
@@ -7,8 +7,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::boot::POLL;
+use super::slots::Slots;
 use super::state::uuid;
-use super::{Node, Sequence, Stage};
+use super::{Image, Node, Sequence, Stage};
 use crate::etcd::RemoveError;
 use crate::spec::ms;
 
@@ -68,6 +69,28 @@ impl Node {
             self.spawn(async move {
                 tokio::time::sleep(ms(node.shared.timings.reset_begin)).await;
                 node.stop(Stage::Rebooting).await;
+                node.restart().await;
+            });
+        }
+        uuid()
+    }
+
+    /// Starts an upgrade in the background and returns the actor ID. The machine also reboots if the installer fails.
+    pub fn upgrade(self: &Arc<Self>, image: Image) -> String {
+        if self.take_lock(Sequence::Upgrade) {
+            self.end_power_cycle();
+            let node = Arc::clone(self);
+            self.spawn(async move {
+                let timings = &node.shared.timings;
+                tokio::time::sleep(ms(timings.reset_begin)).await;
+                node.drain(Stage::Upgrading).await;
+                node.stop_kubelet(Stage::Upgrading).await;
+                node.stop_etcd();
+                let code = node.run_installer(&image, |_| {}).await;
+                node.stop_services().await;
+                if code != 0 {
+                    tokio::time::sleep(ms(timings.failure)).await;
+                }
                 node.restart().await;
             });
         }
@@ -246,6 +269,8 @@ impl Node {
             state.separate_partitions.retain(|label| !named(label));
             state.wiped = if all {
                 state.disks.iter_mut().for_each(|disk| disk.system = false);
+                // The machine boots from the medium with which it started.
+                state.slots = Slots::new(&self.machine.spec);
                 vec!["system disk".to_owned()]
             } else {
                 plan.labels.clone()

@@ -10,6 +10,8 @@ use time::{Duration, OffsetDateTime};
 
 use super::activate::Rollback;
 use super::api_server::ApiServer;
+use super::images::Images;
+use super::slots::Slots;
 use crate::config::{MachineConfig, Partial};
 use crate::pki::{Algorithm, Authority};
 use crate::spec::{DiskSpec, NodeSpec, Role, StartMode};
@@ -81,6 +83,8 @@ pub enum Sequence {
     Reset,
     /// Rebooting.
     Reboot,
+    /// Upgrading with MachineService.
+    Upgrade,
     /// Shutting down.
     Shutdown,
 }
@@ -185,6 +189,16 @@ pub struct State {
     pub user_directories: Vec<String>,
     /// A hostname that overrides all others.
     pub renamed: Option<String>,
+    /// The Talos that it runs, and that on its disk.
+    pub slots: Slots,
+    /// Pulled images.
+    pub images: Images,
+    /// Whether an installer holds the lock of LifecycleService.
+    pub installing: bool,
+    /// Whether the next installer fails.
+    pub fails_next_install: bool,
+    /// The images of the finished upgrades, for tests.
+    pub installs: Vec<String>,
 }
 
 impl State {
@@ -240,6 +254,11 @@ impl State {
             draining: false,
             user_directories: machine.spec.user_directories.clone(),
             renamed: None,
+            slots: Slots::new(&machine.spec),
+            images: Images::default(),
+            installing: false,
+            fails_next_install: false,
+            installs: Vec::new(),
         }
     }
 
@@ -341,13 +360,6 @@ impl State {
 }
 
 impl Machine {
-    /// Returns the minor version of its Talos, such as 14.
-    pub fn minor_version(&self) -> u32 {
-        let minor = self.spec.talos_version.split('.').nth(1);
-        let minor = minor.and_then(|minor| minor.parse().ok());
-        minor.unwrap_or(u32::MAX)
-    }
-
     pub(crate) fn new(spec: NodeSpec, port: u16) -> Result<Self> {
         let address = spec.address;
         anyhow::ensure!(address.is_loopback(), "{address} is not a loopback address");

@@ -33,7 +33,7 @@ fn configs(node: &Node) -> Vec<Draft> {
         active = Some("{".into());
     }
     // Talos 1.9 does not show the stored configuration (read in its source).
-    let persistent = persistent.filter(|_| node.machine.minor_version() >= 10);
+    let persistent = persistent.filter(|_| node.minor_version() >= 10);
     let draft = |id: &str, text: &str| {
         let mut yaml = "|\n".to_owned();
         for line in text.lines() {

@@ -122,7 +122,7 @@ fn data_on<'a>(disk: &DiskSpec, data: &'a [DataSpec]) -> impl Iterator<Item = &'
 /// Returns the partitions of Talos. A reset wipes STATE and EPHEMERAL, and Talos 1.12 and later also delete them (read in the source).
 fn talos_partitions(node: &Node) -> Vec<specs::DiscoveredVolume> {
     let (state, ephemeral) = node.read(|state| (state.persistent.is_some(), state.ephemeral));
-    let wiped = (node.machine.minor_version() < 12).then_some("");
+    let wiped = (node.minor_version() < 12).then_some("");
     let partitions = PARTITIONS.iter().filter_map(|(index, label, size)| {
         let content = match *label {
             "STATE" => state.then_some("xfs").or(wiped)?,

@@ -29,7 +29,7 @@ pub fn drafts(node: &Node, kind: &str) -> Vec<Draft> {
         "ExtensionStatuses.runtime.talos.dev" => extensions(node),
         "PlatformMetadatas.talos.dev" => vec![platform(node)],
         "Versions.runtime.talos.dev" => {
-            let version = node.machine.spec.talos_version.clone();
+            let version = node.release().version;
             let yaml = format!("name: Talos\nversion: {version}\n");
             let spec = specs::Version {
                 name: "Talos".to_owned(),
@@ -117,10 +117,13 @@ fn boot_id(node: &Node) -> Draft {
 /// The Image Factory adds its schematic as the last extension.
 fn extensions(node: &Node) -> Vec<Draft> {
     let spec = &node.machine.spec;
+    let schematic = node.release().schematic;
+    // The extensions of other schematics are unknown.
     let own = spec.image.extensions.iter();
+    let own = own.filter(|_| schematic == spec.image.schematic);
     let own = own.map(|name| (name.as_str(), "1.0.0", "Sidero Labs"));
     let factory = "Image Factory (https://factory.talos.dev/)";
-    let schematic = spec.image.schematic.as_deref().filter(|_| !spec.container);
+    let schematic = schematic.as_deref().filter(|_| !spec.container);
     let all = own.chain(schematic.map(|id| ("schematic", id, factory)));
     let drafts = all.enumerate().map(|(number, (name, version, author))| {
         let status = specs::ExtensionStatus {

@@ -1,0 +1,209 @@
+//! Calls that install another version of Talos. Like all actions, they affect the machine on this connection, and this
+//! crate never repeats them [same-connection].
+
+use crate::connection::Connection;
+use crate::error::{Class, Kind, TalosError};
+use crate::meter::MESSAGE_LIMIT;
+use crate::proto::machine::image_service_client::ImageServiceClient;
+use crate::proto::machine::lifecycle_progress::Response as Progress;
+use crate::proto::machine::lifecycle_service_client::LifecycleServiceClient;
+use crate::proto::machine::{self, ContainerDriver, ContainerdNamespace};
+use std::time::Duration;
+use tonic::{Status, Streaming};
+
+/// Time limit of a pull or an installation.
+const TIMEOUT: Duration = Duration::from_mins(10);
+/// Time to wait for the end of the stream after the exit code. Talos holds its lock until then.
+const CLEANUP: Duration = Duration::from_secs(5);
+/// Maximum size of a stream of progress, in bytes. A pull reports about 1 KiB per second for each layer.
+const PROGRESS_LIMIT: usize = 32 << 20;
+/// Maximum size of the output that is kept of an installer, in bytes.
+const OUTPUT_LIMIT: usize = 1024;
+/// Maximum size of the name of a pulled image, in bytes.
+const NAME_LIMIT: usize = 512;
+
+/// The store of installer images that `talosctl` uses, too.
+const STORE: machine::ContainerdInstance = machine::ContainerdInstance {
+    driver: ContainerDriver::Cri as i32,
+    namespace: ContainerdNamespace::NsSystem as i32,
+};
+
+/// The calls with which a machine is upgraded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UpgradeApi {
+    /// [`Connection::upgrade`]: Talos drains, installs and reboots.
+    Machine,
+    /// [`Connection::install`], from Talos 1.13: Talos only installs.
+    Lifecycle,
+}
+
+/// The result of an installer that has ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Installed {
+    /// 0 if the next boot uses the new version.
+    pub exit_code: i32,
+    /// The last lines of the installer, at most 1 KiB. They are unchanged, so remove secrets and control characters before
+    /// showing them: the installer quotes a configuration that it rejects.
+    pub output: String,
+}
+
+impl Connection {
+    /// Pulls an installer image, and returns the name to install. With [`UpgradeApi::Lifecycle`], the name has a digest
+    /// instead of the tag. Pulling again is harmless. The error is [`Class::Gone`] if there is no such
+    /// image.
+    ///
+    /// [`Self::upgrade`] pulls by itself, into a store that this call of [`UpgradeApi::Machine`] cannot reach. So that pull
+    /// only shows that the machine can get the image.
+    pub async fn pull_image(&self, api: UpgradeApi, image: &str) -> Result<String, TalosError> {
+        match api {
+            UpgradeApi::Lifecycle => self.pull_for_install(image).await,
+            UpgradeApi::Machine => {
+                let request = machine::ImagePullRequest {
+                    namespace: STORE.namespace,
+                    reference: image.to_owned(),
+                };
+                let mut machine = self.machine();
+                let pull = async { machine.image_pull(request).await };
+                self.call("ImagePull", TIMEOUT, pull).await?;
+                Ok(image.to_owned())
+            }
+        }
+    }
+
+    async fn pull_for_install(&self, image: &str) -> Result<String, TalosError> {
+        let request = machine::ImageServicePullRequest {
+            containerd: Some(STORE),
+            image_ref: image.to_owned(),
+        };
+        let mut images = ImageServiceClient::with_origin(self.wire(), self.origin())
+            .max_decoding_message_size(MESSAGE_LIMIT);
+        let pull = async {
+            let mut stream = images.pull(request).await?.into_inner();
+            let (mut name, mut read) = (String::new(), 0);
+            while let Some(message) = self.progress(&mut stream, &mut read).await? {
+                if !message.name.is_empty() {
+                    name = message.name;
+                }
+            }
+            Ok(name)
+        };
+        let name = self.call("Pull", TIMEOUT, pull).await?;
+        if name.len() > NAME_LIMIT || !name.bytes().all(|byte| byte.is_ascii_graphic()) {
+            return Err(self.invalid_answer("Pull"));
+        }
+        Ok(if name.is_empty() {
+            image.to_owned()
+        } else {
+            name
+        })
+    }
+
+    /// Installs an image of [`Self::pull_image`] for the next boot. Talos does not check etcd, drain or reboot. An installer
+    /// that fails is no error, but has an exit code.
+    ///
+    /// The installer outlives this call. Do not repeat it on the same boot after [`Outcome::Unknown`](crate::Outcome): a
+    /// second installation replaces the running version, to which Talos would fall back.
+    pub async fn install(&self, image: &str) -> Result<Installed, TalosError> {
+        let request = machine::LifecycleUpgradeRequest {
+            containerd: Some(STORE),
+            source: Some(machine::InstallArtifactsSource {
+                image_name: image.to_owned(),
+            }),
+        };
+        let mut lifecycle = LifecycleServiceClient::with_origin(self.wire(), self.origin())
+            .max_decoding_message_size(MESSAGE_LIMIT);
+        let mut has_started = false;
+        let install = async {
+            let mut stream = lifecycle.upgrade(request).await?.into_inner();
+            let (mut output, mut read) = (String::new(), 0);
+            while let Some(message) = self.progress(&mut stream, &mut read).await? {
+                has_started = true;
+                match message.progress.and_then(|progress| progress.response) {
+                    Some(Progress::Message(line)) => append(&mut output, &line),
+                    Some(Progress::ExitCode(exit_code)) => {
+                        let _ended = tokio::time::timeout(CLEANUP, stream.message()).await;
+                        let output = output.trim_end().to_owned();
+                        return Ok(Some(Installed { exit_code, output }));
+                    }
+                    None => {}
+                }
+            }
+            Ok(None)
+        };
+        let result = self.call("LifecycleUpgrade", TIMEOUT, install).await;
+        match result {
+            Ok(Some(installed)) => Ok(installed),
+            Ok(None) => {
+                let address = self.address();
+                let text = format!("{address} did not report the exit code of the installer");
+                Err(
+                    TalosError::new(address, Class::NotReady, Kind::Garbled, text)
+                        .outcome_unknown(),
+                )
+            }
+            Err(error) if has_started => Err(error.outcome_unknown()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Lets Talos pull an image, drain the Node, install the image and reboot. Unless `force` is set, a control plane refuses
+    /// if etcd has two members or an unhealthy one.
+    ///
+    /// An answer means that Talos accepted the request. If the installer fails, the machine reboots into its old version
+    /// [verify-the-effect].
+    pub async fn upgrade(&self, image: &str, force: bool) -> Result<(), TalosError> {
+        let request = machine::UpgradeRequest {
+            image: image.to_owned(),
+            force,
+            ..machine::UpgradeRequest::default()
+        };
+        let mut machine = self.machine();
+        let upgrade = async { machine.upgrade(request).await };
+        self.call("Upgrade", TIMEOUT, upgrade).await.map(|_| ())
+    }
+
+    /// Reads the next message of a stream whose messages are not kept. `read` is the size of the stream so far.
+    ///
+    /// Such a stream lasts for minutes, so it must not occupy a slot for large answers. After [`PROGRESS_LIMIT`], it counts
+    /// like any other answer, and the meter ends it.
+    async fn progress<M>(
+        &self,
+        stream: &mut Streaming<M>,
+        read: &mut usize,
+    ) -> Result<Option<M>, Status> {
+        if *read < PROGRESS_LIMIT {
+            *read += self.meter().restart();
+        }
+        stream.message().await
+    }
+}
+
+/// Appends a line, and removes the oldest ones that exceed the limit. Of a single long line, the end remains.
+fn append(output: &mut String, line: &str) {
+    output.push_str(line.trim_end());
+    output.push('\n');
+    let excess = output.len().saturating_sub(OUTPUT_LIMIT);
+    if excess == 0 {
+        return;
+    }
+    let next_line = (excess..output.len()).find(|at| output.as_bytes()[at - 1] == b'\n');
+    let start = next_line.unwrap_or_else(|| output.ceil_char_boundary(excess));
+    output.drain(..start);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_lines_of_the_output_are_kept() {
+        let mut output = String::new();
+        for number in 0..1000 {
+            append(&mut output, &format!("line {number}\n"));
+        }
+        assert!(output.len() <= OUTPUT_LIMIT && output.starts_with("line "));
+        assert!(output.ends_with("line 998\nline 999\n"));
+        append(&mut output, &"ä".repeat(OUTPUT_LIMIT));
+        assert_eq!(output, "ä".repeat(OUTPUT_LIMIT / 2 - 1) + "\n");
+    }
+}

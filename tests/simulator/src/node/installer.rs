@@ -1,0 +1,70 @@
+//! The installer of an upgrade (read in Talos's `cmd/installer/` and `pkg/machinery/compatibility/`).
+
+use std::sync::Arc;
+
+use futures::channel::mpsc::{UnboundedReceiver, unbounded};
+
+use super::Node;
+use super::images::Image;
+use super::slots::Release;
+use crate::proto::machine::lifecycle_progress::Response as Progress;
+use crate::spec::ms;
+
+/// Exit code of a refused step, from Talos 1.14. Earlier installers have the code 1 for every failure.
+const REFUSED: i32 = 4;
+/// The same for a failed installation.
+const FAILED: i32 = 7;
+
+impl Node {
+    /// Starts the installer in the background, and returns its progress. It continues if nobody reads that, and releases the lock of the caller at its end.
+    pub fn start_installer(self: &Arc<Self>, image: Image) -> UnboundedReceiver<Progress> {
+        let (sender, receiver) = unbounded();
+        let node = Arc::clone(self);
+        self.spawn(async move {
+            let send = |progress| drop(sender.unbounded_send(progress));
+            let print = |line: &str| send(Progress::Message(format!("{line}\n")));
+            let code = node.run_installer(&image, print).await;
+            node.change(|state| state.installing = false);
+            send(Progress::ExitCode(code));
+        });
+        receiver
+    }
+
+    /// Runs the installer, and returns its exit code.
+    pub(super) async fn run_installer(&self, image: &Image, print: impl Fn(&str)) -> i32 {
+        let (host, new) = (self.release(), &image.release);
+        let failure = |code| if new.minor() < 14 { 1 } else { code };
+        print("running pre-flight checks");
+        print(&format!("host Talos version: {}", host.version));
+        if let Some(reason) = refusal(&host, new) {
+            print(&format!("pre-flight checks failed: {reason}"));
+            return failure(REFUSED);
+        }
+        print("all pre-flight checks successful");
+        tokio::time::sleep(ms(self.shared.timings.install)).await;
+        if self.change(|state| std::mem::take(&mut state.fails_next_install)) {
+            print("failed to install bootloader: input/output error");
+            return failure(FAILED);
+        }
+        self.change(|state| {
+            state.slots.install(new.clone());
+            state.installs.push(image.reference.clone());
+        });
+        print(&format!("installation of {} complete", new.version));
+        0
+    }
+}
+
+/// An installer accepts the two minor versions before its own, and the one after it. That of 1.9 accepts only one before.
+fn refusal(host: &Release, new: &Release) -> Option<String> {
+    let steps = if new.minor() == 9 { 1 } else { 2 };
+    let why = if host.minor().saturating_add(steps) < new.minor() {
+        "too old to upgrade"
+    } else if host.minor() > new.minor().saturating_add(1) {
+        "too new to downgrade"
+    } else {
+        return None;
+    };
+    let [host, new] = [host, new].map(|release| release.version.trim_start_matches('v'));
+    Some(format!("host version {host} is {why} to Talos {new}"))
+}
