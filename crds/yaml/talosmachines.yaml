@@ -602,6 +602,30 @@ spec:
                   Whether the Talos API of the machine gives every role all rights. Talos before
                   v1.12 does this unless machine.features.rbac is true.
                 type: boolean
+              installation:
+                description: >-
+                  Last installation by an upgrade. It is never repeated on the same boot, because
+                  that would overwrite the version to which Talos falls back.
+                properties:
+                  bootID:
+                    description: Boot ID of the machine at the time of the record.
+                    maxLength: 64
+                    type: string
+                  completedAt:
+                    description: Time when the installer reported its success. Absent if no answer was received.
+                    format: date-time
+                    type: string
+                  image:
+                    description: Installer image.
+                    maxLength: 640
+                    type: string
+                  recordedAt:
+                    description: Time of the record.
+                    format: date-time
+                    type: string
+                required:
+                - image
+                type: object
               keysHash:
                 description: Hash of the cluster's keys in the configuration of a control plane.
                 maxLength: 128
@@ -709,6 +733,32 @@ spec:
                   machines, this change requires a reboot.
                 maxLength: 128
                 type: string
+              runningImage:
+                description: Image that the configured machine runs.
+                properties:
+                  extensions:
+                    description: Names of its system extensions.
+                    items:
+                      maxLength: 64
+                      type: string
+                    maxItems: 16
+                    type: array
+                  factory:
+                    description: Host of that Image Factory, if the image names it.
+                    maxLength: 256
+                    type: string
+                  platform:
+                    description: Platform, such as metal or nocloud.
+                    maxLength: 64
+                    type: string
+                  schematic:
+                    description: ID of its schematic. Absent unless an Image Factory has built it.
+                    maxLength: 256
+                    type: string
+                  secureBoot:
+                    description: Whether it was started with Secure Boot.
+                    type: boolean
+                type: object
               stage:
                 description: Machine stage as reported by Talos.
                 maxLength: 32

@@ -105,15 +105,23 @@ pub async fn accept(
     pending: &Pending,
 ) -> Result<(), ActionError> {
     let (clusters, name) = (siblings(client, cluster), cluster.name_any());
-    let live = bounded("reading the cluster", clusters.get(&name)).await?;
-    if live.uid() != cluster.uid() || live.spec != cluster.spec {
-        return Err(ActionError::Changed(format!("taloscluster/{name}")));
+    let mut tries = 0;
+    loop {
+        let live = bounded("reading the cluster", clusters.get(&name)).await?;
+        if live.uid() != cluster.uid() || live.spec != cluster.spec {
+            return Err(ActionError::Changed(format!("taloscluster/{name}")));
+        }
+        let change = json!({
+            "metadata": {"resourceVersion": live.resource_version()}, "spec": {"accept": pending.accept},
+        });
+        match merge(client, cluster, change, "accepting the changes").await {
+            // The controller may just have written the status.
+            Err(ActionError::Kube(kube::Error::Api(status))) if status.code == 409 && tries < 3 => {
+                tries += 1
+            }
+            merged => return merged.map(drop),
+        }
     }
-    let change = json!({
-        "metadata": {"resourceVersion": live.resource_version()}, "spec": {"accept": pending.accept},
-    });
-    merge(client, cluster, change, "accepting the changes").await?;
-    Ok(())
 }
 
 #[cfg(test)]

@@ -94,7 +94,7 @@ async fn a_pod_that_tolerates_the_cordon_is_evicted_once() -> Result<()> {
 
 #[tokio::test]
 async fn a_deleted_operation_leaves_no_cordon_and_lets_its_machine_be_repaired() -> Result<()> {
-    let target = Target::start("stuck", 1, 2).await?;
+    let target = Target::start("hung", 1, 2).await?;
     let (blocked, stuck) = (
         target.cluster.node("worker-1")?,
         target.cluster.node("worker-2")?,
@@ -102,12 +102,12 @@ async fn a_deleted_operation_leaves_no_cordon_and_lets_its_machine_be_repaired()
     let reboot = |name: String| json!({"kind": "reboot", "node": {"name": name}});
     target.run_needed_pod(&blocked.hostname()).await?;
     target
-        .request("stuck-drain", reboot(blocked.hostname()))
+        .request("hung-drain", reboot(blocked.hostname()))
         .await?;
     target
-        .seen("stuck-drain", says("PodDisruptionBudget stuck"))
+        .seen("hung-drain", says("PodDisruptionBudget hung"))
         .await?;
-    delete(&target, "stuck-drain").await?;
+    delete(&target, "hung-drain").await?;
     eventually("the cordon to be taken back", async || {
         Ok((!target.is_cordoned(&blocked).await?).then_some(()))
     })
@@ -115,24 +115,24 @@ async fn a_deleted_operation_leaves_no_cordon_and_lets_its_machine_be_repaired()
 
     stuck.fault(Fault::on("Reboot", Action::Stall { serving: false }).times(1));
     target
-        .request("stuck-reboot", reboot(stuck.hostname()))
+        .request("hung-reboot", reboot(stuck.hostname()))
         .await?;
-    target.seen("stuck-reboot", says("does not answer")).await?;
-    delete(&target, "stuck-reboot").await?;
+    target.seen("hung-reboot", says("does not answer")).await?;
+    delete(&target, "hung-reboot").await?;
     let without_drain =
         json!({"kind": "reboot", "node": {"name": blocked.hostname(), "noDrain": true}});
-    target.request("stuck-other", without_drain).await?;
+    target.request("hung-other", without_drain).await?;
     let waits = |it: &TalosOperation| {
         condition(it, WAITING).is_some_and(|it| it.message.contains("which was deleted"))
     };
-    target.seen("stuck-other", waits).await?;
+    target.seen("hung-other", waits).await?;
     stuck.power_off();
     stuck.power_on();
     target
-        .request("stuck-repair", reboot(stuck.hostname()))
+        .request("hung-repair", reboot(stuck.hostname()))
         .await?;
-    target.completed("stuck-repair").await?;
-    target.completed("stuck-other").await?;
+    target.completed("hung-repair").await?;
+    target.completed("hung-other").await?;
     ensure!(stuck.calls_of("Reboot")[1].time < blocked.calls_of("Reboot")[0].time);
     Ok(())
 }

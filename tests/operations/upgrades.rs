@@ -44,9 +44,9 @@ async fn a_cluster_is_upgraded_in_the_order_of_its_plan_and_a_fallback_pauses_it
         target.cluster.node("worker-1")?,
         target.cluster.node("worker-3")?,
     );
-    let hold = json!({"spec": {"upgradeHold": "a disk fails"}});
+    let change = json!({"spec": {"upgradeHold": "a disk fails"}});
     kubectl
-        .merge("talosmachine", &held.uuid().to_lowercase(), &hold, &[])
+        .merge("talosmachine", &held.uuid().to_lowercase(), &change, &[])
         .await?;
     let ichor =
         async |line: &str| run(kubectl, &line.split(' ').collect::<Vec<_>>(), "newer\n").await;
@@ -144,10 +144,8 @@ async fn an_older_talos_installs_and_reboots_in_one_call_and_a_wrong_image_costs
         .await?;
     target.completed("older").await?;
     ensure_eq!(calls(&worker), ["ImagePull", "Upgrade"]);
-    ensure_eq!(
-        (worker.talos_version().as_str(), worker.schematic()),
-        ("v1.13.9", Some(schematic))
-    );
+    ensure_eq!(worker.talos_version(), "v1.13.9");
+    ensure_eq!(worker.schematic(), Some(schematic));
 
     // A new schematic at the same version is an upgrade, too.
     let schematic = "cd".repeat(32);
@@ -200,10 +198,8 @@ async fn an_installation_that_may_have_finished_is_not_repeated_by_a_new_operati
         .request("once-again", upgrade("v1.14.3", None))
         .await?;
     target.completed("once-again").await?;
-    ensure_eq!(
-        (worker.talos_version().as_str(), worker.installs().len()),
-        ("v1.14.3", 1)
-    );
+    ensure_eq!(worker.talos_version(), "v1.14.3");
+    ensure_eq!(worker.installs().len(), 1);
 
     // The stream breaks, and the installer goes on.
     worker.fault(Fault::on("Upgrade", Action::DropMidStream { messages: 1 }));
@@ -221,9 +217,7 @@ async fn an_installation_that_may_have_finished_is_not_repeated_by_a_new_operati
     worker.power_off();
     worker.power_on();
     target.completed("once-broken").await?;
-    ensure_eq!(
-        (worker.talos_version().as_str(), worker.installs().len()),
-        ("v1.14.4", 2)
-    );
+    ensure_eq!(worker.talos_version(), "v1.14.4");
+    ensure_eq!(worker.installs().len(), 2);
     Ok(())
 }

@@ -213,7 +213,7 @@ fn running<F>(job: &Job, step: Step, seen: &Running, fresh: F) -> Decided<F> {
         (Step::Install | Step::Reboot, _) if let Some(call) = upgrade::call(job, step, seen) => {
             Order::Install {
                 fresh,
-                record: upgrade::record(job, seen),
+                record: Box::new(upgrade::record(job, seen)),
                 call,
             }
         }

@@ -181,13 +181,13 @@ pub(super) fn call(job: &Job, step: Step, seen: &Running) -> Option<InstallCall>
 }
 
 /// Returns the record of an installation on this boot.
-pub(super) fn record(job: &Job, seen: &Running) -> Box<InstallationRecord> {
-    Box::new(InstallationRecord {
+pub(super) fn record(job: &Job, seen: &Running) -> InstallationRecord {
+    InstallationRecord {
         image: job.entry.image.clone().unwrap_or_default(),
         boot_id: seen.boot_id.clone(),
         recorded_at: Some(Time(job.now)),
         completed_at: None,
-    })
+    }
 }
 
 fn has_lifecycle(seen: &Running) -> bool {

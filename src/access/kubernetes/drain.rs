@@ -72,8 +72,15 @@ impl Nodes {
         waited: Duration,
     ) -> Result<Drain, AccessRefused> {
         let begun = clock::now().checked_sub(waited).unwrap_or(Timestamp::MAX);
-        let cordoned_at = node.cordoned_at.unwrap_or(begun);
-        let pods = self.pods(&node.name, Some(cordoned_at)).await?;
+        // The cordon of another client may be much older than the drain.
+        let since = |at: Timestamp| {
+            if node.cordon == Cordon::Own {
+                at
+            } else {
+                at.max(begun)
+            }
+        };
+        let pods = self.pods(&node.name, node.cordoned_at.map(since)).await?;
         let mut plan = drain::plan(&pods, settings, node.is_unreachable);
         if !node.is_unreachable {
             plan.await_volumes(&node.volumes[0], &node.volumes[1]);

@@ -34,7 +34,7 @@ pub struct OwnNode {
     boot_id: String,
     addresses: Vec<NodeAddress>,
     pub(super) cordon: Cordon,
-    /// When Ichor cordoned it, by the clock of the API server.
+    /// When it was cordoned, by the clock of the API server.
     pub(super) cordoned_at: Option<Timestamp>,
     /// The volumes that are attached, and those that the kubelet uses.
     pub(super) volumes: [Vec<String>; 2],
@@ -124,7 +124,9 @@ impl Nodes {
             boot_id: bounded(&info.boot_id, NAME_MAX),
             addresses: addresses.take(ADDRESSES_MAX).collect(),
             cordon: cordon(&node),
-            cordoned_at: own_cordon(&node).and_then(|it| Some(it.time.as_ref()?.0)),
+            cordoned_at: cordons(&node)
+                .filter_map(|it| Some(it.time.as_ref()?.0))
+                .min(),
             volumes: [
                 names(node.status.volumes_attached.iter().map(|it| &it.name)),
                 names(&node.status.volumes_in_use),
@@ -214,13 +216,16 @@ fn names<'a>(all: impl IntoIterator<Item = &'a String>) -> Vec<String> {
     all.map(|name| bounded(name, NAME_MAX)).collect()
 }
 
-fn own_cordon(node: &Node) -> Option<&ManagedFields> {
-    let mut fields = node.metadata.managed_fields.iter();
-    fields.find(|fields| fields.are_applied_by(CORDON) && fields.have_cordon())
+fn cordons(node: &Node) -> impl Iterator<Item = &ManagedFields> {
+    let fields = node.metadata.managed_fields.iter();
+    fields.filter(|fields| node.spec.unschedulable && fields.have_cordon())
 }
 
 fn cordon(node: &Node) -> Cordon {
-    match (node.spec.unschedulable, own_cordon(node).is_some()) {
+    match (
+        node.spec.unschedulable,
+        cordons(node).any(|it| it.are_applied_by(CORDON)),
+    ) {
         (false, _) => Cordon::None,
         (true, true) => Cordon::Own,
         (true, false) => Cordon::Foreign,

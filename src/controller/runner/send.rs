@@ -57,7 +57,7 @@ async fn note(services: &Services, name: &str, record: Option<&InstallationRecor
                 return machine.status.and_then(|it| it.installation).is_some() == record.is_some();
             }
             Err(error) => {
-                tracing::debug!(%error, machine = name, "an installation could not be recorded")
+                tracing::debug!(%error, machine = name, "an installation could not be recorded");
             }
         }
     }

@@ -44,7 +44,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "A single operation on a cluster or on one of its machines: an upgrade, a restore, a shutdown, a reboot or a reset. A cluster runs one operation at a time. Deleting an operation cancels the remaining steps, but does not undo requests that were sent. In this version, operations of kinds talosUpgrade, kubernetesUpgrade, ciliumUpgrade, etcdRestore and replaceControlPlane are only checked and stored."
+        description: "A single operation on a cluster or on one of its machines: an upgrade, a restore, a shutdown, a reboot or a reset. A cluster runs one operation at a time. Deleting an operation cancels the remaining steps, but does not undo requests that were sent. In this version, operations of kinds kubernetesUpgrade, ciliumUpgrade, etcdRestore and replaceControlPlane are only checked and stored."
         properties:
           spec:
             description: A single operation on a cluster or on one of its machines.
@@ -331,8 +331,9 @@ spec:
                 properties:
                   image:
                     description: >-
-                      Installer image to use instead of the cluster's spec.installImage. Without a
-                      tag, the version is used as the tag.
+                      Installer image. Without a tag, the version is used as the tag. The default is
+                      the image of each TalosMachine, else that of the cluster, else that of the
+                      schematic that the machine runs. Requires the verb "wipe" on talosmachines.
                     maxLength: 512
                     minLength: 1
                     type: string
@@ -347,6 +348,80 @@ spec:
                     maximum: 100.0
                     minimum: 1.0
                     type: integer
+                  target:
+                    description: Machines to upgrade (default all approved machines of the cluster).
+                    properties:
+                      machines:
+                        description: Names of the TalosMachines (lower-case UUIDs).
+                        items:
+                          maxLength: 36
+                          type: string
+                        maxItems: 256
+                        type: array
+                        x-kubernetes-list-type: set
+                        x-kubernetes-validations:
+                        - message: "must be names of TalosMachines: lower-case UUIDs, as shown by \"kubectl get talosmachines\""
+                          rule: self.all(name, name.matches('^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$'))
+                      role:
+                        description: "Role of the machines: controlplane or worker."
+                        enum:
+                        - controlplane
+                        - worker
+                        type: string
+                      selector:
+                        description: >-
+                          Selects machines whose TalosMachine carries these labels (metadata.labels, not
+                          spec.labels).
+                        properties:
+                          matchExpressions:
+                            description: Requirements on labels.
+                            items:
+                              description: Requirement for one label.
+                              properties:
+                                key:
+                                  description: Key of the label.
+                                  maxLength: 317
+                                  minLength: 1
+                                  type: string
+                                operator:
+                                  description: "Operator: In, NotIn, Exists or DoesNotExist."
+                                  enum:
+                                  - In
+                                  - NotIn
+                                  - Exists
+                                  - DoesNotExist
+                                  type: string
+                                values:
+                                  description: Values for In and NotIn.
+                                  items:
+                                    maxLength: 63
+                                    type: string
+                                  maxItems: 64
+                                  type: array
+                                  x-kubernetes-list-type: set
+                              required:
+                              - key
+                              - operator
+                              type: object
+                              x-kubernetes-validations:
+                              - message: In and NotIn require values; Exists and DoesNotExist may not have any
+                                rule: >-
+                                  (self.operator in ['In', 'NotIn']) == (has(self.values) && size(self.values) >
+                                  0)
+                            maxItems: 32
+                            type: array
+                          matchLabels:
+                            additionalProperties:
+                              maxLength: 63
+                              type: string
+                            description: Required labels with their values.
+                            maxProperties: 32
+                            type: object
+                            x-kubernetes-validations:
+                            - message: the key of a label may have at most 317 characters
+                              rule: self.all(key, size(key) <= 317)
+                        type: object
+                    type: object
                   version:
                     description: Target version, such as v1.14.3.
                     maxLength: 64
@@ -575,6 +650,10 @@ spec:
                     hostname:
                       description: Hostname of the machine.
                       maxLength: 253
+                      type: string
+                    image:
+                      description: "In an upgrade: installer image for the machine."
+                      maxLength: 640
                       type: string
                     message:
                       description: What the machine is waiting for, why it is held or why it failed.
