@@ -1,13 +1,14 @@
 //! Hides the values of patches that come from Secrets, also in fields that are normally shown [never-show-secrets].
 
-use crate::diff::{Difference, HIDDEN, differences};
 use crate::network::address;
-use crate::{Config, Error, Patch, Secrets};
+use crate::{Error, Patch, Secrets};
 use ichor_crds::text::{bounded, quoted};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeSet;
 use std::fmt;
+
+pub(crate) const HIDDEN: &str = "(hidden)";
 
 /// The texts and numbers of some patches, in each spelling that Ichor prints. The names of fields and documents are not
 /// among them.
@@ -70,11 +71,6 @@ impl Concealed {
         let digest = Sha256::new_with_prefix(key).chain_update(Sha256::digest(setting));
         let digest = digest.chain_update(Sha256::digest(value)).finalize();
         format!("(hidden {digest:.16x})")
-    }
-
-    /// Like [`diff`](crate::diff()), and also hides these values.
-    pub fn diff(&self, current: &Config, rendered: &Config) -> Vec<Difference> {
-        differences(current, rendered, self)
     }
 
     /// Hides the values in a message. A short value or a plain word may also be a part of the sentence, so it is hidden

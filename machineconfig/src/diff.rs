@@ -1,6 +1,6 @@
 //! Lists the differences between two configurations.
 
-use crate::Concealed;
+use crate::conceal::{Concealed, HIDDEN};
 use crate::config::{Config, Document, Id};
 use crate::decode::below;
 use crate::effects::{self, Effect};
@@ -42,11 +42,14 @@ pub fn diff(current: &Config, rendered: &Config) -> Vec<Difference> {
     differences(current, rendered, &Concealed::default())
 }
 
-pub(crate) fn differences(
-    current: &Config,
-    rendered: &Config,
-    concealed: &Concealed,
-) -> Vec<Difference> {
+impl Concealed {
+    /// Like [`diff`](crate::diff()), and also hides these values.
+    pub fn diff(&self, current: &Config, rendered: &Config) -> Vec<Difference> {
+        differences(current, rendered, self)
+    }
+}
+
+fn differences(current: &Config, rendered: &Config, concealed: &Concealed) -> Vec<Difference> {
     let mut found = Vec::new();
     let documents = current.documents().iter().filter(|it| it.is_known());
     let mut old: HashMap<_, _> = documents.map(|it| (&it.id, it)).collect();
@@ -142,7 +145,6 @@ fn whole(document: &Document, added: bool) -> Difference {
 }
 
 const PRESENT: &str = "(present)";
-pub(crate) const HIDDEN: &str = "(hidden)";
 
 /// Kinds and fields whose texts are shown, including everything below them. They contain no secrets, and neither may a
 /// field of the same name in any other document. All other texts are hidden.

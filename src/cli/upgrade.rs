@@ -23,7 +23,7 @@ pub enum UpgradeCommand {
 #[command(after_long_help = EXIT_CODES)]
 pub struct TalosArgs {
     /// Version of Talos, such as v1.14.3.
-    #[arg(value_name = "VERSION", value_parser = version)]
+    #[arg(id = "target_version", value_name = "VERSION", value_parser = version)]
     version: String,
     /// Name of the cluster, if there are several.
     #[arg(long, value_name = "NAME", value_parser = names::object)]

@@ -19,6 +19,7 @@ async fn start(
         workers,
         orphans: 0,
         adjust,
+        kubernetes: "v1.35.0",
         ..ClusterSetup::new(name)
     };
     Target::start_as(&setup).await

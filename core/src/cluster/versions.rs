@@ -164,7 +164,7 @@ mod tests {
                 vec![current.clone(), runs("v1.13.4", "v1.37.2")],
                 vec![
                     "Talos v1.13.4 instead of v1.14.0",
-                    "--image factory.talos.dev/metal-installer/",
+                    "(ichor upgrade talos v1.14.0 --cluster prod)",
                 ],
             ),
             (

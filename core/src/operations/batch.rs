@@ -1,6 +1,6 @@
 //! Selects the machines on which an operation works next.
 
-use super::conclude::{halted, reported};
+use super::conclude::{halted, reported, said};
 use super::kinds::{Planner, Procedure, is_member, planner};
 use super::rules::{missing_cluster, obstacle};
 use super::{Halt, Report, Settings, Snapshot};
@@ -95,12 +95,6 @@ fn turn(snapshot: &Snapshot, settings: &Settings) -> Result<Turn, Halt> {
         jobs if starts => Turn::Start(jobs),
         jobs => Turn::Continue(jobs),
     })
-}
-
-/// Returns the message of a machine with its name.
-pub(super) fn said(entry: &MachineOperationStatus) -> String {
-    let name = entry.hostname.as_ref().unwrap_or(&entry.name);
-    format!("{name}: {}", entry.message.as_deref().unwrap_or_default())
 }
 
 fn stored(snapshot: &Snapshot, entries: Vec<MachineOperationStatus>) -> Turn {

@@ -1,6 +1,5 @@
 //! Turns the progress of the machines of an operation into one status.
 
-use super::batch::said;
 use super::kinds::planner;
 use super::record::recorded;
 use super::status::Draft;
@@ -107,6 +106,12 @@ fn noted(entry: &mut MachineOperationStatus, halt: Halt) -> Halt {
         entry.message = before;
     }
     Halt::wait(wait.reason, shorten(&text, LINE_MAX))
+}
+
+/// Returns the message of a machine with its name.
+pub(super) fn said(entry: &MachineOperationStatus) -> String {
+    let name = entry.hostname.as_ref().unwrap_or(&entry.name);
+    format!("{name}: {}", entry.message.as_deref().unwrap_or_default())
 }
 
 /// Drops the records of a machine that is done, because the status of a rollout may have thousands.

@@ -1,53 +1,21 @@
 //! Turns what was read for the current step into one action.
 
 use super::absence::check;
+use super::action::{Action, Decided};
 use super::effect::{Effect, judge};
 use super::halt::Halt;
+use super::install;
 use super::job::{Job, Progress, State, record};
 use super::members::{has_rejoined, leaves_by_itself, may_power_off, may_reboot, member_to_remove};
 use super::presence::Presence;
 use super::reading::{Reading, Running};
 use super::step::{OLD_UPGRADE, Step};
-use super::upgrade;
 use crate::etcd::Etcd;
 use crate::machine::{EtcdAnswer, Order, Power};
 use ichor_crds::MachineRole;
 use ichor_crds::conditions::reclaim::NOT_READY;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use std::time::Duration;
-
-/// What to carry out.
-#[derive(Debug)]
-pub enum Action<F> {
-    /// Nothing. The reading has decided the progress.
-    None(Box<Progress<F>>),
-    /// Cordon the Kubernetes Node, and evict its pods.
-    Drain {
-        /// The name of the Node.
-        node: String,
-        /// The boot ID of the machine.
-        boot: Option<String>,
-    },
-    /// Pull an installer image.
-    Pull {
-        /// The proof, which holds the connection.
-        fresh: F,
-        /// The image.
-        image: String,
-        /// Whether the machine has the calls of v1.13.
-        has_lifecycle: bool,
-    },
-    /// Change only Kubernetes objects: uncordon or delete the Node, or delete the TalosMachine.
-    CleanUp(Step),
-}
-
-impl<F> From<Progress<F>> for Action<F> {
-    fn from(progress: Progress<F>) -> Self {
-        Self::None(Box::new(progress))
-    }
-}
-
-pub(super) type Decided<F> = Result<Action<F>, Halt>;
 
 /// Decides about the current step of a machine.
 pub fn decide<F>(job: &Job, reading: Reading<F>) -> Action<F> {
@@ -183,7 +151,7 @@ fn running<F>(job: &Job, step: Step, seen: &Running, fresh: F) -> Decided<F> {
     if is_new_boot && was_asked && matches!(step, Step::Drain | Step::Install | Step::Reboot) {
         return returned(job, seen);
     }
-    if let Some(decided) = upgrade::outcome(job, step, seen) {
+    if let Some(decided) = install::outcome(job, step, seen) {
         return decided;
     }
     // At other stages, Talos ignores the request [reset-when-booting-or-running].
@@ -209,11 +177,11 @@ fn running<F>(job: &Job, step: Step, seen: &Running, fresh: F) -> Decided<F> {
             let (node, boot) = (name.clone(), seen.boot_id.clone());
             return Ok(Action::Drain { node, boot });
         }
-        (Step::PullImage, _) => return upgrade::pull(job, seen, fresh),
-        (Step::Install | Step::Reboot, _) if let Some(call) = upgrade::call(job, step, seen) => {
+        (Step::PullImage, _) => return install::pull(job, seen, fresh),
+        (Step::Install | Step::Reboot, _) if let Some(call) = install::call(job, step, seen) => {
             Order::Install {
                 fresh,
-                record: Box::new(upgrade::record(job, seen)),
+                record: Box::new(install::record(job, seen)),
                 call,
             }
         }

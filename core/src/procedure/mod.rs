@@ -5,10 +5,12 @@
 //! maintenance window ([`window`]), and while the health checks of its cluster pass ([`check`]).
 
 mod absence;
+mod action;
 pub mod check;
 mod decide;
 mod effect;
 mod halt;
+mod install;
 mod job;
 mod members;
 mod objects;
@@ -19,12 +21,14 @@ mod upgrade;
 pub mod window;
 
 pub use absence::Absence;
-pub use decide::{Action, decide};
+pub use action::Action;
+pub use decide::decide;
 pub use halt::{Halt, Wait};
+pub use install::pulled;
 pub(crate) use job::record;
 pub use job::{Job, Limits, Progress, State, Terms};
 pub use objects::{Change, cleaned, drained};
 pub use presence::Presence;
 pub use reading::{Reading, Running, Visit, visit};
 pub use step::Step;
-pub use upgrade::{Upgrade, pulled};
+pub use upgrade::Upgrade;

@@ -1,22 +1,7 @@
-//! The steps that upgrade Talos on one machine.
-//!
-//! Talos has two slots, and an installation writes the one that is not the default. A second installation on the same boot would overwrite the
-//! running version, to which Talos falls back. So the TalosMachine keeps the record of each installation, which outlives its operation.
+//! The goal of an upgrade of Talos.
 
-use super::decide::{Action, Decided};
-use super::halt::Halt;
-use super::job::{Job, Progress, State};
-use super::reading::Running;
-use super::step::Step;
 use crate::installation::{running_schematic, same_image, schematic};
-use crate::machine::InstallCall;
-use crate::time::{elapsed, in_words};
-use crate::version::Minor;
-use ichor_crds::{BootImage, InstallationRecord, MachineOperationStatus};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-
-/// The first version with the `LifecycleService`.
-const LIFECYCLE: Minor = Minor::new(1, 13);
+use ichor_crds::BootImage;
 
 /// What a machine must run after its upgrade.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,7 +21,7 @@ impl Upgrade {
     }
 
     /// Returns the schematic that the machine gets instead of its own.
-    fn other_schematic(&self, runs: &BootImage) -> Option<&str> {
+    pub(super) fn other_schematic(&self, runs: &BootImage) -> Option<&str> {
         let wanted = self.image.as_deref().and_then(schematic);
         wanted.filter(|wanted| Some(*wanted) != running_schematic(runs))
     }
@@ -54,142 +39,4 @@ impl Upgrade {
     pub fn is_reached(&self, version: &str, runs: &BootImage) -> bool {
         version == self.version && self.other_schematic(runs).is_none()
     }
-}
-
-/// Decides about what a machine has installed or booted. `None` if the step has yet to be made.
-pub(super) fn outcome<F>(job: &Job, step: Step, seen: &Running) -> Option<Decided<F>> {
-    let upgrade = job.upgrade.as_ref()?;
-    let is_reached = upgrade.is_reached(&seen.version, &seen.image);
-    Some(Ok(match (step, installed(job, seen)) {
-        (Step::Verify, _) if is_reached => job.after(step, job.entry.message.as_deref()).into(),
-        (Step::Verify, _) => fallen_back(job, upgrade, seen).into(),
-        (Step::PullImage, None) if is_reached => job.after(Step::Verify, None).into(),
-        (Step::Install, Some(record)) => awaited(job, record).into(),
-        // The record of the machine is written before the request is sent, and removed if the installer fails.
-        (Step::Install, None) if step.is_recorded(&job.entry) => {
-            if job.waited >= job.limits.observe {
-                return Some(Err(Halt::Fail(
-                    "recorded, not observed: the machine has not installed the image".to_owned(),
-                )));
-            }
-            job.watching(step, "the request is recorded").into()
-        }
-        _ => return None,
-    }))
-}
-
-/// Returns the installation that may have finished on this boot.
-fn installed<'a>(job: &'a Job, seen: &Running) -> Option<&'a InstallationRecord> {
-    let record = job.machine.status.as_ref()?.installation.as_deref()?;
-    (record.boot_id == seen.boot_id).then_some(record)
-}
-
-/// The installer outlives a broken connection. Without its answer, it gets all the time that it may need, and the next boot shows the result.
-fn awaited<F>(job: &Job, record: &InstallationRecord) -> Progress<F> {
-    let age = record.recorded_at.as_ref().map(|at| elapsed(at.0, job.now));
-    if record.completed_at.is_none() && age.is_some_and(|age| age < job.limits.overdue) {
-        let time = in_words(job.limits.overdue);
-        let text =
-            format!("the installer has not answered, so Ichor gives it {time} before the reboot");
-        return job.watching(Step::Install, &text);
-    }
-    let mut progress = job.after(Step::Install, None);
-    progress.entry.boot_id.clone_from(&record.boot_id);
-    progress
-}
-
-/// Fails, so that a resume begins again on this boot.
-fn fallen_back<F>(job: &Job, upgrade: &Upgrade, seen: &Running) -> Progress<F> {
-    let runs = match upgrade.other_schematic(&seen.image) {
-        Some(_) if seen.version == upgrade.version => "another schematic",
-        _ => &seen.version,
-    };
-    let why = format!(
-        "after its reboot, the machine runs {runs} instead of {}: Talos has fallen back, or has installed nothing. Check its console, and resume \
-         the operation to install the image again",
-        upgrade.version
-    );
-    let entry = MachineOperationStatus {
-        image: None,
-        boot_id: None,
-        recorded_request: None,
-        recorded_at: None,
-        accepted_at: None,
-        ..job.at(Step::PullImage, None)
-    };
-    let state = State::Halted(Halt::Fail(why));
-    Progress { entry, state }
-}
-
-/// Notes the image in the status, and then pulls it, which may take minutes.
-pub(super) fn pull<F>(job: &Job, seen: &Running, fresh: F) -> Decided<F> {
-    let upgrade = job
-        .upgrade
-        .as_ref()
-        .ok_or_else(|| Halt::Fail("the operation is no upgrade".to_owned()))?;
-    let image = upgrade.installer(&seen.image).map_err(Halt::Fail)?;
-    if let Some(other) = installed(job, seen).filter(|it| it.image != image) {
-        return Err(Halt::Fail(format!(
-            "the machine may have installed {} since its last boot. Reboot it, and resume the operation",
-            other.image
-        )));
-    }
-    if job.entry.image.as_ref() == Some(&image) {
-        let has_lifecycle = has_lifecycle(seen);
-        return Ok(Action::Pull {
-            fresh,
-            image,
-            has_lifecycle,
-        });
-    }
-    let mut entry = job.at(Step::PullImage, None);
-    entry.image = Some(image);
-    let state = State::Advanced;
-    Ok(Progress { entry, state }.into())
-}
-
-/// Determines what follows from a pull. The error is the answer of Talos.
-pub fn pulled<F>(job: &Job, result: Result<(), String>) -> Progress<F> {
-    match result {
-        Ok(()) => job.after(Step::PullImage, None),
-        Err(why) => {
-            let image = job.entry.image.as_deref().unwrap_or_default();
-            job.halted(Halt::Fail(format!(
-                "the machine could not pull {image}: {why}"
-            )))
-        }
-    }
-}
-
-/// Returns the call that installs the image in this step, if there is one.
-pub(super) fn call(job: &Job, step: Step, seen: &Running) -> Option<InstallCall> {
-    job.upgrade
-        .as_ref()
-        .filter(|_| installed(job, seen).is_none())?;
-    let voters = seen
-        .etcd
-        .iter()
-        .flat_map(|it| &it.members)
-        .filter(|it| !it.learner);
-    match (step, has_lifecycle(seen)) {
-        (Step::Install, true) => Some(InstallCall::Lifecycle),
-        (Step::Reboot, false) => Some(InstallCall::Upgrade {
-            force: voters.count() == 2,
-        }),
-        _ => None,
-    }
-}
-
-/// Returns the record of an installation on this boot.
-pub(super) fn record(job: &Job, seen: &Running) -> InstallationRecord {
-    InstallationRecord {
-        image: job.entry.image.clone().unwrap_or_default(),
-        boot_id: seen.boot_id.clone(),
-        recorded_at: Some(Time(job.now)),
-        completed_at: None,
-    }
-}
-
-fn has_lifecycle(seen: &Running) -> bool {
-    Minor::of(&seen.version).is_none_or(|minor| minor >= LIFECYCLE)
 }

@@ -33,6 +33,8 @@ pub struct ClusterSetup {
     pub orphan_control_planes: u8,
     /// `kubernetesAccess` of the TalosCluster.
     pub access: &'static str,
+    /// `kubernetesVersion` of the TalosCluster.
+    pub kubernetes: &'static str,
     /// Changes the specification of a node before it starts.
     pub adjust: fn(&mut NodeSpec),
     /// Algorithm of the bundle's Talos API CA.
@@ -51,6 +53,7 @@ impl ClusterSetup {
             orphans: 1,
             orphan_control_planes: 0,
             access: "self",
+            kubernetes: "v1.37.2",
             adjust: |_| {},
             os_ca: Algorithm::Ed25519,
             timings: Timings::default(),
@@ -233,7 +236,7 @@ impl GroundCluster {
                 "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosCluster",
                 "metadata": {"name": self.name, "namespace": NAMESPACE},
                 "spec": {
-                    "endpoint": endpoint, "talosVersion": "v1.14.0", "kubernetesVersion": "v1.37.2",
+                    "endpoint": endpoint, "talosVersion": "v1.14.0", "kubernetesVersion": setup.kubernetes,
                     "secretsBundleRef": {"name": secret_name(&self.name)}, "kubernetesAccess": setup.access,
                 },
             }),
