@@ -396,6 +396,32 @@ pub fn install_image(config: &Config) -> Option<&str> {
     images.find(|image| !image.is_empty())
 }
 
+/// What a configuration says about installations.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct InstallSettings {
+    /// The installer image.
+    pub image: Option<String>,
+    /// Whether the installer adds kernel arguments from the configuration.
+    pub has_kernel_args: bool,
+}
+
+impl InstallSettings {
+    /// Reads them from a configuration.
+    pub fn of(config: &Config) -> Self {
+        let mut documents = config.documents().iter();
+        let main = documents.find(|it| it.kind() == "v1alpha1");
+        let install = main.and_then(|it| it.value().pointer("/machine/install"));
+        let has_kernel_args = install.is_some_and(|it| {
+            it["extraKernelArgs"].get(0).is_some() && it["grubUseUKICmdline"] != true
+        });
+        let image = install_image(config).map(str::to_owned);
+        Self {
+            image,
+            has_kernel_args,
+        }
+    }
+}
+
 /// Returns the values of settings.
 fn settings<'a>(
     config: &'a Config,

@@ -144,6 +144,8 @@ pub enum NotCarriedOut {
     NotAllowed,
     /// The machine does not support such a request, so another try does not help.
     Unsupported,
+    /// The machine began, and failed. It may have changed something.
+    Failed,
 }
 
 /// A call that stops a machine or removes it from etcd. `F` is the proof that the machine was just read: the connection on which it was read

@@ -70,6 +70,17 @@ impl Minor {
     }
 }
 
+/// Whether a version such as v1.14.3 has lower numbers than another.
+pub fn is_older(version: &str, than: &str) -> bool {
+    let numbers = |text: &str| {
+        let patch = text.split(['.', '-', '+']).nth(2)?.parse::<u32>().ok()?;
+        Some((Minor::of(text)?, patch))
+    };
+    numbers(version)
+        .zip(numbers(than))
+        .is_some_and(|(one, other)| one < other)
+}
+
 /// Returns the Talos release with which a machine was booted and the contract of its cluster if the release is too old for the contract. Such
 /// a machine rejects its first configuration.
 pub fn too_old(booted: &str, cluster: &TalosClusterSpec) -> Option<(Minor, Minor)> {

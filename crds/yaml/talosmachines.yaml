@@ -615,6 +615,9 @@ spec:
                     description: Time when the installer reported its success. Absent if no answer was received.
                     format: date-time
                     type: string
+                  failed:
+                    description: Whether the installer failed, and may have written a part of the image.
+                    type: boolean
                   image:
                     description: Installer image.
                     maxLength: 640

@@ -117,7 +117,7 @@ pub async fn accept(
         match merge(client, cluster, change, "accepting the changes").await {
             // The controller may just have written the status.
             Err(ActionError::Kube(kube::Error::Api(status))) if status.code == 409 && tries < 3 => {
-                tries += 1
+                tries += 1;
             }
             merged => return merged.map(drop),
         }

@@ -60,6 +60,7 @@ pub async fn run(UpgradeCommand::Talos(args): &UpgradeCommand) -> anyhow::Result
         image: args.image.clone(),
         max_unavailable: args.rollout.max_unavailable,
         target: args.rollout.target(),
+        no_drain: args.rollout.no_drain.then_some(true),
     });
     let text = format!(
         "Ichor upgrades machines of cluster {name} to Talos {version} in this order. A batch starts when the one before it is back, inside a \

@@ -125,7 +125,7 @@ async fn a_rollout_waits_for_its_window_and_its_checks_and_holds_nobody_up() -> 
         .waits(
             "gated",
             HEALTH_CHECK_FAILED,
-            "no ConfigMap with this namespace and name",
+            "no ConfigMap matches the check",
         )
         .await?;
     let health = |value: &str| {

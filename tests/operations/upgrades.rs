@@ -186,6 +186,10 @@ async fn an_installation_that_may_have_finished_is_not_repeated_by_a_new_operati
     };
     fails("once-first", "the installer failed").await?;
     target.retry("once-first").await?;
+    fails("once-first", "Reboot the machine").await?;
+    worker.power_off();
+    worker.power_on();
+    target.retry("once-first").await?;
     fails("once-first", "busy").await?;
     kubectl
         .run(&["delete", "talosoperation", "once-first", "-n", NAMESPACE])
@@ -220,5 +224,22 @@ async fn an_installation_that_may_have_finished_is_not_repeated_by_a_new_operati
     target.completed("once-broken").await?;
     ensure_eq!(worker.talos_version(), "v1.14.4");
     ensure_eq!(worker.installs().len(), 2);
+
+    // A machine that is put on hold after a fallback gets its Pods back.
+    worker.fail_next_boot();
+    target
+        .request("once-held", upgrade("v1.14.3", None))
+        .await?;
+    fails("once-held", "has fallen back").await?;
+    let hold = json!({"spec": {"upgradeHold": "it falls back"}});
+    kubectl
+        .merge("talosmachine", &worker.uuid().to_lowercase(), &hold, &[])
+        .await?;
+    target.retry("once-held").await?;
+    let says_so = |it: &ichor_crds::TalosOperation| {
+        format!("{:?}", it.status).contains("0 of 1 selected machines were upgraded")
+    };
+    target.seen("once-held", says_so).await?;
+    ensure!(!target.is_cordoned(&worker).await?, "it stays cordoned");
     Ok(())
 }

@@ -2,6 +2,7 @@
 
 use crate::machines::configures_machines;
 use crate::text::namespace_flag;
+use crate::version::is_older;
 use ichor_crds::conditions::{VERSIONS_DIFFER, cluster as reason};
 use ichor_crds::{TalosCluster, TalosClusterStatus, TalosMachine, condition};
 use k8s_openapi::jiff::Timestamp;
@@ -85,11 +86,12 @@ fn difference(
         namespace_flag(cluster.metadata.namespace.as_deref()),
     );
     let number = kubernetes_version.trim_start_matches('v');
-    let talos = others(talos, talos_version).map(|others| {
-        format!(
-            "machines run Talos {others} instead of {talos_version} (ichor upgrade talos {talos_version} --cluster {name}{namespace})"
-        )
-    });
+    let remedy = match talos.iter().find(|it| is_older(talos_version, it)) {
+        Some(newer) => format!("set spec.talosVersion to {newer}"),
+        None => format!("ichor upgrade talos {talos_version} --cluster {name}{namespace}"),
+    };
+    let talos = others(talos, talos_version)
+        .map(|others| format!("machines run Talos {others} instead of {talos_version} ({remedy})"));
     // This upgrade also installs another image.
     let talos = talos.or_else(|| {
         let (machine, text) = image?;
@@ -166,6 +168,11 @@ mod tests {
                     "Talos v1.13.4 instead of v1.14.0",
                     "(ichor upgrade talos v1.14.0 --cluster prod)",
                 ],
+            ),
+            (
+                "a newer Talos",
+                vec![runs("v1.14.10", "v1.37.2")],
+                vec!["(set spec.talosVersion to v1.14.10)"],
             ),
             (
                 "another Kubernetes",

@@ -91,8 +91,8 @@ pub(super) fn other_image(
     }
     let (own, address) = (own.unwrap_or("not set"), machine.dial_endpoint()?);
     Some(format!(
-        "the installer image of the machine is {own}, but should be {wanted} (talosctl upgrade --nodes {address} --image \
-         {wanted}, and then set this image with talosctl edit machineconfig --nodes {address})"
+        "the installer image of the machine is {own}, but should be {wanted} (ichor upgrade talos installs it; unless it is from an Image \
+         Factory, then set it with talosctl edit machineconfig --nodes {address})"
     ))
 }
 

@@ -63,7 +63,7 @@ fn turn(snapshot: &Snapshot, settings: &Settings) -> Result<Turn, Halt> {
     if spec.is_rollout() && entries.is_empty() {
         return Ok(stored(snapshot, planned(snapshot)?));
     }
-    if end_departed(snapshot, &mut entries) || hold(snapshot, &*planner, &mut entries) {
+    if end_departed(snapshot, &mut entries) {
         return Ok(stored(snapshot, entries));
     }
     if let Some(halt) = obstacle(snapshot) {
@@ -162,30 +162,6 @@ fn end_departed(snapshot: &Snapshot, entries: &mut [MachineOperationStatus]) -> 
     has_ended
 }
 
-/// Skips the current machines that a person has put on hold since the start, unless they are away. Returns whether there was one.
-fn hold(
-    snapshot: &Snapshot,
-    planner: &dyn Planner,
-    entries: &mut [MachineOperationStatus],
-) -> bool {
-    let mut has_skipped = false;
-    for machine in &snapshot.machines {
-        let is_open = |it: &&mut MachineOperationStatus| {
-            matches!(it.phase, Pending | InProgress) && it.recorded_at.is_none()
-        };
-        if let Some(why) = planner.hold(machine)
-            && let Some(entry) = entries
-                .iter_mut()
-                .filter(is_open)
-                .find(|it| it.name == machine.name_any())
-        {
-            (entry.phase, entry.step, entry.failed, entry.message) = (Held, None, None, Some(why));
-            has_skipped = true;
-        }
-    }
-    has_skipped
-}
-
 fn job(
     snapshot: &Snapshot,
     planner: &dyn Planner,
@@ -200,11 +176,19 @@ fn job(
         return Ok(None);
     };
     let since = entry.recorded_at.as_ref().or(entry.started_at.as_ref());
+    let (mut entry, mut steps) = (entry.clone(), planner.steps());
+    // A person has put the machine on hold since the start. Unless it has got a request, it is only uncordoned.
+    if let Some(why) = planner
+        .hold(machine)
+        .filter(|_| entry.recorded_request.is_none())
+    {
+        (entry.step, entry.message, steps) = (None, Some(why), vec![Step::Uncordon]);
+    }
     Ok(Some(Job {
         machine: machine.clone(),
         upgrade: planner.upgrade(cluster, machine).map_err(Halt::Fail)?,
-        steps: planner.steps(),
-        entry: entry.clone(),
+        steps,
+        entry,
         terms: Terms {
             awaits_bootstrap: awaits_bootstrap(cluster),
             is_rollout: snapshot.operation.spec.is_rollout(),

@@ -98,6 +98,12 @@ impl Draft {
         }
         self.clear(FAILED);
         self.drain_again();
+        // The wait of a rollout has no limit, and does not count towards that of a step.
+        for machine in self.status.machines.iter_mut().filter(|_| self.is_rollout) {
+            if machine.phase == MachineOperationPhase::InProgress && machine.recorded_at.is_none() {
+                machine.started_at = None;
+            }
+        }
         // The time of the condition is the start of a wait with a limit.
         let is_limited = has_limit(wait.reason);
         let conditions = &mut self.status.conditions;

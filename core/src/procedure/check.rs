@@ -22,6 +22,21 @@ const LOOPS_MAX: usize = 2;
 /// The macros that loop.
 const LOOPS: [&str; 5] = ["all", "exists", "exists_one", "existsOne", "filter"];
 
+/// The functions that an expression may call.
+const FUNCTIONS: [&str; 11] = [
+    "size",
+    "contains",
+    "startsWith",
+    "endsWith",
+    "matches",
+    "string",
+    "int",
+    "uint",
+    "double",
+    "duration",
+    "timestamp",
+];
+
 /// A health check whose fields are valid.
 #[derive(Debug)]
 pub struct Check<'a> {
@@ -164,7 +179,16 @@ fn compile(source: &str) -> Result<IdedExpr, String> {
             "may use all, exists, exists_one and filter {LOOPS_MAX} times in total, and may not use map; split it into several checks"
         ));
     }
-    if !expression.references().has_variable("object") {
+    let references = expression.references();
+    let is_unknown =
+        |name: &&str| name.starts_with(char::is_alphabetic) && !FUNCTIONS.contains(name);
+    if let Some(name) = references.functions().into_iter().filter(is_unknown).min() {
+        return Err(format!(
+            "calls the unknown function {name}; the known ones are has, all, exists, exists_one, filter, {}",
+            FUNCTIONS.join(", ")
+        ));
+    }
+    if !references.has_variable("object") {
         return Err(
             "must use the variable object, such as object.status.phase == \"Ready\"".to_owned(),
         );
@@ -203,6 +227,10 @@ mod tests {
                 None,
             ),
             ("!has(object.spec)", None),
+            (
+                "object.status.health.matches('^H') && size(object.status.conditions.filter(c, c.type in ['Ready'])) == int('1')",
+                None,
+            ),
             ("object.status.health == 'HEALTH_OK'", Some("is false")),
             (
                 "object.status.helth == 'HEALTH_OK'",
@@ -238,7 +266,13 @@ mod tests {
     #[test]
     fn a_mistake_in_a_check_names_its_field() {
         type Change = fn(&mut HealthCheck);
-        let rows: [(&str, Change); 12] = [
+        let rows: [(&str, Change); 14] = [
+            ("expression", |it| {
+                it.expression = "object.a.exist(c, c)".to_owned();
+            }),
+            ("expression", |it| {
+                it.expression = "object.a.all(c, c.startswith('a'))".to_owned();
+            }),
             ("expression", |it| {
                 it.expression = "object.a.map // c\n(x, x) == []".to_owned();
             }),

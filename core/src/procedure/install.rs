@@ -25,9 +25,16 @@ pub(super) fn outcome<F>(job: &Job, step: Step, seen: &Running) -> Option<Decide
     Some(Ok(match (step, installed(job, seen)) {
         (Step::Verify, _) if is_reached => job.after(step, job.entry.message.as_deref()).into(),
         (Step::Verify, _) => fallen_back(job, upgrade, seen).into(),
-        (Step::PullImage, None) if is_reached => job.after(Step::Verify, None).into(),
+        (Step::PullImage | Step::Install, Some(record)) if record.failed.is_some() => {
+            let text = "the installer has failed on this boot, and may have written a part of the image. Reboot the machine, and resume the \
+                        operation";
+            return Some(Err(Halt::Fail(text.to_owned())));
+        }
+        (Step::PullImage | Step::Install, None) if is_reached => {
+            job.after(Step::Verify, None).into()
+        }
         (Step::Install, Some(record)) => awaited(job, record).into(),
-        // The record of the machine is written before the request is sent, and removed if the installer fails.
+        // The record of the machine is written before the request is sent, and removed if the machine refuses it.
         (Step::Install, None) if step.is_recorded(&job.entry) => {
             if job.waited >= job.limits.observe {
                 return Some(Err(Halt::Fail(
@@ -90,6 +97,7 @@ pub(super) fn pull<F>(job: &Job, seen: &Running, fresh: F) -> Decided<F> {
         .as_ref()
         .ok_or_else(|| Halt::Fail("the operation is no upgrade".to_owned()))?;
     let image = upgrade.installer(&seen.image).map_err(Halt::Fail)?;
+    upgrade.check(seen).map_err(Halt::Fail)?;
     if let Some(other) = installed(job, seen).filter(|it| it.image != image) {
         return Err(Halt::Fail(format!(
             "the machine may have installed {} since its last boot. Reboot it, and resume the operation",
@@ -113,7 +121,12 @@ pub(super) fn pull<F>(job: &Job, seen: &Running, fresh: F) -> Decided<F> {
 /// Determines what follows from a pull. The error is the answer of Talos.
 pub fn pulled<F>(job: &Job, result: Result<(), String>) -> Progress<F> {
     match result {
-        Ok(()) => job.after(Step::PullImage, None),
+        Ok(()) => {
+            let mut progress = job.after(Step::PullImage, None);
+            // A slow registry takes no time from the drain.
+            progress.entry.started_at = Some(Time(job.now));
+            progress
+        }
         Err(why) => {
             let image = job.entry.image.as_deref().unwrap_or_default();
             job.halted(Halt::Fail(format!(
@@ -148,10 +161,12 @@ pub(super) fn record(job: &Job, seen: &Running) -> InstallationRecord {
         image: job.entry.image.clone().unwrap_or_default(),
         boot_id: seen.boot_id.clone(),
         recorded_at: Some(Time(job.now)),
-        completed_at: None,
+        ..InstallationRecord::default()
     }
 }
 
+/// Only the older call passes `machine.install.extraKernelArgs` to the installer.
 fn has_lifecycle(seen: &Running) -> bool {
-    Minor::of(&seen.version).is_none_or(|minor| minor >= LIFECYCLE)
+    !seen.settings.has_kernel_args
+        && Minor::of(&seen.version).is_none_or(|minor| minor >= LIFECYCLE)
 }

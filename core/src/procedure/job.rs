@@ -139,6 +139,8 @@ impl Job {
         let Some(next) = later.find(|step| step.applies(&self.machine)) else {
             entry.phase = if self.steps.contains(&Step::PowerOff) {
                 MachineOperationPhase::Stopped
+            } else if self.steps == [Step::Uncordon] {
+                MachineOperationPhase::Held
             } else {
                 MachineOperationPhase::Completed
             };

@@ -4,6 +4,7 @@ use super::absence::Absence;
 use super::job::Job;
 use super::presence::Presence;
 use super::step::Step;
+use crate::configuration::InstallSettings;
 use crate::etcd::Etcd;
 use crate::machine::ReadFailure;
 use ichor_crds::{BootImage, NodeAddress};
@@ -65,6 +66,8 @@ pub struct Running {
     pub version: String,
     /// The image that it runs, if it is upgraded.
     pub image: BootImage,
+    /// What its configuration says about installations, if it is upgraded.
+    pub settings: InstallSettings,
     /// The members of etcd; `None` for a worker.
     pub etcd: Option<Etcd>,
     /// The labels of its separate partitions, if the operation wipes it [name-what-is-wiped].

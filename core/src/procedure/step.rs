@@ -17,7 +17,7 @@ pub enum Step {
     LeaveEtcd,
     /// Install the image beside the running version.
     Install,
-    /// Reboot the machine. Before v1.13, Talos installs the image in the same request.
+    /// Reboot the machine. With the older call, Talos installs the image in the same request.
     Reboot,
     /// Check that the machine runs the installed version.
     Verify,

@@ -65,7 +65,7 @@ pub fn taken_back(
             let ending = Ending::failed(reason::RESET_REFUSED, text.clone());
             (Wait::new(reason::RESET_REFUSED, text), Some(ending))
         }
-        NotCarriedOut::NotAllowed | NotCarriedOut::Unsupported => {
+        NotCarriedOut::NotAllowed | NotCarriedOut::Unsupported | NotCarriedOut::Failed => {
             let reason = match cause {
                 NotCarriedOut::NotAllowed => reason::TALOS_CONNECT_FAILED,
                 _ => reason::RESET_REFUSED,

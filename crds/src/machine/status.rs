@@ -203,4 +203,7 @@ pub struct InstallationRecord {
     /// Time when the installer reported its success. Absent if no answer was received.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completed_at: Option<Time>,
+    /// Whether the installer failed, and may have written a part of the image.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed: Option<bool>,
 }

@@ -24,6 +24,9 @@ pub struct TalosUpgrade {
     /// Machines to upgrade (default all approved machines of the cluster).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<MachineTarget>,
+    /// Upgrades the machines without evicting their Pods first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub no_drain: Option<bool>,
 }
 
 /// Upgrade of Kubernetes, component by component.

@@ -21,7 +21,9 @@ impl Nodes {
         let group = format!("/{root}/{}", spec.api_version);
         let Some(resource) = self.resource(&group, kind).await? else {
             let version = &spec.api_version;
-            return Ok(Some(format!("the cluster has no kind {kind} in {version}")));
+            return Ok(Some(format!(
+                "the cluster has no kind {kind} in {version}; use the name in the column KIND of kubectl api-resources"
+            )));
         };
         let path = match spec.namespace.as_ref().filter(|_| resource.namespaced) {
             Some(namespace) => format!("{group}/namespaces/{namespace}/{}", resource.name),
@@ -44,9 +46,7 @@ impl Nodes {
             .await?
             .into_iter()
             .next();
-        Ok(first.or_else(|| {
-            (!exists).then(|| format!("no {kind} with this namespace and name exists"))
-        }))
+        Ok(first.or_else(|| (!exists).then(|| format!("no {kind} matches the check"))))
     }
 
     /// Finds the resource of a kind. The name of a subresource has a slash.

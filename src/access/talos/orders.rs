@@ -6,6 +6,7 @@ use super::volumes::separate;
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use ichor_core::Recorded;
+use ichor_core::configuration::InstallSettings;
 use ichor_core::machine::{Answer, InstallCall, NotCarriedOut, Order, Power};
 use ichor_core::text::remote;
 use ichor_crds::BootImage;
@@ -14,6 +15,9 @@ use std::time::{Duration, Instant};
 
 /// Maximum age of the reading when the call is sent. In between, only calls to the API server are made, but these may take minutes.
 const MAX_AGE: Duration = Duration::from_secs(10);
+
+/// The exit codes with which the installer of Talos rejects its input or the machine, before it writes to the disk.
+const BEFORE_WRITING: [i32; 2] = [2, 4];
 
 /// Proof that a machine was just read. It holds the connection on which the machine was read, and which will carry the call
 /// [same-connection].
@@ -36,6 +40,14 @@ impl Machine {
         Ok(super::maintenance::boot_image(
             &self.connection.boot_image().await?,
         ))
+    }
+
+    /// Reads what its configuration says about installations.
+    pub async fn install_settings(&self) -> Result<InstallSettings, ReadError> {
+        let config = self.current_configuration().await?;
+        Ok(config
+            .map(|(_, it)| InstallSettings::of(&it))
+            .unwrap_or_default())
     }
 
     /// Completes the reading of the machine. The result is valid for a short time.
@@ -133,20 +145,24 @@ impl Machines {
 
 /// The installer needs the image by its digest, which only a pull returns. The layers are already on the machine.
 async fn install(connection: &Connection, image: &str) -> Answer {
-    let refused = |why| Answer::NotCarriedOut {
-        cause: NotCarriedOut::Refused,
-        why,
-    };
+    let failed = |cause, why| Answer::NotCarriedOut { cause, why };
     let pulled = match connection.pull_image(UpgradeApi::Lifecycle, image).await {
         Ok(pulled) => pulled,
-        Err(error) => return refused(error.describe(remote)),
+        Err(error) => return failed(NotCarriedOut::Refused, error.describe(remote)),
     };
     match connection.install(&pulled).await {
-        Ok(ended) if ended.exit_code != 0 => refused(format!(
-            "the installer failed with exit code {}: {}",
-            ended.exit_code,
-            remote(&ended.output)
-        )),
+        Ok(ended) if ended.exit_code != 0 => {
+            let (code, output) = (ended.exit_code, remote(&ended.output));
+            let cause = if BEFORE_WRITING.contains(&code) {
+                NotCarriedOut::Refused
+            } else {
+                NotCarriedOut::Failed
+            };
+            failed(
+                cause,
+                format!("the installer failed with exit code {code}: {output}"),
+            )
+        }
         // Another installer runs, so this boot must not get a second installation either.
         Err(error) if error.class() == Class::Busy => Answer::Unknown,
         ended => answer(ended, "the installation"),

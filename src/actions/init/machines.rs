@@ -156,7 +156,9 @@ impl Init {
         let text = format!("{address} did not accept its {what}: {why}");
         match cause {
             NotCarriedOut::NotWritten | NotCarriedOut::Refused => Ok(Some(text)),
-            NotCarriedOut::NotAllowed | NotCarriedOut::Unsupported => bail!(text),
+            NotCarriedOut::NotAllowed | NotCarriedOut::Unsupported | NotCarriedOut::Failed => {
+                bail!(text)
+            }
         }
     }
 }

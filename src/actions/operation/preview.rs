@@ -8,15 +8,16 @@ use crate::runtime::clock;
 use anyhow::Context as _;
 use ichor_core::machines::node_of;
 use ichor_core::operations::Procedure;
-use ichor_core::procedure::{Step, window};
+use ichor_core::procedure::{Step, check, window};
 use ichor_core::text::listed;
+use ichor_core::version::is_older;
 use ichor_crds::{AccessMode, TalosCluster, TalosMachine, TalosOperation};
 use kube::{Client, ResourceExt as _};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Time limit for reading the Pods of the cluster, whose API may be down.
+/// Time limit for reading the Pods or other objects of the cluster, whose API may be down.
 const PODS: Duration = Duration::from_secs(5);
 
 /// What an operation would do.
@@ -46,13 +47,15 @@ pub async fn preview(client: &Client, operation: &TalosOperation) -> anyhow::Res
         .and_then(|it| it.controller_node.as_deref());
     let plan = Procedure::of(spec, &cluster, &machines, own).map_err(anyhow::Error::msg)?;
     let mut preview = Preview::default();
-    if plan.interrupts_etcd {
-        let text = "etcd has no quorum, and the Kubernetes API is down, while one of the two control planes reboots";
-        preview.warnings.push(text.to_owned());
-    }
+    preview.warnings.extend(plan.etcd.map(str::to_owned));
     if spec.is_rollout() {
         let closed = window::closed(&cluster.spec.maintenance_windows, clock::now());
         preview.warnings.extend(closed.map(|wait| wait.message));
+        // Somebody who may not read the bundle learns the result from the operation.
+        let checked = tokio::time::timeout(PODS, Box::pin(failed_check(client, &cluster))).await;
+        preview
+            .warnings
+            .extend(checked.ok().and_then(Result::ok).flatten());
     }
     let drained = plan
         .batches
@@ -78,8 +81,14 @@ pub async fn preview(client: &Client, operation: &TalosOperation) -> anyhow::Res
             .warnings
             .push(format!("{} is skipped: {why}", called(machine)));
     }
-    let mut changing = Vec::new();
+    let (mut changing, mut newer) = (Vec::new(), Vec::new());
     for (machine, upgrade) in &plan.upgrades {
+        let version = machine
+            .status
+            .as_ref()
+            .and_then(|it| it.talos_version.as_deref());
+        let version = version.filter(|it| is_older(&upgrade.version, it));
+        newer.extend(version.map(|it| format!("{} ({it})", called(machine))));
         let runs = machine
             .status
             .as_ref()
@@ -93,6 +102,11 @@ pub async fn preview(client: &Client, operation: &TalosOperation) -> anyhow::Res
             [] => called(machine),
             all => format!("{} (now with {})", called(machine), all.join(", ")),
         }));
+    }
+    if !newer.is_empty() {
+        preview
+            .warnings
+            .push(format!("this is a downgrade for {}", listed(&newer)));
     }
     if !changing.is_empty() {
         let text = "these machines get another schematic, which can add or remove extensions and kernel arguments";
@@ -124,18 +138,39 @@ async fn blocking_pods(
     let access = if cluster.spec.kubernetes_access == AccessMode::OwnCluster {
         Nodes::new(client.clone(), &name, Vec::new())
     } else {
-        let bundle = bundle(client, cluster).await?;
-        let bundle =
-            Arc::new(bundle.context("you may not read the secrets bundle of the cluster")?);
-        let object = Arc::new(cluster.clone().into());
-        let access = KubernetesAccess::new(client.clone(), Vec::new(), true);
-        access.as_administrator(&Managed {
-            name,
-            object,
-            bundle,
-        })?
+        as_administrator(client, cluster).await?
     };
     Ok(access
         .blocking_pods(nodes, &drain_settings(Some(cluster)))
         .await?)
+}
+
+/// Returns why the first health check of the cluster that does not pass fails.
+async fn failed_check(client: &Client, cluster: &TalosCluster) -> anyhow::Result<Option<String>> {
+    for (index, spec) in cluster.spec.health_checks.iter().enumerate() {
+        let why = match check::Check::new(spec) {
+            Ok(check) => {
+                as_administrator(client, cluster)
+                    .await?
+                    .check(&check)
+                    .await?
+            }
+            Err((field, why)) => Some(format!("{field} {why}")),
+        };
+        if let Some(why) = why {
+            return Ok(Some(check::failed(index, &why).message));
+        }
+    }
+    Ok(None)
+}
+
+async fn as_administrator(client: &Client, cluster: &TalosCluster) -> anyhow::Result<Nodes> {
+    let bundle = bundle(client, cluster).await?;
+    let managed = Managed {
+        name: cluster.name_any(),
+        object: Arc::new(cluster.clone().into()),
+        bundle: Arc::new(bundle.context("you may not read the secrets bundle of the cluster")?),
+    };
+    let access = KubernetesAccess::new(client.clone(), Vec::new(), true);
+    Ok(access.as_administrator(&managed)?)
 }

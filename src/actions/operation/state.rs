@@ -49,17 +49,23 @@ impl<'a> State<'a> {
             operation.namespace().unwrap_or_default(),
         );
         let command = |verb: &str| ichor_command(&format!("operation {verb} {name}"), &namespace);
+        // The request of a rollout cannot be edited, and keeps the next one waiting.
+        let cancel = if operation.spec.is_rollout() {
+            "Deleting the TalosOperation cancels it. "
+        } else {
+            ""
+        };
         match self {
             Self::Working if is_unreachable(operation) => format!(
                 "The machine does not answer, so check its power and its console. To cancel: kubectl delete talosoperation {name} -n {namespace}"
             ),
-            Self::Working => format!("To follow it: {}", command("follow")),
+            Self::Working => format!("{cancel}To follow it: {}", command("follow")),
             Self::ShutDown => format!(
                 "Power on all machines. The operation then completes by itself. If a machine never returns: \
                  kubectl delete talosoperation {name} -n {namespace}"
             ),
             Self::Paused => format!("It is paused. To continue: {}", command("resume")),
-            Self::Failed(_) => format!("After fixing the cause: {}", command("resume")),
+            Self::Failed(_) => format!("{cancel}After fixing the cause: {}", command("resume")),
             Self::Copied => format!(
                 "It comes from a backup or an export, so Ichor does not carry it out. To carry it out after all: \
                  kubectl annotate talosoperation {name} -n {namespace} {COPIED}-"

@@ -32,6 +32,16 @@ pub fn machine_view(machine: &TalosMachine) -> View {
         row("address", or_unknown(machine.dial_endpoint())),
         row("approval", approval.to_owned()),
     ];
+    let version = status
+        .talos_version
+        .as_deref()
+        .filter(|_| spec.approval == Approval::Approved);
+    rows.extend(version.map(|it| row("talos", visible(it))));
+    rows.extend(
+        spec.upgrade_hold
+            .as_deref()
+            .map(|it| row("on hold", visible(it))),
+    );
     if !hardware.disks.is_empty() {
         let disks = hardware.disks.iter();
         let disks = disks.map(|disk| rows::volume(&disk.path, disk.size, disk.model.as_deref()));

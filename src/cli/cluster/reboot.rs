@@ -20,9 +20,6 @@ pub struct RebootArgs {
     /// Only the machines whose new configuration requires a reboot.
     #[arg(long)]
     required: bool,
-    /// Do not evict Pods first, for example while the Kubernetes API is down.
-    #[arg(long)]
-    no_drain: bool,
     /// Do not ask for the name of the cluster.
     #[arg(long)]
     yes: bool,
@@ -38,7 +35,7 @@ pub async fn reboot(args: &RebootArgs) -> anyhow::Result<Outcome> {
         target: args.rollout.target(),
         only_required: args.required.then_some(true),
         max_unavailable: args.rollout.max_unavailable,
-        no_drain: args.no_drain.then_some(true),
+        no_drain: args.rollout.no_drain.then_some(true),
     });
     let text = format!(
         "Ichor reboots machines of cluster {name} in this order. A batch starts when the one before it is back, inside a maintenance window, \

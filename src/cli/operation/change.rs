@@ -2,7 +2,7 @@
 
 use super::args::{PauseArgs, ResumeArgs};
 use super::follow::go_on;
-use crate::actions::operation::{self, State, failure};
+use crate::actions::operation::{self, State, failure, message};
 use crate::cli::objects::find_operation;
 use crate::cli::outcome::Outcome;
 use crate::cli::output::resource_name;
@@ -28,9 +28,15 @@ pub async fn resume(args: &ResumeArgs) -> anyhow::Result<Outcome> {
     let found = find_operation(&client, kube.namespace(), &args.name).await?;
     refuse_completed(&found)?;
     let resumed = operation::resume(&client, &found).await?;
-    let text = match failure(&found) {
-        Some(reason) => format!("re-running the step that failed: {reason}"),
-        None => format!("{} resumed", resource_name(&resumed)),
+    let waits =
+        message(&found).filter(|_| State::of(&found) == State::Working && found.spec.is_rollout());
+    let text = match (failure(&found), waits) {
+        (Some(reason), _) => format!("re-running the step that failed: {reason}"),
+        (None, Some(why)) => format!(
+            "{} was not paused, and still waits: {why}",
+            resource_name(&resumed)
+        ),
+        (None, None) => format!("{} resumed", resource_name(&resumed)),
     };
     let mut screen = Screen::new(args.watch.end.output.is_some());
     screen.print(&[Line::step(Label::Request, text)])?;

@@ -14,6 +14,9 @@ pub struct RolloutArgs {
     /// Maximum number of workers that are down at the same time [default: 1].
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(i32).range(1..=100))]
     pub max_unavailable: Option<i32>,
+    /// Do not evict Pods first, for example while the Kubernetes API is down.
+    #[arg(long)]
+    pub no_drain: bool,
 }
 
 impl RolloutArgs {

@@ -38,9 +38,15 @@ pub struct Question {
 pub async fn start(client: &Client, plan: &Plan, start: &StartArgs) -> anyhow::Result<Outcome> {
     let args = &start.watch;
     let mut screen = Screen::new(args.end.output.is_some());
-    if let Some(text) = refusal(client, &plan.operation).await? {
-        screen.print_last(&[Line::step(Label::Refused, text)]);
-        return Ok(Outcome::Failed);
+    match refusal(client, &plan.operation).await? {
+        Some(text) if start.dry_run && plan.operation.spec.is_rollout() => {
+            screen.print(&[Line::step(Label::Warning, text)])?;
+        }
+        Some(text) => {
+            screen.print_last(&[Line::step(Label::Refused, text)]);
+            return Ok(Outcome::Failed);
+        }
+        None => {}
     }
     // Nobody should type a name for an operation that admission refuses.
     object::create(client, &plan.operation, true).await?;
@@ -53,15 +59,18 @@ pub async fn start(client: &Client, plan: &Plan, start: &StartArgs) -> anyhow::R
             } else {
                 "a reboot"
             };
-            let mut lines = described(&preview, false);
+            lines = described(&preview, false);
             lines.push(Line::step(
                 Label::Done,
                 format!("no selected machine needs {what}"),
             ));
-            screen.print(&lines)?;
-            return Ok(Outcome::Done);
+            if !start.dry_run {
+                screen.print(&lines)?;
+                return Ok(Outcome::Done);
+            }
+        } else {
+            lines.extend(described(&preview, start.dry_run));
         }
-        lines.extend(described(&preview, start.dry_run));
     }
     screen.print(&lines)?;
     if start.dry_run {

@@ -9,7 +9,7 @@ use ichor_core::etcd::Etcd;
 use ichor_core::machine::{Cause, Stage};
 use ichor_core::machines::addresses;
 use ichor_core::procedure::{Absence, Job, Presence, Reading, Running, Step, Visit, visit};
-use ichor_crds::{BootImage, MachineRole, NodeAddress, TalosMachine};
+use ichor_crds::{MachineRole, NodeAddress, TalosMachine};
 use kube::ResourceExt;
 use std::time::Duration;
 
@@ -113,7 +113,7 @@ impl Runner<'_> {
             not_ready("the machine does not say whether it is a control plane or a worker")
         })?;
         // This may wait for the Kubernetes API, and the members of etcd must be read last.
-        let is_healthy = (job.step() == Some(Step::Reboot)
+        let is_healthy = (matches!(job.step(), Some(Step::Install | Step::Reboot))
             || (job.reboots() && job.entry.boot_id.is_some()))
             && Box::pin(machines.problem(cluster, &seen)).await.is_none();
         let etcd = if role == MachineRole::ControlPlane {
@@ -127,9 +127,12 @@ impl Runner<'_> {
         } else {
             Vec::new()
         };
-        let image = match job.upgrade {
-            Some(_) => Box::pin(seen.image()).await?,
-            None => BootImage::default(),
+        let (image, settings) = match job.upgrade {
+            Some(_) => (
+                Box::pin(seen.image()).await?,
+                Box::pin(seen.install_settings()).await?,
+            ),
+            None => Default::default(),
         };
         let said = &seen.description;
         let running = Running {
@@ -138,6 +141,7 @@ impl Runner<'_> {
             stage: said.stage.clone(),
             version: said.version.clone(),
             image,
+            settings,
             partitions,
             etcd,
             is_healthy,

@@ -120,7 +120,11 @@ impl<'a> Runner<'a> {
                 fresh,
                 image,
                 has_lifecycle,
-            } => pulled(job, Box::pin(fresh.pull(&image, has_lifecycle)).await),
+            } => {
+                let result = Box::pin(fresh.pull(&image, has_lifecycle)).await;
+                job.now = clock::now();
+                pulled(job, result)
+            }
             Action::CleanUp(step) => cleaned(
                 job,
                 step,

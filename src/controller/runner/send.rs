@@ -5,7 +5,7 @@ use crate::controller::services::Services;
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use ichor_core::Recorded;
-use ichor_core::machine::{Answer, InstallCall, Order};
+use ichor_core::machine::{Answer, InstallCall, NotCarriedOut, Order};
 use ichor_crds::InstallationRecord;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::PostParams;
@@ -29,14 +29,23 @@ pub async fn send(
     } else {
         Answer::not_sent("the status of the TalosMachine could not be written")
     };
-    let noted = match (&answer, call) {
-        (Answer::NotCarriedOut { .. }, _) => None,
-        (Answer::Accepted, InstallCall::Lifecycle) => {
-            record.completed_at = Some(Time(clock::now()));
-            Some(&*record)
-        }
+    let now = Some(Time(clock::now()));
+    match (&answer, call) {
+        (
+            Answer::NotCarriedOut {
+                cause: NotCarriedOut::Failed,
+                ..
+            },
+            _,
+        ) => record.failed = Some(true),
+        (Answer::NotCarriedOut { .. }, _) => {}
+        (Answer::Accepted, InstallCall::Lifecycle) => record.completed_at = now,
+        // The installer may have begun only now, and gets its time from here.
+        (_, InstallCall::Lifecycle) => record.recorded_at = now,
         _ => return answer,
-    };
+    }
+    let is_kept = record.failed.is_some() || !matches!(answer, Answer::NotCarriedOut { .. });
+    let noted = is_kept.then_some(&*record);
     // If this fails, the installation counts as one that may have finished.
     Box::pin(note(services, machine, noted)).await;
     answer

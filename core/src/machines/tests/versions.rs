@@ -100,7 +100,7 @@ fn a_machine_without_the_installer_image_of_its_specs_reports_it() {
         let mut conditions = status.conditions.iter();
         let differs = conditions.find(|one| one.type_ == VERSIONS_DIFFER);
         assert_eq!(differs.is_some(), want, "{what}");
-        let command = format!("talosctl upgrade --nodes 10.5.0.1 --image {wanted}");
+        let command = format!("should be {wanted} (ichor upgrade talos");
         assert!(differs.is_none_or(|one| one.message.contains(&command)));
 
         // While the machine cannot be read, nothing new is known.

@@ -74,8 +74,8 @@ pub struct Procedure<'a> {
     pub held: Vec<(&'a TalosMachine, String)>,
     /// What each machine of an upgrade must run afterwards.
     pub upgrades: Vec<(&'a TalosMachine, Upgrade)>,
-    /// Whether a control plane reboots in a cluster that has exactly two, so that etcd is without quorum meanwhile.
-    pub interrupts_etcd: bool,
+    /// What the plan means for etcd, if the cluster has too few control planes to spare one.
+    pub etcd: Option<&'static str>,
 }
 
 /// Machines that are processed at the same time.
@@ -99,10 +99,13 @@ impl<'a> Procedure<'a> {
         let mut machines: Vec<_> = machines.iter().filter(|it| is_member(spec, it)).collect();
         let is_control_plane =
             |it: &&&TalosMachine| it.spec.role == Some(MachineRole::ControlPlane);
-        let has_two = machines.iter().filter(is_control_plane).count() == 2;
+        let control_planes = machines.iter().filter(is_control_plane).count();
         machines.retain(|it| includes(spec.target(), it));
         if machines.is_empty() {
-            return Err("no approved machine of the cluster matches; kubectl get talosmachines --show-labels lists them".to_owned());
+            let namespace = object.metadata.namespace.as_deref().unwrap_or_default();
+            return Err(format!(
+                "no approved machine of the cluster matches; kubectl get talosmachines -n {namespace} --show-labels lists them"
+            ));
         }
         let mut cluster = Cluster {
             object,
@@ -126,8 +129,9 @@ impl<'a> Procedure<'a> {
         for machine in batches.iter().flatten() {
             upgrades.extend(planner.upgrade(object, machine)?.map(|it| (*machine, it)));
         }
-        let reboots = steps.contains(&Step::Reboot)
-            && batches.iter().flatten().any(|it| is_control_plane(&it));
+        let stops_one = batches.iter().flatten().any(|it| is_control_plane(&it));
+        let etcd =
+            without_spare(&steps, planner.terms()).filter(|_| stops_one && control_planes <= 2);
         let batch = |machines: Vec<&'a TalosMachine>| {
             let applies = |step: &Step| machines.iter().any(|it| step.applies(it));
             let steps = steps.iter().copied().filter(applies).collect();
@@ -137,8 +141,23 @@ impl<'a> Procedure<'a> {
             batches: batches.into_iter().map(batch).collect(),
             held,
             upgrades,
-            interrupts_etcd: has_two && reboots,
+            etcd,
         })
+    }
+}
+
+/// Says what these steps mean for a control plane of a cluster that has only one or two.
+fn without_spare(steps: &[Step], terms: Terms) -> Option<&'static str> {
+    if steps.contains(&Step::Reboot) {
+        Some(
+            "the cluster has fewer than three control planes, so etcd has no quorum, and the Kubernetes API is down, while one reboots",
+        )
+    } else if steps.contains(&Step::PowerOff) {
+        Some(
+            "the cluster has fewer than three control planes, so Ichor will refuse to switch one off. ichor cluster shutdown stops all machines",
+        )
+    } else {
+        (!terms.force).then_some("the cluster has fewer than three control planes, so Ichor removes a member of etcd only with --force")
     }
 }
 

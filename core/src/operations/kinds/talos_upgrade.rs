@@ -23,6 +23,9 @@ impl Planner for &TalosUpgrade {
     }
 
     fn steps(&self) -> Vec<Step> {
+        if self.no_drain == Some(true) {
+            return vec![PullImage, Install, Reboot, Verify];
+        }
         vec![PullImage, Drain, Install, Reboot, Verify, Uncordon]
     }
 
@@ -83,16 +86,29 @@ fn requested(image: &str, version: &str) -> Result<String, String> {
     }
 }
 
+/// Whether a tag is only a version. Another suffix, as in `v1.13.9-nvidia`, names a variant.
+fn is_release(tag: &str) -> bool {
+    let is_preview = |suffix: &str| {
+        ["alpha.", "beta.", "rc."]
+            .iter()
+            .any(|it| suffix.starts_with(it))
+    };
+    Minor::of(tag).is_some()
+        && tag
+            .split_once('-')
+            .is_none_or(|(_, suffix)| is_preview(suffix))
+}
+
 fn retagged(image: &str, version: &str) -> Result<String, String> {
     match split(image) {
-        (_, Some(tag)) if tag == version => Ok(image.to_owned()),
-        (repository, tag)
-            if !image.contains('@') && tag.is_none_or(|it| Minor::of(it).is_some()) =>
-        {
+        (_, Some(tag)) if tag == version || tag.starts_with(&format!("{version}-")) => {
+            Ok(image.to_owned())
+        }
+        (repository, tag) if !image.contains('@') && tag.is_none_or(is_release) => {
             Ok(format!("{repository}:{version}"))
         }
         _ => Err(format!(
-            "the installer image {image} is pinned by a digest or by a tag that is no version. Change it in the spec, or pass the image of {version} with --image"
+            "the installer image {image} is pinned by a digest or by a tag that is no plain version. Change it in the spec, or pass the image of {version} with --image"
         )),
     }
 }
@@ -120,6 +136,13 @@ mod tests {
             ("r.example/installer:v1.13.9@sha256:ab", None, None),
             ("r.example/installer@sha256:ab", same, None),
             ("r.example/installer:latest", same, None),
+            ("r.example/installer:v1.14.3-nvidia", same, same),
+            ("r.example/installer:v1.13.9-nvidia", None, None),
+            (
+                "r.example/installer:v1.14.0-rc.1",
+                None,
+                Some("r.example/installer:v1.14.3"),
+            ),
         ] {
             let want =
                 |it: Option<&str>| it.map(|it| if it.is_empty() { image } else { it }.to_owned());

@@ -136,7 +136,7 @@ fn a_plan_warns_if_one_of_two_control_planes_reboots() {
         let spec = spec(json!({"kind": "reboot", "rollingReboot": {"target": {"role": role}}}));
         let machines = machines(names);
         let plan = Procedure::of(&spec, &CLUSTER, &machines, None).expect("a plan");
-        assert_eq!(plan.interrupts_etcd, want, "{names} {role}");
+        assert_eq!(plan.etcd.is_some(), want, "{names} {role}");
     }
 }
 

@@ -348,6 +348,9 @@ spec:
                     maximum: 100.0
                     minimum: 1.0
                     type: integer
+                  noDrain:
+                    description: Upgrades the machines without evicting their Pods first.
+                    type: boolean
                   target:
                     description: Machines to upgrade (default all approved machines of the cluster).
                     properties:
