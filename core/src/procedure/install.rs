@@ -97,7 +97,9 @@ pub(super) fn pull<F>(job: &Job, seen: &Running, fresh: F) -> Decided<F> {
         .as_ref()
         .ok_or_else(|| Halt::Fail("the operation is no upgrade".to_owned()))?;
     let image = upgrade.installer(&seen.image).map_err(Halt::Fail)?;
-    upgrade.check(seen).map_err(Halt::Fail)?;
+    upgrade
+        .check(&seen.version, &seen.image, &seen.settings)
+        .map_err(Halt::Fail)?;
     if let Some(other) = installed(job, seen).filter(|it| it.image != image) {
         return Err(Halt::Fail(format!(
             "the machine may have installed {} since its last boot. Reboot it, and resume the operation",

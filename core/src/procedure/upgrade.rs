@@ -1,6 +1,6 @@
 //! The goal of an upgrade of Talos.
 
-use super::reading::Running;
+use crate::configuration::InstallSettings;
 use crate::installation::{running_schematic, same_image, schematic};
 use crate::version::Minor;
 use ichor_crds::BootImage;
@@ -32,8 +32,13 @@ impl Upgrade {
     }
 
     /// Says why a machine cannot be upgraded as it is now. It may have changed since the request was admitted.
-    pub(super) fn check(&self, seen: &Running) -> Result<(), String> {
-        let (runs, version) = (&seen.version, &self.version);
+    pub(super) fn check(
+        &self,
+        runs: &str,
+        image: &BootImage,
+        settings: &InstallSettings,
+    ) -> Result<(), String> {
+        let version = &self.version;
         if let Some((own, target)) = Minor::of(runs).zip(Minor::of(version))
             && (target < own || own.skips_minor(target))
         {
@@ -42,8 +47,8 @@ impl Upgrade {
             ));
         }
         let is_own = |it: &&String| schematic(it).is_none() && !it.contains("siderolabs/installer");
-        match seen.settings.image.as_ref().filter(is_own) {
-            Some(own) if self.image.is_none() && seen.image.schematic.is_none() => Err(format!(
+        match settings.image.as_ref().filter(is_own) {
+            Some(own) if self.image.is_none() && image.schematic.is_none() => Err(format!(
                 "the machine was installed from {own}, which an image of the Image Factory would replace. Set spec.install.image of the TalosMachine"
             )),
             _ => Ok(()),
@@ -74,7 +79,6 @@ impl Upgrade {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::configuration::InstallSettings;
     use ichor_machineconfig::Config;
     use serde_json::json;
 
@@ -110,15 +114,14 @@ mod tests {
             ("v1.12.0", false, custom, factory, ""),
         ] {
             let (version, image) = ("v1.13.9".to_owned(), image.map(str::to_owned));
-            let (upgrade, mut seen) = (Upgrade { version, image }, Running::default());
-            seen.version = runs.to_owned();
-            seen.image =
+            let (upgrade, mut settings) = (Upgrade { version, image }, InstallSettings::default());
+            let booted =
                 serde_json::from_value(json!({"platform": "metal", "secureBoot": secure_boot}))
                     .expect("an image");
-            seen.settings.image = Some(configured.to_owned()).filter(|it| !it.is_empty());
+            settings.image = Some(configured.to_owned()).filter(|it| !it.is_empty());
             let why = upgrade
-                .installer(&seen.image)
-                .and(upgrade.check(&seen))
+                .installer(&booted)
+                .and(upgrade.check(runs, &booted, &settings))
                 .err()
                 .unwrap_or_default();
             assert!(
