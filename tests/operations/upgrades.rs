@@ -207,7 +207,7 @@ async fn an_installation_that_may_have_finished_is_not_repeated_by_a_new_operati
     ensure_eq!(worker.installs().len(), 1);
 
     // The stream breaks, and the installer goes on.
-    worker.fault(Fault::on("Upgrade", Action::DropMidStream { messages: 1 }));
+    worker.fault(Fault::on("Upgrade", Action::DropMidStream { messages: 1 }).times(1));
     target
         .request("once-broken", upgrade("v1.14.4", None))
         .await?;

@@ -160,7 +160,7 @@ fn an_upgrade_selects_the_machines_that_run_another_version_or_schematic() {
     }
     machines[2].spec.upgrade_hold = Some("a disk fails".to_owned());
     let running = format!("factory.talos.dev/nocloud-installer-secureboot/{old}:v1.14.3");
-    let other = format!("factory.talos.dev/metal-installer/{new}");
+    let other = format!("factory.talos.dev/metal-installer-secureboot/{new}");
     for (in_request, in_machine, in_cluster, selected, want) in [
         (None, None, None, "worker-1 worker-4", running),
         (
