@@ -12,7 +12,7 @@ pub struct TalosUpgrade {
     #[schemars(length(max = 64))]
     #[x_kube(validation = crate::rules::version("v1.14.3"))]
     pub version: String,
-    /// Installer image. Without a tag, the version is used as the tag. The default is the image of each TalosMachine, else that of the cluster, else that of the schematic that the machine runs. Requires the verb "wipe" on talosmachines.
+    /// Installer image. Without a tag, the version is used as the tag. The default is the image of each TalosMachine, else that of the cluster, else that of the schematic that the machine runs. Requires the verb update on the TalosCluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
     #[x_kube(validation = crate::rules::image())]

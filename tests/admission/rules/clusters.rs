@@ -10,11 +10,6 @@ pub fn operations() -> Vec<Row> {
     let reset = |confirm: Value| create(json!({"kind": "reset", "node": {"confirm": confirm}}));
     let restore = || json!({"backupRef": {"name": "nightly"}, "snapshot": "s1", "confirm": "prod"});
     let opened_by = |secret: &str| json!({"backupRef": {"name": "nightly"}, "snapshot": "s1", "confirm": "prod", "identitySecretRef": {"name": secret}});
-    let own_image = || {
-        create(
-            json!({"kind": "talosUpgrade", "node": null, "talosUpgrade": {"version": "v1.13.6", "image": "r.example/installer"}}),
-        )
-    };
     let pause = || spec(json!({"paused": true}));
     vec![
         row(
@@ -58,13 +53,6 @@ pub fn operations() -> Vec<Row> {
             Attempt::Patch("copied-1", started()),
             by_editor(Attempt::Patch("copied-1", started())),
             "user \"editor\" cannot reset machines in namespace ichor-system: requires verb \"wipe\" on talosmachines.ichor.maesh.dev (granted by role ichor-admin)",
-        ),
-        row(
-            kind,
-            "an upgrade with its own installer image requires verb wipe on talosmachines",
-            own_image(),
-            by_editor(own_image()),
-            "user \"editor\" cannot choose installer images in namespace ichor-system: requires verb \"wipe\" on talosmachines.ichor.maesh.dev (granted by role ichor-admin)",
         ),
         row(
             kind,

@@ -333,7 +333,7 @@ spec:
                     description: >-
                       Installer image. Without a tag, the version is used as the tag. The default is
                       the image of each TalosMachine, else that of the cluster, else that of the
-                      schematic that the machine runs. Requires the verb "wipe" on talosmachines.
+                      schematic that the machine runs. Requires the verb update on the TalosCluster.
                     maxLength: 512
                     minLength: 1
                     type: string

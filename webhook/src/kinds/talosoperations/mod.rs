@@ -203,13 +203,6 @@ fn permission(spec: &TalosOperationSpec) -> Option<Permission> {
         OperationKind::Remove => ("remove machines", node),
         OperationKind::ReplaceControlPlane => ("replace control planes", replaced),
         OperationKind::EtcdRestore => ("restore etcd", None),
-        _ if spec
-            .talos_upgrade
-            .as_ref()
-            .is_some_and(|it| it.image.is_some()) =>
-        {
-            ("choose installer images", None)
-        }
         _ => return None,
     };
     Some(Permission {
