@@ -113,7 +113,7 @@ async fn a_list_of_1200_objects_is_complete() -> Result<()> {
 
     let leader = replicas.replica().await?;
     let many = ListParams::default().labels("many=yes");
-    within(Duration::from_mins(10), "1,200 statuses", async || {
+    within(Duration::from_mins(5), "1,200 statuses", async || {
         // A list of all clusters needs much processor time, so it is not repeated often.
         tokio::time::sleep(Duration::from_secs(2)).await;
         let seen = clusters.list(&many).await?;
