@@ -28,20 +28,13 @@ pub(super) fn unreachable(snapshot: &Snapshot) -> Option<String> {
 pub(super) fn quorum(snapshot: &Snapshot) -> Option<String> {
     let spec = snapshot.facts.created()?;
     let cluster = snapshot.findings.cluster.as_ref()?.found()?;
-    let role = match (&spec.rolling_reboot, &spec.talos_upgrade) {
-        (Some(block), _) => block.target.as_ref().and_then(|it| it.role),
-        (_, Some(block)) => block.target.as_ref().and_then(|it| it.role),
-        _ if spec.kind == OperationKind::Reboot => {
-            snapshot
-                .findings
-                .candidates
-                .as_ref()?
-                .machines
-                .first()?
-                .spec
-                .role
-        }
-        _ => return None,
+    let role = if spec.is_rollout() {
+        spec.target().and_then(|it| it.role)
+    } else if spec.kind == OperationKind::Reboot {
+        let candidates = snapshot.findings.candidates.as_ref()?;
+        candidates.machines.first()?.spec.role
+    } else {
+        return None;
     };
     let has_two = cluster.status.as_ref()?.control_planes == Some(2);
     (has_two && role != Some(MachineRole::Worker)).then(|| "the cluster has two control planes, so etcd has no quorum and the Kubernetes API is down while one of them reboots".to_owned())
