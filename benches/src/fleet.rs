@@ -24,7 +24,7 @@ const CONTROL_PLANES: usize = 3;
 const EACH: u8 = 250;
 /// Number of files that this process may open in addition to one for each machine.
 const OTHER_FILES: u64 = 2_000;
-/// Milliseconds between two reports of a kubelet. Each reports only once, because so many kubelets would slow down the API server.
+/// Milliseconds between two reports of a kubelet. Each reports only changes, because so many kubelets would slow down the API server.
 const HEARTBEAT: u64 = 24 * 60 * 60 * 1000;
 /// Maximum time until all Kubernetes Nodes are registered.
 const REGISTRATION: Duration = Duration::from_mins(15);

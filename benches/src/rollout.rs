@@ -1,15 +1,17 @@
-//! Measures the time and the memory that Ichor needs for a rolling reboot, in addition to the time of the machines.
+//! Measures the time and the memory that Ichor needs for a rolling reboot and for upgrades, in addition to the time of the machines.
 
 use crate::fleet::{self, CLUSTER};
 use crate::scale::{memory_of, restart};
 use crate::upkeep::converged;
-use anyhow::{Context as _, Result, ensure};
-use ichor_crds::{OperationPhase, TalosOperation};
+use anyhow::{Result, ensure};
+use ichor_core::operations::Procedure;
+use ichor_crds::{OperationPhase, TalosCluster, TalosMachine, TalosOperation};
+use ichor_ground::World;
 use ichor_ground::controller::NAMESPACE;
-use ichor_ground::{World, eventually};
 use ichor_simulator::{NodeHandle, Stage};
 use kube::Api;
-use serde_json::json;
+use kube::api::{ListParams, PostParams};
+use serde_json::{Value, json};
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -33,12 +35,12 @@ pub struct Args {
     batch: u8,
 }
 
-/// Reboots a cluster of each size with a new control plane, and prints a table.
+/// Reboots and upgrades a cluster of each size with a new control plane, and prints a table.
 pub async fn run(args: Args) -> Result<()> {
     let mut out = std::io::stdout();
     writeln!(
         out,
-        "| machines | batches | time | of the machines | added per batch | peak memory |\n|---|---|---|---|---|---|"
+        "| machines | operation | batches | time | of the machines | added per batch | peak memory |\n|---|---|---|---|---|---|---|"
     )?;
     for count in args.machines {
         let mut world = World::start_unaudited(&args.ichor).await?;
@@ -59,33 +61,70 @@ async fn measure(world: &mut World, count: u16, batch: u8) -> Result<String> {
     let (fleet, objects) = fleet::start(&world.plane, count).await?;
     objects.create(&world.plane).await?;
     converged(&world.controller, count).await?;
+    let mut rows = Vec::new();
+    for (name, spec) in [
+        (
+            "reboot",
+            json!({"kind": "reboot", "rollingReboot": {"maxUnavailable": batch}}),
+        ),
+        (
+            "talos",
+            json!({"kind": "talosUpgrade", "talosUpgrade": {"version": "v1.14.9", "maxUnavailable": batch}}),
+        ),
+        (
+            "kubernetes",
+            json!({"kind": "kubernetesUpgrade", "kubernetesUpgrade": {"version": "v1.37.9", "maxUnavailable": batch}}),
+        ),
+    ] {
+        rows.push(roll(world, fleet.nodes(), name, spec).await?);
+    }
+    Ok(rows.join("\n"))
+}
+
+/// Carries out one operation, and returns its row. The peak of the memory includes the operations before it.
+async fn roll(world: &World, nodes: &[NodeHandle], name: &str, mut spec: Value) -> Result<String> {
+    spec["clusterRef"] = json!({"name": CLUSTER});
     let operation = json!({
         "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation",
-        "metadata": {"name": CLUSTER, "namespace": NAMESPACE},
-        "spec": {"clusterRef": {"name": CLUSTER}, "kind": "reboot", "rollingReboot": {"maxUnavailable": batch}},
+        "metadata": {"name": name, "namespace": NAMESPACE}, "spec": spec,
     });
+    let operation: TalosOperation = serde_json::from_value(operation)?;
+    let client = world.plane.client().await?;
+    let cluster = Api::<TalosCluster>::namespaced(client.clone(), NAMESPACE)
+        .get(CLUSTER)
+        .await?;
+    let machines = Api::<TalosMachine>::namespaced(client.clone(), NAMESPACE)
+        .list(&ListParams::default())
+        .await?;
+    let plan = Procedure::of(&operation.spec, &cluster, &machines.items, None)
+        .map_err(anyhow::Error::msg)?;
+    let (count, batches) = (nodes.len(), u16::try_from(plan.batches.len())?);
+    let api: Api<TalosOperation> = Api::namespaced(client, NAMESPACE);
     let begin = Instant::now();
-    world.plane.kubectl().apply(&operation.to_string()).await?;
-    let away = time_away(fleet.nodes(), begin).await?;
-    let api: Api<TalosOperation> = Api::namespaced(world.plane.client().await?, NAMESPACE);
-    let status = eventually("the end of the rollout", async || {
-        Ok(api
-            .get(CLUSTER)
-            .await?
-            .status
-            .filter(|it| it.phase == OperationPhase::Completed))
-    })
-    .await?;
+    api.create(&PostParams::default(), &operation).await?;
+    // A simulated component of Kubernetes restarts at once.
+    let away = if name == "kubernetes" {
+        Duration::ZERO
+    } else {
+        time_away(nodes, begin).await?
+    };
+    loop {
+        let status = api.get(name).await?.status.unwrap_or_default();
+        if status.phase == OperationPhase::Completed {
+            break;
+        }
+        ensure!(
+            status.failure_reason.is_none() && begin.elapsed() < TIMEOUT,
+            "{:?}",
+            status.conditions
+        );
+        tokio::time::sleep(POLL * 50).await;
+    }
     let (total, away) = (begin.elapsed().as_secs_f64(), away.as_secs_f64());
-    let batches = status
-        .machines
-        .last()
-        .and_then(|it| it.batch)
-        .context("a batch")?;
     let added = (total - away) / f64::from(batches);
     let peak = memory_of(&world.controller)?.peak;
     Ok(format!(
-        "| {count} | {batches} | {total:.0} s | {away:.0} s | {added:.2} s | {peak:.0} MiB |"
+        "| {count} | {name} | {batches} | {total:.0} s | {away:.0} s | {added:.2} s | {peak:.0} MiB |"
     ))
 }
 

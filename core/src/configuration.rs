@@ -49,6 +49,16 @@ impl Rendered {
         }
     }
 
+    /// Takes the text of a configuration that was not rendered from objects.
+    pub fn of_text(text: String) -> Self {
+        let (hash, concealed) = (hash(&text), Concealed::default());
+        Self {
+            text,
+            hash,
+            concealed,
+        }
+    }
+
     /// Returns the text. It contains secrets.
     pub fn text(&self) -> &str {
         &self.text

@@ -21,6 +21,7 @@ pub mod installation;
 pub mod lease;
 pub mod machine;
 pub mod machines;
+pub mod manifests;
 mod next;
 pub mod node_settings;
 mod notice;

@@ -148,7 +148,7 @@ pub enum NotCarriedOut {
     Failed,
 }
 
-/// A call that stops a machine or removes it from etcd. `F` is the proof that the machine was just read: the connection on which it was read
+/// A call that stops or upgrades a machine, or removes it from etcd. `F` is the proof that the machine was just read: the connection on which it was read
 /// [same-connection].
 #[derive(Debug)]
 pub enum Order<F> {
@@ -172,6 +172,8 @@ pub enum Order<F> {
         /// The call.
         call: InstallCall,
     },
+    /// Replace the configuration that was just read with one that has another image of Kubernetes.
+    Configure(F, Box<crate::configuration::Rendered>),
     /// Remove the member of this machine, with this ID as lower-case hex, from etcd through another member.
     RemoveMember(Box<ichor_crds::TalosMachine>, String),
 }

@@ -31,10 +31,27 @@ fn acts_on(operation: &TalosOperation, name: &str) -> bool {
         .replace_control_plane
         .as_ref()
         .map(|block| block.machine.as_str());
+    if replaced.is_some() {
+        // The new machine needs its configuration, and the old one may need a repair until it leaves.
+        let has_begun = status
+            .iter()
+            .flat_map(|it| &it.machines)
+            .any(|it| it.name == name);
+        return replaced == Some(name) && (has_begun || !has_failed);
+    }
     let mut machines = status.into_iter().flat_map(|status| &status.machines);
     node == Some(name)
-        || replaced == Some(name)
         || machines.any(|one| one.name == name && one.phase == MachineOperationPhase::InProgress)
+}
+
+/// Whether no machine of the operation's cluster may get a configuration. A change would restart components beside those that are upgraded, and
+/// a new machine would join with the old version.
+pub fn holds_configurations(operation: &TalosOperation) -> bool {
+    let is_working = operation
+        .status
+        .as_ref()
+        .is_some_and(|it| it.phase == OperationPhase::InProgress);
+    operation.spec.kubernetes_upgrade.is_some() && is_working && !is_copied(operation)
 }
 
 /// Whether the operation does nothing any more: it is completed, or a copy [copies-start-nothing].
@@ -42,13 +59,15 @@ pub fn is_over(operation: &TalosOperation) -> bool {
     is_completed(operation) || is_copied(operation)
 }
 
-/// Whether a new operation does not wait for `other`, because that is a rollout that has failed or waits. A rollout never blocks its own repair.
+/// Whether a new operation does not wait for `other`, because that is a rollout or a replacement that has failed or waits. Neither blocks its own repair.
 pub fn lets_pass(other: &TalosOperation, new: &TalosOperationSpec) -> bool {
     let is_paused = other
         .status
         .as_ref()
         .is_some_and(|it| it.phase == OperationPhase::Paused);
-    other.spec.is_rollout() && is_paused && !new.is_rollout()
+    (other.spec.is_rollout() || other.spec.replace_control_plane.is_some())
+        && is_paused
+        && !new.is_rollout()
 }
 
 fn is_completed(operation: &TalosOperation) -> bool {
@@ -62,7 +81,11 @@ pub fn machines_of(operation: &TalosOperation) -> Vec<String> {
     let node = spec.node.as_ref().and_then(|node| node.machine.clone());
     let listed = status.into_iter().flat_map(|status| &status.machines);
     let listed = listed.map(|machine| machine.name.clone());
-    node.into_iter().chain(listed).collect()
+    let new = spec
+        .replace_control_plane
+        .as_ref()
+        .map(|it| it.replacement.clone());
+    node.into_iter().chain(new).chain(listed).collect()
 }
 
 #[cfg(test)]

@@ -49,6 +49,17 @@ impl Minor {
         target.major != self.major || target.minor > self.minor + 1
     }
 
+    /// The next minor release.
+    #[must_use]
+    pub fn next(self) -> Self {
+        Self::new(self.major, self.minor + 1)
+    }
+
+    /// The number of minor releases by which this one is older.
+    pub fn behind(self, other: Self) -> u32 {
+        other.minor.saturating_sub(self.minor)
+    }
+
     /// The oldest and the newest Kubernetes that this Talos supports.
     pub fn kubernetes(self) -> (Self, Self) {
         let newest = self.minor + KUBERNETES_AHEAD;

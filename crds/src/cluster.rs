@@ -1,7 +1,8 @@
 //! TalosCluster: one Talos cluster that Ichor manages.
 
 use crate::{
-    Acceptance, CniHandoverStatus, CniSettings, HealthCheck, LocalReference, MaintenanceWindow,
+    Acceptance, AutomaticUpgrade, CniHandoverStatus, CniSettings, HealthCheck, LocalReference,
+    MaintenanceWindow, ManifestObject, UpgradePolicy,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
@@ -100,6 +101,10 @@ pub struct TalosClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "RebootPolicy")]
     pub reboot_policy: Option<RebootPolicy>,
+    /// Upgrades after a change of talosVersion, kubernetesVersion or an installer image: "manual" (default, started by a person) or "automatic" (started by Ichor, which never downgrades).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "UpgradePolicy")]
+    pub upgrade_policy: Option<UpgradePolicy>,
     /// Eviction of the pods of a machine before Ichor reboots it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain: Option<DrainSettings>,
@@ -300,6 +305,14 @@ pub struct TalosClusterStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), inner(length(max = 64)))]
     pub kubernetes_versions: Vec<String>,
+    /// Versions and images that the upgrade policy has handled. It starts no second operation for them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 2048))]
+    pub automatic_upgrades: Vec<AutomaticUpgrade>,
+    /// Objects of the cluster that differ from the bootstrap manifests of Talos. Only for a cluster that Ichor has created or adopted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256))]
+    pub manifests: Vec<ManifestObject>,
     /// Kubernetes Node on which the leading controller runs, if it runs in this cluster. Rollouts take its machine last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]

@@ -28,6 +28,8 @@ pub const OVERDUE: &str = "Overdue";
 pub const PAUSED: &str = "Paused";
 /// Machines of a TalosCluster run other versions than those in its spec. Only present while it is true.
 pub const VERSIONS_DIFFER: &str = "VersionsDiffer";
+/// Objects of a TalosCluster are outdated or obsolete, compared with the bootstrap manifests of Talos. Only present while it is true.
+pub const MANIFESTS_DIFFER: &str = "ManifestsDiffer";
 /// The Bootstrap of a TalosCluster was recorded, but etcd did not start. Only present while it is true.
 pub const BOOTSTRAP_LOST: &str = "BootstrapLost";
 
@@ -105,6 +107,8 @@ pub mod operation {
     pub const LEAVING_ETCD: &str = "LeavingEtcd";
     /// An image is pulled, installed or checked on the machine.
     pub const UPGRADING: &str = "Upgrading";
+    /// The bootstrap manifests are applied.
+    pub const APPLYING_MANIFESTS: &str = "ApplyingManifests";
     /// The machine is powered off.
     pub const POWERING_OFF: &str = "PoweringOff";
     /// The machine is done. Its Kubernetes Node is uncordoned or deleted, and its TalosMachine may be deleted.
@@ -163,6 +167,8 @@ pub mod cluster {
     pub const PAUSED: &str = "Paused";
     /// Machines run other versions than those in the spec. Only an operation changes them.
     pub const VERSIONS_DIFFER: &str = "VersionsDiffer";
+    /// Objects differ from the bootstrap manifests. Only an operation changes them.
+    pub const MANIFESTS_DIFFER: &str = "ManifestsDiffer";
 }
 
 /// Reasons of the conditions of a TalosMachine: causes that resolve with time, causes that require a person (record

@@ -33,6 +33,7 @@ mod selectable;
 mod storage;
 mod target;
 pub mod text;
+mod upgrade;
 mod uuid;
 
 pub use acceptance::{Acceptance, RiskyChange};
@@ -64,9 +65,9 @@ pub use node_labels::{NODE_ROLE, is_worker_role, kubelet_may_set};
 pub use node_name::node_name;
 pub use object_name::{is_namespace_name, is_object_name};
 pub use operation::{
-    CiliumUpgrade, EtcdRestore, KubernetesUpgrade, MachineOperationPhase, MachineOperationStatus,
-    NodeOperation, OperationKind, OperationPhase, ReplaceControlPlane, RollingReboot,
-    TalosOperation, TalosOperationSpec, TalosOperationStatus, TalosUpgrade,
+    ApplyManifests, CiliumUpgrade, EtcdRestore, KubernetesUpgrade, MachineOperationPhase,
+    MachineOperationStatus, NodeOperation, OperationKind, OperationPhase, ReplaceControlPlane,
+    RollingReboot, TalosOperation, TalosOperationSpec, TalosOperationStatus, TalosUpgrade,
 };
 pub use patch::{PatchSecretRef, TalosConfigPatch, TalosConfigPatchSpec, TalosConfigPatchStatus};
 pub use reclaim::{
@@ -80,6 +81,7 @@ pub use storage::{
     VolumeDiskSelector, VolumeEncryption, VolumeFilesystem, VolumeKey, VolumePhase,
 };
 pub use target::{LabelOperator, LabelRequirement, MachineSelector, MachineTarget};
+pub use upgrade::{AutomaticUpgrade, ManifestObject, ManifestState, UpgradePolicy};
 pub use uuid::{SystemUuid, UuidError};
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
@@ -118,6 +120,8 @@ pub const ABANDON: &str = "ichor.maesh.dev/abandon";
 pub const RETRY: &str = "ichor.maesh.dev/retry";
 /// Label of the objects that "ichor adopt" derives from running machines. Its value is the name of the cluster.
 pub const ADOPTED: &str = "ichor.maesh.dev/adopted";
+/// Label of the operations that the upgrade policy of a cluster has started.
+pub const AUTOMATIC: &str = "ichor.maesh.dev/automatic";
 /// Annotation that requests a snapshot.
 pub const BACKUP_NOW: &str = "ichor.maesh.dev/backup-now";
 /// The only valid value of [`ABANDON`], [`RETRY`], [`BACKUP_NOW`] and [`COPIED`].

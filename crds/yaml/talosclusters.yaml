@@ -397,6 +397,12 @@ spec:
                 x-kubernetes-validations:
                 - message: must be a version such as v1.14.3
                   rule: self.matches('^v[0-9]+[.][0-9]+[.][0-9]+(-[0-9A-Za-z.-]+)?$')
+              upgradePolicy:
+                description: "Upgrades after a change of talosVersion, kubernetesVersion or an installer image: \"manual\" (default, started by a person) or \"automatic\" (started by Ichor, which never downgrades)."
+                enum:
+                - manual
+                - automatic
+                type: string
               versionContract:
                 description: >-
                   Talos minor release whose configuration format is rendered, such as v1.14. Set
@@ -423,6 +429,28 @@ spec:
           status:
             description: Observed state of a cluster.
             properties:
+              automaticUpgrades:
+                description: >-
+                  Versions and images that the upgrade policy has handled. It starts no second
+                  operation for them.
+                items:
+                  description: A version that the upgrade policy has handled.
+                  properties:
+                    goal:
+                      description: >-
+                        Version, with a hash of the installer image if the specs have one, such as
+                        "Kubernetes v1.36.1".
+                      maxLength: 128
+                      type: string
+                    operation:
+                      description: TalosOperation that the policy has started. Absent if no machine needed one.
+                      maxLength: 63
+                      type: string
+                  required:
+                  - goal
+                  type: object
+                maxItems: 2048
+                type: array
               bootstrap:
                 description: >-
                   Bootstrap of etcd. It is recorded before the request is sent, and a recorded
@@ -573,6 +601,33 @@ spec:
                 description: Number of approved machines.
                 format: int32
                 type: integer
+              manifests:
+                description: >-
+                  Objects of the cluster that differ from the bootstrap manifests of Talos. Only
+                  for a cluster that Ichor has created or adopted.
+                items:
+                  description: An object of a cluster that differs from the bootstrap manifests of Talos.
+                  properties:
+                    name:
+                      description: >-
+                        Kind, group, namespace and name, such as "DaemonSet.apps
+                        kube-system/kube-proxy".
+                      maxLength: 640
+                      type: string
+                    state:
+                      description: "How it differs: Outdated, Obsolete (no longer in the manifests), Missing, or TakenOver (by Helm, Flux or Argo CD, so Ichor leaves it alone)."
+                      enum:
+                      - Outdated
+                      - Obsolete
+                      - Missing
+                      - TakenOver
+                      type: string
+                  required:
+                  - name
+                  - state
+                  type: object
+                maxItems: 256
+                type: array
               observedGeneration:
                 description: Generation of the spec that was last processed.
                 format: int64

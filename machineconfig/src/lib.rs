@@ -4,6 +4,7 @@
 //! Patches work like Talos's own patcher [patch-like-talos]. The required data about Talos's documents is in
 //! `data/talos.json`, which `tests/oracle` generates from Talos's published types.
 
+mod component;
 mod conceal;
 mod config;
 mod decode;
@@ -28,6 +29,7 @@ mod schema;
 mod secrets;
 mod yaml;
 
+pub use component::{Component, at_version, image_version, without_variant};
 pub use conceal::Concealed;
 pub use config::{Config, Document};
 pub use derive::{Setting, derive, patch_text};

@@ -39,6 +39,8 @@ spec:
   # With "manual", a person starts reboots for configuration changes; with "rolling", Ichor reboots one machine at a
   # time.
   rebootPolicy: manual
+  # With "automatic", a change of the versions starts the upgrade.
+  upgradePolicy: manual
   # Before a reboot, Ichor evicts the pods of the machine, and respects their PodDisruptionBudgets.
   drain:
     timeout: 10m

@@ -6,5 +6,5 @@ mod talos;
 
 pub(crate) use clusters::{CheckedSecrets, Clusters, CredentialUnavailable, Managed};
 pub use kubernetes::{AccessRefused, Nodes, OwnNode};
-pub(crate) use kubernetes::{KubernetesAccess, drain_settings};
+pub(crate) use kubernetes::{KubernetesAccess, ManifestMode, drain_settings};
 pub(crate) use talos::*;

@@ -68,7 +68,7 @@ pub enum Command {
     /// Reboot, reset, remove or power off the machines of a cluster.
     #[command(subcommand)]
     Node(Box<node::NodeCommand>),
-    /// Upgrade Talos.
+    /// Upgrade Talos, Kubernetes, or the objects of the bootstrap manifests.
     #[command(subcommand)]
     Upgrade(Box<upgrade::UpgradeCommand>),
     /// Show, pause, resume and follow operations.

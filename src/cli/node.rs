@@ -24,6 +24,8 @@ pub enum NodeCommand {
     Remove(RemoveArgs),
     /// Drain a machine and power it off.
     PowerOff(PowerArgs),
+    /// Replace a control plane with another machine, and wipe it.
+    Replace(ReplaceArgs),
 }
 
 /// Arguments of all these commands.
@@ -73,9 +75,22 @@ pub struct RemoveArgs {
     reset: ResetArgs,
 }
 
+/// Arguments of `ichor node replace`.
+#[derive(Debug, clap::Args)]
+pub struct ReplaceArgs {
+    /// Name of the new machine, which must be approved as a control plane of the cluster.
+    #[arg(long = "with", value_name = "NAME", value_parser = machine_name)]
+    replacement: String,
+    /// Replace a machine that is gone, without wiping it. Power it off first.
+    #[arg(long)]
+    unreachable: bool,
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
 /// Starts an operation on one machine.
 pub async fn run(command: &NodeCommand) -> anyhow::Result<Outcome> {
-    use OperationKind::{PowerOff, Reboot, Remove, Reset};
+    use OperationKind::{PowerOff, Reboot, Remove, ReplaceControlPlane, Reset};
     let (kind, args, yes, force, unreachable) = match command {
         NodeCommand::Reboot(args) => (Reboot, &args.node, args.yes, false, false),
         NodeCommand::PowerOff(args) => (PowerOff, &args.node, args.yes, false, false),
@@ -84,6 +99,13 @@ pub async fn run(command: &NodeCommand) -> anyhow::Result<Outcome> {
             let reset = &args.reset;
             (Remove, &reset.node, false, reset.force, args.unreachable)
         }
+        NodeCommand::Replace(args) => (
+            ReplaceControlPlane,
+            &args.node,
+            false,
+            false,
+            args.unreachable,
+        ),
     };
     let kube = &args.start.watch.end.kube;
     let (client, namespace) = (kube.client().await?, kube.namespace());
@@ -98,8 +120,16 @@ pub async fn run(command: &NodeCommand) -> anyhow::Result<Outcome> {
         unreachable,
         no_drain: matches!(command, NodeCommand::Reboot(args) | NodeCommand::PowerOff(args) if args.no_drain),
     };
+    let operation = match command {
+        NodeCommand::Replace(args) => {
+            let new =
+                find_machine(&client, namespace, Some(request.cluster), &args.replacement).await?;
+            request.replace(&new.name_any(), namespace)
+        }
+        _ => request.build(namespace),
+    };
     let plan = Plan {
-        operation: request.build(namespace),
+        operation,
         about: about(&machine, &request),
         questions: if yes { Vec::new() } else { questions(&request) },
     };
@@ -138,7 +168,13 @@ fn about(machine: &TalosMachine, request: &NodeRequest<'_>) -> Vec<Line> {
     };
     let forced =
         "With --force, this happens even if etcd loses its quorum or its last control plane.";
-    let texts = [Some(text), request.force.then_some(forced)];
+    let order = if request.unreachable {
+        "The new control plane joins afterwards, because etcd admits no member while one is down."
+    } else {
+        "Before that, it waits until the new control plane votes in etcd and is healthy."
+    };
+    let order = (request.kind == OperationKind::ReplaceControlPlane).then_some(order);
+    let texts = [Some(text), order, request.force.then_some(forced)];
     let texts = texts.into_iter().flatten();
     let rows = machine_view(machine).rows;
     let mut lines: Vec<_> = rows.iter().flat_map(Row::lines).collect();
@@ -154,6 +190,7 @@ fn questions(request: &NodeRequest<'_>) -> Vec<Question> {
         OperationKind::Reboot => "reboot it",
         OperationKind::PowerOff => "power it off",
         OperationKind::Reset => "wipe it",
+        OperationKind::ReplaceControlPlane => "replace it",
         _ => "remove it",
     };
     let mut names = vec![request.name.to_owned(), request.machine.to_owned()];

@@ -25,7 +25,7 @@ pub use history::History;
 pub use ichor_core::Next;
 pub use index::Stored;
 pub use keys::{Key, Kind};
-pub use manager::Manager;
+pub use manager::{Manager, Waker};
 pub use reflector::WATCH_SECONDS;
 pub use store::Store;
 pub use stores::{Stores, Watched};

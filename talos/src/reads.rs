@@ -6,6 +6,7 @@ mod hardware;
 mod health;
 mod identity;
 mod image;
+mod manifests;
 mod storage;
 
 pub use addresses::Addresses;

@@ -77,6 +77,19 @@ impl Connection {
     pub(crate) async fn list<S, T>(
         &self,
         kind: Type,
+        keep: impl FnMut(String, S) -> T,
+    ) -> Result<Vec<T>, TalosError>
+    where
+        S: prost::Message + Default,
+    {
+        self.list_large(kind, MESSAGE_LIMIT, keep).await
+    }
+
+    /// As [`Self::list`], for resources of up to `limit` bytes.
+    pub(crate) async fn list_large<S, T>(
+        &self,
+        kind: Type,
+        limit: usize,
         mut keep: impl FnMut(String, S) -> T,
     ) -> Result<Vec<T>, TalosError>
     where
@@ -87,7 +100,7 @@ impl Connection {
             r#type: kind.name.to_owned(),
             options: Some(ListOptions::default()),
         };
-        let mut state = self.state();
+        let mut state = self.state().max_decoding_message_size(limit);
         let call = self.call(kind.name, self.usual(), async {
             let mut stream = state.list(request).await?.into_inner();
             let mut kept = Vec::new();

@@ -58,16 +58,29 @@ impl Connection {
         match api {
             UpgradeApi::Lifecycle => self.pull_for_install(image).await,
             UpgradeApi::Machine => {
-                let request = machine::ImagePullRequest {
-                    namespace: STORE.namespace,
-                    reference: image.to_owned(),
-                };
-                let mut machine = self.machine();
-                let pull = async { machine.image_pull(request).await };
-                self.call("ImagePull", TIMEOUT, pull).await?;
+                self.pull_into(ContainerdNamespace::NsSystem, image).await?;
                 Ok(image.to_owned())
             }
         }
+    }
+
+    /// Pulls the image of a Pod. That of the kubelet belongs in the store of [`Self::pull_image`] with [`UpgradeApi::Machine`].
+    pub async fn pull_pod_image(&self, image: &str) -> Result<(), TalosError> {
+        self.pull_into(ContainerdNamespace::NsCri, image).await
+    }
+
+    async fn pull_into(
+        &self,
+        namespace: ContainerdNamespace,
+        image: &str,
+    ) -> Result<(), TalosError> {
+        let request = machine::ImagePullRequest {
+            namespace: namespace.into(),
+            reference: image.to_owned(),
+        };
+        let mut machine = self.machine();
+        let pull = async { machine.image_pull(request).await };
+        self.call("ImagePull", TIMEOUT, pull).await.map(drop)
     }
 
     async fn pull_for_install(&self, image: &str) -> Result<String, TalosError> {

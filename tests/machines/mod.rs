@@ -33,6 +33,8 @@ async fn ground() -> Result<&'static World> {
         ("--machine-try-timeout", "15s"),
         ("--machine-try-delay", "1s"),
         ("--storage-interval", "1s"),
+        ("--operation-watch-interval", "500ms"),
+        ("--operation-silence", "1s"),
     ];
     GROUND.get(World::start_with(common::ichor(), &flags)).await
 }

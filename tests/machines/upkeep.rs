@@ -12,6 +12,8 @@ mod mistakes;
 mod reasons;
 #[path = "upkeep_rendered.rs"]
 mod rendered;
+#[path = "upkeep_replace.rs"]
+mod replace;
 #[path = "upkeep_requeues.rs"]
 mod requeues;
 #[path = "upkeep_secret.rs"]

@@ -73,7 +73,7 @@ impl RunningVersions {
             ));
         }
         oldest.skips_minor(target).then(|| {
-            format!("skips a minor release after the running {what} {oldest}: upgrade one minor release at a time")
+            format!("skips a minor release after the running {what} {oldest}: upgrade one minor release at a time, first to {}", oldest.next())
         })
     }
 }

@@ -185,7 +185,7 @@ pub fn plan(input: &Input<'_>) -> Result<Plan, Vec<Blocked>> {
     });
     let plan = Plan {
         approved: approved.map(ResourceExt::name_any).collect(),
-        notes: notes(input, &patches),
+        notes: notes(input),
         takes_over: fixed.is_none(),
         stale: stale.cloned().collect(),
         cluster,
@@ -324,19 +324,12 @@ fn obstacle(
     })
 }
 
-fn notes(input: &Input<'_>, patches: &[Derived]) -> Vec<String> {
-    let pinning = patches.iter().filter(|it| it.pins_version);
-    let pinning = pinning.map(|it| {
-        format!(
-            "TalosConfigPatch {} determines an image of Kubernetes with its version. Edit it when you upgrade Kubernetes, or Ichor reverts the upgrade",
-            it.object.name_any()
-        )
-    });
+fn notes(input: &Input<'_>) -> Vec<String> {
     let unknown = input.members.iter();
     let unknown = unknown.flat_map(|it| it.config.unknown_kinds());
     let unknown: std::collections::BTreeSet<_> = unknown.collect();
     let unknown = unknown.into_iter().map(|kind| {
         format!("Ichor does not know documents of kind {kind}. Machines keep them, but new machines do not get them")
     });
-    pinning.chain(unknown).collect()
+    unknown.collect()
 }

@@ -30,7 +30,6 @@ pub struct Derived {
     pub paths: Vec<String>,
     /// The object names of the planned machines that get it.
     pub machines: Vec<String>,
-    pub(super) pins_version: bool,
 }
 
 impl Derived {
@@ -230,7 +229,6 @@ impl Writer<'_> {
             secret,
             paths: settings.iter().map(ToString::to_string).collect(),
             machines,
-            pins_version: settings.iter().any(topics::pins_version),
         }
     }
 

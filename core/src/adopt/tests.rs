@@ -363,17 +363,6 @@ fn a_later_adoption_changes_no_other_machine() {
     assert_eq!(stale, ["demo-time"]);
 }
 
-#[test]
-fn a_pinned_image_is_reported() {
-    let mirror = "machine: {kubelet: {image: 'mirror.example.com/kubelet:v1.36.0'}}";
-    let plan = adopted(&[member(2, "v1.13", CP, &[mirror])]);
-    let notes = plan.notes.concat();
-    assert!(
-        notes.contains("demo-kubelet determines an image"),
-        "{notes}"
-    );
-}
-
 /// A worker that Ichor has installed in a cluster, and whose TalosMachine was deleted.
 fn orphan(contract: &str) -> (Member, Secrets, Stored) {
     let members = [member(2, contract, CP, &[NTP])];

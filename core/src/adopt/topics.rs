@@ -57,20 +57,6 @@ const TOPICS: [(&str, Reach, &[&str]); 18] = [
     ("cluster", Reach::Cluster, &["cluster.clusterName", "cluster.controlPlane", "cluster.discovery", "KubeClusterConfig", "KubePrismConfig"]),
 ];
 
-/// The images whose tag is the version of Kubernetes.
-const IMAGES: [&str; 10] = [
-    "machine.kubelet.image",
-    "cluster.apiServer.image",
-    "cluster.controllerManager.image",
-    "cluster.proxy.image",
-    "cluster.scheduler.image",
-    "KubeletConfig.image",
-    "KubeAPIServerConfig.image",
-    "KubeControllerManagerConfig.image",
-    "KubeProxyConfig.image",
-    "KubeSchedulerConfig.image",
-];
-
 /// Returns the topic of a setting and its reach.
 pub(super) fn of(setting: &Setting) -> (String, Reach) {
     let mut topics = TOPICS.iter();
@@ -95,11 +81,6 @@ pub(super) fn of(setting: &Setting) -> (String, Reach) {
         return (ABSENT.to_owned(), reach);
     }
     (topic, reach)
-}
-
-/// Whether a setting overrides the version of Kubernetes that a machine runs.
-pub(super) fn pins_version(setting: &Setting) -> bool {
-    IMAGES.iter().any(|it| touches(setting, it))
 }
 
 /// Whether the setting is at a place, below it or above it.

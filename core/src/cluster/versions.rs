@@ -1,10 +1,11 @@
-//! Compares the versions that the machines of a cluster run with those in its spec. An edit of the spec upgrades no machine that has a configuration.
+//! Compares the versions that the machines of a cluster run with those in its spec.
 
 use crate::machines::configures_machines;
 use crate::text::namespace_flag;
 use crate::version::is_older;
 use ichor_crds::conditions::{VERSIONS_DIFFER, cluster as reason};
 use ichor_crds::{TalosCluster, TalosClusterStatus, TalosMachine, condition};
+use ichor_machineconfig::without_variant;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use std::collections::BTreeSet;
@@ -23,19 +24,21 @@ pub fn versions(machine: &TalosMachine) -> [Option<&str>; 3] {
     let image = conditions.find(|one| one.type_ == VERSIONS_DIFFER);
     [
         status.talos_version.as_deref(),
-        status.kubernetes_version.as_deref(),
+        status.kubernetes_version.as_deref().map(without_variant),
         image.map(|image| image.message.as_str()),
     ]
 }
 
-/// Adds the versions of the machines that run to the status of their cluster. Only clusters that Ichor configures have them.
+/// Adds the versions of the machines that run to the status of their cluster. Only clusters that Ichor configures or upgrades have them.
+/// `policy` says what the upgrade policy does about a difference.
 pub fn add_versions<'a>(
     status: &mut TalosClusterStatus,
     cluster: &TalosCluster,
     machines: impl Iterator<Item = &'a TalosMachine>,
+    policy: Option<&str>,
     now: Timestamp,
 ) {
-    if !configures_machines(cluster) {
+    if !configures_machines(cluster) && cluster.spec.upgrade_policy.is_none() {
         return;
     }
     let mut talos: BTreeSet<&str> = BTreeSet::new();
@@ -48,6 +51,8 @@ pub fn add_versions<'a>(
         images.extend(image.map(|image| (machine.name_any(), image)));
     }
     let text = difference(cluster, &talos, &kubernetes, images.first());
+    let lead = policy.unwrap_or("editing the TalosCluster does not upgrade its machines");
+    let text = text.map(|text| format!("{lead}: {text}"));
     status.talos_versions = listed(talos);
     status.kubernetes_versions = listed(kubernetes);
     let conditions = &mut status.conditions;
@@ -85,13 +90,18 @@ fn difference(
         cluster.name_any(),
         namespace_flag(cluster.metadata.namespace.as_deref()),
     );
-    let number = kubernetes_version.trim_start_matches('v');
-    let remedy = match talos.iter().find(|it| is_older(talos_version, it)) {
-        Some(newer) => format!("set spec.talosVersion to {newer}"),
-        None => format!("ichor upgrade talos {talos_version} --cluster {name}{namespace}"),
+    let describe = |what: &str, running: &BTreeSet<&str>, wanted: &str| {
+        let word = what.to_lowercase();
+        let remedy = match running.iter().find(|it| is_older(wanted, it)) {
+            Some(newer) => format!("set spec.{word}Version to {newer}"),
+            None => format!("ichor upgrade {word} {wanted} --cluster {name}{namespace}"),
+        };
+        Some(format!(
+            "machines run {what} {} instead of {wanted} ({remedy})",
+            others(running, wanted)?
+        ))
     };
-    let talos = others(talos, talos_version)
-        .map(|others| format!("machines run Talos {others} instead of {talos_version} ({remedy})"));
+    let talos = describe("Talos", talos, talos_version);
     // This upgrade also installs another image.
     let talos = talos.or_else(|| {
         let (machine, text) = image?;
@@ -99,17 +109,9 @@ fn difference(
             "machines have other installer images, such as TalosMachine {machine}: {text}"
         ))
     });
-    let kubernetes = others(kubernetes, kubernetes_version).map(|others| {
-        format!(
-            "machines run Kubernetes {others} instead of {kubernetes_version} (talosctl upgrade-k8s --to {number})"
-        )
-    });
+    let kubernetes = describe("Kubernetes", kubernetes, kubernetes_version);
     let all: Vec<String> = talos.into_iter().chain(kubernetes).collect();
-    let text = format!(
-        "editing the TalosCluster does not upgrade its machines: {}",
-        all.join(", and ")
-    );
-    (!all.is_empty()).then_some(text)
+    (!all.is_empty()).then(|| all.join(", and "))
 }
 
 /// Lists the versions other than the wanted one.
@@ -177,7 +179,9 @@ mod tests {
             (
                 "another Kubernetes",
                 vec![runs("v1.14.0", "v1.36.1")],
-                vec!["Kubernetes v1.36.1 instead of v1.37.2 (talosctl upgrade-k8s --to 1.37.2)"],
+                vec![
+                    "Kubernetes v1.36.1 instead of v1.37.2 (ichor upgrade kubernetes v1.37.2 --cluster prod)",
+                ],
             ),
             (
                 "another installer image",
@@ -203,6 +207,7 @@ mod tests {
                 &mut status,
                 &cluster,
                 machines.iter(),
+                None,
                 Timestamp::UNIX_EPOCH,
             );
             let mut conditions = status.conditions.iter();
@@ -223,6 +228,7 @@ mod tests {
             &mut status,
             &cluster,
             std::iter::once(&old),
+            None,
             Timestamp::UNIX_EPOCH,
         );
         assert_eq!(status, TalosClusterStatus::default());

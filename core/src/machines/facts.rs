@@ -7,7 +7,7 @@ use crate::configuration::Rendered;
 use crate::disks::Disk;
 use crate::health::Health;
 use crate::machine::ReadFailure;
-use crate::operation::{is_over, may_act_on};
+use crate::operation::{holds_configurations, is_over, may_act_on};
 use crate::reclaim::CompetingReclaim;
 use ichor_crds::{
     Acceptance, Hardware, MachineIdentity, MachineReclaim, MachineRole, NodeAddress, TalosCluster,
@@ -261,7 +261,7 @@ pub fn configures_machines(cluster: &TalosCluster) -> bool {
     cluster.is_managed()
 }
 
-/// Whether a machine replaces another control plane of its cluster.
+/// Whether a machine replaces another control plane of its cluster, and joins before that one leaves.
 pub fn replaces<'a>(
     machine: &TalosMachine,
     operations: impl IntoIterator<Item = &'a Parsed<TalosOperation>>,
@@ -269,7 +269,8 @@ pub fn replaces<'a>(
     let name = machine.name_any();
     operations.into_iter().any(|operation| {
         let block = operation.spec.replace_control_plane.as_ref();
-        let is_for_it = block.is_some_and(|block| block.replacement == name);
+        let is_for_it =
+            block.is_some_and(|it| it.replacement == name && it.unreachable != Some(true));
         is_for_it && !is_over(operation)
     })
 }
@@ -286,8 +287,10 @@ pub fn request<'a>(
     let reclaim = reclaim.map(|one| format!("machinereclaim/{}", one.name_any()));
     let mut operations = operations.into_iter();
     let cluster = machine.spec.cluster_ref.as_ref();
-    let operation =
-        operations.find(|one| cluster == Some(&one.spec.cluster_ref) && may_act_on(one, &name));
+    let operation = operations.find(|one| {
+        cluster == Some(&one.spec.cluster_ref)
+            && (may_act_on(one, &name) || holds_configurations(one))
+    });
     reclaim.or_else(|| operation.map(|one| format!("talosoperation/{}", one.name_any())))
 }
 

@@ -38,7 +38,7 @@ pub use identity::{has_other_parts, is_same};
 pub use keys::{control_plane_keys, keys_differ, keys_hash};
 pub(crate) use moved::record_address;
 pub use moved::{is_spec_endpoint, may_have_moved, other_addresses};
-pub use order::{affects_others, is_waiting, may_be_joining};
+pub use order::{affects_others, is_running, is_waiting, may_be_joining};
 pub use plan::{Connection, Plan, decide};
 pub use readiness::{NO_POD_NETWORK, needs_node};
 pub use reboot::reboot_since;

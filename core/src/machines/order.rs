@@ -110,7 +110,7 @@ const OUTDATED: [&str; 22] = [
 ];
 
 /// Whether the machine runs as part of its cluster. Its configuration may be outdated.
-pub(super) fn is_running(machine: &TalosMachine) -> bool {
+pub fn is_running(machine: &TalosMachine) -> bool {
     let stage = machine.status.as_ref().and_then(|it| it.stage.as_deref());
     let is_outdated = || {
         let reason = ready(machine).map(|ready| ready.reason.as_str());

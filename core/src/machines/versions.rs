@@ -3,9 +3,9 @@
 
 use super::facts::{Facts, Running, configures_machines};
 use super::order::{is_in_maintenance, is_new, is_running, ready};
-use crate::installation::{installer, schematic};
-use crate::version::{Minor, too_old};
-use ichor_crds::{MachineRole, TalosCluster, TalosMachine};
+use crate::installation::{installer, same_image, schematic};
+use crate::version::{Minor, is_older, too_old};
+use ichor_crds::{Hardware, MachineRole, TalosCluster, TalosMachine};
 
 /// Returns the lowest Kubernetes version that the other approved control planes of the cluster run. If none of them runs, this is the version in
 /// the spec of the cluster. `machines` may contain all machines of the cluster. After a restore they have no status, so the error names a control
@@ -42,9 +42,12 @@ impl Facts {
     pub fn install_image(&self, cluster: &TalosCluster) -> Option<String> {
         let others = self.control_planes.iter().map(|other| &***other);
         match self.waiting() {
-            Some(seen) if wanted_image(&self.machine, cluster).is_none() => {
-                installer(&seen.hardware, &seen.talos_version, &cluster.spec).ok()?
-            }
+            Some(seen) if wanted_image(&self.machine, cluster).is_none() => as_booted(
+                &seen.hardware,
+                &seen.talos_version,
+                cluster,
+                talos_version(&self.machine, others),
+            ),
             _ => install_image(&self.machine, cluster, others),
         }
     }
@@ -62,16 +65,46 @@ pub fn install_image<'a>(
     let Some(wanted) = wanted_image(machine, cluster) else {
         let status = machine.status.as_ref()?;
         let booted = status.talos_version.as_deref().unwrap_or_default();
-        return installer(status.hardware.as_ref()?, booted, &cluster.spec).ok()?;
+        return as_booted(
+            status.hardware.as_ref()?,
+            booted,
+            cluster,
+            talos_version(machine, machines),
+        );
     };
     let (repository, _) = tagged(wanted)?;
+    let lowest = talos_version(machine, machines)?;
+    let is_supported = too_old(lowest, &cluster.spec).is_none();
+    is_supported.then(|| format!("{repository}:{lowest}"))
+}
+
+/// Returns the lowest Talos version of the other control planes.
+fn talos_version<'a>(
+    machine: &TalosMachine,
+    machines: impl Iterator<Item = &'a TalosMachine>,
+) -> Option<&'a str> {
     // During installation, a machine reports the version that it booted.
     let running = other_control_planes(machine, machines).filter(|other| !is_new(other));
     let running = running.filter(|other| version(other).is_some());
-    let versions = running.filter_map(|other| other.status.as_ref()?.talos_version.as_deref());
-    let lowest = lowest(versions)?;
-    let is_supported = too_old(lowest, &cluster.spec).is_none();
-    is_supported.then(|| format!("{repository}:{lowest}"))
+    lowest(running.filter_map(|other| other.status.as_ref()?.talos_version.as_deref()))
+}
+
+/// Returns the installer of the image that a machine has booted. If its cluster `runs` a newer version, the installer has that one.
+fn as_booted(
+    hardware: &Hardware,
+    booted: &str,
+    cluster: &TalosCluster,
+    runs: Option<&str>,
+) -> Option<String> {
+    let is_installed = hardware.disks.iter().any(|disk| disk.system == Some(true));
+    let image = hardware
+        .boot_image
+        .as_ref()
+        .filter(|it| !is_installed && it.platform.as_deref() != Some("container"));
+    match image.zip(runs.filter(|runs| is_older(booted, runs))) {
+        Some((image, runs)) => same_image(image, runs).ok(),
+        None => installer(hardware, booted, &cluster.spec).ok()?,
+    }
 }
 
 /// Describes how a running machine's installer image differs from the specs, and how to upgrade it.

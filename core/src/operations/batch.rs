@@ -1,14 +1,15 @@
 //! Selects the machines on which an operation works next.
 
 use super::conclude::{halted, reported, said};
-use super::kinds::{Planner, Procedure, is_member, planner};
+use super::kinds::{Planner, Procedure, is_member, next_stage, planner};
+use super::policy::{is_automatic, is_withdrawn};
 use super::rules::{missing_cluster, obstacle};
 use super::{Halt, Report, Settings, Snapshot};
 use crate::Next;
 use crate::procedure::{Job, Step, Terms};
 use crate::text::listed;
 use ichor_crds::MachineOperationPhase::{Completed, Held, InProgress, Pending};
-use ichor_crds::{MachineOperationStatus, TalosCluster, TalosOperation};
+use ichor_crds::{MachineOperationStatus, OperationKind, TalosCluster, TalosOperation};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 use std::time::Duration;
@@ -35,9 +36,12 @@ pub fn needed(operation: &TalosOperation) -> Option<Vec<String>> {
     if let Some(node) = &operation.spec.node {
         return Some(node.machine.iter().cloned().collect());
     }
-    let entries = &operation.status.as_ref()?.machines;
-    let is_planned = operation.spec.is_rollout() && !entries.is_empty();
-    is_planned.then(|| current(entries).iter().map(|it| it.name.clone()).collect())
+    if let Some(block) = &operation.spec.replace_control_plane {
+        return Some(vec![block.machine.clone(), block.replacement.clone()]);
+    }
+    let entries = current(&operation.status.as_ref()?.machines);
+    let is_planned = operation.spec.kind != OperationKind::Shutdown && !entries.is_empty();
+    is_planned.then(|| entries.iter().map(|it| it.name.clone()).collect())
 }
 
 /// Returns the machines that are in progress, or else those of the next batch.
@@ -57,20 +61,36 @@ pub fn next(snapshot: &Snapshot, settings: &Settings) -> Turn {
 }
 
 fn turn(snapshot: &Snapshot, settings: &Settings) -> Result<Turn, Halt> {
-    let (spec, mut entries) = (&snapshot.operation.spec, snapshot.status().machines);
-    let planner =
-        planner(spec).ok_or_else(|| Halt::Fail("the operation has no steps".to_owned()))?;
+    let (spec, status) = (&snapshot.operation.spec, snapshot.status());
+    let (stage, mut entries) = (status.stage.as_deref(), status.machines);
+    if is_withdrawn(snapshot, &entries) {
+        return Ok(withdrawn(snapshot).into());
+    }
+    if let Some(next) = next_stage(spec, stage).filter(|_| current(&entries).is_empty()) {
+        obstacle(snapshot)
+            .filter(|_| !spec.is_rollout())
+            .map_or(Ok(()), Err)?;
+        let mut new = planned(snapshot, &*next)?;
+        // The result names the machines that were skipped.
+        entries.retain(|it| {
+            (it.phase == Held || !spec.is_rollout()) && new.iter().all(|new| new.name != it.name)
+        });
+        entries.append(&mut new);
+        return Ok(stored(snapshot, next.stage(), entries));
+    }
+    let planner = planner(spec, stage)
+        .ok_or_else(|| Halt::Fail("the operation has no such steps".to_owned()))?;
     if spec.is_rollout() && entries.is_empty() {
-        return Ok(stored(snapshot, planned(snapshot)?));
+        return Ok(stored(snapshot, stage, planned(snapshot, &*planner)?));
     }
     if end_departed(snapshot, &mut entries) {
-        return Ok(stored(snapshot, entries));
+        return Ok(stored(snapshot, stage, entries));
     }
     if let Some(halt) = obstacle(snapshot) {
         return Err(halt);
     }
     if entries.is_empty() {
-        entries = planned(snapshot)?;
+        entries = planned(snapshot, &*planner)?;
     }
     let (failed, mut working): (Vec<_>, Vec<_>) = current(&entries)
         .into_iter()
@@ -97,14 +117,25 @@ fn turn(snapshot: &Snapshot, settings: &Settings) -> Result<Turn, Halt> {
     })
 }
 
-fn stored(snapshot: &Snapshot, entries: Vec<MachineOperationStatus>) -> Turn {
+/// Ends an automatic upgrade to a version that the spec of its cluster no longer has.
+fn withdrawn(snapshot: &Snapshot) -> Report {
     let mut draft = snapshot.draft();
+    draft.machines().retain(|it| it.phase != Pending);
+    let text = "the upgrade has stopped, because the TalosCluster no longer asks for it. Machines that are upgraded keep their version";
+    draft.completed(text).report(Next::OnEvent)
+}
+
+fn stored(snapshot: &Snapshot, stage: Option<&str>, entries: Vec<MachineOperationStatus>) -> Turn {
+    let mut draft = snapshot.draft().at_stage(stage);
     *draft.machines() = entries;
     reported(snapshot, draft, Next::After(Duration::ZERO)).into()
 }
 
-/// Returns the entries of a new operation.
-fn planned(snapshot: &Snapshot) -> Result<Vec<MachineOperationStatus>, Halt> {
+/// Returns the entries of a new operation or stage.
+fn planned(
+    snapshot: &Snapshot,
+    planner: &dyn Planner,
+) -> Result<Vec<MachineOperationStatus>, Halt> {
     let spec = &snapshot.operation.spec;
     let own = snapshot
         .own_node
@@ -114,7 +145,8 @@ fn planned(snapshot: &Snapshot) -> Result<Vec<MachineOperationStatus>, Halt> {
         .cluster
         .as_ref()
         .ok_or_else(|| missing_cluster(snapshot))?;
-    let plan = Procedure::of(spec, cluster, &snapshot.machines, own).map_err(Halt::Fail)?;
+    let plan =
+        Procedure::of_stage(planner, spec, cluster, &snapshot.machines, own).map_err(Halt::Fail)?;
     let entries = plan.batches.iter().zip(1..).flat_map(|(batch, number)| {
         batch
             .machines
@@ -192,6 +224,7 @@ fn job(
         terms: Terms {
             awaits_bootstrap: awaits_bootstrap(cluster),
             is_rollout: snapshot.operation.spec.is_rollout(),
+            is_unasked: is_automatic(&snapshot.operation),
             ..planner.terms()
         },
         limits: settings.limits(),

@@ -1,6 +1,6 @@
 //! Turns the progress of the machines of an operation into one status.
 
-use super::kinds::planner;
+use super::kinds::{next_stage, planner};
 use super::record::recorded;
 use super::status::Draft;
 use super::{Halt, Report, Settings, Snapshot};
@@ -133,28 +133,37 @@ pub(super) fn reported(snapshot: &Snapshot, mut draft: Draft, next: Next) -> Rep
     let operation = &snapshot.operation;
     let is_open = |it: &MachineOperationStatus| matches!(it.phase, Pending | InProgress);
     let has_begun = operation.spec.is_rollout() || !draft.machines().is_empty();
-    if !has_begun || draft.machines().iter().any(is_open) {
+    let is_last = next_stage(&operation.spec, draft.stage()).is_none();
+    if !has_begun || !is_last || draft.machines().iter().any(is_open) {
         return progress(snapshot, draft).report(next);
     }
     let namespace = operation.metadata.namespace.as_deref();
-    let result = planner(&operation.spec).map(|it| it.result(draft.machines(), namespace));
+    let result =
+        planner(&operation.spec, draft.stage()).map(|it| it.result(draft.machines(), namespace));
     let result = shorten(&result.unwrap_or_default(), 2 * LINE_MAX);
     draft.completed(&result).report(Next::OnEvent)
 }
 
 /// Reports the current step. A rollout has only one reason, because each change of it is an Event.
 fn progress(snapshot: &Snapshot, mut draft: Draft) -> Draft {
-    let (spec, entries) = (&snapshot.operation.spec, draft.machines());
-    let steps = planner(spec).map(|it| it.steps()).unwrap_or_default();
-    let one = spec
-        .node
-        .as_ref()
-        .zip(entries.first())
-        .and_then(|(node, entry)| {
+    let spec = &snapshot.operation.spec;
+    let steps = planner(spec, draft.stage())
+        .map(|it| it.steps())
+        .unwrap_or_default();
+    let stage = draft
+        .stage()
+        .map(|it| format!("{it}: "))
+        .unwrap_or_default();
+    let entries = draft.machines();
+    let one = entries
+        .iter()
+        .filter(|_| !spec.is_rollout())
+        .find_map(|entry| {
             let step = steps
                 .iter()
                 .find(|it| entry.step.as_deref() == Some(it.name()))?;
-            let name = entry.hostname.as_ref().unwrap_or(&node.name);
+            let typed = spec.node.as_ref().map_or(&entry.name, |node| &node.name);
+            let name = entry.hostname.as_ref().unwrap_or(typed);
             Some((step.reason(), format!("{name}: {}", step.name())))
         });
     let (reason, text) = one.unwrap_or_else(|| {
@@ -163,7 +172,11 @@ fn progress(snapshot: &Snapshot, mut draft: Draft) -> Draft {
             .filter(|it| matches!(it.phase, Pending | InProgress));
         (
             IN_PROGRESS,
-            format!("{} of {} machines are left", left.count(), entries.len()),
+            format!(
+                "{stage}{} of {} machines are left",
+                left.count(),
+                entries.len()
+            ),
         )
     });
     draft.running(reason, &text)

@@ -1,8 +1,10 @@
 //! Decides whether an operation may continue (record 0095): a failed step runs again once for each request of a person.
 
+use super::policy::is_automatic;
 use super::{CONSENT, Halt, Report, Snapshot, in_progress};
 use crate::Next;
 use crate::time::{elapsed, in_words};
+use ichor_crds::OperationKind::{KubernetesUpgrade, ReplaceControlPlane, TalosUpgrade};
 use ichor_crds::conditions::operation as reason;
 use ichor_crds::{
     COPIED, OperationPhase, RETRY, TalosOperation, TalosOperationStatus, YES, is_copied,
@@ -103,7 +105,7 @@ fn is_found_late(snapshot: &Snapshot) -> bool {
     let is_old = created.is_some_and(|created| elapsed(created.0, snapshot.now) >= CONSENT);
     let is_untouched = snapshot.status() == TalosOperationStatus::default();
     // A shutdown that is superseded is completed without doing anything.
-    is_old && is_untouched && snapshot.superseded_by.is_none()
+    is_old && is_untouched && snapshot.superseded_by.is_none() && !is_automatic(&snapshot.operation)
 }
 
 fn found_late(snapshot: &Snapshot) -> Report {
@@ -115,17 +117,19 @@ fn found_late(snapshot: &Snapshot) -> Report {
     draft.report(Next::OnEvent)
 }
 
-/// Whether an upgrade may have been stored by a version that did not carry out upgrades, so that nobody expects it to start.
+/// Whether an operation may have been stored by a version that did not carry out its kind, so that nobody expects it to start.
 fn may_be_inherited(snapshot: &Snapshot) -> bool {
     let created = snapshot.operation.metadata.creation_timestamp.as_ref();
     let is_earlier = created.is_some_and(|it| it.0.as_second() < snapshot.leads_since.as_second());
+    let kinds = [TalosUpgrade, KubernetesUpgrade, ReplaceControlPlane];
     is_earlier
-        && snapshot.operation.spec.talos_upgrade.is_some()
+        && kinds.contains(&snapshot.operation.spec.kind)
+        && !is_automatic(&snapshot.operation)
         && snapshot.status() == TalosOperationStatus::default()
 }
 
 fn inherited(snapshot: &Snapshot) -> Report {
-    let text = "the upgrade was created before this controller started, perhaps when upgrades had no effect. Resume the operation, or delete it";
+    let text = "the operation was created before this controller started, perhaps when its kind had no effect. Resume the operation, or delete it";
     snapshot.draft().failed(text).report(Next::OnEvent)
 }
 

@@ -1,7 +1,7 @@
 //! Decides about TalosOperations (records 0067 and 0095).
 //!
 //! [`entry()`] decides whether an operation may continue: it may be paused, wait for a person, or be a copy. The planner of its kind (`kinds`)
-//! turns the request into batches of machines with steps. [`next`] selects the machines to work on, the runner (`procedure`) makes one step for
+//! turns the request into batches of machines with steps, in one stage or several. [`next`] selects the machines to work on, the runner (`procedure`) makes one step for
 //! each, and [`conclude`] turns their progress into one status. The shutdown of a cluster has its own state machine (`shutdown`).
 
 mod batch;
@@ -9,6 +9,7 @@ mod conclude;
 mod entry;
 mod kinds;
 mod notices;
+pub mod policy;
 mod record;
 mod removal;
 mod rules;

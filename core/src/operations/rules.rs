@@ -2,14 +2,20 @@
 
 use super::kinds::is_member;
 use super::{Halt, Snapshot, in_progress};
-use ichor_crds::OperationKind;
 use ichor_crds::conditions::{machine::PAUSED, reclaim::CLUSTER_NOT_FOUND};
+use ichor_crds::{MachineOperationPhase, OperationKind};
 use kube::ResourceExt;
 
 /// Returns why the operation cannot make its next step; `None` if the rule does not apply.
 type Rule = fn(&Snapshot) -> Option<Halt>;
 
-const RULES: [Rule; 4] = [cluster_exists, machine_exists, wipe_is_confirmed, is_paused];
+const RULES: [Rule; 5] = [
+    cluster_exists,
+    machine_exists,
+    both_exist,
+    wipe_is_confirmed,
+    is_paused,
+];
 
 /// Returns why the operation cannot make its next step.
 pub(super) fn obstacle(snapshot: &Snapshot) -> Option<Halt> {
@@ -40,6 +46,24 @@ fn machine_exists(snapshot: &Snapshot) -> Option<Halt> {
     let cluster = &spec.cluster_ref.name;
     let text = format!("TalosMachine {name} is no longer an approved machine of cluster {cluster}");
     (!exists).then_some(Halt::Fail(text))
+}
+
+/// A replacement needs the new machine until its end, and the old one until it has removed it.
+fn both_exist(snapshot: &Snapshot) -> Option<Halt> {
+    let (spec, entries) = (&snapshot.operation.spec, snapshot.status().machines);
+    let block = spec.replace_control_plane.as_ref()?;
+    let is_removed = entries
+        .iter()
+        .any(|it| it.name == block.machine && it.phase == MachineOperationPhase::Completed);
+    let old = Some(&block.machine).filter(|_| !is_removed);
+    let name = old.into_iter().chain([&block.replacement]).find(|name| {
+        let mut machines = snapshot.machines.iter();
+        !machines.any(|it| is_member(spec, it) && it.name_any() == **name)
+    })?;
+    let cluster = &spec.cluster_ref.name;
+    Some(Halt::Fail(format!(
+        "TalosMachine {name} is no longer an approved machine of cluster {cluster}. Delete this operation"
+    )))
 }
 
 /// "the reset and remove confirmations accept the machine's own name or the name the caller used" (record 0095). The API server checks this as

@@ -40,8 +40,9 @@ pub(super) fn decide<F>(snapshot: &Snapshot, reading: Reading<F>, settings: &Set
     };
     let progress = match procedure::decide(&job, reading) {
         Action::None(progress) => *progress,
-        Action::Drain { .. } | Action::Pull { .. } => return Plan::Drain,
+        Action::Drain { .. } => return Plan::Drain,
         Action::CleanUp(step) => return Plan::CleanUp(step),
+        _ => panic!("an action of an upgrade"),
     };
     if let State::Moved(address) = progress.state {
         return Plan::Follow(address);

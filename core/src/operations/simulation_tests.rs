@@ -4,6 +4,7 @@ use super::tests::{SETTINGS, at, machine, snapshot};
 use super::{
     Entry, Halt, Plan, Snapshot, Turn, answered, conclude, entry, halted, needed, needs_lock, next,
 };
+use crate::configuration::Rendered;
 use crate::disruption::Transition as _;
 use crate::drain::Drain;
 use crate::etcd::Etcd;
@@ -11,21 +12,25 @@ use crate::machine::{
     Answer, Cause, EtcdAnswer, InstallCall, NotCarriedOut, Order, Power, ReadFailure, Stage,
 };
 use crate::procedure::{
-    Action, Change, Job, Presence, Progress, Reading, Running, Step, Visit, cleaned, decide,
-    drained, pulled, visit,
+    Action, Change, Components, Job, Presence, Progress, Reading, Running, Step, Visit,
+    apis_checked, applied, cleaned, decide, drained, prepared, pulled, visit,
 };
 use crate::quorum::majority;
 use ichor_crds::conditions::machine::OUTSIDE_WINDOW;
 use ichor_crds::{
     EtcdMemberView, MachineOperationPhase, OperationKind, OperationPhase, RETRY, TalosMachine,
-    TalosOperation, TalosOperationStatus,
+    TalosOperation, TalosOperationStatus, condition,
 };
+use ichor_machineconfig::{Component, Config, image_version};
 use kube::ResourceExt;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 const NEW: &str = "v1.13.9";
+const KUBERNETES: &str = "v1.35.1";
+const CONFIGURATION: &str = "machine: {kubelet: {image: 'a:v1.34.0'}}
+cluster: {apiServer: {image: 'b:v1.34.0'}, controllerManager: {image: 'c:v1.34.0'}, scheduler: {image: 'd:v1.34.0'}}";
 const SCHEDULES: u64 = 2000;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -48,11 +53,16 @@ struct Machine {
     boot: u32,
     is_member: bool,
     version: &'static str,
+    /// Its configuration, and the versions of Kubernetes in it.
+    configuration: Rendered,
+    components: Vec<(Component, String)>,
     /// The boot on which it has installed the new version.
     installed_on: Option<u32>,
     /// The operation whose request it carries out.
     ordered_by: Option<usize>,
 }
+
+type Sent = (usize, String, Option<i32>, Option<(String, String)>);
 
 struct World {
     seed: u64,
@@ -63,8 +73,8 @@ struct World {
     machines: Vec<Machine>,
     operations: Vec<TalosOperation>,
     holder: Option<usize>,
-    /// The calls that were sent: operation, machine, attempt and method.
-    sent: BTreeSet<(usize, String, Option<i32>, Option<String>)>,
+    /// The calls that were sent: operation, machine, attempt, method and step.
+    sent: BTreeSet<Sent>,
 }
 
 impl World {
@@ -82,14 +92,26 @@ impl World {
         };
         for number in 0..6 {
             let role = if number < 3 { "controlplane" } else { "worker" };
+            let mut object = machine(&number.to_string(), &number.to_string(), role);
+            condition(
+                &mut object.status.get_or_insert_default().conditions,
+                "Ready",
+                true,
+                "Converged",
+                "",
+                None,
+                at(0),
+            );
             world.machines.push(Machine {
-                object: machine(&number.to_string(), &number.to_string(), role),
+                object,
                 exists: true,
                 life: Life::Up,
                 becomes: Life::Up,
                 boot: 0,
                 is_member: number < 3,
                 version: ["v1.12.9", "v1.13.0"][usize::from(seed.is_multiple_of(2))],
+                configuration: Rendered::of_text(CONFIGURATION.to_owned()),
+                components: Vec::new(),
                 installed_on: None,
                 ordered_by: None,
             });
@@ -97,7 +119,18 @@ impl World {
         for _ in 0..=world.below(3) {
             let name = world.below(6).to_string();
             let node = json!({"name": name, "machine": name, "confirm": name});
-            let mut spec = match world.below(8) {
+            let mut spec = match world.below(10) {
+                9 if world
+                    .operations
+                    .iter()
+                    .all(|it| it.spec.replace_control_plane.is_none()) =>
+                {
+                    // The new control plane has joined already.
+                    json!({"kind": "replaceControlPlane", "replaceControlPlane": {"machine": "0", "replacement": "1", "confirm": "0"}})
+                }
+                8.. => {
+                    json!({"kind": "kubernetesUpgrade", "kubernetesUpgrade": {"version": KUBERNETES}})
+                }
                 6.. => {
                     json!({"kind": "talosUpgrade", "talosUpgrade": {"version": NEW, "image": "installer", "maxUnavailable": 1 + world.below(2)}})
                 }
@@ -183,7 +216,9 @@ impl World {
                 .count()
         };
         let after = self.status(at);
-        let has_started = pending(&after) + skipped(&after) < pending(&before) + skipped(&before);
+        let is_gated = self.operations[at].spec.is_rollout() && before.stage == after.stage;
+        let has_started =
+            is_gated && pending(&after) + skipped(&after) < pending(&before) + skipped(&before);
         assert!(
             self.is_window_open || !has_started,
             "seed {}: a machine started outside the window",
@@ -265,6 +300,9 @@ impl World {
             }
             Action::Drain { .. } => drained(job, None, Ok(Drain::Done)),
             Action::Pull { .. } => pulled(job, Ok(())),
+            Action::Prepare(..) => prepared(job, Ok(())),
+            Action::CheckApis(release) => apis_checked(job, release, Ok(Vec::new())),
+            Action::ApplyManifests(_) => applied(job, Ok(None)),
             Action::CleanUp(step) => {
                 self.machines[index].exists &= step != Step::DeleteMachine;
                 cleaned(job, step, Change::Done)
@@ -312,6 +350,12 @@ impl World {
                     stage,
                     etcd,
                     is_healthy: true,
+                    is_control_plane: index < 3,
+                    components: Components {
+                        configuration: Some(machine.configuration.clone()),
+                        ready: machine.components.clone(),
+                        has_no_node: false,
+                    },
                     version: machine.version.to_owned(),
                     ..Running::default()
                 };
@@ -365,7 +409,7 @@ impl World {
         if self.fault(15) {
             return Answer::not_sent("the connection is closed");
         }
-        let mut installation = None;
+        let (mut installation, mut configuration) = (None, None);
         let (index, becomes, leaves) = match order {
             Order::Install {
                 fresh,
@@ -379,6 +423,10 @@ impl World {
                     false,
                 )
             }
+            Order::Configure(index, new) => {
+                configuration = Some(*new);
+                (index, None, false)
+            }
             Order::Power(index, Power::Reboot) => (index, Some(Life::Up), false),
             Order::Power(index, Power::Shutdown { .. }) => (index, Some(Life::Dead), false),
             Order::Reset {
@@ -390,9 +438,12 @@ impl World {
         let entry = entries
             .find(|it| it.name == index.to_string())
             .expect("an entry");
-        let is_new =
-            self.sent
-                .insert((operation, entry.name, entry.attempt, entry.recorded_request));
+        let is_new = self.sent.insert((
+            operation,
+            entry.name,
+            entry.attempt,
+            entry.recorded_request.zip(entry.step),
+        ));
         assert!(
             is_new,
             "seed {seed}: a call to machine {index} was sent twice"
@@ -407,6 +458,10 @@ impl World {
         } else {
             Answer::Unknown
         };
+        if let Some(configuration) = configuration {
+            self.configure(index, configuration);
+            return answer;
+        }
         if let Some(mut record) = installation {
             let machine = &mut self.machines[index];
             let before = machine.installed_on.replace(machine.boot);
@@ -462,6 +517,29 @@ impl World {
             "seed {seed}: too many machines are down: {away:?}"
         );
         answer
+    }
+
+    /// No component may be newer than an API server.
+    fn configure(&mut self, index: usize, configuration: Rendered) {
+        let config = Config::parse(configuration.text()).expect("a configuration");
+        let version = |it: Component| Some((it, image_version(it.image(&config)?)?.to_owned()));
+        let machine = &mut self.machines[index];
+        machine.components = Component::ALL.into_iter().filter_map(version).collect();
+        machine.configuration = configuration;
+        let is_ahead = machine
+            .components
+            .iter()
+            .any(|it| it.0 != Component::ApiServer && it.1 == KUBERNETES);
+        let mut servers = self.machines.iter().take(3).filter(|it| it.exists);
+        let is_new = |it: &Machine| {
+            it.components
+                .contains(&(Component::ApiServer, KUBERNETES.to_owned()))
+        };
+        assert!(
+            !is_ahead || servers.all(is_new),
+            "seed {}: machine {index} is newer than an API server",
+            self.seed
+        );
     }
 
     /// Ends the faults, and switches the dead machines on. Then each operation must end or need a person. If the window stays closed, the rollouts

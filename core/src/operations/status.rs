@@ -40,6 +40,17 @@ impl Draft {
         }
     }
 
+    /// Begins a stage.
+    pub(super) fn at_stage(mut self, stage: Option<&str>) -> Self {
+        self.status.stage = stage.map(str::to_owned);
+        self
+    }
+
+    /// Returns the name of the current stage.
+    pub(super) fn stage(&self) -> Option<&str> {
+        self.status.stage.as_deref()
+    }
+
     /// Returns the status to write.
     pub(super) fn finish(self) -> TalosOperationStatus {
         self.status
@@ -98,9 +109,13 @@ impl Draft {
         }
         self.clear(FAILED);
         self.drain_again();
-        // The wait of a rollout has no limit, and does not count towards that of a step.
-        for machine in self.status.machines.iter_mut().filter(|_| self.is_rollout) {
-            if machine.phase == MachineOperationPhase::InProgress && machine.recorded_at.is_none() {
+        // A wait for a window or a shutdown has no limit, and does not count towards that of a step.
+        for machine in &mut self.status.machines {
+            let restarts = self.is_rollout || machine.step.as_deref() == Some(Step::Join.name());
+            if restarts
+                && machine.phase == MachineOperationPhase::InProgress
+                && machine.recorded_at.is_none()
+            {
                 machine.started_at = None;
             }
         }

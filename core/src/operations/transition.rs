@@ -8,13 +8,14 @@ use serde_json::{Value, json};
 
 impl Transition for TalosOperation {
     /// Returns the cluster from the record of a request until the machine has done what was requested, or until the operation pauses because it
-    /// did not [dead-machines-do-not-block]. A shutdown has its own mark (record 0067, decision 3).
+    /// did not [dead-machines-do-not-block]. A shutdown has its own mark (record 0067, decision 3), and an upgrade of Kubernetes stops no machine.
     fn cluster(&self) -> Option<String> {
         let status = self.status.as_ref()?;
         let is_active = status.failure_reason.is_none() && !is_copied(self);
         let is_recorded =
             in_progress(status).any(|it| it.recorded_at.is_some() && it.failed.is_none());
-        let is_leaving = is_active && is_recorded && self.spec.kind != OperationKind::Shutdown;
+        let kinds = [OperationKind::Shutdown, OperationKind::KubernetesUpgrade];
+        let is_leaving = is_active && is_recorded && !kinds.contains(&self.spec.kind);
         is_leaving.then(|| self.spec.cluster_ref.name.clone())
     }
 

@@ -3,6 +3,8 @@
 use super::halt::Halt;
 use super::job::Progress;
 use super::step::Step;
+use crate::version::Minor;
+use ichor_machineconfig::Component;
 
 /// What to carry out.
 #[derive(Debug)]
@@ -25,6 +27,12 @@ pub enum Action<F> {
         /// Whether the machine has the calls of v1.13.
         has_lifecycle: bool,
     },
+    /// Pull images of Kubernetes.
+    Prepare(F, Vec<(Component, String)>),
+    /// Look for APIs of the cluster that are removed in this release.
+    CheckApis(Minor),
+    /// Apply the bootstrap manifests of the machine to its cluster.
+    ApplyManifests(F),
     /// Change only Kubernetes objects: uncordon or delete the Node, or delete the TalosMachine.
     CleanUp(Step),
 }

@@ -4,12 +4,12 @@ use super::absence::check;
 use super::action::{Action, Decided};
 use super::effect::{Effect, judge};
 use super::halt::Halt;
-use super::install;
-use super::job::{Job, Progress, State, record};
+use super::job::{Job, Progress, State};
 use super::members::{has_rejoined, leaves_by_itself, may_power_off, may_reboot, member_to_remove};
 use super::presence::Presence;
 use super::reading::{Reading, Running};
-use super::step::{OLD_UPGRADE, Step};
+use super::step::Step;
+use super::{install, join, kubernetes};
 use crate::etcd::Etcd;
 use crate::machine::{EtcdAnswer, Order, Power};
 use ichor_crds::MachineRole;
@@ -27,6 +27,13 @@ pub fn decide<F>(job: &Job, reading: Reading<F>) -> Action<F> {
 
 fn action<F>(job: &Job, step: Step, reading: Reading<F>) -> Decided<F> {
     match reading {
+        reading if step == Step::Join => Ok(join::awaited(job, &reading).into()),
+        Reading::Running(_, fresh) if step == Step::ApplyManifests => {
+            Ok(Action::ApplyManifests(fresh))
+        }
+        Reading::Running(seen, fresh) if let Some(version) = &job.terms.kubernetes => {
+            kubernetes::decide(job, step, version, &seen, fresh)
+        }
         Reading::Nothing => Ok(Action::CleanUp(step)),
         // The request of an earlier attempt was carried out later than expected.
         Reading::Silent { silent_for, .. }
@@ -135,7 +142,7 @@ fn in_maintenance<F>(job: &Job, step: Step, etcd: &Etcd) -> Decided<F> {
         Step::Reset
             if etcd.own.is_some()
                 && job.entry.etcd_member_id.is_none()
-                && member_to_remove(etcd, job.terms.force)?.is_some() =>
+                && member_to_remove(etcd, &job.terms)?.is_some() =>
         {
             remove_member(job, etcd)
         }
@@ -163,7 +170,7 @@ fn running<F>(job: &Job, step: Step, seen: &Running, fresh: F) -> Decided<F> {
     let mut graceful = false;
     if let Some(etcd) = &seen.etcd {
         let must_leave = match step {
-            Step::Reset => has_rejoined(etcd, job.terms.force)?,
+            Step::Reset => has_rejoined(etcd, &job.terms)?,
             step => may_continue(job, etcd).map(|()| step == Step::LeaveEtcd)?,
         };
         // If its own attempt has failed, the machine may fail in the same way again.
@@ -200,7 +207,7 @@ fn running<F>(job: &Job, step: Step, seen: &Running, fresh: F) -> Decided<F> {
         let text = "the machine does not report its boot ID, which is needed to verify the request";
         return Err(Halt::wait(NOT_READY, text));
     }
-    let mut progress = request(job, step, order);
+    let mut progress = job.request(step, order);
     progress.entry.boot_id.clone_from(&seen.boot_id);
     progress.entry.was_healthy = seen.is_healthy.then_some(true);
     Ok(progress.into())
@@ -213,7 +220,10 @@ fn may_continue(job: &Job, etcd: &Etcd) -> Result<(), Halt> {
         let text = "the machine is a control plane, but was approved as a worker, so other control planes could stop at the same time";
         Err(Halt::Fail(text.to_owned()))
     } else if job.wipes() {
-        member_to_remove(etcd, job.terms.force).map(drop)
+        if job.terms.is_replaced {
+            may_reboot(etcd, false, namespace)?;
+        }
+        member_to_remove(etcd, &job.terms).map(drop)
     } else if job.reboots() {
         may_reboot(etcd, job.terms.is_unasked, namespace)
     } else {
@@ -232,25 +242,12 @@ fn lacks_cluster(seen: &Running) -> bool {
 /// Records the removal of the machine's member through another one, or continues if there is none.
 fn remove_member<F>(job: &Job, etcd: &Etcd) -> Decided<F> {
     let step = Step::LeaveEtcd;
-    let Some(member) = member_to_remove(etcd, job.terms.force)? else {
+    let Some(member) = member_to_remove(etcd, &job.terms)? else {
         return Ok(done(job, step));
     };
     let order = Order::RemoveMember(Box::new(job.machine.clone()), member.clone());
-    let mut progress = request(job, step, order);
+    let mut progress = job.request(step, order);
     progress.entry.boot_id = None;
     progress.entry.etcd_member_id = Some(member);
     Ok(progress.into())
-}
-
-fn request<F>(job: &Job, step: Step, order: Order<F>) -> Progress<F> {
-    let mut entry = job.at(step, None);
-    let is_old = step == Step::Reboot && matches!(order, Order::Install { .. });
-    let method = if is_old {
-        OLD_UPGRADE
-    } else {
-        step.request().unwrap_or_default()
-    };
-    record(&mut entry, method, Time(job.now));
-    let state = State::Requests(order);
-    Progress { entry, state }
 }

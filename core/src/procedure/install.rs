@@ -11,7 +11,7 @@ use super::step::Step;
 use super::upgrade::Upgrade;
 use crate::machine::InstallCall;
 use crate::time::{elapsed, in_words};
-use crate::version::Minor;
+use crate::version::{Minor, is_older};
 use ichor_crds::{InstallationRecord, MachineOperationStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -100,6 +100,12 @@ pub(super) fn pull<F>(job: &Job, seen: &Running, fresh: F) -> Decided<F> {
     upgrade
         .check(&seen.version, &seen.image, &seen.settings)
         .map_err(Halt::Fail)?;
+    if job.terms.is_unasked && is_older(&upgrade.version, &seen.version) {
+        let runs = &seen.version;
+        return Err(Halt::Fail(format!(
+            "the machine runs {runs}, and the upgrade policy never downgrades. Delete the operation"
+        )));
+    }
     if let Some(other) = installed(job, seen).filter(|it| it.image != image) {
         return Err(Halt::Fail(format!(
             "the machine may have installed {} since its last boot. Reboot it, and resume the operation",

@@ -1,7 +1,7 @@
 //! One machine on its way through its steps.
 
 use super::halt::Halt;
-use super::step::Step;
+use super::step::{OLD_UPGRADE, Step};
 use super::upgrade::Upgrade;
 use crate::machine::Order;
 use crate::text::{LINE_MAX, shorten};
@@ -19,7 +19,7 @@ pub struct Job {
     pub steps: Vec<Step>,
     /// Its progress, as it is stored.
     pub entry: MachineOperationStatus,
-    /// What it must run afterwards, if it is upgraded.
+    /// What it must run afterwards, if Talos is upgraded.
     pub upgrade: Option<Upgrade>,
     /// What the request allows.
     pub terms: Terms,
@@ -32,19 +32,25 @@ pub struct Job {
 }
 
 /// What a request allows, and what it says about its machine.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[allow(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Terms {
     /// The machine leaves etcd even if that costs the quorum.
     pub force: bool,
     /// A person says that the machine is gone.
     pub is_gone: bool,
-    /// No person has asked for the reboot, so it may not interrupt etcd.
+    /// Another control plane takes its place, so it may be one of two members of etcd.
+    pub is_replaced: bool,
+    /// No person has asked for this, so it may neither interrupt etcd nor downgrade anything.
     pub is_unasked: bool,
     /// Other machines follow this one, or stop at the same time.
     pub is_rollout: bool,
     /// The cluster is new, and has never had a Kubernetes API to wait for.
     pub awaits_bootstrap: bool,
+    /// The version of Kubernetes that the cluster must run afterwards.
+    pub kubernetes: Option<String>,
+    /// The obsolete objects to delete when the manifests are applied.
+    pub prune: Vec<String>,
 }
 
 /// The time limits of steps.
@@ -104,6 +110,11 @@ impl Job {
         self.steps.contains(&Step::Reboot)
     }
 
+    /// Whether its steps affect etcd.
+    pub fn needs_etcd(&self) -> bool {
+        self.terms.kubernetes.is_none() && self.steps != [Step::ApplyManifests]
+    }
+
     /// Reports why the step cannot be made.
     pub fn halted<F>(&self, halt: Halt) -> Progress<F> {
         Progress {
@@ -130,6 +141,18 @@ impl Job {
             entry: self.at(step, Some(text)),
             state: State::Watching,
         }
+    }
+
+    /// Adds the record of the step's request, whose order may be sent when the record is stored.
+    pub(super) fn request<F>(&self, step: Step, order: Order<F>) -> Progress<F> {
+        let mut entry = self.at(step, None);
+        let method = match (step, &order) {
+            (Step::Reboot, Order::Install { .. }) => OLD_UPGRADE,
+            _ => step.request().unwrap_or_default(),
+        };
+        record(&mut entry, method, Time(self.now));
+        let state = State::Requests(order);
+        Progress { entry, state }
     }
 
     /// Continues after a step that is done. `left` says what the step has left to a person.

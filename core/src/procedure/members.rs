@@ -1,6 +1,7 @@
 //! Rules about the members of etcd before a control plane stops or leaves (record 0136, "Quorum") [keep-quorum].
 
 use super::halt::Halt;
+use super::job::Terms;
 use crate::etcd::Etcd;
 use crate::machine::EtcdAnswer;
 use crate::quorum::{self, Effect};
@@ -46,7 +47,8 @@ pub(super) fn may_power_off(etcd: &Etcd, namespace: Option<&str>) -> Result<(), 
 
 /// Returns the ID of the member to remove from etcd; `None` if there is nothing to remove. "a removal that would break quorum or remove the last
 /// control plane is refused unless --force and the typed cluster name" (record 0136).
-pub(super) fn member_to_remove(etcd: &Etcd, force: bool) -> Result<Option<String>, Halt> {
+pub(super) fn member_to_remove(etcd: &Etcd, terms: &Terms) -> Result<Option<String>, Halt> {
+    let force = terms.force;
     if etcd.answer == EtcdAnswer::NoMember {
         return Ok(None);
     }
@@ -67,6 +69,9 @@ pub(super) fn member_to_remove(etcd: &Etcd, force: bool) -> Result<Option<String
     let member = Some(own.clone());
     match quorum::effect(&etcd.members, own, true) {
         Effect::Holds => Ok(member),
+        Effect::OneOfTwo {
+            other_healthy: true,
+        } if terms.is_replaced => Ok(member),
         Effect::Last => {
             let text = "it is the last control plane, so removing it would destroy the cluster";
             forced(force, text).map(|()| None)
@@ -85,13 +90,13 @@ pub(super) fn member_to_remove(etcd: &Etcd, force: bool) -> Result<Option<String
 }
 
 /// Whether a control plane that has left etcd is a member again. It may have joined before a retry, or while the operation was paused.
-pub(super) fn has_rejoined(etcd: &Etcd, force: bool) -> Result<bool, Halt> {
+pub(super) fn has_rejoined(etcd: &Etcd, terms: &Terms) -> Result<bool, Halt> {
     let own = etcd.own.as_ref();
     let is_listed = etcd.members.iter().any(|member| Some(&member.id) == own);
     match etcd.answer {
         EtcdAnswer::NoMember => Ok(false),
-        _ if is_listed => member_to_remove(etcd, force).map(|member| member.is_some()),
-        _ if force => Ok(false),
+        _ if is_listed => member_to_remove(etcd, terms).map(|member| member.is_some()),
+        _ if terms.force => Ok(false),
         _ => {
             let text = "no healthy member of etcd shows that the machine has left etcd";
             Err(Halt::wait(NOT_READY, text))
@@ -150,6 +155,34 @@ mod tests {
             own: Some("0".to_owned()),
             members: kinds.chars().enumerate().map(view).collect(),
             ..Etcd::default()
+        }
+    }
+
+    fn terms(force: bool) -> Terms {
+        Terms {
+            force,
+            ..Terms::default()
+        }
+    }
+
+    #[test]
+    fn a_replaced_member_may_leave_one_healthy_member_but_never_none() {
+        let replaced = Terms {
+            is_replaced: true,
+            ..Terms::default()
+        };
+        for (kinds, may) in [
+            ("vvvv", true),
+            ("vv", true),
+            ("vd", false),
+            ("vl", false),
+            ("v", false),
+        ] {
+            assert_eq!(
+                member_to_remove(&etcd(kinds), &replaced).is_ok(),
+                may,
+                "{kinds}"
+            );
         }
     }
 
@@ -213,7 +246,7 @@ mod tests {
             ("lv", Some(true), Some(true)),
         ] {
             let removed = |force| {
-                let member = member_to_remove(&etcd(kinds), force);
+                let member = member_to_remove(&etcd(kinds), &terms(force));
                 member.ok().map(|member| member.is_some())
             };
             assert_eq!(removed(false), without_force, "{kinds}");
@@ -241,7 +274,7 @@ mod tests {
             // The cluster ends with it, so there is no member through which it could leave.
             (etcd("v"), None, Some(false)),
         ] {
-            let rejoined = |force| has_rejoined(&etcd, force).ok();
+            let rejoined = |force| has_rejoined(&etcd, &terms(force)).ok();
             assert_eq!(rejoined(false), without_force, "{etcd:?}");
             assert_eq!(rejoined(true), with_force, "{etcd:?} with force");
         }
@@ -253,10 +286,10 @@ mod tests {
         etcd.own = None;
         etcd.members[0].hostname.clear();
         etcd.joining = Some("cp-3".to_owned());
-        let joins = member_to_remove(&etcd, true);
+        let joins = member_to_remove(&etcd, &terms(true));
         assert!(matches!(joins, Err(Halt::Wait(_))), "{joins:?}");
         etcd.joining = None;
-        let Err(Halt::Fail(why)) = member_to_remove(&etcd, true) else {
+        let Err(Halt::Fail(why)) = member_to_remove(&etcd, &terms(true)) else {
             panic!("it is removed by a guess");
         };
         assert!(why.contains("talosctl etcd remove-member 0 -n"), "{why}");
@@ -268,7 +301,7 @@ mod tests {
             answer: EtcdAnswer::NoMember,
             ..etcd("vv")
         };
-        assert_eq!(member_to_remove(&gone, false), Ok(None));
+        assert_eq!(member_to_remove(&gone, &terms(false)), Ok(None));
         assert!(may_power_off(&gone, None).is_ok());
     }
 }

@@ -63,3 +63,15 @@ pub fn cleaned<F>(job: &Job, step: Step, change: Change) -> Progress<F> {
         Change::Unavailable(why) | Change::Left(why) => job.after(step, Some(&left(why))),
     }
 }
+
+/// Determines what follows from applying the bootstrap manifests. The text says what has changed.
+pub fn applied<F>(job: &Job, result: Result<Option<String>, Halt>) -> Progress<F> {
+    let step = Step::ApplyManifests;
+    match result {
+        Ok(changed) => job.after(step, changed.as_deref()),
+        Err(halt) => Progress {
+            entry: job.at(step, None),
+            state: State::Halted(halt),
+        },
+    }
+}

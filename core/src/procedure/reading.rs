@@ -2,6 +2,7 @@
 
 use super::absence::Absence;
 use super::job::Job;
+use super::kubernetes::Components;
 use super::presence::Presence;
 use super::step::Step;
 use crate::configuration::InstallSettings;
@@ -17,7 +18,7 @@ pub enum Visit {
     Nothing,
     /// The machine, under the disruption lock, on the connection that will carry the next request. For a control plane, also the members of etcd.
     Machine,
-    /// The same, to see what an installation has done. This needs no lock: a shutdown that waits for the machine must not stop it.
+    /// The same, to see what an installation or an update has done. This needs no lock: a shutdown that waits for the machine must not stop it.
     Installation,
     /// What answers at the address of the machine after the record of a request.
     Effect,
@@ -44,7 +45,7 @@ pub fn visit(job: &Job) -> Visit {
         Step::LeaveEtcd if is_recorded => {
             Visit::Member(job.entry.etcd_member_id.clone().unwrap_or_default())
         }
-        Step::Install if is_recorded => Visit::Installation,
+        Step::Install | Step::Update(_) if is_recorded => Visit::Installation,
         Step::Verify => Visit::Installation,
         _ if is_recorded => Visit::Effect,
         Step::LeaveEtcd | Step::DeleteNode if job.terms.is_gone => Visit::Absence,
@@ -68,7 +69,11 @@ pub struct Running {
     pub image: BootImage,
     /// What its configuration says about installations, if it is upgraded.
     pub settings: InstallSettings,
-    /// The members of etcd; `None` for a worker.
+    /// Its components of Kubernetes, if they are upgraded.
+    pub components: Components,
+    /// Whether it reports that it is a control plane.
+    pub is_control_plane: bool,
+    /// The members of etcd; `None` for a worker, or if the job does not need them.
     pub etcd: Option<Etcd>,
     /// The labels of its separate partitions, if the operation wipes it [name-what-is-wiped].
     pub partitions: Vec<String>,

@@ -2,11 +2,12 @@
 
 use ichor_crds::conditions::{machine, operation as reason, reclaim};
 use ichor_crds::{MachineOperationStatus, MachineRole, TalosMachine};
+use ichor_machineconfig::Component;
 
 /// The method that installs an image and then reboots the machine.
 pub(super) const OLD_UPGRADE: &str = "Upgrade";
 
-/// A step for one machine.
+/// A step for one machine. A step for the whole cluster is made through one control plane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Pull the installer image, so that a wrong one costs no drain.
@@ -31,6 +32,16 @@ pub enum Step {
     DeleteNode,
     /// Delete the TalosMachine.
     DeleteMachine,
+    /// Wait until a new control plane votes in etcd, and is healthy.
+    Join,
+    /// Check that the machine can run a version of Kubernetes, and pull its images.
+    Prepare,
+    /// Change the image of a component of Kubernetes, and wait until it runs.
+    Update(Component),
+    /// For the whole cluster: look for APIs that are in use, and that the next version of Kubernetes removes.
+    CheckApis,
+    /// For the whole cluster: update the objects from the bootstrap manifests.
+    ApplyManifests,
 }
 
 impl Step {
@@ -48,13 +59,29 @@ impl Step {
             Self::Uncordon => "uncordoning",
             Self::DeleteNode => "deleting the Node",
             Self::DeleteMachine => "deleting the TalosMachine",
+            Self::Join => "joining etcd",
+            Self::Prepare => "checking and pulling images",
+            Self::Update(Component::ApiServer) => "updating kube-apiserver",
+            Self::Update(Component::ControllerManager) => "updating kube-controller-manager",
+            Self::Update(Component::Scheduler) => "updating kube-scheduler",
+            Self::Update(Component::Proxy) => "updating kube-proxy",
+            Self::Update(Component::Kubelet) => "updating the kubelet",
+            Self::CheckApis => "looking for removed APIs",
+            Self::ApplyManifests => "applying the manifests",
         }
     }
 
     /// Returns the reason in the conditions while the step is in progress.
     pub fn reason(self) -> &'static str {
         match self {
-            Self::PullImage | Self::Install | Self::Verify => reason::UPGRADING,
+            Self::PullImage
+            | Self::Install
+            | Self::Verify
+            | Self::Prepare
+            | Self::Update(_)
+            | Self::CheckApis => reason::UPGRADING,
+            Self::Join => machine::JOINING,
+            Self::ApplyManifests => reason::APPLYING_MANIFESTS,
             Self::Drain => machine::DRAINING,
             Self::LeaveEtcd => reason::LEAVING_ETCD,
             Self::Reboot => machine::REBOOTING,
@@ -72,6 +99,7 @@ impl Step {
             Self::Reboot => Some("Reboot"),
             Self::PowerOff => Some("Shutdown"),
             Self::Reset => Some("Reset"),
+            Self::Update(_) => Some("ApplyConfiguration"),
             _ => None,
         }
     }

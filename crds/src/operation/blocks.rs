@@ -37,6 +37,20 @@ pub struct KubernetesUpgrade {
     #[schemars(length(max = 64))]
     #[x_kube(validation = crate::rules::version("v1.36.1"))]
     pub version: String,
+    /// Maximum number of workers whose kubelet is upgraded at the same time (default 1).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 100))]
+    pub max_unavailable: Option<i32>,
+}
+
+/// Update of the objects that Talos creates only once, such as CoreDNS and inline manifests.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ApplyManifests {
+    /// Objects to delete, named as in status.manifests of the TalosCluster. Each is deleted only if it is still obsolete.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256), inner(length(min = 1, max = 640)))]
+    pub prune: Vec<String>,
 }
 
 /// Upgrade of Cilium by a Job.
@@ -85,6 +99,9 @@ pub struct ReplaceControlPlane {
     /// Name of the machine to remove, to confirm that it is wiped.
     #[schemars(length(min = 1, max = 253))]
     pub confirm: String,
+    /// Replaces a machine that is gone: it leaves etcd first, and is not wiped. Power it off first. Refused while the machine responds, its Node is ready, or its etcd member is healthy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unreachable: Option<bool>,
 }
 
 /// Machine to reboot, reset, remove or power off.

@@ -4,8 +4,8 @@ mod blocks;
 mod status;
 
 pub use blocks::{
-    CiliumUpgrade, EtcdRestore, KubernetesUpgrade, NodeOperation, ReplaceControlPlane,
-    RollingReboot, TalosUpgrade,
+    ApplyManifests, CiliumUpgrade, EtcdRestore, KubernetesUpgrade, NodeOperation,
+    ReplaceControlPlane, RollingReboot, TalosUpgrade,
 };
 pub use status::{
     MachineOperationPhase, MachineOperationStatus, OperationPhase, TalosOperationStatus,
@@ -32,7 +32,7 @@ use serde::{Deserialize, Serialize};
     validation = Rule::new("self.spec.kind != 'etcdRestore' || !has(self.status) || !(has(self.status.startedAt) || self.status.phase == 'InProgress') || !has(self.spec.paused) || !self.spec.paused || (has(oldSelf.spec.paused) && oldSelf.spec.paused)")
         .message("an etcd restore cannot be paused after it has started")
         .field_path(".spec.paused"),
-    doc = "A single operation on a cluster or on one of its machines: an upgrade, a restore, a shutdown, a reboot or a reset. A cluster runs one operation at a time. Deleting an operation cancels the remaining steps, but does not undo requests that were sent. In this version, operations of kinds kubernetesUpgrade, ciliumUpgrade, etcdRestore and replaceControlPlane are only checked and stored.",
+    doc = "A single operation on a cluster or on one of its machines: an upgrade, a restore, a shutdown, a reboot or a reset. A cluster runs one operation at a time. Deleting an operation cancels the remaining steps, but does not undo requests that were sent. In this version, operations of kinds ciliumUpgrade and etcdRestore are only checked and stored.",
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterRef.name"),
     printcolumn(name = "Kind", type_ = "string", json_path = ".spec.kind"),
     printcolumn(name = "Machine", type_ = "string", json_path = ".spec.node.name"),
@@ -56,6 +56,9 @@ use serde::{Deserialize, Serialize};
     validation = Rule::new("!has(self.rollingReboot) || (self.kind == 'reboot' && !has(self.node))")
         .message("rollingReboot is only for kind reboot, instead of node; remove one of them"),
     validation = crate::rules::immutable_block("rollingReboot"),
+    validation = Rule::new("!has(self.applyManifests) || self.kind == 'applyManifests'")
+        .message("applyManifests is only for kind applyManifests; remove it"),
+    validation = crate::rules::immutable_block("applyManifests"),
     validation = Rule::new("!has(self.node) || !has(self.node.noDrain) || self.kind in ['reboot', 'powerOff']")
         .message("node.noDrain is only for reboot and powerOff; remove the field"),
     validation = crate::rules::immutable_block("talosUpgrade"),
@@ -78,7 +81,7 @@ use serde::{Deserialize, Serialize};
 pub struct TalosOperationSpec {
     /// Cluster of the operation. Immutable.
     pub cluster_ref: LocalReference,
-    /// Kind of the operation: talosUpgrade, kubernetesUpgrade, ciliumUpgrade, etcdRestore, replaceControlPlane or shutdown, and for one machine reboot, reset, remove or powerOff. Immutable.
+    /// Kind of the operation: talosUpgrade, kubernetesUpgrade, applyManifests, ciliumUpgrade, etcdRestore, replaceControlPlane or shutdown, and for one machine reboot, reset, remove or powerOff. Immutable.
     pub kind: OperationKind,
     /// Pauses the operation before the next machine. Set it to false to continue. A failed step runs again only with the annotation ichor.maesh.dev/retry=true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -104,12 +107,34 @@ pub struct TalosOperationSpec {
     /// For kind reboot, instead of node: reboots many machines. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rolling_reboot: Option<RollingReboot>,
+    /// Optional for kind applyManifests. Immutable.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub apply_manifests: Option<ApplyManifests>,
 }
 
 impl TalosOperationSpec {
+    /// Creates an operation without the block of its kind.
+    pub fn new(cluster: &str, kind: OperationKind) -> Self {
+        Self {
+            cluster_ref: LocalReference::new(cluster),
+            kind,
+            paused: None,
+            talos_upgrade: None,
+            kubernetes_upgrade: None,
+            cilium_upgrade: None,
+            etcd_restore: None,
+            replace_control_plane: None,
+            node: None,
+            rolling_reboot: None,
+            apply_manifests: None,
+        }
+    }
+
     /// Whether the operation rolls through many machines. It then honours the maintenance windows and health checks of its cluster.
     pub fn is_rollout(&self) -> bool {
-        self.rolling_reboot.is_some() || self.talos_upgrade.is_some()
+        self.rolling_reboot.is_some()
+            || self.talos_upgrade.is_some()
+            || self.kubernetes_upgrade.is_some()
     }
 
     /// Returns the machines that a rollout selects; `None` for all.
@@ -149,6 +174,8 @@ pub enum OperationKind {
     Remove,
     /// Power one machine off.
     PowerOff,
+    /// Update the objects from the bootstrap manifests of Talos.
+    ApplyManifests,
 }
 
 impl OperationKind {
@@ -162,6 +189,6 @@ impl OperationKind {
 
     /// Whether this version of Ichor carries out operations of this kind. The others are only checked and stored.
     pub fn is_carried_out(self) -> bool {
-        self.is_of_one_machine() || matches!(self, Self::Shutdown | Self::TalosUpgrade)
+        !matches!(self, Self::CiliumUpgrade | Self::EtcdRestore)
     }
 }

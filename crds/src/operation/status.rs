@@ -48,7 +48,11 @@ pub struct TalosOperationStatus {
     /// Completion time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completed_at: Option<Time>,
-    /// Machines of the operation, in the order in which they are processed.
+    /// Current stage of an operation that has several, such as kube-apiserver.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub stage: Option<String>,
+    /// Machines of the operation or of its current stage, in the order in which they are processed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 2048))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
@@ -104,7 +108,7 @@ pub struct MachineOperationStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub step: Option<String>,
-    /// In an upgrade: installer image for the machine.
+    /// In an upgrade: image that the machine gets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 640))]
     pub image: Option<String>,
@@ -153,6 +157,9 @@ pub struct MachineOperationStatus {
     /// Completion time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completed_at: Option<Time>,
+    /// Whether the step has paused the operation with a warning, which a resume accepts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warned: Option<bool>,
     /// In a rollout: whether the step failed. The operation pauses when the other machines of the batch are done.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed: Option<bool>,

@@ -2,10 +2,9 @@
 
 use super::Input;
 use super::draft::Draft;
-use super::running::KUBERNETES;
-use crate::Secrets;
 use crate::leaf::host;
 use crate::schema::{MAIN, SAFEGUARDS};
+use crate::{Component, Secrets};
 use ichor_crds::{CniHandover, CniHandoverPhase, CniProvider, TalosCluster, TalosClusterSpec};
 use serde_json::json;
 
@@ -22,10 +21,10 @@ pub(super) fn fill(draft: &mut Draft, input: &Input<'_>) {
         draft.replace(kind, pointer, |_| text.to_owned());
     }
     encryption(draft, input.secrets);
-    for component in KUBERNETES {
+    for component in Component::ALL {
         let version = input.running.version(component);
         let version = version.unwrap_or(&spec.kubernetes_version);
-        for (kind, pointer) in component {
+        for (kind, pointer) in component.images() {
             draft.replace(kind, pointer, |image| {
                 let repository = image.rsplit_once(':').map_or(image, |it| it.0);
                 format!("{repository}:{version}")

@@ -87,6 +87,9 @@ pub fn render_noting(input: &Input<'_>) -> Result<(Config, Vec<Skipped>), Render
             path: it.path,
         }));
     }
+    if !input.patches.is_empty() {
+        input.running.keep_upgrades(&mut config);
+    }
     Ok((config, skipped))
 }
 

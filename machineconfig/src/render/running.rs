@@ -1,6 +1,7 @@
 //! The versions that a machine runs. Only operations change them, so they take precedence over those of the specs.
 
 use crate::Config;
+use crate::component::{Component, at_version, image_version, numbers, without_variant};
 use crate::schema::MAIN;
 
 /// What a machine runs. Empty for a new machine that gets the versions of its cluster.
@@ -12,50 +13,41 @@ pub struct Running<'a> {
     pub config: Option<&'a Config>,
 }
 
-/// The places of an image: in the main document, and in its own one since v1.14.
-pub(super) type Image = [(&'static str, &'static str); 2];
-
-const KUBELET: Image = [
-    (MAIN, "/machine/kubelet/image"),
-    ("KubeletConfig", "/image"),
-];
-const INSTALLER: Image = [
+/// The places of the installer image: in the main document, and in its own one since v1.14.
+const INSTALLER: [(&str, &str); 2] = [
     (MAIN, "/machine/install/image"),
     ("UnattendedInstallConfig", "/installer/image"),
-];
-/// The images whose tag is the version of Kubernetes.
-pub(super) const KUBERNETES: [Image; 5] = [
-    KUBELET,
-    [
-        (MAIN, "/cluster/apiServer/image"),
-        ("KubeAPIServerConfig", "/image"),
-    ],
-    [
-        (MAIN, "/cluster/controllerManager/image"),
-        ("KubeControllerManagerConfig", "/image"),
-    ],
-    [
-        (MAIN, "/cluster/proxy/image"),
-        ("KubeProxyConfig", "/image"),
-    ],
-    [
-        (MAIN, "/cluster/scheduler/image"),
-        ("KubeSchedulerConfig", "/image"),
-    ],
 ];
 
 impl<'a> Running<'a> {
     /// The version of a component. An upgrade changes one component after the other.
-    pub(super) fn version(&self, component: Image) -> Option<&'a str> {
+    pub(super) fn version(&self, component: Component) -> Option<&'a str> {
         let own = self.config.and_then(|config| tag(config, component));
-        let kubelet = || self.config.and_then(kubernetes_version);
-        own.or_else(kubelet).or(self.kubernetes)
+        let kubelet = self.config.and_then(kubernetes_version).or(self.kubernetes);
+        own.or(match component {
+            Component::Kubelet => kubelet,
+            _ => kubelet.map(without_variant),
+        })
+    }
+
+    /// Keeps the versions of an upgrade in images that a patch sets, for example for a private registry.
+    pub(super) fn keep_upgrades(&self, config: &mut Config) {
+        for component in Component::ALL {
+            let newer = self.version(component).and_then(|version| {
+                let image = component.image(config)?;
+                let is_older = numbers(image_version(image)?)? < numbers(version)?;
+                at_version(image, without_variant(version)).filter(|_| is_older)
+            });
+            if let Some(image) = newer {
+                component.set_image(config, &image);
+            }
+        }
     }
 
     /// The installer image. A machine that was configured without one keeps that, too.
     pub(super) fn installer(&self, specs: Option<&'a str>) -> Option<&'a str> {
         match self.config {
-            Some(config) => image(config, INSTALLER),
+            Some(config) => installer(config),
             None => specs,
         }
     }
@@ -63,18 +55,17 @@ impl<'a> Running<'a> {
 
 /// The Kubernetes version in a configuration: the tag of the kubelet's image. An upgrade changes this image last.
 pub fn kubernetes_version(config: &Config) -> Option<&str> {
-    tag(config, KUBELET)
+    tag(config, Component::Kubelet)
 }
 
-fn tag(config: &Config, places: Image) -> Option<&str> {
-    let image = image(config, places)?.split('@').next()?;
+fn tag(config: &Config, component: Component) -> Option<&str> {
+    let image = component.image(config)?.split('@').next()?;
     let tag = image.rsplit_once(':')?.1;
     tag.starts_with('v').then_some(tag)
 }
 
-/// The first image that a configuration has in one of the places.
-fn image(config: &Config, places: Image) -> Option<&str> {
-    let mut images = places.into_iter().filter_map(|(kind, field)| {
+fn installer(config: &Config) -> Option<&str> {
+    let mut images = INSTALLER.into_iter().filter_map(|(kind, field)| {
         let mut documents = config.documents().iter();
         let document = documents.find(|it| it.kind() == kind)?;
         document.value().pointer(field)?.as_str()

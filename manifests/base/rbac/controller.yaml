@@ -30,10 +30,11 @@ rules:
 - apiGroups: [ichor.maesh.dev]
   resources: [talosclusters]
   verbs: [patch]
-# Removes the annotation that requests another attempt of a failed step.
+# Removes the annotation that requests another attempt of a failed step, and starts the upgrades of upgradePolicy. Without the
+# verb "wipe", it cannot create an operation that wipes a machine (policy ichor-wipe).
 - apiGroups: [ichor.maesh.dev]
   resources: [talosoperations]
-  verbs: [patch]
+  verbs: [create, patch]
 # The snapshots of a restore, for the webhook.
 - apiGroups: [ichor.maesh.dev]
   resources: [talosetcdbackups]

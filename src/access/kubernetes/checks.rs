@@ -1,24 +1,23 @@
 //! Reads the objects that a health check of a cluster is about.
 
 use super::{AccessRefused, Nodes};
-use http::StatusCode;
 use ichor_core::procedure::check::Check;
 use ichor_crds::is_object_name;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{APIResource, APIResourceList};
 use kube::api::ListParams;
-use kube::core::request::Error;
 use serde_json::Value;
+
+/// Returns the path of an API version, such as `/apis/apps/v1`.
+pub(super) fn group_path(version: &str) -> String {
+    let root = if version.contains('/') { "apis" } else { "api" };
+    format!("/{root}/{version}")
+}
 
 impl Nodes {
     /// Returns why a health check does not pass.
     pub async fn check(&self, check: &Check<'_>) -> Result<Option<String>, AccessRefused> {
         let (spec, kind) = (check.spec, &check.spec.kind);
-        let root = if spec.api_version.contains('/') {
-            "apis"
-        } else {
-            "api"
-        };
-        let group = format!("/{root}/{}", spec.api_version);
+        let group = group_path(&spec.api_version);
         let Some(resource) = self.resource(&group, kind).await? else {
             let version = &spec.api_version;
             return Ok(Some(format!(
@@ -50,18 +49,13 @@ impl Nodes {
     }
 
     /// Finds the resource of a kind. The name of a subresource has a slash.
-    async fn resource(
+    pub(super) async fn resource(
         &self,
         group: &str,
         kind: &str,
     ) -> Result<Option<APIResource>, AccessRefused> {
-        let request = http::Request::get(group).body(Vec::new());
-        let all: APIResourceList = match self.send(request.map_err(Error::BuildRequest)).await? {
-            (StatusCode::OK, body) => self.parse(&body)?,
-            (StatusCode::NOT_FOUND, _) => return Ok(None),
-            (status, body) => return Err(self.rejected(status, &body)),
-        };
-        let mut all = all.resources.into_iter();
+        let all: Option<APIResourceList> = self.at(group).await?;
+        let mut all = all.into_iter().flat_map(|it| it.resources);
         Ok(all.find(|it| it.kind == kind && is_object_name(&it.name)))
     }
 }

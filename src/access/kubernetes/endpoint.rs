@@ -18,8 +18,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use tower::{Service, ServiceBuilder};
 
-/// Maximum size of a response body. The annotations of a Node take at most 256 KiB, its images and fields less.
-const BODY_LIMIT: usize = 1 << 20;
+/// Maximum size of a response body. Only metrics are this large, and they are not kept. A body that is kept has a lower limit.
+const BODY_LIMIT: usize = 256 << 20;
 /// Maximum size of the response headers.
 const HEAD_LIMIT: u32 = 64 << 10;
 /// Flow-control window of HTTP/2.
@@ -72,7 +72,7 @@ pub fn is_local(error: &kube::Error) -> bool {
     })
 }
 
-/// Whether the cause of an error is a response that exceeds [`BODY_LIMIT`].
+/// Whether the cause of an error is a response that exceeds its limit.
 pub fn is_too_large(error: &kube::Error) -> bool {
     causes(error).any(<dyn std::error::Error>::is::<LengthLimitError>)
 }

@@ -6,13 +6,16 @@ mod clients;
 mod drain;
 mod endpoint;
 mod list;
+mod manifests;
 mod object;
 mod own;
+mod removed;
 mod request;
 mod settings;
 mod twins;
 
 pub use drain::drain_settings;
+pub use manifests::Mode as ManifestMode;
 pub use own::OwnNode;
 
 use self::clients::{Clients, Known};
@@ -146,7 +149,7 @@ impl KubernetesAccess {
         })
     }
 
-    /// Returns access with a certificate from the bundle, whatever `kubernetesAccess` is. It changes nothing.
+    /// Returns access with a certificate from the bundle, whatever `kubernetesAccess` is. Without leases, it changes nothing.
     pub fn as_administrator(&self, cluster: &Managed) -> Result<Nodes, AccessRefused> {
         Ok(Nodes::new(
             self.by_bundle(cluster)?,
@@ -253,6 +256,8 @@ pub struct SeenNode {
     pub system_uuid: String,
     /// `status.nodeInfo.bootID`.
     pub boot_id: String,
+    /// `status.nodeInfo.kubeletVersion`.
+    pub kubelet_version: String,
     /// Whether its kubelet reports that the Node is ready.
     pub is_ready: bool,
     /// The message of its condition `Ready`, if it has one that is not true.
@@ -283,6 +288,7 @@ impl Nodes {
             is_ready: node.reports_ready("True"),
             not_ready: node.not_ready().map(remote),
             boot_id: node.status.node_info.boot_id,
+            kubelet_version: node.status.node_info.kubelet_version,
             system_uuid: node.status.node_info.system_uuid,
         }))
     }

@@ -77,6 +77,8 @@ pub(super) struct NodeInfo {
     pub system_uuid: String,
     #[serde(rename = "bootID")]
     pub boot_id: String,
+    #[serde(rename = "kubeletVersion")]
+    pub kubelet_version: String,
 }
 
 #[derive(Default, Deserialize)]

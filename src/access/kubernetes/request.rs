@@ -18,7 +18,7 @@ use tokio::sync::Semaphore;
 
 /// Maximum length of an error of another cluster's API server in the log.
 const ERROR_MAX: usize = 1024;
-/// Maximum size of a response.
+/// Maximum size of a response. The annotations of a Node take at most 256 KiB, its images and fields less.
 const BODY_MAX: usize = 1 << 20;
 /// Maximum size of a response that is read without a slot.
 const SMALL: usize = 64 << 10;
@@ -67,6 +67,22 @@ impl Nodes {
             return Err(self.unavailable("this process does not hold the lease"));
         }
         self.send(request).await
+    }
+
+    /// Reads what is at a path; `None` if there is nothing.
+    pub(super) async fn at<T: DeserializeOwned>(
+        &self,
+        path: &str,
+    ) -> Result<Option<T>, AccessRefused> {
+        let request = http::Request::get(path).body(Vec::new());
+        match self
+            .send(request.map_err(kube::core::request::Error::BuildRequest))
+            .await?
+        {
+            (StatusCode::OK, body) => self.parse(&body).map(Some),
+            (StatusCode::NOT_FOUND, _) => Ok(None),
+            (status, body) => Err(self.rejected(status, &body)),
+        }
     }
 
     /// Sends a request and reads the whole response within the time limit.

@@ -2,6 +2,7 @@
 //! machine is only reset or rebooted by an order whose record is stored.
 
 mod apply;
+mod components;
 mod control_planes;
 mod description;
 mod etcd;

@@ -71,8 +71,7 @@ impl Machines {
 
     /// Returns what a rollout waits for if one of the health checks of a cluster does not pass.
     pub async fn failed_check(&self, cluster: &TalosCluster) -> Option<Wait> {
-        let managed = self.cluster(&cluster.name_any()).await;
-        let access = managed.and_then(|it| self.kubernetes.as_administrator(&it));
+        let access = self.administrator(&cluster.name_any(), None).await;
         for (index, spec) in cluster.spec.health_checks.iter().enumerate() {
             let problem = match (&access, Check::new(spec)) {
                 (Ok(access), Ok(check)) => access

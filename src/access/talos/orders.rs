@@ -1,5 +1,6 @@
-//! Sends a reset, a reboot, a shutdown or an installation whose record is stored, on the connection on which the machine was just read.
+//! Sends a reset, a reboot, a shutdown or an upgrade whose record is stored, on the connection on which the machine was just read.
 
+use super::apply::Applied;
 use super::failure::{ReadError, answer};
 use super::machines::{Machine, Machines};
 use super::volumes::separate;
@@ -10,7 +11,7 @@ use ichor_core::configuration::InstallSettings;
 use ichor_core::machine::{Answer, InstallCall, NotCarriedOut, Order, Power};
 use ichor_core::text::remote;
 use ichor_crds::BootImage;
-use ichor_talos::{Class, Connection, ResetRequest, UpgradeApi};
+use ichor_talos::{ApplyMode, Class, Connection, ResetRequest, UpgradeApi};
 use std::time::{Duration, Instant};
 
 /// Maximum age of the reading when the call is sent. In between, only calls to the API server are made, but these may take minutes.
@@ -23,7 +24,7 @@ const BEFORE_WRITING: [i32; 2] = [2, 4];
 /// [same-connection].
 #[derive(Debug)]
 pub struct Fresh {
-    connection: Connection,
+    pub(super) connection: Connection,
     read_at: Instant,
     lock: Option<Fence>,
 }
@@ -131,6 +132,18 @@ impl Machines {
                     }
                     InstallCall::Lifecycle => install(&connection, image).await,
                 }
+            }
+            Order::Configure(fresh, configuration) => {
+                let connection = fresh.into_connection(&self.leader)?;
+                tracing::info!(address = %connection.address(), "changing an image of Kubernetes");
+                let sent = connection
+                    .apply_configuration(configuration.text().as_bytes(), ApplyMode::NoReboot);
+                Applied::new(
+                    sent.await,
+                    &configuration,
+                    "the configuration with the new image",
+                )
+                .answer
             }
             Order::RemoveMember(machine, member) => {
                 let cluster = machine.spec.cluster_ref.as_ref().map_or("", |it| &it.name);

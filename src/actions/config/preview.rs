@@ -1,4 +1,4 @@
-//! Shows what a patch would change on the machines of a cluster. Only rendered configurations are compared, so no machine is read, and no
+//! Shows what a patch or a contract would change on the machines of a cluster. Only rendered configurations are compared, so no machine is read, and no
 //! secret is needed.
 
 use super::error::ConfigError;
@@ -10,9 +10,10 @@ use ichor_core::patch_text::concealed;
 use ichor_core::patches::hostnames;
 use ichor_core::risks::Risks;
 use ichor_core::target::applies;
+use ichor_core::version::too_old;
 use ichor_crds::{TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
 use ichor_machineconfig::{
-    Concealed, Config, Difference, Effect, Secrets, Weight, effect, network,
+    Concealed, Config, Difference, Effect, RenderError, Secrets, Weight, effect, network,
 };
 use kube::ResourceExt;
 use std::fmt;
@@ -85,18 +86,45 @@ impl ClusterObjects {
                 }
                 Err(error) => (Err(error), Vec::new()),
             };
-            let name = machine.spec.hostname.clone();
-            let name = name.unwrap_or_else(|| machine.name_any());
-            match previews
-                .iter_mut()
-                .find(|it| it.result == result && it.warnings == warnings)
+            add(&mut previews, machine, result, warnings);
+        }
+        previews
+    }
+
+    /// Compares the configurations with those for another contract. Each patch that it breaks has its own error.
+    pub fn preview_contract(&self, machines: &[TalosMachine], contract: &str) -> Vec<Preview> {
+        let mut changed = self.clone();
+        changed.cluster.spec.version_contract = Some(contract.to_owned());
+        let (fleet, mut previews) = (changed.fleet(&[]), Vec::new());
+        for machine in machines {
+            let (before, mut after) = (self.objects(machine), changed.objects(machine));
+            let mut is_broken = false;
+            while let Err(error) = after.render_first(&Secrets::placeholders("unknown"))
+                && let ConfigurationError::Patch { name, .. }
+                | ConfigurationError::Render(RenderError::Patch { name, .. }) = &error
+                && let Some(at) = after.patches.iter().position(|it| it.name_any() == *name)
             {
-                Some(same) => same.machines.push(name),
-                None => previews.push(Preview {
-                    machines: vec![name],
-                    result,
-                    warnings,
-                }),
+                after.patches.remove(at);
+                add(&mut previews, machine, Err(error), Vec::new());
+                is_broken = true;
+            }
+            let runs = machine
+                .status
+                .as_ref()
+                .and_then(|it| it.talos_version.as_deref());
+            let old = runs.and_then(|it| too_old(it, &changed.cluster.spec));
+            let old = old.map(|(runs, _)| {
+                format!("Talos {runs} does not support this contract, so upgrade it first")
+            });
+            match compare(&fleet, &before, &after) {
+                _ if is_broken => {}
+                Ok((differences, warnings)) => add(
+                    &mut previews,
+                    machine,
+                    Ok(differences),
+                    warnings.into_iter().chain(old).collect(),
+                ),
+                Err(error) => add(&mut previews, machine, Err(error), Vec::new()),
             }
         }
         previews
@@ -130,7 +158,8 @@ impl ClusterObjects {
         })
     }
 
-    fn objects(&self, machine: &TalosMachine) -> Objects {
+    /// Returns the objects of one machine.
+    pub fn objects(&self, machine: &TalosMachine) -> Objects {
         let patches = self.patches.iter();
         let patches =
             patches.filter(|it| applies(&it.spec.cluster_ref, it.spec.target.as_ref(), machine));
@@ -143,6 +172,31 @@ impl ClusterObjects {
             patches: patches.cloned().collect(),
             storages: storages.cloned().collect(),
         }
+    }
+}
+
+/// Adds a machine to the preview with the same result.
+fn add(
+    previews: &mut Vec<Preview>,
+    machine: &TalosMachine,
+    result: Result<Vec<Difference>, ConfigurationError>,
+    warnings: Vec<String>,
+) {
+    let name = machine
+        .spec
+        .hostname
+        .clone()
+        .unwrap_or_else(|| machine.name_any());
+    match previews
+        .iter_mut()
+        .find(|it| it.result == result && it.warnings == warnings)
+    {
+        Some(same) => same.machines.push(name),
+        None => previews.push(Preview {
+            machines: vec![name],
+            result,
+            warnings,
+        }),
     }
 }
 

@@ -2,18 +2,23 @@
 
 use crate::access::{KubernetesAccess, Managed, Nodes, drain_settings};
 use crate::actions::cluster::find_cluster;
+use crate::actions::config::{read_cluster, render};
 use crate::actions::credentials::bundle;
 use crate::actions::object::{self, of_cluster};
 use crate::runtime::clock;
 use anyhow::Context as _;
 use ichor_core::machines::node_of;
 use ichor_core::operations::Procedure;
-use ichor_core::procedure::{Step, check, window};
+use ichor_core::procedure::{Step, check, removed, window};
 use ichor_core::text::listed;
-use ichor_core::version::is_older;
-use ichor_crds::{AccessMode, TalosCluster, TalosMachine, TalosOperation};
+use ichor_core::version::{Minor, is_older};
+use ichor_crds::{
+    AccessMode, MachineRole, ManifestObject, ManifestState, TalosCluster, TalosMachine,
+    TalosOperation,
+};
+use ichor_machineconfig::{Component, at_version};
 use kube::{Client, ResourceExt as _};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,7 +30,9 @@ const PODS: Duration = Duration::from_secs(5);
 pub struct Preview {
     /// The names of the machines in each batch, and their steps.
     pub batches: Vec<(Vec<String>, Vec<Step>)>,
-    /// The installer images of an upgrade, each with the names of its machines. `None` stands for a running image that is not known yet.
+    /// The objects that differ from the bootstrap manifests, if the operation applies them.
+    pub manifests: Vec<ManifestObject>,
+    /// The images of an upgrade, each with the names of its machines. `None` stands for a running image that is not known yet.
     pub images: BTreeMap<Option<String>, Vec<String>>,
     /// What would stop the operation or delay it, and what it risks.
     pub warnings: Vec<String>,
@@ -47,6 +54,25 @@ pub async fn preview(client: &Client, operation: &TalosOperation) -> anyhow::Res
         .and_then(|it| it.controller_node.as_deref());
     let plan = Procedure::of(spec, &cluster, &machines, own).map_err(anyhow::Error::msg)?;
     let mut preview = Preview::default();
+    if plan
+        .batches
+        .iter()
+        .any(|it| it.steps.contains(&Step::ApplyManifests))
+    {
+        let all = cluster.status.iter().flat_map(|it| &it.manifests).cloned();
+        preview.manifests = all
+            .filter(|it| !spec.is_rollout() || it.state == ManifestState::Outdated)
+            .collect();
+    }
+    if let Some(block) = &spec.kubernetes_upgrade {
+        Box::pin(add_kubernetes(
+            &mut preview,
+            client,
+            &cluster,
+            &block.version,
+        ))
+        .await;
+    }
     preview.warnings.extend(plan.etcd.map(str::to_owned));
     if spec.is_rollout() {
         let closed = window::closed(&cluster.spec.maintenance_windows, clock::now());
@@ -75,7 +101,6 @@ pub async fn preview(client: &Client, operation: &TalosOperation) -> anyhow::Res
             Err(error) => preview.unchecked = Some(error.to_string()),
         }
     }
-    let called = |it: &&TalosMachine| it.spec.hostname.clone().unwrap_or_else(|| it.name_any());
     for (machine, why) in &plan.held {
         preview
             .warnings
@@ -116,9 +141,87 @@ pub async fn preview(client: &Client, operation: &TalosOperation) -> anyhow::Res
     }
     let batches = plan.batches.into_iter();
     preview.batches = batches
-        .map(|it| (it.machines.iter().map(called).collect(), it.steps))
+        .map(|it| (it.machines.iter().copied().map(called).collect(), it.steps))
         .collect();
     Ok(preview)
+}
+
+fn called(machine: &TalosMachine) -> String {
+    machine
+        .spec
+        .hostname
+        .clone()
+        .unwrap_or_else(|| machine.name_any())
+}
+
+/// Adds the images of Kubernetes, and what the version removes, as far as the user may read that. The operation checks it again.
+async fn add_kubernetes(
+    preview: &mut Preview,
+    client: &Client,
+    cluster: &TalosCluster,
+    version: &str,
+) {
+    let Some(target) = Minor::of(version) else {
+        return;
+    };
+    let apis = async {
+        anyhow::Ok(
+            as_administrator(client, cluster)
+                .await?
+                .removed_apis(target)
+                .await?,
+        )
+    };
+    if let Ok(Ok(apis)) = tokio::time::timeout(PODS, apis).await {
+        preview.warnings.extend((!apis.is_empty()).then(|| {
+            format!(
+                "Kubernetes {target} removes APIs that are in use: {}",
+                listed(&apis)
+            )
+        }));
+    }
+    let Some(mut objects) = read_cluster(client, cluster.clone())
+        .await
+        .ok()
+        .filter(|_| cluster.is_managed())
+    else {
+        return;
+    };
+    objects.patches.retain(|it| it.spec.secret_ref.is_none());
+    let mut blockers = BTreeSet::new();
+    for machine in objects
+        .machines
+        .iter()
+        .filter(|it| it.spec.upgrade_hold.as_ref().is_none_or(String::is_empty))
+    {
+        let Ok(config) = render(&objects.objects(machine), None, None) else {
+            continue;
+        };
+        let is_worker = machine.spec.role == Some(MachineRole::Worker);
+        let runs =
+            |it: &Component| *it == Component::Kubelet || !(is_worker || it.is_disabled(&config));
+        for component in Component::ALL.into_iter().filter(runs) {
+            let name = component.name();
+            match component.image(&config).map(|it| at_version(it, version)) {
+                Some(None) => drop(blockers.insert(format!(
+                    "the image of {name} has a digest, or a tag that is no version"
+                ))),
+                Some(image) => preview
+                    .images
+                    .entry(image)
+                    .or_default()
+                    .push(called(machine)),
+                None => {}
+            }
+            let removed = removed::settings(component, &config, target).into_iter();
+            blockers.extend(removed.map(|it| format!("{name} {target} would not start with {it}")));
+        }
+    }
+    preview.warnings.extend(
+        blockers
+            .into_iter()
+            .map(|it| format!("the upgrade would pause: {it}")),
+    );
 }
 
 /// Whether Ichor has seen the machine run, so that it may have Pods.

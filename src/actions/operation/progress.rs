@@ -19,7 +19,15 @@ pub fn headline(operation: &TalosOperation) -> String {
         other => other == MachineOperationPhase::Completed,
     };
     let done = machines.iter().filter(is_done).count();
-    let count = format!("   {done} of {}", machines.len());
+    let stage = operation.status.as_ref().and_then(|it| it.stage.as_ref());
+    let stage = stage
+        .filter(|_| phase != OperationPhase::Completed)
+        .map(|it| format!("{it}: "));
+    let count = format!(
+        "   {}{done} of {}",
+        stage.unwrap_or_default(),
+        machines.len()
+    );
     let count = if machines.is_empty() { "" } else { &count };
     visible(&format!(
         "{}   cluster {cluster}   {phase:?}{count}",
@@ -67,13 +75,18 @@ pub fn steps(operation: &TalosOperation, now: Timestamp) -> Vec<Step> {
     };
     let width = machines.clone().map(|machine| columns(&name(machine)));
     let width = width.max().unwrap_or_default();
+    let stage = operation.status.as_ref().and_then(|it| it.stage.as_ref());
+    let stage = stage
+        .filter(|_| operation.spec.is_rollout())
+        .map(|it| format!("{}: ", visible(it)));
+    let prefix = stage.unwrap_or_default();
     let step = |machine: &MachineOperationStatus| {
-        let (name, state) = (name(machine), visible(state(machine)));
+        let (name, doing) = (name(machine), visible(state(machine)));
         let message = visible(machine.message.as_deref().unwrap_or_default());
         let time = time(machine, now).unwrap_or_default();
-        let line = format!("{name:width$}   {state:9}   {time:5}   {message}");
+        let line = format!("{prefix}{name:width$}   {doing:9}   {time:5}   {message}");
         Step {
-            text: format!("{name} {state} {message}"),
+            text: format!("{prefix}{name} {doing} {message}"),
             line: line.trim_end().to_owned(),
         }
     };

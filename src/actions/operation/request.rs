@@ -7,7 +7,7 @@ use crate::actions::text::ichor_command;
 use ichor_core::Parsed;
 use ichor_core::operation::lets_pass;
 use ichor_crds::{
-    LocalReference, NodeOperation, OperationKind, TalosOperation, TalosOperationSpec,
+    NodeOperation, OperationKind, ReplaceControlPlane, TalosOperation, TalosOperationSpec,
 };
 use kube::{Client, ResourceExt as _};
 
@@ -51,6 +51,18 @@ impl NodeRequest<'_> {
         }
         new_operation(self.kind, self.cluster, namespace, Some(node))
     }
+
+    /// Builds the operation that replaces the machine with the TalosMachine of this name.
+    pub fn replace(&self, replacement: &str, namespace: &str) -> TalosOperation {
+        let mut operation = new_operation(self.kind, self.cluster, namespace, None);
+        operation.spec.replace_control_plane = Some(ReplaceControlPlane {
+            machine: self.machine.to_owned(),
+            replacement: replacement.to_owned(),
+            confirm: self.machine.to_owned(),
+            unreachable: self.unreachable.then_some(true),
+        });
+        operation
+    }
 }
 
 /// Builds an operation on a cluster, or on one machine of it.
@@ -61,16 +73,8 @@ pub fn new_operation(
     node: Option<NodeOperation>,
 ) -> TalosOperation {
     let spec = TalosOperationSpec {
-        cluster_ref: LocalReference::new(cluster),
-        kind,
-        paused: None,
-        talos_upgrade: None,
-        kubernetes_upgrade: None,
-        cilium_upgrade: None,
-        etcd_restore: None,
-        replace_control_plane: None,
         node,
-        rolling_reboot: None,
+        ..TalosOperationSpec::new(cluster, kind)
     };
     let prefix = name_prefix(kind);
     let mut operation = TalosOperation::new(&random_name(&prefix), spec);

@@ -2,12 +2,14 @@
 
 use super::{State, TRYING, View, WAITING, name_and_creator, states, unreported};
 use crate::actions::conditions::if_true;
-use crate::actions::rows::{display_name, paragraph, row, visible};
+use crate::actions::rows::{Row, display_name, paragraph, row, visible};
 use crate::actions::text::ichor_command;
 use ichor_core::text::listed;
 use ichor_core::{Parsed, discovery};
 use ichor_crds::conditions::{BOOTSTRAP_LOST, READY, cluster as reasons};
-use ichor_crds::{Approval, BUNDLE_KEY, MachineRole, RETRY, TalosCluster, TalosMachine, YES};
+use ichor_crds::{
+    Approval, BUNDLE_KEY, MachineRole, RETRY, TalosCluster, TalosMachine, UpgradePolicy, YES,
+};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt as _;
 
@@ -31,6 +33,26 @@ pub fn cluster_view(cluster: &TalosCluster, machines: &[Parsed<TalosMachine>]) -
         row("secrets", secret + &id.unwrap_or_default()),
         row("machines", counts.text()),
     ];
+    let windows = spec.maintenance_windows.iter().map(|it| {
+        let zone = it.time_zone.as_deref().unwrap_or("UTC");
+        visible(&format!("{} ({zone}) for {}", it.schedule, it.duration))
+    });
+    let checks = spec
+        .health_checks
+        .iter()
+        .map(|it| visible(&format!("{}: {}", it.kind, it.expression)));
+    let policy =
+        (spec.upgrade_policy == Some(UpgradePolicy::Automatic)).then(|| "automatic".to_owned());
+    let rollouts: [(_, Vec<_>); 3] = [
+        ("upgrades", policy.into_iter().collect()),
+        ("windows", windows.collect()),
+        ("checks", checks.collect()),
+    ];
+    let set = rollouts.into_iter().filter(|it| !it.1.is_empty());
+    rows.extend(set.map(|(label, all)| Row {
+        label,
+        values: all.into_iter().collect(),
+    }));
     rows.extend(super::authorities::expiry(&status.ca_expiry));
     let mut conditions = states(&status.conditions);
     // The condition `Ready` is only about the secrets.

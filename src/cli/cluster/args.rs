@@ -186,6 +186,7 @@ impl SettingsArgs {
             control_plane: None,
             drift_policy: None,
             reboot_policy: None,
+            upgrade_policy: None,
             drain: Some(ichor_crds::DrainSettings::of_new_cluster()),
             paused: None,
             accept: Vec::new(),

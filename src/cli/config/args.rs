@@ -5,6 +5,7 @@ use crate::cli::machine::role;
 use crate::runtime::names;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{Args, Subcommand, ValueEnum};
+use ichor_core::version::{Minor, NEWEST_TALOS, OLDEST_TALOS};
 use ichor_crds::MachineRole;
 use std::path::PathBuf;
 
@@ -37,6 +38,9 @@ pub enum ConfigCommand {
   # Preview a patch on all machines, or on just two
   ichor config diff --patch patch.yaml --cluster prod
   ichor config diff --patch patch.yaml --cluster prod --machine worker-7 --machine worker-8
+
+  # Preview the configuration format of another release of Talos
+  ichor config diff --contract v1.14 --cluster prod
 
 Exit codes, as for kubectl diff:
   0  no difference
@@ -112,11 +116,14 @@ pub struct RenderArgs {
 #[derive(Debug, Args)]
 pub struct DiffArgs {
     /// Name or hostname of a TalosMachine.
-    #[arg(value_name = "MACHINE", value_parser = names::machine, required_unless_present_all = ["cluster", "patch"])]
+    #[arg(value_name = "MACHINE", value_parser = names::machine, required_unless_present_all = ["cluster", "patch"], required_unless_present = "contract")]
     pub name: Option<String>,
     /// Cluster of the machine. Without MACHINE, show what the patch would change on all its machines.
     #[arg(long, value_name = "NAME", value_parser = names::object)]
     pub cluster: Option<String>,
+    /// Show what this spec.versionContract would change on the machines of the cluster, and which patches it breaks.
+    #[arg(long, value_name = "VERSION", value_parser = contract, conflicts_with_all = ["name", "patch", "talosconfig"])]
+    pub contract: Option<String>,
     /// With --cluster, show only this machine; may be given several times.
     #[arg(
         long = "machine",
@@ -160,6 +167,19 @@ pub struct CommonArgs {
     pub connect: ConnectArgs,
 }
 
+fn contract(text: &str) -> Result<String, String> {
+    let numbers: Vec<_> = text
+        .trim()
+        .trim_start_matches('v')
+        .split('.')
+        .take(2)
+        .collect();
+    let minor = Minor::of(&format!("v{}.0", numbers.join("."))).filter(|it| it.is_known_talos());
+    minor
+        .map(|it| it.to_string())
+        .ok_or_else(|| format!("must be a release of Talos from {OLDEST_TALOS} to {NEWEST_TALOS}"))
+}
+
 /// Parses the path of a patch. Users of talosctl write `@FILE`.
 pub fn patch_file() -> impl TypedValueParser<Value = PathBuf> {
     PathBufValueParser::new().map(
@@ -187,6 +207,13 @@ mod tests {
             (
                 "diff --patch - --cluster prod --machine a --machine b",
                 None,
+            ),
+            ("diff --contract 1.14", None),
+            ("diff --contract v1.14.3 --cluster prod --machine a", None),
+            ("diff --contract v1.99", Some(ErrorKind::ValueValidation)),
+            (
+                "diff worker-7 --contract v1.14",
+                Some(ErrorKind::ArgumentConflict),
             ),
             ("patch a a.yaml --role worker --priority -5 --yes", None),
             ("patch a", Some(ErrorKind::MissingRequiredArgument)),

@@ -10,7 +10,7 @@ use super::connect::dialer;
 use super::errors;
 use super::objects::{find_machine, remark};
 use crate::actions::cluster::find_cluster;
-use crate::actions::config::{self, Access, ClusterObjects, ConfigError, PatchError};
+use crate::actions::config::{self, Access, ClusterObjects, ConfigError, PatchError, Preview};
 use crate::actions::object::random_name;
 use crate::runtime::{clock, file};
 use anyhow::Context as _;
@@ -79,6 +79,12 @@ async fn render(args: &RenderArgs) -> anyhow::Result<ExitCode> {
 }
 
 async fn diff(args: &DiffArgs) -> anyhow::Result<ExitCode> {
+    if let Some(contract) = &args.contract {
+        let connect = &args.common.connect;
+        let client = connect.client(args.common.kube_context.as_deref()).await?;
+        let objects = read_cluster(&client, &connect.namespace, args.cluster.as_deref()).await?;
+        return show(&objects.preview_contract(&objects.select(&args.machines)?, contract));
+    }
     match (
         args.name.as_deref(),
         args.cluster.as_deref(),
@@ -146,6 +152,11 @@ async fn preview(args: &DiffArgs, cluster: &str, patch: &Path) -> anyhow::Result
     if previews.is_empty() {
         remark("the patch applies to none of these machines");
     }
+    show(&previews)
+}
+
+/// Prints previews, and returns the exit code for them.
+fn show(previews: &[Preview]) -> anyhow::Result<ExitCode> {
     let text: String = previews.iter().map(ToString::to_string).collect();
     print(&escape_lines(&text))?;
     let code = previews.iter().map(|preview| match &preview.result {

@@ -11,7 +11,7 @@ use crate::cli::outcome::Outcome;
 use crate::cli::output::{self, resource_name};
 use crate::cli::screen::{Label, Line, Screen};
 use ichor_core::text::listed;
-use ichor_crds::{OperationKind, TalosOperation};
+use ichor_crds::{ManifestState, OperationKind, TalosOperation};
 use kube::{Client, ResourceExt as _};
 
 /// An operation to start, and what a person sees and types before.
@@ -109,6 +109,15 @@ fn described(preview: &Preview, is_dry_run: bool) -> Vec<Line> {
             "  image for {}: {image}",
             listed(machines)
         ))));
+    }
+    for object in &preview.manifests {
+        let state = match object.state {
+            ManifestState::Outdated => "outdated",
+            ManifestState::Obsolete => "obsolete",
+            ManifestState::Missing => "missing",
+            ManifestState::TakenOver => "left to Helm, Flux or Argo CD",
+        };
+        lines.push(Line::Plain(visible(&format!("  {state}: {}", object.name))));
     }
     let unchecked = preview.unchecked.iter().filter(|_| is_dry_run);
     let unchecked =

@@ -1,5 +1,7 @@
-//! Reconciles TalosClusters: reports whether their secrets bundle is usable, their cluster ID, and the versions that their machines run.
+//! Reconciles TalosClusters: reports whether their secrets bundle is usable, their cluster ID, the versions that their machines run, and outdated
+//! manifests. Starts the upgrades of the upgrade policy.
 
+mod manifests;
 mod metrics;
 
 pub use metrics::ClusterMetrics as Metrics;
@@ -13,11 +15,16 @@ use crate::runtime::clock;
 use ichor_core::Notice;
 use ichor_core::cluster::{Secrets, add_versions, notices, report, versions};
 use ichor_core::machines::{configures_machines, keys_differ, keys_hash};
-use ichor_crds::{TalosCluster, TalosClusterStatus, TalosMachine};
+use ichor_core::operation::is_over;
+use ichor_core::operations::policy;
+use ichor_core::text::remote;
+use ichor_crds::{TalosCluster, TalosClusterStatus, TalosMachine, TalosOperation};
 use ichor_machineconfig::Keys;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
+use kube::api::PostParams;
 use kube::{Api, ResourceExt};
+use manifests::Manifests;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,13 +52,22 @@ pub fn add(_: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc<Se
         let (metrics, clusters) = (metrics.clone(), clusters.clone());
         move || metrics.count(&clusters.all())
     });
+    let manifests = Arc::new(Manifests::default());
     let reconciler = ClusterReconciler {
         api: manager.api(),
         events: manager.events.clone(),
         machines: manager.store(),
+        operations: manager.store(),
+        new_operations: manager.api(),
+        manifests: Arc::clone(&manifests),
         services: Arc::clone(services),
     };
     let waker = manager.add(Arc::new(reconciler), WORKERS);
+    manifests.waker.get_or_init(|| waker.clone());
+    let has_ended = |before: &TalosOperation, now: &TalosOperation| is_over(before) != is_over(now);
+    manager.wake_on::<TalosOperation>(&waker, has_ended, |it| {
+        vec![it.spec.cluster_ref.name.clone()]
+    });
     manager.wake_on::<TalosMachine>(&waker, running_changed, |machine| {
         // Each reconcile reads the secrets, and discovery may register thousands of machines.
         if machine.status.is_none() && !machine.is_approved() {
@@ -79,9 +95,13 @@ pub fn add(_: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc<Se
         .on_bundle_change(move |name| waker.wake(name));
 }
 
-/// Whether a machine runs other versions or keys.
+/// Whether a machine runs other versions, keys or manifests, or should run another image.
 fn running_changed(before: &TalosMachine, now: &TalosMachine) -> bool {
-    versions(before) != versions(now) || keys_hash(before) != keys_hash(now)
+    versions(before) != versions(now)
+        || keys_hash(before) != keys_hash(now)
+        || (&before.spec.install, &before.spec.upgrade_hold)
+            != (&now.spec.install, &now.spec.upgrade_hold)
+        || (keys_hash(now).is_some() && manifests::state(before) != manifests::state(now))
 }
 
 /// Returns the times when the CAs of a cluster expire.
@@ -101,6 +121,9 @@ struct ClusterReconciler {
     api: Api<TalosCluster>,
     events: Events,
     machines: Store<TalosMachine>,
+    operations: Store<TalosOperation>,
+    new_operations: Api<TalosOperation>,
+    manifests: Arc<Manifests>,
     services: Arc<Services>,
 }
 
@@ -110,6 +133,7 @@ impl Reconciler for ClusterReconciler {
     async fn reconcile(&self, name: &str) -> anyhow::Result<Next> {
         let Some(cluster) = self.services.clusters.named(name) else {
             // It was deleted, or cannot be decoded.
+            self.manifests.forget(name);
             return Ok(Next::OnEvent);
         };
         let request_id = ichor_crds::request_id(&**cluster);
@@ -124,7 +148,8 @@ impl ClusterReconciler {
         let managed = self.services.clusters.managed(Arc::clone(&cluster)).await;
         let ca_expiry = managed.as_ref().ok().map(ca_expiry);
         let secrets = self.secrets(&cluster, managed, now).await?;
-        let next = Next::After(match secrets {
+        let is_usable = matches!(secrets, Secrets::Usable(_));
+        let mut next = Next::After(match secrets {
             Secrets::Usable(_) => REREAD,
             Secrets::Differ(_) | Secrets::Unavailable(_) | Secrets::Conflict(_) => {
                 self.services.recheck
@@ -140,13 +165,68 @@ impl ClusterReconciler {
             _ => None,
         };
         let machines = self.machines.find(&Key::Cluster(cluster.name_any()));
-        let machines = machines.iter().map(|machine| &***machine);
-        let approved = self.machines.find(&Key::ControlPlane(cluster.name_any()));
-        let approved = approved.iter().filter(|it| it.is_approved()).count();
+        let machines: Vec<_> = machines.iter().map(|machine| &***machine).collect();
+        let control_planes = self.machines.find(&Key::ControlPlane(cluster.name_any()));
+        let control_planes: Vec<_> = control_planes.iter().map(|it| &***it).collect();
+        let approved = control_planes.iter().filter(|it| it.is_approved()).count();
         status.control_planes = i32::try_from(approved).ok().filter(|it| *it > 0);
-        add_versions(&mut status, &cluster, machines, now);
+        let operations = self.operations.all();
+        let operations = operations.iter().map(|it| &***it);
+        let operations: Vec<_> = operations
+            .filter(|it| it.spec.cluster_ref.name == cluster.name_any())
+            .collect();
+        let mut note = None;
+        if is_usable {
+            let decision = policy::decide(&cluster, &machines, &operations);
+            if let Err(refusal) = self.start(decision.start.as_ref()).await? {
+                (note, next) = (Some(refusal), Next::After(self.services.recheck));
+            } else {
+                (note, status.automatic_upgrades) = (decision.note, decision.handled);
+            }
+        }
+        add_versions(
+            &mut status,
+            &cluster,
+            machines.into_iter(),
+            note.as_deref(),
+            now,
+        );
+        if is_usable
+            && cluster.is_managed()
+            && let Some(objects) =
+                self.manifests
+                    .look(&self.services, &cluster, &control_planes, &operations)
+        {
+            ichor_core::manifests::report(&mut status, &cluster, objects, now);
+        }
         status::write(&self.api, &self.events, &**cluster, status, next).await?;
         Ok(next)
+    }
+
+    /// Creates an operation of the upgrade policy. The inner error says why admission has refused it.
+    async fn start(
+        &self,
+        operation: Option<&TalosOperation>,
+    ) -> Result<Result<(), String>, kube::Error> {
+        let Some(operation) = operation else {
+            return Ok(Ok(()));
+        };
+        match self
+            .new_operations
+            .create(&PostParams::default(), operation)
+            .await
+        {
+            Ok(_) => Ok(Ok(())),
+            Err(kube::Error::Api(status)) if status.code == 409 => Ok(Ok(())),
+            Err(kube::Error::Api(status)) if status.code < 500 => {
+                // The name differs in each attempt [steady-state-writes-nothing].
+                let why = remote(&status.message.replace(&operation.name_any(), "NAME"));
+                Ok(Err(format!(
+                    "the upgrade policy cannot start its operation ({why})"
+                )))
+            }
+            Err(error) => Err(error),
+        }
     }
 
     /// Compares the secrets of a cluster with those of all others.

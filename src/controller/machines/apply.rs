@@ -15,8 +15,9 @@ use ichor_core::machines::{
     node_settings, report_obstacle, try_record,
 };
 use ichor_core::node_settings::NodeSettings;
+use ichor_core::operation::holds_configurations;
 use ichor_crds::conditions::machine::TALOS_WARNING;
-use ichor_crds::{MachineRole, TalosMachineStatus};
+use ichor_crds::{MachineRole, TalosMachineStatus, TalosOperation};
 use kube::{Resource as _, ResourceExt};
 
 /// Sends a changed configuration when the machine has its turn.
@@ -27,6 +28,13 @@ pub async fn apply(
 ) -> anyhow::Result<Next> {
     let settings = &context.settings;
     let (name, has_turn) = (facts.machine.name_any(), plan.turn.is_some());
+    // An upgrade may have begun since the machine was read, and this configuration would undo its step.
+    let is_upgrade = |it: &TalosOperation| {
+        it.spec.cluster_ref.name == cluster_of(&facts.machine) && holds_configurations(it)
+    };
+    if context.operations.all().iter().any(|it| is_upgrade(it)) {
+        return Ok(Next::After(settings.watch));
+    }
     if let Some(turn) = plan.turn
         && let Err(waited) = context.begin(facts, turn)
     {

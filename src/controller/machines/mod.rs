@@ -80,7 +80,13 @@ pub fn add(args: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc
     });
     // A machine does not change while an operation acts on it.
     let has_ended = |before: &TalosOperation, now: &TalosOperation| is_over(before) != is_over(now);
-    manager.wake_on::<TalosOperation>(&waker, has_ended, machines_of);
+    let all = machines.clone();
+    manager.wake_on::<TalosOperation>(&waker, has_ended, move |operation| {
+        match operation.spec.kubernetes_upgrade {
+            Some(_) => of_cluster(&all, &operation.spec.cluster_ref),
+            None => machines_of(operation),
+        }
+    });
     let all = machines.clone();
     manager.wake_on::<TalosConfigPatch>(&waker, patch_changed, move |patch| {
         of_cluster(&all, &patch.spec.cluster_ref)

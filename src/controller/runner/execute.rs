@@ -1,12 +1,14 @@
-//! Changes the Kubernetes objects of a machine: drains, uncordons or deletes its Node, and deletes its TalosMachine.
+//! Changes Kubernetes objects: drains, uncordons or deletes the Node of a machine, deletes its TalosMachine, and applies its manifests.
 
 use super::Runner;
-use crate::access::{AccessRefused, Fresh, drain_settings, node_of};
+use crate::access::{AccessRefused, Fresh, ManifestMode, drain_settings, node_of};
 use crate::runtime::fence::Fence;
 use ichor_core::drain::Drain;
-use ichor_core::procedure::{Change, Job, Progress, Step, drained};
+use ichor_core::manifests;
+use ichor_core::procedure::{Change, Halt, Job, Progress, Step, drained};
 use ichor_core::text::listed;
 use ichor_crds::TalosMachine;
+use ichor_crds::conditions::reclaim::{KUBERNETES_UNAVAILABLE, NOT_READY};
 use kube::ResourceExt;
 use kube::api::{DeleteParams, Preconditions};
 
@@ -43,6 +45,27 @@ impl Runner<'_> {
             }
             Err(refused) => drained(job, None, Err(refused.to_string())),
         }
+    }
+
+    /// Applies the bootstrap manifests of a control plane. Returns what has changed.
+    pub(super) async fn apply_manifests(
+        &self,
+        job: &Job,
+        fresh: Fresh,
+        lock: Option<&Fence>,
+    ) -> Result<Option<String>, Halt> {
+        let manifests = fresh
+            .manifests()
+            .await
+            .map_err(|it| Halt::wait(NOT_READY, it.message()))?;
+        let mode = match job.terms.kubernetes {
+            Some(_) => ManifestMode::Update,
+            None => ManifestMode::Apply(&job.terms.prune),
+        };
+        let access = self.services.machines.administrator(self.cluster, lock);
+        let outcome = async { access.await?.manifests(manifests, mode).await }.await;
+        let outcome = outcome.map_err(|it| Halt::wait(KUBERNETES_UNAVAILABLE, it.to_string()))?;
+        manifests::result(&outcome.objects, &outcome.rejected).map_err(Halt::Fail)
     }
 
     /// Makes a step that changes only a Kubernetes object of the machine.

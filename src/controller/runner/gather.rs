@@ -112,11 +112,19 @@ impl Runner<'_> {
         let role = seen.description.role.ok_or_else(|| {
             not_ready("the machine does not say whether it is a control plane or a worker")
         })?;
-        // This may wait for the Kubernetes API, and the members of etcd must be read last.
-        let is_healthy = (matches!(job.step(), Some(Step::Install | Step::Reboot))
-            || (job.reboots() && job.entry.boot_id.is_some()))
+        // These may wait for the Kubernetes API, and the members of etcd and the configuration must be read last.
+        let mut components = match job.step() {
+            Some(Step::Prepare | Step::Update(_)) => {
+                Some(Box::pin(machines.components(cluster, &seen)).await?)
+            }
+            _ => None,
+        };
+        let is_healthy = (matches!(
+            job.step(),
+            Some(Step::Install | Step::Reboot | Step::Join | Step::Update(_))
+        ) || (job.reboots() && job.entry.boot_id.is_some()))
             && Box::pin(machines.problem(cluster, &seen)).await.is_none();
-        let etcd = if role == MachineRole::ControlPlane {
+        let etcd = if role == MachineRole::ControlPlane && job.needs_etcd() {
             // The machine does not have to leave etcd itself.
             Some(Box::pin(machines.etcd(&seen, Some(cluster), None, true)).await?)
         } else {
@@ -134,6 +142,9 @@ impl Runner<'_> {
             ),
             None => Default::default(),
         };
+        if let Some(components) = &mut components {
+            components.configuration = seen.configuration_text().await?;
+        }
         let said = &seen.description;
         let running = Running {
             node_name: said.node_name.clone(),
@@ -142,6 +153,8 @@ impl Runner<'_> {
             version: said.version.clone(),
             image,
             settings,
+            components: components.unwrap_or_default(),
+            is_control_plane: role == MachineRole::ControlPlane,
             partitions,
             etcd,
             is_healthy,

@@ -15,7 +15,9 @@ use crate::controller::services::Services;
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use ichor_core::machine::ReadFailure;
-use ichor_core::procedure::{Action, Job, Progress, Wait, cleaned, decide, pulled, window};
+use ichor_core::procedure::{
+    Action, Job, Progress, Wait, apis_checked, applied, cleaned, decide, prepared, pulled, window,
+};
 use ichor_crds::TalosCluster;
 use kube::ResourceExt;
 use std::time::Duration;
@@ -124,6 +126,17 @@ impl<'a> Runner<'a> {
                 let result = Box::pin(fresh.pull(&image, has_lifecycle)).await;
                 job.now = clock::now();
                 pulled(job, result)
+            }
+            Action::Prepare(fresh, images) => {
+                prepared(job, Box::pin(fresh.pull_components(images)).await)
+            }
+            Action::CheckApis(release) => {
+                let access = self.services.machines.administrator(self.cluster, None);
+                let found = Box::pin(async { access.await?.removed_apis(release).await }).await;
+                apis_checked(job, release, found.map_err(|it| it.to_string()))
+            }
+            Action::ApplyManifests(fresh) => {
+                applied(job, Box::pin(self.apply_manifests(job, fresh, lock)).await)
             }
             Action::CleanUp(step) => cleaned(
                 job,

@@ -60,6 +60,7 @@ struct PodStatus {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Container {
+    image: String,
     ready: bool,
     state: State,
 }
@@ -96,6 +97,21 @@ impl Connection {
         let status = reported.and_then(|it| it.spec).map(|it| it.yaml_spec);
         api_server(&wanted, status.as_deref(), now)
             .ok_or_else(|| self.invalid_answer(STATIC_POD_STATUSES.name))
+    }
+
+    /// The image of a static Pod, such as `kube-scheduler`, on the control plane with this Node name; `None` unless the Pod is ready.
+    pub async fn ready_image(&self, pod: &str, node: &str) -> Result<Option<String>, TalosError> {
+        let id = format!("kube-system/{pod}-{node}");
+        let reported = self
+            .resource(STATIC_POD_STATUSES, &id, POD_STATUS_LIMIT)
+            .await?;
+        let Some(spec) = reported.and_then(|it| it.spec) else {
+            return Ok(None);
+        };
+        let status: PodStatus = serde_saphyr::from_str(&spec.yaml_spec)
+            .map_err(|_| self.invalid_answer(STATIC_POD_STATUSES.name))?;
+        let container = status.container_statuses.into_iter().next();
+        Ok(container.filter(|it| it.ready).map(|it| it.image))
     }
 }
 

@@ -20,6 +20,7 @@ use kube::api::{Api, Patch, PatchParams, PostParams};
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
 use serde_json::{Value, json};
+use tokio::time::Instant;
 use tracing::debug;
 
 use crate::config::Registration;
@@ -55,14 +56,20 @@ fn keep(shared: &Arc<Shared>, client: Client, cluster_id: &str) {
         client,
         cluster_id: cluster_id.to_owned(),
         registered: HashMap::new(),
+        reported: HashMap::new(),
     };
     let shared: Weak<Shared> = Arc::downgrade(shared);
     tokio::spawn(async move {
         let run = async {
+            let mut due = Instant::now();
             while let Some(shared) = shared.upgrade() {
-                updater.round(&shared).await;
+                let is_heartbeat = Instant::now() >= due;
+                updater.round(&shared, is_heartbeat).await;
                 drop(shared);
-                let _notified = tokio::time::timeout(heartbeat, kubelets.notified()).await;
+                if is_heartbeat {
+                    due = Instant::now() + heartbeat;
+                }
+                let _notified = tokio::time::timeout_at(due, kubelets.notified()).await;
             }
         };
         tokio::select! {
@@ -77,10 +84,13 @@ struct NodeUpdater {
     cluster_id: String,
     /// Boot ID and Node name of the last registration of each machine.
     registered: HashMap<String, (String, String)>,
+    /// What each kubelet has reported last: its boot ID, its version, and whether it is ready.
+    reported: HashMap<String, (String, String, bool)>,
 }
 
 impl NodeUpdater {
-    async fn round(&mut self, shared: &Shared) {
+    /// Between two heartbeats, only the kubelets report whose state has changed.
+    async fn round(&mut self, shared: &Shared, is_heartbeat: bool) {
         if !shared.is_bootstrapped(&self.cluster_id) {
             return;
         }
@@ -89,9 +99,19 @@ impl NodeUpdater {
             let Some(kubelet) = Kubelet::of(&node, &self.cluster_id) else {
                 continue;
             };
-            if let Err(error) = self.sync(&node, &kubelet).await {
+            let state = (
+                kubelet.boot_id.clone(),
+                kubelet.version.clone(),
+                kubelet.ready,
+            );
+            if (is_heartbeat || self.reported.get(&node.machine.name) != Some(&state))
+                && let Err(error) = self.sync(&node, &kubelet).await
+            {
                 debug!(node = node.machine.name, %error, "the update of a Node failed");
-            } else if kubelet.ready {
+                continue;
+            }
+            self.reported.insert(node.machine.name.clone(), state);
+            if kubelet.ready {
                 ready.push(kubelet.name);
             }
         }
@@ -170,6 +190,7 @@ struct Kubelet {
     lacks_pod_network: bool,
     registration: Registration,
     talos_version: String,
+    version: String,
 }
 
 impl Kubelet {
@@ -200,6 +221,7 @@ impl Kubelet {
                     .unwrap_or_else(|| state.address.to_string()),
                 registration: config.registration.clone(),
                 talos_version: state.slots.running.version.clone(),
+                version: config.kubernetes.kubelet.clone(),
                 ready: ready && !state.lacks_pod_network,
                 lacks_pod_network: state.lacks_pod_network,
                 hostname,
@@ -262,7 +284,7 @@ impl Kubelet {
                 "kernelVersion": "6.18.0-talos",
                 "osImage": format!("Talos ({})", self.talos_version),
                 "containerRuntimeVersion": "containerd://2.1.4",
-                "kubeletVersion": "v1.37.2",
+                "kubeletVersion": self.version,
                 "kubeProxyVersion": "",
                 "operatingSystem": "linux",
                 "architecture": "amd64",

@@ -1,21 +1,38 @@
 //! The planners. Each turns a request of one kind into batches of machines with steps, which the runner carries out.
 
+mod kubernetes_upgrade;
+mod manifests;
 mod node;
 mod reboot;
+mod replace;
 mod rollout;
 mod talos_upgrade;
+
+pub(super) use rollout::hold;
+pub(super) use talos_upgrade::goal as talos_goal;
 
 use crate::procedure::{Step, Terms, Upgrade};
 use crate::target::includes;
 use ichor_crds::{
-    MachineOperationStatus, MachineRole, TalosCluster, TalosMachine, TalosOperationSpec,
+    MachineOperationStatus, OperationKind, TalosCluster, TalosMachine, TalosOperationSpec,
 };
+use rollout::is_control_plane;
 
 /// Maximum number of machines in the status of an operation.
 const MACHINES_MAX: usize = 2048;
 
-/// A kind of operation.
+/// A kind of operation, or one stage of a kind that has several.
 pub(super) trait Planner {
+    /// Returns the name of the stage.
+    fn stage(&self) -> Option<&'static str> {
+        None
+    }
+
+    /// Says why the request is refused.
+    fn refusal(&self, _cluster: &Cluster<'_>) -> Option<String> {
+        None
+    }
+
     /// Selects machines from the approved ones of the cluster, and puts them in batches. The status keeps the result.
     fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>>;
 
@@ -45,15 +62,43 @@ pub(super) trait Planner {
     fn result(&self, machines: &[MachineOperationStatus], namespace: Option<&str>) -> String;
 }
 
-/// Returns the planner of a request; `None` if the runner does not carry out its kind.
-pub(super) fn planner(spec: &TalosOperationSpec) -> Option<Box<dyn Planner + '_>> {
+/// Returns the planners of a request's stages, in order; none if the runner does not carry out its kind.
+pub(super) fn stages(spec: &TalosOperationSpec) -> Vec<Box<dyn Planner + '_>> {
     if let Some(block) = &spec.rolling_reboot {
-        return Some(Box::new(block));
+        vec![Box::new(block)]
+    } else if let Some(block) = &spec.talos_upgrade {
+        vec![Box::new(block)]
+    } else if let Some(block) = &spec.kubernetes_upgrade {
+        kubernetes_upgrade::stages(block)
+    } else if let Some(block) = &spec.replace_control_plane {
+        replace::stages(block)
+    } else if let Some(block) = &spec.node {
+        vec![Box::new(node::OneMachine(spec.kind, block))]
+    } else if spec.kind == OperationKind::ApplyManifests {
+        vec![Box::new(spec.apply_manifests.clone().unwrap_or_default())]
+    } else {
+        Vec::new()
     }
-    if let Some(block) = &spec.talos_upgrade {
-        return Some(Box::new(block));
+}
+
+/// Returns the planner of a stage.
+pub(super) fn planner<'a>(
+    spec: &'a TalosOperationSpec,
+    stage: Option<&str>,
+) -> Option<Box<dyn Planner + 'a>> {
+    stages(spec).into_iter().find(|it| it.stage() == stage)
+}
+
+/// Returns the planner of the stage after this one, or that of the first.
+pub(super) fn next_stage<'a>(
+    spec: &'a TalosOperationSpec,
+    stage: Option<&str>,
+) -> Option<Box<dyn Planner + 'a>> {
+    let mut all = stages(spec).into_iter().filter(|it| it.stage().is_some());
+    if stage.is_some() {
+        all.find(|it| it.stage() == stage)?;
     }
-    Some(Box::new(node::OneMachine(spec.kind, spec.node.as_ref()?)))
+    all.next()
 }
 
 /// What a planner knows about a cluster.
@@ -65,8 +110,8 @@ pub(super) struct Cluster<'a> {
     own_node: Option<&'a str>,
 }
 
-/// The plan of an operation.
-#[derive(Debug)]
+/// The plan of an operation, or of one of its stages.
+#[derive(Debug, Default)]
 pub struct Procedure<'a> {
     /// The batches, in order.
     pub batches: Vec<Batch<'a>>,
@@ -88,18 +133,39 @@ pub struct Batch<'a> {
 }
 
 impl<'a> Procedure<'a> {
-    /// Plans a request. `own_node` is the Node on which Ichor runs, if that is in the cluster. The error says why the request is refused.
+    /// Plans all stages of a request. `own_node` is the Node on which Ichor runs, if that is in the cluster. The error says why the request is
+    /// refused.
     pub fn of(
         spec: &TalosOperationSpec,
         object: &'a TalosCluster,
         machines: &'a [TalosMachine],
         own_node: Option<&'a str>,
     ) -> Result<Self, String> {
-        let planner = planner(spec).ok_or("the operation has no steps")?;
+        let mut all = Self::default();
+        for planner in stages(spec) {
+            let stage = Self::of_stage(&*planner, spec, object, machines, own_node)?;
+            all.batches.extend(stage.batches);
+            all.upgrades.extend(stage.upgrades);
+            all.etcd = all.etcd.or(stage.etcd);
+            let new: Vec<_> = stage
+                .held
+                .into_iter()
+                .filter(|it| !all.held.contains(it))
+                .collect();
+            all.held.extend(new);
+        }
+        Ok(all)
+    }
+
+    pub(super) fn of_stage(
+        planner: &dyn Planner,
+        spec: &TalosOperationSpec,
+        object: &'a TalosCluster,
+        machines: &'a [TalosMachine],
+        own_node: Option<&'a str>,
+    ) -> Result<Self, String> {
         let mut machines: Vec<_> = machines.iter().filter(|it| is_member(spec, it)).collect();
-        let is_control_plane =
-            |it: &&&TalosMachine| it.spec.role == Some(MachineRole::ControlPlane);
-        let control_planes = machines.iter().filter(is_control_plane).count();
+        let control_planes = machines.iter().filter(|it| is_control_plane(it)).count();
         machines.retain(|it| includes(spec.target(), it));
         if machines.is_empty() {
             let namespace = object.metadata.namespace.as_deref().unwrap_or_default();
@@ -112,6 +178,7 @@ impl<'a> Procedure<'a> {
             machines,
             own_node,
         };
+        planner.refusal(&cluster).map_or(Ok(()), Err)?;
         let selected: Vec<_> = planner.batches(&cluster).into_iter().flatten().collect();
         let number = selected.len();
         if number > MACHINES_MAX {
@@ -129,9 +196,9 @@ impl<'a> Procedure<'a> {
         for machine in batches.iter().flatten() {
             upgrades.extend(planner.upgrade(object, machine)?.map(|it| (*machine, it)));
         }
-        let stops_one = batches.iter().flatten().any(|it| is_control_plane(&it));
+        let stops_one = batches.iter().flatten().any(|it| is_control_plane(it));
         let etcd =
-            without_spare(&steps, planner.terms()).filter(|_| stops_one && control_planes <= 2);
+            without_spare(&steps, &planner.terms()).filter(|_| stops_one && control_planes <= 2);
         let batch = |machines: Vec<&'a TalosMachine>| {
             let applies = |step: &Step| machines.iter().any(|it| step.applies(it));
             let steps = steps.iter().copied().filter(applies).collect();
@@ -147,7 +214,7 @@ impl<'a> Procedure<'a> {
 }
 
 /// Says what these steps mean for a control plane of a cluster that has only one or two.
-fn without_spare(steps: &[Step], terms: Terms) -> Option<&'static str> {
+fn without_spare(steps: &[Step], terms: &Terms) -> Option<&'static str> {
     if steps.contains(&Step::Reboot) {
         Some(
             "the cluster has fewer than three control planes, so etcd has no quorum, and the Kubernetes API is down, while one reboots",
@@ -157,7 +224,7 @@ fn without_spare(steps: &[Step], terms: Terms) -> Option<&'static str> {
             "the cluster has fewer than three control planes, so Ichor will refuse to switch one off. ichor cluster shutdown stops all machines",
         )
     } else {
-        (!terms.force).then_some("the cluster has fewer than three control planes, so Ichor removes a member of etcd only with --force")
+        (steps.contains(&Step::LeaveEtcd) && !terms.force && !terms.is_replaced).then_some("the cluster has fewer than three control planes, so Ichor removes a member of etcd only with --force")
     }
 }
 

@@ -17,16 +17,12 @@ impl Planner for OneMachine<'_> {
         named.map(|machine| vec![machine]).collect()
     }
 
-    /// A machine that is gone can be neither drained nor reset.
     fn steps(&self) -> Vec<Step> {
         match self.0 {
             OperationKind::Reboot => drained(Reboot, self.1.no_drain),
             OperationKind::PowerOff => drained(PowerOff, self.1.no_drain),
             OperationKind::Reset => vec![Drain, LeaveEtcd, Reset, DeleteNode],
-            OperationKind::Remove if self.terms().is_gone => {
-                vec![LeaveEtcd, DeleteNode, DeleteMachine]
-            }
-            OperationKind::Remove => vec![Drain, LeaveEtcd, Reset, DeleteNode, DeleteMachine],
+            OperationKind::Remove => removal(self.terms().is_gone),
             _ => Vec::new(),
         }
     }
@@ -50,17 +46,30 @@ impl Planner for OneMachine<'_> {
                 entry.name,
                 namespace_flag(namespace)
             ),
-            _ if self.terms().is_gone => format!(
-                "{name} is removed, but not wiped: its disk still contains the keys of the cluster. Keep the machine off until the disk is wiped"
-            ),
-            _ if !Reset.was_requested(&entry) => {
-                format!(
-                    "{name} is removed. It was in maintenance mode already, so it was not wiped"
-                )
-            }
-            _ => format!("{name} is wiped and removed"),
+            _ => removed(name, &entry, self.terms().is_gone),
         };
         let left = entry.message.map(|left| format!(". {left}"));
         format!("{result}{}", left.unwrap_or_default())
+    }
+}
+
+/// Returns the steps of a removal. A machine that is gone can be neither drained nor reset.
+pub(super) fn removal(is_gone: bool) -> Vec<Step> {
+    if is_gone {
+        return vec![LeaveEtcd, DeleteNode, DeleteMachine];
+    }
+    vec![Drain, LeaveEtcd, Reset, DeleteNode, DeleteMachine]
+}
+
+/// Says what a removal has done.
+pub(super) fn removed(name: &str, entry: &MachineOperationStatus, is_gone: bool) -> String {
+    if is_gone {
+        format!(
+            "{name} is removed, but not wiped: its disk still contains the keys of the cluster. Keep the machine off until the disk is wiped"
+        )
+    } else if Reset.was_requested(entry) {
+        format!("{name} is wiped and removed")
+    } else {
+        format!("{name} is removed. It was in maintenance mode already, so it was not wiped")
     }
 }

@@ -1,7 +1,7 @@
 //! What all rollouts share: their order, and their result.
 
 use super::Cluster;
-use crate::machines::node_of;
+use crate::machines::{is_running, node_of};
 use crate::text::listed;
 use ichor_crds::{MachineOperationPhase, MachineOperationStatus, MachineRole, TalosMachine};
 
@@ -26,6 +26,31 @@ pub(super) fn batches<'a>(
     all.map(<[_]>::to_vec).collect()
 }
 
+/// Returns the control plane through which a step for the whole cluster is made.
+pub(super) fn one_control_plane<'a>(cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
+    let all = cluster
+        .machines
+        .iter()
+        .copied()
+        .filter(|it| is_control_plane(it));
+    let first = all.min_by_key(|it| (!is_running(it), &it.spec.hostname, &it.metadata.name));
+    first.map(|it| vec![it]).into_iter().collect()
+}
+
+pub(super) fn is_control_plane(machine: &TalosMachine) -> bool {
+    machine.spec.role == Some(MachineRole::ControlPlane)
+}
+
+/// Skips a machine with `upgradeHold`.
+pub fn hold(machine: &TalosMachine) -> Option<String> {
+    let why = machine
+        .spec
+        .upgrade_hold
+        .as_ref()
+        .filter(|it| !it.is_empty())?;
+    Some(format!("upgradeHold: {why}"))
+}
+
 /// Counts the machines that are `done`, and names those that need a look.
 pub(super) fn result(done: &str, machines: &[MachineOperationStatus]) -> String {
     let is_done = |it: &&MachineOperationStatus| it.phase == MachineOperationPhase::Completed;
@@ -34,6 +59,11 @@ pub(super) fn result(done: &str, machines: &[MachineOperationStatus]) -> String 
         "{number} of {} selected machines were {done}",
         machines.len()
     );
+    with_notes(result, machines)
+}
+
+/// Adds the machines that need a look to a result.
+pub(super) fn with_notes(result: String, machines: &[MachineOperationStatus]) -> String {
     let noted = machines.iter().filter_map(|it| {
         let name = it.hostname.as_ref().unwrap_or(&it.name);
         Some(format!("{name} ({})", it.message.as_ref()?))

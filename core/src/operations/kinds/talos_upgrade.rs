@@ -30,37 +30,40 @@ impl Planner for &TalosUpgrade {
     }
 
     fn hold(&self, machine: &TalosMachine) -> Option<String> {
-        let why = machine
-            .spec
-            .upgrade_hold
-            .as_ref()
-            .filter(|it| !it.is_empty())?;
-        Some(format!("upgradeHold: {why}"))
+        rollout::hold(machine)
     }
 
-    /// The image is the operation's, else the machine's, else the cluster's. The specs may still have the tag of the last version.
     fn upgrade(
         &self,
         cluster: &TalosCluster,
         machine: &TalosMachine,
     ) -> Result<Option<Upgrade>, String> {
-        let own = machine
-            .spec
-            .install
-            .as_ref()
-            .and_then(|it| it.image.as_ref());
-        let image = match (&self.image, own.or(cluster.spec.install_image.as_ref())) {
-            (Some(image), _) => Some(requested(image, &self.version)?),
-            (None, Some(image)) => Some(retagged(image, &self.version)?),
-            (None, None) => None,
-        };
-        let version = self.version.clone();
-        Ok(Some(Upgrade { version, image }))
+        goal(self, cluster, machine).map(Some)
     }
 
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {
         rollout::result(&format!("upgraded to {}", self.version), machines)
     }
+}
+
+/// The image is the operation's, else the machine's, else the cluster's. The specs may still have the tag of the last version.
+pub fn goal(
+    block: &TalosUpgrade,
+    cluster: &TalosCluster,
+    machine: &TalosMachine,
+) -> Result<Upgrade, String> {
+    let own = machine
+        .spec
+        .install
+        .as_ref()
+        .and_then(|it| it.image.as_ref());
+    let image = match (&block.image, own.or(cluster.spec.install_image.as_ref())) {
+        (Some(image), _) => Some(requested(image, &block.version)?),
+        (None, Some(image)) => Some(retagged(image, &block.version)?),
+        (None, None) => None,
+    };
+    let version = block.version.clone();
+    Ok(Upgrade { version, image })
 }
 
 /// Returns the repository and the tag of an image. A colon before the last slash belongs to a port.

@@ -208,3 +208,90 @@ fn an_upgrade_selects_the_machines_that_run_another_version_or_schematic() {
         );
     }
 }
+
+/// Returns the batches of a plan with their first steps, or why it is refused.
+fn described(block: Value, cluster: &TalosCluster, machines: &[TalosMachine]) -> String {
+    let batch = |it: &Batch| {
+        let names: Vec<_> = it.machines.iter().map(|it| it.name_any()).collect();
+        format!("{} {}", it.steps[0].name(), names.join("+"))
+    };
+    let plan = Procedure::of(&spec(block), cluster, machines, Some("cp-1"));
+    plan.map_or_else(
+        |why| why,
+        |it| it.batches.iter().map(batch).collect::<Vec<_>>().join(", "),
+    )
+}
+
+#[test]
+fn kubernetes_is_upgraded_component_by_component() {
+    let upgrade = json!({"kind": "kubernetesUpgrade", "kubernetesUpgrade": {"version": "v1.36.1", "maxUnavailable": 2}});
+    let mut machines = machines("worker-1 cp-1 cp-2 worker-3");
+    let each = [
+        "kube-apiserver",
+        "kube-controller-manager",
+        "kube-scheduler",
+        "kube-proxy",
+    ]
+    .map(|it| format!("updating {it} cp-2, updating {it} cp-1"));
+    let want = format!(
+        "looking for removed APIs cp-1, checking and pulling images cp-2+worker-1+worker-3+cp-1, {}, updating the kubelet cp-2, \
+         updating the kubelet worker-1+worker-3, updating the kubelet cp-1, applying the manifests cp-1",
+        each.join(", ")
+    );
+    assert_eq!(described(upgrade.clone(), &CLUSTER, &machines), want);
+    for (at, runs, is_refused) in [
+        (0, "v1.33.0", false),
+        (0, "v1.32.9", true),
+        (1, "v1.36.0", false),
+        (1, "v1.35.9", true),
+    ] {
+        machines[at].spec.upgrade_hold = Some("a disk fails".to_owned());
+        machines[at]
+            .status
+            .get_or_insert_default()
+            .kubernetes_version = Some(runs.to_owned());
+        assert_eq!(
+            described(upgrade.clone(), &CLUSTER, &machines).contains("would be too old"),
+            is_refused,
+            "{at} {runs}"
+        );
+        machines[at].spec.upgrade_hold = None;
+    }
+}
+
+#[test]
+fn a_control_plane_is_replaced_in_the_order_that_etcd_allows() {
+    let (vip, own) = ("https://10.5.0.100:6443", "https://10.5.0.7:6443");
+    for (endpoint, is_running, unreachable, want) in [
+        (vip, true, false, "joining etcd cp-4, draining cp-3"),
+        (vip, false, true, "leaving etcd cp-3, joining etcd cp-4"),
+        (vip, false, false, "replace it with --unreachable"),
+        (own, true, false, "would be gone with the old machine"),
+        (
+            "https://cp-3",
+            true,
+            false,
+            "would be gone with the old machine",
+        ),
+    ] {
+        let (mut cluster, mut machines) = (CLUSTER.clone(), machines("cp-3 cp-1 cp-2 cp-4"));
+        cluster.spec.endpoint = endpoint.to_owned();
+        let conditions = &mut machines[0].status.get_or_insert_default().conditions;
+        ichor_crds::condition(
+            conditions,
+            "Ready",
+            is_running,
+            "Any",
+            "",
+            None,
+            crate::operations::tests::at(0),
+        );
+        let block = json!({"machine": "cp-3", "replacement": "cp-4", "confirm": "cp-3", "unreachable": unreachable});
+        let found = described(
+            json!({"kind": "replaceControlPlane", "replaceControlPlane": block}),
+            &cluster,
+            &machines,
+        );
+        assert!(found.contains(want), "{found}");
+    }
+}

@@ -44,11 +44,25 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "A single operation on a cluster or on one of its machines: an upgrade, a restore, a shutdown, a reboot or a reset. A cluster runs one operation at a time. Deleting an operation cancels the remaining steps, but does not undo requests that were sent. In this version, operations of kinds kubernetesUpgrade, ciliumUpgrade, etcdRestore and replaceControlPlane are only checked and stored."
+        description: "A single operation on a cluster or on one of its machines: an upgrade, a restore, a shutdown, a reboot or a reset. A cluster runs one operation at a time. Deleting an operation cancels the remaining steps, but does not undo requests that were sent. In this version, operations of kinds ciliumUpgrade and etcdRestore are only checked and stored."
         properties:
           spec:
             description: A single operation on a cluster or on one of its machines.
             properties:
+              applyManifests:
+                description: Optional for kind applyManifests. Immutable.
+                properties:
+                  prune:
+                    description: >-
+                      Objects to delete, named as in status.manifests of the TalosCluster. Each is
+                      deleted only if it is still obsolete.
+                    items:
+                      maxLength: 640
+                      minLength: 1
+                      type: string
+                    maxItems: 256
+                    type: array
+                type: object
               ciliumUpgrade:
                 description: Required for kind ciliumUpgrade. Immutable.
                 properties:
@@ -128,7 +142,7 @@ spec:
                 - snapshot
                 type: object
               kind:
-                description: "Kind of the operation: talosUpgrade, kubernetesUpgrade, ciliumUpgrade, etcdRestore, replaceControlPlane or shutdown, and for one machine reboot, reset, remove or powerOff. Immutable."
+                description: "Kind of the operation: talosUpgrade, kubernetesUpgrade, applyManifests, ciliumUpgrade, etcdRestore, replaceControlPlane or shutdown, and for one machine reboot, reset, remove or powerOff. Immutable."
                 enum:
                 - talosUpgrade
                 - kubernetesUpgrade
@@ -140,10 +154,19 @@ spec:
                 - reset
                 - remove
                 - powerOff
+                - applyManifests
                 type: string
               kubernetesUpgrade:
                 description: Required for kind kubernetesUpgrade. Immutable.
                 properties:
+                  maxUnavailable:
+                    description: >-
+                      Maximum number of workers whose kubelet is upgraded at the same time (default
+                      1).
+                    format: int32
+                    maximum: 100.0
+                    minimum: 1.0
+                    type: integer
                   version:
                     description: Target version, such as v1.36.1.
                     maxLength: 64
@@ -224,6 +247,9 @@ spec:
                     x-kubernetes-validations:
                     - message: "must be the name of a TalosMachine: its lower-case UUID, as shown by \"kubectl get talosmachines\""
                       rule: self.matches('^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$')
+                  unreachable:
+                    description: "Replaces a machine that is gone: it leaves etcd first, and is not wiped. Power it off first. Refused while the machine responds, its Node is ready, or its etcd member is healthy."
+                    type: boolean
                 required:
                 - confirm
                 - machine
@@ -479,6 +505,15 @@ spec:
               rule: >-
                 has(self.rollingReboot) == has(oldSelf.rollingReboot) &&
                 (!has(self.rollingReboot) || self.rollingReboot == oldSelf.rollingReboot)
+            - message: applyManifests is only for kind applyManifests; remove it
+              rule: "!has(self.applyManifests) || self.kind == 'applyManifests'"
+            - fieldPath: .applyManifests
+              message: >-
+                applyManifests cannot be set, cleared or changed after creation; create another
+                TalosOperation
+              rule: >-
+                has(self.applyManifests) == has(oldSelf.applyManifests) &&
+                (!has(self.applyManifests) || self.applyManifests == oldSelf.applyManifests)
             - message: node.noDrain is only for reboot and powerOff; remove the field
               rule: "!has(self.node) || !has(self.node.noDrain) || self.kind in ['reboot', 'powerOff']"
             - fieldPath: .talosUpgrade
@@ -609,7 +644,9 @@ spec:
                 format: date-time
                 type: string
               machines:
-                description: Machines of the operation, in the order in which they are processed.
+                description: >-
+                  Machines of the operation or of its current stage, in the order in which they
+                  are processed.
                 items:
                   description: >-
                     Progress of one machine in an operation. The records are those of the last
@@ -655,7 +692,7 @@ spec:
                       maxLength: 253
                       type: string
                     image:
-                      description: "In an upgrade: installer image for the machine."
+                      description: "In an upgrade: image that the machine gets."
                       maxLength: 640
                       type: string
                     message:
@@ -708,6 +745,11 @@ spec:
                       description: Time when the machine stopped responding.
                       format: date-time
                       type: string
+                    warned:
+                      description: >-
+                        Whether the step has paused the operation with a warning, which a resume
+                        accepts.
+                      type: boolean
                     wasHealthy:
                       description: >-
                         Whether the machine was healthy before its reboot. Then the reboot ends only
@@ -734,6 +776,10 @@ spec:
                 - Paused
                 - ShutDown
                 - Completed
+                type: string
+              stage:
+                description: Current stage of an operation that has several, such as kube-apiserver.
+                maxLength: 64
                 type: string
               startedAt:
                 description: Start time. Absent while the operation waits for its first step.

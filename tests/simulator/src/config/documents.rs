@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::install::Install;
+use super::kubernetes::Kubernetes;
 use super::network::{Firewall, address_without_permanent_mac, static_address};
 use super::registration::Registration;
 use super::values::can_write;
@@ -45,6 +46,8 @@ pub struct MachineConfig {
     pub skip_node_registration: bool,
     /// The settings of the API server.
     pub api_server: String,
+    /// The images and manifests of Kubernetes.
+    pub kubernetes: Arc<Kubernetes>,
     /// Labels and taints of its Kubernetes Node.
     pub registration: Registration,
     /// How Talos is installed. Without it, a machine without Talos on a disk never starts its services.
@@ -115,6 +118,7 @@ impl MachineConfig {
                 main["cluster"]["apiServer"],
                 kind("KubeAPIServerConfig")
             ),
+            kubernetes: Arc::new(Kubernetes::read(main, documents)),
             registration: Registration::read(main, node, kind("KubeletConfig"), role),
             install: Install::read(&machine["install"], kind("UnattendedInstallConfig")),
         })

@@ -6,6 +6,7 @@ mod documents;
 mod generate;
 mod install;
 mod kinds;
+mod kubernetes;
 mod network;
 mod registration;
 mod text;

@@ -30,7 +30,10 @@ impl Node {
         }
         if before.api_server != config.api_server && self.read(|state| state.etcd_running) {
             self.define_api_server();
+        } else if before.kubernetes.pods != config.kubernetes.pods {
+            self.start_static_pods();
         }
+        self.shared.kubelets.notify_one();
         let (node, moves) = (Arc::clone(self), before.address != config.address);
         self.spawn(async move {
             tokio::time::sleep(ms(node.shared.timings.network)).await;

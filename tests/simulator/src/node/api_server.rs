@@ -27,8 +27,16 @@ impl Node {
             let server = &mut state.api_server;
             server.defined = (server.defined.0 + 1, timestamp());
         });
+        self.start_static_pods();
+    }
+
+    /// Lets the kubelet start containers with the images of the configuration.
+    pub(crate) fn start_static_pods(self: &Arc<Self>) {
         let starts = |node: &Self| {
             node.change(|state| {
+                if let Some(config) = state.config.as_ref().filter(|_| !state.api_server.held) {
+                    state.static_pods.clone_from(&config.kubernetes.pods);
+                }
                 let server = &mut state.api_server;
                 server.started = (!server.held).then(timestamp).or(server.started);
                 !server.held

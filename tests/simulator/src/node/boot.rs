@@ -61,6 +61,7 @@ impl Node {
             state.node_ready = false;
             state.api_server.defined.0 = 0;
             state.api_server.started = None;
+            state.static_pods.clear();
             state.draining = false;
             state.installing = false;
             state.bootstrap = false;
@@ -134,6 +135,7 @@ impl Node {
             self.change(|state| state.unmet.clear());
             tokio::time::sleep(ms(self.shared.timings.ready)).await;
             self.change(|state| state.stage = Stage::Running);
+            self.shared.kubelets.notify_one();
             return;
         }
         self.etcd_not_running();
@@ -169,6 +171,7 @@ impl Node {
             // The machine is ready first. The stage becomes `running` at the end of the sequence.
             tokio::time::sleep(ms(node.shared.timings.ready)).await;
             node.change(|state| state.stage = Stage::Running);
+            node.shared.kubelets.notify_one();
         });
     }
 

@@ -326,9 +326,19 @@ impl NodeHandle {
         self.node.change(|state| state.etcd_held = held);
     }
 
-    /// Keeps the kubelet from starting a new API server, or lets it.
+    /// Keeps the kubelet from starting new static Pods, or lets it.
     pub fn hold_api_server(&self, held: bool) {
         self.node.change(|state| state.api_server.held = held);
+    }
+
+    /// Returns the objects of its bootstrap manifests. Unlike Talos, the simulator does not create them.
+    pub fn manifests(&self) -> Vec<serde_json::Value> {
+        let config = self.node.read(|state| state.config.clone());
+        config
+            .iter()
+            .flat_map(|it| &it.kubernetes.manifests)
+            .flat_map(|it| it.1.clone())
+            .collect()
     }
 
     /// Stops or starts the CNI. Without it, the Node is not ready.

@@ -183,6 +183,8 @@ pub struct State {
     pub lacks_pod_network: bool,
     /// Its API server.
     pub api_server: ApiServer,
+    /// The names and images of the static Pods that run.
+    pub static_pods: Vec<(&'static str, String)>,
     /// Whether it drains its Node. Its kubelet still runs then.
     pub draining: bool,
     /// Names of user volumes that are directories on EPHEMERAL (shown as `u-NAME`).
@@ -251,6 +253,7 @@ impl State {
             node_ready: false,
             lacks_pod_network: false,
             api_server: ApiServer::default(),
+            static_pods: Vec::new(),
             draining: false,
             user_directories: machine.spec.user_directories.clone(),
             renamed: None,

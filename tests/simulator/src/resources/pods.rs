@@ -1,14 +1,24 @@
-//! The static Pod of the API server. The specs have only the YAML form, with a few of the fields.
+//! The static Pods and the bootstrap manifests of a control plane. The specs of Pods have only the YAML form, with a few of the fields.
+
+use prost_types::value::Kind;
+use serde_json::Value;
 
 use super::Draft;
+use crate::lock;
 use crate::node::Node;
 
 pub fn drafts(node: &Node) -> Vec<Draft> {
     let pod = node.read(|state| {
         let is_defined = state.etcd_running && state.api_server.defined.0 > 0;
-        is_defined.then(|| (state.api_server, state.hostname(&node.machine)))
+        is_defined.then(|| {
+            (
+                state.api_server,
+                state.hostname(&node.machine),
+                state.static_pods.clone(),
+            )
+        })
     });
-    let Some((server, name)) = pod else {
+    let Some((server, name, mut pods)) = pod else {
         return Vec::new();
     };
     let mut definition = Draft::new(
@@ -20,20 +30,89 @@ pub fn drafts(node: &Node) -> Vec<Draft> {
         "apiVersion: v1\nkind: Pod\n".to_owned(),
     );
     definition.changed = Some(server.defined);
-    let status = server.started.map_or("phase: Pending\n".to_owned(), |mut started| {
-        started.nanos = 0;
-        format!(
-            "containerStatuses:\n    - name: kube-apiserver\n      ready: true\n      state:\n        running:\n            \
-             startedAt: \"{started}\"\nphase: Running\n"
+    if pods.is_empty() {
+        pods.push(("kube-apiserver", String::new()));
+    }
+    let statuses = pods.into_iter().map(|(pod, image)| {
+        let status = server.started.map_or("phase: Pending\n".to_owned(), |mut started| {
+            started.nanos = 0;
+            format!(
+                "containerStatuses:\n    - image: {image}\n      name: {pod}\n      ready: true\n      state:\n        running:\n            \
+                 startedAt: \"{started}\"\nphase: Running\n"
+            )
+        });
+        Draft::new(
+            "k8s",
+            "StaticPodStatuses.kubernetes.talos.dev",
+            &format!("kube-system/{pod}-{name}"),
+            "k8s.KubeletStaticPodController",
+            &(),
+            status,
         )
     });
-    let status = Draft::new(
-        "k8s",
-        "StaticPodStatuses.kubernetes.talos.dev",
-        &format!("kube-system/kube-apiserver-{name}"),
-        "k8s.KubeletStaticPodController",
-        &(),
-        status,
-    );
-    vec![definition, status]
+    statuses.chain([definition]).collect()
+}
+
+#[derive(prost::Message)]
+struct Manifest {
+    #[prost(message, repeated, tag = "1")]
+    items: Vec<Item>,
+}
+
+#[derive(prost::Message)]
+struct Item {
+    #[prost(message, optional, tag = "1")]
+    object: Option<prost_types::Struct>,
+}
+
+/// A cluster without a Kubernetes API has none, so that nobody dials its endpoint for them.
+pub fn manifests(node: &Node) -> Vec<Draft> {
+    let config = node.read(|state| state.config.clone().filter(|_| state.is_control_plane()));
+    let Some(config) =
+        config.filter(|it| lock(&node.shared.kubernetes).contains_key(&it.cluster_id))
+    else {
+        return Vec::new();
+    };
+    let draft = |(id, objects): &(String, Vec<Value>)| {
+        let items = objects.iter().filter_map(Value::as_object).map(|it| Item {
+            object: Some(fields(it)),
+        });
+        let (spec, yaml) = (
+            Manifest {
+                items: items.collect(),
+            },
+            serde_saphyr::to_string(objects).unwrap_or_default(),
+        );
+        Draft::new(
+            "controlplane",
+            "Manifests.kubernetes.talos.dev",
+            id,
+            "k8s.ManifestController",
+            &spec,
+            yaml,
+        )
+    };
+    config.kubernetes.manifests.iter().map(draft).collect()
+}
+
+fn fields(object: &serde_json::Map<String, Value>) -> prost_types::Struct {
+    let fields = object
+        .iter()
+        .map(|(key, it)| (key.clone(), value(it)))
+        .collect();
+    prost_types::Struct { fields }
+}
+
+fn value(json: &Value) -> prost_types::Value {
+    let kind = match json {
+        Value::Null => Kind::NullValue(0),
+        Value::Bool(it) => Kind::BoolValue(*it),
+        Value::Number(it) => Kind::NumberValue(it.as_f64().unwrap_or_default()),
+        Value::String(it) => Kind::StringValue(it.clone()),
+        Value::Array(all) => Kind::ListValue(prost_types::ListValue {
+            values: all.iter().map(value).collect(),
+        }),
+        Value::Object(it) => Kind::StructValue(fields(it)),
+    };
+    prost_types::Value { kind: Some(kind) }
 }

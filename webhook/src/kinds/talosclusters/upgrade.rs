@@ -6,6 +6,7 @@ use super::{Facts, Snapshot};
 use crate::common::short;
 use crate::field::FieldError;
 use crate::versions::{Minor, RunningVersions, may_run};
+use ichor_crds::UpgradePolicy;
 
 /// A new version.
 struct Edit<'a> {
@@ -40,6 +41,9 @@ pub(super) fn one_minor_at_a_time(snapshot: &Snapshot) -> Vec<FieldError> {
 
 /// Warns that an edit does not upgrade machines.
 pub(super) fn not_upgraded(snapshot: &Snapshot) -> Option<String> {
+    if snapshot.facts.spec()?.upgrade_policy == Some(UpgradePolicy::Automatic) {
+        return None;
+    }
     let edits = edits(snapshot);
     let edit = edits
         .iter()
@@ -76,7 +80,7 @@ fn edits(snapshot: &Snapshot) -> Vec<Edit<'_>> {
         (
             "spec.kubernetesVersion",
             "Kubernetes",
-            "talosctl upgrade-k8s",
+            "ichor upgrade kubernetes",
             &spec.kubernetes_version,
             old_kubernetes,
             RunningVersions::kubernetes(machines, old_kubernetes),

@@ -20,6 +20,7 @@ pub(super) fn only_paused_changes(facts: &Facts) -> Vec<FieldError> {
         replace_control_plane,
         node,
         rolling_reboot,
+        apply_manifests,
     } = spec;
     [
         ("spec.clusterRef", *cluster_ref == old.cluster_ref),
@@ -37,6 +38,10 @@ pub(super) fn only_paused_changes(facts: &Facts) -> Vec<FieldError> {
         ),
         ("spec.node", *node == old.node),
         ("spec.rollingReboot", *rolling_reboot == old.rolling_reboot),
+        (
+            "spec.applyManifests",
+            *apply_manifests == old.apply_manifests,
+        ),
     ]
     .into_iter()
     .filter(|(_, same)| !same)

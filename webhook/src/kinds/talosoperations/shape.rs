@@ -54,6 +54,11 @@ pub(super) fn block_of_the_kind(facts: &Facts) -> Vec<FieldError> {
             kind == OperationKind::ReplaceControlPlane,
             spec.replace_control_plane.is_some(),
         ),
+        (
+            "spec.applyManifests",
+            kind == OperationKind::ApplyManifests && spec.apply_manifests.is_some(),
+            spec.apply_manifests.is_some(),
+        ),
         ("spec.rollingReboot", rolls, spec.rolling_reboot.is_some()),
         (
             "spec.node",

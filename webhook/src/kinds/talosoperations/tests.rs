@@ -659,7 +659,8 @@ async fn kinds_that_are_not_carried_out_draw_a_warning() {
         (node("remove", "cp-1"), true),
         (node("powerOff", "cp-1"), true),
         (upgrade, true),
-        (operation("replaceControlPlane", &replace), false),
+        (operation("replaceControlPlane", &replace), true),
+        (operation("applyManifests", &[]), true),
     ] {
         let response = create(two(), &operation).await;
         response.check("");
@@ -667,6 +668,23 @@ async fn kinds_that_are_not_carried_out_draw_a_warning() {
         let warns = warnings.any(|text| text.contains("has no controller for operations of kind"));
         assert_ne!(warns, is_carried_out, "{operation}");
     }
+    let cilium = operation(
+        "ciliumUpgrade",
+        &[("/spec/ciliumUpgrade", json!({"version": "v1.18.2"}))],
+    );
+    let cni = [("/spec/cni", json!({"provider": "cilium"}))];
+    let mut stub = Stub::default();
+    stub.objects.insert(
+        "talosclusters",
+        vec![with(crate::stub::cluster("prod"), &cni)],
+    );
+    let response = create(stub, &cilium).await;
+    assert!(
+        response
+            .warnings
+            .concat()
+            .contains("has no controller for operations of kind")
+    );
 }
 
 #[tokio::test]

@@ -28,7 +28,7 @@ pub(super) fn unreachable(snapshot: &Snapshot) -> Option<String> {
 pub(super) fn quorum(snapshot: &Snapshot) -> Option<String> {
     let spec = snapshot.facts.created()?;
     let cluster = snapshot.findings.cluster.as_ref()?.found()?;
-    let role = if spec.is_rollout() {
+    let role = if spec.is_rollout() && spec.kubernetes_upgrade.is_none() {
         spec.target().and_then(|it| it.role)
     } else if spec.kind == OperationKind::Reboot {
         let candidates = snapshot.findings.candidates.as_ref()?;

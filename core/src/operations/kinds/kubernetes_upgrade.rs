@@ -1,0 +1,94 @@
+//! Plans the upgrade of Kubernetes, with one stage for each component in the order of talosctl.
+
+use super::rollout::{self, is_control_plane};
+use super::{Cluster, Planner};
+use crate::procedure::{Step, Terms};
+use crate::version::Minor;
+use ichor_crds::{KubernetesUpgrade, MachineOperationPhase, MachineOperationStatus, TalosMachine};
+use ichor_machineconfig::Component;
+use kube::ResourceExt as _;
+
+/// Number of machines that pull images at the same time. This disturbs nothing.
+const PULLS: usize = 20;
+
+struct Stage<'a>(&'a KubernetesUpgrade, Step);
+
+pub(super) fn stages(block: &KubernetesUpgrade) -> Vec<Box<dyn Planner + '_>> {
+    let first = [Step::CheckApis, Step::Prepare].into_iter();
+    let all = first
+        .chain(Component::ALL.map(Step::Update))
+        .chain([Step::ApplyManifests]);
+    all.map(|step| Box::new(Stage(block, step)) as _).collect()
+}
+
+impl Planner for Stage<'_> {
+    fn stage(&self) -> Option<&'static str> {
+        Some(match self.1 {
+            Step::Update(component) => component.name(),
+            Step::CheckApis => "APIs",
+            Step::Prepare => "images",
+            _ => "manifests",
+        })
+    }
+
+    /// No component may be newer than an API server, and a kubelet may be three minor releases older.
+    fn refusal(&self, cluster: &Cluster<'_>) -> Option<String> {
+        let target = Minor::of(&self.0.version)?;
+        if !cluster.machines.iter().any(|it| is_control_plane(it)) {
+            return Some("the cluster has no approved control plane, and no kubelet may be newer than the API server".to_owned());
+        }
+        let mut held = cluster
+            .machines
+            .iter()
+            .filter(|it| rollout::hold(it).is_some());
+        held.find_map(|machine| {
+            let runs = machine.status.as_ref().and_then(|it| it.kubernetes_version.as_deref());
+            let behind = runs.and_then(Minor::of).map(|it| it.behind(target));
+            let may_stay = if is_control_plane(machine) { behind == Some(0) } else { behind.is_none_or(|it| it <= 3) };
+            let name = machine.spec.hostname.clone().unwrap_or_else(|| machine.name_any());
+            (!may_stay).then(|| format!("{name} has an upgradeHold, and would be too old for Kubernetes {target}. Remove the hold, or the machine"))
+        })
+    }
+
+    fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
+        let all = || rollout::batches(cluster, self.0.max_unavailable, |_| true);
+        match self.1 {
+            Step::Prepare => all().concat().chunks(PULLS).map(<[_]>::to_vec).collect(),
+            Step::Update(Component::Kubelet) => all(),
+            Step::Update(_) => rollout::batches(cluster, None, is_control_plane),
+            _ => rollout::one_control_plane(cluster),
+        }
+    }
+
+    fn steps(&self) -> Vec<Step> {
+        vec![self.1]
+    }
+
+    fn hold(&self, machine: &TalosMachine) -> Option<String> {
+        rollout::hold(machine).filter(|_| matches!(self.1, Step::Prepare | Step::Update(_)))
+    }
+
+    fn terms(&self) -> Terms {
+        Terms {
+            kubernetes: Some(self.0.version.clone()),
+            ..Terms::default()
+        }
+    }
+
+    fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {
+        let (held, done): (Vec<_>, Vec<_>) = machines
+            .iter()
+            .cloned()
+            .partition(|it| it.phase == MachineOperationPhase::Held);
+        let changed = done
+            .into_iter()
+            .find_map(|it| it.message)
+            .map(|it| format!("; {it}"));
+        let result = format!(
+            "Kubernetes is upgraded to {}{}",
+            self.0.version,
+            changed.unwrap_or_default()
+        );
+        rollout::with_notes(result, &held)
+    }
+}

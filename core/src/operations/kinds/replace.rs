@@ -1,0 +1,115 @@
+//! Plans the replacement of a control plane: the new one joins, then the old one leaves. One that is gone leaves first, because etcd admits no
+//! member while another one is down.
+
+use super::{Cluster, Planner, node};
+use crate::machines::{addresses, is_running};
+use crate::procedure::{Step, Terms};
+use crate::text::namespace_flag;
+use ichor_crds::{MachineOperationStatus, ReplaceControlPlane, TalosMachine};
+
+struct Stage<'a> {
+    block: &'a ReplaceControlPlane,
+    joins: bool,
+}
+
+pub(super) fn stages(block: &ReplaceControlPlane) -> Vec<Box<dyn Planner + '_>> {
+    let is_gone = block.unreachable == Some(true);
+    [!is_gone, is_gone]
+        .map(|joins| Box::new(Stage { block, joins }) as _)
+        .into()
+}
+
+impl Planner for Stage<'_> {
+    fn stage(&self) -> Option<&'static str> {
+        Some(if self.joins { "join" } else { "leave" })
+    }
+
+    fn refusal(&self, cluster: &Cluster<'_>) -> Option<String> {
+        let old = named(cluster, &self.block.machine)?;
+        let (name, flag) = (
+            &self.block.machine,
+            namespace_flag(old.metadata.namespace.as_deref()),
+        );
+        if self.terms().is_gone {
+            return None;
+        }
+        let endpoint = &cluster.object.spec.endpoint;
+        let host = endpoint.trim_start_matches("https://").split('/').next()?;
+        let host = host
+            .rsplit_once(':')
+            .filter(|it| !it.1.ends_with(']'))
+            .map_or(host, |it| it.0);
+        let host = host.trim_matches(['[', ']']);
+        if addresses(old).any(|it| it.to_string() == host)
+            || old.spec.hostname.as_deref() == Some(host)
+        {
+            return Some(format!(
+                "the endpoint of the cluster is {endpoint}, which would be gone with the old machine. First change spec.endpoint of the TalosCluster to a \
+                 virtual IP address or another control plane"
+            ));
+        }
+        let has_joined = named(cluster, &self.block.replacement).is_some_and(is_running);
+        (self.joins && !has_joined && !is_running(old)).then(|| {
+            format!(
+                "the old machine is not running, and etcd admits no member while one is down. If it is gone, replace it with --unreachable. If it \
+                 still answers: ichor node remove {name}{flag}. Then the new one joins by itself"
+            )
+        })
+    }
+
+    fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
+        let name = if self.joins {
+            &self.block.replacement
+        } else {
+            &self.block.machine
+        };
+        named(cluster, name)
+            .map(|it| vec![it])
+            .into_iter()
+            .collect()
+    }
+
+    fn steps(&self) -> Vec<Step> {
+        if self.joins {
+            vec![Step::Join]
+        } else {
+            node::removal(self.terms().is_gone)
+        }
+    }
+
+    fn terms(&self) -> Terms {
+        let is_gone = self.block.unreachable == Some(true);
+        Terms {
+            is_gone,
+            is_replaced: !is_gone,
+            ..Terms::default()
+        }
+    }
+
+    fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {
+        let entry = |name: &String| {
+            machines
+                .iter()
+                .find(|it| it.name == *name)
+                .cloned()
+                .unwrap_or_default()
+        };
+        let (old, new) = (entry(&self.block.machine), entry(&self.block.replacement));
+        let removed = node::removed(
+            old.hostname.as_ref().unwrap_or(&old.name),
+            &old,
+            self.terms().is_gone,
+        );
+        let left = old.message.map(|left| format!(". {left}"));
+        format!(
+            "{} has joined, and {removed}{}",
+            new.hostname.unwrap_or(new.name),
+            left.unwrap_or_default()
+        )
+    }
+}
+
+fn named<'a>(cluster: &Cluster<'a>, name: &str) -> Option<&'a TalosMachine> {
+    let mut machines = cluster.machines.iter().copied();
+    machines.find(|it| it.metadata.name.as_deref() == Some(name))
+}

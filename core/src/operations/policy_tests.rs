@@ -1,0 +1,188 @@
+//! Tests the upgrade policy.
+
+use super::*;
+use crate::operations::tests::{SETTINGS, begun, machine, snapshot};
+use crate::operations::{Turn, next};
+use ichor_crds::{OperationPhase, TalosOperationStatus};
+use serde_json::json;
+
+struct World {
+    cluster: TalosCluster,
+    machines: Vec<TalosMachine>,
+    operations: Vec<TalosOperation>,
+}
+
+impl World {
+    /// Returns two machines that run these versions of Talos and Kubernetes, and a spec with the others.
+    fn new(runs: [&str; 2], wanted: [&str; 2]) -> Self {
+        let mut cluster = snapshot(OperationKind::Reboot).cluster.expect("a cluster");
+        cluster.spec.upgrade_policy = Some(UpgradePolicy::Automatic);
+        let machines = vec![
+            machine("a", "cp-1", "controlplane"),
+            machine("b", "worker-1", "worker"),
+        ];
+        let mut world = Self {
+            cluster,
+            machines,
+            operations: Vec::new(),
+        };
+        world.want(wanted);
+        (0..2).for_each(|at| world.run(at, runs));
+        world
+    }
+
+    fn want(&mut self, versions: [&str; 2]) {
+        let spec = &mut self.cluster.spec;
+        [spec.talos_version, spec.kubernetes_version] = versions.map(str::to_owned);
+    }
+
+    fn run(&mut self, at: usize, [talos, kubernetes]: [&str; 2]) {
+        let status = json!({"nodeName": "a", "talosVersion": talos, "kubernetesVersion": kubernetes, "runningImage": {"schematic": "a".repeat(64)}});
+        self.machines[at].status = serde_json::from_value(status).expect("a status");
+    }
+
+    fn decision(&self) -> Decision {
+        decide(
+            &self.cluster,
+            &self.machines.iter().collect::<Vec<_>>(),
+            &self.operations.iter().collect::<Vec<_>>(),
+        )
+    }
+
+    /// Does what the controller does, and returns the kind of a new operation, or the note.
+    fn reconcile(&mut self) -> String {
+        let decision = self.decision();
+        self.cluster
+            .status
+            .get_or_insert_default()
+            .automatic_upgrades = decision.handled;
+        let started = decision
+            .start
+            .as_ref()
+            .map(|it| format!("{:?}", it.spec.kind));
+        self.operations.extend(decision.start);
+        started.or(decision.note).unwrap_or_default()
+    }
+}
+
+const OLD: [&str; 2] = ["v1.13.9", "v1.35.2"];
+const NEW: [&str; 2] = ["v1.14.3", "v1.35.2"];
+
+#[test]
+fn talos_goes_first_unless_it_would_not_support_kubernetes_and_nothing_is_downgraded() {
+    for (runs, wanted, want) in [
+        (OLD, OLD, ""),
+        (["v1.13.9", "v1.35.2-slim"], OLD, ""),
+        (OLD, ["v1.14.3", "v1.36.1"], "TalosUpgrade"),
+        (
+            ["v1.13.9", "v1.31.4"],
+            ["v1.14.3", "v1.32.1"],
+            "KubernetesUpgrade",
+        ),
+        (
+            ["v1.13.9", "v1.36.1"],
+            ["v1.14.3", "v1.37.0"],
+            "TalosUpgrade",
+        ),
+        (OLD, ["v1.13.9", "v1.35.3"], "KubernetesUpgrade"),
+        (
+            OLD,
+            ["v1.13.8", "v1.35.2"],
+            "the upgrade policy never downgrades",
+        ),
+        (
+            OLD,
+            ["v1.13.9", "v1.35.1"],
+            "the upgrade policy never downgrades",
+        ),
+    ] {
+        assert_eq!(
+            World::new(runs, wanted).reconcile(),
+            want,
+            "{runs:?} {wanted:?}"
+        );
+    }
+    let mut manual = World::new(OLD, NEW);
+    manual.cluster.spec.upgrade_policy = None;
+    assert_eq!(manual.reconcile(), "");
+}
+
+#[test]
+fn only_another_change_of_the_spec_follows_a_deleted_operation() {
+    let mut world = World::new(OLD, ["v1.14.3", "v1.36.1"]);
+    assert_eq!(world.reconcile(), "TalosUpgrade");
+    assert!(world.reconcile().contains("is not finished"));
+    world.operations.clear();
+    world.run(0, NEW);
+    assert!(
+        world.reconcile().contains("does not start again"),
+        "nor does Kubernetes follow"
+    );
+    world.want(["v1.14.4", "v1.36.1"]);
+    assert_eq!(world.reconcile(), "TalosUpgrade");
+}
+
+#[test]
+fn an_operation_is_remembered_if_its_process_was_killed_before_the_status() {
+    let mut world = World::new(OLD, NEW);
+    let created = world.decision().start.expect("an operation");
+    assert_eq!(world.decision().start.as_ref(), Some(&created));
+    world.operations.push(created);
+    assert!(world.reconcile().contains("is not finished"));
+    world.operations.clear();
+    assert!(world.reconcile().contains("does not start again"));
+}
+
+#[test]
+fn a_new_schematic_starts_an_upgrade_but_an_image_of_a_command_is_not_reverted() {
+    let image = |letter: &str| Some(format!("f.example/installer/{}:v1.13.9", letter.repeat(64)));
+    let mut world = World::new(OLD, OLD);
+    world.cluster.spec.install_image = image("a");
+    assert_eq!(world.reconcile(), "");
+    let runs = world.machines[1]
+        .status
+        .as_mut()
+        .and_then(|it| it.running_image.as_mut());
+    runs.expect("an image").schematic = Some("c".repeat(64));
+    assert!(world.reconcile().contains("does not start again"));
+    world.cluster.spec.install_image = image("b");
+    assert_eq!(world.reconcile(), "TalosUpgrade");
+}
+
+#[test]
+fn a_machine_is_upgraded_when_its_hold_ends() {
+    let mut world = World::new(OLD, NEW);
+    world.machines[1].spec.upgrade_hold = Some("a disk fails".to_owned());
+    assert_eq!(world.reconcile(), "TalosUpgrade");
+    let status = json!({"phase": "Completed", "machines": [{"name": "b", "phase": "Held"}]});
+    world.operations[0].status = serde_json::from_value(status).expect("a status");
+    world.run(0, NEW);
+    assert_eq!(world.reconcile(), "");
+    world.machines[1].spec.upgrade_hold = None;
+    assert_eq!(world.reconcile(), "TalosUpgrade");
+    world.operations.pop();
+    assert!(world.reconcile().contains("does not start again"));
+}
+
+#[test]
+fn an_upgrade_ends_before_its_next_machine_if_the_spec_is_reverted() {
+    for (wanted, is_in_progress, ends) in
+        [(NEW, false, false), (OLD, false, true), (OLD, true, false)]
+    {
+        let mut world = World::new(OLD, NEW);
+        world.reconcile();
+        world.want(wanted);
+        let mut snapshot = snapshot(OperationKind::Reboot);
+        (snapshot.operation, snapshot.cluster) = (world.operations.remove(0), Some(world.cluster));
+        let machines = is_in_progress
+            .then(|| begun("rebooting"))
+            .into_iter()
+            .collect();
+        snapshot.operation.status = Some(TalosOperationStatus {
+            machines,
+            ..TalosOperationStatus::default()
+        });
+        let has_ended = matches!(next(&snapshot, &SETTINGS), Turn::Report(it) if it.status.as_ref().is_some_and(|it| it.phase == OperationPhase::Completed));
+        assert_eq!(has_ended, ends, "{wanted:?} {is_in_progress}");
+    }
+}

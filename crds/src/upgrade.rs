@@ -1,0 +1,54 @@
+//! What a TalosCluster says about upgrades and bootstrap manifests.
+
+use kube::KubeSchema;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Who starts an upgrade after a change of the spec.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum UpgradePolicy {
+    /// A person.
+    Manual,
+    /// Ichor.
+    Automatic,
+}
+
+/// A version that the upgrade policy has handled.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct AutomaticUpgrade {
+    /// Version, with a hash of the installer image if the specs have one, such as "Kubernetes v1.36.1".
+    #[schemars(length(max = 128))]
+    pub goal: String,
+    /// TalosOperation that the policy has started. Absent if no machine needed one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 63))]
+    pub operation: Option<String>,
+}
+
+/// An object of a cluster that differs from the bootstrap manifests of Talos.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ManifestObject {
+    /// How it differs: Outdated, Obsolete (no longer in the manifests), Missing, or TakenOver (by Helm, Flux or Argo CD, so Ichor leaves it alone).
+    pub state: ManifestState,
+    /// Kind, group, namespace and name, such as "DaemonSet.apps kube-system/kube-proxy".
+    #[schemars(length(max = 640))]
+    pub name: String,
+}
+
+/// How an object differs from the bootstrap manifests.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+pub enum ManifestState {
+    /// Applying its manifest would change it.
+    Outdated,
+    /// Talos has created it, and no longer has a manifest for it.
+    Obsolete,
+    /// It does not exist.
+    Missing,
+    /// Another tool manages it.
+    TakenOver,
+}

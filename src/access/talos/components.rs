@@ -1,0 +1,109 @@
+//! The components of Kubernetes on a machine, and its bootstrap manifests.
+
+use super::failure::ReadError;
+use super::machines::{Machine, Machines};
+use super::orders::Fresh;
+use crate::access::clusters::Managed;
+use crate::access::kubernetes::{AccessRefused, Nodes};
+use crate::runtime::fence::Fence;
+use ichor_core::configuration::Rendered;
+use ichor_core::machine::Cause;
+use ichor_core::procedure::Components;
+use ichor_core::text::remote;
+use ichor_crds::MachineRole;
+use ichor_machineconfig::{Component, image_version};
+use ichor_talos::{Kind, UpgradeApi};
+use serde_json::Value;
+
+impl Machines {
+    /// Reads which versions of Kubernetes a machine runs. Its kubelet is not ready while the Kubernetes API does not answer.
+    pub async fn components(
+        &self,
+        cluster: &Managed,
+        machine: &Machine,
+    ) -> Result<Components, ReadError> {
+        let node = machine.description.node_name.as_deref().unwrap_or_default();
+        let mut found = Components::default();
+        if machine.description.role == Some(MachineRole::ControlPlane) {
+            for pod in [
+                Component::ApiServer,
+                Component::ControllerManager,
+                Component::Scheduler,
+            ] {
+                let image = machine.connection.ready_image(pod.name(), node).await?;
+                let version = image.as_deref().and_then(image_version);
+                found.ready.extend(version.map(|it| (pod, it.to_owned())));
+            }
+        }
+        match Box::pin(self.node(cluster, node)).await {
+            Ok(Some(node)) => found.ready.push((Component::Kubelet, node.kubelet_version)),
+            Ok(None) => found.has_no_node = true,
+            Err(_) => {}
+        }
+        Ok(found)
+    }
+
+    /// Returns access to a cluster with a certificate from its bundle. With the disruption `lock`, it can change objects.
+    pub async fn administrator(
+        &self,
+        cluster: &str,
+        lock: Option<&Fence>,
+    ) -> Result<Nodes, AccessRefused> {
+        let access = self
+            .kubernetes
+            .as_administrator(&self.cluster(cluster).await?)?;
+        Ok(access.with_leases(
+            lock.map(|it| vec![self.leader.clone(), it.clone()])
+                .unwrap_or_default(),
+        ))
+    }
+}
+
+impl Machine {
+    /// Reads the text of its configuration.
+    pub async fn configuration_text(&self) -> Result<Option<Rendered>, ReadError> {
+        Ok(self
+            .connection
+            .configuration()
+            .await?
+            .map(Rendered::of_text))
+    }
+}
+
+impl Fresh {
+    /// Pulls images of Kubernetes. The error is the image, and the answer of Talos.
+    pub async fn pull_components(
+        self,
+        images: Vec<(Component, String)>,
+    ) -> Result<(), (String, String)> {
+        for (component, image) in images {
+            let pulled = match component {
+                Component::Kubelet => self
+                    .connection
+                    .pull_image(UpgradeApi::Machine, &image)
+                    .await
+                    .map(drop),
+                _ => self.connection.pull_pod_image(&image).await,
+            };
+            match pulled {
+                Err(error) if error.kind() != Kind::Unsupported => {
+                    return Err((image, error.describe(remote)));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the bootstrap manifests of a control plane. It has some as soon as it has rendered them.
+    pub async fn manifests(self) -> Result<Vec<Value>, ReadError> {
+        let all = self.connection.manifests().await?;
+        if all.is_empty() {
+            return Err(ReadError::new(
+                Cause::NotReady,
+                "the control plane has no manifests yet",
+            ));
+        }
+        Ok(all)
+    }
+}

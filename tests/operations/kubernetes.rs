@@ -1,0 +1,466 @@
+//! Tests upgrades of Kubernetes, bootstrap manifests, and upgrades from Git.
+
+use super::{Target, failure, phase};
+use crate::cli::terminal::{check_order, check_output, one_line, run};
+use crate::common;
+use anyhow::{Context as _, Result, ensure};
+use ichor_crds::conditions::{MANIFESTS_DIFFER, READY, VERSIONS_DIFFER};
+use ichor_crds::{OperationPhase, RETRY, TalosCluster, TalosMachine, TalosOperation};
+use ichor_ground::controller::{NAMESPACE, signal};
+use ichor_ground::kubectl::CommandOutput;
+use ichor_ground::wait::within;
+use ichor_ground::{Controller, ExistingCluster, ExistingMachine, World, ensure_eq, eventually};
+use ichor_simulator::NodeHandle;
+use kube::api::ListParams;
+use kube::{Api, ResourceExt as _};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+const MIRROR: &str = "machine: {kubelet: {image: 'mirror.example.com/kubelet:v1.32.3-slim'}}";
+const COMPONENTS: [&str; 4] = [
+    "kube-apiserver",
+    "kube-controller-manager",
+    "kube-scheduler",
+    "kube-proxy",
+];
+
+/// An adopted cluster in its own control plane.
+struct Home {
+    world: World,
+    cluster: ExistingCluster,
+    client: kube::Client,
+}
+
+impl Home {
+    async fn start() -> Result<Self> {
+        let flags = [
+            ("--operation-watch-interval", "200ms"),
+            ("--operation-observe-timeout", "5s"),
+            ("--operation-return-timeout", "30s"),
+            ("--machine-watch-interval", "500ms"),
+            ("--machine-probe-interval", "2s"),
+        ];
+        let world = World::start_with(common::ichor(), &flags).await?;
+        let names = ["cp-1", "cp-2", "cp-3", "worker-1", "worker-2", "worker-3"];
+        let machines = names.map(|it| ExistingMachine::new(it, "v1.13", "v1.13.9", &[MIRROR]));
+        let cluster = ExistingCluster::start(&world.plane, "home", &machines).await?;
+        let client = world.plane.client().await?;
+        let home = Self {
+            world,
+            cluster,
+            client,
+        };
+        let adopt = format!(
+            "adopt --cluster home --yes --talosconfig {}",
+            home.cluster.talosconfig().display()
+        );
+        check_output(&home.ichor(&adopt).await?, 0, &[])?;
+        home.converged("v1.13.9", "v1.32.3-slim").await?;
+        home.create_manifests().await?;
+        Ok(home)
+    }
+
+    async fn ichor(&self, line: &str) -> Result<CommandOutput> {
+        run(
+            &self.world.plane.kubectl(),
+            &line.split(' ').collect::<Vec<_>>(),
+            "home\n",
+        )
+        .await
+    }
+
+    async fn kubectl(&self, line: &str) -> Result<String> {
+        self.world
+            .plane
+            .kubectl()
+            .run(&line.split(' ').collect::<Vec<_>>())
+            .await
+    }
+
+    /// Does what Talos does: creates the objects that do not exist, and lists them in its inventory.
+    async fn create_manifests(&self) -> Result<()> {
+        let (kubectl, mut keys) = (self.world.plane.kubectl(), json!({}));
+        for object in self.cluster.fleet.node("cp-1")?.manifests() {
+            let text = |it: &Value| it.as_str().unwrap_or_default().to_owned();
+            let (kind, name) = (text(&object["kind"]), text(&object["metadata"]["name"]));
+            keys[format!(
+                "kube-system_{name}_{}_{kind}",
+                if kind == "DaemonSet" { "apps" } else { "" }
+            )] = "".into();
+            if !kubectl
+                .try_run(&["get", "-n", "kube-system", &kind, &name])
+                .await?
+                .ok
+            {
+                let created = kubectl
+                    .pipe(
+                        &["apply", "--server-side", "--field-manager=talos", "-f", "-"],
+                        &object.to_string(),
+                    )
+                    .await?;
+                ensure!(created.ok, "{created:?}");
+            }
+        }
+        let metadata =
+            json!({"name": "talos-bootstrap-manifests-inventory", "namespace": "kube-system"});
+        let inventory =
+            json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": keys});
+        kubectl.apply(&inventory.to_string()).await.map(drop)
+    }
+
+    /// Waits until all machines are ready with these versions, and so run what Ichor renders.
+    async fn converged(&self, talos: &str, kubernetes: &str) -> Result<()> {
+        let machines: Api<TalosMachine> = Api::namespaced(self.client.clone(), NAMESPACE);
+        eventually("the machines to be ready", async || {
+            for machine in machines.list(&ListParams::default()).await? {
+                let status = machine.status.context("a status")?;
+                let is_ready = status
+                    .conditions
+                    .iter()
+                    .any(|it| it.type_ == READY && it.reason == "Converged");
+                let runs = (
+                    status.talos_version.as_deref(),
+                    status.kubernetes_version.as_deref(),
+                );
+                ensure!(
+                    is_ready && runs == (Some(talos), Some(kubernetes)),
+                    "{status:?}"
+                );
+            }
+            Ok(Some(()))
+        })
+        .await
+    }
+
+    async fn set(&self, spec: Value) -> Result<()> {
+        let change = json!({"spec": spec});
+        eventually("the change to be admitted", async || {
+            let merged = self
+                .world
+                .plane
+                .kubectl()
+                .merge("taloscluster", "home", &change, &[])
+                .await?;
+            ensure!(merged.ok, "{merged:?}");
+            Ok(Some(()))
+        })
+        .await
+    }
+
+    /// Waits until a condition of the cluster has this text, or is gone.
+    async fn reports(&self, kind: &str, text: Option<&str>) -> Result<()> {
+        let clusters: Api<TalosCluster> = Api::namespaced(self.client.clone(), NAMESPACE);
+        eventually(kind, async || {
+            let conditions = clusters
+                .get("home")
+                .await?
+                .status
+                .context("a status")?
+                .conditions;
+            let found = conditions.iter().find(|it| it.type_ == kind);
+            ensure!(
+                found.map(|it| text.is_some_and(|text| it.message.contains(text)))
+                    == text.map(|_| true),
+                "{found:?}"
+            );
+            Ok(Some(()))
+        })
+        .await
+    }
+
+    async fn operations(&self) -> Result<Vec<TalosOperation>> {
+        let operations: Api<TalosOperation> = Api::namespaced(self.client.clone(), NAMESPACE);
+        Ok(operations.list(&ListParams::default()).await?.items)
+    }
+
+    /// Kills the controller at each step of the first control plane and the first worker, until both upgrades are completed. Once, the API server
+    /// is away for longer than the lease instead. A person resumes a step whose call was lost.
+    async fn upgrade_with_crashes(&mut self) -> Result<BTreeSet<String>> {
+        let mut killed = BTreeSet::new();
+        loop {
+            let reached = within(Duration::from_mins(5), "the next step", async || {
+                self.next_step(&killed).await
+            })
+            .await;
+            let Some(step) = reached.map_err(|error| self.world.controller.explain(&error))? else {
+                return Ok(killed);
+            };
+            let World {
+                plane,
+                controller,
+                options,
+            } = &mut self.world;
+            if step == "cp-1 updating kube-apiserver" {
+                signal(plane.api_server()?, "STOP").await?;
+                let ended = controller.wait_for_exit().await;
+                signal(plane.api_server()?, "CONT").await?;
+                ended?;
+                ichor_ground::controller::delete_leader_lease(plane).await?;
+            } else {
+                controller.kill_with_lease(plane).await?;
+            }
+            *controller = Controller::start(plane, options).await?;
+            killed.insert(step);
+        }
+    }
+
+    async fn next_step(&self, killed: &BTreeSet<String>) -> Result<Option<Option<String>>> {
+        let all = self.operations().await?;
+        for operation in &all {
+            if let Some(why) =
+                failure(operation).filter(|_| !operation.annotations().contains_key(RETRY))
+            {
+                ensure!(
+                    why.contains("recorded, not observed") || why.contains("has installed nothing"),
+                    "{why}"
+                );
+                self.kubectl(&format!(
+                    "annotate talosoperation {} -n {NAMESPACE} {RETRY}=true",
+                    operation.name_any()
+                ))
+                .await?;
+            }
+            let entries = operation.status.iter().flat_map(|it| &it.machines);
+            let mut steps = entries
+                .filter_map(|it| Some(format!("{} {}", it.hostname.as_ref()?, it.step.as_ref()?)));
+            if let Some(step) = steps.find(|it| it.contains("-1 ") && !killed.contains(it)) {
+                return Ok(Some(Some(step)));
+            }
+        }
+        let completed = all
+            .iter()
+            .filter(|it| phase(it) == OperationPhase::Completed);
+        ensure!(
+            completed.count() == 2,
+            "{:?}",
+            all.iter().map(|it| &it.status).collect::<Vec<_>>()
+        );
+        Ok(Some(None))
+    }
+
+    /// Returns the names of the machines that got a call, in the order of the calls.
+    fn order(&self, method: &str) -> Vec<String> {
+        let of = |node: &NodeHandle| {
+            node.calls_of(method)
+                .into_iter()
+                .map(|it| (it.time, node.name().to_owned()))
+                .collect::<Vec<_>>()
+        };
+        let mut calls: Vec<_> = self.cluster.fleet.nodes().iter().flat_map(of).collect();
+        calls.sort();
+        calls.into_iter().map(|it| it.1).collect()
+    }
+
+    /// Stores inline manifests with ConfigMaps of these names and values, and waits until the control planes have them.
+    async fn inline(&self, maps: &[(&str, &str)]) -> Result<()> {
+        let manifests = maps.iter().map(|(name, value)| {
+            let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, "namespace": "kube-system"}, "data": {*value: ""}});
+            json!({"name": name, "contents": map.to_string()})
+        });
+        let text =
+            json!({"cluster": {"inlineManifests": manifests.collect::<Vec<_>>()}}).to_string();
+        let spec = json!({"clusterRef": {"name": "home"}, "target": {"role": "controlplane"}, "patch": text});
+        let patch = json!({"apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosConfigPatch", "metadata": {"name": "inline", "namespace": NAMESPACE}, "spec": spec});
+        self.world.plane.kubectl().apply(&patch.to_string()).await?;
+        eventually("the new manifests", async || {
+            let mut nodes = self.cluster.fleet.nodes().iter().take(3);
+            Ok(nodes
+                .all(|it| it.config().is_some_and(|text| text.contains(maps[0].1)))
+                .then_some(()))
+        })
+        .await
+    }
+}
+
+/// Returns the machines of a plan that have this step, in order.
+fn planned(plan: &CommandOutput, step: &str) -> Vec<String> {
+    let lines = plan
+        .out
+        .lines()
+        .filter_map(|it| it.split_once(". ")?.1.split_once(": "));
+    lines
+        .filter(|it| it.1.contains(step))
+        .map(|it| it.0.to_owned())
+        .collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_follows_its_spec_although_the_controller_is_killed_at_each_step() -> Result<()> {
+    let mut home = Home::start().await?;
+    let talos = home.ichor("upgrade talos v1.14.3 --dry-run").await?;
+    let kubernetes = home.ichor("upgrade kubernetes 1.33.1 --dry-run").await?;
+    check_order(
+        &kubernetes,
+        &[
+            &["spec.kubernetesVersion to v1.33.1"][..],
+            &COMPONENTS,
+            &["mirror.example.com/kubelet:v1.33.1-slim"],
+        ]
+        .concat(),
+    )?;
+    let refused = home.ichor("upgrade kubernetes 1.34.0 --dry-run").await?;
+    check_output(&refused, 1, &["first to v1.33"])?;
+
+    // A version that is reverted before its window upgrades nothing.
+    let never = json!([{"schedule": "0 0 29 2 *", "duration": "1m"}]);
+    home.set(json!({"upgradePolicy": "automatic", "talosVersion": "v1.14.2", "maintenanceWindows": never})).await?;
+    home.reports(VERSIONS_DIFFER, Some("is not finished"))
+        .await?;
+    home.set(json!({"talosVersion": "v1.13.9", "maintenanceWindows": null}))
+        .await?;
+    let first = home.operations().await?.remove(0).name_any();
+    check_output(
+        &home.ichor(&format!("operation follow {first}")).await?,
+        0,
+        &["no longer asks for it"],
+    )?;
+    home.kubectl(&format!("delete talosoperation {first} -n {NAMESPACE}"))
+        .await?;
+    ensure_eq!(home.order("Upgrade").len(), 0);
+
+    home.set(json!({"talosVersion": "v1.14.3", "kubernetesVersion": "v1.33.1"}))
+        .await?;
+    let killed = Box::pin(home.upgrade_with_crashes()).await?;
+    ensure!(killed.len() >= 10, "{killed:?}");
+    home.converged("v1.14.3", "v1.33.1-slim").await?;
+    let mut installed = home.order("Upgrade");
+    installed.dedup();
+    ensure_eq!(installed, planned(&talos, "installing"));
+    ensure!(
+        home.cluster
+            .fleet
+            .nodes()
+            .iter()
+            .all(|it| it.installs().len() == 1)
+    );
+    // Drift correction has sent nothing.
+    ensure_eq!(
+        home.order("ApplyConfiguration"),
+        planned(&kubernetes, "updating")
+    );
+    let proxy = home.kubectl("get daemonset kube-proxy -n kube-system -o jsonpath={.spec.template.spec.containers[0].image}").await?;
+    ensure_eq!(proxy, "registry.k8s.io/kube-proxy:v1.33.1");
+    home.reports(VERSIONS_DIFFER, None).await?;
+
+    home.set(json!({"kubernetesVersion": "v1.33.0"})).await?;
+    home.reports(VERSIONS_DIFFER, Some("never downgrades"))
+        .await?;
+    ensure_eq!(home.operations().await?.len(), 2);
+    let contract = home.ichor("config diff --contract v1.14").await?;
+    check_output(&contract, 2, &["error: TalosConfigPatch home-kubelet"])?;
+    Box::pin(manifests_are_applied_and_pruned_on_request(&home)).await?;
+    home.world.stop().await
+}
+
+async fn manifests_are_applied_and_pruned_on_request(home: &Home) -> Result<()> {
+    home.inline(&[
+        ("changed", "first"),
+        ("dropped", "first"),
+        ("helm", "first"),
+    ])
+    .await?;
+    home.create_manifests().await?;
+    home.kubectl("annotate configmap helm -n kube-system meta.helm.sh/release-name=own")
+        .await?;
+    home.inline(&[("changed", "second"), ("helm", "second")])
+        .await?;
+    let list = "Outdated: ConfigMap kube-system/changed; Obsolete: ConfigMap kube-system/dropped";
+    home.reports(MANIFESTS_DIFFER, Some(list)).await?;
+    let applied = home.ichor("upgrade manifests --watch").await?;
+    check_output(
+        &applied,
+        0,
+        &[
+            "updated ConfigMap kube-system/changed; left to another tool: ConfigMap kube-system/helm",
+        ],
+    )?;
+    let data = home
+        .kubectl("get configmap changed dropped helm -n kube-system -o jsonpath={.items[*].data}")
+        .await?;
+    ensure_eq!(data, r#"{"second":""} {"first":""} {"first":""}"#);
+    home.reports(MANIFESTS_DIFFER, Some("). Obsolete")).await?;
+    let pruned = home.ichor("upgrade manifests --prune --watch").await?;
+    check_order(
+        &pruned,
+        &[
+            "obsolete: ConfigMap kube-system/dropped",
+            "deleted ConfigMap kube-system/dropped",
+        ],
+    )?;
+    let left = home.kubectl("get configmap -n kube-system -o yaml").await?;
+    ensure!(!left.contains("dropped"), "{}", one_line(&pruned));
+    home.reports(MANIFESTS_DIFFER, None).await
+}
+
+/// Ichor only watches this cluster.
+#[tokio::test]
+async fn nothing_changes_before_all_machines_are_checked_and_a_deleted_upgrade_continues()
+-> Result<()> {
+    let target = Target::start("halfway", 2, 1).await?;
+    let nodes = target.cluster.fleet.nodes();
+    let bases: Vec<_> = nodes
+        .iter()
+        .map(|it| it.config().unwrap_or_default())
+        .collect();
+    let configure = |at: usize, kubelet: &str| {
+        let others = ["apiServer", "controllerManager", "scheduler"]
+            .map(|it| format!("  {it}: {{image: '{it}:v1.36.0'}}\n"));
+        let text = bases[at].replacen(
+            "\nmachine:\n",
+            &format!("\nmachine:\n  kubelet: {{{kubelet}}}\n"),
+            1,
+        );
+        let text = format!("\n{text}").replacen(
+            "\ncluster:\n",
+            &format!("\ncluster:\n{}", others.concat()),
+            1,
+        );
+        nodes[at].edit_config(&text)
+    };
+    let upgrade = json!({"kind": "kubernetesUpgrade", "kubernetesUpgrade": {"version": "v1.37.2"}});
+    let sent = || {
+        nodes
+            .iter()
+            .map(|it| it.calls_of("ApplyConfiguration").len())
+            .collect::<Vec<_>>()
+    };
+    let fails = async |text: &str| {
+        target
+            .seen("halfway", |it| {
+                failure(it).is_some_and(|why| why.contains(text))
+            })
+            .await
+    };
+    (0..2).try_for_each(|at| configure(at, "image: 'kubelet:v1.36.0'"))?;
+    configure(
+        2,
+        "image: 'missing/kubelet:v1.36.0', extraArgs: {containerd: a}",
+    )?;
+    target.request("halfway", upgrade.clone()).await?;
+    fails("halfway-worker-1: kubelet v1.37 would not start with the flag --containerd").await?;
+    configure(2, "image: 'missing/kubelet:v1.36.0'")?;
+    target.retry("halfway").await?;
+    fails("could not pull missing/kubelet:v1.37.2").await?;
+    ensure_eq!(sent(), [0, 0, 0]);
+
+    configure(2, "image: 'kubelet:v1.36.0'")?;
+    nodes[0].hold_api_server(true);
+    target.retry("halfway").await?;
+    let waits = |it: &TalosOperation| {
+        format!("{:?}", it.status).contains("kube-apiserver is not ready with v1.37.2")
+    };
+    target.seen("halfway", waits).await?;
+    target
+        .cluster
+        .kubectl()
+        .run(&["delete", "talosoperation", "halfway", "-n", NAMESPACE])
+        .await?;
+    target.request("halfway-again", upgrade).await?;
+    target.seen("halfway-again", waits).await?;
+    ensure_eq!(sent(), [1, 0, 0]);
+    nodes[0].hold_api_server(false);
+    target.completed("halfway-again").await?;
+    ensure_eq!(sent(), [4, 4, 1]);
+    Ok(())
+}

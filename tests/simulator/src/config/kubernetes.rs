@@ -1,0 +1,83 @@
+//! The images of Kubernetes and the bootstrap manifests in a configuration (read in `controllers/k8s` of Talos).
+
+use serde_json::{Value, json};
+
+use super::documents::list;
+
+/// The version that a configuration without images gets.
+const DEFAULT: &str = "v1.37.2";
+
+/// What a machine runs of Kubernetes.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Kubernetes {
+    /// The names and images of the static Pods of a control plane.
+    pub pods: Vec<(&'static str, String)>,
+    /// The version that the kubelet reports.
+    pub kubelet: String,
+    /// The IDs of the manifests, with their objects. Of Talos's own, there is only a short form of kube-proxy's.
+    pub manifests: Vec<(String, Vec<Value>)>,
+}
+
+impl Kubernetes {
+    pub(super) fn read(main: &Value, documents: &[Value]) -> Self {
+        let of_kind = |kind: &'static str| documents.iter().filter(move |it| it["kind"] == kind);
+        let image = |old: &Value, kind, name: &str| {
+            let image = of_kind(kind).find_map(|it| it["image"].as_str());
+            let image = image.or(old["image"].as_str());
+            image.map_or_else(
+                || format!("registry.k8s.io/{name}:{DEFAULT}"),
+                str::to_owned,
+            )
+        };
+        let cluster = &main["cluster"];
+        let pods = [
+            ("kube-apiserver", "apiServer", "KubeAPIServerConfig"),
+            (
+                "kube-controller-manager",
+                "controllerManager",
+                "KubeControllerManagerConfig",
+            ),
+            ("kube-scheduler", "scheduler", "KubeSchedulerConfig"),
+        ];
+        let kubelet = image(&main["machine"]["kubelet"], "KubeletConfig", "kubelet");
+        let tag = kubelet.rsplit(':').next().unwrap_or_default();
+        let proxy = kube_proxy(&image(&cluster["proxy"], "KubeProxyConfig", "kube-proxy"));
+        let inline = list(&cluster["inlineManifests"])
+            .chain(of_kind("KubeInlineManifestConfig"))
+            .map(|it| {
+                let text = it["contents"]
+                    .as_str()
+                    .or(it["manifest"].as_str())
+                    .unwrap_or_default();
+                let objects = serde_saphyr::from_multiple(text).unwrap_or_default();
+                (
+                    format!("99-{}", it["name"].as_str().unwrap_or_default()),
+                    objects,
+                )
+            });
+        Self {
+            pods: pods
+                .map(|(name, field, kind)| (name, image(&cluster[field], kind, name)))
+                .into(),
+            kubelet: tag
+                .trim_end_matches("-slim")
+                .trim_end_matches("-fat")
+                .to_owned(),
+            manifests: std::iter::once(("10-kube-proxy".to_owned(), vec![proxy]))
+                .chain(inline)
+                .collect(),
+        }
+    }
+}
+
+fn kube_proxy(image: &str) -> Value {
+    let labels = json!({"k8s-app": "kube-proxy"});
+    let pod = json!({"containers": [{"name": "kube-proxy", "image": image}], "hostNetwork": true});
+    json!({
+        "apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "kube-proxy", "namespace": "kube-system"},
+        "spec": {
+            "selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": pod},
+            "updateStrategy": {"rollingUpdate": {"maxUnavailable": 1}},
+        },
+    })
+}
