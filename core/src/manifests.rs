@@ -1,17 +1,24 @@
 //! Compares the objects of a cluster with the bootstrap manifests of Talos, which creates them but never updates or deletes them.
 
+use crate::machines::is_running;
 use crate::text::{LINE_MAX, listed, namespace_flag, shorten};
+use crate::version::numbers;
 use ichor_crds::conditions::{MANIFESTS_DIFFER, cluster as reason};
-use ichor_crds::{ManifestObject, ManifestState, TalosCluster, TalosClusterStatus, condition};
+use ichor_crds::{
+    ManifestObject, ManifestState, TalosCluster, TalosClusterStatus, TalosMachine, condition,
+};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use serde_json::Value;
+use std::cmp::Reverse;
 use std::fmt;
 
 /// Name of the ConfigMap in `kube-system` in which Talos lists what it has created, from v1.13 on.
 pub const INVENTORY: &str = "talos-bootstrap-manifests-inventory";
 /// Annotation with the name of the inventory that lists an object.
 pub const OWNER: &str = "config.k8s.io/owning-inventory";
+/// The field manager of Talos.
+pub const MANAGER: &str = "talos";
 /// Maximum number of objects in the status of a cluster.
 const OBJECTS_MAX: usize = 256;
 
@@ -92,6 +99,61 @@ impl fmt::Display for Id {
     }
 }
 
+/// Returns the control plane whose manifests count: one that runs, that no upgrade has skipped, and that has the newest Talos.
+pub fn source<'a>(
+    control_planes: impl Iterator<Item = &'a TalosMachine>,
+) -> Option<&'a TalosMachine> {
+    control_planes.min_by_key(|it| {
+        let is_held = it
+            .spec
+            .upgrade_hold
+            .as_ref()
+            .is_some_and(|why| !why.is_empty());
+        let talos = it
+            .status
+            .as_ref()
+            .and_then(|it| numbers(it.talos_version.as_ref()?));
+        (
+            !is_running(it),
+            is_held,
+            Reverse(talos),
+            &it.spec.hostname,
+            &it.metadata.name,
+        )
+    })
+}
+
+/// Returns the managed fields of an object with those that Talos before v1.13 and talosctl have written as applied ones; `None` if there are none.
+/// Otherwise, a field that leaves the manifest would stay in the object.
+pub fn as_applied(live: &Value) -> Option<Vec<Value>> {
+    let all = live["metadata"]["managedFields"]
+        .as_array()?
+        .iter()
+        .cloned();
+    let (own, mut others): (Vec<_>, Vec<_>) = all.partition(|it| {
+        [MANAGER, "talosctl"]
+            .iter()
+            .any(|name| it["manager"] == *name)
+            && it["subresource"].is_null()
+    });
+    let mut applied = own.iter().find(|it| it["operation"] == "Update")?.clone();
+    for entry in &own {
+        merge(&mut applied["fieldsV1"], &entry["fieldsV1"]);
+    }
+    (applied["manager"], applied["operation"]) = (MANAGER.into(), "Apply".into());
+    others.push(applied);
+    Some(others)
+}
+
+fn merge(fields: &mut Value, more: &Value) {
+    let Some(fields) = fields.as_object_mut() else {
+        return;
+    };
+    for (name, more) in more.as_object().into_iter().flatten() {
+        merge(fields.entry(name).or_insert_with(|| more.clone()), more);
+    }
+}
+
 /// Whether another tool manages an object. The label `managed-by` proves nothing, because `helm template` writes it into inline manifests.
 pub fn is_taken_over(live: &Value) -> bool {
     let metadata = &live["metadata"];
@@ -145,7 +207,11 @@ fn summary(objects: &[ManifestObject], words: &[(ManifestState, &str)]) -> Optio
 }
 
 /// Says what applying the manifests has done with these objects. The error names those that were `rejected`.
-pub fn result(objects: &[ManifestObject], rejected: &[String]) -> Result<Option<String>, String> {
+pub fn result(
+    objects: &[ManifestObject],
+    rejected: &[String],
+    skipped: &[String],
+) -> Result<Option<String>, String> {
     if !rejected.is_empty() {
         return Err(format!(
             "the API server has rejected {}. Correct the manifest, or delete an object whose fields cannot change, such as a Job",
@@ -158,7 +224,12 @@ pub fn result(objects: &[ManifestObject], rejected: &[String]) -> Result<Option<
         (ManifestState::Obsolete, "deleted"),
         (ManifestState::TakenOver, "left to another tool:"),
     ];
-    Ok(summary(objects, &words))
+    let skipped = (!skipped.is_empty())
+        .then(|| format!("too large for Ichor, so not updated: {}", listed(skipped)));
+    Ok(summary(objects, &words)
+        .into_iter()
+        .chain(skipped)
+        .reduce(|one, other| format!("{one}; {other}")))
 }
 
 /// Adds the objects that differ to the status of their cluster.
@@ -269,6 +340,22 @@ mod tests {
                 "{metadata}"
             );
         }
+    }
+
+    #[test]
+    fn the_manifests_come_from_a_control_plane_that_is_upgraded() {
+        let machines = [
+            ("a", "v1.14.3", Some("held")),
+            ("b", "v1.14.2", None),
+            ("c", "v1.14.3", None),
+        ]
+        .map(|(name, talos, hold)| {
+            let mut machine = crate::operations::tests::machine(name, name, "controlplane");
+            machine.status.get_or_insert_default().talos_version = Some(talos.to_owned());
+            machine.spec.upgrade_hold = hold.map(str::to_owned);
+            machine
+        });
+        assert_eq!(source(machines.iter()), machines.last());
     }
 
     #[test]

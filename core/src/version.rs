@@ -81,12 +81,14 @@ impl Minor {
     }
 }
 
+/// Returns the release and the last number of a version, for a comparison.
+pub(crate) fn numbers(version: &str) -> Option<(Minor, u32)> {
+    let patch = version.split(['.', '-', '+']).nth(2)?.parse().ok()?;
+    Some((Minor::of(version)?, patch))
+}
+
 /// Whether a version such as v1.14.3 has lower numbers than another.
 pub fn is_older(version: &str, than: &str) -> bool {
-    let numbers = |text: &str| {
-        let patch = text.split(['.', '-', '+']).nth(2)?.parse::<u32>().ok()?;
-        Some((Minor::of(text)?, patch))
-    };
     numbers(version)
         .zip(numbers(than))
         .is_some_and(|(one, other)| one < other)

@@ -25,6 +25,10 @@ pub struct AutomaticUpgrade {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub operation: Option<String>,
+    /// Machines that this operation has skipped because of their upgradeHold. The policy upgrades them when it ends.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(length(max = 253)))]
+    pub held: Vec<String>,
 }
 
 /// An object of a cluster that differs from the bootstrap manifests of Talos.

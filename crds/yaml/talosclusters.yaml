@@ -442,6 +442,15 @@ spec:
                         "Kubernetes v1.36.1".
                       maxLength: 128
                       type: string
+                    held:
+                      description: >-
+                        Machines that this operation has skipped because of their upgradeHold. The
+                        policy upgrades them when it ends.
+                      items:
+                        maxLength: 253
+                        type: string
+                      maxItems: 64
+                      type: array
                     operation:
                       description: TalosOperation that the policy has started. Absent if no machine needed one.
                       maxLength: 63

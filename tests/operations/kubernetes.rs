@@ -78,7 +78,7 @@ impl Home {
             .await
     }
 
-    /// Does what Talos does: creates the objects that do not exist, and lists them in its inventory.
+    /// Creates the objects that do not exist as Talos before v1.13 does, and lists them in its inventory.
     async fn create_manifests(&self) -> Result<()> {
         let (kubectl, mut keys) = (self.world.plane.kubectl(), json!({}));
         for object in self.cluster.fleet.node("cp-1")?.manifests() {
@@ -95,7 +95,7 @@ impl Home {
             {
                 let created = kubectl
                     .pipe(
-                        &["apply", "--server-side", "--field-manager=talos", "-f", "-"],
+                        &["create", "--field-manager=talos", "-f", "-"],
                         &object.to_string(),
                     )
                     .await?;
@@ -388,7 +388,9 @@ async fn manifests_are_applied_and_pruned_on_request(home: &Home) -> Result<()> 
             "deleted ConfigMap kube-system/dropped",
         ],
     )?;
-    let left = home.kubectl("get configmap -n kube-system -o yaml").await?;
+    let left = home
+        .kubectl("get configmap -n kube-system -o jsonpath={..name}{..data}")
+        .await?;
     ensure!(!left.contains("dropped"), "{}", one_line(&pruned));
     home.reports(MANIFESTS_DIFFER, None).await
 }
@@ -413,7 +415,10 @@ async fn nothing_changes_before_all_machines_are_checked_and_a_deleted_upgrade_c
         );
         let text = format!("\n{text}").replacen(
             "\ncluster:\n",
-            &format!("\ncluster:\n{}", others.concat()),
+            &format!(
+                "\ncluster:\n{}",
+                others.concat() + "  proxy: {disabled: true}\n"
+            ),
             1,
         );
         nodes[at].edit_config(&text)

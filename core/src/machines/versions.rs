@@ -118,7 +118,7 @@ pub(super) fn other_image(
     let version = seen.talos_version.as_deref();
     let runs = schematic(wanted).zip(seen.image.as_ref().and_then(|it| it.schematic.as_deref()));
     let is_upgraded = runs.is_some_and(|(wanted, runs)| wanted == runs)
-        && tagged(wanted).map(|it| it.1) == version;
+        && tagged(wanted).is_some_and(|it| has_reached(version, it.1));
     if is_upgraded || is_installed(wanted, own, version) {
         return None;
     }
@@ -133,9 +133,14 @@ pub(super) fn other_image(
 fn is_installed(wanted: &str, own: Option<&str>, talos_version: Option<&str>) -> bool {
     let both = tagged(wanted).zip(own.and_then(tagged));
     let is_upgraded = both.is_some_and(|((repository, version), (current, _))| {
-        repository == current && Some(version) == talos_version
+        repository == current && has_reached(talos_version, version)
     });
     is_upgraded || own == Some(wanted)
+}
+
+/// An upgrade ignores the tag in the specs, so that may be older than the machine.
+fn has_reached(runs: Option<&str>, tag: &str) -> bool {
+    runs.is_some_and(|runs| runs == tag || is_older(tag, runs))
 }
 
 fn wanted_image<'a>(machine: &'a TalosMachine, cluster: &'a TalosCluster) -> Option<&'a str> {

@@ -17,6 +17,9 @@ use ichor_machineconfig::without_variant;
 use kube::ResourceExt as _;
 use std::collections::BTreeMap;
 
+/// Maximum number of skipped machines in a record.
+const HELD_MAX: usize = 64;
+
 /// What the policy does now.
 #[derive(Debug, Default)]
 pub struct Decision {
@@ -70,12 +73,10 @@ pub fn decide(
     handled.retain(|it| wishes.iter().any(|wish| wish.goals.contains_key(&it.goal)));
     for (goal, left) in wishes.iter().flat_map(|it| &it.goals) {
         if left.is_empty() && handled.iter().all(|it| it.goal != *goal) {
-            handled.push(AutomaticUpgrade {
-                goal: goal.clone(),
-                operation: None,
-            });
+            handled.push(record(goal, None));
         }
     }
+    remember(&mut handled, &wishes, operations);
     for left in wishes.iter_mut().flat_map(|it| it.goals.values_mut()) {
         left.retain(|it| hold(it).is_none());
     }
@@ -100,7 +101,7 @@ pub fn decide(
             "an operation is not finished (ichor operation show {}{flag})",
             other.name_any()
         )),
-        (Some(wish), None) if !is_new(wish, &handled, operations) => Some(
+        (Some(wish), None) if !is_new(wish, &handled) => Some(
             "the upgrade policy has handled these versions before, and does not start again"
                 .to_owned(),
         ),
@@ -111,39 +112,17 @@ pub fn decide(
             let operation = operation(cluster, wish, &handled);
             handled.retain(|it| !wish.goals.contains_key(&it.goal));
             let name = operation.name_any();
-            handled.extend(wish.goals.keys().map(|goal| AutomaticUpgrade {
-                goal: goal.clone(),
-                operation: Some(name.clone()),
-            }));
+            handled.extend(
+                wish.goals
+                    .keys()
+                    .map(|goal| record(goal, Some(name.clone()))),
+            );
             start = Some(operation);
             Some(format!(
                 "an operation is not finished (ichor operation show {name}{flag})"
             ))
         }
     };
-    // The process that has created it may not have written the status.
-    for operation in operations
-        .iter()
-        .filter(|it| is_automatic(it) && !is_over(it))
-    {
-        let goals = wishes
-            .iter()
-            .filter(|it| asks_for(&it.spec, &operation.spec))
-            .flat_map(|it| it.goals.keys());
-        if handled
-            .iter()
-            .all(|it| it.operation != operation.metadata.name)
-        {
-            let new: Vec<_> = goals
-                .map(|goal| AutomaticUpgrade {
-                    goal: goal.clone(),
-                    operation: operation.metadata.name.clone(),
-                })
-                .collect();
-            handled.retain(|it| new.iter().all(|new| new.goal != it.goal));
-            handled.extend(new);
-        }
-    }
     Decision {
         start,
         handled,
@@ -151,18 +130,51 @@ pub fn decide(
     }
 }
 
+fn record(goal: &str, operation: Option<String>) -> AutomaticUpgrade {
+    let (goal, held) = (goal.to_owned(), Vec::new());
+    AutomaticUpgrade {
+        goal,
+        operation,
+        held,
+    }
+}
+
+/// Updates the records from the operations. The process that has created one may not have written the status.
+fn remember(
+    handled: &mut Vec<AutomaticUpgrade>,
+    wishes: &[Wish<'_>],
+    operations: &[&TalosOperation],
+) {
+    for operation in operations.iter().filter(|it| is_automatic(it)) {
+        let name = &operation.metadata.name;
+        if !is_over(operation) && handled.iter().all(|it| it.operation != *name) {
+            let wishes = wishes
+                .iter()
+                .filter(|it| asks_for(&it.spec, &operation.spec));
+            for goal in wishes.flat_map(|it| it.goals.keys()) {
+                handled.retain(|it| it.goal != *goal);
+                handled.push(record(goal, name.clone()));
+            }
+        }
+        let entries = operation.status.iter().flat_map(|it| &it.machines);
+        let held =
+            entries.filter(|it| it.phase == MachineOperationPhase::Held && is_over(operation));
+        for record in handled.iter_mut().filter(|it| it.operation == *name) {
+            record.held = held
+                .clone()
+                .take(HELD_MAX)
+                .map(|it| it.name.clone())
+                .collect();
+        }
+    }
+}
+
 /// Whether a machine needs a goal that was not handled, or was on hold then.
-fn is_new(wish: &Wish<'_>, handled: &[AutomaticUpgrade], operations: &[&TalosOperation]) -> bool {
+fn is_new(wish: &Wish<'_>, handled: &[AutomaticUpgrade]) -> bool {
     wish.goals.iter().any(|(goal, left)| {
-        let Some(record) = handled.iter().find(|it| it.goal == *goal) else {
-            return !left.is_empty();
-        };
-        let ended = operations
-            .iter()
-            .filter(|it| it.metadata.name == record.operation);
-        let entries = ended.flat_map(|it| &it.status).flat_map(|it| &it.machines);
-        let mut held = entries.filter(|it| it.phase == MachineOperationPhase::Held);
-        held.any(|held| left.iter().any(|it| it.name_any() == held.name))
+        let record = handled.iter().find(|it| it.goal == *goal);
+        left.iter()
+            .any(|machine| record.is_none_or(|it| it.held.contains(&machine.name_any())))
     })
 }
 
@@ -320,7 +332,21 @@ pub(super) fn is_withdrawn(snapshot: &Snapshot, entries: &[MachineOperationStatu
     let is_idle = entries
         .iter()
         .all(|it| it.phase != MachineOperationPhase::InProgress);
-    is_idle && !(is_wanted && wanted.upgrade_policy == Some(UpgradePolicy::Automatic))
+    // The statuses have only the versions of the kubelets, so nothing would report a control plane that is upgraded in part.
+    let has_changed = entries
+        .iter()
+        .any(|it| it.phase == MachineOperationPhase::Completed);
+    let may_stop = match snapshot
+        .operation
+        .status
+        .as_ref()
+        .and_then(|it| it.stage.as_deref())
+    {
+        None | Some("APIs" | "images" | "manifests") => true,
+        Some("kube-apiserver") => !has_changed,
+        Some(stage) => stage == "kubelet" && has_changed,
+    };
+    is_idle && may_stop && !(is_wanted && wanted.upgrade_policy == Some(UpgradePolicy::Automatic))
 }
 
 #[cfg(test)]

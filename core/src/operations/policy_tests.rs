@@ -158,6 +158,7 @@ fn a_machine_is_upgraded_when_its_hold_ends() {
     world.operations[0].status = serde_json::from_value(status).expect("a status");
     world.run(0, NEW);
     assert_eq!(world.reconcile(), "");
+    world.operations.clear();
     world.machines[1].spec.upgrade_hold = None;
     assert_eq!(world.reconcile(), "TalosUpgrade");
     world.operations.pop();
@@ -184,5 +185,32 @@ fn an_upgrade_ends_before_its_next_machine_if_the_spec_is_reverted() {
         });
         let has_ended = matches!(next(&snapshot, &SETTINGS), Turn::Report(it) if it.status.as_ref().is_some_and(|it| it.phase == OperationPhase::Completed));
         assert_eq!(has_ended, ends, "{wanted:?} {is_in_progress}");
+    }
+}
+
+#[test]
+fn a_reverted_upgrade_of_kubernetes_does_not_end_inside_the_control_plane() {
+    for (stage, phase, want) in [
+        ("images", "Completed", true),
+        ("kube-apiserver", "Pending", true),
+        ("kube-apiserver", "Completed", false),
+        ("kube-scheduler", "Pending", false),
+        ("kubelet", "Pending", false),
+        ("kubelet", "Completed", true),
+    ] {
+        let mut world = World::new(OLD, ["v1.13.9", "v1.36.0"]);
+        world.reconcile();
+        world.want(OLD);
+        let mut snapshot = snapshot(OperationKind::Reboot);
+        (snapshot.operation, snapshot.cluster) = (world.operations.remove(0), Some(world.cluster));
+        snapshot.operation.status = serde_json::from_value(
+            json!({"stage": stage, "machines": [{"name": "a", "phase": phase}]}),
+        )
+        .expect("a status");
+        assert_eq!(
+            is_withdrawn(&snapshot, &snapshot.status().machines),
+            want,
+            "{stage} {phase}"
+        );
     }
 }

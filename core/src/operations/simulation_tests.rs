@@ -30,7 +30,8 @@ use std::time::Duration;
 const NEW: &str = "v1.13.9";
 const KUBERNETES: &str = "v1.35.1";
 const CONFIGURATION: &str = "machine: {kubelet: {image: 'a:v1.34.0'}}
-cluster: {apiServer: {image: 'b:v1.34.0'}, controllerManager: {image: 'c:v1.34.0'}, scheduler: {image: 'd:v1.34.0'}}";
+cluster: {apiServer: {image: 'b:v1.34.0'}, controllerManager: {image: 'c:v1.34.0'}, scheduler: {image: 'd:v1.34.0'},
+  proxy: {disabled: true}}";
 const SCHEDULES: u64 = 2000;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -354,7 +355,7 @@ impl World {
                     components: Components {
                         configuration: Some(machine.configuration.clone()),
                         ready: machine.components.clone(),
-                        has_no_node: false,
+                        ..Components::default()
                     },
                     version: machine.version.to_owned(),
                     ..Running::default()

@@ -110,9 +110,12 @@ impl Job {
         self.steps.contains(&Step::Reboot)
     }
 
-    /// Whether its steps affect etcd.
+    /// Whether its current step depends on the members of etcd.
     pub fn needs_etcd(&self) -> bool {
-        self.terms.kubernetes.is_none() && self.steps != [Step::ApplyManifests]
+        !matches!(
+            self.step(),
+            Some(Step::Prepare | Step::Update(_) | Step::ApplyManifests)
+        )
     }
 
     /// Reports why the step cannot be made.

@@ -27,6 +27,8 @@ pub struct Components {
     pub configuration: Option<Rendered>,
     /// The components that are ready, with their versions. kube-proxy is never among them.
     pub ready: Vec<(Component, String)>,
+    /// Whether it is a control plane for whose static Pods Talos has no status.
+    pub lacks_statuses: bool,
     /// Whether its kubelet registers no Node, and so reports no version.
     pub has_no_node: bool,
 }
@@ -50,7 +52,7 @@ pub(super) fn decide<F>(
     let target =
         Minor::of(version).ok_or_else(|| Halt::Fail(format!("{version} is no version")))?;
     if step == Step::CheckApis {
-        return Ok(Action::CheckApis(target));
+        return check_cluster(job, target, seen);
     }
     let text = seen
         .components
@@ -63,10 +65,27 @@ pub(super) fn decide<F>(
             "Ichor cannot read the configuration that the machine returned",
         )
     })?;
+    if step == Step::Prepare && seen.components.lacks_statuses {
+        let text = "Talos reports no static Pods, so an upgrade could not be verified. Check that the kubelet runs, and that its serving \
+                    certificate is approved (kubectl get csr)";
+        return Err(Halt::wait(NOT_READY, text));
+    }
     let images = images(job, version, target, seen, &config).map_err(Halt::Fail)?;
     let Step::Update(component) = step else {
         return Ok(Action::Prepare(fresh, images));
     };
+    let earlier = |it: &Component| {
+        Component::ALL
+            .iter()
+            .take_while(|it| **it != component)
+            .any(|earlier| earlier == it)
+    };
+    if let Some((left, _)) = images.first().filter(|it| earlier(&it.0)) {
+        return Err(Halt::Fail(format!(
+            "{} was not upgraded, because the machine has joined or changed since that stage. Delete the operation, and upgrade again",
+            left.name()
+        )));
+    }
     let Some((_, image)) = images.into_iter().find(|it| it.0 == component) else {
         return awaited(job, component, version, seen, &config);
     };
@@ -105,6 +124,27 @@ pub(super) fn decide<F>(
     Ok(progress.into())
 }
 
+/// Every API server must be upgraded, and each has a member of etcd. Within a minor release, no API is removed.
+fn check_cluster<F>(job: &Job, target: Minor, seen: &Running) -> Decided<F> {
+    let mut members = seen.etcd.iter().flat_map(|it| &it.members);
+    if let Some(member) = members.find(|it| !it.healthy) {
+        let text = format!(
+            "etcd member {} ({}) is not healthy, or has no approved TalosMachine. All control planes must be upgraded together",
+            member.id, member.hostname
+        );
+        return Err(Halt::wait(NOT_READY, text));
+    }
+    let runs = job
+        .machine
+        .status
+        .as_ref()
+        .and_then(|it| Minor::of(it.kubernetes_version.as_ref()?));
+    if runs.is_some_and(|it| it >= target) {
+        return Ok(job.after(Step::CheckApis, None).into());
+    }
+    Ok(Action::CheckApis(target))
+}
+
 /// Waits until a component runs the version of its configuration, and the machine is as healthy as before.
 fn awaited<F>(
     job: &Job,
@@ -134,12 +174,19 @@ fn awaited<F>(
     )))
 }
 
-/// Whether the machine has the component. A cluster without kube-proxy may have no settings for it.
+/// Whether the machine has the component. In the main document, kube-proxy without an image gets the default version of Talos.
 fn has(seen: &Running, config: &Config, component: Component) -> bool {
     match component {
         Component::Kubelet => true,
         _ if !seen.is_control_plane || component.is_disabled(config) => false,
-        Component::Proxy => component.image(config).is_some(),
+        Component::Proxy
+            if config
+                .documents()
+                .iter()
+                .any(|it| it.kind() == "KubeAPIServerConfig") =>
+        {
+            component.settings(config).next().is_some()
+        }
         _ => true,
     }
 }

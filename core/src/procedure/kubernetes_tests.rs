@@ -27,7 +27,7 @@ fn job(step: Step) -> Job {
 fn seen(settings: &str, ready: Option<&str>) -> Running {
     let other = "{image: 'k:v1.32.3'}";
     let text = format!(
-        "machine: {{kubelet: {other}}}\ncluster: {{apiServer: {{{settings}}}, controllerManager: {other}, scheduler: {other}}}\n"
+        "machine: {{kubelet: {other}}}\ncluster: {{apiServer: {{{settings}}}, controllerManager: {other}, scheduler: {other}, proxy: {{disabled: true}}}}\n"
     );
     Running {
         version: "v1.13.9".to_owned(),
@@ -39,7 +39,7 @@ fn seen(settings: &str, ready: Option<&str>) -> Running {
                 .map(|it| (Component::ApiServer, it.to_owned()))
                 .into_iter()
                 .collect(),
-            has_no_node: false,
+            ..Components::default()
         },
         ..Running::default()
     }
@@ -184,5 +184,34 @@ fn only_a_resume_after_the_warning_accepts_removed_apis() {
             "{progress:?}"
         );
         job.entry = progress.entry;
+    }
+}
+
+#[test]
+fn nothing_is_upgraded_that_could_not_be_verified_or_would_be_newer_than_an_api_server() {
+    let old = || seen("image: 'api:v1.32.3'", None);
+    let (mut unreported, mut unknown, mut default) = (old(), old(), old());
+    unreported.components.lacks_statuses = true;
+    unknown.etcd.get_or_insert_default().members = vec![ichor_crds::EtcdMemberView::default()];
+    let text = default
+        .components
+        .configuration
+        .take()
+        .expect("a text")
+        .text()
+        .replace("disabled: true", "mode: ipvs");
+    default.components.configuration = Some(Rendered::of_text(text));
+    for (step, seen, want) in [
+        (Step::Prepare, unreported, "Talos reports no static Pods"),
+        (Step::CheckApis, unknown, "has no approved TalosMachine"),
+        (Step::Prepare, default, "has no image for kube-proxy"),
+        (
+            Step::Update(Component::Scheduler),
+            old(),
+            "kube-apiserver was not upgraded",
+        ),
+    ] {
+        let found = outcome(&job(step), seen);
+        assert!(found.contains(want), "{found}");
     }
 }

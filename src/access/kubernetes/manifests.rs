@@ -4,7 +4,7 @@
 use super::checks::group_path;
 use super::{AccessRefused, Nodes};
 use http::StatusCode;
-use ichor_core::manifests::{INVENTORY, Id, OWNER, differs, is_taken_over};
+use ichor_core::manifests::{INVENTORY, Id, MANAGER, OWNER, as_applied, differs, is_taken_over};
 use ichor_crds::ManifestObject;
 use ichor_crds::ManifestState::{self, Missing, Obsolete, Outdated, TakenOver};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::APIGroup;
@@ -12,8 +12,6 @@ use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
 use kube::core::Request;
 use serde_json::{Value, json};
 
-/// The field manager of Talos and talosctl. With the same one, a field that leaves a manifest leaves its object.
-const MANAGER: &str = "talos";
 const CONFIG_MAPS: &str = "/api/v1/namespaces/kube-system/configmaps";
 
 /// What to do with the objects that differ.
@@ -32,6 +30,8 @@ pub enum Mode<'a> {
 pub struct Outcome {
     pub objects: Vec<ManifestObject>,
     pub rejected: Vec<String>,
+    /// Those that are too large to be read.
+    pub skipped: Vec<String>,
 }
 
 impl Outcome {
@@ -71,13 +71,20 @@ impl Nodes {
         });
         let mut outcome = Outcome::default();
         for manifest in manifests {
-            self.manifest(manifest, inventory.is_some(), mode, &mut outcome)
-                .await?;
+            let id = Id::of(&manifest);
+            match self
+                .manifest(manifest, inventory.is_some(), mode, &mut outcome)
+                .await
+            {
+                Err(AccessRefused::TooLarge(_)) if matches!(mode, Mode::Compare) => {}
+                Err(AccessRefused::TooLarge(_)) => outcome.skipped.push(id.to_string()),
+                done => done?,
+            }
         }
         let keys = inventory.iter().filter_map(|it| it["data"].as_object());
         for key in keys.flat_map(|it| it.keys()) {
             if let Some(id) = Id::from_key(key).filter(|id| !ids.iter().any(|it| id.is_of(it))) {
-                self.obsolete(key, id, mode, &mut outcome).await?;
+                self.obsolete(key, id, &ids, mode, &mut outcome).await?;
             }
         }
         Ok(outcome)
@@ -119,6 +126,21 @@ impl Nodes {
                 &Patch::Apply(&manifest),
             )
         };
+        if let Some((live, fields)) = live
+            .as_ref()
+            .and_then(|it| Some((it, as_applied(it)?)))
+            .filter(|_| !matches!(mode, Mode::Compare))
+        {
+            let change = json!({"metadata": {"resourceVersion": live["metadata"]["resourceVersion"], "managedFields": fields}});
+            let request = Request::new(path.clone().unwrap_or_default()).patch(
+                &id.name,
+                &PatchParams::default(),
+                &Patch::Merge(change),
+            );
+            if self.write(request).await?.0 == StatusCode::CONFLICT {
+                return Err(self.unavailable("an object has changed since it was read"));
+            }
+        }
         let state = match live {
             Some(live) => match self
                 .send(apply(PatchParams::apply(MANAGER).dry_run()))
@@ -143,6 +165,7 @@ impl Nodes {
         &self,
         key: &str,
         mut id: Id,
+        wanted: &[Id],
         mode: Mode<'_>,
         outcome: &mut Outcome,
     ) -> Result<(), AccessRefused> {
@@ -160,10 +183,13 @@ impl Nodes {
         let Some((live, path)) = self.live(path.as_deref(), &id).await?.zip(path) else {
             return Ok(());
         };
-        let is_taken_over = is_taken_over(&live);
+        // The key of an object without a namespace may have had one.
+        if is_taken_over(&live) || wanted.iter().any(|it| id.is_of(it)) {
+            return Ok(());
+        }
         match mode {
-            Mode::Compare if !is_taken_over => outcome.add(Obsolete, &id),
-            Mode::Apply(prune) if !is_taken_over && prune.contains(&id.to_string()) => {
+            Mode::Compare => outcome.add(Obsolete, &id),
+            Mode::Apply(prune) if prune.contains(&id.to_string()) => {
                 let text = |field: &str| live["metadata"][field].as_str().map(str::to_owned);
                 let how = DeleteParams::background().preconditions(Preconditions {
                     uid: text("uid"),

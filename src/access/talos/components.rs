@@ -30,8 +30,12 @@ impl Machines {
                 Component::ControllerManager,
                 Component::Scheduler,
             ] {
-                let image = machine.connection.ready_image(pod.name(), node).await?;
-                let version = image.as_deref().and_then(image_version);
+                let status = machine.connection.static_pod(pod.name(), node).await?;
+                found.lacks_statuses |= pod == Component::ApiServer && status.is_none();
+                let version = status
+                    .as_ref()
+                    .filter(|it| it.1)
+                    .and_then(|it| image_version(&it.0));
                 found.ready.extend(version.map(|it| (pod, it.to_owned())));
             }
         }

@@ -8,6 +8,7 @@ use crate::kit::digest::{Digest, digest};
 use crate::kit::memory::Memory;
 use crate::runtime::clock;
 use ichor_core::machines::is_running;
+use ichor_core::manifests::source;
 use ichor_core::operation::is_over;
 use ichor_crds::{ManifestObject, TalosCluster, TalosMachine, TalosOperation};
 use kube::ResourceExt as _;
@@ -57,10 +58,8 @@ impl Manifests {
         control_planes: &[&TalosMachine],
         operations: &[&TalosOperation],
     ) -> Option<Vec<ManifestObject>> {
-        let running = control_planes
-            .iter()
-            .filter(|it| it.is_approved() && is_running(it));
-        let machine = running.min_by_key(|it| (&it.spec.hostname, &it.metadata.name))?;
+        let approved = control_planes.iter().copied().filter(|it| it.is_approved());
+        let machine = source(approved).filter(|it| is_running(it))?;
         let ended = operations.iter().filter(|it| is_over(it)).count();
         let (name, state) = (
             cluster.name_any(),
@@ -81,7 +80,7 @@ impl Manifests {
                 found: None,
             },
         );
-        let (all, services, machine) = (Arc::clone(self), Arc::clone(services), (*machine).clone());
+        let (all, services, machine) = (Arc::clone(self), Arc::clone(services), machine.clone());
         tokio::spawn(async move {
             let _slot = SLOTS.acquire().await;
             match tokio::time::timeout(TIMEOUT, Box::pin(compare(&services, &name, &machine))).await

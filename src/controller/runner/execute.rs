@@ -65,7 +65,7 @@ impl Runner<'_> {
         let access = self.services.machines.administrator(self.cluster, lock);
         let outcome = async { access.await?.manifests(manifests, mode).await }.await;
         let outcome = outcome.map_err(|it| Halt::wait(KUBERNETES_UNAVAILABLE, it.to_string()))?;
-        manifests::result(&outcome.objects, &outcome.rejected).map_err(Halt::Fail)
+        manifests::result(&outcome.objects, &outcome.rejected, &outcome.skipped).map_err(Halt::Fail)
     }
 
     /// Makes a step that changes only a Kubernetes object of the machine.

@@ -99,8 +99,13 @@ impl Connection {
             .ok_or_else(|| self.invalid_answer(STATIC_POD_STATUSES.name))
     }
 
-    /// The image of a static Pod, such as `kube-scheduler`, on the control plane with this Node name; `None` unless the Pod is ready.
-    pub async fn ready_image(&self, pod: &str, node: &str) -> Result<Option<String>, TalosError> {
+    /// The image of a static Pod, such as `kube-scheduler`, on the control plane with this Node name, and whether it is ready.
+    /// `None` if Talos has no status of it, as when it cannot read the kubelet.
+    pub async fn static_pod(
+        &self,
+        pod: &str,
+        node: &str,
+    ) -> Result<Option<(String, bool)>, TalosError> {
         let id = format!("kube-system/{pod}-{node}");
         let reported = self
             .resource(STATIC_POD_STATUSES, &id, POD_STATUS_LIMIT)
@@ -111,7 +116,9 @@ impl Connection {
         let status: PodStatus = serde_saphyr::from_str(&spec.yaml_spec)
             .map_err(|_| self.invalid_answer(STATIC_POD_STATUSES.name))?;
         let container = status.container_statuses.into_iter().next();
-        Ok(container.filter(|it| it.ready).map(|it| it.image))
+        Ok(Some(
+            container.map(|it| (it.image, it.ready)).unwrap_or_default(),
+        ))
     }
 }
 

@@ -1,7 +1,8 @@
 //! What all rollouts share: their order, and their result.
 
 use super::Cluster;
-use crate::machines::{is_running, node_of};
+use crate::machines::node_of;
+use crate::manifests::source;
 use crate::text::listed;
 use ichor_crds::{MachineOperationPhase, MachineOperationStatus, MachineRole, TalosMachine};
 
@@ -33,8 +34,7 @@ pub(super) fn one_control_plane<'a>(cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosM
         .iter()
         .copied()
         .filter(|it| is_control_plane(it));
-    let first = all.min_by_key(|it| (!is_running(it), &it.spec.hostname, &it.metadata.name));
-    first.map(|it| vec![it]).into_iter().collect()
+    source(all).map(|it| vec![it]).into_iter().collect()
 }
 
 pub(super) fn is_control_plane(machine: &TalosMachine) -> bool {
