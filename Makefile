@@ -1,4 +1,4 @@
-# The targets build everything that they need. `make unit` requires only Rust; most others also Go and a C compiler.
+# The targets build everything that they need. `make unit` requires only Rust; most others also Go, Node.js and a C compiler.
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
@@ -26,7 +26,7 @@ help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: demo
-demo: ## Adopt a cluster, create one, change it, run operations on it, and reclaim an orphan, with a real API server and simulated nodes, until Ctrl-C (DEMO_ONCE=1: until the last step)
+demo: page ## Adopt a cluster, create one, change it, run operations on it, and reclaim an orphan, with a real API server and simulated nodes, until Ctrl-C (DEMO_ONCE=1: until the last step)
 	@scripts/tools cargo go cc
 	@$(GO) scripts/go-build kubernetes
 	@cargo build $(ALL) --bin ichor --bin ichor-demo
@@ -38,7 +38,7 @@ unit: ## Run the unit tests of the pure crates: API types, decisions and machine
 
 .PHONY: test
 test: ## Run what CI runs: linters, the demo, and all tests but the long ones
-	@scripts/tools cargo go cc shellcheck
+	@scripts/tools cargo go cc npm shellcheck curl chromium
 	@scripts/steps programs -- lint test-demo test-rust test-go test-rights
 
 .PHONY: test-all
@@ -46,12 +46,13 @@ test-all: ## Run `make test`, then the attacks, the soak test and every crash po
 	@scripts/steps -- test limits soak crash
 
 .PHONY: lint
-lint: ## Check the format and the lints of Rust, Go and shell code; warnings are errors
+lint: web/node_modules ## Check the format and the lints of Rust, Go, TypeScript and shell code, and of the API; warnings are errors
 	@cargo fmt --all --check
 	@unformatted=$$(gofmt -l benches tests); [ -z "$$unformatted" ] || { echo "run gofmt -w $$unformatted"; exit 1; }
 	@shellcheck .ci/run scripts/*
 	@cargo clippy --quiet $(ALL) --all-targets -- -D warnings
 	@$(GO) go vet ./...
+	@npm --prefix web run --silent lint
 
 # The steps of `make test`. The Rust tests keep the audit logs of their control planes for the last one.
 AUDIT := $(CURDIR)/target/audit
@@ -82,7 +83,7 @@ soak: programs ## Run load and certificate rotations for ICHOR_SOAK_SECONDS (600
 .PHONY: check
 check: lint ## Also check import cycles, each crate alone, documentation and dependencies
 	@$(INTEGRATION) --quiet no_import_cycles
-	@for crate in crds certs talos machineconfig core webhook; do cargo check --quiet --locked -p ichor-$$crate; done
+	@for crate in crds certs talos machineconfig core webhook api; do cargo check --quiet --locked -p ichor-$$crate; done
 	@# ichor-core must not depend on clients or an async runtime [pure-crates]. This prints forbidden dependencies.
 	@tree=$$(cargo tree --locked -p ichor-core -e normal --prefix none); ! grep -E '^(kube-client|tokio|hyper|tonic)[- ]' <<<"$$tree"
 	@scripts/walk --check
@@ -125,11 +126,20 @@ clean: ## Remove all build output
 
 # Builds the programs that the tests start, and the tests.
 .PHONY: programs
-programs:
+programs: page
 	@scripts/tools cargo go cc
 	@$(GO) scripts/go-build kubernetes helm oracle
 	@cargo build $(ALL) --bin ichor --bin ichor-demo --tests
 
 .PHONY: release
-release:
+release: page ## Build target/release/ichor, with the web page
 	@cargo build --locked --release -p ichor
+
+.PHONY: page
+page: web/dist/page/index.html
+web/dist/page/index.html: web/node_modules $(shell find api/proto web/src web/index.html web/vite.config.ts -type f -not -path '*/generated/*')
+	@npm --prefix web run --silent build -- --logLevel warn
+web/node_modules: web/package-lock.json
+	@scripts/tools npm
+	@npm --prefix web ci --ignore-scripts --loglevel=error
+	@touch $@

@@ -18,3 +18,4 @@ mod oracle;
 mod released;
 mod rotation;
 mod staleness;
+mod ui;

@@ -23,6 +23,7 @@ mod live;
 mod load;
 mod mint;
 mod operations;
+mod page;
 mod process;
 mod report;
 mod review;
@@ -49,6 +50,8 @@ enum Part {
     Adopt(adopt::Args),
     /// Reboot clusters of several sizes, and print the time and the memory.
     Rollout(rollout::Args),
+    /// Open the web page with many machines, and print the time and the memory.
+    Page(page::Args),
     /// Serve admission reviews until standard input ends.
     Serve(serve::Args),
     /// Send admission reviews and print how they were answered.
@@ -76,6 +79,7 @@ fn main() -> anyhow::Result<()> {
         Part::Render(args) => configurations::render(&args),
         Part::Compare => configurations::compare(),
         Part::Rollout(args) => tokio::runtime::Runtime::new()?.block_on(rollout::run(args)),
+        Part::Page(args) => tokio::runtime::Runtime::new()?.block_on(page::run(args)),
         Part::Adopt(args) => tokio::runtime::Runtime::new()?.block_on(adopt::run(args)),
         Part::Run(args) => tokio::runtime::Runtime::new()?.block_on(run::run(args)),
     }

@@ -39,6 +39,14 @@ crds:
 roles:
   create: true
 
+ui:
+  # Serves the web page at the Service ichor-ui. Users sign in with their own Kubernetes tokens (docs/guides/web-page.md).
+  enabled: false
+  # Host names under which users open it, besides localhost.
+  hosts: []
+  # Secret of type kubernetes.io/tls with its certificate. If empty, it signs its own at each start.
+  tlsSecret: ""
+
 certManager:
   # Uses cert-manager for the webhook's certificate instead of Ichor's own CA.
   enabled: false

@@ -4,9 +4,12 @@
 use super::credentials::{ClientConfig, Server, talos_folder, write_private};
 use super::error::{ActionError, bounded};
 use super::object::{self, patch_params, random_name, siblings};
+use super::rows::{Row, paragraph, row, visible};
 use super::text::ichor_command;
+use crate::runtime::clock;
 use anyhow::{Context as _, ensure};
 use ichor_certs::access::{PrivateKey, Signed, Summary};
+use ichor_core::access::{State, requester, state};
 use ichor_crds::{
     AccessApproval, LocalReference, TalosAccessRequest, TalosAccessRequestSpec, TalosCluster,
     TalosRole,
@@ -116,6 +119,43 @@ pub fn talosconfig(request: &TalosAccessRequest, key: PrivateKey) -> anyhow::Res
         },
         key,
     })
+}
+
+/// Describes what a request asks for.
+pub fn rows(request: &TalosAccessRequest, warns: bool) -> Vec<Row> {
+    let spec = &request.spec;
+    let allows = match spec.role {
+        TalosRole::Reader => "read everything that is not secret",
+        TalosRole::Operator => "read, reboot and shut down machines, and take snapshots of etcd",
+        TalosRole::Admin => "wipe machines, and read the keys of the cluster",
+    };
+    let mut rows = vec![
+        row("requester", visible(requester(request))),
+        row("cluster", visible(&spec.cluster_ref.name)),
+        paragraph("role", &format!("{}: {allows}", spec.role.as_str())),
+        row("duration", visible(&spec.duration)),
+        paragraph("reason", &visible(spec.reason.trim())),
+    ];
+    let warning = "Talos cannot revoke the certificate before it expires";
+    rows.extend(warns.then(|| paragraph("warning", warning)));
+    rows
+}
+
+/// Fails if it is too late for this decision.
+pub fn check(request: &TalosAccessRequest, approval: AccessApproval) -> anyhow::Result<()> {
+    let is_approval = approval == AccessApproval::Approved;
+    if is_approval && let State::Ended(_, why) = state(request, clock::now()) {
+        anyhow::bail!(why);
+    }
+    anyhow::ensure!(
+        is_approval || request.spec.approval != AccessApproval::Approved,
+        "the request is approved, and Talos cannot revoke a certificate. To see when it expires: {}",
+        ichor_command(
+            "access list -o wide",
+            &request.namespace().unwrap_or_default()
+        )
+    );
+    Ok(())
 }
 
 /// Approves or denies the request that the user has seen. With `dry_run`, only admission checks the decision.

@@ -84,6 +84,27 @@ fn notes(events: &[Event], machines: &[Parsed<TalosMachine>]) -> Vec<String> {
             ))
         })
         .collect();
+    let mut latest = latest(events);
+    latest.retain(|address, event| {
+        current
+            .get(address)
+            .is_none_or(|machine| contradicts(event, machine))
+    });
+    let notes = latest.into_values();
+    notes.filter_map(|event| event.message.clone()).collect()
+}
+
+/// Returns the addresses whose latest Event has this reason, such as `Orphan`.
+pub fn addresses<'a>(
+    events: impl IntoIterator<Item = &'a Event>,
+    reason: Reason,
+) -> Vec<NodeAddress> {
+    let mut latest = latest(events);
+    latest.retain(|_, event| event.reason.as_deref() == Some(reason.as_str()));
+    latest.into_keys().collect()
+}
+
+fn latest<'a>(events: impl IntoIterator<Item = &'a Event>) -> BTreeMap<NodeAddress, &'a Event> {
     let mut latest: BTreeMap<NodeAddress, &Event> = BTreeMap::new();
     for event in events {
         let address = event.annotations().get(ENDPOINT);
@@ -95,13 +116,7 @@ fn notes(events: &[Event], machines: &[Parsed<TalosMachine>]) -> Vec<String> {
             *known = event;
         }
     }
-    latest.retain(|address, event| {
-        current
-            .get(address)
-            .is_none_or(|machine| contradicts(event, machine))
-    });
-    let notes = latest.into_values();
-    notes.filter_map(|event| event.message.clone()).collect()
+    latest
 }
 
 /// Whether an Event reports another machine at the address where a pending machine was registered. Only approved machines report this in their
@@ -116,7 +131,7 @@ fn contradicts(event: &Event, machine: &TalosMachine) -> bool {
 }
 
 /// The time of an Event, or of its last repetition.
-fn time(event: &Event) -> Option<Timestamp> {
+pub fn time(event: &Event) -> Option<Timestamp> {
     let series = event.series.as_ref();
     let repeated = series.and_then(|series| series.last_observed_time.as_ref());
     let micro = repeated.or(event.event_time.as_ref()).map(|time| time.0);

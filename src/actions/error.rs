@@ -20,9 +20,12 @@ pub enum ActionError {
     /// The caller stopped waiting for the answer.
     #[error("the API server did not answer")]
     Unanswered,
-    /// A name belongs to no object, or to several.
+    /// A name belongs to no object.
     #[error("{0}")]
     Unresolved(String),
+    /// A name belongs to several objects.
+    #[error("{0}")]
+    Ambiguous(String),
     /// An object cannot be decoded.
     #[error(transparent)]
     Undecodable(#[from] ParseDynamicObjectError),
@@ -51,7 +54,9 @@ impl ActionError {
                 (400..500).contains(&status.code) && status.code != 408
             }
             Self::Kube(kube::Error::Service(cause)) => cause.is::<AuthError>(),
-            Self::NotAllowed(_) | Self::Changed(_) | Self::Unresolved(_) => true,
+            Self::NotAllowed(_) | Self::Changed(_) | Self::Unresolved(_) | Self::Ambiguous(_) => {
+                true
+            }
             _ => false,
         }
     }

@@ -90,7 +90,7 @@ async fn machine_named(
         let mut found = object::list::<TalosMachine>(client, namespace, &selector).await?;
         if found.len() > 1 {
             let text = format!("{name} is ambiguous; {}", choices(&found));
-            return Err(ActionError::Unresolved(text));
+            return Err(ActionError::Ambiguous(text));
         }
         if let Some(found) = found.pop() {
             return Ok(Some(found));

@@ -18,6 +18,7 @@ pub mod discovery;
 pub mod error;
 pub mod find;
 pub mod follow;
+pub mod gitops;
 pub mod init;
 pub mod inspection;
 pub mod object;

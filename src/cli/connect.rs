@@ -77,6 +77,16 @@ impl KubeArgs {
         self.connect.kubeconfig.as_deref()
     }
 
+    /// Creates a client that prints nothing. Without `credentials`, it has only the address and the CA of the API server.
+    pub async fn silent_client(&self, credentials: bool) -> anyhow::Result<Client> {
+        let mut config = self.connect.impersonating(self.context.as_deref()).await?;
+        if !credentials {
+            config.auth_info = kube::config::AuthInfo::default();
+        }
+        let builder = api_server::builder(config).context("the kubeconfig cannot be used")?;
+        Ok(builder.build())
+    }
+
     /// Creates a client that prints the warnings of admission.
     pub async fn client(&self) -> anyhow::Result<Client> {
         self.connect.warning_client(self.context.as_deref()).await

@@ -25,6 +25,7 @@ mod reclaim;
 pub mod reference;
 mod screen;
 mod secret;
+mod ui;
 mod upgrade;
 mod warnings;
 
@@ -84,6 +85,8 @@ pub enum Command {
     /// List, approve and deny requests for access to the Talos API.
     #[command(subcommand)]
     Access(Box<access::AccessCommand>),
+    /// Serve the web page and its API.
+    Ui(Box<ui::UiArgs>),
     /// Run the reconcilers and the admission webhook.
     Controller(Box<controller::ControllerArgs>),
     /// Run only the admission webhook.
@@ -174,6 +177,7 @@ fn dispatch(command: clap::Command, args: Vec<OsString>) -> ExitCode {
 fn execute(command: Command) -> ExitCode {
     match command {
         Command::Init(args) => exit_code(block_on(init::init(&args))),
+        Command::Ui(args) => exit_code(ui::main(&args)),
         Command::Controller(args) => controller::main(&args),
         Command::Webhook(args) => controller::webhook(&args),
         Command::Completion(args) => completion::main(&args),

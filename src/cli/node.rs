@@ -1,16 +1,12 @@
 //! `ichor node`: operations on one machine (record 0095).
 
-use crate::actions::operation::NodeRequest;
-use crate::actions::rows::Row;
-use crate::actions::text::{WIDTH, lay_out};
-use crate::actions::view::machine_view;
+use crate::actions::operation::{NodeRequest, Plan};
 use crate::cli::objects::{find_machine, machine_name};
-use crate::cli::operation::{EXIT_CODES, Plan, Question, StartArgs, start};
+use crate::cli::operation::{EXIT_CODES, StartArgs, start};
 use crate::cli::outcome::Outcome;
-use crate::cli::screen::Line;
 use crate::runtime::names;
 use anyhow::Context as _;
-use ichor_crds::{OperationKind, TalosMachine};
+use ichor_crds::OperationKind;
 use kube::ResourceExt as _;
 
 /// The subcommands for the machines of a cluster.
@@ -128,162 +124,6 @@ pub async fn run(command: &NodeCommand) -> anyhow::Result<Outcome> {
         }
         _ => request.build(namespace),
     };
-    let plan = Plan {
-        operation,
-        about: about(&machine, &request),
-        questions: if yes { Vec::new() } else { questions(&request) },
-    };
+    let plan = Plan::node(&machine, &request, operation).unless(yes);
     Box::pin(start(&client, &plan, &args.start)).await
-}
-
-/// Describes the machine, and what happens to it.
-fn about(machine: &TalosMachine, request: &NodeRequest<'_>) -> Vec<Line> {
-    let text = match request.kind {
-        OperationKind::Reboot if request.no_drain => {
-            "Ichor reboots the machine WITHOUT A DRAIN, and waits until it is back."
-        }
-        OperationKind::PowerOff if request.no_drain => {
-            "Ichor powers the machine off WITHOUT A DRAIN. It stays off until you start it again."
-        }
-        OperationKind::Reboot => {
-            "Ichor drains the machine, reboots it, and waits until it is back."
-        }
-        OperationKind::PowerOff => {
-            "Ichor drains the machine and powers it off. It stays off until you start it again."
-        }
-        OperationKind::Reset => {
-            "Ichor drains the machine and wipes it: everything on STATE and EPHEMERAL will be destroyed, and so will separate \
-             partitions ETCD, KUBELET, CRI and LOG. A control plane leaves etcd first. \
-             Its Node is deleted, and the machine comes back in maintenance mode. If Ichor created the cluster or adopted it, the machine joins it again \
-             when you have approved its new certificate. Otherwise, configure it with talosctl apply-config."
-        }
-        _ if request.unreachable => {
-            "POWER THE MACHINE OFF FIRST: Kubernetes starts its Pods on other machines, and they must not run twice. Ichor deletes its Node and \
-             its TalosMachine, and removes a control plane from etcd. Nothing is wiped, so its disks still contain the keys of the cluster."
-        }
-        _ => {
-            "Ichor drains the machine, wipes it, and deletes its Node and its TalosMachine. Everything on STATE and EPHEMERAL will be \
-             destroyed, and so will separate partitions ETCD, KUBELET, CRI and LOG. A control plane leaves etcd first."
-        }
-    };
-    let forced =
-        "With --force, this happens even if etcd loses its quorum or its last control plane.";
-    let order = if request.unreachable {
-        "The new control plane joins afterwards, because etcd admits no member while one is down."
-    } else {
-        "Before that, it waits until the new control plane votes in etcd and is healthy."
-    };
-    let order = (request.kind == OperationKind::ReplaceControlPlane).then_some(order);
-    let texts = [Some(text), order, request.force.then_some(forced)];
-    let texts = texts.into_iter().flatten();
-    let rows = machine_view(machine).rows;
-    let mut lines: Vec<_> = rows.iter().flat_map(Row::lines).collect();
-    lines.push(String::new());
-    lines.extend(texts.flat_map(|text| lay_out(text, WIDTH)));
-    lines.into_iter().map(Line::Plain).collect()
-}
-
-/// Returns the questions of the command: "the reset and remove confirmations accept the machine's own name or the name the caller used"
-/// (record 0095).
-fn questions(request: &NodeRequest<'_>) -> Vec<Question> {
-    let action = match request.kind {
-        OperationKind::Reboot => "reboot it",
-        OperationKind::PowerOff => "power it off",
-        OperationKind::Reset => "wipe it",
-        OperationKind::ReplaceControlPlane => "replace it",
-        _ => "remove it",
-    };
-    let mut names = vec![request.name.to_owned(), request.machine.to_owned()];
-    names.dedup();
-    let machine = Question {
-        text: format!("Type {} to {action}: ", request.name),
-        names,
-    };
-    let cluster = request.force.then(|| Question {
-        text: "Type the name of its cluster to force it: ".to_owned(),
-        names: vec![request.cluster.to_owned()],
-    });
-    std::iter::once(machine).chain(cluster).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::json;
-
-    const UUID: &str = "4c4c4544-0042-3510-8052-b4c04f463133";
-
-    fn request(kind: OperationKind, force: bool, unreachable: bool) -> NodeRequest<'static> {
-        NodeRequest {
-            kind,
-            name: "worker-7",
-            machine: UUID,
-            cluster: "prod",
-            force,
-            unreachable,
-            no_drain: false,
-        }
-    }
-
-    #[test]
-    fn a_person_sees_the_machine_and_what_happens_to_it() {
-        let machine = json!({
-            "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosMachine", "metadata": {"name": UUID},
-            "spec": {"approval": "Approved", "role": "worker", "hostname": "worker-7", "clusterRef": {"name": "prod"},
-                "identity": {"uuid": UUID}, "endpoint": "10.5.0.7"},
-        });
-        let machine = serde_json::from_value(machine).expect("a machine");
-        for (request, words) in [
-            (
-                request(OperationKind::Reboot, false, false),
-                "reboots it, and waits",
-            ),
-            (
-                request(OperationKind::PowerOff, false, false),
-                "stays off until you start it again",
-            ),
-            (
-                request(OperationKind::Reset, false, false),
-                "STATE and EPHEMERAL will be destroyed",
-            ),
-            (
-                request(OperationKind::Reset, false, false),
-                "If Ichor created the cluster",
-            ),
-            (
-                request(OperationKind::Remove, false, false),
-                "deletes its Node and its TalosMachine",
-            ),
-            (
-                request(OperationKind::Remove, false, true),
-                "its disks still contain the keys of the cluster",
-            ),
-            (
-                request(OperationKind::Remove, true, false),
-                "even if etcd loses its quorum",
-            ),
-        ] {
-            let lines = about(&machine, &request);
-            let lines: Vec<_> = lines.iter().map(|line| line.render(false)).collect();
-            let text = lines.join(" ");
-            assert!(text.contains("worker, cluster prod"), "{text}");
-            assert!(text.contains(words), "{words}: {text}");
-        }
-    }
-
-    #[test]
-    fn record_0095_either_name_of_the_machine_confirms() {
-        let reset = questions(&request(OperationKind::Reset, true, false));
-        let [machine, cluster] = reset.as_slice() else {
-            panic!("{reset:?}");
-        };
-        assert_eq!(machine.text, "Type worker-7 to wipe it: ");
-        assert_eq!(machine.names, ["worker-7", UUID]);
-        assert_eq!(cluster.names, ["prod"]);
-        let mut named = request(OperationKind::Reboot, false, false);
-        named.name = UUID;
-        let reboot = questions(&named);
-        assert_eq!(reboot.len(), 1);
-        assert_eq!(reboot[0].names, [UUID]);
-    }
 }

@@ -1,9 +1,7 @@
-//! Prints warnings of admission like kubectl. The API server sends them in `Warning` headers (RFC 7234 section 5.5), which the client
-//! library does not show.
+//! Prints warnings of admission like kubectl.
 
-use http::header::WARNING;
-use http::{HeaderMap, Response};
-use ichor_crds::text::escape;
+use crate::runtime::api_server::warnings;
+use http::Response;
 use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::sync::{Mutex, PoisonError};
@@ -17,60 +15,12 @@ pub struct Warnings {
 impl Warnings {
     /// Prints the new warnings of the response on standard error.
     pub fn print<B>(&self, response: Response<B>) -> Response<B> {
-        for text in texts(response.headers()) {
+        for text in warnings(response.headers()) {
             let mut printed = self.printed.lock().unwrap_or_else(PoisonError::into_inner);
             if printed.insert(text.clone()) {
                 writeln!(std::io::stderr(), "Warning: {text}").ok();
             }
         }
         response
-    }
-}
-
-/// Returns the texts of the `Warning` headers, which have the form `299 - "text"`.
-fn texts(headers: &HeaderMap) -> Vec<String> {
-    let values = headers.get_all(WARNING).into_iter();
-    values
-        .filter_map(|value| value.to_str().ok())
-        .filter_map(|value| value.strip_prefix("299 "))
-        .filter_map(|value| value.split_once(" \""))
-        .map(|(_agent, quoted)| unquote(quoted))
-        .collect()
-}
-
-/// Returns the text up to the closing quote. A backslash escapes the next character.
-fn unquote(quoted: &str) -> String {
-    let mut text = String::new();
-    let mut characters = quoted.chars();
-    while let Some(character) = characters.next() {
-        match character {
-            '"' => break,
-            '\\' => text.extend(characters.next()),
-            other => text.push(other),
-        }
-    }
-    escape(&text).into_owned()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use http::HeaderValue;
-
-    #[test]
-    fn warning_headers_of_the_api_server_are_parsed() {
-        let mut headers = HeaderMap::new();
-        for value in [
-            r#"299 - "spec.force has no effect""#,
-            r#"299 kube-apiserver/1.37 "name \"prd\" is \\ not it" "Mon, 30 Nov 2026 00:00:00 GMT""#,
-            "199 - \"not from admission\"",
-            "299 -",
-        ] {
-            headers.append(WARNING, HeaderValue::from_static(value));
-        }
-        assert_eq!(
-            texts(&headers),
-            ["spec.force has no effect", r#"name "prd" is \ not it"#]
-        );
     }
 }

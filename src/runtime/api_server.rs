@@ -5,8 +5,10 @@ mod kubeconfig;
 mod login;
 mod oidc;
 mod proxy;
+mod warnings;
 
 pub use login::builder;
+pub use warnings::warnings;
 
 use anyhow::anyhow;
 use http::Uri;

@@ -16,7 +16,11 @@ fn files(folder: &Path, found: &mut Vec<PathBuf>) -> Result<()> {
         let name = entry.file_name();
         if !entry.file_type()?.is_dir() {
             found.push(entry.path());
-        } else if name != "target" && !name.to_string_lossy().starts_with('.') {
+        } else if !["target", "node_modules", "dist"]
+            .iter()
+            .any(|it| name == *it)
+            && !name.to_string_lossy().starts_with('.')
+        {
             files(&entry.path(), found)?;
         }
     }

@@ -50,7 +50,13 @@ pub fn add_versions<'a>(
         kubernetes.extend(kubernetes_version);
         images.extend(image.map(|image| (machine.name_any(), image)));
     }
-    let text = difference(cluster, &talos, &kubernetes, images.first());
+    let text = difference(
+        cluster,
+        &talos,
+        &kubernetes,
+        images.first(),
+        policy.is_some(),
+    );
     let lead = policy.unwrap_or("editing the TalosCluster does not upgrade its machines");
     let text = text.map(|text| format!("{lead}: {text}"));
     status.talos_versions = listed(talos);
@@ -83,6 +89,7 @@ fn difference(
     talos: &BTreeSet<&str>,
     kubernetes: &BTreeSet<&str>,
     image: Option<&(String, &str)>,
+    has_policy: bool,
 ) -> Option<String> {
     let spec = &cluster.spec;
     let (talos_version, kubernetes_version) = (&spec.talos_version, &spec.kubernetes_version);
@@ -93,11 +100,12 @@ fn difference(
     let describe = |what: &str, running: &BTreeSet<&str>, wanted: &str| {
         let word = what.to_lowercase();
         let remedy = match running.iter().find(|it| is_older(wanted, it)) {
-            Some(newer) => format!("set spec.{word}Version to {newer}"),
-            None => format!("ichor upgrade {word} {wanted} --cluster {name}{namespace}"),
+            Some(newer) => format!(" (set spec.{word}Version to {newer})"),
+            None if has_policy => String::new(),
+            None => format!(" (ichor upgrade {word} {wanted} --cluster {name}{namespace})"),
         };
         Some(format!(
-            "machines run {what} {} instead of {wanted} ({remedy})",
+            "machines run {what} {} instead of {wanted}{remedy}",
             others(running, wanted)?
         ))
     };

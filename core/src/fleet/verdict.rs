@@ -2,8 +2,10 @@
 
 use super::{Fleet, called, claims, is_control_plane};
 use crate::patch_text::{concealed, is_unread};
+use crate::version::Minor;
 use ichor_crds::TalosMachine;
 use ichor_crds::text::bounded;
+use ichor_machineconfig::{Component, image_version};
 use ichor_machineconfig::{Concealed, Config, Skipped, Weight, findings};
 use std::collections::HashSet;
 
@@ -87,6 +89,9 @@ impl Fleet<'_> {
             let is_known = known.contains(&finding.text);
             let text = concealed.message(&finding.text);
             verdict.note(text, is_known, finding.weight >= refused);
+        }
+        for text in skipped_releases(before, after) {
+            verdict.note(text, false, true);
         }
         let known = claims(machine, before);
         let mut all: Vec<_> = claims(machine, after).into_iter().collect();
@@ -173,5 +178,42 @@ impl Fleet<'_> {
             add(&mut verdict.warnings, text.to_owned());
         }
         verdict
+    }
+}
+
+/// Describes the images of Kubernetes that would skip a minor release. Only an upgrade could go back, and it refuses to.
+fn skipped_releases(before: &Config, after: &Config) -> impl Iterator<Item = String> {
+    Component::ALL.into_iter().filter_map(move |component| {
+        let [old, new] = [before, after].map(|it| Minor::of(image_version(component.image(it)?)?));
+        let (old, new) = old.zip(new).filter(|(old, new)| old.skips_minor(*new))?;
+        let name = component.name();
+        Some(format!("the image of {name} would go from {old} to {new}, which skips a minor release; give it the version that runs, and use ichor upgrade kubernetes"))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_image_may_not_skip_a_minor_release() {
+        let config = |tag: &str| {
+            Config::parse(&format!(
+                "version: v1alpha1\nmachine: {{kubelet: {{image: 'kubelet:{tag}'}}}}"
+            ))
+            .expect("a configuration")
+        };
+        for (tag, refusals) in [
+            ("v1.33.4", 0),
+            ("v1.34.0", 0),
+            ("v1.35.0", 1),
+            ("latest", 0),
+        ] {
+            assert_eq!(
+                skipped_releases(&config("v1.33.1"), &config(tag)).count(),
+                refusals,
+                "{tag}"
+            );
+        }
     }
 }

@@ -77,6 +77,11 @@ pub fn decide(
         }
     }
     remember(&mut handled, &wishes, operations);
+    let mut outdated = wishes.iter().flat_map(|it| it.goals.values()).flatten();
+    let on_hold = outdated.find(|it| hold(it).is_some()).map(|it| {
+        let name = it.spec.hostname.clone().unwrap_or_else(|| it.name_any());
+        format!("the upgrade policy skips machines with spec.upgradeHold, such as {name}")
+    });
     for left in wishes.iter_mut().flat_map(|it| it.goals.values_mut()) {
         left.retain(|it| hold(it).is_none());
     }
@@ -102,7 +107,7 @@ pub fn decide(
             other.name_any()
         )),
         (Some(wish), None) if !is_new(wish, &handled) => Some(
-            "the upgrade policy has handled these versions before, and does not start again"
+            "the upgrade policy has handled these versions before, and does not start again; use ichor upgrade"
                 .to_owned(),
         ),
         (Some(_), None) if cluster.spec.paused == Some(true) => {
@@ -126,7 +131,7 @@ pub fn decide(
     Decision {
         start,
         handled,
-        note,
+        note: note.or(on_hold),
     }
 }
 

@@ -230,7 +230,8 @@ fn images(
             || (job.terms.is_unasked && is_older(version, own))
         {
             return Err(format!(
-                "{name} is at {own}, so {version} is a downgrade or skips a minor release. Delete the operation"
+                "{name} is at {own}, so {version} is a downgrade or skips a minor release. Delete the operation, and choose a version from {minor} to {}",
+                minor.next()
             ));
         }
         let removed = removed::settings(component, config, target);

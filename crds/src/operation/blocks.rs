@@ -85,7 +85,7 @@ pub struct EtcdRestore {
 #[serde(rename_all = "camelCase")]
 #[x_kube(
     validation = Rule::new("self.machine != self.replacement").message("replacement must be another machine"),
-    validation = Rule::new("self.confirm == self.machine").message("confirm must be the name of the replaced machine, to confirm the wipe"),
+    validation = Rule::new("self.confirm == self.machine").message("confirm must equal machine, the name of its TalosMachine, to confirm the wipe"),
 )]
 pub struct ReplaceControlPlane {
     /// Name of the TalosMachine to remove.

@@ -16,6 +16,12 @@ helm.sh/chart: {{ include "ichor.label" (printf "%s-%s" .Chart.Name .Chart.Versi
 {{ printf "%s=%s" (first .) (last . | replace "$" "$$") | quote }}
 {{- end }}
 
+{{- define "ichor.image" -}}
+{{- with .Values.image -}}
+{{ printf "%s%s" .repository (ternary (printf "@%s" .digest) (printf ":%s" (.tag | default (replace "+" "_" $.Chart.AppVersion))) (not (empty .digest))) | quote }}
+{{- end }}
+{{- end }}
+
 {{/* Labels that select the controller's Pods. */}}
 {{- define "ichor.selector" -}}
 app.kubernetes.io/name: ichor

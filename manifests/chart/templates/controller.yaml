@@ -70,10 +70,8 @@ spec:
       {{- end }}
       containers:
         - name: controller
-          {{- with .Values.image }}
-          image: {{ printf "%s%s" .repository (ternary (printf "@%s" .digest) (printf ":%s" (.tag | default (replace "+" "_" $.Chart.AppVersion))) (not (empty .digest))) | quote }}
-          imagePullPolicy: {{ .pullPolicy | quote }}
-          {{- end }}
+          image: {{ include "ichor.image" . }}
+          imagePullPolicy: {{ .Values.image.pullPolicy | quote }}
           args:
             - controller
             - {{ printf "--namespace=%s" .Release.Namespace | quote }}

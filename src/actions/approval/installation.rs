@@ -2,6 +2,7 @@
 //! volumes [one-certain-disk].
 
 use super::plan::Approval;
+use super::plan::describe;
 use crate::actions::config::{ConfigError, read_additions, render};
 use crate::actions::error::bounded;
 use crate::actions::rows::{Row, list};
@@ -91,6 +92,31 @@ impl Installation {
             storages: names(&objects.storages),
             disks: volume_disks(&config, &objects.machine, disk),
         }))
+    }
+
+    /// Describes what happens to the disks. Talos is installed on `disk`.
+    pub fn describe(&self, disk: &HardwareDisk) -> String {
+        let name = describe(disk);
+        let volumes = match self {
+            Self::ByIchor(additions) => &additions.disks,
+            Self::ByUser => {
+                return format!(
+                    "Ichor did not create this cluster, so it does not configure its machines. After the approval, install Talos on {name}: talosctl apply-config --insecure -n ADDRESS --file FILE"
+                );
+            }
+        };
+        let line = |it: &VolumeDisk| format!("  {}: {}", describe(&it.disk), it.volumes.join(", "));
+        let mut lines: Vec<_> = volumes.iter().map(line).collect();
+        if !lines.is_empty() {
+            let text = "Talos may create volumes on these disks. It keeps the data that it recognizes, and destroys everything else:";
+            lines.insert(0, text.to_owned());
+        }
+        lines.push(if disk.system == Some(true) {
+            format!("Talos is already installed on {name}, and is not installed again.")
+        } else {
+            format!("Talos will be installed on {name}. Everything on it will be destroyed.")
+        });
+        lines.join("\n")
     }
 
     /// The patches and storages that apply to the machine.

@@ -2,19 +2,23 @@
 
 use crate::access::{KubernetesAccess, Managed, Nodes, drain_settings};
 use crate::actions::cluster::find_cluster;
+use crate::actions::conditions::if_true;
 use crate::actions::config::{read_cluster, render};
 use crate::actions::credentials::bundle;
 use crate::actions::object::{self, of_cluster};
+use crate::actions::rows::visible;
 use crate::runtime::clock;
 use anyhow::Context as _;
+use ichor_core::cluster::versions;
 use ichor_core::machines::node_of;
 use ichor_core::operations::Procedure;
 use ichor_core::procedure::{Step, check, removed, window};
 use ichor_core::text::listed;
 use ichor_core::version::{Minor, is_older};
+use ichor_crds::conditions::READY;
 use ichor_crds::{
-    AccessMode, MachineRole, ManifestObject, ManifestState, TalosCluster, TalosMachine,
-    TalosOperation,
+    AccessMode, KubernetesUpgrade, MachineRole, ManifestObject, ManifestState, TalosCluster,
+    TalosMachine, TalosOperation, TalosOperationSpec,
 };
 use ichor_machineconfig::{Component, at_version};
 use kube::{Client, ResourceExt as _};
@@ -38,6 +42,26 @@ pub struct Preview {
     pub warnings: Vec<String>,
     /// Why the Pods that would block a drain are not known.
     pub unchecked: Option<String>,
+}
+
+impl Preview {
+    /// Describes the images and the objects. Hidden characters are escaped.
+    pub fn changes(&self) -> Vec<String> {
+        let images = self.images.iter().map(|(image, machines)| {
+            let image = image.as_deref().unwrap_or("the schematic that they run");
+            format!("image for {}: {image}", listed(machines))
+        });
+        let objects = self.manifests.iter().map(|object| {
+            let state = match object.state {
+                ManifestState::Outdated => "outdated",
+                ManifestState::Obsolete => "obsolete",
+                ManifestState::Missing => "missing",
+                ManifestState::TakenOver => "left to Helm, Flux or Argo CD",
+            };
+            format!("{state}: {}", object.name)
+        });
+        images.chain(objects).map(|it| visible(&it)).collect()
+    }
 }
 
 /// Plans an operation. Fails if the controller would refuse it.
@@ -74,6 +98,9 @@ pub async fn preview(client: &Client, operation: &TalosOperation) -> anyhow::Res
         .await;
     }
     preview.warnings.extend(plan.etcd.map(str::to_owned));
+    preview
+        .warnings
+        .extend(surprises(spec, &cluster, &machines));
     if spec.is_rollout() {
         let closed = window::closed(&cluster.spec.maintenance_windows, clock::now());
         preview.warnings.extend(closed.map(|wait| wait.message));
@@ -146,6 +173,65 @@ pub async fn preview(client: &Client, operation: &TalosOperation) -> anyhow::Res
     Ok(preview)
 }
 
+/// Describes what a person who asks for the operation may have overlooked.
+fn surprises(
+    spec: &TalosOperationSpec,
+    cluster: &TalosCluster,
+    machines: &[TalosMachine],
+) -> Vec<String> {
+    let mut all = Vec::new();
+    let named = |name: &String| machines.iter().find(|it| it.name_any() == *name);
+    if let Some(block) = &spec.replace_control_plane {
+        let members = machines
+            .iter()
+            .filter(|it| it.spec.role == Some(MachineRole::ControlPlane) && has_run(it))
+            .count();
+        all.extend(named(&block.replacement).filter(|it| has_run(it)).map(|new| {
+            format!("{} has joined already, so this only removes a control plane: {} of {members} will remain", called(new), members - 1)
+        }));
+    }
+    let replaced = spec
+        .replace_control_plane
+        .iter()
+        .map(|it| (Some(&it.machine), it.unreachable));
+    let mut removed = replaced.chain(
+        spec.node
+            .iter()
+            .map(|it| (it.machine.as_ref(), it.unreachable)),
+    );
+    let gone = removed.find_map(|(name, is_gone)| named(name?).filter(|_| is_gone == Some(true)));
+    let answers = gone.filter(|it| {
+        it.status
+            .as_ref()
+            .is_some_and(|it| if_true(&it.conditions, READY).is_some())
+    });
+    all.extend(answers.map(|it| {
+        format!(
+            "{} was ready at its last check; the operation pauses unless it is gone",
+            called(it)
+        )
+    }));
+    if let Some(KubernetesUpgrade { version, .. }) = &spec.kubernetes_upgrade {
+        let running: Vec<_> = machines.iter().filter_map(|it| versions(it)[1]).collect();
+        all.extend(
+            running
+                .iter()
+                .find(|it| is_older(version, it))
+                .map(|it| format!("this is a downgrade from {it}")),
+        );
+        let is_reached = !running.is_empty() && running.iter().all(|it| it == version);
+        all.extend(is_reached.then(|| format!("all kubelets already run {version}")));
+    }
+    let differs = cluster.status.iter().any(|it| !it.manifests.is_empty());
+    if spec.apply_manifests.is_some() && cluster.is_managed() && !differs {
+        all.push("no object differed at the last comparison".to_owned());
+    }
+    if spec.is_rollout() && cluster.spec.paused == Some(true) {
+        all.push("the operation waits while the TalosCluster has spec.paused".to_owned());
+    }
+    all
+}
+
 fn called(machine: &TalosMachine) -> String {
     machine
         .spec
@@ -204,7 +290,8 @@ async fn add_kubernetes(
             let name = component.name();
             match component.image(&config).map(|it| at_version(it, version)) {
                 Some(None) => drop(blockers.insert(format!(
-                    "the image of {name} has a digest, or a tag that is no version"
+                    "the image of {name}, {}, has a digest, or a tag that is no version",
+                    component.image(&config).unwrap_or_default()
                 ))),
                 Some(image) => preview
                     .images
@@ -276,4 +363,56 @@ async fn as_administrator(client: &Client, cluster: &TalosCluster) -> anyhow::Re
     };
     let access = KubernetesAccess::new(client.clone(), Vec::new(), true);
     Ok(access.as_administrator(&managed)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{from_value, json};
+
+    #[test]
+    fn a_person_learns_what_they_may_have_overlooked() {
+        let machine = |name: &str| {
+            let ready = json!({"type": "Ready", "status": "True", "reason": "Converged", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+            json!({
+                "metadata": {"name": name}, "spec": {"approval": "Approved", "role": "controlplane", "identity": {"uuid": name}},
+                "status": {"nodeName": name, "kubernetesVersion": "v1.36.2", "conditions": [ready]},
+            })
+        };
+        let machines: Vec<TalosMachine> =
+            from_value(json!([machine("a"), machine("b"), machine("c")])).expect("machines");
+        let cluster = json!({"endpoint": "https://prod:6443", "talosVersion": "v1.14.3", "kubernetesVersion": "v1.36.2", "secretsBundleRef": {"name": "prod"}});
+        let cluster = TalosCluster::new("prod", from_value(cluster).expect("a spec"));
+        for (kind, block, words) in [
+            (
+                "replaceControlPlane",
+                json!({"machine": "a", "replacement": "b", "confirm": "a"}),
+                "2 of 3 will remain",
+            ),
+            (
+                "replaceControlPlane",
+                json!({"machine": "a", "replacement": "d", "confirm": "a", "unreachable": true}),
+                "a was ready",
+            ),
+            (
+                "kubernetesUpgrade",
+                json!({"version": "v1.36.1"}),
+                "a downgrade from v1.36.2",
+            ),
+            (
+                "kubernetesUpgrade",
+                json!({"version": "v1.36.2"}),
+                "already run v1.36.2",
+            ),
+        ] {
+            let spec =
+                from_value(json!({"clusterRef": {"name": "prod"}, "kind": kind, kind: block}))
+                    .expect("a spec");
+            let said = surprises(&spec, &cluster, &machines);
+            assert!(
+                said.len() == 1 && said[0].contains(words),
+                "{words}: {said:?}"
+            );
+        }
+    }
 }

@@ -38,6 +38,19 @@ pub fn headline(operation: &TalosOperation) -> String {
 /// Returns the kind of an operation, and what it is about: a version, a machine or a snapshot.
 fn subject(operation: &TalosOperation) -> String {
     let spec = &operation.spec;
+    let status = operation.status.as_ref();
+    let from = status.and_then(|status| status.from_version.as_ref());
+    let from = from.map(|from| format!("{from} → ")).unwrap_or_default();
+    let kind = kind_name(spec.kind);
+    match about(operation) {
+        Some(about) => format!("{kind} {from}{about}"),
+        None => kind,
+    }
+}
+
+/// Returns the version, the machine or the snapshot that an operation is about.
+pub fn about(operation: &TalosOperation) -> Option<&String> {
+    let spec = &operation.spec;
     let abouts = [
         spec.talos_upgrade.as_ref().map(|block| &block.version),
         spec.kubernetes_upgrade.as_ref().map(|block| &block.version),
@@ -48,14 +61,7 @@ fn subject(operation: &TalosOperation) -> String {
             .map(|block| &block.machine),
         spec.node.as_ref().map(|node| &node.name),
     ];
-    let status = operation.status.as_ref();
-    let from = status.and_then(|status| status.from_version.as_ref());
-    let from = from.map(|from| format!("{from} → ")).unwrap_or_default();
-    let kind = kind_name(spec.kind);
-    match abouts.into_iter().flatten().next() {
-        Some(about) => format!("{kind} {from}{about}"),
-        None => kind,
-    }
+    abouts.into_iter().flatten().next()
 }
 
 /// The progress of one machine.

@@ -50,7 +50,7 @@ pub struct View {
 
 /// What `Ready` says about an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State<'a> {
+pub enum State<'a> {
     /// Ichor has not reported anything yet.
     Unknown,
     /// The object is ready.
@@ -62,7 +62,8 @@ enum State<'a> {
 }
 
 impl<'a> State<'a> {
-    fn of(conditions: &'a [Condition]) -> Self {
+    /// Reads the state from the conditions of an object.
+    pub fn of(conditions: &'a [Condition]) -> Self {
         match find(conditions, READY) {
             None => Self::Unknown,
             Some(ready) if ready.status == "True" => Self::Ready,

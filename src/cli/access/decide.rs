@@ -1,17 +1,15 @@
 //! `ichor access list`, `approve` and `deny`.
 
 use crate::actions::access;
-use crate::actions::rows::{Row, paragraph, row, visible};
-use crate::actions::text::ichor_command;
+use crate::actions::rows::Row;
 use crate::cli::answers::Answers;
 use crate::cli::connect::KubeArgs;
 use crate::cli::objects::{self, ListArgs};
 use crate::cli::outcome::Outcome;
 use crate::cli::output::resource_name;
 use crate::cli::screen::{Label, Line, Screen};
-use crate::runtime::{clock, names};
-use ichor_core::access::{State, requester, state};
-use ichor_crds::{AccessApproval, TalosAccessRequest, TalosRole};
+use crate::runtime::names;
+use ichor_crds::AccessApproval;
 
 /// The subcommands for access requests.
 #[derive(Debug, clap::Subcommand)]
@@ -60,19 +58,14 @@ async fn decide(
     let (client, namespace) = (args.kube.client().await?, args.kube.namespace());
     let request = access::find(&client, namespace, &args.name).await?;
     let is_approval = approval == AccessApproval::Approved;
-    if is_approval && let State::Ended(_, why) = state(&request, clock::now()) {
-        anyhow::bail!(why);
-    }
-    anyhow::ensure!(
-        is_approval || request.spec.approval != AccessApproval::Approved,
-        "the request is approved, and Talos cannot revoke a certificate. To see when it expires: {}",
-        ichor_command("access list -o wide", namespace)
-    );
+    access::check(&request, approval)?;
     let mut screen = Screen::new(false);
     if request.spec.approval != approval {
         // Nobody is asked for a decision that admission would reject.
         access::decide(&client, &request, approval, true).await?;
-        screen.print(&describe(&request, is_approval))?;
+        let rows = access::rows(&request, is_approval);
+        let lines = rows.iter().flat_map(Row::lines).chain([String::new()]);
+        screen.print(&lines.map(Line::Plain).collect::<Vec<_>>())?;
         if asks {
             let role = request.spec.role.as_str();
             let question = format!("Type {role} to approve the request: ");
@@ -89,25 +82,4 @@ async fn decide(
     let text = format!("{} is {word}", resource_name(&request));
     screen.print(&[Line::step(Label::Done, text)])?;
     Ok(Outcome::Done)
-}
-
-/// Describes what a request asks for.
-fn describe(request: &TalosAccessRequest, warns: bool) -> Vec<Line> {
-    let spec = &request.spec;
-    let allows = match spec.role {
-        TalosRole::Reader => "read everything that is not secret",
-        TalosRole::Operator => "read, reboot and shut down machines, and take snapshots of etcd",
-        TalosRole::Admin => "wipe machines, and read the keys of the cluster",
-    };
-    let mut rows = vec![
-        row("requester", visible(requester(request))),
-        row("cluster", visible(&spec.cluster_ref.name)),
-        paragraph("role", &format!("{}: {allows}", spec.role.as_str())),
-        row("duration", visible(&spec.duration)),
-        paragraph("reason", &visible(spec.reason.trim())),
-    ];
-    let warning = "Talos cannot revoke the certificate before it expires";
-    rows.extend(warns.then(|| paragraph("warning", warning)));
-    let lines = rows.iter().flat_map(Row::lines).chain([String::new()]);
-    lines.map(Line::Plain).collect()
 }

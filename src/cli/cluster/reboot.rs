@@ -1,10 +1,8 @@
 //! `ichor cluster reboot`.
 
-use crate::actions::operation::new_operation;
-use crate::actions::text::{WIDTH, lay_out};
-use crate::cli::operation::{EXIT_CODES, Plan, Question, RolloutArgs, StartArgs, start};
+use crate::actions::operation::{Plan, new_operation};
+use crate::cli::operation::{EXIT_CODES, RolloutArgs, StartArgs, start};
 use crate::cli::outcome::Outcome;
-use crate::cli::screen::Line;
 use crate::runtime::names;
 use ichor_crds::{OperationKind, RollingReboot};
 
@@ -37,18 +35,6 @@ pub async fn reboot(args: &RebootArgs) -> anyhow::Result<Outcome> {
         max_unavailable: args.rollout.max_unavailable,
         no_drain: args.rollout.no_drain.then_some(true),
     });
-    let text = format!(
-        "Ichor reboots machines of cluster {name} in this order. A batch starts when the one before it is back, inside a maintenance window, \
-         and while the health checks of the cluster pass."
-    );
-    let question = Question {
-        text: format!("Type {name} to reboot them: "),
-        names: vec![name.clone()],
-    };
-    let plan = Plan {
-        operation,
-        about: lay_out(&text, WIDTH).into_iter().map(Line::Plain).collect(),
-        questions: if args.yes { Vec::new() } else { vec![question] },
-    };
+    let plan = Plan::reboot(operation).unless(args.yes);
     Box::pin(start(&kube.client().await?, &plan, &args.start)).await
 }

@@ -10,4 +10,4 @@ pub use args::{EXIT_CODES, FollowArgs, PauseArgs, ResumeArgs, StartArgs};
 pub use change::{pause, resume};
 pub use follow::follow;
 pub use rollout::RolloutArgs;
-pub use start::{Plan, Question, start};
+pub use start::start;

@@ -3,36 +3,15 @@
 use super::args::StartArgs;
 use super::follow::go_on;
 use crate::actions::object;
-use crate::actions::operation::{Preview, preview, refusal};
-use crate::actions::rows::visible;
-use crate::actions::text::ichor_command;
+use crate::actions::operation::{Plan, Preview, Question, preview, refusal};
+use crate::actions::rows::{self, Row, visible};
+use crate::actions::text::{WIDTH, ichor_command, lay_out};
 use crate::cli::answers::Answers;
 use crate::cli::outcome::Outcome;
 use crate::cli::output::{self, resource_name};
 use crate::cli::screen::{Label, Line, Screen};
-use ichor_core::text::listed;
-use ichor_crds::{ManifestState, OperationKind, TalosOperation};
+use ichor_crds::{OperationKind, TalosOperation};
 use kube::{Client, ResourceExt as _};
-
-/// An operation to start, and what a person sees and types before.
-#[derive(Debug)]
-pub struct Plan {
-    /// The operation.
-    pub operation: TalosOperation,
-    /// What will happen.
-    pub about: Vec<Line>,
-    /// The questions.
-    pub questions: Vec<Question>,
-}
-
-/// A question that is answered with a name.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Question {
-    /// The question.
-    pub text: String,
-    /// The right answers.
-    pub names: Vec<String>,
-}
 
 /// Starts the operation, and follows it with `--watch`.
 pub async fn start(client: &Client, plan: &Plan, start: &StartArgs) -> anyhow::Result<Outcome> {
@@ -50,7 +29,7 @@ pub async fn start(client: &Client, plan: &Plan, start: &StartArgs) -> anyhow::R
     }
     // Nobody should type a name for an operation that admission refuses.
     object::create(client, &plan.operation, true).await?;
-    let (spec, mut lines) = (&plan.operation.spec, plan.about.clone());
+    let (spec, mut lines) = (&plan.operation.spec, about(plan));
     if spec.kind != OperationKind::Shutdown {
         let preview = preview(client, &plan.operation).await?;
         if spec.is_rollout() && preview.batches.is_empty() {
@@ -95,6 +74,16 @@ pub async fn start(client: &Client, plan: &Plan, start: &StartArgs) -> anyhow::R
     go_on(client, created, args, screen).await
 }
 
+fn about(plan: &Plan) -> Vec<Line> {
+    let mut lines: Vec<_> = plan.rows.iter().flat_map(Row::lines).collect();
+    lines.extend((!lines.is_empty()).then(String::new));
+    lines.extend(plan.texts.iter().flat_map(|text| lay_out(text, WIDTH)));
+    for (label, machines) in ["1.", "2."].into_iter().zip(&plan.stages) {
+        lines.extend(rows::list(label, machines.iter().cloned()).lines());
+    }
+    lines.into_iter().map(Line::Plain).collect()
+}
+
 /// Lists the batches with their steps, and the warnings.
 fn described(preview: &Preview, is_dry_run: bool) -> Vec<Line> {
     let mut lines = vec![Line::Plain(String::new())];
@@ -103,22 +92,12 @@ fn described(preview: &Preview, is_dry_run: bool) -> Vec<Line> {
         let (machines, steps) = (visible(&machines.join(", ")), steps.join(", "));
         lines.push(Line::Plain(format!("  {number}. {machines}: {steps}")));
     }
-    for (image, machines) in &preview.images {
-        let image = image.as_deref().unwrap_or("the schematic that they run");
-        lines.push(Line::Plain(visible(&format!(
-            "  image for {}: {image}",
-            listed(machines)
-        ))));
-    }
-    for object in &preview.manifests {
-        let state = match object.state {
-            ManifestState::Outdated => "outdated",
-            ManifestState::Obsolete => "obsolete",
-            ManifestState::Missing => "missing",
-            ManifestState::TakenOver => "left to Helm, Flux or Argo CD",
-        };
-        lines.push(Line::Plain(visible(&format!("  {state}: {}", object.name))));
-    }
+    lines.extend(
+        preview
+            .changes()
+            .iter()
+            .map(|it| Line::Plain(format!("  {it}"))),
+    );
     let unchecked = preview.unchecked.iter().filter(|_| is_dry_run);
     let unchecked =
         unchecked.map(|why| format!("the Pods that would block a drain are not known: {why}"));

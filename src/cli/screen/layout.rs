@@ -1,11 +1,9 @@
 //! Lays out the views of `actions` for a terminal, without colours.
 
-use crate::actions::approval::{Installation, VolumeDisk, describe_disk};
 use crate::actions::inspection::InspectionView;
 use crate::actions::rows::{Row, Values, paragraph};
 use crate::actions::text::{columns, lay_out};
 use crate::actions::view::View;
-use ichor_crds::HardwareDisk;
 
 /// Width of the labels.
 const LABEL: usize = 12;
@@ -25,34 +23,6 @@ impl InspectionView {
         let warnings = self.warnings.iter().map(|it| paragraph("warning", it));
         let refusals = self.refusals.iter().map(|it| paragraph("refused", it));
         lines(&self.rows, warnings.chain(refusals))
-    }
-}
-
-impl Installation {
-    /// Describes what happens to the disks. Talos is installed on `disk`.
-    pub fn describe(&self, disk: &HardwareDisk) -> String {
-        let name = describe_disk(disk);
-        let volumes = match self {
-            Self::ByIchor(additions) => &additions.disks,
-            Self::ByUser => {
-                return format!(
-                    "Ichor did not create this cluster, so it does not configure its machines. After the approval, install Talos on {name}: talosctl apply-config --insecure -n ADDRESS --file FILE"
-                );
-            }
-        };
-        let line =
-            |it: &VolumeDisk| format!("  {}: {}", describe_disk(&it.disk), it.volumes.join(", "));
-        let mut lines: Vec<_> = volumes.iter().map(line).collect();
-        if !lines.is_empty() {
-            let text = "Talos may create volumes on these disks. It keeps the data that it recognizes, and destroys everything else:";
-            lines.insert(0, text.to_owned());
-        }
-        lines.push(if disk.system == Some(true) {
-            format!("Talos is already installed on {name}, and is not installed again.")
-        } else {
-            format!("Talos will be installed on {name}. Everything on it will be destroyed.")
-        });
-        lines.join("\n")
     }
 }
 

@@ -163,7 +163,7 @@ fn consent() -> Vec<Case> {
         ),
         rule(
             "replace-cp-1",
-            "confirm must be the name of the replaced machine, to confirm the wipe",
+            "confirm must equal machine, the name of its TalosMachine, to confirm the wipe",
             json!({"replaceControlPlane": {"confirm": "yes"}}),
             json!({}),
         ),

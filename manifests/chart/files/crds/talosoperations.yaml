@@ -258,7 +258,7 @@ spec:
                 x-kubernetes-validations:
                 - message: replacement must be another machine
                   rule: self.machine != self.replacement
-                - message: confirm must be the name of the replaced machine, to confirm the wipe
+                - message: confirm must equal machine, the name of its TalosMachine, to confirm the wipe
                   rule: self.confirm == self.machine
               rollingReboot:
                 description: "For kind reboot, instead of node: reboots many machines. Immutable."

@@ -39,7 +39,11 @@ pub(super) fn control_planes(snapshot: &Snapshot) -> Vec<FieldError> {
                 Some(FieldError::not_found(path, name, why))
             }
             Some(machine) if !machine.is_approved() || machine.spec.role != Some(MachineRole::ControlPlane) => {
-                let why = format!("is not an approved control plane of cluster {cluster}: approve it with role controlplane");
+                let why = if machine.is_approved() {
+                    "is a worker, and only control planes are replaced: add another worker, and remove this one".to_owned()
+                } else {
+                    format!("is not an approved control plane of cluster {cluster}: approve it with role controlplane")
+                };
                 Some(FieldError::invalid(path, name, why))
             }
             Some(_) => None,

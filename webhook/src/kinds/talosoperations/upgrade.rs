@@ -26,6 +26,7 @@ pub(super) fn talos(snapshot: &Snapshot) -> Vec<FieldError> {
         errors.push(refuse(format!(
             "Ichor supports Talos {OLDEST_TALOS} to {NEWEST_TALOS}"
         )));
+        return errors;
     }
     if let Some(running) = running_talos(snapshot, cluster) {
         errors.extend(running.upgrade_error("Talos", target).map(refuse));
@@ -82,6 +83,11 @@ pub(super) fn kubernetes(snapshot: &Snapshot) -> Vec<FieldError> {
         errors.extend(running.upgrade_error("Kubernetes", target).map(refuse));
     }
     let talos = running_talos(snapshot, cluster);
+    if target.is_known_talos() {
+        return vec![refuse(
+            "is a version of Talos; one of Kubernetes looks like v1.36.1".to_owned(),
+        )];
+    }
     let all = talos
         .iter()
         .flat_map(|running| [running.oldest, running.newest]);

@@ -8,6 +8,7 @@ mod adopt;
 mod kubernetes;
 mod new_cluster;
 mod operations;
+mod page;
 mod person;
 mod reclaim;
 mod upkeep;
@@ -21,6 +22,7 @@ use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::process::ExitCode;
 use std::time::Instant;
+use tokio::process::Child;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Exit code of a command that SIGINT ended, as in a shell.
@@ -91,7 +93,7 @@ async fn run() -> Result<ExitCode, Failure> {
     };
     let once = std::env::var_os("DEMO_ONCE").is_some_and(|value| value == "1");
     let ended = match ended {
-        Ok(Some((alice, [_home, lab], machines, cluster))) => {
+        Ok(Some((alice, [_home, lab], machines, cluster, _page))) => {
             if !once {
                 print_hints(&alice, &lab, &machines, &cluster);
                 stop.await;
@@ -136,7 +138,7 @@ async fn show(
     world: &World,
     ichor: &Path,
     start: Instant,
-) -> Result<(Person, [ExistingCluster; 2], Fleet, GroundCluster)> {
+) -> Result<(Person, [ExistingCluster; 2], Fleet, GroundCluster, Child)> {
     let alice = Person::administrator("alice", world, ichor).await?;
     print(&format!("Ready after {} s.", start.elapsed().as_secs()));
     let machines = new_cluster::run(&alice, &world.plane).await?;
@@ -144,8 +146,10 @@ async fn show(
     operations::run(&alice, &machines).await?;
     let cluster = reclaim::run(&alice, world).await?;
     let existing = adopt::run(&alice, &world.plane).await?;
+    page::prepare(&alice, &cluster).await?;
+    let page = page::serve(&alice, ichor).await?;
     print(&format!("\nThe demo took {} s.", start.elapsed().as_secs()));
-    Ok((alice, existing, machines, cluster))
+    Ok((alice, existing, machines, cluster, page))
 }
 
 /// Prints commands that the user can try.

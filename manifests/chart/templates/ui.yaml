@@ -1,0 +1,85 @@
+{{- /* helm upgrade --reuse-values from an earlier chart has no ui. */ -}}
+{{- if (.Values.ui).enabled }}
+# The web page. Its account has no role: it only supplies the address and the CA of the API server, and every call has the user's token.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: ichor-ui
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "ichor.labels" . | nindent 4 }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: ichor-ui
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "ichor.labels" . | nindent 4 }}
+spec:
+  selector: {app.kubernetes.io/name: ichor, app.kubernetes.io/component: ui}
+  ports:
+    - {name: https, port: 443, targetPort: https, appProtocol: https}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: ichor-ui
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "ichor.labels" . | nindent 4 }}
+    app.kubernetes.io/component: ui
+spec:
+  selector:
+    matchLabels: {app.kubernetes.io/name: ichor, app.kubernetes.io/component: ui}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: ichor, app.kubernetes.io/component: ui}
+    spec:
+      serviceAccountName: ichor-ui
+      {{- with .Values.imagePullSecrets }}
+      imagePullSecrets:
+        {{- range . }}
+        - name: {{ . | quote }}
+        {{- end }}
+      {{- end }}
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        seccompProfile: {type: RuntimeDefault}
+      nodeSelector: {{ toJson .Values.nodeSelector }}
+      tolerations: {{ toJson .Values.tolerations }}
+      containers:
+        - name: ui
+          image: {{ include "ichor.image" . }}
+          imagePullPolicy: {{ .Values.image.pullPolicy | quote }}
+          args:
+            - ui
+            - --bearer-tokens
+            - --listen=[::]:7443
+            - {{ printf "--namespace=%s" .Release.Namespace | quote }}
+            {{- range append (.Values.ui.hosts | default list) (printf "ichor-ui.%s.svc" .Release.Namespace) }}
+            - {{ printf "--host=%s" . | quote }}
+            {{- end }}
+            {{- if .Values.ui.tlsSecret }}
+            - --tls-cert-file=/etc/ichor/tls/tls.crt
+            - --tls-key-file=/etc/ichor/tls/tls.key
+            {{- end }}
+          ports:
+            - {name: https, containerPort: 7443}
+          readinessProbe:
+            tcpSocket: {port: https}
+          resources: {{ toJson .Values.resources }}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+      {{- with .Values.ui.tlsSecret }}
+          volumeMounts:
+            - {name: tls, mountPath: /etc/ichor/tls, readOnly: true}
+      volumes:
+        - name: tls
+          secret: {secretName: {{ . | quote }}}
+      {{- end }}
+{{- end }}

@@ -1,0 +1,185 @@
+//! The plans of operations on a cluster.
+
+use super::{Plan, Question};
+use crate::actions::operation::request::new_operation;
+use crate::actions::rows::{display_name, visible};
+use ichor_core::Parsed;
+use ichor_core::version::Minor;
+use ichor_crds::{
+    MachineRole, ManifestState, OperationKind, TalosCluster, TalosClusterSpec, TalosMachine,
+    TalosOperation, TalosUpgrade,
+};
+use kube::ResourceExt as _;
+
+/// When a batch of a rollout starts.
+const GATE: &str = "inside a maintenance window, and while the health checks of the cluster pass";
+
+impl Plan {
+    fn cluster(operation: TalosOperation, text: String, action: &str) -> Self {
+        Self {
+            questions: vec![Question::name(&operation.spec.cluster_ref.name, action)],
+            operation,
+            rows: Vec::new(),
+            texts: vec![text],
+            stages: Vec::new(),
+        }
+    }
+
+    /// Describes a rolling reboot.
+    pub fn reboot(operation: TalosOperation) -> Self {
+        let name = &operation.spec.cluster_ref.name;
+        let text = format!(
+            "Ichor reboots machines of cluster {name} in this order. A batch starts when the one before it is back, {GATE}."
+        );
+        Self::cluster(operation, text, "reboot them")
+    }
+
+    /// Builds and describes the shutdown of a cluster with these machines (record 0067).
+    pub fn shutdown(cluster: &str, namespace: &str, machines: &[Parsed<TalosMachine>]) -> Self {
+        let text = format!(
+            "SHUT DOWN cluster {cluster}. Every machine is POWERED OFF and stays off until you start it again: the workers first, drained and \
+             stopped together, then the control planes at once. If Ichor runs in this cluster, its own machine is the last one. A Node that is \
+             not listed here has no approved TalosMachine, and keeps running. If a PodDisruptionBudget blocks a drain, Talos waits five minutes, and then \
+             stops the Pod anyway."
+        );
+        let of_role = |role| {
+            let machines = machines
+                .iter()
+                .filter(|it| it.is_approved() && it.spec.role == Some(role));
+            machines.map(|it| visible(&display_name(it))).collect()
+        };
+        let operation = new_operation(OperationKind::Shutdown, cluster, namespace, None);
+        Self {
+            stages: [MachineRole::Worker, MachineRole::ControlPlane]
+                .map(of_role)
+                .into(),
+            ..Self::cluster(operation, text, "shut it down")
+        }
+    }
+
+    /// Describes an upgrade of Talos, of Kubernetes, or of the objects of the bootstrap manifests.
+    pub fn upgrade(operation: TalosOperation, cluster: &TalosCluster) -> Self {
+        let spec = &operation.spec;
+        let (text, action) = if let Some(block) = &spec.talos_upgrade {
+            (talos(cluster, block), "upgrade them")
+        } else if let Some(block) = &spec.kubernetes_upgrade {
+            (kubernetes(cluster, &block.version), "upgrade it")
+        } else {
+            let prunes = spec.apply_manifests.iter().any(|it| !it.prune.is_empty());
+            (manifests(cluster, prunes), "change these objects")
+        };
+        Self::cluster(operation, text, action)
+    }
+}
+
+/// Reads a version as people write it.
+pub fn version(text: &str) -> Result<String, String> {
+    let version = format!("v{}", text.trim().trim_start_matches('v'));
+    let is_valid = Minor::of(&version).is_some();
+    is_valid.then_some(version).ok_or_else(|| {
+        "must be a version with three numbers, such as v1.14.3 or v1.36.1".to_owned()
+    })
+}
+
+/// Returns the names of the objects that are no longer in the bootstrap manifests.
+pub fn obsolete(cluster: &TalosCluster) -> Vec<String> {
+    let objects = cluster.status.iter().flat_map(|it| &it.manifests);
+    let obsolete = objects.filter(|it| it.state == ManifestState::Obsolete);
+    obsolete.map(|it| it.name.clone()).collect()
+}
+
+fn talos(cluster: &TalosCluster, block: &TalosUpgrade) -> String {
+    format!(
+        "Ichor upgrades machines of cluster {} to Talos {} in this order. A batch starts when the one before it is back, {GATE}.{}",
+        cluster.name_any(),
+        block.version,
+        spec_change(&cluster.spec, block)
+    )
+}
+
+fn kubernetes(cluster: &TalosCluster, version: &str) -> String {
+    let change =
+        format!(" Afterwards, change spec.kubernetesVersion to {version} in the TalosCluster.");
+    format!(
+        "Ichor upgrades cluster {} to Kubernetes {version} in this order, without a drain or a reboot. A batch starts when the one before it is \
+         healthy, {GATE}.{}",
+        cluster.name_any(),
+        if cluster.spec.kubernetes_version == version {
+            ""
+        } else {
+            &change
+        }
+    )
+}
+
+fn manifests(cluster: &TalosCluster, prunes: bool) -> String {
+    let deletes = if prunes {
+        "It DELETES the obsolete ones below, and so everything in such a Namespace, or of such a CustomResourceDefinition."
+    } else {
+        "It deletes obsolete ones only if you ask it to prune."
+    };
+    let list = if cluster.is_managed() {
+        "The list is from its last comparison, at most ten minutes ago."
+    } else {
+        "It lists them only for a cluster that it has created or adopted."
+    };
+    format!(
+        "Ichor updates the outdated objects of cluster {}, and creates the missing ones. {deletes} {list}",
+        cluster.name_any()
+    )
+}
+
+/// Says what to change in the TalosCluster, which may come from Git. An operation never changes a spec.
+fn spec_change(spec: &TalosClusterSpec, args: &TalosUpgrade) -> String {
+    let version = (spec.talos_version != args.version)
+        .then(|| format!("spec.talosVersion to {}", args.version));
+    let image = match (&args.image, &spec.install_image) {
+        (Some(image), own) if own.as_ref() != Some(image) => {
+            Some("spec.installImage to the image below".to_owned())
+        }
+        (None, Some(own)) if !own.contains(&args.version) => {
+            Some("the tag of spec.installImage".to_owned())
+        }
+        _ => None,
+    };
+    match version
+        .into_iter()
+        .chain(image)
+        .collect::<Vec<_>>()
+        .as_slice()
+    {
+        [] => String::new(),
+        all => format!(
+            " When all machines are upgraded, change {} in the TalosCluster.",
+            all.join(" and ")
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn record_0067_the_stages_are_listed_with_their_machines() {
+        let machine = |name: &str, approval: &str, role: &str| {
+            let machine = json!({
+                "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosMachine", "metadata": {"name": "4c4c4544"},
+                "spec": {"approval": approval, "role": role, "hostname": name, "identity": {"uuid": "4c4c4544"}},
+            });
+            Parsed::read(&machine).expect("a machine")
+        };
+        let machines = [
+            machine("cp-1", "Approved", "controlplane"),
+            machine("worker-1", "Approved", "worker"),
+            machine("cp-2", "Approved", "controlplane"),
+            machine("worker-2", "Approved", "worker"),
+            machine("worker-3", "Pending", "worker"),
+        ];
+        let plan = Plan::shutdown("prod", "ichor-system", &machines);
+        assert!(plan.texts[0].starts_with("SHUT DOWN cluster prod. Every machine is POWERED OFF and stays off until you start it again"));
+        assert_eq!(plan.stages, [["worker-1", "worker-2"], ["cp-1", "cp-2"]]);
+        assert_eq!(plan.questions[0].text, "Type prod to shut it down: ");
+    }
+}

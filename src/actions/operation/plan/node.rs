@@ -1,0 +1,170 @@
+//! The plan of an operation on one machine.
+
+use super::{Plan, Question};
+use crate::actions::operation::request::NodeRequest;
+use crate::actions::view::machine_view;
+use ichor_crds::{OperationKind, TalosMachine, TalosOperation};
+
+impl Plan {
+    /// Describes the operation that was built from the request.
+    pub fn node(
+        machine: &TalosMachine,
+        request: &NodeRequest<'_>,
+        operation: TalosOperation,
+    ) -> Self {
+        Self {
+            operation,
+            rows: machine_view(machine).rows,
+            texts: about(request),
+            stages: Vec::new(),
+            questions: questions(request),
+        }
+    }
+}
+
+/// Says what happens to the machine.
+fn about(request: &NodeRequest<'_>) -> Vec<String> {
+    let text = match request.kind {
+        OperationKind::Reboot if request.no_drain => {
+            "Ichor reboots the machine WITHOUT A DRAIN, and waits until it is back."
+        }
+        OperationKind::PowerOff if request.no_drain => {
+            "Ichor powers the machine off WITHOUT A DRAIN. It stays off until you start it again."
+        }
+        OperationKind::Reboot => {
+            "Ichor drains the machine, reboots it, and waits until it is back."
+        }
+        OperationKind::PowerOff => {
+            "Ichor drains the machine and powers it off. It stays off until you start it again."
+        }
+        OperationKind::Reset => {
+            "Ichor drains the machine and wipes it: everything on STATE and EPHEMERAL will be destroyed, and so will separate \
+             partitions ETCD, KUBELET, CRI and LOG. A control plane leaves etcd first. \
+             Its Node is deleted, and the machine comes back in maintenance mode. If Ichor created the cluster or adopted it, the machine joins it again \
+             when you have approved its new certificate. Otherwise, configure it with talosctl apply-config."
+        }
+        _ if request.unreachable => {
+            "POWER THE MACHINE OFF FIRST: Kubernetes starts its Pods on other machines, and they must not run twice. Ichor deletes its Node and \
+             its TalosMachine, and removes a control plane from etcd. Nothing is wiped, so its disks still contain the keys of the cluster."
+        }
+        _ => {
+            "Ichor drains the machine, wipes it, and deletes its Node and its TalosMachine. Everything on STATE and EPHEMERAL will be \
+             destroyed, and so will separate partitions ETCD, KUBELET, CRI and LOG. A control plane leaves etcd first."
+        }
+    };
+    let forced =
+        "With --force, this happens even if etcd loses its quorum or its last control plane.";
+    let order = if request.unreachable {
+        "The new control plane joins afterwards, because etcd admits no member while one is down."
+    } else {
+        "Before that, it waits until the new control plane votes in etcd and is healthy."
+    };
+    let order = (request.kind == OperationKind::ReplaceControlPlane).then_some(order);
+    let texts = [Some(text), order, request.force.then_some(forced)];
+    let texts = texts.into_iter().flatten();
+    texts.map(str::to_owned).collect()
+}
+
+/// Returns the questions of the command: "the reset and remove confirmations accept the machine's own name or the name the caller used"
+/// (record 0095).
+fn questions(request: &NodeRequest<'_>) -> Vec<Question> {
+    let action = match request.kind {
+        OperationKind::Reboot => "reboot it",
+        OperationKind::PowerOff => "power it off",
+        OperationKind::Reset => "wipe it",
+        OperationKind::ReplaceControlPlane => "replace it",
+        _ => "remove it",
+    };
+    let mut names = vec![request.name.to_owned(), request.machine.to_owned()];
+    names.dedup();
+    let machine = Question {
+        text: format!("Type {} to {action}: ", request.name),
+        names,
+    };
+    let cluster = request.force.then(|| Question {
+        text: "Type the name of its cluster to force it: ".to_owned(),
+        names: vec![request.cluster.to_owned()],
+    });
+    std::iter::once(machine).chain(cluster).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    const UUID: &str = "4c4c4544-0042-3510-8052-b4c04f463133";
+
+    fn request(kind: OperationKind, force: bool, unreachable: bool) -> NodeRequest<'static> {
+        NodeRequest {
+            kind,
+            name: "worker-7",
+            machine: UUID,
+            cluster: "prod",
+            force,
+            unreachable,
+            no_drain: false,
+        }
+    }
+
+    #[test]
+    fn a_person_sees_the_machine_and_what_happens_to_it() {
+        let machine = json!({
+            "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosMachine", "metadata": {"name": UUID},
+            "spec": {"approval": "Approved", "role": "worker", "hostname": "worker-7", "clusterRef": {"name": "prod"},
+                "identity": {"uuid": UUID}, "endpoint": "10.5.0.7"},
+        });
+        let machine = serde_json::from_value(machine).expect("a machine");
+        for (request, words) in [
+            (
+                request(OperationKind::Reboot, false, false),
+                "reboots it, and waits",
+            ),
+            (
+                request(OperationKind::PowerOff, false, false),
+                "stays off until you start it again",
+            ),
+            (
+                request(OperationKind::Reset, false, false),
+                "STATE and EPHEMERAL will be destroyed",
+            ),
+            (
+                request(OperationKind::Reset, false, false),
+                "If Ichor created the cluster",
+            ),
+            (
+                request(OperationKind::Remove, false, false),
+                "deletes its Node and its TalosMachine",
+            ),
+            (
+                request(OperationKind::Remove, false, true),
+                "its disks still contain the keys of the cluster",
+            ),
+            (
+                request(OperationKind::Remove, true, false),
+                "even if etcd loses its quorum",
+            ),
+        ] {
+            let plan = Plan::node(&machine, &request, request.build("ichor-system"));
+            let text = format!("{:?}", (plan.rows, plan.texts));
+            assert!(text.contains("worker, cluster prod"), "{text}");
+            assert!(text.contains(words), "{words}: {text}");
+        }
+    }
+
+    #[test]
+    fn record_0095_either_name_of_the_machine_confirms() {
+        let reset = questions(&request(OperationKind::Reset, true, false));
+        let [machine, cluster] = reset.as_slice() else {
+            panic!("{reset:?}");
+        };
+        assert_eq!(machine.text, "Type worker-7 to wipe it: ");
+        assert_eq!(machine.names, ["worker-7", UUID]);
+        assert_eq!(cluster.names, ["prod"]);
+        let mut named = request(OperationKind::Reboot, false, false);
+        named.name = UUID;
+        let reboot = questions(&named);
+        assert_eq!(reboot.len(), 1);
+        assert_eq!(reboot[0].names, [UUID]);
+    }
+}

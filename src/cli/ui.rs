@@ -1,0 +1,97 @@
+//! `ichor ui`.
+
+use super::connect::KubeArgs;
+use super::outcome::Outcome;
+use crate::runtime::shutdown;
+use crate::ui::{self, Login, Tls};
+use anyhow::Context as _;
+use std::io::Write as _;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use tokio::net::TcpListener;
+
+/// Arguments of `ichor ui`.
+#[derive(Debug, clap::Args)]
+pub struct UiArgs {
+    /// Address to listen on. Without --bearer-tokens, it must be a loopback address.
+    #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:7443")]
+    listen: SocketAddr,
+    /// Serve many users over TLS, each with their own Kubernetes token. The credentials of the kubeconfig are not used.
+    #[arg(long, conflicts_with = "as_user")]
+    bearer_tokens: bool,
+    /// Host name under which users open the page, besides localhost; may be given several times.
+    #[arg(long, value_name = "NAME", requires = "bearer_tokens", value_parser = host)]
+    host: Vec<String>,
+    /// Certificate to serve, which is read again for each connection [default: a self-signed one].
+    #[arg(long, value_name = "FILE", requires_all = ["bearer_tokens", "tls_key_file"])]
+    tls_cert_file: Option<PathBuf>,
+    /// Key of the certificate.
+    #[arg(long, value_name = "FILE", requires = "tls_cert_file")]
+    tls_key_file: Option<PathBuf>,
+    #[command(flatten)]
+    kube: KubeArgs,
+}
+
+fn host(text: &str) -> Result<String, String> {
+    let authority = text
+        .parse::<http::uri::Authority>()
+        .ok()
+        .filter(|it| it.host() == text && !text.contains('*'));
+    authority.map(|_| text.to_ascii_lowercase()).ok_or_else(|| {
+        "must be a name such as ichor.example.com, without https:// and a port".to_owned()
+    })
+}
+
+/// Serves until a signal arrives.
+pub fn main(args: &UiArgs) -> anyhow::Result<Outcome> {
+    // Each thread keeps its own memory.
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(2)
+        .enable_all()
+        .build();
+    let runtime = runtime.context("starting the runtime")?;
+    let ended = runtime.block_on(run(args));
+    runtime.shutdown_background();
+    ended
+}
+
+async fn run(args: &UiArgs) -> anyhow::Result<Outcome> {
+    let address = args.listen;
+    anyhow::ensure!(
+        args.bearer_tokens || address.ip().is_loopback(),
+        "the page would act with your kubeconfig, so {address} must be a loopback address. To serve other people, add --bearer-tokens"
+    );
+    let client = args.kube.silent_client(!args.bearer_tokens).await?;
+    let files = args.tls_cert_file.clone().zip(args.tls_key_file.clone());
+    let tls = args
+        .bearer_tokens
+        .then(|| Tls::new(files, &args.host))
+        .transpose()?;
+    let listener = TcpListener::bind(address).await;
+    let listener = listener.with_context(|| {
+        format!("listening on {address} failed; choose another port with --listen")
+    })?;
+    let (address, stop) = (listener.local_addr()?, shutdown::requested()?);
+    if !ui::has_page() {
+        say(ui::NO_PAGE);
+    }
+    let login = if args.bearer_tokens {
+        say(&format!("Serving https://{address}"));
+        Login::Token
+    } else {
+        say(
+            "The page acts with your kubeconfig, until Ctrl-C. A link works once; the next one then appears here.",
+        );
+        Login::link(move |code| say(&format!("http://{address}/#login={code}")))
+    };
+    let router = ui::router(client, args.kube.namespace(), login, args.host.clone());
+    tokio::select! {
+        () = ui::serve(listener, tls, router) => {}
+        () = stop => {}
+    }
+    Ok(Outcome::Done)
+}
+
+fn say(text: &str) {
+    writeln!(std::io::stdout(), "{text}").ok();
+}

@@ -1,0 +1,76 @@
+//! Gives each error its code.
+
+use crate::actions::config::StoreError;
+use crate::actions::error::ActionError;
+use crate::runtime::api_server::describe_auth;
+use connectrpc::{ConnectError, ErrorCode};
+use ichor_crds::text::escape_lines;
+use kube::client::AuthError;
+
+/// The advice of the command line, which does not fit a page.
+const AGAIN: &str = "run the command again";
+
+/// Converts the error of an action.
+pub fn failed(error: impl Into<anyhow::Error>) -> ConnectError {
+    let error = error.into();
+    let known = error.chain().find_map(|cause| match cause.downcast_ref() {
+        Some(StoreError::Kubernetes(action)) => of_action(action),
+        Some(StoreError::Changed(_)) => Some((ErrorCode::Aborted, cause.to_string())),
+        _ => cause
+            .downcast_ref()
+            .and_then(of_action)
+            .or_else(|| cause.downcast_ref().map(of_request)),
+    });
+    let (code, text) =
+        known.unwrap_or_else(|| (ErrorCode::FailedPrecondition, format!("{error:#}")));
+    ConnectError::new(code, escape_lines(&text).replace(AGAIN, "open it again"))
+}
+
+/// Returns the error for a field of a request.
+pub fn invalid(field: &str, why: impl std::fmt::Display) -> ConnectError {
+    ConnectError::invalid_argument(escape_lines(&format!("{field}: {why}")))
+}
+
+fn of_action(error: &ActionError) -> Option<(ErrorCode, String)> {
+    let code = match error {
+        ActionError::Kube(error) => return Some(of_request(error)),
+        ActionError::Unresolved(_) => ErrorCode::NotFound,
+        ActionError::Ambiguous(_) => ErrorCode::InvalidArgument,
+        ActionError::NotAllowed(_) => ErrorCode::PermissionDenied,
+        ActionError::Changed(_) | ActionError::Contended { .. } => ErrorCode::Aborted,
+        ActionError::Deadline(_) | ActionError::Unanswered => ErrorCode::Unavailable,
+        ActionError::Undecodable(_) => return None,
+    };
+    Some((code, error.to_string()))
+}
+
+fn of_request(error: &kube::Error) -> (ErrorCode, String) {
+    let causes = std::iter::successors(Some(error as &dyn std::error::Error), |it| it.source());
+    if let Some(auth) = causes.clone().find_map(|it| it.downcast_ref::<AuthError>()) {
+        return (ErrorCode::Unavailable, describe_auth(auth));
+    }
+    let kube::Error::Api(status) = error else {
+        let cause = causes.last().map(ToString::to_string).unwrap_or_default();
+        return (
+            ErrorCode::Unavailable,
+            format!("The Kubernetes API server does not answer: {cause}"),
+        );
+    };
+    let code = match status.code {
+        401 => {
+            let text = "The Kubernetes API server does not accept your credentials. They may have expired.";
+            return (ErrorCode::Unauthenticated, text.to_owned());
+        }
+        404 if status.reason != "NotFound" => {
+            let text = "The cluster does not have the resource types of Ichor. Check the context of the kubeconfig, or install Ichor.";
+            return (ErrorCode::FailedPrecondition, text.to_owned());
+        }
+        400 | 413 | 422 => ErrorCode::InvalidArgument,
+        403 => ErrorCode::PermissionDenied,
+        404 => ErrorCode::NotFound,
+        409 if status.is_already_exists() => ErrorCode::AlreadyExists,
+        409 => ErrorCode::Aborted,
+        _ => ErrorCode::Unavailable,
+    };
+    (code, status.message.clone())
+}

@@ -1,0 +1,285 @@
+//! Fills a table from watches of the API server.
+
+use super::table::{Key, Table};
+use crate::actions::discovery;
+use crate::actions::error::ActionError;
+use crate::ui::error::failed;
+use crate::ui::summary::{self, Summary};
+use connectrpc::{ConnectError, ErrorCode};
+use futures::stream::{BoxStream, StreamExt as _, select_all};
+use ichor_core::discovery::{ENDPOINT, Reason};
+use ichor_core::{InPart, Parsed};
+use ichor_crds::NodeAddress;
+use k8s_openapi::NamespaceResourceScope;
+use k8s_openapi::api::core::v1::Event;
+use kube::runtime::watcher::{self, watcher};
+use kube::{Api, Client, Resource, ResourceExt as _};
+use serde::de::DeserializeOwned;
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::fmt::Debug;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+
+const CLUSTER: &str = "TalosCluster";
+const MACHINE: &str = "TalosMachine";
+const EVENT: &str = "Event";
+/// The kind of the entries for forbidden kinds.
+const FORBIDDEN: &str = "Forbidden";
+
+/// The pause after an error grows from the first to the second.
+const PAUSE_FIRST: Duration = Duration::from_millis(500);
+const PAUSE_MAX: Duration = Duration::from_secs(10);
+
+enum Content {
+    Summary(Summary),
+    /// What discovery has found at an address.
+    Finding(Box<Event>),
+}
+
+enum Change {
+    ListBegan,
+    Set(Arc<str>, Option<Box<Content>>),
+    ListEnded,
+    Failed(ConnectError),
+}
+
+type Changes = BoxStream<'static, (&'static str, Change)>;
+
+/// Keeps the table up to date until the credentials are rejected.
+pub async fn run(client: &Client, namespace: &str, table: &watch::Sender<Table>) -> ConnectError {
+    let findings = watcher::Config::default().fields("involvedObject.kind=TalosCluster");
+    let finding = |it: Event| {
+        it.annotations()
+            .contains_key(ENDPOINT)
+            .then_some(Content::Finding(Box::new(it)))
+    };
+    let all = [
+        summaries(CLUSTER, client, namespace, summary::cluster),
+        summaries(MACHINE, client, namespace, summary::machine),
+        summaries("TalosOperation", client, namespace, summary::operation),
+        summaries("MachineReclaim", client, namespace, summary::reclaim),
+        summaries("TalosConfigPatch", client, namespace, summary::patch),
+        summaries(
+            "TalosAccessRequest",
+            client,
+            namespace,
+            summary::access_request,
+        ),
+        changes(
+            EVENT,
+            Api::namespaced(client.clone(), namespace),
+            findings,
+            finding,
+        ),
+    ];
+    let mut progress = Progress {
+        kinds: all.len(),
+        ..Progress::default()
+    };
+    let mut batches = select_all(all).ready_chunks(500);
+    while let Some(batch) = batches.next().await {
+        table.send_if_modified(|table| progress.apply(table, batch));
+        if let Some(error) = progress.rejected.take() {
+            return error;
+        }
+    }
+    ConnectError::unavailable("The watch has ended.")
+}
+
+fn summaries<K>(
+    kind: &'static str,
+    client: &Client,
+    namespace: &str,
+    summary: fn(&K) -> Summary,
+) -> Changes
+where
+    K: InPart + Resource<Scope = NamespaceResourceScope> + Debug,
+{
+    let objects = Api::<Parsed<K>>::namespaced(client.clone(), namespace);
+    // A page of whole objects is in memory at once.
+    let config = watcher::Config::default().page_size(250);
+    changes(kind, objects, config, move |it| {
+        Some(Content::Summary(summary(&it)))
+    })
+}
+
+fn changes<K>(
+    kind: &'static str,
+    objects: Api<K>,
+    config: watcher::Config,
+    content: impl Fn(K) -> Option<Content> + Send + 'static,
+) -> Changes
+where
+    K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
+{
+    use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
+    // A change of rights, or the end of a token, takes effect when a watch is renewed.
+    let config = config.timeout(60);
+    // A watch that is back says nothing until an object changes. So a new list follows each error.
+    let start = move || watcher(objects.clone(), config.clone()).boxed();
+    let events = futures::stream::unfold(
+        (start(), Duration::ZERO, false),
+        move |(mut events, mut pause, has_failed)| {
+            let again = has_failed.then(&start);
+            async move {
+                if let Some(again) = again {
+                    tokio::time::sleep(pause).await;
+                    (events, pause) = (again, (pause * 2 + PAUSE_FIRST).min(PAUSE_MAX));
+                }
+                let event = events.next().await?;
+                if matches!(event, Ok(watcher::Event::Apply(_))) {
+                    pause = Duration::ZERO;
+                }
+                let has_failed = event.is_err();
+                Some((event, (events, pause, has_failed)))
+            }
+        },
+    );
+    let change = move |event| match event {
+        Ok(watcher::Event::Init) => Change::ListBegan,
+        Ok(watcher::Event::InitDone) => Change::ListEnded,
+        Ok(watcher::Event::Apply(it) | watcher::Event::InitApply(it)) => {
+            Change::Set(K::name_any(&it).into(), content(it).map(Box::new))
+        }
+        Ok(watcher::Event::Delete(it)) => Change::Set(it.name_any().into(), None),
+        Err(InitialListFailed(error) | WatchStartFailed(error) | WatchFailed(error)) => {
+            Change::Failed(failed(ActionError::Kube(error)))
+        }
+        // The watch was too far behind.
+        Err(WatchError(status)) if status.code == 410 => Change::ListBegan,
+        Err(WatchError(status)) => Change::Failed(failed(kube::Error::Api(status))),
+        Err(other) => Change::Failed(failed(other)),
+    };
+    events.map(move |event| (kind, change(event))).boxed()
+}
+
+/// What is known besides the table.
+#[derive(Default)]
+struct Progress {
+    kinds: usize,
+    listed: HashSet<&'static str>,
+    /// The objects that a list in progress has not returned yet.
+    unseen: HashMap<&'static str, HashSet<Arc<str>>>,
+    outages: BTreeMap<&'static str, String>,
+    clusters: BTreeMap<Arc<str>, ichor_api::Cluster>,
+    findings: HashMap<Arc<str>, Event>,
+    rejected: Option<ConnectError>,
+}
+
+impl Progress {
+    /// Returns whether the table has changed.
+    fn apply(&mut self, table: &mut Table, batch: Vec<(&'static str, Change)>) -> bool {
+        let mut changed = false;
+        for (kind, change) in batch {
+            changed |= match change {
+                Change::ListBegan => {
+                    self.unseen.insert(kind, self.names(table, kind));
+                    false
+                }
+                Change::Set(name, content) => self.set(table, (kind, name), content),
+                Change::ListEnded => self.end_list(table, kind, None),
+                Change::Failed(error) if error.code == ErrorCode::PermissionDenied => {
+                    self.unseen.insert(kind, self.names(table, kind));
+                    self.end_list(table, kind, Some(Summary::Forbidden(kind.to_owned())))
+                }
+                Change::Failed(error) => {
+                    self.outages
+                        .insert(kind, error.message.clone().unwrap_or_default());
+                    self.rejected = self
+                        .rejected
+                        .take()
+                        .or((error.code == ErrorCode::Unauthenticated).then_some(error));
+                    false
+                }
+            };
+        }
+        changed |= self.set_clusters(table);
+        if !table.synced && self.listed.len() == self.kinds {
+            table.sync();
+            changed = true;
+        }
+        let outage = self.outages.values().next().cloned().unwrap_or_default();
+        std::mem::replace(&mut table.outage, outage) != table.outage || changed
+    }
+
+    fn names(&self, table: &Table, kind: &'static str) -> HashSet<Arc<str>> {
+        match kind {
+            EVENT => self.findings.keys().cloned().collect(),
+            _ => table
+                .of_kind(kind)
+                .map(|(key, _)| Arc::clone(&key.1))
+                .collect(),
+        }
+    }
+
+    fn end_list(
+        &mut self,
+        table: &mut Table,
+        kind: &'static str,
+        forbidden: Option<Summary>,
+    ) -> bool {
+        self.listed.insert(kind);
+        self.outages.remove(kind);
+        let gone = self.unseen.remove(kind).unwrap_or_default();
+        let mut changed = false;
+        for name in gone {
+            changed |= self.set(table, (kind, name), None);
+        }
+        table.set((FORBIDDEN, kind.into()), forbidden) || changed
+    }
+
+    fn set(&mut self, table: &mut Table, key: Key, content: Option<Box<Content>>) -> bool {
+        if let Some(unseen) = self.unseen.get_mut(key.0) {
+            unseen.remove(&key.1);
+        }
+        match content.map(|it| *it) {
+            Some(Content::Finding(event)) => drop(self.findings.insert(key.1, *event)),
+            Some(Content::Summary(Summary::Cluster(cluster))) => {
+                self.clusters.insert(key.1, cluster);
+            }
+            Some(Content::Summary(summary)) => return table.set(key, Some(summary)),
+            None => {
+                match key.0 {
+                    EVENT => drop(self.findings.remove(&key.1)),
+                    CLUSTER => drop(self.clusters.remove(&key.1)),
+                    _ => {}
+                }
+                return table.set(key, None);
+            }
+        }
+        false
+    }
+
+    /// "Both are derived from the latest Event per address and drop an address that a non-rejected TalosMachine of the cluster now has"
+    /// (record 0136).
+    fn set_clusters(&self, table: &mut Table) -> bool {
+        let mut changed = false;
+        for (name, cluster) in &self.clusters {
+            let events = self
+                .findings
+                .values()
+                .filter(|it| it.involved_object.name.as_deref() == Some(name));
+            let is_taken = |address: &NodeAddress| {
+                table.of_kind(MACHINE).any(|(_, it)| {
+                    matches!(it, Summary::Machine(it) if *it.cluster == **name && it.approval != "Rejected" && it.address.parse().ok() == Some(*address))
+                })
+            };
+            let [orphan_addresses, already_configured_addresses] =
+                [Reason::Orphan, Reason::AlreadyConfigured].map(|reason| {
+                    let found = discovery::addresses(events.clone(), reason).into_iter();
+                    found
+                        .filter(|it| !is_taken(it))
+                        .map(|it| it.to_string())
+                        .collect()
+                });
+            let cluster = ichor_api::Cluster {
+                already_configured_addresses,
+                orphan_addresses,
+                ..cluster.clone()
+            };
+            changed |= table.set((CLUSTER, Arc::clone(name)), Some(Summary::Cluster(cluster)));
+        }
+        changed
+    }
+}

@@ -1,0 +1,34 @@
+//! The web page and its API. It is a thin caller of `actions`, and has no rights of its own [page-acts-as-the-user].
+
+mod dialog;
+mod error;
+mod guard;
+mod login;
+mod mirror;
+mod page;
+mod server;
+mod services;
+mod state;
+mod summary;
+
+pub use login::Login;
+pub use page::{NO_PAGE, has_page};
+pub use server::{Tls, serve};
+
+use axum::middleware::from_fn_with_state;
+use std::sync::Arc;
+
+/// Returns the routes of the page and the API. `hosts` are the names of the server, besides those of loopback.
+pub fn router(
+    client: kube::Client,
+    namespace: &str,
+    login: Login,
+    hosts: Vec<String>,
+) -> axum::Router {
+    let ui = Arc::new(state::Ui::new(client, namespace, login));
+    let api = services::router(ui).into_axum_service();
+    axum::Router::new()
+        .route("/", axum::routing::get(page::get))
+        .route("/{*path}", axum::routing::get(page::get).post_service(api))
+        .layer(from_fn_with_state(Arc::new(hosts), guard::check))
+}

@@ -1,0 +1,177 @@
+//! Everything that the page shows about one object.
+
+use super::fields;
+use crate::actions::approval::{describe_disk, hardware_rows};
+use crate::actions::error::bounded;
+use crate::actions::find::{find, find_machine, machines_of};
+use crate::actions::object::Namespaced;
+use crate::actions::rows::{self, visible};
+use crate::actions::view::{View, cluster_view, machine_view};
+use crate::actions::{discovery, gitops};
+use crate::ui::dialog::{digest, facts};
+use crate::ui::error::{failed, invalid};
+use crate::ui::summary::time;
+use connectrpc::ConnectError;
+use ichor_api::{self as api, GetObjectResponse};
+use ichor_crds::text::escape_lines;
+use ichor_crds::{MachineReclaim, TalosCluster, TalosConfigPatch, TalosMachine, TalosOperation};
+use k8s_openapi::api::core::v1::Event;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::api::ListParams;
+use kube::{Api, Client, ResourceExt as _};
+
+/// Maximum number of Events that are read.
+const EVENTS_MAX: u32 = 500;
+
+pub async fn get<K: Namespaced>(
+    client: &Client,
+    namespace: &str,
+    name: &str,
+) -> Result<K, ConnectError> {
+    find::<K>(client, namespace, name)
+        .await
+        .map_err(failed)?
+        .try_parse()
+        .map_err(failed)
+}
+
+pub async fn read(
+    client: &Client,
+    namespace: &str,
+    object: &api::Reference,
+) -> Result<GetObjectResponse, ConnectError> {
+    if object.kind == "TalosMachine" {
+        let found = find_machine(client, namespace, None, &fields::machine(&object.name)?)
+            .await
+            .map_err(failed)?;
+        return Ok(machine(&found, common(client, &found).await));
+    }
+    let name = fields::name("name", &object.name)?;
+    Ok(match object.kind.as_str() {
+        "TalosCluster" => {
+            let found: TalosCluster = get(client, namespace, &name).await?;
+            let machines = machines_of(client, namespace, &name)
+                .await
+                .map_err(failed)?;
+            with_view(
+                &cluster_view(&found, &machines),
+                common(client, &found).await,
+            )
+        }
+        "TalosOperation" => {
+            common(
+                client,
+                &get::<TalosOperation>(client, namespace, &name).await?,
+            )
+            .await
+        }
+        "MachineReclaim" => {
+            common(
+                client,
+                &get::<MachineReclaim>(client, namespace, &name).await?,
+            )
+            .await
+        }
+        "TalosConfigPatch" => {
+            let found: TalosConfigPatch = get(client, namespace, &name).await?;
+            GetObjectResponse {
+                text: found.spec.patch.clone(),
+                digest: digest(&found.spec),
+                ..common(client, &found).await
+            }
+        }
+        _ => {
+            return Err(invalid(
+                "kind",
+                "must be TalosCluster, TalosMachine, TalosOperation, MachineReclaim or TalosConfigPatch",
+            ));
+        }
+    })
+}
+
+fn with_view(view: &View, details: GetObjectResponse) -> GetObjectResponse {
+    GetObjectResponse {
+        facts: facts(&view.rows),
+        next: view.next.clone(),
+        ..details
+    }
+}
+
+fn machine(machine: &TalosMachine, details: GetObjectResponse) -> GetObjectResponse {
+    let mut view = machine_view(machine);
+    view.rows
+        .retain(|it| !["disks", "ready", "also"].contains(&it.label));
+    view.rows.extend(
+        hardware_rows(machine)
+            .into_iter()
+            .filter(|it| !["machine", "address"].contains(&it.label)),
+    );
+    let labels = machine.labels().iter().chain(&machine.spec.labels);
+    view.rows.push(rows::list(
+        "labels",
+        labels.map(|(key, value)| visible(&format!("{key}={value}"))),
+    ));
+    let hardware = machine
+        .status
+        .as_ref()
+        .and_then(|it| it.hardware.clone())
+        .unwrap_or_default();
+    let choice = |value: &String, label| api::Choice {
+        value: value.clone(),
+        label,
+        ..api::Choice::default()
+    };
+    GetObjectResponse {
+        disks: hardware
+            .disks
+            .iter()
+            .map(|it| choice(&it.path, describe_disk(it)))
+            .collect(),
+        links: hardware
+            .links
+            .iter()
+            .map(|it| choice(&it.name, visible(&format!("{} ({})", it.name, it.mac))))
+            .collect(),
+        ..with_view(&view, details)
+    }
+}
+
+/// The Events are left out if the user may not read them.
+async fn common<K: Namespaced>(client: &Client, object: &K) -> GetObjectResponse {
+    let about = format!("involvedObject.uid={}", object.uid().unwrap_or_default());
+    let about = ListParams::default().fields(&about).limit(EVENTS_MAX);
+    let events: Api<Event> =
+        Api::namespaced(client.clone(), &object.namespace().unwrap_or_default());
+    let mut events = bounded("reading the Events", events.list(&about))
+        .await
+        .map(|it| it.items)
+        .unwrap_or_default();
+    events.sort_by_key(|it| std::cmp::Reverse(discovery::time(it)));
+    let event = |it: &Event| api::Event {
+        reason: visible(it.reason.as_deref().unwrap_or_default()),
+        message: escape_lines(it.message.as_deref().unwrap_or_default()).into_owned(),
+        time: discovery::time(it)
+            .map(|it| it.to_string())
+            .unwrap_or_default(),
+        warning: it.type_.as_deref() == Some("Warning"),
+        ..api::Event::default()
+    };
+    let condition = |it: &Condition| api::Condition {
+        r#type: visible(&it.type_),
+        status: visible(&it.status),
+        reason: visible(&it.reason),
+        message: escape_lines(&it.message).into_owned(),
+        time: time(Some(&it.last_transition_time)),
+        ..api::Condition::default()
+    };
+    let conditions =
+        serde_json::to_value(object).unwrap_or_default()["status"]["conditions"].take();
+    let conditions: Vec<Condition> = serde_json::from_value(conditions).unwrap_or_default();
+    GetObjectResponse {
+        name: object.name_any(),
+        conditions: conditions.iter().map(condition).collect(),
+        events: events.iter().map(event).collect(),
+        yaml: gitops::yaml(object),
+        ..GetObjectResponse::default()
+    }
+}

@@ -1,0 +1,165 @@
+//! Finds, approves and rejects machines.
+
+use super::fields;
+use crate::actions::approval::{
+    self, ApprovalRequest, Installation, TYPED, confirms_fingerprint, hardware_rows,
+};
+use crate::actions::cluster::find_cluster;
+use crate::actions::error::ActionError;
+use crate::actions::find::{find_machine, find_new_machine};
+use crate::actions::register::register_address;
+use crate::actions::rows::visible;
+use crate::actions::{discovery, object};
+use crate::ui::dialog::Dialog;
+use crate::ui::error::failed;
+use crate::ui::state::Ui;
+use connectrpc::{RequestContext, Response, ServiceRequest, ServiceResult};
+use ichor_api as api;
+use ichor_crds::{Approval, TalosMachine};
+
+const OTHER_FINGERPRINT: &str = "Talos issues a new certificate at each boot, so use the last line \"server certificate issued\" on the console. \
+    If they still differ after Look for machines, another machine may be answering at its address";
+
+impl api::MachineService for Ui {
+    async fn discover_machines(
+        &self,
+        context: RequestContext,
+        request: ServiceRequest<'_, api::DiscoverMachinesRequest>,
+    ) -> ServiceResult<api::DiscoverMachinesResponse> {
+        let (user, request) = (self.user(&context)?, request.to_owned_message());
+        let (client, name) = (&user.client, fields::name("cluster", &request.cluster)?);
+        let mut review = None;
+        if let Some(address) = fields::given(&request.address) {
+            let address = fields::address("address", &address)?;
+            let mut cluster = find_cluster(client, &self.namespace, Some(&name))
+                .await
+                .map_err(failed)?;
+            cluster
+                .spec
+                .discovery
+                .get_or_insert_default()
+                .addresses
+                .push(address.to_string());
+            let mut dialog = Dialog::new(&address.to_string());
+            dialog.say(format!("Ichor adds {address} to the discovery of cluster {name}, and looks for a machine there. The machine is not changed."));
+            dialog.writes(&cluster);
+            review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
+            if review.is_none() {
+                register_address(client, &self.namespace, &name, address)
+                    .await
+                    .map_err(failed)?;
+            }
+        }
+        if review.is_none() {
+            discovery::request(client, &self.namespace, &name)
+                .await
+                .map_err(failed)?;
+        }
+        Response::ok(api::DiscoverMachinesResponse {
+            review: review.into(),
+            ..Default::default()
+        })
+    }
+
+    async fn approve_machine(
+        &self,
+        context: RequestContext,
+        request: ServiceRequest<'_, api::ApproveMachineRequest>,
+    ) -> ServiceResult<api::ApproveMachineResponse> {
+        let (user, request) = (self.user(&context)?, request.to_owned_message());
+        let gateways = request
+            .gateways
+            .iter()
+            .map(|it| fields::address("gateway", it));
+        let wanted = ApprovalRequest {
+            cluster: fields::cluster(&request.cluster)?,
+            role: fields::role(&request.role)?,
+            hostname: fields::given(&request.hostname),
+            disk: fields::given(&request.disk),
+            link: fields::given(&request.link),
+            addresses: request.addresses.clone(),
+            gateways: gateways.collect::<Result<_, _>>()?,
+        };
+        let (client, name) = (&user.client, fields::machine(&request.machine)?);
+        let machine = find_new_machine(client, &self.namespace, wanted.cluster.as_deref(), &name)
+            .await
+            .map_err(failed)?;
+        let approval = wanted.plan(&machine).map_err(failed)?;
+        let installation = Box::pin(Installation::read(client, &machine, &approval))
+            .await
+            .map_err(failed)?;
+        let disks = installation.describe(&approval.disk);
+        let mut dialog = Dialog::new(&(&approval.spec, &disks));
+        dialog.show(
+            &[
+                hardware_rows(&machine),
+                approval.rows(),
+                installation.rows(),
+            ]
+            .concat(),
+        );
+        dialog.say(disks);
+        let mut approved = TalosMachine {
+            spec: approval.spec.clone(),
+            ..machine.clone()
+        };
+        // Nobody should type a fingerprint for settings that admission refuses. A conflict only says that the status has changed.
+        match object::replace(client, &approved, true).await {
+            Err(ActionError::Kube(kube::Error::Api(status))) if status.is_conflict() => {}
+            tested => drop(tested.map_err(failed)?),
+        }
+        // [compare-at-the-console]
+        approved.spec.maintenance_fingerprint = Some("FINGERPRINT FROM THE CONSOLE".to_owned());
+        dialog.writes(&approved);
+        let fingerprint = approval.fingerprint.clone();
+        dialog.ask(
+            &format!("Type the fingerprint that the machine's console shows, at least {TYPED} characters"),
+            format!("These are not the first {TYPED} characters of the fingerprint that Ichor has seen. {OTHER_FINGERPRINT}"),
+            move |typed| confirms_fingerprint(typed, &fingerprint),
+        );
+        let (kind, disk) = approval.disk_name();
+        let disk = visible(disk);
+        dialog.ask(
+            &format!("Type the {kind} of this disk, {disk}"),
+            format!("This is not the {kind} of the disk"),
+            move |typed| typed == disk,
+        );
+        let review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
+        if review.is_none() {
+            Box::pin(approval::approve(client, &machine, &wanted, &approval))
+                .await
+                .map_err(failed)?;
+        }
+        Response::ok(api::ApproveMachineResponse {
+            review: review.into(),
+            ..Default::default()
+        })
+    }
+
+    async fn reject_machine(
+        &self,
+        context: RequestContext,
+        request: ServiceRequest<'_, api::RejectMachineRequest>,
+    ) -> ServiceResult<api::RejectMachineResponse> {
+        let (user, request) = (self.user(&context)?, request.to_owned_message());
+        let name = fields::machine(&request.machine)?;
+        let mut machine = find_machine(&user.client, &self.namespace, None, &name)
+            .await
+            .map_err(failed)?;
+        let mut dialog = Dialog::new(&(&machine.metadata.uid, machine.spec.approval));
+        dialog.show(&hardware_rows(&machine));
+        dialog.say("Ichor does nothing with a rejected machine. You can approve it later.");
+        machine.spec.approval = Approval::Rejected;
+        dialog.writes(&machine);
+        let review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
+        if review.is_none() {
+            approval::reject(&user.client, &machine)
+                .await
+                .map_err(failed)?;
+        }
+        Response::ok(api::RejectMachineResponse {
+            review: review.into(),
+            ..Default::default()
+        })
+    }
+}

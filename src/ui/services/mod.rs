@@ -1,0 +1,39 @@
+//! The services of `api/proto`. Each method checks its fields, and calls `actions`.
+
+#![allow(
+    refining_impl_trait,
+    reason = "the generated traits accept any type that encodes to the answer"
+)]
+
+mod access;
+mod details;
+mod fields;
+mod machines;
+mod objects;
+mod operations;
+mod patches;
+mod reclaims;
+mod session;
+
+use super::state::Ui;
+use connectrpc::Router;
+use ichor_api::{
+    AccessServiceExt, MachineServiceExt, ObjectServiceExt, OperationServiceExt, PatchServiceExt,
+    ReclaimServiceExt, SessionServiceExt,
+};
+use std::sync::Arc;
+
+pub fn router(ui: Arc<Ui>) -> Router {
+    let services = [
+        AccessServiceExt::register,
+        MachineServiceExt::register,
+        ObjectServiceExt::register,
+        OperationServiceExt::register,
+        PatchServiceExt::register,
+        ReclaimServiceExt::register,
+    ];
+    let router = services
+        .iter()
+        .fold(Router::new(), |router, add| add(Arc::clone(&ui), router));
+    SessionServiceExt::register(ui, router)
+}

@@ -1,0 +1,138 @@
+//! Lists, watches, shows and deletes objects.
+
+use super::{details, fields, patches, session};
+use crate::actions::error::bounded;
+use crate::actions::object::Namespaced;
+use crate::actions::operation::Question;
+use crate::actions::view::operation_view;
+use crate::actions::{gitops, object};
+use crate::runtime::clock;
+use crate::ui::dialog::Dialog;
+use crate::ui::error::{failed, invalid};
+use crate::ui::state::{Ui, User};
+use connectrpc::{
+    ConnectError, RequestContext, Response, ServiceRequest, ServiceResult, ServiceStream,
+};
+use ichor_api as api;
+use ichor_crds::{MachineReclaim, TalosConfigPatch, TalosOperation};
+use kube::ResourceExt as _;
+use kube::api::{DeleteParams, Preconditions};
+
+impl api::ObjectService for Ui {
+    async fn list_objects(
+        &self,
+        context: RequestContext,
+        _: ServiceRequest<'_, api::ListObjectsRequest>,
+    ) -> ServiceResult<api::ListObjectsResponse> {
+        let user = self.user(&context)?;
+        session::who(&user).await?;
+        let objects = self.mirrors.list(user, &self.namespace).await?;
+        Response::ok(api::ListObjectsResponse {
+            objects: objects.into(),
+            ..Default::default()
+        })
+    }
+
+    async fn watch_objects(
+        &self,
+        context: RequestContext,
+        _: ServiceRequest<'_, api::WatchObjectsRequest>,
+    ) -> ServiceResult<ServiceStream<api::WatchObjectsResponse>> {
+        let user = self.user(&context)?;
+        // The objects may still be here from the time when the token was valid.
+        if user.authorization.is_some() {
+            session::who(&user).await?;
+        }
+        Response::stream_ok(self.mirrors.follow(user, &self.namespace))
+    }
+
+    async fn get_object(
+        &self,
+        context: RequestContext,
+        request: ServiceRequest<'_, api::GetObjectRequest>,
+    ) -> ServiceResult<api::GetObjectResponse> {
+        let (user, request) = (self.user(&context)?, request.to_owned_message());
+        Response::ok(
+            Box::pin(details::read(
+                &user.client,
+                &self.namespace,
+                &request.object,
+            ))
+            .await?,
+        )
+    }
+
+    async fn delete_object(
+        &self,
+        context: RequestContext,
+        request: ServiceRequest<'_, api::DeleteObjectRequest>,
+    ) -> ServiceResult<api::DeleteObjectResponse> {
+        let (user, request) = (self.user(&context)?, request.to_owned_message());
+        let (client, name) = (&user.client, fields::name("name", &request.object.name)?);
+        let review = match request.object.kind.as_str() {
+            "TalosOperation" => {
+                let found: TalosOperation = details::get(client, &self.namespace, &name).await?;
+                let mut dialog = Dialog::new(&found.uid());
+                dialog.show(&operation_view(&found, clock::now()).rows);
+                dialog.say("Deleting an operation cancels what it has not begun. A call that was sent cannot be recalled, and nothing is rolled back.");
+                dialog.ask_name(Question::name(
+                    &found.spec.cluster_ref.name,
+                    "delete the operation",
+                ));
+                delete(&user, &found, dialog, &request).await?
+            }
+            "MachineReclaim" => {
+                let found: MachineReclaim = details::get(client, &self.namespace, &name).await?;
+                let mut dialog = Dialog::new(&found.uid());
+                dialog.say(
+                    "Deleting the request withdraws it. A reset that was sent cannot be recalled.",
+                );
+                delete(&user, &found, dialog, &request).await?
+            }
+            "TalosConfigPatch" => {
+                let found: TalosConfigPatch = details::get(client, &self.namespace, &name).await?;
+                delete(
+                    &user,
+                    &found,
+                    patches::deletion(client, &found).await?,
+                    &request,
+                )
+                .await?
+            }
+            _ => {
+                return Err(invalid(
+                    "kind",
+                    "must be TalosOperation, MachineReclaim or TalosConfigPatch",
+                ));
+            }
+        };
+        Response::ok(api::DeleteObjectResponse {
+            review: review.into(),
+            ..Default::default()
+        })
+    }
+}
+
+async fn delete<K: Namespaced + Sync>(
+    user: &User,
+    found: &K,
+    mut dialog: Dialog,
+    request: &api::DeleteObjectRequest,
+) -> Result<Option<api::Review>, ConnectError> {
+    dialog.review.warnings.extend(gitops::warning(found));
+    let review = dialog.unless_confirmed(user, request.confirmation.as_option())?;
+    let preconditions = Some(Preconditions {
+        uid: found.uid(),
+        ..Preconditions::default()
+    });
+    let params = DeleteParams {
+        dry_run: review.is_some(),
+        preconditions,
+        ..DeleteParams::default()
+    };
+    let (objects, name) = (object::siblings(&user.client, found), found.name_any());
+    bounded("deleting the object", objects.delete(&name, &params))
+        .await
+        .map_err(failed)?;
+    Ok(review)
+}

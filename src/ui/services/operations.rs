@@ -1,0 +1,248 @@
+//! Starts, pauses and resumes operations.
+
+use super::fields;
+use crate::actions::cluster::find_cluster;
+use crate::actions::find::{find_machine, find_operation, machines_of};
+use crate::actions::operation::{self, NodeRequest, Plan, State, new_operation};
+use crate::actions::rows::visible;
+use crate::actions::{creation, object};
+use crate::ui::dialog::Dialog;
+use crate::ui::error::{failed, invalid};
+use crate::ui::state::{Patient, Ui};
+use connectrpc::{ConnectError, RequestContext, Response, ServiceRequest, ServiceResult};
+use ichor_api as api;
+use ichor_crds::{
+    ApplyManifests, KubernetesUpgrade, MachineTarget, OperationKind, RollingReboot, TalosUpgrade,
+};
+use kube::{Client, ResourceExt as _};
+
+impl api::OperationService for Ui {
+    async fn create_operation(
+        &self,
+        context: RequestContext,
+        request: ServiceRequest<'_, api::CreateOperationRequest>,
+    ) -> ServiceResult<api::CreateOperationResponse> {
+        let (user, request) = (self.user(&context)?, request.to_owned_message());
+        let kind = serde_json::from_value(request.kind.clone().into())
+            .map_err(|why| invalid("kind", why))?;
+        let (client, namespace) = (&user.client, self.namespace.as_str());
+        let plan = if request.machine.is_empty() {
+            Box::pin(of_cluster(client, namespace, kind, &request)).await?
+        } else {
+            Box::pin(of_machine(client, namespace, kind, &request)).await?
+        };
+        if let Some(why) = operation::refusal(client, &plan.operation)
+            .await
+            .map_err(failed)?
+        {
+            return Err(ConnectError::failed_precondition(why));
+        }
+        object::create(client, &plan.operation, true)
+            .await
+            .map_err(failed)?;
+        let dialog = Box::pin(describe(client, &plan)).await?;
+        let review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
+        if review.is_some() {
+            return Response::ok(api::CreateOperationResponse {
+                review: review.into(),
+                ..Default::default()
+            });
+        }
+        let created = creation::create(client, &plan.operation, |_| true, &mut Patient).await;
+        let name = created.map_err(|it| failed(it.error))?.name_any();
+        Response::ok(api::CreateOperationResponse {
+            name,
+            ..Default::default()
+        })
+    }
+
+    async fn set_operation_paused(
+        &self,
+        context: RequestContext,
+        request: ServiceRequest<'_, api::SetOperationPausedRequest>,
+    ) -> ServiceResult<api::SetOperationPausedResponse> {
+        let (user, request) = (self.user(&context)?, request.to_owned_message());
+        let (client, name) = (&user.client, fields::name("name", &request.name)?);
+        let found = find_operation(client, &self.namespace, &name)
+            .await
+            .map_err(failed)?;
+        if State::of(&found) == State::Completed {
+            return Err(ConnectError::failed_precondition(format!(
+                "{name} is already completed"
+            )));
+        }
+        let failure = operation::failure(&found).filter(|_| !request.paused);
+        let mut dialog = Dialog::new(&(found.uid(), failure));
+        let mut review = None;
+        // "… behind a confirmation that says it re-runs the failed step" (record 0095).
+        if let Some(reason) = failure {
+            dialog.say(format!(
+                "Resuming re-runs the step that failed: {}",
+                visible(reason)
+            ));
+            dialog.say("Fix the cause first. A retry cannot be undone.");
+            review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
+        }
+        if request.paused {
+            operation::pause(client, &found).await.map_err(failed)?;
+        } else if review.is_none() {
+            operation::resume(client, &found).await.map_err(failed)?;
+        }
+        Response::ok(api::SetOperationPausedResponse {
+            review: review.into(),
+            ..Default::default()
+        })
+    }
+}
+
+async fn of_machine(
+    client: &Client,
+    namespace: &str,
+    kind: OperationKind,
+    request: &api::CreateOperationRequest,
+) -> Result<Plan, ConnectError> {
+    let (name, cluster) = (
+        fields::machine(&request.machine)?,
+        fields::cluster(&request.cluster)?,
+    );
+    let machine = find_machine(client, namespace, cluster.as_deref(), &name)
+        .await
+        .map_err(failed)?;
+    let cluster = machine
+        .spec
+        .cluster_ref
+        .as_ref()
+        .ok_or_else(|| invalid("machine", "has no cluster"))?;
+    let node = NodeRequest {
+        kind,
+        name: &name,
+        machine: &machine.name_any(),
+        cluster: &cluster.name,
+        force: request.force,
+        unreachable: request.unreachable,
+        no_drain: request.no_drain,
+    };
+    let operation = if kind == OperationKind::ReplaceControlPlane {
+        let new = fields::machine(&request.replacement)?;
+        let new = find_machine(client, namespace, Some(node.cluster), &new)
+            .await
+            .map_err(failed)?;
+        node.replace(&new.name_any(), namespace)
+    } else {
+        node.build(namespace)
+    };
+    Ok(Plan::node(&machine, &node, operation))
+}
+
+async fn of_cluster(
+    client: &Client,
+    namespace: &str,
+    kind: OperationKind,
+    request: &api::CreateOperationRequest,
+) -> Result<Plan, ConnectError> {
+    let name = fields::name("cluster", &request.cluster)?;
+    let cluster = find_cluster(client, namespace, Some(&name))
+        .await
+        .map_err(failed)?;
+    let mut operation = new_operation(kind, &name, namespace, None);
+    let target = fields::role(&request.role)?.map(|role| MachineTarget {
+        role: Some(role),
+        ..MachineTarget::default()
+    });
+    let (max_unavailable, no_drain) = (
+        Some(request.max_unavailable).filter(|it| *it != 0),
+        request.no_drain.then_some(true),
+    );
+    let version = || operation::version(&request.version).map_err(|why| invalid("version", why));
+    let spec = &mut operation.spec;
+    match kind {
+        OperationKind::Shutdown => {
+            let machines = machines_of(client, namespace, &name)
+                .await
+                .map_err(failed)?;
+            return Ok(Plan::shutdown(&name, namespace, &machines));
+        }
+        OperationKind::Reboot => {
+            let only_required = request.only_required.then_some(true);
+            spec.rolling_reboot = Some(RollingReboot {
+                target,
+                only_required,
+                max_unavailable,
+                no_drain,
+            });
+            return Ok(Plan::reboot(operation));
+        }
+        OperationKind::TalosUpgrade => {
+            let image = fields::given(&request.image);
+            spec.talos_upgrade = Some(TalosUpgrade {
+                version: version()?,
+                image,
+                max_unavailable,
+                target,
+                no_drain,
+            });
+        }
+        OperationKind::KubernetesUpgrade => {
+            spec.kubernetes_upgrade = Some(KubernetesUpgrade {
+                version: version()?,
+                max_unavailable,
+            });
+        }
+        OperationKind::ApplyManifests => {
+            let prune = if request.prune {
+                operation::obsolete(&cluster)
+            } else {
+                Vec::new()
+            };
+            spec.apply_manifests = Some(ApplyManifests { prune });
+        }
+        _ => {
+            return Err(invalid(
+                "kind",
+                "is not one for a whole cluster; name a machine",
+            ));
+        }
+    }
+    Ok(Plan::upgrade(operation, &cluster))
+}
+
+async fn describe(client: &Client, plan: &Plan) -> Result<Dialog, ConnectError> {
+    let spec = &plan.operation.spec;
+    let preview = match spec.kind {
+        OperationKind::Shutdown => operation::Preview::default(),
+        _ => operation::preview(client, &plan.operation)
+            .await
+            .map_err(failed)?,
+    };
+    let batch = |machines: &[String], steps: Vec<&str>| api::Batch {
+        machines: machines.iter().map(|it| visible(it)).collect(),
+        steps: steps.into_iter().map(str::to_owned).collect(),
+        ..api::Batch::default()
+    };
+    let stages = plan
+        .stages
+        .iter()
+        .filter(|it| !it.is_empty())
+        .map(|it| batch(it, vec!["powering off"]));
+    let batches = preview
+        .batches
+        .iter()
+        .map(|(machines, steps)| batch(machines, steps.iter().map(|it| it.name()).collect()));
+    let batches: Vec<_> = stages.chain(batches).collect();
+    let mut dialog = Dialog::new(&(spec, &batches));
+    if batches.is_empty() && spec.is_rollout() {
+        "No selected machine needs this.".clone_into(&mut dialog.review.refusal);
+    }
+    dialog.show(&plan.rows);
+    dialog.writes(&plan.operation);
+    dialog.review.paragraphs = [plan.texts.clone(), preview.changes()].concat();
+    dialog.review.batches = batches;
+    dialog
+        .review
+        .warnings
+        .extend(preview.warnings.iter().map(|it| visible(it)));
+    for question in &plan.questions {
+        dialog.ask_name(question.clone());
+    }
+    Ok(dialog)
+}

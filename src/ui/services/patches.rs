@@ -1,0 +1,198 @@
+//! Stores patches, and accepts risky changes.
+
+use super::fields;
+use crate::actions::cluster::find_cluster;
+use crate::actions::config::{self, ClusterObjects, Wanted};
+use crate::actions::error::bounded;
+use crate::actions::operation::Question;
+use crate::actions::rows::visible;
+use crate::actions::{acceptance, gitops};
+use crate::ui::dialog::{Dialog, digest};
+use crate::ui::error::{failed, invalid};
+use crate::ui::state::Ui;
+use connectrpc::{ConnectError, RequestContext, Response, ServiceRequest, ServiceResult};
+use ichor_api as api;
+use ichor_core::text::listed;
+use ichor_crds::text::escape_lines;
+use ichor_crds::{MachineTarget, TalosConfigPatch};
+use kube::{Api, Client, ResourceExt as _};
+
+impl api::PatchService for Ui {
+    async fn save_patch(
+        &self,
+        context: RequestContext,
+        request: ServiceRequest<'_, api::SavePatchRequest>,
+    ) -> ServiceResult<api::SavePatchResponse> {
+        let (user, request) = (self.user(&context)?, request.to_owned_message());
+        let (client, name) = (&user.client, fields::name("name", &request.name)?);
+        let patches: Api<TalosConfigPatch> = Api::namespaced(client.clone(), &self.namespace);
+        let stored = bounded("reading the patch", patches.get_opt(&name))
+            .await
+            .map_err(failed)?;
+        // The controller writes the status at any time, so the resource version would refuse too much.
+        if stored
+            .as_ref()
+            .map(|it| digest(&it.spec))
+            .unwrap_or_default()
+            != request.base
+        {
+            return Err(ConnectError::aborted(if request.base.is_empty() {
+                format!("A patch named {name} exists. Choose another name.")
+            } else {
+                format!(
+                    "Somebody changed or deleted {name} after you opened it, so nothing was saved. Copy your text, and reload the page."
+                )
+            }));
+        }
+        let objects = read(
+            client,
+            &self.namespace,
+            &fields::name("cluster", &request.cluster)?,
+        )
+        .await?;
+        let mut target = MachineTarget {
+            role: fields::role(&request.role)?,
+            ..MachineTarget::default()
+        };
+        if !request.machines.is_empty() {
+            target.machines = objects
+                .select(&request.machines)
+                .map_err(failed)?
+                .iter()
+                .map(kube::ResourceExt::name_any)
+                .collect();
+        }
+        let text =
+            ichor_certs::file::read(request.text.as_bytes()).map_err(|why| invalid("text", why))?;
+        let wanted = Wanted {
+            name,
+            cluster: objects.cluster.name_any(),
+            target: Some(target).filter(|it| *it != MachineTarget::default()),
+            priority: request.priority,
+            text: text.to_string(),
+        };
+        let mut patch = wanted.object(stored.as_ref()).map_err(failed)?;
+        patch.metadata.namespace = Some(self.namespace.clone());
+        config::test_patch(client, &patch).await.map_err(failed)?;
+        let mut dialog = effect(objects, patch.clone(), "store the patch").await?;
+        dialog.writes(&patch);
+        dialog
+            .review
+            .warnings
+            .extend(stored.as_ref().and_then(gitops::warning));
+        let review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
+        if review.is_none() {
+            config::store_patch(client, &patch, stored.as_ref())
+                .await
+                .map_err(failed)?;
+        }
+        Response::ok(api::SavePatchResponse {
+            review: review.into(),
+            ..Default::default()
+        })
+    }
+
+    async fn accept_changes(
+        &self,
+        context: RequestContext,
+        request: ServiceRequest<'_, api::AcceptChangesRequest>,
+    ) -> ServiceResult<api::AcceptChangesResponse> {
+        let (user, request) = (self.user(&context)?, request.to_owned_message());
+        let name = fields::name("cluster", &request.cluster)?;
+        let (cluster, pending) = acceptance::pending(&user.client, &self.namespace, &name)
+            .await
+            .map_err(failed)?;
+        let mut dialog = Dialog::new(&pending.accept);
+        if pending.changes.is_empty() {
+            dialog.review.refusal =
+                format!("No machine of cluster {name} is waiting for an acceptance.");
+        }
+        dialog.say(format!(
+            "These changes could cut off machines of cluster {name}:"
+        ));
+        let changes = pending.changes.iter().map(|(change, machines)| {
+            [
+                acceptance::describe(change),
+                format!("  on {}", listed(machines)),
+            ]
+        });
+        let dropped = pending
+            .dropped
+            .iter()
+            .map(|it| format!("no longer accepted: {it}"));
+        dialog.review.diff = changes
+            .flatten()
+            .chain(dropped)
+            .map(|it| visible(&it) + "\n")
+            .collect();
+        let mut accepted = cluster.clone();
+        accepted.spec.accept = pending.accept.iter().cloned().collect();
+        dialog.writes(&accepted);
+        dialog.ask_name(Question::name(&name, "accept these changes"));
+        let review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
+        if review.is_none() {
+            acceptance::accept(&user.client, &cluster, &pending)
+                .await
+                .map_err(failed)?;
+        }
+        Response::ok(api::AcceptChangesResponse {
+            review: review.into(),
+            ..Default::default()
+        })
+    }
+}
+
+async fn read(
+    client: &Client,
+    namespace: &str,
+    cluster: &str,
+) -> Result<ClusterObjects, ConnectError> {
+    let cluster = find_cluster(client, namespace, Some(cluster))
+        .await
+        .map_err(failed)?;
+    config::read_cluster(client, cluster).await.map_err(failed)
+}
+
+/// Shows what changes without a patch.
+pub async fn deletion(client: &Client, stored: &TalosConfigPatch) -> Result<Dialog, ConnectError> {
+    let objects = read(
+        client,
+        &stored.namespace().unwrap_or_default(),
+        &stored.spec.cluster_ref.name,
+    )
+    .await?;
+    let mut for_nobody = stored.clone();
+    for_nobody.spec.cluster_ref.name.clear();
+    let mut dialog = effect(objects, for_nobody, "delete the patch").await?;
+    // Somebody may have to delete a patch while another one is broken.
+    dialog.review.refusal.clear();
+    Ok(dialog)
+}
+
+/// Shows what changes if the patch replaces the stored one.
+async fn effect(
+    objects: ClusterObjects,
+    patch: TalosConfigPatch,
+    action: &str,
+) -> Result<Dialog, ConnectError> {
+    let (question, spec) = (
+        Question::name(&patch.name_any(), action),
+        patch.spec.clone(),
+    );
+    // It renders each machine twice.
+    let previews =
+        tokio::task::spawn_blocking(move || objects.preview(&objects.machines, &[patch]))
+            .await
+            .map_err(failed)?;
+    let diff: String = previews.iter().map(ToString::to_string).collect();
+    let mut dialog = Dialog::new(&(spec, &diff));
+    if previews.is_empty() {
+        dialog.say("The patch applies to no approved machine.");
+    }
+    if previews.iter().any(|it| it.result.is_err()) {
+        "Some machines would get no configuration.".clone_into(&mut dialog.review.refusal);
+    }
+    dialog.review.diff = escape_lines(&diff).into_owned();
+    dialog.ask_name(question);
+    Ok(dialog)
+}

@@ -1,0 +1,167 @@
+//! "Reset and add" (record 0136).
+
+use super::fields;
+use crate::actions::inspection::InspectionView;
+use crate::actions::reclaim::{self, Consent, Next, ReclaimRequest};
+use crate::actions::register::register_address;
+use crate::actions::rows::visible;
+use crate::actions::{discovery, talosconfig};
+use crate::ui::dialog::Dialog;
+use crate::ui::error::{failed, invalid};
+use crate::ui::state::{Patient, Ui};
+use connectrpc::{ConnectError, RequestContext, Response, ServiceRequest, ServiceResult};
+use ichor_api as api;
+use ichor_crds::ReclaimPhase;
+use kube::ResourceExt as _;
+
+impl api::ReclaimService for Ui {
+    async fn create_reclaim(
+        &self,
+        context: RequestContext,
+        request: ServiceRequest<'_, api::CreateReclaimRequest>,
+    ) -> ServiceResult<api::CreateReclaimResponse> {
+        let (user, request) = (self.user(&context)?, request.to_owned_message());
+        let wanted = ReclaimRequest {
+            address: fields::address("address", &request.address)?,
+            cluster: fields::cluster(&request.cluster)?,
+            credential_secret: None,
+            force: request.force,
+            force_ungraceful: request.force_ungraceful,
+            name: None,
+        };
+        let talosconfig = match (request.use_cluster_credentials, request.talosconfig.trim()) {
+            (true, "") if wanted.cluster.is_some() => None,
+            (true, _) => {
+                return Err(invalid(
+                    "use_cluster_credentials",
+                    "takes a cluster and no talosconfig",
+                ));
+            }
+            (false, "") => {
+                return Err(invalid(
+                    "talosconfig",
+                    "is required, unless the machine was removed from this cluster",
+                ));
+            }
+            (false, _) => {
+                let text = ichor_certs::file::read(request.talosconfig.as_bytes())
+                    .map_err(|why| invalid("talosconfig", why))?;
+                let selected =
+                    talosconfig::select_context(&text, fields::given(&request.context).as_deref());
+                Some(selected.map_err(|why| invalid("talosconfig", why))?)
+            }
+        };
+        let namespace = self.namespace.clone();
+        let started = tokio::spawn(async move {
+            reclaim::start(&user.client, &namespace, wanted, talosconfig, &mut Patient).await
+        });
+        let started = started
+            .await
+            .map_err(failed)?
+            .map_err(|it| failed(it.error))?;
+        Response::ok(api::CreateReclaimResponse {
+            name: started.request.name_any(),
+            ..Default::default()
+        })
+    }
+
+    async fn confirm_reclaim(
+        &self,
+        context: RequestContext,
+        request: ServiceRequest<'_, api::ConfirmReclaimRequest>,
+    ) -> ServiceResult<api::ConfirmReclaimResponse> {
+        let (user, request) = (self.user(&context)?, request.to_owned_message());
+        let name = fields::name("name", &request.name)?;
+        let mut found = reclaim::resume(&user.client, &self.namespace, &name)
+            .await
+            .map_err(failed)?
+            .request;
+        let inspection = found.status.as_ref().and_then(|it| it.inspection.clone());
+        let inspection = inspection.filter(|_| reclaim::next(&found) == Next::Ask);
+        let inspection = inspection.ok_or_else(|| {
+            ConnectError::failed_precondition(format!("{name} does not wait for a confirmation"))
+        })?;
+        let (view, consent) = (
+            InspectionView::of(&inspection, ReclaimPhase::AwaitingConfirmation),
+            Consent::required(&found, &inspection),
+        );
+        let mut dialog = Dialog::new(&(
+            found.uid(),
+            &found.spec,
+            &inspection.identity,
+            &inspection.wiped,
+        ));
+        dialog.show(&view.rows);
+        dialog.review.warnings = view.warnings;
+        dialog.review.paragraphs = reclaim::preamble(&found, &inspection)
+            .iter()
+            .map(|it| visible(it))
+            .collect();
+        let wrong = "That is not the machine's UUID".to_owned();
+        dialog.ask("Type the machine's UUID to wipe it", wrong, move |typed| {
+            reclaim::is_uuid(typed, &inspection)
+        });
+        if let Some(name) = consent.cluster_name.clone() {
+            let wrong = format!(
+                "That is not the cluster's name, which is {}",
+                visible(&name)
+            );
+            dialog.ask("Type the cluster's name to force it", wrong, move |typed| {
+                reclaim::is_cluster_name(typed, &name)
+            });
+        }
+        (found.spec.confirm_uuid, found.spec.confirm_cluster_name) =
+            (Some(consent.uuid.clone()), consent.cluster_name.clone());
+        dialog.writes(&found);
+        let review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
+        if review.is_none() {
+            reclaim::confirm_reclaim(&user.client, &found, &consent)
+                .await
+                .map_err(failed)?;
+        }
+        Response::ok(api::ConfirmReclaimResponse {
+            review: review.into(),
+            ..Default::default()
+        })
+    }
+
+    async fn finish_reclaim(
+        &self,
+        context: RequestContext,
+        request: ServiceRequest<'_, api::FinishReclaimRequest>,
+    ) -> ServiceResult<api::FinishReclaimResponse> {
+        let (user, request) = (self.user(&context)?, request.to_owned_message());
+        let (client, name) = (&user.client, fields::name("name", &request.name)?);
+        let started = reclaim::resume(client, &self.namespace, &name)
+            .await
+            .map_err(failed)?;
+        let Next::End(phase) = reclaim::next(&started.request) else {
+            return Err(ConnectError::failed_precondition(format!(
+                "{name} has not ended"
+            )));
+        };
+        // A user who may not delete the Secret leaves it to its owner, the request.
+        if let Some(secret) = &started.secret {
+            secret.delete().await.ok();
+        }
+        let mut message = String::new();
+        if let (ReclaimPhase::Done, Some(cluster)) = (phase, &started.request.spec.cluster_ref) {
+            let text = reclaim::returned_address(&started.request);
+            let registered = register_address(
+                client,
+                &self.namespace,
+                &cluster.name,
+                fields::address("address", text)?,
+            )
+            .await;
+            message = registered.map_err(failed)?.describe(text, &cluster.name);
+            discovery::request(client, &self.namespace, &cluster.name)
+                .await
+                .map_err(failed)?;
+        }
+        Response::ok(api::FinishReclaimResponse {
+            message,
+            ..Default::default()
+        })
+    }
+}

@@ -1,0 +1,60 @@
+//! The last part of the demo: the web page, with something left to do.
+
+use crate::person::Person;
+use crate::print;
+use anyhow::{Context as _, Result};
+use ichor_ground::GroundCluster;
+use std::path::Path;
+use std::process::Stdio;
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::process::{Child, Command};
+
+const PAUSED: &str = "kubectl create -f - <<'EOF'
+apiVersion: ichor.maesh.dev/v1alpha1
+kind: TalosOperation
+metadata: {name: reboot-workers}
+spec: {clusterRef: {name: prod}, kind: reboot, paused: true, rollingReboot: {target: {role: worker}}}
+EOF";
+
+/// Leaves a pending machine, an orphan and a paused operation.
+pub(crate) async fn prepare(alice: &Person, prod: &GroundCluster) -> Result<()> {
+    print("\n=== 6. The web page ===");
+    print("\nSome work is left for you: a machine to approve, an orphan, and a paused operation.");
+    alice.run("ichor machine discover --cluster edge").await?;
+    let address = prod.node("orphan-2")?.address();
+    let discovery = format!(r#"{{"spec":{{"discovery":{{"addresses":["{address}"]}}}}}}"#);
+    alice
+        .run(&format!(
+            "kubectl patch taloscluster prod --type=merge -p '{discovery}'"
+        ))
+        .await?;
+    alice.run(PAUSED).await.map(drop)
+}
+
+/// Serves the page until the process is dropped, and prints each of its links.
+pub(crate) async fn serve(alice: &Person, ichor: &Path) -> Result<Child> {
+    print("\n$ ichor ui");
+    let mut child = Command::new(ichor)
+        .args([
+            "ui",
+            "--listen=127.0.0.1:0",
+            &format!("--kubeconfig={}", alice.kubeconfig()),
+        ])
+        .stdout(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()?;
+    let mut lines = BufReader::new(child.stdout.take().context("no output")?).lines();
+    loop {
+        let line = lines.next_line().await?.context("ichor ui has ended")?;
+        print(&line);
+        if line.starts_with("http") {
+            break;
+        }
+    }
+    tokio::spawn(async move {
+        while let Ok(Some(line)) = lines.next_line().await {
+            print(&format!("The next link to the page: {line}"));
+        }
+    });
+    Ok(child)
+}

@@ -1,0 +1,107 @@
+//! Runs the tests of the web page (`web/e2e`) in a browser, with their own control plane and simulated machines.
+
+use crate::common;
+use anyhow::{Context as _, Result, ensure};
+use axum::extract::Path;
+use axum::{Json, Router, routing::get};
+use ichor_certs::access::PrivateKey;
+use ichor_ground::controller::NAMESPACE;
+use ichor_ground::paths::workspace;
+use ichor_ground::{ClusterSetup, World};
+use ichor_simulator::NodeHandle;
+use serde_json::{Value, json};
+use tokio::net::TcpListener;
+use tokio::process::Command;
+
+#[tokio::test]
+async fn the_page_works_in_a_browser() -> Result<()> {
+    let web = workspace().join("web");
+    ensure!(
+        web.join("dist/page").exists(),
+        "build the page first: make page"
+    );
+    let flags = [
+        ("--machine-watch-interval", "200ms"),
+        ("--operation-watch-interval", "200ms"),
+        ("--operation-silence", "1s"),
+    ];
+    let world = World::start_with(common::ichor(), &flags).await?;
+    let cluster = world
+        .cluster(&ClusterSetup {
+            workers: 1,
+            ..ClusterSetup::new("prod")
+        })
+        .await?;
+    cluster.settled().await?;
+    let admin = world.plane.kubectl();
+    admin
+        .run(&[
+            "create",
+            "rolebinding",
+            "alice",
+            "--clusterrole=ichor-admin",
+            "--user=alice",
+            "-n",
+            NAMESPACE,
+        ])
+        .await?;
+
+    let (listener, nodes) = (
+        TcpListener::bind("127.0.0.1:0").await?,
+        cluster.fleet.nodes().to_vec(),
+    );
+    let consoles = format!("http://{}", listener.local_addr()?);
+    let visit = async move |Path((name, action)): Path<(String, String)>| {
+        Json(
+            nodes
+                .iter()
+                .find(|it| it.name().ends_with(&name))
+                .map(|it| console(it, &action)),
+        )
+    };
+    let server = tokio::spawn(
+        axum::serve(
+            listener,
+            Router::new().route("/{name}/{action}", get(visit)),
+        )
+        .into_future(),
+    );
+    let output = Command::new(web.join("node_modules/.bin/playwright"))
+        .arg("test")
+        .args(
+            std::env::var("PLAYWRIGHT_ARGS")
+                .unwrap_or_default()
+                .split_whitespace(),
+        )
+        .current_dir(web)
+        .env("ICHOR", common::ichor())
+        .env("KUBECTL", admin.bin().join("kubectl"))
+        .env("ADMIN", admin.kubeconfig())
+        .env("ALICE", world.plane.kubectl_as("alice", &[])?.kubeconfig())
+        .env("CONSOLES", consoles)
+        .env("CSR", PrivateKey::for_talos()?.signing_request()?)
+        .kill_on_drop(true)
+        .output()
+        .await;
+    server.abort();
+    drop(cluster);
+    world.stop().await?;
+    let output = output.context("starting Playwright, which `make page` installs")?;
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    println!("{text}");
+    ensure!(output.status.success(), "the tests in the browser failed");
+    Ok(())
+}
+
+/// Does what a person can do at a machine, and returns what they see there.
+fn console(node: &NodeHandle, action: &str) -> Value {
+    match action {
+        "power-on" => node.power_on(),
+        "fail-next-boot" => node.fail_next_boot(),
+        _ => {}
+    }
+    json!({
+        "uuid": node.uuid().to_lowercase(), "address": node.address(), "fingerprint": node.fingerprint(), "on": node.is_on(),
+        "disk": node.disks().first().map(|it| &it.serial), "version": node.talos_version(), "resets": node.calls_of("Reset").len(),
+    })
+}

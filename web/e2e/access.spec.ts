@@ -1,0 +1,159 @@
+import { execFileSync } from "node:child_process";
+import { readFileSync, writeFileSync } from "node:fs";
+import { createServer as createSite } from "node:http";
+import { connect, createServer } from "node:net";
+import { ADMIN, ALICE, create, expect, follow, inspect, kubectl, machine, press, report, test } from "./ground";
+import { serve } from "./server.js";
+
+const PACKAGE = "ichor.v1alpha1";
+
+async function listen(server) {
+  await new Promise((resolve) => server.listen(0, "127.0.0.1", resolve));
+  return server.address().port;
+}
+
+function account(name, role) {
+  kubectl(`create serviceaccount ${name}`);
+  kubectl(`create rolebinding ${name} --clusterrole=${role} --serviceaccount=ichor-system:${name}`);
+  return kubectl(`create token ${name}`).trim();
+}
+
+test("a viewer can change nothing, and signs in again when the token has ended", async ({ page, request }) => {
+  // The server must not use these credentials.
+  const server = await serve(ADMIN, "--bearer-tokens");
+  const token = account("viewer", "ichor-viewer");
+  const call = (method, data, headers) => request.post(`${server.url}/${PACKAGE}.${method}`, { data, headers });
+  expect((await call("ObjectService/ListObjects", {})).status()).toBe(401);
+  expect((await call("ObjectService/ListObjects", {}, { authorization: "Bearer wrong" })).status()).toBe(401);
+  const shutdown = { kind: "shutdown", cluster: "prod", confirmation: { answers: ["prod"] } };
+  expect(await (await call("OperationService/CreateOperation", shutdown, { "x-forwarded-access-token": token })).json()).toMatchObject({
+    code: "permission_denied",
+  });
+
+  await page.goto(`${server.url}/nodes/prod-cp-1`);
+  await expect(page.getByLabel("Token")).toBeVisible();
+  await inspect(page, "sign-in");
+  await page.getByLabel("Token").fill(`Bearer ${token} `);
+  await press(page, "Sign in");
+  for (const name of ["Reboot", "Power off", "Reset", "Remove"]) {
+    await expect(page.getByRole("button", { name })).toBeDisabled();
+    await expect(page.getByRole("button", { name })).toHaveAccessibleDescription(/You may not .* The role ichor-/);
+  }
+  await page.getByRole("button", { name: "Reboot" }).hover();
+  await expect(page.getByRole("tooltip")).toContainText("You may not create talosoperations");
+  await follow(page, "Patches");
+  await expect(page.getByText("You may not read TalosConfigPatch objects")).toBeVisible();
+
+  // For the API server, the token of a deleted account is like an expired one. The shortest life of a token is ten minutes.
+  kubectl("delete serviceaccount viewer");
+  await expect(page.getByRole("alert")).toContainText("may have expired", { timeout: 150_000 });
+  await page.getByLabel("Token").fill(account("operator", "ichor-operator"));
+  await press(page, "Sign in");
+  await expect(page.getByText("No patches yet")).toBeVisible();
+  server.stop();
+});
+
+test("a link works once, and another site gets nothing", async ({ page, browser, request, local }) => {
+  const link = await local.link();
+  await page.goto(link);
+  await expect(page.getByRole("heading", { name: "Overview" })).toBeVisible();
+  expect(page.url()).toBe(`${local.url}/`);
+  const thief = await browser.newPage();
+  await thief.goto(link);
+  await expect(thief.getByRole("alert")).toContainText("already used");
+
+  const site = createSite((_, response) => response.end("another site"));
+  await thief.goto(`http://127.0.0.1:${await listen(site)}`);
+  const [url, authorization] = [`${local.url}/${PACKAGE}.ObjectService/ListObjects`, `Bearer ${await local.token()}`];
+  const read = ([url, authorization]) =>
+    fetch(url, { method: "POST", body: "{}", headers: { authorization, "content-type": "application/json" } }).then(
+      () => "read",
+      () => "blocked",
+    );
+  expect(await thief.evaluate(read, [url, authorization])).toBe("blocked");
+  await thief.close();
+  site.close();
+  for (const [headers, status] of [
+    [{}, 200],
+    [{ origin: "http://127.0.0.1:1" }, 403],
+    [{ host: "rebound.example" }, 403],
+    [{ authorization: "Bearer 0" }, 401],
+  ]) {
+    expect((await request.post(url, { data: {}, headers: { authorization, ...headers } })).status()).toBe(status);
+  }
+  expect((await request.get(local.url)).headers()["content-security-policy"]).not.toContain("unsafe");
+});
+
+test("the last state stays while the API server is away", async ({ page }, info) => {
+  const text = readFileSync(ALICE, "utf8");
+  const real = new URL(JSON.parse(text).clusters[0].cluster.server);
+  const open = new Set();
+  let isAway = false;
+  const relay = createServer((socket) => {
+    if (isAway) return socket.destroy();
+    const upstream = connect(real.port, real.hostname);
+    for (const it of [socket, upstream]) open.add(it.on("error", () => undefined));
+    socket.pipe(upstream).pipe(socket);
+  });
+  writeFileSync(info.outputPath("kubeconfig"), text.replace(real.host, `127.0.0.1:${await listen(relay)}`));
+  const server = await serve(info.outputPath("kubeconfig"));
+  await page.goto(await server.link());
+  await expect(page.getByRole("link", { name: "prod-cp-1" })).toBeVisible();
+  await expect(page.getByText("Nothing waits for you")).toBeVisible();
+  isAway = true;
+  for (const it of open) it.destroy();
+  await expect(page.getByRole("status")).toContainText("This is the last known state. The Kubernetes API server does not answer");
+  await expect(page.getByRole("link", { name: "prod-cp-1" })).toBeVisible();
+  await inspect(page, "outage");
+  isAway = false;
+  await expect(page.getByRole("status")).toBeHidden();
+  server.stop();
+  await expect(page.getByRole("status")).toContainText("This is the last known state");
+  relay.close();
+});
+
+test("curl and a gRPC client call the API, with the names and codes of record 0095", async ({ local }) => {
+  const header = `Authorization: Bearer ${await local.token()}`;
+  const run = (program, ...args) => JSON.parse(execFileSync(program, args, { encoding: "utf8" }));
+  const url = (method) => `${local.url}/${PACKAGE}.${method}`;
+  const curl = (method, data) => run("curl", "-s", "-H", header, "--json", JSON.stringify(data), url(method));
+  for (const flags of [["--protocol=grpc", "--http2-prior-knowledge"], ["--protocol=grpcweb"]]) {
+    const { objects } = run(
+      "node_modules/.bin/buf",
+      "curl",
+      "--schema=../api/proto",
+      ...flags,
+      "-H",
+      header,
+      url("ObjectService/ListObjects"),
+    );
+    expect(objects.clusters.map((it) => it.name)).toEqual(["prod"]);
+  }
+  const [one, other] = [await machine("cp-1"), await machine("worker-1")];
+  const find = (name) => curl("ObjectService/GetObject", { object: { kind: "TalosMachine", name } });
+  for (const name of [one.uuid, "prod-cp-1", one.address]) expect(find(name).name).toBe(one.uuid);
+  expect(find("nobody").code).toBe("not_found");
+  expect(find("a,b=c").code).toBe("invalid_argument");
+  const twins = [1, 2].map((it) => `22222222-2222-4333-8444-55555555555${it}`);
+  for (const name of twins) {
+    create("TalosMachine", name, {
+      spec: { approval: "Pending", identity: { uuid: name, serial: name, macs: [`02:00:00:00:01:0${name.at(-1)}`] } },
+    });
+    report(name, { nodeName: "twin" });
+  }
+  expect(find("twin")).toMatchObject({ code: "invalid_argument", message: expect.stringContaining(twins[1]) });
+  kubectl(`delete talosmachine ${twins.join(" ")}`);
+
+  const remove = (confirmation) => curl("OperationService/CreateOperation", { kind: "remove", machine: "prod-worker-1", confirmation });
+  expect(remove().review.questions).toEqual(["Type prod-worker-1 to remove it"]);
+  expect(remove({}).code).toBe("invalid_argument");
+  expect(remove({ digest: "another", answers: [other.uuid] }).code).toBe("aborted");
+  expect(kubectl("get talosoperations -o name")).not.toContain("remove");
+  const bundle = Buffer.from(kubectl("get secret prod-bundle -o jsonpath={.data.bundle}"), "base64").toString();
+  const answers = JSON.stringify([
+    curl("ObjectService/ListObjects", {}),
+    find(one.uuid),
+    curl("ObjectService/GetObject", { object: { kind: "TalosCluster", name: "prod" } }),
+  ]);
+  for (const [, secret] of bundle.matchAll(/(?:key|secret|token): (\S{16,})/g)) expect(answers).not.toContain(secret);
+});

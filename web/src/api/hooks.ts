@@ -1,0 +1,62 @@
+import { useEffect, useState } from "react";
+import { api, explain, type GetObjectResponse } from "./client";
+import { useLive, type Kind } from "./live";
+
+/** Reads the details of an object, and reads them again when `version` changes. The last answer stays during an outage. */
+export function useDetails(kind: Kind, name: string, version?: unknown): { details?: GetObjectResponse; error?: string } {
+  const [state, setState] = useState<{ name: string; details?: GetObjectResponse; error?: string }>({ name });
+  useEffect(() => {
+    const stop = new AbortController();
+    const read = (): void => {
+      if (document.hidden) return;
+      api.objects.getObject({ object: { kind, name } }, { signal: stop.signal }).then(
+        (details) => setState({ name, details }),
+        (error) => stop.signal.aborted || setState((old) => ({ ...(old.name === name ? old : { name }), error: explain(error) })),
+      );
+    };
+    read();
+    // Events do not change the summary.
+    const timer = setInterval(read, 10_000);
+    document.addEventListener("visibilitychange", read, { signal: stop.signal });
+    return () => {
+      stop.abort();
+      clearInterval(timer);
+    };
+  }, [kind, name, version]);
+  return state.name === name ? state : {};
+}
+
+export interface Call {
+  busy: boolean;
+  error: string;
+  run: (work: () => Promise<unknown>) => void;
+}
+
+/** Keeps the progress and the error of a call. */
+export function useCall(): Call {
+  const [state, setState] = useState({ busy: false, error: "" });
+  const run = (work: () => Promise<unknown>): void => {
+    setState({ busy: true, error: "" });
+    work().then(
+      () => setState({ busy: false, error: "" }),
+      (error) => setState({ busy: false, error: explain(error) }),
+    );
+  };
+  return { ...state, run };
+}
+
+/** Returns why the user lacks one of these rights, such as "create talosoperations". */
+export function useRefusal(...rights: string[]): string | undefined {
+  const { session } = useLive();
+  return rights.map((it) => session?.forbidden[it]).find(Boolean);
+}
+
+/** Returns the time in milliseconds, and renders again each second. */
+export function useNow(): number {
+  const [now, setNow] = useState(Date.now);
+  useEffect(() => {
+    const timer = setInterval(() => setNow(Date.now()), 1000);
+    return () => clearInterval(timer);
+  }, []);
+  return now;
+}

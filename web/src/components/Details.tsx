@@ -1,0 +1,150 @@
+import { Button, CopyButton, Group, Stack, Table, Text } from "@mantine/core";
+import { Fragment, type JSX, type ReactNode } from "react";
+import type { Fact, GetObjectResponse } from "../api/client";
+import { useNow } from "../api/hooks";
+import { duration, words } from "../text";
+import { Row, Section } from "./Page";
+
+export function Facts({ facts }: { facts: Fact[] }): ReactNode {
+  const shown = facts.filter((it) => it.values.length > 0);
+  return (
+    shown.length > 0 && (
+      <dl className="facts">
+        {shown.map((fact, at) => (
+          <Fragment key={at}>
+            <dt>{words(fact.label)}</dt>
+            <dd>{fact.values.join("\n")}</dd>
+          </Fragment>
+        ))}
+      </dl>
+    )
+  );
+}
+
+export function Preformatted({ label, text }: { label: string; text: string }): JSX.Element {
+  return (
+    <pre className="text" tabIndex={0} role="group" aria-label={label}>
+      {text}
+    </pre>
+  );
+}
+
+export function Yaml({ text }: { text: string }): ReactNode {
+  return (
+    text && (
+      <details>
+        <summary>Show YAML</summary>
+        <Stack gap="xs" mt="xs">
+          <Preformatted label="YAML" text={text} />
+          <Group>
+            <CopyButton value={text}>
+              {({ copied, copy }) => (
+                <Button variant="default" size="xs" onClick={copy}>
+                  {copied ? "Copied" : "Copy"}
+                </Button>
+              )}
+            </CopyButton>
+          </Group>
+        </Stack>
+      </details>
+    )
+  );
+}
+
+export function Ago({ time }: { time: string }): ReactNode {
+  const now = useNow();
+  return (
+    time && (
+      <time dateTime={time} title={new Date(time).toLocaleString()} style={{ whiteSpace: "nowrap" }}>
+        {duration(now - Date.parse(time))} ago
+      </time>
+    )
+  );
+}
+
+/** A table. A phone leaves out the columns that are `wide`. */
+export function List<T extends { name: string }>({
+  rows,
+  columns,
+}: {
+  rows: T[];
+  columns: [string, (row: T) => ReactNode, "wide"?][];
+}): JSX.Element {
+  return (
+    <Table verticalSpacing="xs" highlightOnHover>
+      <Table.Thead>
+        <Table.Tr>
+          {columns.map(([label, , wide]) => (
+            <Table.Th key={label} className={wide}>
+              {label}
+            </Table.Th>
+          ))}
+        </Table.Tr>
+      </Table.Thead>
+      <Table.Tbody>
+        {rows.map((row) => (
+          <Table.Tr key={row.name}>
+            {columns.map(([label, cell, wide]) => (
+              <Table.Td key={label} className={wide}>
+                {cell(row)}
+              </Table.Td>
+            ))}
+          </Table.Tr>
+        ))}
+      </Table.Tbody>
+    </Table>
+  );
+}
+
+export function Conditions({ details }: { details: GetObjectResponse }): JSX.Element {
+  // These two repeat Ready for other tools.
+  const shown = details.conditions.filter((it) => !["Reconciling", "Stalled"].includes(it.type));
+  return (
+    <Section title="Conditions">
+      <div className="rows">
+        {shown.map((it) => (
+          <Row
+            key={it.type}
+            tone={it.type !== "Ready" ? "inactive" : it.status === "True" ? "good" : "waiting"}
+            title={`${it.type}: ${it.status}`}
+            about={it.message || words(it.reason)}
+            whole
+          >
+            <Text size="xs" c="dimmed">
+              <Ago time={it.time} />
+            </Text>
+          </Row>
+        ))}
+        {shown.length === 0 && (
+          <Text size="sm" c="dimmed">
+            Ichor has not reported any.
+          </Text>
+        )}
+      </div>
+    </Section>
+  );
+}
+
+export function Events({ details }: { details?: GetObjectResponse }): ReactNode {
+  return (
+    details && (
+      <Section title="Events">
+        <div className="rows">
+          {details.events.slice(0, 50).map((it, at) => (
+            <Row key={at} tone={it.warning ? "waiting" : "inactive"} title={words(it.reason)} about={it.message} whole>
+              <Text size="xs" c="dimmed">
+                <Ago time={it.time} />
+              </Text>
+            </Row>
+          ))}
+          {details.events.length === 0 && (
+            <Text size="sm" c="dimmed">
+              None. Kubernetes keeps Events for about an hour.
+            </Text>
+          )}
+          <Yaml text={details.yaml} />
+        </div>
+      </Section>
+    )
+  );
+}

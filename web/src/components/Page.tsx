@@ -1,0 +1,168 @@
+import { Anchor, Card, Group, Skeleton, Stack, Text, Title } from "@mantine/core";
+import { useDocumentTitle } from "@mantine/hooks";
+import { IconAlertTriangle, IconCircleCheck, IconCircleMinus, IconCircleX, IconProgress } from "@tabler/icons-react";
+import type { JSX, ReactNode } from "react";
+import { Link } from "wouter";
+import { Health, type State } from "../api/client";
+import { useLive, type Kind } from "../api/live";
+import { words } from "../text";
+
+const ICONS = { good: IconCircleCheck, working: IconProgress, waiting: IconAlertTriangle, failed: IconCircleX, inactive: IconCircleMinus };
+export type Tone = keyof typeof ICONS;
+const TONES: Partial<Record<Health, Tone>> = {
+  [Health.GOOD]: "good",
+  [Health.WORKING]: "working",
+  [Health.WAITING]: "waiting",
+  [Health.FAILED]: "failed",
+};
+
+export function toneOf(state?: State): Tone {
+  return (state && TONES[state.health]) ?? "inactive";
+}
+
+export function ToneIcon({ tone, size = 18 }: { tone: Tone; size?: number }): JSX.Element {
+  const Icon = ICONS[tone];
+  return <Icon className={`tone ${tone}`} size={size} aria-hidden />;
+}
+
+export function Badge({ tone, children }: { tone: Tone; children: ReactNode }): JSX.Element {
+  return (
+    <span className={`status ${tone}`}>
+      <ToneIcon tone={tone} size={14} />
+      {children}
+    </span>
+  );
+}
+
+export function Status({ state }: { state?: State }): JSX.Element {
+  return <Badge tone={toneOf(state)}>{words(state?.reason ?? "Unknown")}</Badge>;
+}
+
+export function Note({ tone, role, children }: { tone: Tone; role?: "alert" | "status"; children: ReactNode }): JSX.Element {
+  return (
+    <div className={`note ${tone}`} role={role}>
+      <ToneIcon tone={tone} />
+      <div>{children}</div>
+    </div>
+  );
+}
+
+export function Failure({ error }: { error?: string }): ReactNode {
+  return (
+    error && (
+      <Note tone="failed" role="alert">
+        {error}
+      </Note>
+    )
+  );
+}
+
+interface PageProps {
+  title: string;
+  about?: ReactNode;
+  state?: State;
+  actions?: ReactNode;
+  /** The kind without which the page has no content. */
+  kind?: Kind;
+  children: ReactNode;
+}
+
+export function Page({ title, about, state, actions, kind, children }: PageProps): JSX.Element {
+  const { forbidden, session } = useLive();
+  useDocumentTitle(`${title} · Ichor`);
+  return (
+    <Stack>
+      <Group justify="space-between" align="start">
+        <div>
+          <Group gap="sm">
+            <Title size="h2">{title}</Title>
+            {state && <Status state={state} />}
+          </Group>
+          {about && (
+            <Text c="dimmed" size="sm" mt={2}>
+              {about}
+            </Text>
+          )}
+        </div>
+        <Group gap="xs">{actions}</Group>
+      </Group>
+      {state?.message && <Note tone={toneOf(state)}>{state.message}</Note>}
+      {kind && forbidden.includes(kind) ? (
+        <Empty title={`You may not read ${kind} objects`}>
+          It needs the verbs list and watch in namespace {session?.namespace}. The role ichor-operator has them.
+        </Empty>
+      ) : (
+        children
+      )}
+    </Stack>
+  );
+}
+
+export function Section({ title, side, children }: { title: ReactNode; side?: ReactNode; children: ReactNode }): JSX.Element {
+  return (
+    <Card component="section">
+      <Group justify="space-between" mb="sm">
+        <Title order={2} size="h4">
+          {title}
+        </Title>
+        {side}
+      </Group>
+      {children}
+    </Card>
+  );
+}
+
+export function Empty({ title, children }: { title: string; children?: ReactNode }): JSX.Element {
+  return (
+    <Card ta="center" py={48}>
+      <Text fw={600}>{title}</Text>
+      <Text c="dimmed" size="sm" mt={4}>
+        {children}
+      </Text>
+    </Card>
+  );
+}
+
+export function Loading(): JSX.Element {
+  return (
+    <Stack role="status" aria-label="Loading">
+      <Skeleton height={36} width={220} radius="md" />
+      <Skeleton height={160} radius="md" />
+    </Stack>
+  );
+}
+
+export function To({ href, children }: { href: string; children: ReactNode }): JSX.Element {
+  return (
+    <Anchor component={Link} href={href} inherit fw={600}>
+      {children}
+    </Anchor>
+  );
+}
+
+interface RowProps {
+  tone: Tone;
+  title: ReactNode;
+  about?: ReactNode;
+  /** Whether a long text is not cut. */
+  whole?: boolean;
+  children?: ReactNode;
+}
+
+/** A line of a list, with buttons at its end. */
+export function Row({ tone, title, about, whole, children }: RowProps): JSX.Element {
+  return (
+    <Group gap="sm">
+      <ToneIcon tone={tone} size={20} />
+      <div style={{ flex: "1 1 14rem", minWidth: 0 }}>
+        <Text size="sm" fw={600}>
+          {title}
+        </Text>
+        <Text size="sm" c="dimmed" lineClamp={whole ? undefined : 2}>
+          {about}
+        </Text>
+      </div>
+      <Group gap="xs">{children}</Group>
+    </Group>
+  );
+}

@@ -1,0 +1,36 @@
+import type { Machine, Operation } from "./api/client";
+
+/** `AwaitsApproval` becomes `Awaits approval`. */
+export function words(name: string): string {
+  const text = name.replace(/([a-z])([A-Z])(?=[a-z])/g, (_, a: string, b: string) => `${a} ${b.toLowerCase()}`);
+  return text.charAt(0).toUpperCase() + text.slice(1);
+}
+
+export function count(number: number, noun: string): string {
+  return `${number.toLocaleString("en")} ${noun}${number === 1 ? "" : "s"}`;
+}
+
+export function nameOf(machine: Machine): string {
+  return machine.hostname || machine.address || machine.name;
+}
+
+export function titleOf(operation: Operation, machines: Machine[]): string {
+  const machine = machines.find((it) => it.name === operation.subject);
+  return `${words(operation.kind)} ${machine ? nameOf(machine) : operation.subject}`.trim();
+}
+
+export function roleOf(role: string): string {
+  return role === "controlplane" ? "Control plane" : words(role);
+}
+
+export function duration(milliseconds: number): string {
+  const seconds = Math.max(0, Math.round(milliseconds / 1000));
+  if (seconds < 120) return `${seconds} s`;
+  if (seconds < 7200) return `${Math.round(seconds / 60)} min`;
+  return seconds < 172_800 ? `${Math.round(seconds / 3600)} h` : `${Math.round(seconds / 86_400)} days`;
+}
+
+/** Splits what a person has typed at commas and spaces. */
+export function items(text: string): string[] {
+  return text.split(/[\s,]+/).filter(Boolean);
+}

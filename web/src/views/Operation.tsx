@@ -1,0 +1,130 @@
+import { Text } from "@mantine/core";
+import type { JSX } from "react";
+import { api, Health, type Operation, type OperationMachine } from "../api/client";
+import { useCall, useDetails, useNow } from "../api/hooks";
+import { useLive } from "../api/live";
+import { Action, Guarded } from "../components/Action";
+import { Confirm } from "../components/Confirm";
+import { Ago, Events, List } from "../components/Details";
+import { Badge, Failure, Loading, Page, Section, To, type Tone } from "../components/Page";
+import { Delete } from "../dialogs/Delete";
+import { duration, titleOf, words } from "../text";
+import { Done } from "./Operations";
+
+const SHOWN_MAX = 200;
+
+export function OperationPage({ name }: { name: string }): JSX.Element {
+  const { operations, machines } = useLive();
+  const operation = operations.find((it) => it.name === name);
+  const { details, error } = useDetails("TalosOperation", name, operation?.state?.reason);
+  const pausing = useCall();
+  if (!operation)
+    return (
+      <Page title={name} kind="TalosOperation">
+        {error ? <Failure error={error} /> : <Loading />}
+      </Page>
+    );
+  const { cluster, requester, createTime, state, paused, failureReason } = operation;
+  const needs = ["patch talosoperations"];
+  const toggle = (): void => pausing.run(() => api.operations.setOperationPaused({ name, paused: !paused }));
+  return (
+    <Page
+      title={titleOf(operation, machines)}
+      state={state}
+      about={
+        <>
+          {name} · <To href={`/clusters/${cluster}`}>{cluster}</To> · created <Ago time={createTime} /> {requester && `by ${requester}`}
+        </>
+      }
+      actions={
+        <>
+          <Delete kind="TalosOperation" name={name} />
+          {failureReason ? (
+            <Action label="Resume" title="Resume the operation" needs={needs} look="primary">
+              <Confirm
+                verb="Run the step again"
+                danger
+                call={(confirmation) => api.operations.setOperationPaused({ name, paused: false, confirmation })}
+              />
+            </Action>
+          ) : (
+            operation.phase !== "Completed" &&
+            (paused || state?.health === Health.WORKING) && (
+              <Guarded
+                label={paused ? "Resume" : "Pause"}
+                needs={needs}
+                look={paused ? "primary" : undefined}
+                busy={pausing.busy}
+                onClick={toggle}
+              />
+            )
+          )}
+        </>
+      }
+    >
+      <Failure error={pausing.error} />
+      <Section
+        title={operation.stage && operation.phase !== "Completed" ? `Stage: ${operation.stage}` : "Timeline"}
+        side={<Done operation={operation} />}
+      >
+        {operation.machines.length > 0 ? (
+          <Timeline operation={operation} />
+        ) : (
+          <Text size="sm" c="dimmed">
+            It has not begun with any machine.
+          </Text>
+        )}
+      </Section>
+      <Events details={details} />
+    </Page>
+  );
+}
+
+function step(machine: OperationMachine, operation: Operation): [Tone, string] {
+  if (machine.phase === "InProgress") return [operation.failureReason ? "failed" : "working", words(machine.step || "Started")];
+  if (machine.phase === "Stopped" && operation.phase === "ShutDown") return ["waiting", "Stopped"];
+  if (machine.phase === "Held") return ["inactive", "Held"];
+  return machine.phase === "Pending" ? ["inactive", "Waiting"] : ["good", "Done"];
+}
+
+function Timeline({ operation }: { operation: Operation }): JSX.Element {
+  const now = useNow();
+  const times = (it: OperationMachine): [number, number] => [Date.parse(it.startTime), it.endTime ? Date.parse(it.endTime) : now];
+  const all = operation.machines.filter((it) => it.startTime).flatMap(times);
+  const first = Math.min(...all);
+  const share = (milliseconds: number): string => `${(95 * milliseconds) / Math.max(1000, Math.max(...all) - first)}%`;
+  // A long rollout shows the part around the machines in progress.
+  const from = Math.max(
+    0,
+    Math.min(operation.machines.findIndex((it) => it.phase === "InProgress") - 20, operation.machines.length - SHOWN_MAX),
+  );
+  const bar = (it: OperationMachine): JSX.Element => {
+    const [start, end] = times(it);
+    return (
+      <div className={`track ${step(it, operation)[0]}`}>
+        {it.startTime && <div style={{ left: share(start - first), width: share(end - start) }} />}
+      </div>
+    );
+  };
+  return (
+    <List
+      rows={operation.machines.slice(from, from + SHOWN_MAX)}
+      columns={[
+        ["Machine", (it) => <To href={`/nodes/${it.name}`}>{it.hostname || it.name}</To>],
+        [
+          "Step",
+          (it) => (
+            <>
+              <Badge tone={step(it, operation)[0]}>{step(it, operation)[1]}</Badge>
+              <Text size="xs" c="dimmed" maw="28rem">
+                {it.message}
+              </Text>
+            </>
+          ),
+        ],
+        ["Time", (it) => it.startTime && <span style={{ whiteSpace: "nowrap" }}>{duration(times(it)[1] - times(it)[0])}</span>],
+        ["When", bar, "wide"],
+      ]}
+    />
+  );
+}

@@ -1,0 +1,107 @@
+import { Card, Group, NativeSelect, Stack, TextInput, Textarea } from "@mantine/core";
+import { useState, type JSX } from "react";
+import { useLocation } from "wouter";
+import { api, type GetObjectResponse, type Patch } from "../api/client";
+import { useDetails } from "../api/hooks";
+import { useLive } from "../api/live";
+import { Action } from "../components/Action";
+import { Confirm } from "../components/Confirm";
+import { Events } from "../components/Details";
+import { ROLES, useForm } from "../components/form";
+import { Failure, Loading, Note, Page } from "../components/Page";
+import { Delete } from "../dialogs/Delete";
+import { items } from "../text";
+
+export function PatchPage({ name }: { name?: string }): JSX.Element {
+  return name ? (
+    <Stored name={name} />
+  ) : (
+    <Page title="New patch" about="You see what it changes before it is saved.">
+      <Editor />
+    </Page>
+  );
+}
+
+function Stored({ name }: { name: string }): JSX.Element {
+  const patch = useLive().patches.find((it) => it.name === name);
+  const { details, error } = useDetails("TalosConfigPatch", name, patch);
+  return (
+    <Page
+      title={name}
+      kind="TalosConfigPatch"
+      state={patch?.state}
+      about={patch && `For ${patch.target || "all machines"} of ${patch.cluster}`}
+      actions={patch && <Delete kind="TalosConfigPatch" name={name} />}
+    >
+      {patch?.secret ? (
+        <Note tone="inactive">Its text is in Secret {patch.secret}, which the page does not read.</Note>
+      ) : details && patch ? (
+        <Editor patch={patch} details={details} />
+      ) : error ? (
+        <Failure error={error} />
+      ) : (
+        <Loading />
+      )}
+      <Events details={details} />
+    </Page>
+  );
+}
+
+function Editor({ patch, details }: { patch?: Patch; details?: GetObjectResponse }): JSX.Element {
+  const [{ clusters }, [, navigate]] = [useLive(), useLocation()];
+  // The version that the form began with, whatever is stored later.
+  const [base] = useState(details?.digest ?? "");
+  const form = useForm({
+    name: patch?.name ?? "",
+    cluster: patch?.cluster ?? clusters[0]?.name ?? "",
+    role: "",
+    machines: "",
+    priority: String(patch?.priority ?? 0),
+    text: details?.text ?? "",
+  });
+  const request = { ...form.values, machines: items(form.values.machines), priority: Math.trunc(Number(form.values.priority)), base };
+  return (
+    <Card>
+      <Stack>
+        {details && details.digest !== base && (
+          <Note tone="waiting">Somebody has changed this patch since you opened it. Copy your text, and reload the page.</Note>
+        )}
+        <div className="map" style={{ gridTemplateColumns: "repeat(auto-fill, minmax(11rem, 1fr))" }}>
+          {!patch && (
+            <>
+              <TextInput label="Name" required {...form.text("name")} />
+              <NativeSelect label="Cluster" data={clusters.map((it) => it.name)} {...form.text("cluster")} />
+              <NativeSelect label="Role" data={[{ value: "", label: "Any" }, ...ROLES]} {...form.text("role")} />
+              <TextInput label="Machines" placeholder="All" {...form.text("machines")} />
+            </>
+          )}
+          <TextInput label="Priority" type="number" {...form.text("priority")} />
+        </div>
+        <Textarea
+          label="Patch"
+          className="editor"
+          rows={16}
+          resize="vertical"
+          spellCheck={false}
+          placeholder={'machine:\n  sysctls:\n    vm.max_map_count: "262144"'}
+          {...form.text("text")}
+        />
+        <Group justify="end">
+          <Action
+            label="Review and save"
+            title={`Save ${request.name}`}
+            needs={["update talosconfigpatches"]}
+            unless={!(request.name && request.text.trim()) && "It needs a name and a text."}
+            look="primary"
+          >
+            <Confirm
+              verb="Save"
+              call={(confirmation) => api.patches.savePatch({ ...request, confirmation })}
+              done={() => navigate("/patches")}
+            />
+          </Action>
+        </Group>
+      </Stack>
+    </Card>
+  );
+}

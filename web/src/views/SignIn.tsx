@@ -1,0 +1,51 @@
+import { Button, Card, Group, Stack, Text, TextInput, Title } from "@mantine/core";
+import { useState, type JSX } from "react";
+import { token } from "../api/client";
+import { connect, useLive } from "../api/live";
+import { Note } from "../components/Page";
+import logo from "../logo.svg";
+
+export function SignIn(): JSX.Element {
+  const [{ signIn }, [text, setText]] = [useLive(), useState("")];
+  const takesToken = location.protocol === "https:";
+  return (
+    <Card maw={460} mx="auto" mt="12vh" w="100%" p="xl">
+      <form
+        onSubmit={(event) => {
+          event.preventDefault();
+          token.paste(text);
+          setText("");
+          connect();
+        }}
+      >
+        <Stack>
+          <Group gap="xs">
+            <img src={logo} alt="" width={32} height={32} />
+            <Title size="h2">Sign in to Ichor</Title>
+          </Group>
+          {token.get() || !takesToken ? (
+            <Note tone="waiting" role="alert">
+              {signIn}
+            </Note>
+          ) : (
+            <Text size="sm">Ichor sends every call with your own Kubernetes token, so you can do what kubectl lets you do.</Text>
+          )}
+          {takesToken && (
+            <>
+              <TextInput
+                type="password"
+                label="Token"
+                description="From your identity provider, or from kubectl create token. It stays in this tab."
+                required
+                autoComplete="off"
+                value={text}
+                onChange={(event) => setText(event.target.value)}
+              />
+              <Button type="submit">Sign in</Button>
+            </>
+          )}
+        </Stack>
+      </form>
+    </Card>
+  );
+}
