@@ -16,7 +16,12 @@ fn main() -> anyhow::Result<()> {
     compiler.include_source_info(true).open_files(&files)?;
     let descriptors = PathBuf::from(env::var("OUT_DIR")?).join("descriptors.bin");
     fs::write(&descriptors, compiler.encode_file_descriptor_set())?;
+    // Otherwise a misspelled "machine" would ask for the reboot of a whole cluster.
+    let mut config = connectrpc_build::CodeGenConfig::default();
+    config.generate_json = true;
+    config.message_attributes = vec![(".".to_owned(), "#[serde(deny_unknown_fields)]".to_owned())];
     connectrpc_build::Config::new()
+        .buffa_config(config)
         .descriptor_set(descriptors)
         .files(&files)
         .emit_rerun_directives(false)

@@ -105,3 +105,51 @@ fn console(node: &NodeHandle, action: &str) -> Value {
         "disk": node.disks().first().map(|it| &it.serial), "version": node.talos_version(), "resets": node.calls_of("Reset").len(),
     })
 }
+
+#[tokio::test]
+async fn the_chart_runs_the_page_without_a_role() -> Result<()> {
+    let render = async |values: &str| {
+        let mut helm = Command::new(ichor_ground::paths::helm()?);
+        helm.args([
+            "template",
+            "--kube-version=1.36.0",
+            "-n",
+            NAMESPACE,
+            "--set",
+            values,
+        ]);
+        let output = helm
+            .arg(workspace().join("manifests/chart"))
+            .output()
+            .await?;
+        ensure!(output.status.success(), "{output:?}");
+        let all: Vec<Value> = serde_saphyr::from_multiple(&String::from_utf8(output.stdout)?)?;
+        let own = all
+            .into_iter()
+            .filter(|it| it.to_string().contains("\"ichor-ui\""));
+        Ok(own.collect::<Vec<_>>())
+    };
+    ensure!(
+        render("replicas=1").await?.is_empty(),
+        "the page is on by default"
+    );
+    let objects = render("ui.enabled=true,ui.tlsSecret=tls,ui.hosts={ichor.example.com}").await?;
+    let kinds: Vec<_> = objects.iter().map(|it| &it["kind"]).collect();
+    ensure!(
+        kinds == ["ServiceAccount", "Service", "Deployment"],
+        "{kinds:?}"
+    );
+    let args = objects[2]["spec"]["template"]["spec"]["containers"][0]["args"].as_array();
+    let args = args.into_iter().flatten().filter_map(Value::as_str);
+    <ichor::cli::Cli as clap::Parser>::try_parse_from(["ichor"].into_iter().chain(args))?;
+    let list = json!({"apiVersion": "v1", "kind": "List", "items": objects}).to_string();
+    let create = ["create", "--dry-run=server", "--validate=strict", "-f", "-"];
+    let created = common::world()
+        .await?
+        .plane
+        .kubectl()
+        .pipe(&create, &list)
+        .await?;
+    ensure!(created.ok, "{created:?}");
+    Ok(())
+}

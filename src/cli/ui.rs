@@ -14,7 +14,7 @@ use tokio::net::TcpListener;
 #[derive(Debug, clap::Args)]
 pub struct UiArgs {
     /// Address to listen on. Without --bearer-tokens, it must be a loopback address.
-    #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:7443")]
+    #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:7443", value_parser = address)]
     listen: SocketAddr,
     /// Serve many users over TLS, each with their own Kubernetes token. The credentials of the kubeconfig are not used.
     #[arg(long, conflicts_with = "as_user")]
@@ -30,6 +30,11 @@ pub struct UiArgs {
     tls_key_file: Option<PathBuf>,
     #[command(flatten)]
     kube: KubeArgs,
+}
+
+fn address(text: &str) -> Result<SocketAddr, &'static str> {
+    text.parse()
+        .map_err(|_| "must be an IP address with a port, such as 127.0.0.1:7443")
 }
 
 fn host(text: &str) -> Result<String, String> {

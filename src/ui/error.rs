@@ -1,6 +1,7 @@
 //! Gives each error its code.
 
 use crate::actions::config::StoreError;
+use crate::actions::creation::{Fate, NotCreated};
 use crate::actions::error::ActionError;
 use crate::runtime::api_server::describe_auth;
 use connectrpc::{ConnectError, ErrorCode};
@@ -24,6 +25,16 @@ pub fn failed(error: impl Into<anyhow::Error>) -> ConnectError {
     let (code, text) =
         known.unwrap_or_else(|| (ErrorCode::FailedPrecondition, format!("{error:#}")));
     ConnectError::new(code, escape_lines(&text).replace(AGAIN, "open it again"))
+}
+
+/// Converts the error of a creation, which may have happened all the same.
+pub fn not_created(failure: NotCreated) -> ConnectError {
+    match failure.fate {
+        Fate::Unknown(name) => ConnectError::unavailable(format!(
+            "It is not known whether {name} was created. Look at the list before you start another."
+        )),
+        _ => failed(failure.error),
+    }
 }
 
 /// Returns the error for a field of a request.
@@ -72,5 +83,11 @@ fn of_request(error: &kube::Error) -> (ErrorCode, String) {
         409 => ErrorCode::Aborted,
         _ => ErrorCode::Unavailable,
     };
-    (code, status.message.clone())
+    // The frame of a refusal by admission only names the webhook or the policy, and the object.
+    let text = ["denied the request: ", "denied request: ", " is invalid: "]
+        .iter()
+        .fold(status.message.as_str(), |text, frame| {
+            text.split_once(frame).map_or(text, |it| it.1)
+        });
+    (code, text.to_owned())
 }

@@ -73,7 +73,7 @@ fn config(certificate: &[u8], key: &[u8]) -> anyhow::Result<Arc<ServerConfig>> {
     let chain: Result<_, _> = CertificateDer::pem_slice_iter(certificate?.as_bytes()).collect();
     let key = PrivateKeyDer::from_pem_slice(key?.as_bytes())
         .ok()
-        .context("there is no key")?;
+        .context("the second file has no key; they may be swapped")?;
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let builder =
         ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;

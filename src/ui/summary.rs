@@ -205,7 +205,7 @@ pub fn reclaim(request: &MachineReclaim) -> Summary {
     })
 }
 
-pub fn patch(patch: &TalosConfigPatch) -> Summary {
+pub fn patch(patch: &TalosConfigPatch) -> api::Patch {
     let (spec, status) = (&patch.spec, patch.status.clone().unwrap_or_default());
     let target = spec.target.clone().unwrap_or_default();
     let role = target.role.map(|it| format!("role {}", role_name(it)));
@@ -215,7 +215,7 @@ pub fn patch(patch: &TalosConfigPatch) -> Summary {
         .chain(labels)
         .chain(target.machines)
         .collect();
-    Summary::Patch(api::Patch {
+    api::Patch {
         name: patch.name_any(),
         state: readiness(&status.conditions).into(),
         cluster: spec.cluster_ref.name.clone(),
@@ -225,7 +225,7 @@ pub fn patch(patch: &TalosConfigPatch) -> Summary {
         applied_machines: status.applied_machines.unwrap_or_default(),
         secret: text(spec.secret_ref.as_ref().map(|it| &it.name)),
         ..api::Patch::default()
-    })
+    }
 }
 
 pub fn access_request(request: &TalosAccessRequest) -> Summary {

@@ -50,6 +50,19 @@ test("a viewer can change nothing, and signs in again when the token has ended",
   await page.getByLabel("Token").fill(account("operator", "ichor-operator"));
   await press(page, "Sign in");
   await expect(page.getByText("No patches yet")).toBeVisible();
+  await follow(page, "Operations");
+  await press(page, "Upgrade");
+  await page.getByLabel("Version").fill("v1.14.8");
+  kubectl("delete serviceaccount operator");
+  const another = account("another", "ichor-operator");
+  await expect(async () => {
+    // The page connects again whenever its tab is shown.
+    await page.evaluate(() => document.dispatchEvent(new Event("visibilitychange")));
+    await expect(page.getByLabel("Token")).toBeVisible({ timeout: 3000 });
+  }).toPass();
+  await page.getByLabel("Token").fill(another);
+  await press(page, "Sign in");
+  await expect(page.getByLabel("Version")).toHaveValue("v1.14.8");
   server.stop();
 });
 
@@ -146,9 +159,27 @@ test("curl and a gRPC client call the API, with the names and codes of record 00
 
   const remove = (confirmation) => curl("OperationService/CreateOperation", { kind: "remove", machine: "prod-worker-1", confirmation });
   expect(remove().review.questions).toEqual(["Type prod-worker-1 to remove it"]);
+  expect(remove({ digset: "misspelled", answers: [other.uuid] }).message).toContain("digset");
   expect(remove({}).code).toBe("invalid_argument");
   expect(remove({ digest: "another", answers: [other.uuid] }).code).toBe("aborted");
   expect(kubectl("get talosoperations -o name")).not.toContain("remove");
+  const reboot = (confirmation) => curl("OperationService/CreateOperation", { kind: "reboot", machine: "prod-worker-1", confirmation });
+  const confirmation = { digest: reboot().review.digest, answers: ["prod-worker-1"] };
+  const { name } = reboot(confirmation);
+  kubectl(`wait talosoperation/${name} --for=jsonpath={.status.phase}=Completed --timeout=90s`);
+  expect(reboot(confirmation)).toEqual({ name });
+  expect(kubectl("delete talosoperations --all -o name").trim()).toBe(`talosoperation.ichor.maesh.dev/${name}`);
+
+  create("Secret", "hidden", { stringData: { patch: "machine: {sysctls: {a.b: hunter2}}" } }, "v1");
+  create("TalosConfigPatch", "hidden", { spec: { clusterRef: { name: "prod" }, secretRef: { name: "hidden", key: "patch" } } });
+  const save = (fields) =>
+    curl("PatchService/SavePatch", { name: "plain", cluster: "prod", text: "\ufeffmachine:\r\n  sysctls: {c.d: e}\r\n", ...fields });
+  expect(save().review).not.toHaveProperty("refusal");
+  expect(save({ role: "worker", machines: ["prod-cp-1"] }).message).toContain("another role");
+  const { review } = curl("ObjectService/DeleteObject", { object: { kind: "TalosConfigPatch", name: "hidden" } });
+  expect(review.diff).toContain("hidden");
+  expect(JSON.stringify(review)).not.toContain("hunter2");
+  kubectl("delete talosconfigpatch hidden");
   const bundle = Buffer.from(kubectl("get secret prod-bundle -o jsonpath={.data.bundle}"), "base64").toString();
   const answers = JSON.stringify([
     curl("ObjectService/ListObjects", {}),

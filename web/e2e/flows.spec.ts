@@ -74,6 +74,8 @@ test("a patch shows its diff, and a stale form overwrites nothing", async ({ ali
 
   await follow(page, "tuning");
   await page.getByLabel("Patch", { exact: true }).fill(text(20));
+  await follow(page, "Nodes");
+  await page.goBack();
   await inspect(page, "patch");
   kubectl("label talosconfigpatch tuning kustomize.toolkit.fluxcd.io/name=apps");
   await press(page, "Review and save");
@@ -155,7 +157,7 @@ test("an orphan is reclaimed and approved again", async ({ alice: page }) => {
   await press(page, "Reset and add");
   await expect(page.getByLabel("Talosconfig")).toBeHidden();
   await page.getByLabel("It was removed from this cluster").uncheck();
-  await page.getByLabel("Talosconfig").fill("context: none");
+  await page.getByLabel("Talosconfig", { exact: true }).fill("context: none");
   await press(page, "Inspect");
   await expect(page.getByRole("alert")).toContainText("talosconfig:");
   await page.getByLabel("It was removed from this cluster").check();

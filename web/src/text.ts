@@ -1,4 +1,4 @@
-import type { Machine, Operation } from "./api/client";
+import type { Machine, Operation, Patch } from "./api/client";
 
 /** `AwaitsApproval` becomes `Awaits approval`. */
 export function words(name: string): string {
@@ -17,6 +17,10 @@ export function nameOf(machine: Machine): string {
 export function titleOf(operation: Operation, machines: Machine[]): string {
   const machine = machines.find((it) => it.name === operation.subject);
   return `${words(operation.kind)} ${machine ? nameOf(machine) : operation.subject}`.trim();
+}
+
+export function targetOf(patch: Patch, machines: Machine[]): string {
+  return patch.target.replace(/[0-9a-f-]{36}/g, (name) => machines.find((it) => it.name === name)?.hostname || name) || "all machines";
 }
 
 export function roleOf(role: string): string {

@@ -157,7 +157,10 @@ fn a_machine_is_upgraded_when_its_hold_ends() {
     let status = json!({"phase": "Completed", "machines": [{"name": "b", "phase": "Held"}]});
     world.operations[0].status = serde_json::from_value(status).expect("a status");
     world.run(0, NEW);
-    assert_eq!(world.reconcile(), "");
+    assert_eq!(
+        world.reconcile(),
+        "the upgrade policy skips machines with spec.upgradeHold, such as worker-1"
+    );
     world.operations.clear();
     world.machines[1].spec.upgrade_hold = None;
     assert_eq!(world.reconcile(), "TalosUpgrade");

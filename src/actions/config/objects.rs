@@ -3,11 +3,14 @@
 use super::error::ConfigError;
 use super::preview::ClusterObjects;
 use super::secret::read_secrets;
+use crate::actions::cluster::find_cluster;
 use crate::actions::error::bounded;
 use crate::actions::object::of_cluster;
 use ichor_core::configuration::Objects;
 use ichor_core::machines::{install_image, kubernetes_version};
+use ichor_core::patch_text::is_unread;
 use ichor_core::target::applies;
+use ichor_crds::text::escape_lines;
 use ichor_crds::{TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
@@ -72,6 +75,21 @@ pub async fn read_cluster(
         patches,
         storages,
     })
+}
+
+/// Reads the objects of the named cluster, or of the only one, without the patches whose Secrets cannot be read. A remark names each of those.
+pub async fn read_for_preview(
+    client: &Client,
+    namespace: &str,
+    name: Option<&str>,
+) -> anyhow::Result<(ClusterObjects, Vec<String>)> {
+    let mut objects = read_cluster(client, find_cluster(client, namespace, name).await?).await?;
+    let unread = read_secrets(client, namespace, &mut objects.patches).await?;
+    objects.patches.retain(|it| !is_unread(&it.spec));
+    let remarks = unread
+        .iter()
+        .map(|it| escape_lines(&format!("the preview leaves out {it}")).into_owned());
+    Ok((objects, remarks.collect()))
 }
 
 async fn list_machines(

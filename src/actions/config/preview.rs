@@ -11,7 +11,9 @@ use ichor_core::patches::hostnames;
 use ichor_core::risks::Risks;
 use ichor_core::target::applies;
 use ichor_core::version::too_old;
-use ichor_crds::{TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
+use ichor_crds::{
+    MachineRole, MachineTarget, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage,
+};
 use ichor_machineconfig::{
     Concealed, Config, Difference, Effect, RenderError, Secrets, Weight, effect, network,
 };
@@ -66,6 +68,27 @@ impl ClusterObjects {
         }
         machines.retain(|machine| names.is_empty() || names.iter().any(|name| is(machine, name)));
         Ok(machines)
+    }
+
+    /// Returns the target for a role and the names of machines; `None` without any.
+    pub fn target(
+        &self,
+        role: Option<MachineRole>,
+        names: &[String],
+    ) -> anyhow::Result<Option<MachineTarget>> {
+        let mut target = MachineTarget {
+            role,
+            ..MachineTarget::default()
+        };
+        if !names.is_empty() {
+            let machines = self.select(names)?;
+            anyhow::ensure!(
+                role.is_none() || machines.iter().all(|it| it.spec.role == role),
+                "a named machine has another role than the given one, and would not get the patch; leave out the role or the machine"
+            );
+            target.machines = machines.iter().map(ResourceExt::name_any).collect();
+        }
+        Ok((target != MachineTarget::default()).then_some(target))
     }
 
     /// Compares the configurations with and without the patches, which replace the stored ones with the same names. Machines to which none of

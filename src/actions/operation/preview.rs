@@ -381,7 +381,7 @@ mod tests {
         };
         let machines: Vec<TalosMachine> =
             from_value(json!([machine("a"), machine("b"), machine("c")])).expect("machines");
-        let cluster = json!({"endpoint": "https://prod:6443", "talosVersion": "v1.14.3", "kubernetesVersion": "v1.36.2", "secretsBundleRef": {"name": "prod"}});
+        let cluster = json!({"endpoint": "https://prod:6443", "talosVersion": "v1.14.3", "kubernetesVersion": "v1.36.2", "secretsBundleRef": {"name": "prod"}, "kubernetesAccess": "self"});
         let cluster = TalosCluster::new("prod", from_value(cluster).expect("a spec"));
         for (kind, block, words) in [
             (

@@ -9,14 +9,12 @@ pub use args::{ConfigCommand, patch_file};
 use super::connect::dialer;
 use super::errors;
 use super::objects::{find_machine, remark};
-use crate::actions::cluster::find_cluster;
 use crate::actions::config::{self, Access, ClusterObjects, ConfigError, PatchError, Preview};
 use crate::actions::object::random_name;
 use crate::runtime::{clock, file};
 use anyhow::Context as _;
 use args::{CommonArgs, DiffArgs, Format, RenderArgs};
 use ichor_core::configuration::Objects;
-use ichor_core::patch_text::is_unread;
 use ichor_crds::TalosConfigPatch;
 use ichor_crds::text::escape_lines;
 use ichor_machineconfig::{Config, DIFFERENCES_MAX};
@@ -172,12 +170,10 @@ async fn read_cluster(
     namespace: &str,
     name: Option<&str>,
 ) -> anyhow::Result<ClusterObjects> {
-    let cluster = find_cluster(client, namespace, name).await?;
-    let mut objects = config::read_cluster(client, cluster).await?;
-    for unread in config::read_secrets(client, namespace, &mut objects.patches).await? {
-        remark(&escape_lines(&format!("the preview leaves out {unread}")));
+    let (objects, left_out) = config::read_for_preview(client, namespace, name).await?;
+    for text in left_out {
+        remark(&text);
     }
-    objects.patches.retain(|it| !is_unread(&it.spec));
     Ok(objects)
 }
 

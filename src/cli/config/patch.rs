@@ -9,7 +9,7 @@ use crate::cli::outcome::Outcome;
 use crate::cli::screen::{Label, Line, Screen};
 use crate::runtime::file;
 use anyhow::Context as _;
-use ichor_crds::{MachineTarget, TalosConfigPatch};
+use ichor_crds::TalosConfigPatch;
 use kube::{Api, ResourceExt as _};
 
 /// Runs the command.
@@ -31,7 +31,7 @@ pub async fn patch(args: &PatchArgs) -> anyhow::Result<Outcome> {
     let wanted = Wanted {
         name: name.clone(),
         cluster: objects.cluster.name_any(),
-        target: target(args, &objects)?,
+        target: objects.target(args.role, &args.machines)?,
         priority: args.priority,
         text,
     };
@@ -83,21 +83,4 @@ fn show(
     }
     screen.print(&[Line::Plain(text)])?;
     Ok(previews.iter().all(|preview| preview.result.is_ok()))
-}
-
-/// Returns the target of the flags; `None` without any.
-fn target(args: &PatchArgs, objects: &ClusterObjects) -> anyhow::Result<Option<MachineTarget>> {
-    let mut target = MachineTarget {
-        role: args.role,
-        ..MachineTarget::default()
-    };
-    if !args.machines.is_empty() {
-        let machines = objects.select(&args.machines)?;
-        anyhow::ensure!(
-            args.role.is_none() || machines.iter().all(|it| it.spec.role == args.role),
-            "--machine names a machine with another role than --role, which would not get the patch; remove one of the flags"
-        );
-        target.machines = machines.iter().map(kube::ResourceExt::name_any).collect();
-    }
-    Ok((target != MachineTarget::default()).then_some(target))
 }

@@ -15,6 +15,7 @@ use k8s_openapi::api::core::v1::Event;
 use kube::runtime::watcher::{self, watcher};
 use kube::{Api, Client, Resource, ResourceExt as _};
 use serde::de::DeserializeOwned;
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -32,14 +33,14 @@ const PAUSE_FIRST: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 
 enum Content {
-    Summary(Summary),
+    Summary(Box<Summary>),
     /// What discovery has found at an address.
     Finding(Box<Event>),
 }
 
 enum Change {
     ListBegan,
-    Set(Arc<str>, Option<Box<Content>>),
+    Set(Arc<str>, Option<Content>),
     ListEnded,
     Failed(ConnectError),
 }
@@ -59,7 +60,9 @@ pub async fn run(client: &Client, namespace: &str, table: &watch::Sender<Table>)
         summaries(MACHINE, client, namespace, summary::machine),
         summaries("TalosOperation", client, namespace, summary::operation),
         summaries("MachineReclaim", client, namespace, summary::reclaim),
-        summaries("TalosConfigPatch", client, namespace, summary::patch),
+        summaries("TalosConfigPatch", client, namespace, |it| {
+            Summary::Patch(summary::patch(it))
+        }),
         summaries(
             "TalosAccessRequest",
             client,
@@ -100,7 +103,7 @@ where
     // A page of whole objects is in memory at once.
     let config = watcher::Config::default().page_size(250);
     changes(kind, objects, config, move |it| {
-        Some(Content::Summary(summary(&it)))
+        Some(Content::Summary(Box::new(summary(&it))))
     })
 }
 
@@ -140,7 +143,7 @@ where
         Ok(watcher::Event::Init) => Change::ListBegan,
         Ok(watcher::Event::InitDone) => Change::ListEnded,
         Ok(watcher::Event::Apply(it) | watcher::Event::InitApply(it)) => {
-            Change::Set(K::name_any(&it).into(), content(it).map(Box::new))
+            Change::Set(K::name_any(&it).into(), content(it))
         }
         Ok(watcher::Event::Delete(it)) => Change::Set(it.name_any().into(), None),
         Err(InitialListFailed(error) | WatchStartFailed(error) | WatchFailed(error)) => {
@@ -229,16 +232,16 @@ impl Progress {
         table.set((FORBIDDEN, kind.into()), forbidden) || changed
     }
 
-    fn set(&mut self, table: &mut Table, key: Key, content: Option<Box<Content>>) -> bool {
+    fn set(&mut self, table: &mut Table, key: Key, content: Option<Content>) -> bool {
         if let Some(unseen) = self.unseen.get_mut(key.0) {
             unseen.remove(&key.1);
         }
-        match content.map(|it| *it) {
+        match content {
             Some(Content::Finding(event)) => drop(self.findings.insert(key.1, *event)),
-            Some(Content::Summary(Summary::Cluster(cluster))) => {
-                self.clusters.insert(key.1, cluster);
-            }
-            Some(Content::Summary(summary)) => return table.set(key, Some(summary)),
+            Some(Content::Summary(summary)) => match *summary {
+                Summary::Cluster(cluster) => drop(self.clusters.insert(key.1, cluster)),
+                other => return table.set(key, Some(other)),
+            },
             None => {
                 match key.0 {
                     EVENT => drop(self.findings.remove(&key.1)),
@@ -260,19 +263,24 @@ impl Progress {
                 .findings
                 .values()
                 .filter(|it| it.involved_object.name.as_deref() == Some(name));
-            let is_taken = |address: &NodeAddress| {
-                table.of_kind(MACHINE).any(|(_, it)| {
-                    matches!(it, Summary::Machine(it) if *it.cluster == **name && it.approval != "Rejected" && it.address.parse().ok() == Some(*address))
-                })
-            };
+            let addresses = table
+                .of_kind(MACHINE)
+                .filter_map(|(_, summary)| match summary {
+                    Summary::Machine(it) if *it.cluster == **name && it.approval != "Rejected" => {
+                        it.address.parse().ok()
+                    }
+                    _ => None,
+                });
+            let taken: LazyCell<HashSet<NodeAddress>, _> = LazyCell::new(|| addresses.collect());
             let [orphan_addresses, already_configured_addresses] =
                 [Reason::Orphan, Reason::AlreadyConfigured].map(|reason| {
                     let found = discovery::addresses(events.clone(), reason).into_iter();
                     found
-                        .filter(|it| !is_taken(it))
+                        .filter(|it| !taken.contains(it))
                         .map(|it| it.to_string())
                         .collect()
                 });
+            drop(taken);
             let cluster = ichor_api::Cluster {
                 already_configured_addresses,
                 orphan_addresses,

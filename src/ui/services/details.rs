@@ -10,7 +10,7 @@ use crate::actions::view::{View, cluster_view, machine_view};
 use crate::actions::{discovery, gitops};
 use crate::ui::dialog::{digest, facts};
 use crate::ui::error::{failed, invalid};
-use crate::ui::summary::time;
+use crate::ui::summary::{self, time};
 use connectrpc::ConnectError;
 use ichor_api::{self as api, GetObjectResponse};
 use ichor_crds::text::escape_lines;
@@ -77,6 +77,7 @@ pub async fn read(
             GetObjectResponse {
                 text: found.spec.patch.clone(),
                 digest: digest(&found.spec),
+                patch: summary::patch(&found).into(),
                 ..common(client, &found).await
             }
         }

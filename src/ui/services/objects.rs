@@ -3,7 +3,7 @@
 use super::{details, fields, patches, session};
 use crate::actions::error::bounded;
 use crate::actions::object::Namespaced;
-use crate::actions::operation::Question;
+use crate::actions::operation::{Question, State};
 use crate::actions::view::operation_view;
 use crate::actions::{gitops, object};
 use crate::runtime::clock;
@@ -74,11 +74,13 @@ impl api::ObjectService for Ui {
                 let found: TalosOperation = details::get(client, &self.namespace, &name).await?;
                 let mut dialog = Dialog::new(&found.uid());
                 dialog.show(&operation_view(&found, clock::now()).rows);
-                dialog.say("Deleting an operation cancels what it has not begun. A call that was sent cannot be recalled, and nothing is rolled back.");
-                dialog.ask_name(Question::name(
-                    &found.spec.cluster_ref.name,
-                    "delete the operation",
-                ));
+                if State::of(&found) != State::Completed {
+                    dialog.say("Deleting an operation cancels what it has not begun. A call that was sent cannot be recalled, and nothing is rolled back.");
+                    dialog.ask_name(Question::name(
+                        &found.spec.cluster_ref.name,
+                        "cancel this operation on that cluster",
+                    ));
+                }
                 delete(&user, &found, dialog, &request).await?
             }
             "MachineReclaim" => {

@@ -7,7 +7,7 @@ use crate::actions::operation::{self, NodeRequest, Plan, State, new_operation};
 use crate::actions::rows::visible;
 use crate::actions::{creation, object};
 use crate::ui::dialog::Dialog;
-use crate::ui::error::{failed, invalid};
+use crate::ui::error::{failed, invalid, not_created};
 use crate::ui::state::{Patient, Ui};
 use connectrpc::{ConnectError, RequestContext, Response, ServiceRequest, ServiceResult};
 use ichor_api as api;
@@ -26,11 +26,28 @@ impl api::OperationService for Ui {
         let kind = serde_json::from_value(request.kind.clone().into())
             .map_err(|why| invalid("kind", why))?;
         let (client, namespace) = (&user.client, self.namespace.as_str());
-        let plan = if request.machine.is_empty() {
+        let mut plan = if request.machine.is_empty() {
             Box::pin(of_cluster(client, namespace, kind, &request)).await?
         } else {
             Box::pin(of_machine(client, namespace, kind, &request)).await?
         };
+        // The digest ends with the name that the review has shown.
+        if let Some((_, name)) = request.confirmation.digest.split_once('.') {
+            let name = fields::name("digest", name)?;
+            plan.operation.metadata.name = Some(name.clone());
+            let found = object::find(client, &plan.operation)
+                .await
+                .map_err(failed)?;
+            if found.is_some_and(|it| {
+                (it.spec.kind, it.spec.cluster_ref)
+                    == (kind, plan.operation.spec.cluster_ref.clone())
+            }) {
+                return Response::ok(api::CreateOperationResponse {
+                    name,
+                    ..Default::default()
+                });
+            }
+        }
         if let Some(why) = operation::refusal(client, &plan.operation)
             .await
             .map_err(failed)?
@@ -49,7 +66,7 @@ impl api::OperationService for Ui {
             });
         }
         let created = creation::create(client, &plan.operation, |_| true, &mut Patient).await;
-        let name = created.map_err(|it| failed(it.error))?.name_any();
+        let name = created.map_err(|it| not_created(*it))?.name_any();
         Response::ok(api::CreateOperationResponse {
             name,
             ..Default::default()
@@ -230,6 +247,7 @@ async fn describe(client: &Client, plan: &Plan) -> Result<Dialog, ConnectError> 
         .map(|(machines, steps)| batch(machines, steps.iter().map(|it| it.name()).collect()));
     let batches: Vec<_> = stages.chain(batches).collect();
     let mut dialog = Dialog::new(&(spec, &batches));
+    dialog.review.digest = format!("{}.{}", dialog.review.digest, plan.operation.name_any());
     if batches.is_empty() && spec.is_rollout() {
         "No selected machine needs this.".clone_into(&mut dialog.review.refusal);
     }

@@ -1,7 +1,6 @@
 //! Stores patches, and accepts risky changes.
 
 use super::fields;
-use crate::actions::cluster::find_cluster;
 use crate::actions::config::{self, ClusterObjects, Wanted};
 use crate::actions::error::bounded;
 use crate::actions::operation::Question;
@@ -13,8 +12,8 @@ use crate::ui::state::Ui;
 use connectrpc::{ConnectError, RequestContext, Response, ServiceRequest, ServiceResult};
 use ichor_api as api;
 use ichor_core::text::listed;
+use ichor_crds::TalosConfigPatch;
 use ichor_crds::text::escape_lines;
-use ichor_crds::{MachineTarget, TalosConfigPatch};
 use kube::{Api, Client, ResourceExt as _};
 
 impl api::PatchService for Ui {
@@ -44,30 +43,19 @@ impl api::PatchService for Ui {
                 )
             }));
         }
-        let objects = read(
-            client,
-            &self.namespace,
-            &fields::name("cluster", &request.cluster)?,
-        )
-        .await?;
-        let mut target = MachineTarget {
-            role: fields::role(&request.role)?,
-            ..MachineTarget::default()
-        };
-        if !request.machines.is_empty() {
-            target.machines = objects
-                .select(&request.machines)
-                .map_err(failed)?
-                .iter()
-                .map(kube::ResourceExt::name_any)
-                .collect();
-        }
+        let cluster = fields::name("cluster", &request.cluster)?;
+        let (objects, left_out) = config::read_for_preview(client, &self.namespace, Some(&cluster))
+            .await
+            .map_err(failed)?;
+        let target = objects
+            .target(fields::role(&request.role)?, &request.machines)
+            .map_err(failed)?;
         let text =
             ichor_certs::file::read(request.text.as_bytes()).map_err(|why| invalid("text", why))?;
         let wanted = Wanted {
             name,
-            cluster: objects.cluster.name_any(),
-            target: Some(target).filter(|it| *it != MachineTarget::default()),
+            cluster,
+            target,
             priority: request.priority,
             text: text.to_string(),
         };
@@ -76,6 +64,7 @@ impl api::PatchService for Ui {
         config::test_patch(client, &patch).await.map_err(failed)?;
         let mut dialog = effect(objects, patch.clone(), "store the patch").await?;
         dialog.writes(&patch);
+        dialog.review.warnings.extend(left_out);
         dialog
             .review
             .warnings
@@ -142,30 +131,32 @@ impl api::PatchService for Ui {
     }
 }
 
-async fn read(
-    client: &Client,
-    namespace: &str,
-    cluster: &str,
-) -> Result<ClusterObjects, ConnectError> {
-    let cluster = find_cluster(client, namespace, Some(cluster))
-        .await
-        .map_err(failed)?;
-    config::read_cluster(client, cluster).await.map_err(failed)
-}
-
 /// Shows what changes without a patch.
 pub async fn deletion(client: &Client, stored: &TalosConfigPatch) -> Result<Dialog, ConnectError> {
-    let objects = read(
-        client,
-        &stored.namespace().unwrap_or_default(),
+    let (namespace, cluster) = (
+        stored.namespace().unwrap_or_default(),
         &stored.spec.cluster_ref.name,
-    )
-    .await?;
+    );
+    let (objects, left_out) =
+        match config::read_for_preview(client, &namespace, Some(cluster)).await {
+            Ok(read) => read,
+            // Its cluster may be gone.
+            Err(error) => {
+                let mut dialog = Dialog::new(&stored.spec);
+                dialog
+                    .review
+                    .warnings
+                    .push(visible(&format!("the effect is not known: {error}")));
+                dialog.ask_name(Question::name(&stored.name_any(), "delete the patch"));
+                return Ok(dialog);
+            }
+        };
     let mut for_nobody = stored.clone();
     for_nobody.spec.cluster_ref.name.clear();
     let mut dialog = effect(objects, for_nobody, "delete the patch").await?;
     // Somebody may have to delete a patch while another one is broken.
     dialog.review.refusal.clear();
+    dialog.review.warnings.extend(left_out);
     Ok(dialog)
 }
 

@@ -7,7 +7,7 @@ use crate::actions::register::register_address;
 use crate::actions::rows::visible;
 use crate::actions::{discovery, talosconfig};
 use crate::ui::dialog::Dialog;
-use crate::ui::error::{failed, invalid};
+use crate::ui::error::{failed, invalid, not_created};
 use crate::ui::state::{Patient, Ui};
 use connectrpc::{ConnectError, RequestContext, Response, ServiceRequest, ServiceResult};
 use ichor_api as api;
@@ -24,13 +24,16 @@ impl api::ReclaimService for Ui {
         let wanted = ReclaimRequest {
             address: fields::address("address", &request.address)?,
             cluster: fields::cluster(&request.cluster)?,
-            credential_secret: None,
+            credential_secret: fields::given(&request.credential_secret)
+                .map(|it| fields::name("credential_secret", &it))
+                .transpose()?,
             force: request.force,
             force_ungraceful: request.force_ungraceful,
             name: None,
         };
         let talosconfig = match (request.use_cluster_credentials, request.talosconfig.trim()) {
-            (true, "") if wanted.cluster.is_some() => None,
+            (true, "") if wanted.cluster.is_some() && wanted.credential_secret.is_none() => None,
+            (false, "") if wanted.credential_secret.is_some() => None,
             (true, _) => {
                 return Err(invalid(
                     "use_cluster_credentials",
@@ -58,7 +61,7 @@ impl api::ReclaimService for Ui {
         let started = started
             .await
             .map_err(failed)?
-            .map_err(|it| failed(it.error))?;
+            .map_err(|it| not_created(*it))?;
         Response::ok(api::CreateReclaimResponse {
             name: started.request.name_any(),
             ..Default::default()
@@ -145,7 +148,13 @@ impl api::ReclaimService for Ui {
             secret.delete().await.ok();
         }
         let mut message = String::new();
-        if let (ReclaimPhase::Done, Some(cluster)) = (phase, &started.request.spec.cluster_ref) {
+        let cluster = started
+            .request
+            .spec
+            .cluster_ref
+            .as_ref()
+            .filter(|_| request.discover);
+        if let (ReclaimPhase::Done, Some(cluster)) = (phase, cluster) {
             let text = reclaim::returned_address(&started.request);
             let registered = register_address(
                 client,

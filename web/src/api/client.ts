@@ -35,6 +35,8 @@ export const token = {
 const authorize: Interceptor = (next) => (request) => {
   const text = token.get();
   if (text) request.header.set("Authorization", `Bearer ${text}`);
+  // Then oauth2-proxy answers an ended session with 401, and not with its login page.
+  request.header.set("Accept", "application/json");
   return next(request);
 };
 

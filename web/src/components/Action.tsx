@@ -1,6 +1,7 @@
 import { Button, Group, Modal, Tooltip } from "@mantine/core";
 import { createContext, useContext, useId, useState, type JSX, type ReactNode } from "react";
 import { useRefusal } from "../api/hooks";
+import { useLive } from "../api/live";
 
 interface GuardedProps {
   label: string;
@@ -58,10 +59,23 @@ export function useClose(): () => void {
 export function Action({ title, children, ...button }: GuardedProps & { title: string; children: ReactNode }): JSX.Element {
   const [opened, setOpened] = useState(false);
   const close = (): void => setOpened(false);
+  // It keeps its content while its user signs in again.
+  const isShown = !useLive().signIn;
   return (
     <>
       <Guarded {...button} onClick={() => setOpened(true)} />
-      <Modal.Root opened={opened} onClose={close} size="xl" padding="lg" radius="md" closeOnClickOutside={false} lockScroll={false}>
+      <Modal.Root
+        hidden={!isShown}
+        trapFocus={isShown}
+        closeOnEscape={isShown}
+        opened={opened}
+        onClose={close}
+        size="xl"
+        padding="lg"
+        radius="md"
+        closeOnClickOutside={false}
+        lockScroll={false}
+      >
         <Modal.Overlay />
         <Modal.Content>
           <Modal.Header role="presentation">
@@ -71,7 +85,7 @@ export function Action({ title, children, ...button }: GuardedProps & { title: s
             <Modal.CloseButton aria-label="Close" />
           </Modal.Header>
           <Modal.Body>
-            <Close value={close}>{children}</Close>
+            <Close value={close}>{opened && children}</Close>
           </Modal.Body>
         </Modal.Content>
       </Modal.Root>

@@ -1,3 +1,4 @@
+import { Code, ConnectError } from "@connectrpc/connect";
 import { List, Stack, Text, TextInput } from "@mantine/core";
 import { useEffect, useEffectEvent, useState, type JSX, type ReactNode } from "react";
 import type { Review } from "../api/client";
@@ -22,6 +23,11 @@ interface Props<T> {
   children?: ReactNode;
 }
 
+/** A long review is read from its start. */
+function focus(input: HTMLInputElement | null): void {
+  input?.focus({ preventScroll: true });
+}
+
 /** Shows what a change would do, asks the server's questions, and makes it. */
 export function Confirm<T extends { review?: Review }>({ call, verb, first = "Review", danger, done, children }: Props<T>): JSX.Element {
   const [review, setReview] = useState<Review>();
@@ -29,7 +35,11 @@ export function Confirm<T extends { review?: Review }>({ call, verb, first = "Re
   const [{ busy, error, run }, close] = [useCall(), useClose()];
   const send = (): void =>
     run(async () => {
-      const answer = await call(review && { digest: review.digest, answers });
+      const answer = await call(review && { digest: review.digest, answers }).catch((thrown: unknown) => {
+        // What was shown no longer holds.
+        if (ConnectError.from(thrown).code === Code.Aborted) setReview(undefined);
+        throw thrown;
+      });
       setAnswers([]);
       if (answer.review) return setReview(answer.review);
       close();
@@ -58,7 +68,7 @@ export function Confirm<T extends { review?: Review }>({ call, verb, first = "Re
               autoComplete="off"
               autoCapitalize="off"
               spellCheck={false}
-              autoFocus={at === 0}
+              ref={at === 0 ? focus : undefined}
               onChange={(event) =>
                 setAnswers(review.questions.map((_, other) => (other === at ? event.target.value : (answers[other] ?? ""))))
               }
@@ -68,7 +78,7 @@ export function Confirm<T extends { review?: Review }>({ call, verb, first = "Re
         {review ? (
           <Buttons label={verb} busy={busy} danger={danger} disabled={!isAnswered} back={children ? back : undefined} />
         ) : (
-          <Buttons label={children ? first : "Try again"} busy={busy} />
+          <Buttons label={children ? first : "Review again"} busy={busy} />
         )}
       </Stack>
     </form>

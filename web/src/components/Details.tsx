@@ -128,23 +128,25 @@ export function Conditions({ details }: { details: GetObjectResponse }): JSX.Ele
 export function Events({ details }: { details?: GetObjectResponse }): ReactNode {
   return (
     details && (
-      <Section title="Events">
-        <div className="rows">
-          {details.events.slice(0, 50).map((it, at) => (
-            <Row key={at} tone={it.warning ? "waiting" : "inactive"} title={words(it.reason)} about={it.message} whole>
-              <Text size="xs" c="dimmed">
-                <Ago time={it.time} />
+      <Stack>
+        <Section title="Events">
+          <div className="rows">
+            {details.events.slice(0, 50).map((it, at) => (
+              <Row key={at} tone={it.warning ? "waiting" : "inactive"} title={words(it.reason)} about={it.message} whole>
+                <Text size="xs" c="dimmed">
+                  <Ago time={it.time} />
+                </Text>
+              </Row>
+            ))}
+            {details.events.length === 0 && (
+              <Text size="sm" c="dimmed">
+                None. Kubernetes keeps Events for about an hour.
               </Text>
-            </Row>
-          ))}
-          {details.events.length === 0 && (
-            <Text size="sm" c="dimmed">
-              None. Kubernetes keeps Events for about an hour.
-            </Text>
-          )}
-          <Yaml text={details.yaml} />
-        </div>
-      </Section>
+            )}
+          </div>
+        </Section>
+        <Yaml text={details.yaml} />
+      </Stack>
     )
   );
 }

@@ -1,13 +1,13 @@
 import { Anchor, Card, Group, Skeleton, Stack, Text, Title } from "@mantine/core";
 import { useDocumentTitle } from "@mantine/hooks";
-import { IconAlertTriangle, IconCircleCheck, IconCircleMinus, IconCircleX, IconProgress } from "@tabler/icons-react";
+import { IconAlertTriangle, IconCircleCheck, IconInfoCircle, IconCircleX, IconProgress } from "@tabler/icons-react";
 import type { JSX, ReactNode } from "react";
 import { Link } from "wouter";
 import { Health, type State } from "../api/client";
 import { useLive, type Kind } from "../api/live";
 import { words } from "../text";
 
-const ICONS = { good: IconCircleCheck, working: IconProgress, waiting: IconAlertTriangle, failed: IconCircleX, inactive: IconCircleMinus };
+const ICONS = { good: IconCircleCheck, working: IconProgress, waiting: IconAlertTriangle, failed: IconCircleX, inactive: IconInfoCircle };
 export type Tone = keyof typeof ICONS;
 const TONES: Partial<Record<Health, Tone>> = {
   [Health.GOOD]: "good",
@@ -89,7 +89,8 @@ export function Page({ title, about, state, actions, kind, children }: PageProps
       {state?.message && <Note tone={toneOf(state)}>{state.message}</Note>}
       {kind && forbidden.includes(kind) ? (
         <Empty title={`You may not read ${kind} objects`}>
-          It needs the verbs list and watch in namespace {session?.namespace}. The role ichor-operator has them.
+          It needs the verbs list and watch in namespace {session?.namespace}. The role ichor-operator has them. If Ichor is in another
+          namespace, start ichor ui with --namespace.
         </Empty>
       ) : (
         children

@@ -98,12 +98,15 @@ function Reclaim({ address = "", cluster, isOrphan = false }: Found): JSX.Elemen
     useClusterCredentials: isOrphan && mayUpdate,
     talosconfig: "",
     context: "",
+    credentialSecret: "",
     force: false,
     forceUngraceful: false,
   });
   const isOwn = form.values.useClusterCredentials;
   const create = async (): Promise<void> => {
-    const { name } = await api.reclaims.createReclaim(isOwn ? { ...form.values, talosconfig: "", context: "" } : form.values);
+    const { name } = await api.reclaims.createReclaim(
+      isOwn ? { ...form.values, talosconfig: "", context: "", credentialSecret: "" } : form.values,
+    );
     navigate(`/add/${name}`);
   };
   return (
@@ -134,13 +137,17 @@ function Reclaim({ address = "", cluster, isOrphan = false }: Found): JSX.Elemen
               label="Talosconfig"
               className="editor"
               rows={6}
-              required
               spellCheck={false}
               autoComplete="off"
-              description="Of the cluster that the machine belongs to now. One context is stored in a Secret, until the request has ended."
+              description="Of the cluster that the machine belongs to now. One context is stored in a Secret, which needs the role ichor-admin. The Secret is deleted when the page of the request shows its end, or with the request."
               {...form.text("talosconfig")}
             />
             <TextInput label="Context" placeholder="Its current context" {...form.text("context")} />
+            <TextInput
+              label="Or a credential Secret"
+              description="The name of a Secret in which an administrator has stored it."
+              {...form.text("credentialSecret")}
+            />
           </>
         )}
         <details>

@@ -140,7 +140,7 @@ function NodeAction({ machine, kind, verb }: { machine: Machine; kind: string; v
       {kind === "replaceControlPlane" && (
         <NativeSelect
           label="New control plane"
-          description="Approve it first."
+          description="The list has the other approved control planes. Approve the new machine as one first, under Add node."
           required
           data={["", ...others.map((it) => ({ value: it.name, label: nameOf(it) }))]}
           {...form.text("replacement")}

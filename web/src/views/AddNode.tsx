@@ -22,6 +22,7 @@ function Rows({ none, children }: { none: string; children: ReactNode[] }): JSX.
 
 export function AddNode(): JSX.Element {
   const { machines, clusters, reclaims } = useLive();
+  const rejected = machines.filter((it) => it.approval === "Rejected");
   const configured = clusters.flatMap(({ name: cluster, orphanAddresses, alreadyConfiguredAddresses }) => [
     ...orphanAddresses.map((address) => ({ cluster, address, isOrphan: true })),
     ...alreadyConfiguredAddresses.map((address) => ({ cluster, address, isOrphan: false })),
@@ -76,6 +77,17 @@ export function AddNode(): JSX.Element {
           ))}
         </Rows>
       </Section>
+      {rejected.length > 0 && (
+        <Section title="Rejected">
+          <div className="rows">
+            {rejected.map((it) => (
+              <Row key={it.name} tone="inactive" title={<To href={`/nodes/${it.name}`}>{nameOf(it)}</To>} about={it.name}>
+                <Decide machine={it} />
+              </Row>
+            ))}
+          </div>
+        </Section>
+      )}
       {reclaims.length > 0 && (
         <Section title="Resets">
           <div className="rows">

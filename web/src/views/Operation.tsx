@@ -26,7 +26,12 @@ export function OperationPage({ name }: { name: string }): JSX.Element {
     );
   const { cluster, requester, createTime, state, paused, failureReason } = operation;
   const needs = ["patch talosoperations"];
-  const toggle = (): void => pausing.run(() => api.operations.setOperationPaused({ name, paused: !paused }));
+  const toggle = (): void =>
+    pausing.run(async () => {
+      await api.operations.setOperationPaused({ name, paused: !paused });
+      // The opposite button takes its place, and must not get the rest of a double click.
+      await new Promise((resolve) => setTimeout(resolve, 1000));
+    });
   return (
     <Page
       title={titleOf(operation, machines)}
@@ -81,7 +86,8 @@ export function OperationPage({ name }: { name: string }): JSX.Element {
 }
 
 function step(machine: OperationMachine, operation: Operation): [Tone, string] {
-  if (machine.phase === "InProgress") return [operation.failureReason ? "failed" : "working", words(machine.step || "Started")];
+  if (machine.failed && operation.failureReason) return ["failed", "Failed"];
+  if (machine.phase === "InProgress") return [operation.failureReason ? "waiting" : "working", words(machine.step || "Started")];
   if (machine.phase === "Stopped" && operation.phase === "ShutDown") return ["waiting", "Stopped"];
   if (machine.phase === "Held") return ["inactive", "Held"];
   return machine.phase === "Pending" ? ["inactive", "Waiting"] : ["good", "Done"];

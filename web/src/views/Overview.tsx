@@ -16,7 +16,11 @@ export function Overview(): JSX.Element {
   const running = live.operations.filter((it) => it.state?.health === Health.WORKING);
   const members = live.machines.filter((it) => it.approval === "Approved");
   return (
-    <Page title="Overview" kind="TalosCluster" about={`${count(live.clusters.length, "cluster")}, ${count(members.length, "machine")}`}>
+    <Page
+      title="Overview"
+      kind="TalosCluster"
+      about={`${count(live.clusters.length, "cluster")}, ${count(members.length, "approved machine")}`}
+    >
       {all.length > 0 ? (
         <Section title="Waiting for you">
           <div className="rows">

@@ -1,7 +1,7 @@
 import { Card, Group, NativeSelect, Stack, TextInput, Textarea } from "@mantine/core";
 import { useState, type JSX } from "react";
 import { useLocation } from "wouter";
-import { api, type GetObjectResponse, type Patch } from "../api/client";
+import { api, type GetObjectResponse } from "../api/client";
 import { useDetails } from "../api/hooks";
 import { useLive } from "../api/live";
 import { Action } from "../components/Action";
@@ -10,7 +10,7 @@ import { Events } from "../components/Details";
 import { ROLES, useForm } from "../components/form";
 import { Failure, Loading, Note, Page } from "../components/Page";
 import { Delete } from "../dialogs/Delete";
-import { items } from "../text";
+import { items, targetOf } from "../text";
 
 export function PatchPage({ name }: { name?: string }): JSX.Element {
   return name ? (
@@ -23,20 +23,22 @@ export function PatchPage({ name }: { name?: string }): JSX.Element {
 }
 
 function Stored({ name }: { name: string }): JSX.Element {
-  const patch = useLive().patches.find((it) => it.name === name);
+  const { patches, machines } = useLive();
+  const patch = patches.find((it) => it.name === name);
   const { details, error } = useDetails("TalosConfigPatch", name, patch);
   return (
     <Page
       title={name}
       kind="TalosConfigPatch"
       state={patch?.state}
-      about={patch && `For ${patch.target || "all machines"} of ${patch.cluster}`}
+      about={patch && `For ${targetOf(patch, machines)} of ${patch.cluster}`}
       actions={patch && <Delete kind="TalosConfigPatch" name={name} />}
     >
+      {details && !patch && <Failure error={error} />}
       {patch?.secret ? (
-        <Note tone="inactive">Its text is in Secret {patch.secret}, which the page does not read.</Note>
-      ) : details && patch ? (
-        <Editor patch={patch} details={details} />
+        <Note tone="inactive">Its text is in Secret {patch.secret}, which the page does not show.</Note>
+      ) : details ? (
+        <Editor details={details} />
       ) : error ? (
         <Failure error={error} />
       ) : (
@@ -47,18 +49,22 @@ function Stored({ name }: { name: string }): JSX.Element {
   );
 }
 
-function Editor({ patch, details }: { patch?: Patch; details?: GetObjectResponse }): JSX.Element {
+function Editor({ details }: { details?: GetObjectResponse }): JSX.Element {
+  const patch = details?.patch;
   const [{ clusters }, [, navigate]] = [useLive(), useLocation()];
   // The version that the form began with, whatever is stored later.
   const [base] = useState(details?.digest ?? "");
-  const form = useForm({
-    name: patch?.name ?? "",
-    cluster: patch?.cluster ?? clusters[0]?.name ?? "",
-    role: "",
-    machines: "",
-    priority: String(patch?.priority ?? 0),
-    text: details?.text ?? "",
-  });
+  const form = useForm(
+    {
+      name: patch?.name ?? "",
+      cluster: patch?.cluster ?? clusters[0]?.name ?? "",
+      role: "",
+      machines: "",
+      priority: String(patch?.priority ?? 0),
+      text: details?.text ?? "",
+    },
+    `patch ${patch?.name} ${base}`,
+  );
   const request = { ...form.values, machines: items(form.values.machines), priority: Math.trunc(Number(form.values.priority)), base };
   return (
     <Card>
@@ -97,7 +103,10 @@ function Editor({ patch, details }: { patch?: Patch; details?: GetObjectResponse
             <Confirm
               verb="Save"
               call={(confirmation) => api.patches.savePatch({ ...request, confirmation })}
-              done={() => navigate("/patches")}
+              done={() => {
+                form.forget();
+                navigate("/patches");
+              }}
             />
           </Action>
         </Group>

@@ -7,7 +7,7 @@ import { Action, Guarded } from "../components/Action";
 import { Confirm } from "../components/Confirm";
 import { List } from "../components/Details";
 import { Empty, Page, Row, Section, Status, To } from "../components/Page";
-import { nameOf } from "../text";
+import { nameOf, targetOf } from "../text";
 
 export function Patches(): JSX.Element {
   const [{ patches, machines, clusters }, [, navigate]] = [useLive(), useLocation()];
@@ -60,7 +60,7 @@ export function Patches(): JSX.Element {
               ["Name", (it) => <To href={`/patches/${it.name}`}>{it.name}</To>],
               ["State", (it) => <Status state={it.state} />],
               ["Cluster", (it) => it.cluster],
-              ["Target", (it) => it.target || "all machines", "wide"],
+              ["Target", (it) => targetOf(it, machines), "wide"],
               ["Priority", (it) => it.priority, "wide"],
               ["Applied", (it) => `${it.appliedMachines} of ${it.machines}`, "wide"],
             ]}

@@ -1,7 +1,7 @@
 import { Stack } from "@mantine/core";
 import { useEffect, useEffectEvent, useRef, useState, type JSX } from "react";
 import { api, Health } from "../api/client";
-import { useCall, useDetails } from "../api/hooks";
+import { useCall, useDetails, useRefusal } from "../api/hooks";
 import { useLive } from "../api/live";
 import { Action, Guarded } from "../components/Action";
 import { Confirm } from "../components/Confirm";
@@ -15,13 +15,15 @@ export function ReclaimPage({ name }: { name: string }): JSX.Element {
   const reclaim = reclaims.find((it) => it.name === name);
   const { details, error } = useDetails("MachineReclaim", name, reclaim);
   const [finishing, [finished, setFinished]] = [useCall(), useState("")];
-  const finish = (): void => finishing.run(async () => setFinished((await api.reclaims.finishReclaim({ name })).message));
+  const finish = (discover: boolean): void =>
+    finishing.run(async () => setFinished((await api.reclaims.finishReclaim({ name, discover })).message));
   const { inspection, state } = reclaim ?? {};
   const isDone = state?.health === Health.GOOD;
-  // Only a person who sees the wipe end adds the address unasked. A request without success only has a Secret to delete.
+  // Only a person who sees the wipe end adds the address unasked. The Secret is deleted in any case.
   const wasRunning = useRef(false);
+  const mayDiscover = !useRefusal("patch talosclusters");
   const onChange = useEffectEvent(() => {
-    if (state?.health === Health.FAILED || (isDone && wasRunning.current)) finish();
+    if (state?.health === Health.FAILED || isDone) finish(wasRunning.current && mayDiscover);
     wasRunning.current = state !== undefined && !isDone;
   });
   useEffect(() => onChange(), [state?.health]);
@@ -51,7 +53,7 @@ export function ReclaimPage({ name }: { name: string }): JSX.Element {
             </Action>
           )}
           {isDone && reclaim.cluster && !machine && (
-            <Guarded label="Look for the machine" needs={["patch talosclusters"]} busy={finishing.busy} onClick={finish} />
+            <Guarded label="Look for the machine" needs={["patch talosclusters"]} busy={finishing.busy} onClick={() => finish(true)} />
           )}
           {isDone && machine?.awaitsApproval && <Decide machine={machine} />}
         </>
@@ -75,11 +77,12 @@ export function ReclaimPage({ name }: { name: string }): JSX.Element {
                   {text}
                 </Note>
               ))}
-              {inspection.warnings.map((text) => (
-                <Note key={text} tone="waiting">
-                  {text}
-                </Note>
-              ))}
+              {!isDone &&
+                inspection.warnings.map((text) => (
+                  <Note key={text} tone="waiting">
+                    {text}
+                  </Note>
+                ))}
             </Stack>
           ) : state?.health === Health.WORKING ? (
             <Loading />

@@ -42,6 +42,9 @@ export function SignIn(): JSX.Element {
                 onChange={(event) => setText(event.target.value)}
               />
               <Button type="submit">Sign in</Button>
+              <Text size="xs" c="dimmed">
+                Behind a login proxy, reload the page instead.
+              </Text>
             </>
           )}
         </Stack>

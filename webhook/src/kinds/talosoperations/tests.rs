@@ -460,7 +460,7 @@ async fn referenced_objects_must_exist() {
         (
             stub(vec![machine(UUID, "cp-1", "10.5.0.2"), worker]),
             replace(UUID, OTHER),
-            "is not an approved control plane of cluster prod",
+            "is a worker, and only control planes are replaced",
         ),
         (
             Stub::default(),

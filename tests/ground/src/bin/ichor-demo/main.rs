@@ -146,7 +146,7 @@ async fn show(
     operations::run(&alice, &machines).await?;
     let cluster = reclaim::run(&alice, world).await?;
     let existing = adopt::run(&alice, &world.plane).await?;
-    page::prepare(&alice, &cluster).await?;
+    page::prepare(&alice, &machines, &cluster).await?;
     let page = page::serve(&alice, ichor).await?;
     print(&format!("\nThe demo took {} s.", start.elapsed().as_secs()));
     Ok((alice, existing, machines, cluster, page))

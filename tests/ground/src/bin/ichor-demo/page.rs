@@ -2,8 +2,9 @@
 
 use crate::person::Person;
 use crate::print;
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use ichor_ground::GroundCluster;
+use ichor_simulator::Fleet;
 use std::path::Path;
 use std::process::Stdio;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
@@ -17,10 +18,20 @@ spec: {clusterRef: {name: prod}, kind: reboot, paused: true, rollingReboot: {tar
 EOF";
 
 /// Leaves a pending machine, an orphan and a paused operation.
-pub(crate) async fn prepare(alice: &Person, prod: &GroundCluster) -> Result<()> {
+pub(crate) async fn prepare(alice: &Person, edge: &Fleet, prod: &GroundCluster) -> Result<()> {
     print("\n=== 6. The web page ===");
     print("\nSome work is left for you: a machine to approve, an orphan, and a paused operation.");
-    alice.run("ichor machine discover --cluster edge").await?;
+    let removed = edge.node("edge-worker-1")?;
+    let found = alice
+        .run(&format!(
+            "ichor machine add {} --cluster edge",
+            removed.address()
+        ))
+        .await?;
+    ensure!(
+        found.contains(&removed.uuid()),
+        "the removed machine was not found again"
+    );
     let address = prod.node("orphan-2")?.address();
     let discovery = format!(r#"{{"spec":{{"discovery":{{"addresses":["{address}"]}}}}}}"#);
     alice
