@@ -6,6 +6,9 @@ go 1.26.7
 
 godebug default=go1.26
 
+// Some packages of npm contain Go files.
+ignore ./web
+
 ignore ./target
 
 tool helm.sh/helm/v4/cmd/helm

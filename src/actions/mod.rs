@@ -23,6 +23,7 @@ pub mod init;
 pub mod inspection;
 pub mod object;
 pub mod operation;
+pub mod plan;
 pub mod reclaim;
 pub mod register;
 pub mod rows;

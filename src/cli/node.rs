@@ -1,6 +1,7 @@
 //! `ichor node`: operations on one machine (record 0095).
 
-use crate::actions::operation::{NodeRequest, Plan};
+use crate::actions::operation::NodeRequest;
+use crate::actions::plan::Plan;
 use crate::cli::objects::{find_machine, machine_name};
 use crate::cli::operation::{EXIT_CODES, StartArgs, start};
 use crate::cli::outcome::Outcome;

@@ -1,7 +1,8 @@
 //! `ichor upgrade`.
 
 use crate::actions::cluster::find_cluster;
-use crate::actions::operation::{Plan, new_operation, obsolete, version};
+use crate::actions::operation::new_operation;
+use crate::actions::plan::{Plan, obsolete, version};
 use crate::cli::operation::{EXIT_CODES, RolloutArgs, StartArgs, start};
 use crate::cli::outcome::Outcome;
 use crate::runtime::names;

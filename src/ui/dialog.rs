@@ -1,8 +1,8 @@
 //! Every change is shown first, and made when the same call returns with the answers [show-before-asking].
 
-use super::state::User;
+use super::user::User;
 use crate::actions::gitops;
-use crate::actions::operation::Question;
+use crate::actions::plan::Question;
 use crate::actions::rows::{Row, Values};
 use connectrpc::ConnectError;
 use ichor_api::{Confirmation, Fact, Review};

@@ -10,6 +10,7 @@ mod server;
 mod services;
 mod state;
 mod summary;
+mod user;
 
 pub use login::Login;
 pub use page::{NO_PAGE, has_page};

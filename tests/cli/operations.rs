@@ -14,14 +14,14 @@ use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering};
 
-/// Creates an upgrade of a cluster. This version of Ichor does not carry it out, so its status is the one that the test writes.
+/// Creates an upgrade of Cilium. This version of Ichor does not carry it out, so its status is the one that the test writes.
 async fn upgrade(name: &str, cluster: &str) -> Result<()> {
     let operation = json!({
         "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation",
         "metadata": {"name": name, "namespace": NAMESPACE},
         "spec": {
-            "clusterRef": {"name": cluster}, "kind": "kubernetesUpgrade",
-            "kubernetesUpgrade": {"version": "v1.37.3"},
+            "clusterRef": {"name": cluster}, "kind": "ciliumUpgrade",
+            "ciliumUpgrade": {"version": "v1.18.3"},
         },
     });
     let admin = world().await?.plane.kubectl();
@@ -35,7 +35,7 @@ async fn planned(name: &str) -> Result<()> {
         "metadata": {"name": name, "namespace": NAMESPACE},
         "spec": {
             "endpoint": format!("https://{name}.example:6443"), "talosVersion": "v1.14.0", "kubernetesVersion": "v1.37.0",
-            "secretsBundleRef": {"name": name}, "kubernetesAccess": "bundle",
+            "secretsBundleRef": {"name": name}, "kubernetesAccess": "bundle", "cni": {"provider": "cilium", "cilium": {"version": "v1.18.2"}},
         },
     });
     let admin = world().await?.plane.kubectl();
@@ -62,7 +62,7 @@ async fn record_0095_a_failed_operation_is_shown_and_resumed() -> Result<()> {
     check_output(&output, 0, &["no talosoperations found"])?;
     upgrade("upgrade-1", "upgraded").await?;
     let output = try_line(&alice, "operation show upgrade-1", "").await?;
-    let words = ["kubernetesUpgrade v1.37.3", "does not carry out operations"];
+    let words = ["ciliumUpgrade v1.18.3", "does not carry out operations"];
     check_output(&output, 0, &words)?;
 
     let machine =
@@ -192,12 +192,19 @@ async fn record_0095_a_machine_is_rebooted_after_its_name_was_typed() -> Result<
     ensure!(worker.boot_id() != boot, "{output:?}");
 
     // A cluster runs one operation at a time, but may be shut down at any time.
+    let cilium = json!({"spec": {"cni": {"provider": "cilium", "cilium": {"version": "v1.18.2"}}}});
+    let merged = world
+        .plane
+        .kubectl()
+        .merge("taloscluster", "tended", &cilium, &[])
+        .await?;
+    ensure!(merged.ok, "{merged:?}");
     upgrade("upgrade-3", "tended").await?;
     let status = json!({"status": {"phase": "InProgress"}});
     set_status("talosoperation", "upgrade-3", &status).await?;
     let output = try_line(&alice, &format!("{reboot} --yes"), "").await?;
     let words = [
-        "operation \"upgrade-3\" (kubernetesUpgrade) on this cluster is not finished (phase \"InProgress\")",
+        "operation \"upgrade-3\" (ciliumUpgrade) on this cluster is not finished (phase \"InProgress\")",
         "ichor operation show upgrade-3",
     ];
     check_output(&output, 1, &words)?;

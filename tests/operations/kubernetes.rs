@@ -15,6 +15,7 @@ use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 const MIRROR: &str = "machine: {kubelet: {image: 'mirror.example.com/kubelet:v1.32.3-slim'}}";
@@ -27,6 +28,8 @@ const COMPONENTS: [&str; 4] = [
 
 /// An adopted cluster in its own control plane.
 struct Home {
+    /// How often a lost change of the configuration was resumed.
+    resumed: AtomicUsize,
     world: World,
     cluster: ExistingCluster,
     client: kube::Client,
@@ -47,6 +50,7 @@ impl Home {
         let cluster = ExistingCluster::start(&world.plane, "home", &machines).await?;
         let client = world.plane.client().await?;
         let home = Self {
+            resumed: AtomicUsize::default(),
             world,
             cluster,
             client,
@@ -220,6 +224,8 @@ impl Home {
                     operation.name_any()
                 ))
                 .await?;
+                let is_lost = why.contains("the configuration of the machine does not have");
+                self.resumed.fetch_add(is_lost.into(), Relaxed);
             }
             let entries = operation.status.iter().flat_map(|it| &it.machines);
             let mut steps = entries
@@ -244,6 +250,7 @@ impl Home {
         let of = |node: &NodeHandle| {
             node.calls_of(method)
                 .into_iter()
+                .filter(|it| !it.is_dry_run())
                 .map(|it| (it.time, node.name().to_owned()))
                 .collect::<Vec<_>>()
         };
@@ -334,10 +341,15 @@ async fn a_cluster_follows_its_spec_although_the_controller_is_killed_at_each_st
             .iter()
             .all(|it| it.installs().len() == 1)
     );
-    // Drift correction has sent nothing.
-    ensure_eq!(
-        home.order("ApplyConfiguration"),
-        planned(&kubernetes, "updating")
+    // Drift correction has sent nothing. A call that was lost with the controller is repeated only by a resume.
+    let mut applied = home.order("ApplyConfiguration");
+    let sent = applied.len();
+    applied.dedup();
+    ensure_eq!(applied, planned(&kubernetes, "updating"));
+    let calls = home.cluster.fleet.nodes()[0].calls_of("ApplyConfiguration");
+    ensure!(
+        sent - applied.len() <= home.resumed.load(Relaxed),
+        "{calls:#?}"
     );
     let proxy = home.kubectl("get daemonset kube-proxy -n kube-system -o jsonpath={.spec.template.spec.containers[0].image}").await?;
     ensure_eq!(proxy, "registry.k8s.io/kube-proxy:v1.33.1");

@@ -19,9 +19,12 @@ export function create(kind, name, fields, apiVersion = "ichor.maesh.dev/v1alpha
 
 /** Writes the status of a machine that does not exist, in place of the controller. */
 export function report(name, status) {
-  kubectl(`patch talosmachine ${name} --as=system:serviceaccount:ichor-system:ichor-controller --subresource=status --type=merge -p`, {
-    status,
-  });
+  kubectl(
+    `patch talosmachine ${name} --as=system:serviceaccount:ichor-system:ichor-controller --as-group=system:masters --subresource=status --type=merge -p`,
+    {
+      status,
+    },
+  );
 }
 
 /** Does something at a simulated machine, and returns what a person would see there. */

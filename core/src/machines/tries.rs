@@ -7,23 +7,14 @@ use super::hold::Hold;
 use super::identity::is_same;
 use crate::configuration::Update;
 use crate::machine::Cause;
+pub use crate::machine::{is_trying, try_record};
 use crate::risks::change;
 use ichor_crds::conditions::machine as reason;
-use ichor_crds::{Acceptance, NodeAddress, RiskyChange, TalosMachine, TryRecord};
+use ichor_crds::{Acceptance, NodeAddress, RiskyChange, TalosMachine};
 
 /// The cause of a failed try. Ichor cannot tell whether the change or something else prevented the connection.
 pub(super) const NOT_CONFIRMED: &str =
     "Ichor could not confirm a change of the network on a new connection in time";
-
-/// Returns the record of a machine's last try, unless it was confirmed.
-pub fn try_record(machine: &TalosMachine) -> Option<&TryRecord> {
-    machine.status.as_ref()?.network_try.as_deref()
-}
-
-/// Whether Talos may still revert the configuration of the machine.
-pub fn is_trying(machine: &TalosMachine) -> bool {
-    try_record(machine).is_some_and(|record| record.failed != Some(true))
-}
 
 /// Whether the last try of the machine has ended without a confirmation.
 pub fn has_failed_try(machine: &TalosMachine) -> bool {

@@ -10,8 +10,7 @@ use super::reading::Running;
 use super::removed;
 use super::step::Step;
 use crate::configuration::Rendered;
-use crate::machine::Order;
-use crate::machines::is_trying;
+use crate::machine::{Order, is_trying};
 use crate::text::listed;
 use crate::time::in_words;
 use crate::version::{Minor, is_older};
@@ -19,28 +18,6 @@ use ichor_crds::MachineOperationPhase;
 use ichor_crds::conditions::machine::TRYING_NETWORK;
 use ichor_crds::conditions::reclaim::{KUBERNETES_UNAVAILABLE, NOT_READY};
 use ichor_machineconfig::{Component, Config, at_version, image_version};
-
-/// The components of Kubernetes on a machine.
-#[derive(Debug, Default)]
-pub struct Components {
-    /// Its configuration.
-    pub configuration: Option<Rendered>,
-    /// The components that are ready, with their versions. kube-proxy is never among them.
-    pub ready: Vec<(Component, String)>,
-    /// Whether it is a control plane for whose static Pods Talos has no status.
-    pub lacks_statuses: bool,
-    /// Whether its kubelet registers no Node, and so reports no version.
-    pub has_no_node: bool,
-}
-
-impl Components {
-    fn runs(&self, component: Component, version: &str) -> bool {
-        let mut ready = self.ready.iter();
-        component == Component::Proxy
-            || (component == Component::Kubelet && self.has_no_node)
-            || ready.any(|it| it.0 == component && it.1 == version)
-    }
-}
 
 pub(super) fn decide<F>(
     job: &Job,

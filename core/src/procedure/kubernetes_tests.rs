@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::operations::tests::{LIMITS, at, begun, machine};
+use crate::procedure::Components;
 use crate::procedure::{Reading, Terms, decide};
 use std::time::Duration;
 

@@ -2,13 +2,13 @@
 
 use super::absence::Absence;
 use super::job::Job;
-use super::kubernetes::Components;
 use super::presence::Presence;
 use super::step::Step;
-use crate::configuration::InstallSettings;
+use crate::configuration::{InstallSettings, Rendered};
 use crate::etcd::Etcd;
 use crate::machine::ReadFailure;
 use ichor_crds::{BootImage, NodeAddress};
+use ichor_machineconfig::Component;
 use std::time::Duration;
 
 /// What to read before a decision.
@@ -51,6 +51,28 @@ pub fn visit(job: &Job) -> Visit {
         Step::LeaveEtcd | Step::DeleteNode if job.terms.is_gone => Visit::Absence,
         Step::Uncordon | Step::DeleteNode | Step::DeleteMachine => Visit::Nothing,
         _ => Visit::Machine,
+    }
+}
+
+/// The components of Kubernetes on a machine.
+#[derive(Debug, Default)]
+pub struct Components {
+    /// Its configuration.
+    pub configuration: Option<Rendered>,
+    /// The components that are ready, with their versions. kube-proxy is never among them.
+    pub ready: Vec<(Component, String)>,
+    /// Whether it is a control plane for whose static Pods Talos has no status.
+    pub lacks_statuses: bool,
+    /// Whether its kubelet registers no Node, and so reports no version.
+    pub has_no_node: bool,
+}
+
+impl Components {
+    pub(super) fn runs(&self, component: Component, version: &str) -> bool {
+        let mut ready = self.ready.iter();
+        component == Component::Proxy
+            || (component == Component::Kubelet && self.has_no_node)
+            || ready.any(|it| it.0 == component && it.1 == version)
     }
 }
 

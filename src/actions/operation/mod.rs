@@ -1,14 +1,12 @@
 //! Starts, pauses and resumes TalosOperations, and describes their state and their progress (records 0067 and 0095).
 
 mod change;
-mod plan;
 mod preview;
 mod progress;
 mod request;
 mod state;
 
 pub use change::{pause, resume};
-pub use plan::{Plan, Question, obsolete, version};
 pub use preview::{Preview, preview};
 pub use progress::{about, headline, steps};
 pub use request::{NodeRequest, new_operation, refusal};

@@ -1,6 +1,7 @@
 //! `ichor cluster reboot`.
 
-use crate::actions::operation::{Plan, new_operation};
+use crate::actions::operation::new_operation;
+use crate::actions::plan::Plan;
 use crate::cli::operation::{EXIT_CODES, RolloutArgs, StartArgs, start};
 use crate::cli::outcome::Outcome;
 use crate::runtime::names;

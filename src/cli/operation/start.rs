@@ -3,7 +3,8 @@
 use super::args::StartArgs;
 use super::follow::go_on;
 use crate::actions::object;
-use crate::actions::operation::{Plan, Preview, Question, preview, refusal};
+use crate::actions::operation::{Preview, preview, refusal};
+use crate::actions::plan::{Plan, Question};
 use crate::actions::rows::{self, Row, visible};
 use crate::actions::text::{WIDTH, ichor_command, lay_out};
 use crate::cli::answers::Answers;

@@ -3,7 +3,7 @@
 mod table;
 mod watches;
 
-use super::state::User;
+use super::user::User;
 use connectrpc::ConnectError;
 use futures::Stream;
 use http::HeaderValue;

@@ -2,7 +2,7 @@
 
 use super::fields;
 use crate::actions::access;
-use crate::actions::operation::Question;
+use crate::actions::plan::Question;
 use crate::ui::dialog::Dialog;
 use crate::ui::error::failed;
 use crate::ui::state::Ui;

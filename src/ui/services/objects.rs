@@ -3,13 +3,15 @@
 use super::{details, fields, patches, session};
 use crate::actions::error::bounded;
 use crate::actions::object::Namespaced;
-use crate::actions::operation::{Question, State};
+use crate::actions::operation::State;
+use crate::actions::plan::Question;
 use crate::actions::view::operation_view;
 use crate::actions::{gitops, object};
 use crate::runtime::clock;
 use crate::ui::dialog::Dialog;
 use crate::ui::error::{failed, invalid};
-use crate::ui::state::{Ui, User};
+use crate::ui::state::Ui;
+use crate::ui::user::User;
 use connectrpc::{
     ConnectError, RequestContext, Response, ServiceRequest, ServiceResult, ServiceStream,
 };

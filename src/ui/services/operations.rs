@@ -3,12 +3,14 @@
 use super::fields;
 use crate::actions::cluster::find_cluster;
 use crate::actions::find::{find_machine, find_operation, machines_of};
-use crate::actions::operation::{self, NodeRequest, Plan, State, new_operation};
+use crate::actions::operation::{self, NodeRequest, State, new_operation};
+use crate::actions::plan::{self, Plan};
 use crate::actions::rows::visible;
 use crate::actions::{creation, object};
 use crate::ui::dialog::Dialog;
 use crate::ui::error::{failed, invalid, not_created};
-use crate::ui::state::{Patient, Ui};
+use crate::ui::state::Ui;
+use crate::ui::user::Patient;
 use connectrpc::{ConnectError, RequestContext, Response, ServiceRequest, ServiceResult};
 use ichor_api as api;
 use ichor_crds::{
@@ -170,7 +172,7 @@ async fn of_cluster(
         Some(request.max_unavailable).filter(|it| *it != 0),
         request.no_drain.then_some(true),
     );
-    let version = || operation::version(&request.version).map_err(|why| invalid("version", why));
+    let version = || plan::version(&request.version).map_err(|why| invalid("version", why));
     let spec = &mut operation.spec;
     match kind {
         OperationKind::Shutdown => {
@@ -207,7 +209,7 @@ async fn of_cluster(
         }
         OperationKind::ApplyManifests => {
             let prune = if request.prune {
-                operation::obsolete(&cluster)
+                plan::obsolete(&cluster)
             } else {
                 Vec::new()
             };

@@ -3,7 +3,7 @@
 use super::fields;
 use crate::actions::config::{self, ClusterObjects, Wanted};
 use crate::actions::error::bounded;
-use crate::actions::operation::Question;
+use crate::actions::plan::Question;
 use crate::actions::rows::visible;
 use crate::actions::{acceptance, gitops};
 use crate::ui::dialog::{Dialog, digest};

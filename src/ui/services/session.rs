@@ -2,7 +2,8 @@
 
 use crate::actions::error::bounded;
 use crate::ui::error::failed;
-use crate::ui::state::{Ui, User};
+use crate::ui::state::Ui;
+use crate::ui::user::User;
 use connectrpc::{ConnectError, RequestContext, Response, ServiceRequest, ServiceResult};
 use ichor_api as api;
 use k8s_openapi::api::authentication::v1::SelfSubjectReview;

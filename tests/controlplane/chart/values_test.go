@@ -74,6 +74,13 @@ var renderedValues = map[string]func(all map[string]object) any{
 	"podLabels{}": func(all map[string]object) any {
 		return deployment(all).at("spec", "template", "metadata", "labels", "a")
 	},
+	"ui.hosts[]": func(all map[string]object) any {
+		args := item(all["Deployment ichor-ui"].at("spec", "template", "spec", "containers"), 0)["args"]
+		return strings.TrimPrefix(fmt.Sprint(args.([]any)[4]), "--host=")
+	},
+	"ui.tlsSecret": func(all map[string]object) any {
+		return object(item(all["Deployment ichor-ui"].at("spec", "template", "spec", "volumes"), 0)).at("secret", "secretName")
+	},
 	"nodeSelector{}": func(all map[string]object) any { return object(pod(all)).at("nodeSelector", "a") },
 }
 
@@ -145,7 +152,7 @@ func renderWith(t *testing.T, plane *planetest.Plane, text string, paths []strin
 	t.Helper()
 	folder := t.TempDir()
 	args := []string{"template", "ichor", chart(), "-n", "ichor-system", "-f", filepath.Join(folder, "values.yaml")}
-	for _, template := range []string{"controller", "certificates", "network", "monitoring"} {
+	for _, template := range []string{"controller", "certificates", "network", "monitoring", "ui"} {
 		args = append(args, "--show-only=templates/"+template+".yaml")
 	}
 	write := func() {
@@ -209,6 +216,7 @@ func withText(text string, paths []string) map[string]any {
 	}
 	set("crds.install", false)
 	set("certManager.enabled", true)
+	set("ui.enabled", true)
 	for _, path := range []string{"serviceMonitor", "prometheusRule", "dashboard"} {
 		set("monitoring."+path+".enabled", true)
 	}

@@ -308,6 +308,19 @@ fn rollouts() -> Vec<Case> {
         ),
         rule(
             "reboot-workers",
+            "applyManifests is only for kind applyManifests; remove it",
+            json!({"applyManifests": {}}),
+            json!({}),
+        ),
+        rule(
+            "apply-manifests",
+            "applyManifests cannot be set, cleared or changed after creation; create another TalosOperation",
+            json!({"applyManifests": {"prune": ["another"]}}),
+            json!({"paused": true}),
+        )
+        .of_stored(json!({}), Value::Null),
+        rule(
+            "reboot-workers",
             "rollingReboot cannot be set, cleared or changed after creation; create another TalosOperation",
             json!({"rollingReboot": {"maxUnavailable": 9}}),
             json!({"paused": true}),

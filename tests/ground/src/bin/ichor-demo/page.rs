@@ -29,7 +29,7 @@ pub(crate) async fn prepare(alice: &Person, edge: &Fleet, prod: &GroundCluster) 
         ))
         .await?;
     ensure!(
-        found.contains(&removed.uuid()),
+        found.contains(removed.uuid()),
         "the removed machine was not found again"
     );
     let address = prod.node("orphan-2")?.address();

@@ -1,7 +1,7 @@
 //! The plan of an operation on one machine.
 
 use super::{Plan, Question};
-use crate::actions::operation::request::NodeRequest;
+use crate::actions::operation::NodeRequest;
 use crate::actions::view::machine_view;
 use ichor_crds::{OperationKind, TalosMachine, TalosOperation};
 

@@ -1,7 +1,7 @@
 //! The plans of operations on a cluster.
 
 use super::{Plan, Question};
-use crate::actions::operation::request::new_operation;
+use crate::actions::operation::new_operation;
 use crate::actions::rows::{display_name, visible};
 use ichor_core::Parsed;
 use ichor_core::version::Minor;
