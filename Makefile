@@ -39,7 +39,10 @@ unit: ## Run the unit tests of the pure crates: API types, decisions and machine
 .PHONY: test
 test: ## Run what CI runs: linters, the demo, and all tests but the long ones
 	@scripts/tools cargo go cc npm shellcheck curl chromium
-	@scripts/steps programs -- lint test-demo test-rust test-go test-rights
+	@rm -f $(TEST_OUTPUT)
+	@# The causes of failed tests are repeated at the end, where people look first.
+	@scripts/steps programs -- lint test-demo test-rust test-go test-rights || \
+		{ sed -n '/^---- .* stdout ----$$/,/^failures:$$/p' $(TEST_OUTPUT) 2>/dev/null | cut -c1-600 | tail -n 40; exit 1; }
 
 .PHONY: test-all
 test-all: ## Run `make test`, then the attacks, the soak test and every crash point
@@ -56,12 +59,13 @@ lint: web/node_modules ## Check the format and the lints of Rust, Go, TypeScript
 
 # The steps of `make test`. The Rust tests keep the audit logs of their control planes for the last one.
 AUDIT := $(CURDIR)/target/audit
+TEST_OUTPUT := target/test-rust.log
 .PHONY: test-demo test-rust test-go test-rights
 test-demo:
 	@DEMO_ONCE=1 $(DEMO)
 test-rust:
-	@rm -rf $(AUDIT)
-	@ICHOR_AUDIT_DIR=$(AUDIT) $(DIRECT) cargo test $(ALL) --tests --no-fail-fast -- --test-threads=$(THREADS)
+	@rm -rf $(AUDIT) && mkdir -p target
+	@ICHOR_AUDIT_DIR=$(AUDIT) $(DIRECT) cargo test $(ALL) --tests --no-fail-fast -- --test-threads=$(THREADS) | tee $(TEST_OUTPUT)
 test-go:
 	@$(GO) $(DIRECT) go test -vet=off -count=1 ./...
 test-rights:

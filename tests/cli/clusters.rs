@@ -312,7 +312,12 @@ async fn a_stopped_creation_leaves_nothing_or_names_it() -> Result<()> {
     let (cluster, secret) = (format!("taloscluster/{name}"), format!("secret/{secret}"));
     ensure!(secrets(name).await? == [secret.as_str()], "{output}");
     let delete = ["delete", &cluster, &secret, "-n", NAMESPACE];
-    world().await?.plane.kubectl().run(&delete).await?;
+    let delete = [&delete[..], &["--ignore-not-found"]].concat();
+    let admin = world().await?.plane.kubectl();
+    // The policy that protects a bundle learns a moment later that its cluster is gone.
+    let deleted = async || Ok(admin.run(&delete).await.ok());
+    eventually("the deletion of both objects", deleted).await?;
+    ensure!(secrets(name).await?.is_empty() && object("taloscluster", name).await?.is_none());
 
     // The API server has not received the TalosCluster yet.
     let name = "stopped-early";
