@@ -56,6 +56,7 @@ spec:
         - --log-format=json
         - --log-filter=info
         - --log-filter-file=/etc/ichor/log/filter
+        - --backup-egress-ports=443,6443,50000 # as in networkpolicy.yaml
         env:
         - name: POD_NAME # identity in leases
           valueFrom:
@@ -99,11 +100,15 @@ spec:
         - name: log
           mountPath: /etc/ichor/log
           readOnly: true
+        - name: tmp
+          mountPath: /tmp
       volumes:
       - name: log # its key filter changes the log level without a restart
         configMap:
           name: ichor-log
           optional: true
+      - name: tmp # holds the snapshot during an etcdRestore
+        emptyDir: {}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

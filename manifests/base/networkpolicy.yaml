@@ -15,7 +15,7 @@ spec:
     - {port: webhook, protocol: TCP} # the API servers; docs/guides/restrict-webhook.md has a patch to restrict their addresses
   - ports:
     - {port: admin, protocol: TCP} # probes and metrics
-  egress:
+  egress: # --backup-egress-ports in deployment.yaml repeats the ports other than 53
   - ports:
     - {port: 53, protocol: UDP}
     - {port: 53, protocol: TCP}

@@ -47,6 +47,12 @@ ui:
   # Secret of type kubernetes.io/tls with its certificate. If empty, it signs its own at each start.
   tlsSecret: ""
 
+backups:
+  # Names of the PersistentVolumeClaims that TalosEtcdBackups write to. Each is mounted at /var/lib/ichor/claims/NAME. With two
+  # replicas, a claim must be ReadWriteMany. An update starts a second Pod even for one replica, so ReadWriteOnce needs a
+  # nodeSelector for a single machine.
+  claims: []
+
 certManager:
   # Uses cert-manager for the webhook's certificate instead of Ichor's own CA.
   enabled: false
@@ -62,7 +68,8 @@ podDisruptionBudget:
   enabled: true
 networkPolicy:
   enabled: true
-  # TCP ports that the controller may connect to: API servers (including the endpoints of the clusters) and machines.
+  # TCP ports that the controller may connect to: API servers (including the endpoints of the clusters), machines and
+  # S3 stores.
   egressPorts: [443, 6443, 50000]
   # Address blocks from which the API servers reach the webhook, such as 10.5.0.2/32. All other addresses are then
   # blocked. If empty, every Pod can connect. docs/guides/restrict-webhook.md explains how to find the addresses.

@@ -1,5 +1,4 @@
-# Takes an encrypted snapshot of etcd every night and stores it in an S3 bucket. This version of Ichor does not take
-# snapshots yet. To request an additional snapshot:
+# Takes an encrypted snapshot of etcd every night and stores it in an S3 bucket. To request an additional snapshot:
 #
 #   kubectl annotate talosetcdbackup nightly -n ichor-system ichor.maesh.dev/backup-now=true
 #
@@ -33,7 +32,7 @@ spec:
     recipients:
     - age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p
 ---
-# The same every six hours, to a volume in Ichor's own cluster.
+# The same every six hours, to a volume in Ichor's own cluster. The chart value backups.claims must list the claim.
 apiVersion: ichor.maesh.dev/v1alpha1
 kind: TalosEtcdBackup
 metadata:

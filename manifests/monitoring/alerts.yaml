@@ -164,6 +164,20 @@ spec:
       annotations:
         summary: A machine has been waiting for approval for more than a day
         description: ichor machine list -n ichor-system shows which machine it is. Approve it as ichor machine show NAME -n ichor-system explains, or reject it with ichor machine reject NAME -n ichor-system.
+    - alert: IchorBackupStale
+      expr: max by (talosetcdbackup, taloscluster) (ichor_backup_stale{job="ichor"}) > 0
+      for: 15m
+      labels: {severity: critical}
+      annotations:
+        summary: The backup {{ $labels.talosetcdbackup }} of cluster {{ $labels.taloscluster }} has no recent snapshot
+        description: Its newest snapshot is older than twice the interval of its schedule, and a restore would lose all later changes. ichor backup list -n ichor-system shows the cause.
+    - alert: IchorBackupFailing
+      expr: max by (talosetcdbackup, taloscluster) (ichor_backup_ready{job="ichor"}) == 0
+      for: 1h
+      labels: {severity: warning}
+      annotations:
+        summary: The backup {{ $labels.talosetcdbackup }} of cluster {{ $labels.taloscluster }} has not been ready for an hour
+        description: Ichor retries failed snapshots by itself. ichor backup list -n ichor-system shows the cause.
     - alert: IchorCertificateEnds
       expr: >-
         min by (certificate) ((ichor_serving_certificate_expiry_timestamp_seconds{job="ichor"} - time())

@@ -150,6 +150,17 @@ var cases = map[string]struct{ fires, quiet []string }{
 		quiet: []string{waits("AwaitingApproval", false, "85000+60x20 0+60x60"), // the oldest one is approved in time
 			waits("Rejected", false, "90000x60")},
 	},
+	"IchorBackupStale": {
+		fires: []string{backup("stale", "nightly", "a", "1x60") + backup("stale", "hourly", "a", "0x60")},
+		quiet: []string{backup("stale", "nightly", "a", "0x60"), "",
+			backup("stale", "nightly", "a", "1x10 0x60")}, // the first snapshot after a shutdown
+	},
+	"IchorBackupFailing": {
+		fires: []string{backup("ready", "nightly", "a", "0x60") + backup("ready", "hourly", "a", "1x60"),
+			backup("ready", "nightly", "a", "0x30 stale") + backup("ready", "nightly", "b", "_x31 0x30")}, // another leader
+		quiet: []string{backup("ready", "nightly", "a", "1x60"), "",
+			backup("ready", "nightly", "a", "0x50 1x60")}, // a retry succeeds
+	},
 	"IchorCertificateEnds": { // time() is at most 3600
 		fires: []string{certificate("leaf", "a", "8000000", 7_776_000) + certificate("leaf", "b", "700000", 7_776_000), // 8 of 90 days
 			certificate("leaf", "a", "100000", 604_800),     // a day of 7 days
@@ -182,6 +193,10 @@ func waits(reason string, joined bool, values string) string {
 
 func authority(ca, ends string) string {
 	return fmt.Sprintf("ichor_cluster_ca_expiry_timestamp_seconds{job=\"ichor\", taloscluster=\"prod\", ca=%q} %sx60\n", ca, ends)
+}
+
+func backup(gauge, name, instance, values string) string {
+	return fmt.Sprintf("ichor_backup_%s{job=\"ichor\", talosetcdbackup=%q, taloscluster=\"prod\", instance=%q} %s\n", gauge, name, instance, values)
 }
 
 func certificate(which, instance, ends string, life int) string {
@@ -288,7 +303,7 @@ func TestEveryReasonOfAMemberHasOneAlert(t *testing.T) {
 
 func TestAlertsSayWhatToDo(t *testing.T) {
 	guide, commands := string(read(t, "docs/guides/alerts.md")), string(read(t, "docs/reference/cli.md"))
-	command := regexp.MustCompile(`\bichor (?:cluster|machine|operation) [a-z]+`)
+	command := regexp.MustCompile(`\bichor (?:backup|cluster|machine|operation) [a-z]+`)
 	for name, rule := range alerts(t) {
 		if !strings.Contains(guide, "\n### "+name+"\n") {
 			t.Errorf("docs/guides/alerts.md has no section about %s", name)

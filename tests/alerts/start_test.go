@@ -49,6 +49,8 @@ var later = map[string]string{
 	"ichor_cluster_ca_expiry_timestamp_seconds":          "exists only while the process is the leader",
 	"ichor_machine_wait_seconds":                         "exists only while the process is the leader",
 	"ichor_discovery_reported_addresses":                 "exists only while the process is the leader",
+	"ichor_backup_ready":                                 "exists only while the process is the leader",
+	"ichor_backup_stale":                                 "exists only while the process is the leader",
 	"ichor_operations_failed":                            "compared with a number, so it needs no increase",
 	"ichor_operation_paused_seconds":                     "compared with a number, so it needs no increase",
 	"ichor_operation_machine_wait_seconds":               "compared with a number, so it needs no increase",

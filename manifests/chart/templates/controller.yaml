@@ -1,3 +1,5 @@
+{{- /* helm upgrade --reuse-values from an earlier chart has no backups. */ -}}
+{{- $claims := (.Values.backups).claims | default list -}}
 # Runs the reconcilers (one leader) and the webhook (every replica) in one process.
 apiVersion: apps/v1
 kind: Deployment
@@ -43,6 +45,10 @@ spec:
         runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
+        {{- if $claims }}
+        fsGroup: 65532 # makes the claims writable
+        fsGroupChangePolicy: OnRootMismatch
+        {{- end }}
         seccompProfile:
           type: RuntimeDefault
       topologySpreadConstraints: # replicas on different machines
@@ -78,6 +84,9 @@ spec:
             - {{ printf "--log-format=%s" .Values.log.format | quote }}
             - {{ include "ichor.flag" (list "--log-filter" .Values.log.filter) }}
             - --log-filter-file=/etc/ichor/log/filter
+            {{- if .Values.networkPolicy.enabled }}
+            - --backup-egress-ports={{ join "," .Values.networkPolicy.egressPorts }}
+            {{- end }}
             {{- with .Values.tracing.endpoint }}
             - {{ include "ichor.flag" (list "--otlp-endpoint" .) }}
             {{- end }}
@@ -133,6 +142,12 @@ spec:
             - name: log
               mountPath: /etc/ichor/log
               readOnly: true
+            - name: tmp
+              mountPath: /tmp
+            {{- range $index, $claim := $claims }}
+            - name: claim-{{ $index }}
+              mountPath: {{ printf "/var/lib/ichor/claims/%s" $claim | quote }}
+            {{- end }}
             {{- if .Values.certManager.enabled }}
             - name: tls
               mountPath: /etc/ichor/tls
@@ -148,6 +163,13 @@ spec:
           configMap:
             name: ichor-log
             optional: true
+        - name: tmp # holds the snapshot during an etcdRestore
+          emptyDir: {}
+        {{- range $index, $claim := $claims }}
+        - name: claim-{{ $index }} # the name of a claim may be too long for a volume, or contain dots
+          persistentVolumeClaim:
+            claimName: {{ $claim | quote }}
+        {{- end }}
         {{- if .Values.certManager.enabled }}
         - name: tls
           secret:

@@ -1,6 +1,8 @@
 # Restores the whole control plane from a snapshot. All changes since the snapshot are lost. Requires verb "wipe" on
 # talosmachines.
 #
+# It is refused for the cluster in which Ichor runs. Restore that one with `ichor backup restore --from`.
+#
 # List the snapshots:
 #   kubectl get talosetcdbackup nightly -n ichor-system -o jsonpath="{.status.snapshots[*].name}"
 # Store the age identity for an encrypted snapshot:

@@ -1,5 +1,5 @@
 # Upgrades Talos on every machine without an upgrade hold: control planes one at a time, then workers in batches. Each
-# machine is drained first, and must be healthy before the next one. This version of Ichor does not carry out upgrades yet.
+# machine is drained first, and must be healthy before the next one.
 #
 # Pause and resume:
 #   kubectl patch to talos-v1-14-3 -n ichor-system --type=merge -p '{"spec":{"paused":true}}'

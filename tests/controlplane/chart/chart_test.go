@@ -111,6 +111,9 @@ func TestValues(t *testing.T) {
 		{"certManager.enabled=true,certManager.issuerRef.name=own,certManager.issuerRef.kind=ClusterIssuer",
 			"  issuerRef:\n    kind: ClusterIssuer\n    name: own", "kind: Issuer"},
 		{"clientCA.configMap=ca", "- --client-ca-file=/etc/ichor/client-ca/ca.crt", ""},
+		{"backups=null", "mountPath: /tmp", "fsGroup"}, // as after helm upgrade --reuse-values
+		{"networkPolicy.enabled=false", "", "--backup-egress-ports"},
+		{"networkPolicy.egressPorts={443,9000}", "- --backup-egress-ports=443,9000\n", ""},
 		{"podDisruptionBudget.enabled=false", "", "kind: PodDisruptionBudget"},
 		{"networkPolicy.enabled=false", "", "kind: NetworkPolicy"},
 		{"networkPolicy.egressPorts={7443}", "- {port: 7443, protocol: TCP}", "port: 6443"},
@@ -144,6 +147,7 @@ func TestValues(t *testing.T) {
 		"certManager.issuer=x", "certManager.issuerRef.kind=Issuer", "networkPolicy.egressPorts={0}",
 		"networkPolicy.apiServers={10.5.0.2}", "networkPolicy.apiServers={10.5.0.256/32}", "networkPolicy.apiServers={10.5.0.2/33}", "networkPolicy.apiServers={fd00::/129}",
 		"networkPolicy.apiServers={api.example.com}", "image.repository=r/ichor:v9", "image.repository=ichor@sha256:1", "log.filter=null", "replicas=null",
+		"backups.claims={a,a}", "backups.claims={../a}", "backups.claims={A}", "backups.claim={a}",
 		"monitoring.alerts=true", "log.format=xml", "extraEnv[0].value=a", "extraEnv[0].name=POD_NAME", "extraEnv[0].name=A,extraEnv[0].value=1",
 	} {
 		t.Run("refused: "+wrong, func(t *testing.T) {
@@ -151,6 +155,24 @@ func TestValues(t *testing.T) {
 				t.Errorf("rendered %v: %s", ok, refusal)
 			}
 		})
+	}
+}
+
+// Claims may have names that volumes cannot have.
+func TestClaimsAreMounted(t *testing.T) {
+	plane := withNamespace(t)
+	claims := []string{"a.b", "a-b", "tmp", strings.Repeat("a", 253)}
+	out := rendered(t, "--set=backups.claims={"+strings.Join(claims, ",")+"}", "--show-only=templates/controller.yaml")
+	plane.KubectlInput(t, out, "apply", "--dry-run=server", "-f", "-")
+	all := objects(t, out)
+	for i, claim := range claims {
+		volume, mount := object(item(pod(all)["volumes"], 2+i)), item(container(all)["volumeMounts"], 2+i)
+		if volume.at("persistentVolumeClaim", "claimName") != claim || mount["name"] != volume["name"] || mount["mountPath"] != "/var/lib/ichor/claims/"+claim {
+			t.Errorf("%s has the volume %v and the mount %v", claim, volume, mount)
+		}
+	}
+	if group := object(pod(all)).at("securityContext", "fsGroup"); group != 65532.0 {
+		t.Errorf("fsGroup is %v", group)
 	}
 }
 

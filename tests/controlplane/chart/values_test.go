@@ -47,6 +47,9 @@ var renderedValues = map[string]func(all map[string]object) any{
 	"certManager.issuerRef.group": func(all map[string]object) any {
 		return all["Certificate ichor-webhook"].at("spec", "issuerRef", "group")
 	},
+	"backups.claims[]": func(all map[string]object) any {
+		return object(item(pod(all)["volumes"], 2)).at("persistentVolumeClaim", "claimName")
+	},
 	"clientCA.configMap": func(all map[string]object) any {
 		for _, volume := range pod(all)["volumes"].([]any) {
 			if volume.(map[string]any)["name"] == "client-ca" {

@@ -18,7 +18,7 @@ rules:
   resources: [talosclusters, talosmachines, talosoperations, machinereclaims]
   verbs: [get, list, watch]
 - apiGroups: [ichor.maesh.dev]
-  resources: [talosstorages, talosconfigpatches, talosaccessrequests]
+  resources: [talosstorages, talosconfigpatches, talosaccessrequests, talosetcdbackups]
   verbs: [list, watch]
 # Registers the machines that it discovers. Without the verb "approve", it can only create pending ones (policy
 # ichor-approve).
@@ -35,10 +35,11 @@ rules:
 - apiGroups: [ichor.maesh.dev]
   resources: [talosoperations]
   verbs: [create, patch]
-# The snapshots of a restore, for the webhook.
+# Sets the annotation that requests a snapshot before an upgrade, and removes it. Without the verb "update", it cannot change a
+# spec (policy ichor-owners).
 - apiGroups: [ichor.maesh.dev]
   resources: [talosetcdbackups]
-  verbs: [list]
+  verbs: [patch]
 # Deletes finished requests after --reclaim-history and --operation-history, and the TalosMachine at the end of its removal. The
 # webhook allows that only during an operation that removes the machine.
 - apiGroups: [ichor.maesh.dev]
@@ -46,7 +47,7 @@ rules:
   verbs: [delete]
 # Writes the status. Records before a destructive call use a PUT with the resourceVersion (update).
 - apiGroups: [ichor.maesh.dev]
-  resources: [machinereclaims/status, talosaccessrequests/status, talosclusters/status, talosconfigpatches/status, talosmachines/status, talosoperations/status, talosstorages/status]
+  resources: [machinereclaims/status, talosaccessrequests/status, talosclusters/status, talosconfigpatches/status, talosetcdbackups/status, talosmachines/status, talosoperations/status, talosstorages/status]
   verbs: [update]
 # Reads secrets bundles and talosconfigs by name, without list and watch.
 - apiGroups: [""]
