@@ -28,7 +28,7 @@ help: ## List the targets
 .PHONY: demo
 demo: page ## Adopt a cluster, create one, change it, run operations on it, and reclaim an orphan, with a real API server and simulated nodes, until Ctrl-C (DEMO_ONCE=1: until the last step)
 	@scripts/tools cargo go cc
-	@$(GO) scripts/go-build kubernetes
+	@$(GO) scripts/go-build kubernetes versitygw
 	@cargo build $(ALL) --bin ichor --bin ichor-demo
 	@$(DEMO)
 
@@ -109,7 +109,7 @@ generate: ## Write the generated files: CRDs, files of the chart, table of Talos
 .PHONY: bench
 bench: ## Measure Ichor and its peers in one run
 	@scripts/tools cargo go cc
-	@GOFLAGS="$(GO_FLAGS)" scripts/go-build kubernetes oracle peer # with all optimisations
+	@GOFLAGS="$(GO_FLAGS)" scripts/go-build kubernetes oracle peer versitygw # with all optimisations
 	@scripts/bench
 
 .PHONY: fuzz
@@ -132,7 +132,7 @@ clean: ## Remove all build output
 .PHONY: programs
 programs: page
 	@scripts/tools cargo go cc
-	@$(GO) scripts/go-build kubernetes helm oracle
+	@$(GO) scripts/go-build kubernetes helm oracle versitygw
 	@cargo build $(ALL) --bin ichor --bin ichor-demo --tests
 
 .PHONY: release

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 )
 
@@ -17,16 +19,21 @@ const (
 
 // Info describes a control plane to the caller.
 type Info struct {
-	URL        string `json:"url"`
-	Kubeconfig string `json:"kubeconfig"` // of system:masters
-	CAFile     string `json:"caFile"`
-	AuditLog   string `json:"auditLog"`
-	Bin        string `json:"bin"` // folder that holds kubectl
+	URL         string `json:"url"`
+	Kubeconfig  string `json:"kubeconfig"` // of system:masters
+	CAFile      string `json:"caFile"`
+	AuditLog    string `json:"auditLog"`
+	Bin         string `json:"bin"` // folder that holds kubectl
+	EtcdURL     string `json:"etcdUrl"`
+	EtcdPeerURL string `json:"etcdPeerUrl"`
+	EtcdData    string `json:"etcdData"`
 }
 
 // ControlPlane is a running control plane.
 type ControlPlane struct {
 	Info      Info
+	layout    layout
+	client    *client
 	processes []*process // in the order of their start
 	exited    chan *process
 	ports     *ports
@@ -35,9 +42,6 @@ type ControlPlane struct {
 // Start writes the files of a control plane into dir, starts its processes and waits until they are ready. It must be called from the main
 // thread (see Main).
 func Start(ctx context.Context, dir, caCert, caKey string) (*ControlPlane, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, startTimeout, fmt.Errorf("not ready after %s", startTimeout))
-	defer cancel()
-
 	bin, err := binaries()
 	if err != nil {
 		return nil, err
@@ -61,30 +65,55 @@ func Start(ctx context.Context, dir, caCert, caKey string) (*ControlPlane, error
 		return nil, err
 	}
 
-	plane := &ControlPlane{Info: layout.info(), exited: make(chan *process, 3), ports: reserved}
+	plane := &ControlPlane{Info: layout.info(), layout: layout, client: client, ports: reserved}
+	if err := plane.startAll(ctx); err != nil {
+		return nil, errors.Join(err, plane.Stop())
+	}
+	return plane, nil
+}
+
+// startAll starts the processes with the data that etcd has on disk, unless they run.
+func (c *ControlPlane) startAll(ctx context.Context) error {
+	if len(c.processes) > 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, startTimeout, fmt.Errorf("not ready after %s", startTimeout))
+	defer cancel()
+
+	c.exited = make(chan *process, 3)
 	for _, step := range []struct {
 		name string
 		args []string
 		// Paths that answer with status 200 when the process is ready.
 		ready []string
 	}{
-		{"etcd", layout.etcd(), nil}, // included in the readiness of kube-apiserver
-		{"kube-apiserver", layout.apiserver(), []string{"/readyz"}},
-		{"kube-controller-manager", layout.controllerManager(), []string{
+		{"etcd", c.layout.etcd(), nil}, // included in the readiness of kube-apiserver
+		{"kube-apiserver", c.layout.apiserver(), []string{"/readyz"}},
+		{"kube-controller-manager", c.layout.controllerManager(), []string{
 			"/api/v1/namespaces/default/serviceaccounts/default",
 			"/api/v1/namespaces/default/configmaps/kube-root-ca.crt",
 		}},
 	} {
-		if err := plane.start(dir, bin, step.name, step.args); err != nil {
-			return nil, errors.Join(err, plane.Stop())
+		if err := c.start(c.layout.dir, c.layout.bin, step.name, step.args); err != nil {
+			return err
 		}
 		for _, path := range step.ready {
-			if err := plane.waitFor(ctx, client, path); err != nil {
-				return nil, errors.Join(err, plane.Stop())
+			if err := c.waitFor(ctx, c.client, path); err != nil {
+				return err
 			}
 		}
 	}
-	return plane, nil
+	return nil
+}
+
+// destroy kills the processes and deletes the data of etcd. The ports stay reserved.
+func (c *ControlPlane) destroy() error {
+	for _, p := range slices.Backward(c.processes) {
+		_ = p.cmd.Process.Kill() // fails only if the child has ended
+		<-p.done
+	}
+	c.processes, c.exited = nil, nil
+	return os.RemoveAll(c.Info.EtcdData)
 }
 
 func (c *ControlPlane) start(dir, bin, name string, args []string) error {
@@ -112,13 +141,28 @@ func (c *ControlPlane) waitFor(ctx context.Context, client *client, path string)
 	}
 }
 
-// Wait returns after ctx has ended and all processes are stopped, or with an error if a process ended unexpectedly.
-func (c *ControlPlane) Wait(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-		return c.Stop()
-	case p := <-c.exited:
-		return errors.Join(p.failure(), c.stop(stopCrippled))
+// Serve runs the commands "destroy" and "start", and prints a line after each. It returns after ctx has ended and all processes are
+// stopped, or with an error if a command failed or a process ended unexpectedly. It must be called from the main thread (see Main).
+func (c *ControlPlane) Serve(ctx context.Context, commands <-chan string, out io.Writer) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return c.Stop()
+		case p := <-c.exited:
+			return errors.Join(p.failure(), c.stop(stopCrippled))
+		case command := <-commands:
+			err := fmt.Errorf("unknown command %q", command)
+			switch command {
+			case "destroy":
+				err = c.destroy()
+			case "start":
+				err = c.startAll(ctx)
+			}
+			if err != nil {
+				return errors.Join(err, c.stop(stopCrippled))
+			}
+			fmt.Fprintln(out, "done")
+		}
 	}
 }
 

@@ -62,11 +62,14 @@ func (l layout) peersURL() string        { return fmt.Sprintf("http://127.0.0.1:
 
 func (l layout) info() Info {
 	return Info{
-		URL:        l.url(),
-		Kubeconfig: l.file("admin.kubeconfig"),
-		CAFile:     l.file("ca.crt"),
-		AuditLog:   l.file("audit.log"),
-		Bin:        l.bin,
+		URL:         l.url(),
+		Kubeconfig:  l.file("admin.kubeconfig"),
+		CAFile:      l.file("ca.crt"),
+		AuditLog:    l.file("audit.log"),
+		Bin:         l.bin,
+		EtcdURL:     l.etcdURL(),
+		EtcdPeerURL: l.peersURL(),
+		EtcdData:    l.file("etcd"),
 	}
 }
 

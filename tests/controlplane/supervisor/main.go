@@ -3,6 +3,7 @@
 package supervisor
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
@@ -19,6 +20,8 @@ const usage = `Usage: controlplane start --dir DIR [--ca-cert FILE --ca-key FILE
 
 Starts etcd, kube-apiserver and kube-controller-manager on free ports of 127.0.0.1, prints one line of JSON when they
 are ready, and stops them at SIGTERM, SIGINT or the end of its standard input.
+
+The input line "destroy" kills them and deletes the data of etcd. The line "start" starts them again on the same ports.
 
 `
 
@@ -60,8 +63,11 @@ func run(args []string, stdin io.Reader, stdout io.Writer) error {
 
 	ctx, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer cancel()
+	commands := make(chan string)
 	go func() {
-		_, _ = io.Copy(io.Discard, stdin)
+		for lines := bufio.NewScanner(stdin); lines.Scan(); {
+			commands <- lines.Text()
+		}
 		cancel()
 	}()
 
@@ -76,5 +82,5 @@ func run(args []string, stdin io.Reader, stdout io.Writer) error {
 		plane.Stop()
 		return fmt.Errorf("print the description: %w", err)
 	}
-	return plane.Wait(ctx)
+	return plane.Serve(ctx, commands, stdout)
 }
