@@ -1,6 +1,7 @@
 //! A simulated Talos cluster and the objects that make Ichor manage it.
 
 use crate::controller::NAMESPACE;
+use crate::etcd::GeneratedSnapshot;
 use crate::kubectl::write;
 use crate::leftovers::{self, Objects};
 use crate::{ControlPlane, Kubectl, control_plane::base64, eventually};
@@ -114,6 +115,7 @@ impl GroundCluster {
             ..FleetSpec::default()
         })
         .await?;
+        fleet.set_etcd_data(&setup.name, GeneratedSnapshot::new(&bundle)?)?;
         let cluster = Self {
             name: setup.name.clone(),
             fleet,
@@ -126,6 +128,20 @@ impl GroundCluster {
         cluster
             .registered(kubernetes.client().await?, &described)
             .await?;
+        Ok(cluster)
+    }
+
+    /// Like [`Self::start`], but the simulated control planes hold the data of the real etcd of `kubernetes`. It is saved, destroyed and
+    /// restored through them, so no other test may use `kubernetes`.
+    pub async fn start_with_real_etcd(
+        plane: &ControlPlane,
+        kubernetes: &ControlPlane,
+        setup: &ClusterSetup,
+    ) -> Result<Self> {
+        let cluster = Self::start(plane, kubernetes, setup).await?;
+        cluster
+            .fleet
+            .set_etcd_data(&setup.name, kubernetes.etcd())?;
         Ok(cluster)
     }
 

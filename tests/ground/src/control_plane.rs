@@ -1,5 +1,6 @@
 //! Runs a real Kubernetes control plane as child processes (`tests/controlplane`).
 
+use crate::etcd::{EtcdLocation, RealEtcd, Supervisor};
 use crate::{Kubectl, paths, pki::KubernetesCa};
 use anyhow::{Context, Result};
 use kube::config::{KubeConfigOptions, Kubeconfig};
@@ -8,6 +9,7 @@ use serde_json::Value;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use std::sync::Arc;
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
@@ -19,7 +21,8 @@ pub struct ControlPlane {
     /// The CA that signs its serving certificate and its users.
     pub ca: KubernetesCa,
     folder: TempDir,
-    // The control plane stops when its standard input is closed, which happens when the child is dropped.
+    // The control plane stops when its standard input is closed, which happens when this is dropped.
+    supervisor: Arc<Supervisor>,
     process: Child,
 }
 
@@ -31,6 +34,8 @@ struct Ready {
     kubeconfig: PathBuf,
     audit_log: PathBuf,
     bin: PathBuf,
+    #[serde(flatten)]
+    etcd: EtcdLocation,
 }
 
 impl ControlPlane {
@@ -86,11 +91,11 @@ impl ControlPlane {
             .kill_on_drop(false)
             .spawn()
             .context("start the control plane")?;
-        let stdout = process
+        let mut stdout = process
             .stdout
             .take()
             .context("the control plane has no output")?;
-        let line = BufReader::new(stdout).lines().next_line().await?;
+        let line = BufReader::new(&mut stdout).lines().next_line().await?;
         let Some(line) = line else {
             let log = std::fs::read_to_string(folder.path().join("control-plane.log"))?;
             anyhow::bail!("the control plane ended before it was ready:\n{log}");
@@ -100,7 +105,12 @@ impl ControlPlane {
         if let Some(audit) = &audit {
             keep_audit_log(&ready.audit_log, folder.path(), audit)?;
         }
+        let stdin = process
+            .stdin
+            .take()
+            .context("the control plane has no input")?;
         Ok(Self {
+            supervisor: Arc::new(Supervisor::new(stdin, stdout, ready.etcd.clone())?),
             ready,
             ca,
             folder,
@@ -110,7 +120,7 @@ impl ControlPlane {
 
     /// Stops the control plane and waits until its processes have ended. If it is only dropped, nothing waits for them.
     pub async fn stop(mut self) -> Result<()> {
-        drop(self.process.stdin.take());
+        drop(self.supervisor);
         let ended = tokio::time::timeout(crate::wait::TIMEOUT, self.process.wait()).await;
         ended.context("the control plane did not stop")??;
         Ok(())
@@ -119,6 +129,11 @@ impl ControlPlane {
     /// Returns the URL of the API server.
     pub fn url(&self) -> &str {
         &self.ready.url
+    }
+
+    /// Returns its etcd, for [`Fleet::set_etcd_data`](ichor_simulator::Fleet::set_etcd_data). No other test may use this control plane.
+    pub fn etcd(&self) -> RealEtcd {
+        RealEtcd(Arc::downgrade(&self.supervisor))
     }
 
     /// Returns the ID of the process that starts and stops the others.

@@ -259,7 +259,7 @@ pub async fn delete_leader_lease(plane: &ControlPlane) -> Result<()> {
 }
 
 /// Kills process `pid` when this process has ended for any reason, so that a killed test leaves no processes behind.
-fn watchdog(pid: u32) -> Result<Child> {
+pub(crate) fn watchdog(pid: u32) -> Result<Child> {
     let mut shell = Command::new("sh");
     shell.args([
         "-c",
@@ -271,9 +271,7 @@ fn watchdog(pid: u32) -> Result<Child> {
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
         .stderr(Stdio::null());
-    shell
-        .spawn()
-        .context("start the watchdog of the controller")
+    shell.spawn().context("start a watchdog")
 }
 
 /// Returns the last lines of a log for an error message.

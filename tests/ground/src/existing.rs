@@ -1,5 +1,6 @@
 //! A simulated cluster that runs without Ichor. Talos's own generator has made its configurations [let-talos-judge].
 
+use crate::etcd::GeneratedSnapshot;
 use crate::leftovers::{self, Objects};
 use crate::{ControlPlane, oracle};
 use anyhow::{Context as _, Result};
@@ -109,6 +110,7 @@ impl ExistingCluster {
             ..FleetSpec::default()
         })
         .await?;
+        fleet.set_etcd_data(name, GeneratedSnapshot::new(fleet.secrets(name)?)?)?;
         let cluster = Self {
             name: name.to_owned(),
             fleet,

@@ -34,6 +34,16 @@ pub fn helm() -> Result<PathBuf> {
     built("helm")
 }
 
+/// Returns the path of the program that saves, restores and generates snapshots of etcd.
+pub fn snapshot() -> Result<PathBuf> {
+    built("snapshot")
+}
+
+/// Returns the path of the S3 server.
+pub fn versitygw() -> Result<PathBuf> {
+    built("versitygw")
+}
+
 fn built(name: &str) -> Result<PathBuf> {
     let path = target().join("go").join(name);
     let shown = path.display();

@@ -1,6 +1,7 @@
 //! Records every call, and injects faults.
 
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -88,6 +89,21 @@ pub enum Action {
     DropMidStream {
         /// Number of messages.
         messages: usize,
+    },
+    /// Ends an EtcdSnapshot early with OK, as Talos does if etcd stops.
+    CutSnapshot {
+        /// Number of bytes that are sent.
+        bytes: u64,
+    },
+    /// Inverts one byte of an EtcdSnapshot.
+    FlipSnapshot {
+        /// Position of the byte.
+        offset: u64,
+    },
+    /// Pauses an EtcdSnapshot until the faults are cleared.
+    HoldSnapshot {
+        /// Number of bytes before the pause.
+        bytes: u64,
     },
     /// Reports the identity of another machine.
     AnswerAs {
@@ -210,6 +226,7 @@ impl Fault {
 pub struct Ledger {
     calls: Mutex<Vec<Call>>,
     faults: Mutex<Vec<Fault>>,
+    holds_snapshot: AtomicBool,
 }
 
 impl Ledger {
@@ -245,6 +262,22 @@ impl Ledger {
     /// Removes all faults. Held calls continue.
     pub fn clear_faults(&self) {
         lock(&self.faults).clear();
+        self.holds_snapshot.store(false, Ordering::Relaxed);
+    }
+
+    /// Records that a snapshot waits until the faults are cleared.
+    pub fn hold_snapshot(&self) {
+        self.holds_snapshot.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether a snapshot waits.
+    pub fn holds_snapshot(&self) -> bool {
+        self.holds_snapshot.load(Ordering::Relaxed)
+    }
+
+    /// Returns the fault that changes the stream of a snapshot, if any.
+    pub fn snapshot_fault(&self) -> Option<Action> {
+        self.take(|fault| fault.action.is_of_snapshots())
     }
 
     /// Returns the faults that are still active.
@@ -252,7 +285,7 @@ impl Ledger {
         lock(&self.faults).clone()
     }
 
-    /// Returns the first fault that applies to a call, except for faults of the identity and of connections.
+    /// Returns the first fault that applies to a call, except for faults of the identity, of snapshots and of connections.
     pub fn fault_for(&self, method: &str, resource: Option<&str>) -> Option<Action> {
         self.take(|fault| !fault.action.is_elsewhere() && fault.applies_to(method, resource))
     }
@@ -298,14 +331,22 @@ impl Ledger {
 }
 
 impl Action {
-    fn is_elsewhere(&self) -> bool {
+    fn is_of_snapshots(&self) -> bool {
         matches!(
             self,
-            Self::AnswerAs { .. }
-                | Self::UnreadableConfig
-                | Self::BlackHole
-                | Self::CloseConnections
+            Self::CutSnapshot { .. } | Self::FlipSnapshot { .. } | Self::HoldSnapshot { .. }
         )
+    }
+
+    fn is_elsewhere(&self) -> bool {
+        self.is_of_snapshots()
+            || matches!(
+                self,
+                Self::AnswerAs { .. }
+                    | Self::UnreadableConfig
+                    | Self::BlackHole
+                    | Self::CloseConnections
+            )
     }
 }
 

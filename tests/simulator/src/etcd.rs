@@ -43,6 +43,8 @@ pub enum RemoveError {
 /// Etcd of one cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Etcd {
+    /// Whether the Kubernetes API is still starting. No member joins meanwhile.
+    pub awaits_kubernetes: bool,
     members: Vec<Member>,
     leader: Option<u64>,
     last_leader: Option<u64>,

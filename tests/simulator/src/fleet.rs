@@ -9,6 +9,7 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::{self, Loaded, MachineConfig};
+use crate::data::EtcdData;
 use crate::etcd::Etcd;
 use crate::kube::{KubernetesApi, maintain_nodes};
 use crate::lock;
@@ -29,7 +30,10 @@ pub struct Shared {
     pub kubelets: Arc<Notify>,
     /// The Kubernetes API of each cluster that has one, by the ID of the cluster.
     pub(crate) kubernetes: Mutex<HashMap<String, KubernetesApi>>,
-    etcd: Mutex<HashMap<String, Etcd>>,
+    /// The data that tests have set, by the ID of the cluster.
+    pub(crate) data: Mutex<HashMap<String, Arc<dyn EtcdData>>>,
+    /// The etcd of each cluster by its ID, and those that a Bootstrap has replaced.
+    pub(crate) etcd: Mutex<HashMap<String, Etcd>>,
     nodes: Mutex<Vec<WeakNode>>,
     bundles: Vec<Bundle>,
 }
@@ -95,13 +99,13 @@ impl Shared {
 impl Node {
     /// Reads or changes the etcd of the machine's cluster.
     pub(crate) fn with_etcd<T>(&self, act: impl FnOnce(&mut Etcd) -> T) -> T {
-        let cluster = self.read(|state| {
-            let config = state.config.as_ref().or(state.persistent.as_ref());
-            config
-                .map(|config| config.cluster_id.clone())
-                .unwrap_or_default()
+        let key = self.read(|state| {
+            state
+                .former_etcd
+                .clone()
+                .unwrap_or_else(|| state.cluster_id())
         });
-        act(lock(&self.shared.etcd).entry(cluster).or_default())
+        act(lock(&self.shared.etcd).entry(key).or_default())
     }
 }
 
@@ -131,6 +135,7 @@ impl Fleet {
             timings: spec.timings,
             kubelets: Arc::default(),
             kubernetes: Mutex::default(),
+            data: Mutex::default(),
             etcd: Mutex::default(),
             nodes: Mutex::default(),
             bundles: clusters
@@ -281,6 +286,27 @@ impl Fleet {
             .get(&id)
             .map(|etcd| etcd.members().to_vec())
             .unwrap_or_default())
+    }
+
+    /// Sets the source of a cluster's snapshots, which also receives its recoveries.
+    pub fn set_etcd_data(&self, cluster: &str, data: impl EtcdData + 'static) -> Result<()> {
+        let id = self.secrets(cluster)?.cluster_id().to_owned();
+        lock(&self.shared.data).insert(id, Arc::new(data));
+        Ok(())
+    }
+
+    /// Lets all control planes of a cluster lose their etcd data at once. Those with power boot again and wait for a Bootstrap.
+    pub fn destroy_etcd(&self, cluster: &str) -> Result<()> {
+        let id = self.secrets(cluster)?.cluster_id();
+        for handle in &self.nodes {
+            if handle
+                .node
+                .read(|state| state.is_control_plane() && state.cluster_id() == id)
+            {
+                handle.lose_etcd_data();
+            }
+        }
+        Ok(())
     }
 
     fn cluster(&self, name: &str) -> Result<&Cluster> {

@@ -1,6 +1,6 @@
 //! Maintains Kubernetes Nodes like kubelets.
 //!
-//! A kubelet registers once per boot, so a deleted Node does not return until the machine boots again. It registers with the labels and
+//! A kubelet registers once per start, so a deleted Node does not return until the kubelet restarts. It registers with the labels and
 //! taints of the configuration; later changes of these are not simulated. A machine in maintenance mode has no kubelet. If the machine reboots
 //! or shuts down, its kubelet reports that the Node is not ready, after the drain. Without power, heartbeats stop, and the controller manager
 //! changes the condition `Ready`.
@@ -82,9 +82,9 @@ fn keep(shared: &Arc<Shared>, client: Client, cluster_id: &str) {
 struct NodeUpdater {
     client: Client,
     cluster_id: String,
-    /// Boot ID and Node name of the last registration of each machine.
+    /// Start of the kubelet and Node name of the last registration of each machine.
     registered: HashMap<String, (String, String)>,
-    /// What each kubelet has reported last: its boot ID, its version, and whether it is ready.
+    /// What each kubelet has reported last: its start, its version, and whether it is ready.
     reported: HashMap<String, (String, String, bool)>,
 }
 
@@ -100,7 +100,7 @@ impl NodeUpdater {
                 continue;
             };
             let state = (
-                kubelet.boot_id.clone(),
+                kubelet.start.clone(),
                 kubelet.version.clone(),
                 kubelet.ready,
             );
@@ -122,7 +122,7 @@ impl NodeUpdater {
 
     async fn sync(&mut self, node: &Node, kubelet: &Kubelet) -> Result<(), kube::Error> {
         let nodes: Api<KubernetesNodeObject> = Api::all(self.client.clone());
-        let start = (kubelet.boot_id.clone(), kubelet.name.clone());
+        let start = (kubelet.start.clone(), kubelet.name.clone());
         if self.registered.get(&node.machine.name) != Some(&start) {
             let object =
                 serde_json::from_value(kubelet.object()).map_err(kube::Error::SerdeError)?;
@@ -184,6 +184,8 @@ struct Kubelet {
     name: String,
     hostname: String,
     boot_id: String,
+    /// Changes with every start of the kubelet.
+    start: String,
     system_uuid: String,
     internal_ip: String,
     ready: bool,
@@ -211,6 +213,7 @@ impl Kubelet {
             (registers && runs).then(|| Self {
                 name: other.name.clone().unwrap_or_else(|| hostname.clone()),
                 boot_id: state.boot_id.clone(),
+                start: format!("{} {:?}", state.boot_id, state.kubelet_restart),
                 system_uuid: other
                     .system_uuid
                     .clone()

@@ -5,6 +5,7 @@ mod engine;
 mod network;
 mod power;
 mod provision;
+mod recovery;
 mod replay;
 mod support;
 mod try_mode;

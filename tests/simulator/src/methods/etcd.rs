@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tonic::Status;
 
-use super::{data, empty, only_control_plane};
+use super::{empty, only_control_plane, snapshot};
 use crate::etcd::RemoveError;
 use crate::node::Node;
 use crate::proto::{common, machine as pb};
@@ -42,7 +42,7 @@ pub async fn handle(node: &Arc<Node>, request: &Request) -> Result<Reply, Status
                 messages: vec![message],
             }))
         }
-        "EtcdSnapshot" => Ok(snapshot(node)),
+        "EtcdSnapshot" => snapshot::download(node).await,
         _ => Ok(empty()),
     }
 }
@@ -88,7 +88,7 @@ async fn quorum_lost(
     match request.method() {
         "EtcdStatus" if fresh.is_some() => Ok(status(node, &[])),
         "EtcdStatus" => Ok(status(node, &[RemoveError::NoLeader.to_string()])),
-        "EtcdSnapshot" => Ok(snapshot(node)),
+        "EtcdSnapshot" => snapshot::download(node).await,
         "EtcdDefragment" => Ok(empty()),
         "EtcdMemberList" => {
             tokio::time::sleep(fresh.unwrap_or_default() + ms(timings.no_leader)).await;
@@ -209,14 +209,4 @@ async fn leave(node: &Node) -> Result<Reply, Status> {
         state.lose_etcd();
     });
     Ok(empty())
-}
-
-/// Returns a file that starts like a database and has the size of one page. This is enough for clients that only store it.
-fn snapshot(node: &Node) -> Reply {
-    let mut bytes = vec![0_u8; 24_576];
-    bytes[16..24].copy_from_slice(&[0xed, 0xda, 0x0c, 0xed, 2, 0, 0, 0]);
-    let (term, index) = node.with_etcd(|etcd| etcd.raft());
-    bytes[64..72].copy_from_slice(&term.to_le_bytes());
-    bytes[72..80].copy_from_slice(&index.to_le_bytes());
-    data(bytes)
 }

@@ -61,7 +61,7 @@ pub fn handle(node: &Arc<Node>, request: &Request) -> Result<Reply, Status> {
         "DiskUsage" => disk_usage(&request.message()?),
         "List" => return list(node, &request.message()?),
         "Read" => return read(node, &request.message()?),
-        action => return service_action(action, &request.message()?),
+        action => return service_action(node, action, &request.message()?),
     })
 }
 
@@ -95,14 +95,17 @@ const ZERO_TIME: prost_types::Timestamp = prost_types::Timestamp {
 };
 
 fn service_list(node: &Node) -> Reply {
-    let boot = node.read(|state| state.boot_time);
-    let when = prost_types::Timestamp {
-        seconds: boot,
-        nanos: 0,
-    };
+    let (seconds, restart) = node.read(|state| (state.boot_time, state.kubelet_restart));
+    let boot = prost_types::Timestamp { seconds, nanos: 0 };
     let services = services(node)
         .into_iter()
-        .map(|service| pb::ServiceInfo {
+        .map(|service| {
+            (
+                restart.filter(|_| service.id == "kubelet").unwrap_or(boot),
+                service,
+            )
+        })
+        .map(|(when, service)| pb::ServiceInfo {
             id: service.id.to_owned(),
             state: service.state.to_owned(),
             events: Some(pb::ServiceEvents {
@@ -189,7 +192,11 @@ fn read(node: &Node, request: &pb::ReadRequest) -> Result<Reply, Status> {
     }
 }
 
-fn service_action(action: &str, request: &pb::ServiceRequest) -> Result<Reply, Status> {
+fn service_action(
+    node: &Node,
+    action: &str,
+    request: &pb::ServiceRequest,
+) -> Result<Reply, Status> {
     const CONTROLLABLE: [&str; 4] = ["kubelet", "etcd", "trustd", "cri"];
     const KNOWN: [&str; 7] = [
         "apid",
@@ -209,10 +216,19 @@ fn service_action(action: &str, request: &pb::ServiceRequest) -> Result<Reply, S
         "ServiceRestart" => "restart",
         _ => "start",
     };
-    if verb != "start" && !CONTROLLABLE.contains(&id) {
+    let is_supported = match verb {
+        "stop" => CONTROLLABLE.contains(&id),
+        "restart" => id == "kubelet",
+        _ => true,
+    };
+    if !is_supported {
         return Err(Status::unknown(format!(
             "service \"{id}\" doesn't support {verb} operation via API"
         )));
+    }
+    if verb == "restart" {
+        node.change(|state| state.kubelet_restart = Some(crate::resources::timestamp()));
+        node.shared.kubelets.notify_one();
     }
     let resp = format!("Service \"{id}\" {verb}ed");
     Ok(Reply::one(&pb::ServiceActionResponse {

@@ -52,7 +52,7 @@ pub async fn handle(node: &Arc<Node>, request: &Request) -> Result<Reply, Status
                 }],
             }))
         }
-        "Bootstrap" => bootstrap(node),
+        "Bootstrap" => bootstrap(node, request.message()?),
         "Kubeconfig" => {
             only_control_plane(node, "kubeconfig")?;
             // The archive is only a gzip header without content.
@@ -144,7 +144,8 @@ fn check_located(node: &Node, label: &str, labels: &[String]) -> Result<(), Stat
     Err(Status::unknown(text))
 }
 
-fn bootstrap(node: &Node) -> Result<Reply, Status> {
+/// Talos answers before it reads the uploaded file, so a missing or damaged one shows only in the state of the service.
+fn bootstrap(node: &Node, request: pb::BootstrapRequest) -> Result<Reply, Status> {
     only_control_plane(node, "bootstrap")?;
     node.change(|state| {
         if !state.runtime {
@@ -155,7 +156,8 @@ fn bootstrap(node: &Node) -> Result<Reply, Status> {
         if state.member.is_some() || state.etcd_files {
             return Err(Status::already_exists("etcd data directory is not empty"));
         }
-        state.bootstrap = true;
+        state.bootstrap = Some(request);
+        state.etcd_failure = None;
         Ok(empty())
     })
 }

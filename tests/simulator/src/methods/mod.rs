@@ -5,6 +5,7 @@ mod etcd;
 mod info;
 mod lifecycle;
 mod older;
+mod snapshot;
 mod storage;
 mod upgrade;
 
@@ -55,7 +56,7 @@ pub async fn without_effect(node: &Arc<Node>, request: &Request) -> Result<Reply
             let held = node.change(|state| std::mem::replace(&mut state.etcd_held, true));
             let outcome = handle(node, request).await;
             node.change(|state| {
-                state.bootstrap = false;
+                state.bootstrap = None;
                 state.etcd_held = held;
             });
             outcome
@@ -97,6 +98,7 @@ async fn machine_service(node: &Arc<Node>, request: &Request) -> Result<Reply, S
         | "MetaDelete"
         | "Kubeconfig"
         | "GenerateClientConfiguration" => lifecycle::handle(node, request).await,
+        "EtcdRecover" => snapshot::upload(node, request).await,
         "ImagePull" => upgrade::image_pull(node, request),
         "Upgrade" => upgrade::upgrade(node, request),
         _ => Err(unknown(request)),

@@ -64,7 +64,10 @@ impl Node {
             state.static_pods.clear();
             state.draining = false;
             state.installing = false;
-            state.bootstrap = false;
+            state.bootstrap = None;
+            state.kubelet_restart = None;
+            // The files of a failed recovery keep etcd from starting.
+            state.etcd_failure = state.etcd_failure.filter(|_| state.etcd_files);
         });
     }
 
@@ -181,7 +184,7 @@ impl Node {
             (
                 state.member,
                 state.bootstrap,
-                state.etcd_held,
+                state.etcd_held || state.etcd_failure.is_some(),
                 state.hostname(&self.machine),
                 state.address,
             )
@@ -200,17 +203,32 @@ impl Node {
             self.promote(id).await;
             return true;
         }
-        let joins = self.with_etcd(|etcd| etcd.leader().is_some());
-        if !bootstrap && !joins {
+        let has_leader = || self.with_etcd(|etcd| etcd.leader().is_some());
+        let may_join = || has_leader() && !self.with_etcd(|etcd| etcd.awaits_kubernetes);
+        if bootstrap.is_none() && !may_join() {
             return false;
         }
         tokio::time::sleep(ms(timings.etcd)).await;
+        let bootstrap = self.read(|state| state.bootstrap);
+        let recovery = bootstrap.filter(|request| request.recover_etcd);
+        if let Some(request) = recovery
+            && !self.recover(request.recover_skip_hash_check).await
+        {
+            return false;
+        }
+        let joins = recovery.is_none() && (bootstrap.is_none() || has_leader());
+        if !joins {
+            self.replace_etcd();
+            self.start_kubernetes();
+        } else if !may_join() {
+            return false;
+        }
         let Some(id) = self.with_etcd(|etcd| etcd.join(&self.machine.name, address)) else {
             return false;
         };
         self.change(|state| {
             state.member = Some(id);
-            state.bootstrap = false;
+            state.bootstrap = None;
         });
         if joins {
             tokio::time::sleep(ms(timings.learner / 4)).await;

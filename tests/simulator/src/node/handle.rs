@@ -175,6 +175,27 @@ impl NodeHandle {
         self.node.ledger.clear_faults();
     }
 
+    /// Returns whether a snapshot waits because of [`Action::HoldSnapshot`](crate::Action::HoldSnapshot).
+    pub fn holds_snapshot(&self) -> bool {
+        self.node.ledger.holds_snapshot()
+    }
+
+    /// Returns the path of the file that EtcdRecover has stored. A recovery deletes it.
+    pub fn uploaded_snapshot(&self) -> Option<std::path::PathBuf> {
+        self.node
+            .read(|state| Some(state.upload.as_ref()?.0.clone()))
+    }
+
+    /// Empties the data directory of etcd. If the machine has power, it boots again. No call is recorded.
+    pub fn lose_etcd_data(&self) {
+        let was_on = self.is_on();
+        self.node.switch_off();
+        self.node.wipe_etcd();
+        if was_on {
+            self.node.switch_on();
+        }
+    }
+
     /// Switches the machine off.
     pub fn power_off(&self) {
         self.node.switch_off();

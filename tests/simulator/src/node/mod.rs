@@ -9,6 +9,7 @@ mod images;
 mod install;
 mod installer;
 mod listener;
+mod recover;
 mod sequence;
 mod slots;
 mod state;

@@ -256,15 +256,16 @@ impl Node {
         }
         let all = plan.labels.is_empty();
         let named = |label: &str| all || plan.labels.iter().any(|named| named == label);
+        let is_separate =
+            self.read(|state| state.separate_partitions.iter().any(|it| it == "ETCD"));
+        if named(if is_separate { "ETCD" } else { "EPHEMERAL" }) {
+            self.wipe_etcd();
+        }
         self.change(|state| {
             if named("STATE") {
                 state.wipe_state();
             }
-            let is_separate = state.separate_partitions.iter().any(|it| it == "ETCD");
-            if named(if is_separate { "ETCD" } else { "EPHEMERAL" }) {
-                state.member = None;
-                state.etcd_files = false;
-            }
+            state.upload.take_if(|_| named("EPHEMERAL"));
             state.ephemeral &= !named("EPHEMERAL");
             state.separate_partitions.retain(|label| !named(label));
             state.wiped = if all {

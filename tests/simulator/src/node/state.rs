@@ -13,7 +13,9 @@ use super::api_server::ApiServer;
 use super::images::Images;
 use super::slots::Slots;
 use crate::config::{MachineConfig, Partial};
+use crate::data::Upload;
 use crate::pki::{Algorithm, Authority};
+use crate::proto::machine::BootstrapRequest;
 use crate::spec::{DiskSpec, NodeSpec, Role, StartMode};
 
 /// The hardware of a machine.
@@ -159,8 +161,16 @@ pub struct State {
     pub removed: Option<u64>,
     /// Whether the process of the member runs.
     pub etcd_running: bool,
-    /// Whether Bootstrap was accepted and etcd has not started yet.
-    pub bootstrap: bool,
+    /// The accepted Bootstrap, until etcd has started.
+    pub bootstrap: Option<BootstrapRequest>,
+    /// The key of the etcd to which its member belongs, if a Bootstrap has replaced that etcd.
+    pub former_etcd: Option<String>,
+    /// The file that EtcdRecover has stored on EPHEMERAL.
+    pub upload: Option<Arc<Upload>>,
+    /// The last event of the service etcd if a recovery has failed.
+    pub etcd_failure: Option<&'static str>,
+    /// The time of the last ServiceRestart of the kubelet on this boot.
+    pub kubelet_restart: Option<prost_types::Timestamp>,
     /// Whether etcd cannot start, as if its image could not be pulled.
     pub etcd_held: bool,
     /// Whether the data directory of etcd has files that belong to no member.
@@ -241,7 +251,11 @@ impl State {
             member: None,
             removed: None,
             etcd_running: false,
-            bootstrap: false,
+            bootstrap: None,
+            former_etcd: None,
+            upload: None,
+            etcd_failure: None,
+            kubelet_restart: None,
             etcd_held: false,
             etcd_files: false,
             promotion_held: false,
@@ -288,6 +302,14 @@ impl State {
         self.config
             .as_ref()
             .is_some_and(|config| config.role == Role::ControlPlane)
+    }
+
+    /// Returns the ID of its cluster, which is empty in maintenance mode.
+    pub fn cluster_id(&self) -> String {
+        let config = self.config.as_ref().or(self.persistent.as_ref());
+        config
+            .map(|config| config.cluster_id.clone())
+            .unwrap_or_default()
     }
 
     /// Returns the active configuration as it was submitted.

@@ -179,7 +179,7 @@ fn platform(node: &Node) -> Draft {
 pub struct Service {
     /// Its ID.
     pub id: &'static str,
-    /// `Running` or `Preparing` or `Waiting`.
+    /// `Running`, `Preparing`, `Waiting` or `Failed`.
     pub state: &'static str,
     /// Last event.
     pub message: &'static str,
@@ -217,6 +217,14 @@ impl Service {
         Self {
             state: "Waiting",
             message: "Waiting for volumes to be mounted",
+            ..Self::preparing(id)
+        }
+    }
+
+    fn failed(id: &'static str, message: &'static str) -> Self {
+        Self {
+            state: "Failed",
+            message,
             ..Self::preparing(id)
         }
     }
@@ -281,7 +289,10 @@ pub fn services(node: &Node) -> Vec<Service> {
             (true, false) => Service::running("etcd"),
             (true, true) => Service::unhealthy("etcd"),
             (false, _) if etcd_crashes(node) => Service::crashing("etcd"),
-            (false, _) => Service::preparing("etcd"),
+            (false, _) => match node.read(|state| state.etcd_failure) {
+                Some(message) => Service::failed("etcd", message),
+                None => Service::preparing("etcd"),
+            },
         });
     }
     if configured {

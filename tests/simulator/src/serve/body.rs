@@ -3,18 +3,47 @@
 use std::convert::Infallible;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use futures::{Stream, StreamExt};
+use futures::{Stream, StreamExt, TryStreamExt};
 use http::{HeaderMap, HeaderValue, Response};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Empty, StreamBody};
-use hyper::body::Frame;
+use hyper::body::{Frame, Incoming};
 use tonic::{Code, Status};
+
+use super::request::Messages;
 
 /// Body of every response.
 pub type Body = UnsyncBoxBody<Bytes, Infallible>;
 
 /// Returns the only message of a request body.
-pub fn unframe(body: &Bytes) -> Result<Bytes, Status> {
+pub async fn only_message(body: Incoming) -> Result<Bytes, Status> {
+    unframe(&body.collect().await.map_err(|_| incomplete())?.to_bytes())
+}
+
+/// Returns the messages of a request body as they arrive.
+pub fn client_stream(body: Incoming) -> Messages {
+    let next = async |(mut body, mut buffer): (Incoming, BytesMut)| loop {
+        if let Some(&[_, a, b, c, d]) = buffer.first_chunk() {
+            let size = 5 + u32::from_be_bytes([a, b, c, d]) as usize;
+            if buffer.len() >= size {
+                let message = unframe(&buffer.split_to(size).freeze())?;
+                return Ok(Some((message, (body, buffer))));
+            }
+        }
+        match body.frame().await {
+            Some(Ok(frame)) => buffer.extend_from_slice(&frame.into_data().unwrap_or_default()),
+            None if buffer.is_empty() => return Ok(None),
+            _ => return Err(incomplete()),
+        }
+    };
+    futures::stream::try_unfold((body, BytesMut::new()), next).boxed()
+}
+
+fn incomplete() -> Status {
+    Status::cancelled("the request was incomplete")
+}
+
+fn unframe(body: &Bytes) -> Result<Bytes, Status> {
     let header = body
         .get(..5)
         .ok_or_else(|| Status::internal("request without a message"))?;
@@ -45,6 +74,25 @@ pub fn messages(
     stream: impl Stream<Item = Result<Bytes, Status>> + Send + 'static,
     done: impl FnOnce(Code) + Send + 'static,
 ) -> Response<Body> {
+    framed(stream.map_ok(|message| frame(&message)), done)
+}
+
+/// Like [`messages`], but faster for many small messages, because several are written at once.
+pub fn batches(stream: Messages, done: impl FnOnce(Code) + Send + 'static) -> Response<Body> {
+    let batches = stream.ready_chunks(64).map(|batch| {
+        let mut out = BytesMut::new();
+        for message in batch {
+            out.extend_from_slice(&frame(&message?));
+        }
+        Ok(out.freeze())
+    });
+    framed(batches, done)
+}
+
+fn framed(
+    stream: impl Stream<Item = Result<Bytes, Status>> + Send + 'static,
+    done: impl FnOnce(Code) + Send + 'static,
+) -> Response<Body> {
     let mut done = Some(done);
     let frames = stream
         .map(Some)
@@ -54,7 +102,7 @@ pub fn messages(
                 return futures::future::ready(None);
             }
             let frame = match item {
-                Some(Ok(message)) => Frame::data(frame(&message)),
+                Some(Ok(bytes)) => Frame::data(bytes),
                 Some(Err(status)) => {
                     *ended = true;
                     if let Some(done) = done.take() {

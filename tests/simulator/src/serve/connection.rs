@@ -7,12 +7,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt;
 use http::Response;
-use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use prost::Message;
+use prost_reflect::MethodDescriptor;
 use serde_json::Value;
 use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
@@ -88,21 +88,25 @@ impl Connection {
     async fn call(&self, request: http::Request<Incoming>) -> Response<Body> {
         let (head, body) = request.into_parts();
         let path = head.uri.path().to_owned();
-        let body = match body.collect().await {
-            Ok(body) => body.to_bytes(),
-            Err(_) => return body::refusal(&Status::cancelled("the request was incomplete")),
-        };
-        let body = match body::unframe(&body) {
-            Ok(body) => body,
-            Err(status) => return body::refusal(&status),
-        };
         let method = proto::method(&path);
+        let (body, stream) = if method
+            .as_ref()
+            .is_some_and(MethodDescriptor::is_client_streaming)
+        {
+            (Bytes::new(), Some(body::client_stream(body)))
+        } else {
+            match body::only_message(body).await {
+                Ok(body) => (body, None),
+                Err(status) => return body::refusal(&status),
+            }
+        };
         let json = method
             .as_ref()
             .and_then(|method| proto::request_json(method, &body))
             .unwrap_or(Value::Null);
         let request = Request {
             body,
+            stream: Arc::new(stream.into()),
             json,
             metadata: head.headers,
             roles: if self.certificate.is_some() {
@@ -170,6 +174,7 @@ impl Connection {
                     });
                     body::messages(stream.take(messages).chain(cut), ended)
                 }
+                _ if request.method() == "EtcdSnapshot" => body::batches(stream, ended),
                 _ => body::messages(stream, ended),
             },
         }

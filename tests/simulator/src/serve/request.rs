@@ -1,13 +1,20 @@
 //! A call that is passed to a method.
 
+use std::sync::{Arc, Mutex};
+
 use bytes::Bytes;
+use futures::StreamExt;
 use futures::stream::BoxStream;
 use http::HeaderMap;
 use prost::Message;
 use serde_json::Value;
 use tonic::Status;
 
+use crate::lock;
 use crate::roles::Roles;
+
+/// Encoded messages.
+pub type Messages = BoxStream<'static, Result<Bytes, Status>>;
 
 /// A call.
 #[derive(Clone)]
@@ -16,6 +23,8 @@ pub struct Request {
     pub path: String,
     /// The encoded message.
     pub body: Bytes,
+    /// The messages of a client stream. `body` is empty then.
+    pub stream: Arc<Mutex<Option<Messages>>>,
     /// The message as JSON, or `Null` for unsupported methods.
     pub json: Value,
     /// HTTP headers, which contain the metadata.
@@ -44,6 +53,12 @@ impl Request {
         self.json["type"].as_str()
     }
 
+    /// Takes the messages of a client stream.
+    pub fn take_stream(&self) -> Messages {
+        let stream = lock(&self.stream).take();
+        stream.unwrap_or_else(|| futures::stream::empty().boxed())
+    }
+
     /// Decodes the message.
     pub fn message<M: Message + Default>(&self) -> Result<M, Status> {
         M::decode(&self.body[..]).map_err(|error| {
@@ -57,7 +72,7 @@ pub enum Reply {
     /// Unary.
     One(Bytes),
     /// Streaming.
-    Many(BoxStream<'static, Result<Bytes, Status>>),
+    Many(Messages),
 }
 
 impl Reply {

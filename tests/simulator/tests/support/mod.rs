@@ -176,10 +176,25 @@ impl Client {
         deadline: Duration,
         enough: Option<usize>,
     ) -> anyhow::Result<Outcome> {
+        self.send(path, &[message], metadata, deadline, enough)
+            .await
+    }
+
+    /// Like `stream`, with any number of messages in the request.
+    pub async fn send(
+        &mut self,
+        path: &str,
+        messages: &[Vec<u8>],
+        metadata: &[(String, String)],
+        deadline: Duration,
+        enough: Option<usize>,
+    ) -> anyhow::Result<Outcome> {
         let mut frame = BytesMut::new();
-        frame.put_u8(0);
-        frame.put_u32(u32::try_from(message.len())?);
-        frame.extend_from_slice(&message);
+        for message in messages {
+            frame.put_u8(0);
+            frame.put_u32(u32::try_from(message.len())?);
+            frame.extend_from_slice(message);
+        }
         let mut request = Request::post(format!("http://node{path}"))
             .header("content-type", "application/grpc")
             .header("te", "trailers");
