@@ -38,7 +38,7 @@ unit: ## Run the unit tests of the pure crates: API types, decisions and machine
 
 .PHONY: test
 test: ## Run what CI runs: linters, the demo, and all tests but the long ones
-	@scripts/tools cargo go cc npm shellcheck curl chromium
+	@scripts/tools cargo go cc npm shellcheck curl chromium age zstd
 	@rm -f $(TEST_OUTPUT)
 	@# The causes of failed tests are repeated at the end, where people look first.
 	@scripts/steps programs -- lint test-demo test-rust test-go test-rights || \

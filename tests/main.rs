@@ -3,6 +3,7 @@
 
 mod admission;
 mod audit;
+mod backups;
 mod cli;
 mod common;
 mod conformance;

@@ -20,7 +20,13 @@ async fn the_page_works_in_a_browser() -> Result<()> {
         web.join("dist/page").exists(),
         "build the page first: make page"
     );
+    let claims = tempfile::TempDir::new()?;
+    std::fs::create_dir(claims.path().join("nfs"))?;
     let flags = [
+        (
+            "--backup-claims-dir",
+            claims.path().to_str().context("a path")?,
+        ),
         ("--machine-watch-interval", "200ms"),
         ("--operation-watch-interval", "200ms"),
         ("--operation-silence", "1s"),

@@ -7,6 +7,7 @@
 mod admission;
 mod adopt;
 mod audit;
+mod backup;
 mod configurations;
 mod confirm;
 mod connect;
@@ -48,6 +49,8 @@ enum Part {
     Run(run::Args),
     /// Adopt clusters of several sizes, and print the time and the memory.
     Adopt(adopt::Args),
+    /// Back up etcd of several sizes beside talosctl, zstd, age and curl, and print the time and the memory.
+    Backup(backup::Args),
     /// Reboot clusters of several sizes, and print the time and the memory.
     Rollout(rollout::Args),
     /// Open the web page with many machines, and print the time and the memory.
@@ -80,6 +83,7 @@ fn main() -> anyhow::Result<()> {
         Part::Compare => configurations::compare(),
         Part::Rollout(args) => tokio::runtime::Runtime::new()?.block_on(rollout::run(args)),
         Part::Page(args) => tokio::runtime::Runtime::new()?.block_on(page::run(args)),
+        Part::Backup(args) => tokio::runtime::Runtime::new()?.block_on(backup::run(args)),
         Part::Adopt(args) => tokio::runtime::Runtime::new()?.block_on(adopt::run(args)),
         Part::Run(args) => tokio::runtime::Runtime::new()?.block_on(run::run(args)),
     }

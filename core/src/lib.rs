@@ -5,6 +5,7 @@
 
 pub mod access;
 pub mod adopt;
+pub mod backup;
 pub mod claims;
 pub mod cluster;
 pub mod configuration;
@@ -34,6 +35,7 @@ pub mod procedure;
 pub mod quorum;
 pub mod reclaim;
 mod recorded;
+pub mod restored;
 pub mod risks;
 pub mod status;
 pub mod storages;

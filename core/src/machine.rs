@@ -175,6 +175,10 @@ pub enum Order<F> {
         /// A list that has the labels of its separate partitions [name-what-is-wiped].
         wiped: Vec<String>,
     },
+    /// Wipe the data of etcd, and keep the configuration. The flag says whether that data has its own partition.
+    WipeEtcd(F, bool),
+    /// Start etcd from the uploaded snapshot.
+    RecoverEtcd(F),
     /// Install an image beside the running version.
     Install {
         /// The proof.

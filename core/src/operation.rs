@@ -51,7 +51,20 @@ pub fn holds_configurations(operation: &TalosOperation) -> bool {
         .status
         .as_ref()
         .is_some_and(|it| it.phase == OperationPhase::InProgress);
-    operation.spec.kubernetes_upgrade.is_some() && is_working && !is_copied(operation)
+    (operation.spec.kubernetes_upgrade.is_some() && is_working && !is_copied(operation))
+        || is_restoring(operation)
+}
+
+/// Whether a restore has checked its machines, and is neither completed nor failed. Until then, a new control plane may get its configuration.
+pub fn is_restoring(operation: &TalosOperation) -> bool {
+    let status = operation
+        .status
+        .as_ref()
+        .filter(|it| it.failure_reason.is_none());
+    let stage = status.and_then(|it| it.stage.as_deref());
+    operation.spec.etcd_restore.is_some()
+        && stage.is_some_and(|it| it != "check")
+        && !is_over(operation)
 }
 
 /// Whether the operation does nothing any more: it is completed, or a copy [copies-start-nothing].
@@ -59,15 +72,20 @@ pub fn is_over(operation: &TalosOperation) -> bool {
     is_completed(operation) || is_copied(operation)
 }
 
-/// Whether a new operation does not wait for `other`, because that is a rollout or a replacement that has failed or waits. Neither blocks its own repair.
+/// Whether a new operation does not wait for `other`, because that has failed or waits. A rollout, a replacement or a restore never blocks its own
+/// repair, and nothing that is paused blocks a restore.
 pub fn lets_pass(other: &TalosOperation, new: &TalosOperationSpec) -> bool {
     let is_paused = other
         .status
         .as_ref()
         .is_some_and(|it| it.phase == OperationPhase::Paused);
-    (other.spec.is_rollout() || other.spec.replace_control_plane.is_some())
-        && is_paused
-        && !new.is_rollout()
+    let is_restore = other.spec.etcd_restore.is_some();
+    let may_pass = if new.etcd_restore.is_some() {
+        !is_restore && other.spec.kind != ichor_crds::OperationKind::Shutdown
+    } else {
+        other.spec.is_rollout() || other.spec.replace_control_plane.is_some() || is_restore
+    };
+    may_pass && is_paused && !new.is_rollout()
 }
 
 fn is_completed(operation: &TalosOperation) -> bool {

@@ -207,6 +207,12 @@ impl InPart for TalosConfigPatch {
     }
 }
 
+impl InPart for ichor_crds::TalosEtcdBackup {
+    fn unreadable() -> Value {
+        json!({"spec": {"clusterRef": {"name": ""}, "schedule": "", "destination": {}}})
+    }
+}
+
 impl InPart for TalosStorage {
     fn unreadable() -> Value {
         json!({"spec": {"clusterRef": {"name": ""}, "volumes": []}})

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
     shortname = "teb",
     category = "ichor",
     derive = "PartialEq",
-    doc = "Scheduled snapshots of a cluster's etcd, verified and stored in an S3 bucket or on a volume. The annotation ichor.maesh.dev/backup-now=true requests an additional snapshot. This version of Ichor does not take snapshots yet.",
+    doc = "Scheduled snapshots of a cluster's etcd, verified and stored in an S3 bucket or on a volume. The annotation ichor.maesh.dev/backup-now=true requests an additional snapshot.",
     printcolumn(
         name = "Cluster",
         type_ = "string",
@@ -144,7 +144,7 @@ pub struct S3Destination {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct VolumeDestination {
-    /// PersistentVolumeClaim in the same namespace.
+    /// PersistentVolumeClaim in the same namespace. The chart value backups.claims must list it.
     #[schemars(length(min = 1, max = 253))]
     pub claim_name: String,
     /// Directory on the volume, such as prod. Defaults to the name of the TalosEtcdBackup.
@@ -188,7 +188,7 @@ pub struct TalosEtcdBackupStatus {
     #[schemars(length(max = 512))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub snapshots: Vec<Snapshot>,
-    /// Conditions: "Ready", and "Stale" if the newest snapshot is older than twice the interval of the schedule.
+    /// Conditions: "Ready", "Stale" if the newest snapshot is older than twice the interval of the schedule, and "StoreInCluster" if the destination would be lost with the cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]

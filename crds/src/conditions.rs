@@ -20,6 +20,8 @@ pub const SHUTDOWN: &str = "Shutdown";
 pub const UNMANAGED_NODES: &str = "UnmanagedNodes";
 /// The newest snapshot of a TalosEtcdBackup is older than twice the interval of the schedule.
 pub const STALE: &str = "Stale";
+/// The destination of a TalosEtcdBackup is in the cluster that it protects.
+pub const STORE_IN_CLUSTER: &str = "StoreInCluster";
 /// The UUID in `spec.confirmUUID` does not match the machine [wrong-uuid-can-be-corrected].
 pub const UUID_MISMATCH: &str = "UUIDMismatch";
 /// The reset was sent, and the machine has not returned in time [every-wait-ends].
@@ -109,6 +111,10 @@ pub mod operation {
     pub const UPGRADING: &str = "Upgrading";
     /// The bootstrap manifests are applied.
     pub const APPLYING_MANIFESTS: &str = "ApplyingManifests";
+    /// An upgrade waits for a snapshot of etcd.
+    pub const AWAITING_SNAPSHOT: &str = "AwaitingSnapshot";
+    /// etcd is being restored.
+    pub const RESTORING: &str = "Restoring";
     /// The machine is powered off.
     pub const POWERING_OFF: &str = "PoweringOff";
     /// The machine is done. Its Kubernetes Node is uncordoned or deleted, and its TalosMachine may be deleted.
@@ -121,6 +127,26 @@ pub mod operation {
     pub const STEP_FAILED: &str = "StepFailed";
     /// The operation is completed.
     pub const COMPLETED: &str = "Completed";
+}
+
+/// Reasons of a TalosEtcdBackup, besides `ClusterNotFound`, `SecretsBundleUnavailable`, `CredentialUnavailable` and `OperationInProgress`.
+pub mod backup {
+    /// The destination can be read, and snapshots are taken on schedule.
+    pub const SCHEDULED: &str = "Scheduled";
+    /// `spec.suspend` is set.
+    pub const SUSPENDED: &str = "Suspended";
+    /// The schedule or its time zone cannot be used.
+    pub const INVALID_SCHEDULE: &str = "InvalidSchedule";
+    /// The claim is not mounted in the Pod of the controller.
+    pub const CLAIM_NOT_MOUNTED: &str = "ClaimNotMounted";
+    /// The store does not answer, and the NetworkPolicy of the controller does not allow its port.
+    pub const PORT_BLOCKED: &str = "PortBlocked";
+    /// The store cannot be read.
+    pub const STORE_UNAVAILABLE: &str = "StoreUnavailable";
+    /// The last snapshot could not be read, verified or stored.
+    pub const SNAPSHOT_FAILED: &str = "SnapshotFailed";
+    /// Old snapshots could not be deleted.
+    pub const RETENTION_FAILED: &str = "RetentionFailed";
 }
 
 /// Reasons of the conditions of a TalosStorage. It also has reasons of the other kinds.

@@ -43,7 +43,7 @@ spec:
         description: >-
           Scheduled snapshots of a cluster's etcd, verified and stored in an S3 bucket or
           on a volume. The annotation ichor.maesh.dev/backup-now=true requests an
-          additional snapshot. This version of Ichor does not take snapshots yet.
+          additional snapshot.
         properties:
           spec:
             description: Scheduled snapshots of a cluster's etcd.
@@ -140,7 +140,9 @@ spec:
                     description: Volume in Ichor's own cluster.
                     properties:
                       claimName:
-                        description: PersistentVolumeClaim in the same namespace.
+                        description: >-
+                          PersistentVolumeClaim in the same namespace. The chart value backups.claims
+                          must list it.
                         maxLength: 253
                         minLength: 1
                         type: string
@@ -273,7 +275,7 @@ spec:
                 - name
                 type: object
               conditions:
-                description: "Conditions: \"Ready\", and \"Stale\" if the newest snapshot is older than twice the interval of the schedule."
+                description: "Conditions: \"Ready\", \"Stale\" if the newest snapshot is older than twice the interval of the schedule, and \"StoreInCluster\" if the destination would be lost with the cluster."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API

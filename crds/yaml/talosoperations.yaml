@@ -44,7 +44,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "A single operation on a cluster or on one of its machines: an upgrade, a restore, a shutdown, a reboot or a reset. A cluster runs one operation at a time. Deleting an operation cancels the remaining steps, but does not undo requests that were sent. In this version, operations of kinds ciliumUpgrade and etcdRestore are only checked and stored."
+        description: "A single operation on a cluster or on one of its machines: an upgrade, a restore, a shutdown, a reboot or a reset. A cluster runs one operation at a time. Deleting an operation cancels the remaining steps, but does not undo requests that were sent. In this version, operations of kind ciliumUpgrade are only checked and stored."
         properties:
           spec:
             description: A single operation on a cluster or on one of its machines.
@@ -776,6 +776,10 @@ spec:
                 - Paused
                 - ShutDown
                 - Completed
+                type: string
+              snapshot:
+                description: "For an upgrade: name of the snapshot of etcd that was taken before it."
+                maxLength: 253
                 type: string
               stage:
                 description: Current stage of an operation that has several, such as kube-apiserver.

@@ -96,6 +96,12 @@ impl Keys {
         TABLE.iter().map(|row| row.0).filter(is_replaced).collect()
     }
 
+    /// Returns a hash of the key with which Kubernetes encrypts its Secrets in etcd.
+    pub fn encryption_hash(&self) -> Option<String> {
+        let key = self.0.get(SECRETBOX).or(self.0.get(AESCBC))?;
+        Some(format!("{:x}", Sha256::digest(key)))
+    }
+
     /// Returns a hash of all keys. It is the same for a bundle and for the configuration of a control plane that has its keys.
     pub fn hash(&self) -> String {
         let lines = self

@@ -1,7 +1,8 @@
-//! Access to what Ichor manages: the secrets of clusters, their Kubernetes APIs, and their machines.
+//! Access to what Ichor manages: the secrets of clusters, their Kubernetes APIs, their machines, and the stores of their snapshots.
 
 mod clusters;
 mod kubernetes;
+pub mod store;
 mod talos;
 
 pub(crate) use clusters::{CheckedSecrets, Clusters, CredentialUnavailable, Managed};

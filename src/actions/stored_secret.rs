@@ -5,7 +5,7 @@ use super::{object, talosconfig};
 use ichor_crds::MachineReclaim;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{DeleteParams, Patch, Preconditions};
-use kube::{Api, Client, Resource as _, ResourceExt};
+use kube::{Api, Client, Resource, ResourceExt};
 use serde_json::json;
 
 /// A Secret that a command stores for one object. Its name is random, so no other command uses it.
@@ -56,7 +56,10 @@ impl StoredSecret {
     }
 
     /// Makes the request the owner of the Secret, so that it is deleted with the request.
-    pub async fn set_owner(&self, request: &MachineReclaim) -> Result<(), ActionError> {
+    pub async fn set_owner(
+        &self,
+        request: &impl Resource<DynamicType = ()>,
+    ) -> Result<(), ActionError> {
         let owners = Vec::from_iter(request.owner_ref(&()));
         let patch = json!({"metadata": {"uid": self.uid, "ownerReferences": owners}});
         let (params, patch) = (object::patch_params(), Patch::Merge(patch));

@@ -33,7 +33,7 @@ Steps:
 Nothing is changed before step 2. If the command stops, run it again with the same flags, and it continues.";
 
 /// A value for the machine at an address.
-type Assigned = (NodeAddress, String);
+pub type Assigned = (NodeAddress, String);
 
 /// Arguments of `ichor init`.
 #[derive(Debug, clap::Args)]
@@ -101,7 +101,7 @@ pub struct InitArgs {
     allow_local_addresses: bool,
 }
 
-fn assigned(text: &str) -> Result<Assigned, String> {
+pub fn assigned(text: &str) -> Result<Assigned, String> {
     let parts = text.split_once('=').filter(|(_, value)| !value.is_empty());
     let (address, value) = parts.ok_or("must be the address of a machine, \"=\" and the value")?;
     let address = address.parse::<NodeAddress>();
@@ -109,7 +109,7 @@ fn assigned(text: &str) -> Result<Assigned, String> {
     Ok((address, value.to_owned()))
 }
 
-fn assigned_fingerprint(text: &str) -> Result<Assigned, String> {
+pub fn assigned_fingerprint(text: &str) -> Result<Assigned, String> {
     let (address, value) = assigned(text)?;
     Ok((address, fingerprint(&value)?))
 }
@@ -151,22 +151,15 @@ pub async fn init(args: &InitArgs) -> anyhow::Result<Outcome> {
     }
     dialogue.show(&summary)?;
     for candidate in &candidates {
-        if let Some(outcome) = confirm(args, candidate, &mut dialogue).await? {
+        if let Some(outcome) =
+            confirm((&args.fingerprint, &args.disk), candidate, &mut dialogue).await?
+        {
             return Ok(outcome);
         }
     }
-    let (screen, begun) = (&mut dialogue.screen, clock::monotonic());
+    let screen = &mut dialogue.screen;
     screen.print(&[Line::Plain(String::new())])?;
-    let mut report = |event| {
-        let (label, text) = match event {
-            Event::Done(text) => (Label::Done, text),
-            Event::Waiting(text) => (Label::Wait, text),
-        };
-        let line = Line::Step(label, text, Some(clock::monotonic() - begun));
-        // The work continues if the output is closed.
-        screen.print(&[line]).ok();
-    };
-    let ended = Box::pin(init.run(&mut report)).await;
+    let ended = Box::pin(init.run(&mut reporter(screen))).await;
     let (label, text, outcome) = match ended {
         Ok(kubectl) => {
             let text = format!("cluster {} runs Ichor and manages itself", args.name);
@@ -191,9 +184,24 @@ pub async fn init(args: &InitArgs) -> anyhow::Result<Outcome> {
     Ok(outcome)
 }
 
+/// Returns what prints the progress of a command without an API server.
+pub fn reporter(screen: &mut Screen) -> impl FnMut(Event) {
+    let begun = clock::monotonic();
+    move |event| {
+        let (label, text) = match event {
+            Event::Done(text) => (Label::Done, text),
+            Event::Waiting(text) => (Label::Wait, text),
+        };
+        // The work continues if the output is closed.
+        screen
+            .print(&[Line::Step(label, text, Some(clock::monotonic() - begun))])
+            .ok();
+    }
+}
+
 /// Shows a machine, and asks as `ichor machine approve` does [compare-at-the-console].
-async fn confirm(
-    args: &InitArgs,
+pub async fn confirm(
+    (fingerprints, disks): (&[Assigned], &[Assigned]),
     candidate: &Candidate,
     dialogue: &mut Dialogue,
 ) -> anyhow::Result<Option<Outcome>> {
@@ -201,8 +209,8 @@ async fn confirm(
     dialogue.screen.print(&[Line::Plain(String::new())])?;
     let hardware = hardware_rows(&candidate.machine);
     dialogue.show(&[hardware, approval.rows(), installation.rows()].concat())?;
-    let given = value(&args.fingerprint, candidate.address);
-    let disk = value(&args.disk, candidate.address).map(String::as_str);
+    let given = value(fingerprints, candidate.address);
+    let disk = value(disks, candidate.address).map(String::as_str);
     let disks = installation.describe(&approval.disk);
     dialogue.confirm(given, disk, approval, &disks).await
 }

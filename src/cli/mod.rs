@@ -4,6 +4,7 @@
 mod access;
 mod adopt;
 mod answers;
+mod backup;
 mod cluster;
 mod completion;
 mod config;
@@ -66,12 +67,15 @@ pub enum Command {
     /// Find, approve and reclaim machines.
     #[command(subcommand)]
     Machine(Box<MachineCommand>),
-    /// Reboot, reset, remove or power off the machines of a cluster.
+    /// Reboot, reset, remove, replace or power off the machines of a cluster.
     #[command(subcommand)]
     Node(Box<node::NodeCommand>),
     /// Upgrade Talos, Kubernetes, or the objects of the bootstrap manifests.
     #[command(subcommand)]
     Upgrade(Box<upgrade::UpgradeCommand>),
+    /// Back up etcd, and restore it.
+    #[command(subcommand)]
+    Backup(Box<backup::BackupCommand>),
     /// Show, pause, resume and follow operations.
     #[command(subcommand)]
     Operation(Box<OperationCommand>),
@@ -200,6 +204,7 @@ fn execute(command: Command) -> ExitCode {
             MachineCommand::Reclaim(args) => block_on(reclaim::reclaim(*args)),
         }),
         Command::Upgrade(command) => exit_code(block_on(upgrade::run(&command))),
+        Command::Backup(command) => exit_code(block_on(backup::run(&command))),
         Command::Node(command) => exit_code(block_on(node::run(&command))),
         Command::Operation(command) => exit_code(match *command {
             OperationCommand::List(args) => block_on(objects::list_operations(&args)),

@@ -3,6 +3,7 @@
 
 mod access;
 mod args;
+mod backups;
 mod cluster;
 mod discovery;
 mod lock;
@@ -12,10 +13,12 @@ mod patches;
 mod reclaim;
 mod reconcilers;
 mod registrations;
+mod restored;
 mod run;
 mod runner;
 mod services;
 mod serving;
+mod snapshots;
 mod storages;
 
 pub use args::{ControllerArgs, LogFormat, WebhookArgs};

@@ -2,7 +2,7 @@
 
 use crate::controller::services::{Services, Settings};
 use crate::controller::{
-    access, cluster, discovery, machines, operations, patches, reclaim, storages,
+    access, backups, cluster, discovery, machines, operations, patches, reclaim, storages,
 };
 use crate::kit::events::Events;
 use crate::kit::{Manager, Stores};
@@ -62,6 +62,7 @@ macro_rules! reconcilers {
 reconcilers! {
     cluster,
     access,
+    backups,
     discovery,
     machines,
     operations,
@@ -101,6 +102,10 @@ impl Reconcilers {
             led = led.wait_for(|leading| *leading) => { led?; }
         }
         self.metrics.leading(LEADER_LEASE, true);
+        let held = super::restored::hold(&self.client, &self.namespace);
+        if stop.run_until_cancelled(held).await.is_none() {
+            return Ok(());
+        }
         let mut supervisor = Supervisor::default();
         let services = self.start(&mut supervisor);
         // The locks are renewed until the workers have finished. A lost lock would stop its holder in the middle of a step.
@@ -130,7 +135,12 @@ impl Reconcilers {
             self.metrics.clone(),
         );
         let own_node = self.args.operations.operation_own_node.clone();
-        let services = Arc::new(Services::new(&mut manager, self.settings.clone(), own_node));
+        let services = Arc::new(Services::new(
+            &mut manager,
+            self.settings.clone(),
+            own_node,
+            self.args.backups.backup_claims_dir.clone(),
+        ));
         add(&self.args, &self.own_metrics, &mut manager, &services);
         manager.start();
         services

@@ -1,5 +1,6 @@
 //! Services that all reconcilers share: access to machines and clusters, and the disruption locks.
 
+use super::snapshots::Snapshots;
 use crate::access::{Clusters, KubernetesAccess, Machines};
 use crate::controller::lock::DisruptionLocks;
 use crate::controller::registrations::Registrations;
@@ -11,6 +12,7 @@ use ichor_core::patches::Verified;
 use ichor_core::procedure::Wait;
 use ichor_crds::TalosMachine;
 use kube::Api;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -21,6 +23,8 @@ pub struct Services {
     pub clusters: Arc<Clusters>,
     /// Machines, and the Kubernetes API of their clusters.
     pub machines: Machines,
+    /// The stores of snapshots.
+    pub snapshots: Snapshots,
     /// The disruption locks.
     pub locks: DisruptionLocks,
     /// The machines that discovery is registering.
@@ -58,7 +62,12 @@ pub struct Settings {
 
 impl Services {
     /// Creates the services for the reconcilers of `manager`.
-    pub fn new(manager: &mut Manager, settings: Settings, own_node: Option<String>) -> Self {
+    pub fn new(
+        manager: &mut Manager,
+        settings: Settings,
+        own_node: Option<String>,
+        claims: PathBuf,
+    ) -> Self {
         let (client, namespace) = (manager.client.clone(), manager.namespace.clone());
         let allow_local_addresses = settings.allow_local_addresses;
         let clusters = Arc::new(Clusters::new(&client, &namespace, manager.store()));
@@ -73,6 +82,12 @@ impl Services {
             manager.metrics.clone(),
         );
         Self {
+            snapshots: Snapshots::new(
+                manager,
+                Arc::clone(&clusters),
+                claims,
+                allow_local_addresses,
+            ),
             clusters,
             machines,
             locks,

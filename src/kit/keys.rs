@@ -70,6 +70,10 @@ impl Kind for TalosAccessRequest {
     const NAME: &'static str = "talosaccessrequest";
 }
 
+impl Kind for ichor_crds::TalosEtcdBackup {
+    const NAME: &'static str = "talosetcdbackup";
+}
+
 impl Kind for TalosOperation {
     const NAME: &'static str = "talosoperation";
 }

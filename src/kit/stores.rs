@@ -5,8 +5,8 @@ use super::reflector;
 use super::store::Store;
 use crate::runtime::supervisor::Supervisor;
 use ichor_crds::{
-    MachineReclaim, TalosAccessRequest, TalosCluster, TalosConfigPatch, TalosMachine,
-    TalosOperation, TalosStorage,
+    MachineReclaim, TalosAccessRequest, TalosCluster, TalosConfigPatch, TalosEtcdBackup,
+    TalosMachine, TalosOperation, TalosStorage,
 };
 use ichor_webhook::Caches;
 use kube::{Client, Resource};
@@ -76,4 +76,5 @@ stores! {
     patches: TalosConfigPatch,
     storages: TalosStorage,
     access: TalosAccessRequest,
+    backups: TalosEtcdBackup,
 }

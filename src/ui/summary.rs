@@ -4,11 +4,11 @@ use super::dialog::facts;
 use crate::actions::conditions::{find, if_true};
 use crate::actions::inspection::{InspectionView, role_name};
 use crate::actions::rows::visible;
-use crate::actions::{operation, reclaim, view};
+use crate::actions::{backup, operation, reclaim, view};
 use crate::runtime::clock;
 use ichor_api::{self as api, Health, Objects};
 use ichor_core::access;
-use ichor_crds::conditions::{BOOTSTRAP_LOST, READY};
+use ichor_crds::conditions::{BOOTSTRAP_LOST, READY, STALE};
 use ichor_crds::text::escape_lines;
 use ichor_crds::{
     Approval, MachineReclaim, REQUESTED_BY, ReclaimPhase, TalosAccessRequest, TalosCluster,
@@ -26,6 +26,7 @@ pub enum Summary {
     Reclaim(api::Reclaim),
     Patch(api::Patch),
     AccessRequest(api::AccessRequest),
+    Backup(api::Backup),
     /// The user may not read this kind.
     Forbidden(String),
 }
@@ -39,6 +40,7 @@ impl Summary {
             Self::Reclaim(it) => all.reclaims.push(it),
             Self::Patch(it) => all.patches.push(it),
             Self::AccessRequest(it) => all.access_requests.push(it),
+            Self::Backup(it) => all.backups.push(it),
             Self::Forbidden(kind) => all.forbidden.push(kind),
         }
     }
@@ -165,6 +167,64 @@ pub fn operation(operation: &TalosOperation) -> Summary {
         create_time: time(operation.metadata.creation_timestamp.as_ref()),
         machines: machines.collect(),
         ..api::Operation::default()
+    })
+}
+
+pub fn backup(object: &ichor_crds::TalosEtcdBackup) -> Summary {
+    let (spec, status) = (&object.spec, object.status.clone().unwrap_or_default());
+    let state = match (
+        find(&status.conditions, READY),
+        if_true(&status.conditions, STALE),
+    ) {
+        (Some(ready), _) if ready.status != "True" => {
+            state(Health::Failed, &ready.reason, &ready.message)
+        }
+        (_, Some(stale)) => state(Health::Failed, STALE, &stale.message),
+        (Some(ready), _) if spec.suspend == Some(true) => {
+            state(Health::Inactive, &ready.reason, "")
+        }
+        _ => readiness(&status.conditions),
+    };
+    let bucket = spec
+        .destination
+        .s3
+        .as_ref()
+        .map(|it| format!("{}/{}", it.endpoint.trim_end_matches('/'), it.bucket));
+    let place = bucket.or_else(|| {
+        Some(format!(
+            "claim {}: ",
+            spec.destination.volume.as_ref()?.claim_name
+        ))
+    });
+    let snapshots = status.snapshots.iter().take(50).map(|it| api::Snapshot {
+        name: visible(&it.name),
+        time: time(it.taken_at.as_ref()),
+        megabytes: it
+            .size
+            .and_then(|it| it.unsigned_abs().div_ceil(1_000_000).try_into().ok())
+            .unwrap_or_default(),
+        encrypted: it.encrypted,
+        ..api::Snapshot::default()
+    });
+    Summary::Backup(api::Backup {
+        name: object.name_any(),
+        state: state.into(),
+        cluster: spec.cluster_ref.name.clone(),
+        schedule: visible(&format!(
+            "{} ({})",
+            spec.schedule,
+            spec.time_zone.as_deref().unwrap_or("UTC")
+        )),
+        destination: visible(&format!(
+            "{}/{}",
+            place.unwrap_or_default(),
+            ichor_core::backup::prefix(object)
+        )),
+        busy: ichor_core::backup::is_requested(object)
+            || (status.active.is_some() && backup::problem(object).is_none()),
+        warnings: backup::warnings(object).map(visible).collect(),
+        snapshots: snapshots.collect(),
+        ..api::Backup::default()
     })
 }
 

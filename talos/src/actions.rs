@@ -36,7 +36,7 @@ impl From<ResetRequest> for machine::ResetRequest {
     }
 }
 
-fn wipe(label: &str) -> machine::ResetPartitionSpec {
+pub(crate) fn wipe(label: &str) -> machine::ResetPartitionSpec {
     machine::ResetPartitionSpec {
         label: label.to_owned(),
         wipe: true,

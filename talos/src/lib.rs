@@ -21,6 +21,7 @@ mod proto;
 mod reads;
 mod released;
 mod resource;
+mod snapshot;
 mod talosconfig;
 mod tls;
 mod upgrade;

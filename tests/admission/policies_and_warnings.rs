@@ -101,9 +101,6 @@ const POLICIES: &[Policy] = &[
     },
 ];
 
-/// The warning of kinds that have no effect yet.
-const NO_CONTROLLER: &str = "this version of Ichor has no controller for …: the object is validated and stored, but has no effect";
-
 /// The warning about copies of requests.
 const COPIED: &str = "this is a copy from a backup or an export, so Ichor does not carry it out. To start it: kubectl annotate … NAME -n … …-";
 
@@ -184,7 +181,7 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     (
         "TalosOperation",
         "not_carried_out",
-        "an upgrade of Kubernetes or Cilium, a restore, or the replacement of a control plane",
+        "an upgrade of Cilium",
         "this version of Ichor has no controller for operations of kind …: the operation is validated and stored, and other requests may wait for it until it is deleted",
     ),
     (
@@ -369,12 +366,6 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     ),
     (
         "TalosEtcdBackup",
-        "no_controller",
-        "on create, and on every change of the spec",
-        NO_CONTROLLER,
-    ),
-    (
-        "TalosEtcdBackup",
         "unencrypted",
         "encryption is not set",
         "spec.encryption is not set: anyone who can read the destination can read every Secret of the cluster",
@@ -483,11 +474,8 @@ Valid requests that are probably mistakes are accepted, and kubectl prints a war
 created before their cluster or their Secret, so that a folder can be applied in any order. They wait until both exist.
 Reclaims and operations require that their cluster and their Secrets exist.
 
-In this version, seven kinds report missing objects in their conditions: a TalosCluster a missing secrets bundle
-(`SecretsBundleUnavailable`), a TalosConfigPatch a missing cluster (`ClusterNotFound`), and a TalosMachine, a TalosOperation, a TalosStorage, a
-MachineReclaim and an approved TalosAccessRequest both. TalosEtcdBackup has no controller yet:
-no snapshot is taken. Its first warning says so, and the
-warning about a missing object is the only report of it.
+Each kind reports missing objects in its conditions: a TalosCluster a missing secrets bundle (`SecretsBundleUnavailable`), a TalosConfigPatch a missing
+cluster (`ClusterNotFound`), and all others both.
 
 | kind | when | warning |
 |---|---|---|

@@ -1,7 +1,7 @@
-//! Tests that messages, CRDs and manifests name only existing commands, and mark kinds without a controller.
+//! Tests that messages, CRDs and manifests name only existing commands.
 
-use crate::admission::policies_and_warnings::{WARNINGS, files};
-use anyhow::{Context, Result, ensure};
+use crate::admission::policies_and_warnings::files;
+use anyhow::{Result, ensure};
 use std::collections::BTreeSet;
 use std::fs;
 
@@ -48,36 +48,4 @@ fn commands(text: &str) -> impl Iterator<Item = String> {
         let words = rest[..end.unwrap_or(rest.len())].split_whitespace();
         words.take(3).collect::<Vec<_>>().join(" ")
     })
-}
-
-/// Without these notes, users might rely on backups that are never taken. Remove both notes when the kind gets a controller.
-#[test]
-fn kinds_without_a_controller_have_a_warning_and_a_note_in_the_crd() -> Result<()> {
-    let mut sources = Vec::new();
-    let folder = ichor_ground::paths::workspace().join("src/controller");
-    files(&folder, &mut sources)?;
-    let mut reconciled = BTreeSet::new();
-    for file in sources {
-        let text = fs::read_to_string(file)?;
-        let kinds = text
-            .lines()
-            .filter_map(|line| line.strip_prefix("    type Kind = ")?.strip_suffix(';'));
-        reconciled.extend(kinds.map(str::to_owned));
-    }
-    ensure!(reconciled.contains("MachineReclaim"), "only {reconciled:?}");
-    for (file, crd) in ichor_crds::all_crds() {
-        let kind = &crd.spec.names.kind;
-        let schema = crd.spec.versions[0].schema.as_ref();
-        let schema = schema.and_then(|schema| schema.open_api_v3_schema.as_ref());
-        let text = schema.and_then(|schema| schema.description.as_deref());
-        let described = text
-            .with_context(|| format!("{file} has no description"))?
-            .contains("This version of Ichor does not ");
-        let mut warnings = WARNINGS.iter();
-        let warned = warnings.any(|row| row.0 == kind && row.1 == "no_controller");
-        let without = !reconciled.contains(kind);
-        ensure!(warned == without, "{kind}: warning {warned}");
-        ensure!(described == without, "{kind}: description {described}");
-    }
-    Ok(())
 }

@@ -52,6 +52,21 @@ test("a cluster is shut down by keyboard, and powered on", async ({ alice: page 
   await expect(page.getByText("Completed").first()).toBeVisible();
 });
 
+test("a failing backup waits for a person, and takes a snapshot on request", async ({ alice: page }) => {
+  const destination = (claimName) => ({ destination: { volume: { claimName } } });
+  create("TalosEtcdBackup", "nightly", { spec: { clusterRef: { name: "prod" }, schedule: "0 0 29 2 *", ...destination("typo") } });
+  await follow(page, "Backup nightly: claim not mounted");
+  await expect(page.getByText("backups.claims")).toBeVisible();
+  kubectl("patch talosetcdbackup nightly --type=merge -p", { spec: destination("nfs") });
+  await press(page, "Back up now");
+  await expect(page.getByText(/^nightly-.*snap\.zst$/)).toBeVisible();
+  await expect(page.getByText("in the cluster that it protects")).toBeVisible();
+  await inspect(page, "backups");
+  await press(page, "Restore");
+  await expect(dialog(page).getByRole("alert")).toContainText("ichor backup restore --from");
+  kubectl("delete talosetcdbackup nightly");
+});
+
 test("a patch shows its diff, and a stale form overwrites nothing", async ({ alice: page }) => {
   const text = (value) =>
     `machine:\n  sysctls:\n    vm.swappiness: "${value}"\n  registries:\n    config:\n      registry.example.com:\n        auth: {username: a, password: hunter2}\n`;

@@ -1,6 +1,7 @@
 import { ActionIcon, Group, Stack, Text, useComputedColorScheme, useMantineColorScheme } from "@mantine/core";
 import {
   IconAdjustments,
+  IconDatabase,
   IconKey,
   IconLayoutDashboard,
   IconLogout,
@@ -18,6 +19,7 @@ import { Empty, Loading, Note, Page } from "./components/Page";
 import logo from "./logo.svg";
 import { AccessRequests } from "./views/AccessRequests";
 import { AddNode } from "./views/AddNode";
+import { Backups } from "./views/Backups";
 import { ClusterPage } from "./views/Cluster";
 import { NodePage } from "./views/Node";
 import { Nodes } from "./views/Nodes";
@@ -36,6 +38,7 @@ const SECTIONS = [
   ["/add", "Add node", IconSquarePlus],
   ["/operations", "Operations", IconProgress],
   ["/patches", "Patches", IconAdjustments],
+  ["/backups", "Backups", IconDatabase],
   ["/access", "Access requests", IconKey],
 ] as const;
 
@@ -83,6 +86,7 @@ function Views(): JSX.Element {
         <PatchPage />
       </Route>
       <Route path="/patches/:name">{({ name }) => <PatchPage key={name} name={name} />}</Route>
+      <Route path="/backups" component={Backups} />
       <Route path="/access" component={AccessRequests} />
       <Route>
         <Page title="Not found">

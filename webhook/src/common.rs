@@ -114,17 +114,6 @@ pub(crate) fn cluster_missing<K: AdmissionKind>(snapshot: &Snapshot<K>) -> Optio
     ))
 }
 
-/// Warns that this version has no controller for the kind, so that nobody relies on backups that are not taken. Remove
-/// the warning when the kind gets a controller (a test of `docs/reference/admission.md` checks the list), and the sentence in the
-/// description of its CRD.
-pub(crate) fn no_controller<K: AdmissionKind>(snapshot: &Snapshot<K>) -> Option<String> {
-    snapshot.facts.spec()?;
-    let kind = K::KIND;
-    Some(format!(
-        "this version of Ichor has no controller for {kind}: the object is validated and stored, but has no effect"
-    ))
-}
-
 /// The stored spelling of a value, if the given one has the same meaning, so that applying a file again changes
 /// nothing. A new value is stored as written [reapply-changes-nothing]: server-side apply compares texts, and a
 /// rewritten value would conflict with the same file of another person.

@@ -154,7 +154,7 @@ fn planned(
             .map(move |machine| MachineOperationStatus {
                 name: machine.name_any(),
                 hostname: machine.spec.hostname.clone(),
-                batch: spec.is_rollout().then_some(number),
+                batch: (spec.is_rollout() || spec.etcd_restore.is_some()).then_some(number),
                 ..MachineOperationStatus::default()
             })
     });
@@ -172,7 +172,7 @@ fn planned(
 }
 
 /// Ends the current entries whose machines have left the cluster, and returns whether there was one. For a removal, this is its last step, and
-/// discovery may have registered the machine again. A rollout skips a machine that a person has removed.
+/// discovery may have registered the machine again. A rollout or a restore skips a machine that a person has removed.
 fn end_departed(snapshot: &Snapshot, entries: &mut [MachineOperationStatus]) -> bool {
     let spec = &snapshot.operation.spec;
     let members = snapshot.machines.iter().filter(|it| is_member(spec, it));
@@ -183,7 +183,7 @@ fn end_departed(snapshot: &Snapshot, entries: &mut [MachineOperationStatus]) -> 
     for entry in entries.iter_mut().filter(|it| names.contains(&it.name)) {
         if entry.step.as_deref() == Some(Step::DeleteMachine.name()) {
             entry.phase = Completed;
-        } else if spec.is_rollout() {
+        } else if spec.is_rollout() || spec.etcd_restore.is_some() {
             (entry.phase, entry.message) = (Held, Some("it has left the cluster".to_owned()));
         } else {
             continue;

@@ -4,7 +4,9 @@ use super::policy::is_automatic;
 use super::{CONSENT, Halt, Report, Snapshot, in_progress};
 use crate::Next;
 use crate::time::{elapsed, in_words};
-use ichor_crds::OperationKind::{KubernetesUpgrade, ReplaceControlPlane, TalosUpgrade};
+use ichor_crds::OperationKind::{
+    EtcdRestore, KubernetesUpgrade, ReplaceControlPlane, TalosUpgrade,
+};
 use ichor_crds::conditions::operation as reason;
 use ichor_crds::{
     COPIED, OperationPhase, RETRY, TalosOperation, TalosOperationStatus, YES, is_copied,
@@ -121,7 +123,12 @@ fn found_late(snapshot: &Snapshot) -> Report {
 fn may_be_inherited(snapshot: &Snapshot) -> bool {
     let created = snapshot.operation.metadata.creation_timestamp.as_ref();
     let is_earlier = created.is_some_and(|it| it.0.as_second() < snapshot.leads_since.as_second());
-    let kinds = [TalosUpgrade, KubernetesUpgrade, ReplaceControlPlane];
+    let kinds = [
+        TalosUpgrade,
+        KubernetesUpgrade,
+        ReplaceControlPlane,
+        EtcdRestore,
+    ];
     is_earlier
         && kinds.contains(&snapshot.operation.spec.kind)
         && !is_automatic(&snapshot.operation)
@@ -131,6 +138,15 @@ fn may_be_inherited(snapshot: &Snapshot) -> bool {
 fn inherited(snapshot: &Snapshot) -> Report {
     let text = "the operation was created before this controller started, perhaps when its kind had no effect. Resume the operation, or delete it";
     snapshot.draft().failed(text).report(Next::OnEvent)
+}
+
+/// Returns the status of an operation that waits for a person for this reason, whatever it was doing.
+pub(crate) fn interrupted(
+    operation: &TalosOperation,
+    why: &str,
+    now: Timestamp,
+) -> TalosOperationStatus {
+    super::Draft::of(operation, now).failed(why).finish()
 }
 
 /// Whether an operation needs no more work.

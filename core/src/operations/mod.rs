@@ -12,6 +12,8 @@ mod notices;
 pub mod policy;
 mod record;
 mod removal;
+#[cfg(test)]
+mod restore_tests;
 mod rules;
 #[cfg(test)]
 mod run_tests;
@@ -26,6 +28,7 @@ mod transition;
 pub use crate::procedure::{Halt, Presence, Wait};
 pub use batch::{Turn, needed, next};
 pub use conclude::{Plan, RequestPlan, conclude, halted};
+pub(crate) use entry::interrupted;
 pub use entry::{Entry, entry, has_ended, is_old};
 pub use kinds::{Batch, Procedure};
 pub use notices::{deletion, notices};

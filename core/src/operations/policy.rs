@@ -70,7 +70,9 @@ pub fn decide(
         for_talos(cluster, &joined),
         for_kubernetes(cluster, &joined),
     ];
-    handled.retain(|it| wishes.iter().any(|wish| wish.goals.contains_key(&it.goal)));
+    // After a restore, a machine has no version until it is read again.
+    let asked = all_handled(cluster, machines).unwrap_or_default();
+    handled.retain(|it| asked.iter().any(|asked| asked.goal == it.goal));
     for (goal, left) in wishes.iter().flat_map(|it| &it.goals) {
         if left.is_empty() && handled.iter().all(|it| it.goal != *goal) {
             handled.push(record(goal, None));
@@ -133,6 +135,25 @@ pub fn decide(
         handled,
         note: note.or(on_hold),
     }
+}
+
+/// Returns a record for each goal in the specs; `None` without the policy.
+pub(crate) fn all_handled(
+    cluster: &TalosCluster,
+    machines: &[&TalosMachine],
+) -> Option<Vec<AutomaticUpgrade>> {
+    let approved: Vec<_> = machines
+        .iter()
+        .copied()
+        .filter(|it| it.is_approved())
+        .collect();
+    let wishes = [
+        for_talos(cluster, &approved),
+        for_kubernetes(cluster, &approved),
+    ];
+    let goals = wishes.iter().flat_map(|it| it.goals.keys());
+    (cluster.spec.upgrade_policy == Some(UpgradePolicy::Automatic))
+        .then(|| goals.map(|goal| record(goal, None)).collect())
 }
 
 fn record(goal: &str, operation: Option<String>) -> AutomaticUpgrade {

@@ -434,6 +434,7 @@ impl World {
                 fresh, graceful, ..
             } => (fresh, Some(Life::Wiped), graceful),
             Order::RemoveMember(_, member) => (member.parse().expect("a number"), None, true),
+            Order::WipeEtcd(..) | Order::RecoverEtcd(_) => panic!("an order of a restore"),
         };
         let (seed, mut entries) = (self.seed, self.status(operation).machines.into_iter());
         let entry = entries

@@ -34,7 +34,8 @@ pub(super) fn judge(
             Stage::Running => Effect::Done,
             _ => Effect::Waiting("the machine is starting"),
         },
-        (Step::Reboot, Presence::Maintenance { .. }) => {
+        (Step::Restore(_), Presence::Running { .. }) if is_new => Effect::Waiting("the machine is starting"),
+        (Step::Reboot | Step::Restore(_), Presence::Maintenance { .. }) => {
             Effect::Failed("the machine came back without its configuration".to_owned())
         }
         (Step::Reset, Presence::Maintenance { .. }) if is_new => Effect::Done,

@@ -1,5 +1,6 @@
 //! The steps that the runner knows.
 
+use super::Restore;
 use ichor_crds::conditions::{machine, operation as reason, reclaim};
 use ichor_crds::{MachineOperationStatus, MachineRole, TalosMachine};
 use ichor_machineconfig::Component;
@@ -42,6 +43,8 @@ pub enum Step {
     CheckApis,
     /// For the whole cluster: update the objects from the bootstrap manifests.
     ApplyManifests,
+    /// A step of the restore of etcd.
+    Restore(Restore),
 }
 
 impl Step {
@@ -68,6 +71,7 @@ impl Step {
             Self::Update(Component::Kubelet) => "updating the kubelet",
             Self::CheckApis => "looking for removed APIs",
             Self::ApplyManifests => "applying the manifests",
+            Self::Restore(step) => step.name(),
         }
     }
 
@@ -81,6 +85,7 @@ impl Step {
             | Self::Update(_)
             | Self::CheckApis => reason::UPGRADING,
             Self::Join => machine::JOINING,
+            Self::Restore(_) => reason::RESTORING,
             Self::ApplyManifests => reason::APPLYING_MANIFESTS,
             Self::Drain => machine::DRAINING,
             Self::LeaveEtcd => reason::LEAVING_ETCD,
@@ -98,7 +103,8 @@ impl Step {
             Self::Install => Some("LifecycleService.Upgrade"),
             Self::Reboot => Some("Reboot"),
             Self::PowerOff => Some("Shutdown"),
-            Self::Reset => Some("Reset"),
+            Self::Reset | Self::Restore(Restore::Wipe | Restore::WipeAgain) => Some("Reset"),
+            Self::Restore(Restore::Recover) => Some("Bootstrap"),
             Self::Update(_) => Some("ApplyConfiguration"),
             _ => None,
         }

@@ -30,6 +30,7 @@ pub use plan::{
 };
 pub use record::{ResetPlan, has_record_of, is_unchanged};
 pub use status::Draft;
+pub(crate) use step::Ending;
 pub use stored::Stored;
 pub use watching::Observation;
 

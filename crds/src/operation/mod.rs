@@ -32,7 +32,7 @@ use serde::{Deserialize, Serialize};
     validation = Rule::new("self.spec.kind != 'etcdRestore' || !has(self.status) || !(has(self.status.startedAt) || self.status.phase == 'InProgress') || !has(self.spec.paused) || !self.spec.paused || (has(oldSelf.spec.paused) && oldSelf.spec.paused)")
         .message("an etcd restore cannot be paused after it has started")
         .field_path(".spec.paused"),
-    doc = "A single operation on a cluster or on one of its machines: an upgrade, a restore, a shutdown, a reboot or a reset. A cluster runs one operation at a time. Deleting an operation cancels the remaining steps, but does not undo requests that were sent. In this version, operations of kinds ciliumUpgrade and etcdRestore are only checked and stored.",
+    doc = "A single operation on a cluster or on one of its machines: an upgrade, a restore, a shutdown, a reboot or a reset. A cluster runs one operation at a time. Deleting an operation cancels the remaining steps, but does not undo requests that were sent. In this version, operations of kind ciliumUpgrade are only checked and stored.",
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterRef.name"),
     printcolumn(name = "Kind", type_ = "string", json_path = ".spec.kind"),
     printcolumn(name = "Machine", type_ = "string", json_path = ".spec.node.name"),
@@ -189,6 +189,6 @@ impl OperationKind {
 
     /// Whether this version of Ichor carries out operations of this kind. The others are only checked and stored.
     pub fn is_carried_out(self) -> bool {
-        !matches!(self, Self::CiliumUpgrade | Self::EtcdRestore)
+        self != Self::CiliumUpgrade
     }
 }

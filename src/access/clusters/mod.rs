@@ -380,7 +380,8 @@ impl Clusters {
         Ok((credential, text.contains("proxy-url")))
     }
 
-    async fn find_secret(&self, name: &str) -> Result<Option<Secret>, CredentialUnavailable> {
+    /// Reads a Secret in the namespace of the clusters.
+    pub async fn find_secret(&self, name: &str) -> Result<Option<Secret>, CredentialUnavailable> {
         let found = self.secrets.get_opt(name).await;
         found.map_err(CredentialUnavailable::Kubernetes)
     }

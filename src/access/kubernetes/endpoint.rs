@@ -90,7 +90,18 @@ fn is_remote(ip: IpAddr) -> bool {
     address.is_ok_and(|address| !address.is_local())
 }
 
-/// Resolves names like the system, without local addresses.
+/// Resolves a name like the system, without local addresses.
+pub async fn resolve(name: &str, allow_local: bool) -> io::Result<std::vec::IntoIter<SocketAddr>> {
+    let all = tokio::net::lookup_host((name, 0)).await?;
+    let remote: Vec<_> = all
+        .filter(|address| allow_local || is_remote(address.ip()))
+        .collect();
+    if remote.is_empty() {
+        return Err(io::Error::other(LocalHost));
+    }
+    Ok(remote.into_iter())
+}
+
 #[derive(Clone, Debug)]
 struct RemoteResolver {
     allow_local: bool,
@@ -107,16 +118,7 @@ impl Service<Name> for RemoteResolver {
 
     fn call(&mut self, name: Name) -> Self::Future {
         let allow_local = self.allow_local;
-        Box::pin(async move {
-            let all = tokio::net::lookup_host((name.as_str(), 0)).await?;
-            let remote: Vec<_> = all
-                .filter(|address| allow_local || is_remote(address.ip()))
-                .collect();
-            if remote.is_empty() {
-                return Err(io::Error::other(LocalHost));
-            }
-            Ok(remote.into_iter())
-        })
+        Box::pin(async move { resolve(name.as_str(), allow_local).await })
     }
 }
 

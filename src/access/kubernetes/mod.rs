@@ -4,13 +4,14 @@ mod budgets;
 mod checks;
 mod clients;
 mod drain;
-mod endpoint;
+pub(super) mod endpoint;
 mod list;
 mod manifests;
 mod object;
 mod own;
 mod removed;
 mod request;
+mod restore;
 mod settings;
 mod twins;
 

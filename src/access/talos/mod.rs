@@ -17,6 +17,8 @@ mod orders;
 mod owner;
 mod presence;
 mod removal;
+mod restore;
+mod snapshot;
 mod user_volumes;
 mod volumes;
 
@@ -26,8 +28,10 @@ pub use ichor_core::machines::node_of;
 pub use machines::{Login, Machine, Machines};
 pub use maintenance::{ClusterCheck, Maintenance, Probe};
 pub use moved::endpoint_addresses;
-pub use orders::Fresh;
+pub use orders::{Fresh, restoring};
 pub use presence::Presence;
+pub use restore::{Restorer, credential, owner};
+pub use snapshot::Source;
 
 // For `ichor init`, which has its own dialer.
 pub use {

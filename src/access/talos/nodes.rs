@@ -69,6 +69,11 @@ impl Machines {
         cluster.map_or(true, |cluster| self.kubernetes.may_be_own(&cluster))
     }
 
+    /// Whether this process uses the API server of a cluster whose secrets are known.
+    pub fn runs_in(&self, cluster: &Managed) -> bool {
+        self.kubernetes.may_be_own(cluster)
+    }
+
     /// Returns what a rollout waits for if one of the health checks of a cluster does not pass.
     pub async fn failed_check(&self, cluster: &TalosCluster) -> Option<Wait> {
         let access = self.administrator(&cluster.name_any(), None).await;

@@ -53,15 +53,19 @@ impl Machine {
 
     /// Completes the reading of the machine. The result is valid for a short time.
     pub fn into_fresh(self) -> Fresh {
-        Fresh {
-            connection: self.connection,
-            read_at: clock::monotonic(),
-            lock: self.lock,
-        }
+        Fresh::new(self.connection, self.lock)
     }
 }
 
 impl Fresh {
+    pub(super) fn new(connection: Connection, lock: Option<Fence>) -> Self {
+        Self {
+            connection,
+            read_at: clock::monotonic(),
+            lock,
+        }
+    }
+
     /// Pulls an installer image, which may be repeated. The error is the answer of Talos.
     pub async fn pull(self, image: &str, has_lifecycle: bool) -> Result<(), String> {
         let api = if has_lifecycle {
@@ -92,6 +96,9 @@ impl Fresh {
 impl Machines {
     /// Sends an order, unless a lease has expired or the reading is too old. A member of etcd is only removed while the disruption `lock` is held.
     pub async fn send(&self, order: Recorded<Order<Fresh>>, lock: Option<&Fence>) -> Answer {
+        if matches!(order.order(), Order::WipeEtcd(..)) {
+            self.metrics.reset_sent();
+        }
         let sent = Box::pin(self.call(order.into_order(), lock)).await;
         sent.unwrap_or_else(|not_sent| not_sent)
     }
@@ -145,6 +152,9 @@ impl Machines {
                 )
                 .answer
             }
+            order @ (Order::WipeEtcd(..) | Order::RecoverEtcd(_)) => {
+                restore(order, &self.leader).await?
+            }
             Order::RemoveMember(machine, member) => {
                 let cluster = machine.spec.cluster_ref.as_ref().map_or("", |it| &it.name);
                 let managed = self.managed(cluster).await;
@@ -154,6 +164,27 @@ impl Machines {
             }
         })
     }
+}
+
+/// Sends an order of a restore while the `lease` is held.
+pub async fn restoring(order: Recorded<Order<Fresh>>, lease: &Fence) -> Answer {
+    restore(order.into_order(), lease)
+        .await
+        .unwrap_or_else(|not_sent| not_sent)
+}
+
+async fn restore(order: Order<Fresh>, lease: &Fence) -> Result<Answer, Answer> {
+    Ok(match order {
+        Order::WipeEtcd(fresh, is_separate) => answer(
+            fresh.into_connection(lease)?.wipe_etcd(is_separate).await,
+            "the wipe of etcd",
+        ),
+        Order::RecoverEtcd(fresh) => answer(
+            fresh.into_connection(lease)?.recover_etcd().await,
+            "the Bootstrap from the snapshot",
+        ),
+        _ => Answer::not_sent("the request is not part of a restore"),
+    })
 }
 
 /// The installer needs the image by its digest, which only a pull returns. The layers are already on the machine.

@@ -20,7 +20,7 @@ pub use error::ConfigError;
 pub use node::read_current;
 pub use objects::{read, read_additions, read_cluster, read_for_preview};
 pub use overrides::overrides;
-pub use patch::{PatchError, parse_patches, replace_patches, test_patch};
+pub use patch::{PatchError, items, parse_patches, replace_patches, test_patch};
 pub use preview::{ClusterObjects, Preview};
 pub use render::{compare, redacted, render};
 pub use secret::read_secrets;

@@ -102,7 +102,7 @@ pub fn replace_patches(objects: &mut Objects, patches: &[TalosConfigPatch]) -> b
 }
 
 /// Replaces each list, as `kubectl get` prints it, with its items.
-fn items(documents: Vec<Value>) -> Vec<Value> {
+pub fn items(documents: Vec<Value>) -> Vec<Value> {
     let items = |document: Value| match (document["kind"].as_str(), document["items"].as_array()) {
         (Some("List" | "TalosConfigPatchList"), Some(items)) => items.clone(),
         _ => vec![document],

@@ -10,6 +10,8 @@ mod tests;
 pub use cluster::{bundle, control_planes, kubernetes_ca};
 pub use file::{default_talosconfig, talos_folder, write_private};
 
+use crate::runtime::api_server;
+use anyhow::Context as _;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use ichor_certs::access::{self, Grant, PrivateKey, Signed, Summary};
@@ -109,6 +111,14 @@ impl ClientConfig {
             signed: access::sign(ca, &key.signing_request()?, grant, now)?,
             key,
         })
+    }
+
+    /// Creates a client with this kubeconfig.
+    pub async fn client(&self) -> anyhow::Result<kube::Client> {
+        // The error would quote the key.
+        let config = kube::config::Kubeconfig::from_yaml(&self.text()?).ok();
+        let config = api_server::with_proxy(config.context("the new kubeconfig is invalid")?);
+        Ok(api_server::builder(config.await?)?.build())
     }
 
     /// Returns a file with only this context. It contains the private key.

@@ -5,14 +5,13 @@ use super::{Init, InitError, Progress};
 use crate::actions::adopt::{self, Members};
 use crate::actions::credentials::ClientConfig;
 use crate::actions::error::{ActionError, bounded};
-use crate::runtime::{api_server, clock};
+use crate::runtime::clock;
 use anyhow::{Context as _, Result, anyhow};
 use ichor_crds::AccessMode;
 use jiff::SignedDuration;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::api::{ApiResource, DynamicObject, ListParams, Patch, PatchParams};
-use kube::config::Kubeconfig;
 use kube::core::GroupVersionKind;
 use kube::{Api, Client, ResourceExt as _};
 
@@ -22,15 +21,6 @@ const DEPLOYMENT: &str = "ichor-controller";
 const PODS: &str = "app.kubernetes.io/name=ichor,app.kubernetes.io/component=controller";
 
 impl Init {
-    /// Creates a client for the endpoint. Its certificate outlasts all waits.
-    pub(super) async fn client(&self) -> Result<Client> {
-        let config = self.kubeconfig(SignedDuration::from_hours(24))?.text()?;
-        // The error would quote the key.
-        let config = Kubeconfig::from_yaml(&config).ok();
-        let config = api_server::with_proxy(config.context("the new kubeconfig is invalid")?);
-        Ok(api_server::builder(config.await?)?.build())
-    }
-
     pub(super) fn kubeconfig(&self, life: SignedDuration) -> Result<ClientConfig> {
         let (cluster, now) = (&self.request.cluster, clock::now());
         let (ca, url) = (self.keys.bundle.kubernetes_ca(now)?, &cluster.spec.endpoint);

@@ -5,8 +5,6 @@ use crate::access::{Maintenance, answer, etcd_member, machine_identity, pinned};
 use crate::runtime::clock;
 use anyhow::{Context as _, Result, bail};
 use futures::future::join_all;
-use ichor_certs::Role;
-use ichor_certs::mint::mint_client;
 use ichor_core::health::Etcd;
 use ichor_core::init::{Configured, Facts, Member, Seen, Sent, Step, decide};
 use ichor_core::machine::{Answer, Cause, NotCarriedOut};
@@ -74,9 +72,7 @@ impl Init {
 
     /// Makes a new credential for the Talos API [short-lived-credentials].
     pub(super) fn credential(&self) -> Result<Credential> {
-        let now = clock::now();
-        let ca = self.keys.bundle.os_ca(now)?;
-        Ok(Credential::minted(ca, &mint_client(ca, Role::Admin, now)?)?)
+        crate::access::credential(&self.keys.bundle)
     }
 
     async fn look(&self, listed: &Listed) -> Result<(&Member, Seen, Option<Link>)> {

@@ -14,7 +14,9 @@ mod progress;
 pub use error::InitError;
 pub use manifests::NAMESPACE;
 pub use plan::Candidate;
+pub(super) use plan::{patiently, sighted};
 pub use progress::Event;
+pub(super) use progress::Progress;
 
 use super::credentials::{ClientConfig, Merged};
 use crate::runtime::clock;
@@ -29,7 +31,6 @@ use ichor_crds::{
 use ichor_talos::{Dialer, DialerOptions};
 use jiff::SignedDuration;
 use kube::ResourceExt as _;
-use progress::Progress;
 use std::collections::HashSet;
 use std::hash::Hash;
 use std::path::PathBuf;
@@ -136,7 +137,10 @@ impl Init {
             progress.done(format!("context {context} saved in {}", path.display()));
         }
         self.install_talos(&mut progress).await?;
-        let client = self.client().await?;
+        let client = self
+            .kubeconfig(SignedDuration::from_hours(24))?
+            .client()
+            .await?;
         self.install_ichor(&client, &mut progress).await?;
         self.hand_over(&client, &mut progress).await?;
         self.state.finished = true;

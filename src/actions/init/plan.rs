@@ -36,7 +36,7 @@ impl Init {
     pub async fn plan(&mut self) -> Result<Vec<Candidate>> {
         let requests = self.request.machines.clone();
         let probes = requests.iter();
-        let probes = join_all(probes.map(|it| self.probe(it.address))).await;
+        let probes = join_all(probes.map(|it| patiently(&self.dialer, it.address))).await;
         let (mut candidates, mut planned) = (Vec::new(), Vec::<Objects>::new());
         for (request, probe) in requests.iter().zip(probes) {
             let address = request.address;
@@ -71,17 +71,6 @@ impl Init {
         });
         self.listed = listed.collect::<Result<_>>()?;
         Ok(candidates)
-    }
-
-    /// Probes an address. A probe is made for scans, and gives up quickly.
-    async fn probe(&self, address: NodeAddress) -> Probe {
-        for _ in 1..PROBES {
-            let found = Box::pin(probe(&self.dialer, address.ip())).await;
-            if !matches!(found, Probe::Silence | Probe::Unclear) {
-                return found;
-            }
-        }
-        Box::pin(probe(&self.dialer, address.ip())).await
     }
 
     /// Returns the record for a machine, with its approval if that is new.
@@ -140,7 +129,7 @@ impl Init {
             return Ok((relisted(known, request), None));
         }
         self.check_versions(&seen.talos_version)?;
-        let mut machine = self.sighted(request.address, seen)?;
+        let mut machine = sighted(&self.request.cluster.name_any(), request.address, seen)?;
         let approval = ApprovalRequest {
             role: Some(request.role),
             hostname: request.hostname.clone(),
@@ -179,28 +168,6 @@ impl Init {
         }
     }
 
-    /// Returns the TalosMachine that discovery would create.
-    fn sighted(&self, address: NodeAddress, seen: &Maintenance) -> Result<TalosMachine> {
-        let place = Place {
-            cluster: &self.request.cluster.name_any(),
-            namespace: None,
-            address: address.ip(),
-            is_endpoint: false,
-            is_new_cluster: true,
-        };
-        let sighting = Sighting {
-            identity: seen.identity.clone(),
-            hardware: seen.hardware.clone(),
-            fingerprint: seen.fingerprint.clone(),
-            talos_version: Some(seen.talos_version.clone()).filter(|it| !it.is_empty()),
-        };
-        match discovery::decide(place, &sighting, &[], &Incumbent::Nothing, 0) {
-            Decision::Register(machine) | Decision::Update(machine) => Ok(*machine),
-            Decision::Report(finding) => Err(anyhow!(finding.note)),
-            Decision::Nothing => Err(anyhow!("it cannot be identified")),
-        }
-    }
-
     fn objects(&self, machine: &TalosMachine) -> Objects {
         let mut objects = Objects {
             machine: machine.clone(),
@@ -233,6 +200,39 @@ impl Init {
             address,
             rendered,
         })
+    }
+}
+
+/// Probes an address several times. A probe is made for scans, and gives up quickly.
+pub async fn patiently(dialer: &ichor_talos::Dialer, address: NodeAddress) -> Probe {
+    for _ in 1..PROBES {
+        let found = Box::pin(probe(dialer, address.ip())).await;
+        if !matches!(found, Probe::Silence | Probe::Unclear) {
+            return found;
+        }
+    }
+    Box::pin(probe(dialer, address.ip())).await
+}
+
+/// Returns the TalosMachine that discovery would create.
+pub fn sighted(cluster: &str, address: NodeAddress, seen: &Maintenance) -> Result<TalosMachine> {
+    let place = Place {
+        cluster,
+        namespace: None,
+        address: address.ip(),
+        is_endpoint: false,
+        is_new_cluster: true,
+    };
+    let sighting = Sighting {
+        identity: seen.identity.clone(),
+        hardware: seen.hardware.clone(),
+        fingerprint: seen.fingerprint.clone(),
+        talos_version: Some(seen.talos_version.clone()).filter(|it| !it.is_empty()),
+    };
+    match discovery::decide(place, &sighting, &[], &Incumbent::Nothing, 0) {
+        Decision::Register(machine) | Decision::Update(machine) => Ok(*machine),
+        Decision::Report(finding) => Err(anyhow!(finding.note)),
+        Decision::Nothing => Err(anyhow!("it cannot be identified")),
     }
 }
 

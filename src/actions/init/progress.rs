@@ -17,7 +17,7 @@ pub enum Event {
 }
 
 /// Passes events on, each wait only once per step.
-pub(super) struct Progress<'a> {
+pub(in crate::actions) struct Progress<'a> {
     report: &'a mut dyn FnMut(Event),
     timeout: Duration,
     since: Instant,

@@ -9,5 +9,5 @@ mod state;
 pub use change::{pause, resume};
 pub use preview::{Preview, preview};
 pub use progress::{about, headline, steps};
-pub use request::{NodeRequest, new_operation, refusal};
+pub use request::{NodeRequest, new_operation, new_restore, refusal};
 pub use state::{State, failure, message};

@@ -65,6 +65,23 @@ impl NodeRequest<'_> {
     }
 }
 
+/// Builds the restore of a cluster from a snapshot of a backup. `identity` names the Secret that decrypts it.
+pub fn new_restore(
+    cluster: &str,
+    namespace: &str,
+    (backup, snapshot): (&str, &str),
+    identity: Option<&str>,
+) -> TalosOperation {
+    let mut operation = new_operation(OperationKind::EtcdRestore, cluster, namespace, None);
+    operation.spec.etcd_restore = Some(ichor_crds::EtcdRestore {
+        backup_ref: ichor_crds::LocalReference::new(backup),
+        snapshot: snapshot.to_owned(),
+        identity_secret_ref: identity.map(ichor_crds::LocalReference::new),
+        confirm: cluster.to_owned(),
+    });
+    operation
+}
+
 /// Builds an operation on a cluster, or on one machine of it.
 pub fn new_operation(
     kind: OperationKind,

@@ -1,13 +1,13 @@
 //! The plans of operations on a cluster.
 
 use super::{Plan, Question};
-use crate::actions::operation::new_operation;
+use crate::actions::operation::{new_operation, new_restore};
 use crate::actions::rows::{display_name, visible};
 use ichor_core::Parsed;
 use ichor_core::version::Minor;
 use ichor_crds::{
-    MachineRole, ManifestState, OperationKind, TalosCluster, TalosClusterSpec, TalosMachine,
-    TalosOperation, TalosUpgrade,
+    MachineRole, ManifestState, OperationKind, TalosCluster, TalosClusterSpec, TalosEtcdBackup,
+    TalosMachine, TalosOperation, TalosUpgrade,
 };
 use kube::ResourceExt as _;
 
@@ -55,6 +55,45 @@ impl Plan {
                 .into(),
             ..Self::cluster(operation, text, "shut it down")
         }
+    }
+
+    /// Builds and describes the restore from a snapshot of a backup, or else from its newest. `identity` names the Secret that decrypts it.
+    pub fn restore_from(
+        backup: &TalosEtcdBackup,
+        snapshot: Option<&str>,
+        identity: Option<&str>,
+    ) -> Result<Self, &'static str> {
+        let mut listed = backup.status.iter().flat_map(|it| &it.snapshots);
+        let listed = listed.find(|it| snapshot.is_none_or(|name| it.name == name));
+        let name = snapshot
+            .or(listed.map(|it| it.name.as_str()))
+            .ok_or("the backup lists no snapshot; ichor backup list says why")?;
+        if identity.is_none() && listed.is_some_and(|it| it.encrypted) {
+            return Err("the snapshot is encrypted, so the restore needs an identity of age");
+        }
+        let (cluster, namespace) = (
+            &backup.spec.cluster_ref.name,
+            backup.namespace().unwrap_or_default(),
+        );
+        let operation = new_restore(cluster, &namespace, (&backup.name_any(), name), identity);
+        Ok(Self::restore(
+            operation,
+            listed.and_then(|it| Some(it.taken_at.as_ref()?.0)),
+        ))
+    }
+
+    /// Describes the restore of etcd from a snapshot, which was taken at this time if that is known.
+    pub fn restore(operation: TalosOperation, taken_at: Option<jiff::Timestamp>) -> Self {
+        let (spec, unknown) = (&operation.spec, || "the snapshot".to_owned());
+        let text = format!(
+            "RESTORE etcd of cluster {} from {}. Every change of a Kubernetes object since {} is LOST. Ichor verifies the snapshot, and then \
+             WIPES the partition EPHEMERAL of every control plane, with etcd and the local data of Pods. The control planes keep their \
+             configuration, and workers are not wiped. A restore cannot be paused.",
+            spec.cluster_ref.name,
+            visible(spec.etcd_restore.as_ref().map_or("", |it| &it.snapshot)),
+            taken_at.map_or_else(unknown, |it| it.strftime("%Y-%m-%d %H:%M UTC").to_string())
+        );
+        Self::cluster(operation, text, "restore it")
     }
 
     /// Describes an upgrade of Talos, of Kubernetes, or of the objects of the bootstrap manifests.

@@ -17,7 +17,7 @@ use ichor_crds::{NodeAddress, TalosCluster, TalosMachine, TalosOperation};
 use kube::api::{DynamicObject, ListParams};
 use kube::{Client, Resource as _, ResourceExt};
 use std::io::Write as _;
-use table::Table;
+pub use table::Table;
 
 /// The formats of `-o`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -36,7 +36,7 @@ pub enum Format {
 
 impl Format {
     /// Returns the format of an object; `None` for tables.
-    fn object_format(self) -> Option<OutputFormat> {
+    pub fn object_format(self) -> Option<OutputFormat> {
         match self {
             Self::Table | Self::Wide => None,
             Self::Json => Some(OutputFormat::Json),
@@ -58,9 +58,10 @@ pub struct ListArgs {
         hide_possible_values = true,
         default_value_t = Format::Table
     )]
-    output: Format,
+    pub output: Format,
+    /// Flags of the connection.
     #[command(flatten)]
-    kube: KubeArgs,
+    pub kube: KubeArgs,
 }
 
 /// Arguments of `ichor machine list` and `ichor operation list`.
@@ -133,6 +134,16 @@ pub async fn list_operations(args: &ClusterListArgs) -> anyhow::Result<Outcome> 
     let reboot = ichor_command("node reboot NAME", args.list.kube.namespace());
     let next = format!("To start one, for example: {reboot}");
     list::<TalosOperation>(&args.list, cluster, &next).await
+}
+
+/// Lists backups.
+pub async fn list_backups(args: &ListArgs) -> anyhow::Result<Outcome> {
+    list::<ichor_crds::TalosEtcdBackup>(
+        args,
+        None,
+        "To see how to create one: ichor backup create --help",
+    )
+    .await
 }
 
 /// Lists requests for access to the Talos API.

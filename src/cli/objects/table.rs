@@ -38,6 +38,24 @@ struct Row {
 }
 
 impl Table {
+    /// Creates a table with these columns.
+    pub fn new<const N: usize>(names: [&str; N], rows: impl Iterator<Item = [String; N]>) -> Self {
+        Self {
+            column_definitions: names
+                .map(|name| Column {
+                    name: name.to_owned(),
+                    priority: 0,
+                })
+                .into(),
+            rows: Some(
+                rows.map(|cells| Row {
+                    cells: cells.map(Value::from).into(),
+                })
+                .collect(),
+            ),
+        }
+    }
+
     /// Reads the objects of a kind that match the field selector.
     pub async fn read<K: Namespaced>(
         client: &Client,

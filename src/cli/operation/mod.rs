@@ -8,6 +8,6 @@ mod start;
 
 pub use args::{EXIT_CODES, FollowArgs, PauseArgs, ResumeArgs, StartArgs};
 pub use change::{pause, resume};
-pub use follow::follow;
+pub use follow::{follow, go_on};
 pub use rollout::RolloutArgs;
-pub use start::start;
+pub use start::{about, ask, confirm, create, start};

@@ -16,15 +16,29 @@ use kube::{Client, ResourceExt as _};
 
 /// Starts the operation, and follows it with `--watch`.
 pub async fn start(client: &Client, plan: &Plan, start: &StartArgs) -> anyhow::Result<Outcome> {
+    let mut screen = Screen::new(start.watch.end.output.is_some());
+    if let Some(outcome) = Box::pin(confirm(client, plan, start, &mut screen)).await? {
+        return Ok(outcome);
+    }
+    let created = create(client, &plan.operation, &mut screen).await?;
+    go_on(client, created, &start.watch, screen).await
+}
+
+/// Shows what will happen, and asks the questions. Returns the outcome of the command unless the operation is to be created.
+pub async fn confirm(
+    client: &Client,
+    plan: &Plan,
+    start: &StartArgs,
+    screen: &mut Screen,
+) -> anyhow::Result<Option<Outcome>> {
     let args = &start.watch;
-    let mut screen = Screen::new(args.end.output.is_some());
     match refusal(client, &plan.operation).await? {
         Some(text) if start.dry_run && plan.operation.spec.is_rollout() => {
             screen.print(&[Line::step(Label::Warning, text)])?;
         }
         Some(text) => {
             screen.print_last(&[Line::step(Label::Refused, text)]);
-            return Ok(Outcome::Failed);
+            return Ok(Some(Outcome::Failed));
         }
         None => {}
     }
@@ -46,7 +60,7 @@ pub async fn start(client: &Client, plan: &Plan, start: &StartArgs) -> anyhow::R
             ));
             if !start.dry_run {
                 screen.print(&lines)?;
-                return Ok(Outcome::Done);
+                return Ok(Some(Outcome::Done));
             }
         } else {
             lines.extend(described(&preview, start.dry_run));
@@ -58,24 +72,30 @@ pub async fn start(client: &Client, plan: &Plan, start: &StartArgs) -> anyhow::R
             .output
             .map(|format| output::print(&plan.operation, format))
             .transpose()?;
-        return Ok(Outcome::Done);
+        return Ok(Some(Outcome::Done));
     }
-    let mut answers = Answers::new();
+    ask(plan, &mut Answers::new(), screen).await
+}
+
+/// Asks the questions of a plan. Without the right answers, returns the outcome of the command.
+pub async fn ask(
+    plan: &Plan,
+    answers: &mut Answers,
+    screen: &mut Screen,
+) -> anyhow::Result<Option<Outcome>> {
     for Question { text, names } in &plan.questions {
         let wrong = format!("that is not {}", names.join(" or "));
         let right = |typed: &str| names.iter().any(|name| name == typed);
-        let ended = answers.ask(&mut screen, text, &wrong, right).await?;
-        if let Some(outcome) = ended {
-            return Ok(outcome);
+        let ended = answers.ask(screen, text, &wrong, right).await?;
+        if ended.is_some() {
+            return Ok(ended);
         }
     }
-    let created = create(client, &plan.operation, &mut screen).await?;
-    let text = format!("{} created", resource_name(&created));
-    screen.print(&[Line::step(Label::Request, text)])?;
-    go_on(client, created, args, screen).await
+    Ok(None)
 }
 
-fn about(plan: &Plan) -> Vec<Line> {
+/// Returns the facts and texts of a plan.
+pub fn about(plan: &Plan) -> Vec<Line> {
     let mut lines: Vec<_> = plan.rows.iter().flat_map(Row::lines).collect();
     lines.extend((!lines.is_empty()).then(String::new));
     lines.extend(plan.texts.iter().flat_map(|text| lay_out(text, WIDTH)));
@@ -108,18 +128,29 @@ fn described(preview: &Preview, is_dry_run: bool) -> Vec<Line> {
 }
 
 /// Creates the operation. If there is no clear answer, it looks for the operation, whose name is random.
-async fn create(
+pub async fn create(
     client: &Client,
     wanted: &TalosOperation,
     screen: &mut Screen,
 ) -> anyhow::Result<TalosOperation> {
-    let error = match object::create(client, wanted, false).await {
-        Err(error) if !error.is_not_created() => error,
-        created => return Ok(created?),
+    let created = match object::create(client, wanted, false).await {
+        Err(error) if !error.is_not_created() => object::find(client, wanted)
+            .await
+            .ok()
+            .flatten()
+            .ok_or(error),
+        created => Ok(created?),
     };
-    if let Ok(Some(created)) = object::find(client, wanted).await {
-        return Ok(created);
-    }
+    let error = match created {
+        Ok(created) => {
+            screen.print(&[Line::step(
+                Label::Request,
+                format!("{} created", resource_name(&created)),
+            )])?;
+            return Ok(created);
+        }
+        Err(error) => error,
+    };
     let (name, namespace) = (wanted.name_any(), wanted.namespace().unwrap_or_default());
     let show = ichor_command(&format!("operation show {name}"), &namespace);
     let text = format!("it is not known whether the operation was created. To check: {show}");

@@ -81,14 +81,17 @@ impl Context {
         )
     }
 
-    /// Forgets what this process has measured for an operation.
-    pub fn forget(&self, operation: &TalosOperation) {
+    /// Forgets what this process has measured and kept for an operation.
+    pub async fn forget(&self, operation: &TalosOperation) {
         let (uid, runner) = (purpose(operation).uid, self.runner(operation));
         for machine in operation.status.iter().flat_map(|it| &it.machines) {
             runner.forget(&machine.name);
         }
         self.first_seen.forget(&uid);
         self.locked.forget(&uid);
+        if operation.spec.etcd_restore.is_some() {
+            self.services.snapshots.forget(&uid).await;
+        }
     }
 }
 

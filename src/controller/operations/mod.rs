@@ -6,6 +6,7 @@
 //! the plan.
 
 mod args;
+mod backup;
 mod context;
 mod execute;
 mod look;
@@ -24,7 +25,8 @@ use ichor_core::Notice;
 use ichor_core::disruption::Transition as _;
 use ichor_core::operations::{self, Entry, Snapshot, entry, has_ended};
 use ichor_crds::{
-    COPIED, OperationKind, RETRY, TalosCluster, TalosOperation, TalosOperationStatus,
+    COPIED, OperationKind, RETRY, TalosCluster, TalosEtcdBackup, TalosOperation,
+    TalosOperationStatus,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Resource, ResourceExt};
@@ -56,13 +58,30 @@ pub fn add(args: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc
     let history = history.keep(manager.stop());
     manager.spawn("operation history", history);
     let waker = manager.add(Arc::new(Operations(context)), args.operation_concurrency);
+    // An upgrade may wait for a snapshot.
+    let (upgrades, taken) = (all.clone(), |it: &TalosEtcdBackup| {
+        it.status
+            .as_ref()
+            .and_then(|it| it.last_successful_time.clone())
+    });
+    manager.wake_on::<TalosEtcdBackup>(
+        &waker,
+        move |before, now| taken(before) != taken(now) || spec_changed(before, now),
+        move |backup| open(&upgrades, &backup.spec.cluster_ref.name),
+    );
     // The cluster may have been paused.
     manager.wake_on::<TalosCluster>(&waker, spec_changed, move |cluster| {
-        let name = cluster.name_any();
-        let all = all.all().into_iter();
-        let open = all.filter(|it| it.spec.cluster_ref.name == name && !has_ended(it));
-        open.map(|operation| operation.name_any()).collect()
+        open(&all, &cluster.name_any())
     });
+}
+
+/// Returns the names of the operations of a cluster that have not ended.
+fn open(all: &crate::kit::Store<TalosOperation>, cluster: &str) -> Vec<String> {
+    let open = all
+        .all()
+        .into_iter()
+        .filter(|it| it.spec.cluster_ref.name == cluster && !has_ended(it));
+    open.map(|operation| operation.name_any()).collect()
 }
 
 struct Operations(Arc<Context>);
@@ -98,7 +117,7 @@ impl Reconciler for Operations {
                 locks.release(&holder).await;
             }
             if has_ended(&snapshot.operation) {
-                context.forget(&snapshot.operation);
+                context.forget(&snapshot.operation).await;
                 locks.repaired(&holder);
             }
             next
@@ -111,7 +130,7 @@ impl Reconciler for Operations {
     /// [deletion-recalls-nothing].
     async fn deleted(&self, operation: &TalosOperation) {
         let (context, purpose) = (&self.0, purpose(operation));
-        context.forget(operation);
+        context.forget(operation).await;
         if operation.cluster().is_some() {
             // The machine may still be leaving, and nobody watches it now.
             if let Some(machine) = operations::only_reboot(operation) {

@@ -3,7 +3,7 @@
 use super::context::{Context, purpose};
 use super::execute::{request, write_machine};
 use crate::access::Fresh;
-use crate::controller::runner::{Runner, send};
+use crate::controller::runner::send;
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use futures::StreamExt as _;
@@ -32,11 +32,14 @@ pub async fn step(context: &Context, snapshot: &mut Snapshot) -> anyhow::Result<
         Turn::Continue(jobs) => jobs,
         Turn::Start(jobs) => match runner.gate(snapshot.cluster.as_ref()).await {
             Some(wait) => return Ok(halted(snapshot, Halt::Wait(wait), settings)),
-            None => jobs,
+            None => match super::backup::snapshot_first(context, snapshot).await? {
+                Some(report) => return Ok(report),
+                None => jobs,
+            },
         },
     };
     let lock = lock(context, &snapshot.operation, &jobs).await?;
-    let progress = steps(context, &runner, jobs, &lock).await?;
+    let progress = steps(context, &snapshot.operation, jobs, &lock).await?;
     snapshot.now = clock::now();
     let plan = match conclude(snapshot, progress, settings) {
         Plan::Report(report) => return Ok(*report),
@@ -81,7 +84,7 @@ async fn lock(context: &Context, operation: &TalosOperation, jobs: &[Job]) -> an
 /// Makes the steps at the same time. A step that has not ended when the requests of others are due is made again later.
 async fn steps(
     context: &Context,
-    runner: &Runner<'_>,
+    operation: &TalosOperation,
     jobs: Vec<Job>,
     lock: &Lock,
 ) -> anyhow::Result<Vec<Progress<Fresh>>> {
@@ -92,7 +95,18 @@ async fn steps(
             }
             lock => lock.as_ref().ok().and_then(Option::as_ref),
         };
-        let progress = Box::pin(runner.step(&mut job, lock)).await?;
+        let progress = match job.step() {
+            Some(Step::Restore(step)) => {
+                Box::pin(super::backup::restore(
+                    context,
+                    operation,
+                    (&mut job, step),
+                    lock,
+                ))
+                .await?
+            }
+            _ => Box::pin(context.runner(operation).step(&mut job, lock)).await?,
+        };
         if let State::Moved(address) = progress.state {
             write_machine(context, &job.machine, moved(&job.machine, address)).await;
         }

@@ -59,6 +59,7 @@ pub async fn run(client: &Client, namespace: &str, table: &watch::Sender<Table>)
         summaries(CLUSTER, client, namespace, summary::cluster),
         summaries(MACHINE, client, namespace, summary::machine),
         summaries("TalosOperation", client, namespace, summary::operation),
+        summaries("TalosEtcdBackup", client, namespace, summary::backup),
         summaries("MachineReclaim", client, namespace, summary::reclaim),
         summaries("TalosConfigPatch", client, namespace, |it| {
             Summary::Patch(summary::patch(it))

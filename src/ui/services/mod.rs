@@ -6,6 +6,7 @@
 )]
 
 mod access;
+mod backups;
 mod details;
 mod fields;
 mod machines;
@@ -18,14 +19,15 @@ mod session;
 use super::state::Ui;
 use connectrpc::Router;
 use ichor_api::{
-    AccessServiceExt, MachineServiceExt, ObjectServiceExt, OperationServiceExt, PatchServiceExt,
-    ReclaimServiceExt, SessionServiceExt,
+    AccessServiceExt, BackupServiceExt, MachineServiceExt, ObjectServiceExt, OperationServiceExt,
+    PatchServiceExt, ReclaimServiceExt, SessionServiceExt,
 };
 use std::sync::Arc;
 
 pub fn router(ui: Arc<Ui>) -> Router {
     let services = [
         AccessServiceExt::register,
+        BackupServiceExt::register,
         MachineServiceExt::register,
         ObjectServiceExt::register,
         OperationServiceExt::register,

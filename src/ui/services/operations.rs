@@ -1,6 +1,7 @@
 //! Starts, pauses and resumes operations.
 
 use super::fields;
+use crate::actions::backup::find_backup;
 use crate::actions::cluster::find_cluster;
 use crate::actions::find::{find_machine, find_operation, machines_of};
 use crate::actions::operation::{self, NodeRequest, State, new_operation};
@@ -180,6 +181,19 @@ async fn of_cluster(
                 .await
                 .map_err(failed)?;
             return Ok(Plan::shutdown(&name, namespace, &machines));
+        }
+        OperationKind::EtcdRestore => {
+            let backup = find_backup(client, namespace, &fields::name("backup", &request.backup)?)
+                .await
+                .map_err(failed)?;
+            let secret = fields::given(&request.identity_secret);
+            let plan = Plan::restore_from(&backup, Some(&request.snapshot), secret.as_deref());
+            let plan = plan.map_err(|why| invalid("snapshot", why))?;
+            return if backup.spec.cluster_ref.name == name {
+                Ok(plan)
+            } else {
+                Err(invalid("backup", "belongs to another cluster"))
+            };
         }
         OperationKind::Reboot => {
             let only_required = request.only_required.then_some(true);

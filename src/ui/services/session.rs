@@ -14,7 +14,7 @@ use kube::Api;
 use kube::api::PostParams;
 
 /// The verb and the resource that buttons need, with the least role that has them.
-const RIGHTS: [(&str, &str, &str); 13] = [
+const RIGHTS: [(&str, &str, &str); 14] = [
     ("create", "talosoperations", "operator"),
     ("patch", "talosoperations", "operator"),
     ("delete", "talosoperations", "operator"),
@@ -22,6 +22,7 @@ const RIGHTS: [(&str, &str, &str); 13] = [
     ("reclaim", "machinereclaims", "operator"),
     ("delete", "machinereclaims", "operator"),
     ("patch", "talosclusters", "operator"),
+    ("patch", "talosetcdbackups", "operator"),
     ("approve", "talosmachines", "approver"),
     ("approve", "talosaccessrequests", "approver"),
     ("wipe", "talosmachines", "admin"),

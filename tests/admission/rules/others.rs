@@ -205,6 +205,13 @@ fn backups() -> Vec<Row> {
         .first("user \"editor\" cannot get Secret \"junk\" in namespace ichor-system, which Ichor would read for them: requires verb \"get\" on secrets"),
         row(
             kind,
+            "choosing the destination or the recipients requires verb get on the secrets bundle of the cluster",
+            by_editor(Attempt::Patch("nightly", json!({"spec": {"schedule": "0 4 * * *"}}))),
+            by_editor(Attempt::Patch("nightly", json!({"spec": {"encryption": null}}))),
+            "spec.destination: Forbidden: a snapshot contains the secrets of its cluster, so user \"editor\" may choose the destination and the recipients only with verb \"get\" on Secret \"prod-bundle\"",
+        ),
+        row(
+            kind,
             "the URL may not contain a password, and the message does not repeat it",
             create(json!({"destination": s3("junk")})),
             create(json!({"destination": {"volume": null, "s3": {"endpoint": "https://user:password@s3.example.com", "bucket": "backups", "credentialsSecretRef": {"name": "junk"}}}})),

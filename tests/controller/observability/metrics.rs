@@ -27,8 +27,13 @@ fn documented() -> Result<BTreeMap<String, Metric>> {
     Ok(rows.collect())
 }
 
-/// Metrics that a successful reclaim does not expose.
-const ONLY_AFTER_ERRORS: [&str; 1] = ["workqueue_retries_total"];
+/// Metrics that a successful reclaim does not expose. `tests/backups` checks those of backups.
+const ELSEWHERE: [&str; 4] = [
+    "workqueue_retries_total",
+    "ichor_backup_last_success_timestamp_seconds",
+    "ichor_backup_ready",
+    "ichor_backup_stale",
+];
 
 #[tokio::test]
 async fn every_metric_is_valid_and_documented() -> Result<()> {
@@ -45,7 +50,7 @@ async fn every_metric_is_valid_and_documented() -> Result<()> {
     }
     let missing: Vec<&String> = documented
         .keys()
-        .filter(|name| !scraped.contains_key(*name) && !ONLY_AFTER_ERRORS.contains(&name.as_str()))
+        .filter(|name| !scraped.contains_key(*name) && !ELSEWHERE.contains(&name.as_str()))
         .collect();
     ensure!(missing.is_empty(), "these metrics are missing: {missing:?}");
     Ok(())

@@ -1,6 +1,7 @@
 import { Code, ConnectError, createClient, type Interceptor } from "@connectrpc/connect";
 import { createConnectTransport } from "@connectrpc/connect-web";
 import { AccessService } from "./generated/ichor/v1alpha1/access_pb";
+import { BackupService } from "./generated/ichor/v1alpha1/backups_pb";
 import { MachineService } from "./generated/ichor/v1alpha1/machines_pb";
 import { ObjectService } from "./generated/ichor/v1alpha1/objects_pb";
 import { OperationService } from "./generated/ichor/v1alpha1/operations_pb";
@@ -44,6 +45,7 @@ const transport = createConnectTransport({ baseUrl: "/", useBinaryFormat: true, 
 
 export const api = {
   access: createClient(AccessService, transport),
+  backups: createClient(BackupService, transport),
   machines: createClient(MachineService, transport),
   objects: createClient(ObjectService, transport),
   operations: createClient(OperationService, transport),

@@ -8,6 +8,7 @@ const KINDS = {
   MachineReclaim: "reclaims",
   TalosConfigPatch: "patches",
   TalosAccessRequest: "accessRequests",
+  TalosEtcdBackup: "backups",
 } as const;
 export type Kind = keyof typeof KINDS;
 type Lists = Pick<Objects, (typeof KINDS)[Kind]>;
@@ -36,6 +37,7 @@ let live: Live = {
   reclaims: [],
   patches: [],
   accessRequests: [],
+  backups: [],
   forbidden: [],
   synced: false,
   outage: "",

@@ -12,7 +12,7 @@ const CREATE = "create talosoperations";
 const DRAIN = "Do not evict Pods first, for example while the Kubernetes API is down";
 type Request = Omit<Parameters<typeof api.operations.createOperation>[0], "$typeName">;
 
-function Start({ request, verb, children }: { request: Request; verb: string; children?: ReactNode }): JSX.Element {
+export function Start({ request, verb, children }: { request: Request; verb: string; children?: ReactNode }): JSX.Element {
   const [, navigate] = useLocation();
   return (
     <Confirm

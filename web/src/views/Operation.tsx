@@ -59,6 +59,7 @@ export function OperationPage({ name }: { name: string }): JSX.Element {
                 label={paused ? "Resume" : "Pause"}
                 needs={needs}
                 look={paused ? "primary" : undefined}
+                unless={!paused && operation.kind === "etcdRestore" && "A restore cannot be paused."}
                 busy={pausing.busy}
                 onClick={toggle}
               />

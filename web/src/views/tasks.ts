@@ -29,7 +29,7 @@ function waiting(title: string, about: string, href: string): Task {
 }
 
 /** Returns what waits for a person, failures first. */
-export function tasks({ clusters, machines, operations, reclaims, patches, accessRequests }: Live): Task[] {
+export function tasks({ clusters, machines, operations, reclaims, patches, accessRequests, backups }: Live): Task[] {
   const pending = machines.filter((it) => it.awaitsApproval);
   const unaccepted = new Set(machines.filter((it) => it.awaitsAcceptance).map((it) => it.cluster));
   const all = [
@@ -55,6 +55,7 @@ export function tasks({ clusters, machines, operations, reclaims, patches, acces
     ...reclaims
       .filter((it) => it.state?.health === Health.WAITING)
       .map((it) => waiting(`The reset of ${it.address} waits for its UUID`, "Nothing is wiped before that.", `/add/${it.name}`)),
+    ...backups.filter(needsPerson).map((it) => problem(it, `Backup ${it.name}`, "/backups")),
     ...accessRequests
       .filter(needsPerson)
       .map((it) => waiting(`${it.requester} asks for ${it.role} on ${it.cluster}`, it.reason, "/access")),

@@ -5,6 +5,7 @@ mod manifests;
 mod node;
 mod reboot;
 mod replace;
+mod restore;
 mod rollout;
 mod talos_upgrade;
 
@@ -72,6 +73,8 @@ pub(super) fn stages(spec: &TalosOperationSpec) -> Vec<Box<dyn Planner + '_>> {
         kubernetes_upgrade::stages(block)
     } else if let Some(block) = &spec.replace_control_plane {
         replace::stages(block)
+    } else if let Some(block) = &spec.etcd_restore {
+        restore::stages(block)
     } else if let Some(block) = &spec.node {
         vec![Box::new(node::OneMachine(spec.kind, block))]
     } else if spec.kind == OperationKind::ApplyManifests {

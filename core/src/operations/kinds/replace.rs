@@ -34,12 +34,7 @@ impl Planner for Stage<'_> {
             return None;
         }
         let endpoint = &cluster.object.spec.endpoint;
-        let host = endpoint.trim_start_matches("https://").split('/').next()?;
-        let host = host
-            .rsplit_once(':')
-            .filter(|it| !it.1.ends_with(']'))
-            .map_or(host, |it| it.0);
-        let host = host.trim_matches(['[', ']']);
+        let host = crate::backup::host_of(endpoint);
         if addresses(old).any(|it| it.to_string() == host)
             || old.spec.hostname.as_deref() == Some(host)
         {

@@ -6,12 +6,12 @@ mod shape;
 #[cfg(test)]
 mod tests;
 
-use crate::common::{cluster_missing, no_controller};
+use crate::common::cluster_missing;
 use crate::denial::FailedLookup;
 use crate::lookups::{ClusterLookup, Lookups, Secret};
 use crate::paths::{Paths, paths};
 use crate::request::{AdmissionKind, FieldRule, Rule, Warning};
-use ichor_crds::TalosEtcdBackup;
+use ichor_crds::{TalosEtcdBackup, TalosEtcdBackupSpec};
 use tokio::try_join;
 
 type Facts = crate::request::Facts<TalosEtcdBackup>;
@@ -22,6 +22,8 @@ pub(crate) struct Findings {
     cluster: Option<ClusterLookup>,
     /// The Secret with the credentials of the destination, and its type.
     credentials: Option<Secret<Option<String>>>,
+    /// The secrets bundle that the caller may not get; an empty name if the cluster does not exist, and they may not get every Secret.
+    forbidden_bundle: Option<String>,
 }
 
 impl AdmissionKind for TalosEtcdBackup {
@@ -37,9 +39,8 @@ impl AdmissionKind for TalosEtcdBackup {
         shape::destination,
         recipient::recipients,
     ];
-    const RULES: &'static [Rule<Self>] = &[shape::credentials];
+    const RULES: &'static [Rule<Self>] = &[shape::credentials, shape::bundle];
     const WARNINGS: &'static [Warning<Self>] = &[
-        no_controller,
         shape::unencrypted,
         shape::backup_now,
         shape::credentials_missing,
@@ -50,7 +51,15 @@ impl AdmissionKind for TalosEtcdBackup {
     /// The Secret is looked up again when the destination changes, because the new destination then uses its
     /// credentials.
     async fn gather(facts: &Facts, lookups: &Lookups<'_>) -> Result<Findings, FailedLookup> {
-        let cluster = facts.created().map(|spec| &spec.cluster_ref);
+        let is_same = |new: &&TalosEtcdBackupSpec| {
+            facts.old().is_some_and(|old| {
+                old.destination == new.destination && old.encryption == new.encryption
+            })
+        };
+        let cluster = facts
+            .spec()
+            .filter(|it| !is_same(it))
+            .map(|spec| &spec.cluster_ref);
         let destination = facts.spec().map(|spec| &spec.destination);
         let same = facts.old().map(|old| &old.destination) == destination;
         let s3 = destination.filter(|_| !same).and_then(|it| it.s3.as_ref());
@@ -58,9 +67,17 @@ impl AdmissionKind for TalosEtcdBackup {
             lookups.cluster(cluster),
             lookups.secret_type(s3.map(|s3| &s3.credentials_secret_ref))
         )?;
+        let bundle = cluster
+            .as_ref()
+            .map(|it| it.found().map_or("", |it| &it.spec.secrets_bundle_ref.name));
+        let forbidden_bundle = match bundle {
+            Some(name) if !lookups.may_get_secret(name).await? => Some(name.to_owned()),
+            _ => None,
+        };
         Ok(Findings {
             cluster,
             credentials,
+            forbidden_bundle,
         })
     }
 

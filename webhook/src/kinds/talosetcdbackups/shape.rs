@@ -90,6 +90,19 @@ pub(super) fn credentials(snapshot: &Snapshot) -> Vec<FieldError> {
     error.into_iter().collect()
 }
 
+/// A snapshot holds every Secret of the cluster, so only somebody who may read its bundle chooses the destination and the recipients.
+pub(super) fn bundle(snapshot: &Snapshot) -> Vec<FieldError> {
+    let error = snapshot.findings.forbidden_bundle.as_deref().map(|name| {
+        let secret = if name.is_empty() { "every Secret, because the cluster does not exist yet".to_owned() } else { format!("Secret {name:?}") };
+        let why = format!(
+            "a snapshot contains the secrets of its cluster, so user {:?} may choose the destination and the recipients only with verb \"get\" on {secret}",
+            snapshot.facts.caller
+        );
+        FieldError::forbidden("spec.destination", why)
+    });
+    error.into_iter().collect()
+}
+
 /// Warns about a backup that is declared before its Secret.
 pub(super) fn credentials_missing(snapshot: &Snapshot) -> Option<String> {
     let secret = snapshot.findings.credentials.as_ref()?;

@@ -244,3 +244,28 @@ async fn probable_mistakes_cause_warnings() {
         .await
         .check_warning("every apply takes a snapshot");
 }
+
+#[tokio::test]
+async fn the_destination_requires_the_right_to_read_the_bundle() {
+    let volume = [(
+        "/spec/destination",
+        json!({"volume": {"claimName": "backups"}}),
+    )];
+    let forbidden = || Stub {
+        get_secret: Ok(Access::Denied),
+        ..stub()
+    };
+    create(stub(), &backup(&volume)).await.check("");
+    let want = "may choose the destination and the recipients only with verb \"get\" on";
+    create(forbidden(), &backup(&volume)).await.check(want);
+    update(forbidden(), &stored(&[]), &stored(&volume))
+        .await
+        .check(want);
+    update(
+        forbidden(),
+        &stored(&[]),
+        &stored(&[("/spec/suspend", json!(true))]),
+    )
+    .await
+    .check("");
+}

@@ -5,7 +5,7 @@ use crate::common::short;
 use ichor_core::operation::{is_over, lets_pass};
 use ichor_crds::{MachineRole, OperationKind, OperationPhase, RETRY, TalosOperation, YES};
 
-/// Like [`crate::common::no_controller`], for the kinds of operations that this version does not carry out.
+/// Warns about the kinds of operations that this version does not carry out.
 pub(super) fn not_carried_out(snapshot: &Snapshot) -> Option<String> {
     let kind = snapshot.facts.spec()?.kind;
     (!kind.is_carried_out()).then(|| {

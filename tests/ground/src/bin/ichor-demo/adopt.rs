@@ -1,4 +1,4 @@
-//! The last part of the demo: alice adopts a cluster that was made with talosctl years ago.
+//! A part of the demo: alice adopts a cluster that was made with talosctl years ago.
 
 use crate::person::Person;
 use crate::print;

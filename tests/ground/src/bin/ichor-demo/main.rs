@@ -5,6 +5,7 @@
 //! for further commands of the user.
 
 mod adopt;
+mod backup;
 mod kubernetes;
 mod new_cluster;
 mod operations;
@@ -93,7 +94,7 @@ async fn run() -> Result<ExitCode, Failure> {
     };
     let once = std::env::var_os("DEMO_ONCE").is_some_and(|value| value == "1");
     let ended = match ended {
-        Ok(Some((alice, [_home, lab], machines, cluster, _page))) => {
+        Ok(Some((alice, [_home, lab], machines, cluster, _servers))) => {
             if !once {
                 print_hints(&alice, &lab, &machines, &cluster);
                 stop.await;
@@ -138,7 +139,13 @@ async fn show(
     world: &World,
     ichor: &Path,
     start: Instant,
-) -> Result<(Person, [ExistingCluster; 2], Fleet, GroundCluster, Child)> {
+) -> Result<(
+    Person,
+    [ExistingCluster; 2],
+    Fleet,
+    GroundCluster,
+    (Child, ichor_ground::S3),
+)> {
     let alice = Person::administrator("alice", world, ichor).await?;
     print(&format!("Ready after {} s.", start.elapsed().as_secs()));
     let machines = new_cluster::run(&alice, &world.plane).await?;
@@ -146,10 +153,11 @@ async fn show(
     operations::run(&alice, &machines).await?;
     let cluster = reclaim::run(&alice, world).await?;
     let existing = adopt::run(&alice, &world.plane).await?;
+    let s3 = backup::run(&alice, &world.plane).await?;
     page::prepare(&alice, &machines, &cluster).await?;
     let page = page::serve(&alice, ichor).await?;
     print(&format!("\nThe demo took {} s.", start.elapsed().as_secs()));
-    Ok((alice, existing, machines, cluster, page))
+    Ok((alice, existing, machines, cluster, (page, s3)))
 }
 
 /// Prints commands that the user can try.

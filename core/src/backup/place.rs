@@ -1,0 +1,45 @@
+//! Where a backup stores its snapshots.
+
+use crate::machines::addresses;
+use ichor_crds::{TalosCluster, TalosEtcdBackup, TalosMachine};
+use kube::ResourceExt as _;
+
+/// Returns the folder of a backup in its bucket or volume, without a slash at the end.
+pub fn prefix(backup: &TalosEtcdBackup) -> String {
+    let destination = &backup.spec.destination;
+    let prefix = destination.s3.as_ref().and_then(|it| it.prefix.clone());
+    let prefix = prefix.or_else(|| destination.volume.as_ref()?.path.clone());
+    prefix
+        .unwrap_or_else(|| backup.name_any())
+        .trim_end_matches('/')
+        .to_owned()
+}
+
+/// Returns the host of a URL, without the brackets of an IPv6 address.
+pub fn host_of(url: &str) -> &str {
+    let rest = url.split_once("://").map_or(url, |it| it.1);
+    let host = rest.split('/').next().unwrap_or_default();
+    let host = host
+        .rsplit_once(':')
+        .filter(|it| !it.1.ends_with(']'))
+        .map_or(host, |it| it.0);
+    host.trim_matches(['[', ']'])
+}
+
+/// Whether the destination of a backup is in its own cluster, as far as its address shows that. `is_own` says whether Ichor runs there.
+pub fn is_inside<'a>(
+    backup: &TalosEtcdBackup,
+    cluster: &TalosCluster,
+    machines: impl IntoIterator<Item = &'a TalosMachine>,
+    is_own: bool,
+) -> bool {
+    let Some(s3) = &backup.spec.destination.s3 else {
+        return is_own;
+    };
+    let host = host_of(&s3.endpoint).trim_end_matches('.');
+    let is_service = !host.contains(['.', ':']) || host.split('.').skip(2).any(|it| it == "svc");
+    let mut addresses = machines.into_iter().flat_map(addresses);
+    (is_own && is_service)
+        || host == host_of(&cluster.spec.endpoint)
+        || addresses.any(|it| it.to_string() == host)
+}

@@ -1,0 +1,246 @@
+//! The client for an S3 service. It uses only the given credentials, follows no redirect, and dials no local address unless that is allowed.
+
+use super::StoreError;
+use crate::access::kubernetes::endpoint;
+use ichor_core::backup::host_of;
+use ichor_crds::{S3_KEYS, S3Destination};
+use k8s_openapi::api::core::v1::Secret;
+use object_store::aws::{AmazonS3, AmazonS3Builder};
+use object_store::client::{HttpClient, HttpConnector};
+use object_store::{ClientOptions, RetryConfig};
+use reqwest::dns::{Addrs, Name, Resolve, Resolving};
+use rustls::pki_types::{CertificateDer, pem::PemObject as _};
+use std::error::Error;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Time limit for a connection.
+const CONNECT: Duration = Duration::from_secs(10);
+/// Time limit for the next bytes of an answer, including the upload of a part before it.
+const READ: Duration = Duration::from_mins(5);
+
+/// A bucket with its credentials. There is no `Debug`.
+pub struct Bucket {
+    /// URL of the service.
+    pub endpoint: String,
+    /// Name of the bucket.
+    pub name: String,
+    /// Region for signatures.
+    pub region: Option<String>,
+    /// Whether the name is in the path of URLs, and not in the host name.
+    pub is_path_style: bool,
+    /// The access key ID and the secret access key.
+    pub keys: [String; 2],
+    /// The CAs of the service in PEM, instead of the public ones.
+    pub ca: Option<String>,
+    /// Whether loopback and link-local addresses may be dialled.
+    pub allow_local_addresses: bool,
+}
+
+impl Bucket {
+    /// Returns the bucket of a destination. `secret` has its credentials. The error says what is wrong with that.
+    pub fn of(
+        s3: &S3Destination,
+        secret: Option<&Secret>,
+        allow_local_addresses: bool,
+    ) -> Result<Self, String> {
+        let name = &s3.credentials_secret_ref.name;
+        let secret = secret.ok_or_else(|| {
+            format!(
+                "Secret {name} does not exist; create it with the keys {}",
+                S3_KEYS.join(" and ")
+            )
+        })?;
+        let [id, key] = S3_KEYS.map(|key| {
+            let value = secret.data.as_ref().and_then(|it| it.get(key));
+            let value = value
+                .and_then(|it| ichor_certs::file::decode(&it.0).ok())
+                .filter(|it| !it.trim().is_empty());
+            value
+                .map(|it| it.trim().to_owned())
+                .ok_or_else(|| format!("Secret {name} has no key {key}"))
+        });
+        Ok(Self {
+            endpoint: s3.endpoint.clone(),
+            name: s3.bucket.clone(),
+            region: s3.region.clone(),
+            is_path_style: s3.path_style == Some(true),
+            keys: [id?, key?],
+            ca: s3.ca_bundle.clone(),
+            allow_local_addresses,
+        })
+    }
+
+    pub(super) fn client(&self) -> Result<AmazonS3, StoreError> {
+        let (url, host) = (self.endpoint.trim_end_matches('/'), host_of(&self.endpoint));
+        let region = self.region.as_deref().unwrap_or("us-east-1");
+        if !endpoint::may_dial(host, self.allow_local_addresses) {
+            return Err(StoreError::new(format!(
+                "{url} is a local address, which requires --allow-local-addresses"
+            )));
+        }
+        // The library panics on a value that no URL or header can have.
+        if !self
+            .keys
+            .iter()
+            .map(String::as_str)
+            .chain([region])
+            .all(|it| it.bytes().all(|it| it.is_ascii_graphic()))
+        {
+            return Err(StoreError::new(
+                "the credentials or the region contain a space or a special character",
+            ));
+        }
+        // An address cannot have the bucket in front of it.
+        let is_virtual = !self.is_path_style && host.parse::<std::net::IpAddr>().is_err();
+        let url = if is_virtual {
+            url.replacen("://", &format!("://{}.", self.name), 1)
+        } else {
+            url.to_owned()
+        };
+        if reqwest::Url::parse(&url).is_err()
+            || format!("{url}/{}", self.name).parse::<http::Uri>().is_err()
+        {
+            return Err(StoreError::new(
+                "the endpoint and the bucket do not give a valid URL",
+            ));
+        }
+        let retry = RetryConfig {
+            max_retries: 3,
+            retry_timeout: READ,
+            ..RetryConfig::default()
+        };
+        AmazonS3Builder::new()
+            .with_bucket_name(&self.name)
+            .with_region(region)
+            .with_access_key_id(&self.keys[0])
+            .with_secret_access_key(&self.keys[1])
+            .with_virtual_hosted_style_request(is_virtual)
+            // TLS protects the content, so it is not hashed once more.
+            .with_unsigned_payload(url.starts_with("https://"))
+            .with_endpoint(url)
+            // Not every service has it.
+            .with_disable_bulk_delete(true)
+            .with_retry(retry)
+            .with_http_connector(Connector(self.http()?))
+            .build()
+            .map_err(|error| describe(&self.endpoint, &error))
+    }
+
+    fn http(&self) -> Result<reqwest::Client, StoreError> {
+        let mut roots = rustls::RootCertStore::empty();
+        match &self.ca {
+            Some(pem) => drop(roots.add_parsable_certificates(
+                CertificateDer::pem_slice_iter(pem.as_bytes()).flatten(),
+            )),
+            None => roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned()),
+        }
+        if roots.is_empty() {
+            return Err(StoreError::new(
+                "the CA of the store has no certificate in PEM",
+            ));
+        }
+        let tls = rustls::ClientConfig::builder_with_provider(Arc::new(
+            rustls::crypto::ring::default_provider(),
+        ));
+        let tls = tls
+            .with_safe_default_protocol_versions()
+            .map_err(|it| StoreError::new(it.to_string()))?;
+        reqwest::Client::builder()
+            .tls_backend_preconfigured(tls.with_root_certificates(roots).with_no_client_auth())
+            .dns_resolver(Resolver(self.allow_local_addresses))
+            .redirect(reqwest::redirect::Policy::none())
+            .user_agent(concat!("ichor/", env!("CARGO_PKG_VERSION")))
+            .connect_timeout(CONNECT)
+            .read_timeout(READ)
+            .build()
+            .map_err(|it| StoreError::new(it.to_string()))
+    }
+}
+
+#[derive(Debug)]
+struct Connector(reqwest::Client);
+
+impl HttpConnector for Connector {
+    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
+        Ok(HttpClient::new(self.0.clone()))
+    }
+}
+
+/// Resolves names. The flag allows local addresses.
+struct Resolver(bool);
+
+impl Resolve for Resolver {
+    fn resolve(&self, name: Name) -> Resolving {
+        let allow_local = self.0;
+        Box::pin(async move {
+            Ok(Box::new(endpoint::resolve(name.as_str(), allow_local).await?) as Addrs)
+        })
+    }
+}
+
+/// Describes a failure. The answer of a service may repeat the access key, so only the code of its error is kept [never-show-secrets].
+pub(super) fn describe(place: &str, error: &object_store::Error) -> StoreError {
+    let first: &(dyn Error + 'static) = error;
+    let causes = || std::iter::successors(Some(first), |it| (*it).source());
+    let (text, root) = (
+        error.to_string(),
+        causes().last().map(ToString::to_string).unwrap_or_default(),
+    );
+    let word = |after: &str| {
+        let word = text
+            .split_once(after)?
+            .1
+            .split(|it: char| !it.is_ascii_alphanumeric())
+            .next()?;
+        Some(ichor_crds::text::bounded(word, 64))
+    };
+    let is_unreachable = causes().any(|it| {
+        it.downcast_ref::<reqwest::Error>()
+            .is_some_and(reqwest::Error::is_connect)
+    });
+    let (text, is_unreachable) =
+        match word("<Code>").or_else(|| Some(format!("HTTP status {}", word("status code: ")?))) {
+            Some(code) => (
+                format!("{place} answered with {code}{}", remedy(&code)),
+                false,
+            ),
+            None if root.contains("certificate") => (
+                format!("{place}: {root}. A private store needs its CA: caBundle, or --ca-file"),
+                false,
+            ),
+            None if root.contains("lookup") => (
+                format!("{place}: {root}. Check the name; many services also need pathStyle: true"),
+                false,
+            ),
+            None if text.contains("redirect") => (
+                format!("{place} answered with a redirect; check the endpoint and the region"),
+                false,
+            ),
+            None if causes().any(<dyn Error>::is::<std::io::Error>) || is_unreachable => {
+                (format!("{place}: {root}"), is_unreachable)
+            }
+            None => (
+                format!(
+                    "{place} gave no usable answer; check that it is the endpoint of an S3 service"
+                ),
+                false,
+            ),
+        };
+    StoreError {
+        text: ichor_crds::text::bounded(&text, 900),
+        is_unreachable,
+    }
+}
+
+fn remedy(code: &str) -> &'static str {
+    match code {
+        "InvalidAccessKeyId" | "SignatureDoesNotMatch" => "; check the credentials",
+        "AccessDenied" | "HTTP status 403" => {
+            "; the credentials must allow to list, read, write and delete"
+        }
+        "NoSuchBucket" => "; create the bucket, or correct its name",
+        "AuthorizationHeaderMalformed" | "PermanentRedirect" => "; check the region",
+        _ => "",
+    }
+}

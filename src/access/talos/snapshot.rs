@@ -1,0 +1,66 @@
+//! Reads a snapshot of etcd from a healthy member.
+
+use super::etcd::address;
+use super::{Machines, ReadError};
+use crate::access::Managed;
+use crate::kit::Key;
+use futures::future::join_all;
+use ichor_core::machine::Cause;
+use ichor_crds::TalosMachine;
+use ichor_talos::Connection;
+use tokio::sync::mpsc;
+
+/// A control plane whose member is part of a quorum. Any other one would give a snapshot, too, but perhaps an old one.
+#[derive(Debug)]
+pub struct Source {
+    /// The machine.
+    pub machine: TalosMachine,
+    connection: Connection,
+}
+
+impl Machines {
+    /// Finds the leader of etcd, or else another healthy member.
+    pub async fn snapshot_source(&self, cluster: &Managed) -> Result<Source, ReadError> {
+        let mut all = self.store.find(&Key::ControlPlane(cluster.name.clone()));
+        all.retain(|it| it.is_approved());
+        let asked =
+            all.iter()
+                .filter_map(|it| Some((it, address(it)?)))
+                .map(async |(machine, address)| {
+                    let connection = self
+                        .dialer
+                        .connect(address, &self.minted(cluster, address)?.credential)
+                        .await?;
+                    let status = connection.etcd_status().await?;
+                    if !status.is_healthy() || status.learner {
+                        return Err(ReadError::new(
+                            Cause::NotReady,
+                            format!("etcd on {address} is not part of a quorum"),
+                        ));
+                    }
+                    Ok((
+                        status.leader == status.member_id,
+                        Source {
+                            machine: TalosMachine::clone(machine),
+                            connection,
+                        },
+                    ))
+                });
+        let answers = join_all(asked.collect::<Vec<_>>()).await.into_iter();
+        let best = answers.max_by_key(|it| it.as_ref().ok().map(|it| it.0));
+        let none = || {
+            ReadError::new(
+                Cause::NotReady,
+                "the cluster has no approved control plane; ichor adopt adds those of a running cluster",
+            )
+        };
+        best.ok_or_else(none)?.map(|it| it.1)
+    }
+}
+
+impl Source {
+    /// Sends the snapshot to `parts`.
+    pub async fn read(&self, parts: mpsc::Sender<Vec<u8>>) -> Result<(), ReadError> {
+        Ok(self.connection.etcd_snapshot(parts).await?)
+    }
+}

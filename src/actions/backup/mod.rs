@@ -1,0 +1,82 @@
+//! Requests and reads snapshots of etcd, and restores a cluster that has no API server (`recovery`).
+
+mod newcomer;
+mod recovery;
+mod saved;
+mod source;
+mod survey;
+
+pub use recovery::{Recovery, Request as RecoveryRequest};
+pub use saved::Saved;
+pub use source::{Location, Source, Url};
+
+use super::error::{ActionError, bounded};
+use super::follow::{Follower, Update};
+use super::object;
+use super::text::ichor_command;
+use anyhow::{Context as _, Result, bail};
+use ichor_core::backup::is_requested;
+use ichor_crds::conditions::{READY, STALE, STORE_IN_CLUSTER};
+use ichor_crds::{BACKUP_NOW, Snapshot, TalosEtcdBackup, YES};
+use kube::{Api, Client, ResourceExt as _};
+use serde_json::json;
+
+/// Returns the backup with this name.
+pub async fn find_backup(client: &Client, namespace: &str, name: &str) -> Result<TalosEtcdBackup> {
+    let backups: Api<TalosEtcdBackup> = Api::namespaced(client.clone(), namespace);
+    bounded("reading the backup", backups.get_opt(name)).await?.with_context(|| {
+        format!("TalosEtcdBackup {name} not found in namespace {namespace}. To list the backups: {}", ichor_command("backup list", namespace))
+    })
+}
+
+/// Requests a snapshot.
+pub async fn request_snapshot(
+    client: &Client,
+    backup: &TalosEtcdBackup,
+) -> Result<TalosEtcdBackup, ActionError> {
+    let request = json!({"metadata": {"uid": backup.uid(), "annotations": {BACKUP_NOW: YES}}});
+    object::merge(client, backup, request, "requesting a snapshot").await
+}
+
+/// Waits until the controller has handled the request in this version of a backup, and returns the snapshot.
+pub async fn requested_snapshot(client: &Client, mut backup: TalosEtcdBackup) -> Result<Snapshot> {
+    let before = newest(&backup).map(|it| it.name.clone());
+    let mut follower = Follower::new(client, &backup);
+    while is_requested(&backup) {
+        match follower.next().await? {
+            Update::Changed(changed) => backup = *changed,
+            Update::Deleted => bail!("the backup was deleted"),
+            Update::Unreachable(_) => {}
+        }
+    }
+    match (
+        newest(&backup).filter(|it| Some(&it.name) != before.as_ref()),
+        problem(&backup),
+    ) {
+        (Some(snapshot), None) => Ok(snapshot.clone()),
+        (_, Some(why)) => bail!("{why}"),
+        (None, None) => bail!("the request was removed, and there is no new snapshot"),
+    }
+}
+
+/// Returns the newest snapshot in the status of a backup.
+pub fn newest(backup: &TalosEtcdBackup) -> Option<&Snapshot> {
+    backup.status.as_ref()?.snapshots.first()
+}
+
+/// Returns why a backup is not ready.
+pub fn problem(backup: &TalosEtcdBackup) -> Option<&str> {
+    let ready = super::conditions::find(&backup.status.as_ref()?.conditions, READY)?;
+    (ready.status != "True").then_some(&ready.message)
+}
+
+/// Returns what is wrong with a backup.
+pub fn warnings(backup: &TalosEtcdBackup) -> impl Iterator<Item = &str> {
+    let conditions = backup.status.as_ref().map_or(&[][..], |it| &it.conditions);
+    let others = [STALE, STORE_IN_CLUSTER]
+        .into_iter()
+        .filter_map(|kind| super::conditions::if_true(conditions, kind));
+    problem(backup)
+        .into_iter()
+        .chain(others.map(|it| it.message.as_str()))
+}

@@ -1,0 +1,479 @@
+//! Restores etcd without a controller or an API server. The operation and its steps are those of an `etcdRestore`, and a file holds its status.
+//!
+//! [`Recovery::open`] verifies the snapshot and reads the machines. A person confirms them, and [`Recovery::run`] does the work. A run that was
+//! killed continues from the state folder, and no longer needs the store.
+
+use super::newcomer::{Succession, changes, retargeted};
+use super::source::stored_objects;
+use super::survey::survey;
+use super::{Location, Saved, Source};
+use crate::access::store::{Identities, Packed};
+use crate::access::{Nodes, Restorer, pinned, restoring};
+use crate::actions::credentials::ClientConfig;
+use crate::actions::folder::StateFolder;
+use crate::actions::init::{Candidate, Event, InitError, Progress};
+use crate::actions::operation::new_restore;
+use crate::runtime::clock;
+use crate::runtime::fence::Fence;
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use futures::future::{join_all, try_join_all};
+use ichor_core::backup::objects_of;
+use ichor_core::machine::Answer;
+use ichor_core::operations::{self, Entry, Plan, Settings, Snapshot, Turn};
+use ichor_core::procedure::Step;
+use ichor_core::text::namespace_flag;
+use ichor_crds::conditions::COMPLETE;
+use ichor_crds::{
+    ABANDON, AccessMode, MachineOperationPhase, NodeAddress, OperationPhase, RETRY, TalosCluster,
+    TalosMachine, TalosOperation, TalosOperationStatus, YES,
+};
+use ichor_talos::Dialer;
+use jiff::SignedDuration;
+use kube::ResourceExt as _;
+use serde::{Deserialize, Serialize};
+use std::path::PathBuf;
+use std::time::Duration;
+
+const STATE: &str = "restore.json";
+const CHANGES: &str = "new-machines.yaml";
+const DAY: Duration = Duration::from_hours(24);
+const SETTINGS: Settings = Settings {
+    recheck: Duration::ZERO,
+    watch: Duration::from_secs(1),
+    observe: Duration::from_mins(2),
+    silence: DAY,
+    workers: DAY,
+    overdue: Duration::from_mins(15),
+    history: DAY,
+};
+
+/// What to restore. There is no `Debug`.
+#[derive(Default)]
+pub struct Request {
+    /// Where the snapshots are.
+    pub location: Location,
+    /// Name of the snapshot, instead of the newest.
+    pub snapshot: Option<String>,
+    /// The keys that decrypt it.
+    pub identities: Identities,
+    /// Texts with the objects of the cluster, instead of those beside the snapshot.
+    pub objects: Vec<String>,
+    /// The secrets bundle, if the objects do not have it.
+    pub bundle: Option<String>,
+    /// The cluster, if the objects have several.
+    pub cluster: Option<String>,
+    /// The control planes, instead of those in the objects.
+    pub control_planes: Vec<NodeAddress>,
+    /// Workers besides those in the objects.
+    pub workers: Vec<NodeAddress>,
+    /// The disks of new machines.
+    pub disks: Vec<(NodeAddress, String)>,
+    /// The links of new machines for their static addresses.
+    pub links: Vec<(NodeAddress, String)>,
+    /// The state folder.
+    pub folder: PathBuf,
+    /// Whether a step that has failed runs again (record 0095).
+    pub retry: bool,
+}
+
+/// Everything that a later run needs besides the secrets. It contains none.
+#[derive(Serialize, Deserialize)]
+struct State {
+    /// The location and the control planes of the request.
+    request: (String, Vec<String>),
+    operation: TalosOperation,
+    cluster: TalosCluster,
+    machines: Vec<TalosMachine>,
+    successions: Vec<Succession>,
+    /// The control planes in the objects that are neither part of the restore nor replaced.
+    gone: Vec<String>,
+}
+
+/// The work on one state folder.
+pub struct Recovery {
+    /// The verified copy of the snapshot.
+    pub snapshot: Packed,
+    /// The new machines that a person has to confirm.
+    pub candidates: Vec<Candidate>,
+    /// Whether an earlier run has begun.
+    pub has_begun: bool,
+    folder: StateFolder,
+    state: State,
+    saved: Saved,
+    dialer: Dialer,
+    retry: bool,
+}
+
+impl Recovery {
+    /// Copies the snapshot into the state folder, verifies it, and reads the machines. No machine is changed.
+    pub async fn open(request: Request, dialer: Dialer) -> Result<Self> {
+        let folder = StateFolder::open(&request.folder, "backup restore")?;
+        // The folder may be in a Git repository.
+        folder.write(".gitignore", "*\n")?;
+        let asked = (
+            request.location.from.clone(),
+            request
+                .control_planes
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
+        );
+        let earlier: Option<State> = folder.json(STATE)?;
+        let mut snapshot = match &earlier {
+            Some(state) => {
+                let (name, path) = (state.snapshot(), folder.path.display());
+                ensure!(
+                    !state.is_completed(),
+                    "an earlier run has restored {name}. To restore again, delete the folder {path}"
+                );
+                let is_same =
+                    state.request == asked && request.snapshot.as_ref().is_none_or(|it| it == name);
+                ensure!(
+                    is_same,
+                    "{path} has an unfinished restore of {name} with other flags. Use those, or delete the folder to start again"
+                );
+                Source::folder(&folder.path)?
+                    .snapshot(Some(name), request.identities.clone())
+                    .await?
+            }
+            None => {
+                Source::at(&request.location)?
+                    .snapshot(request.snapshot.as_deref(), request.identities.clone())
+                    .await?
+            }
+        };
+        let texts = if request.objects.is_empty() {
+            Vec::from_iter(Saved::text_of(&snapshot).await?)
+        } else {
+            request.objects.clone()
+        };
+        let saved = Saved::parse(
+            &texts,
+            request.bundle.as_deref(),
+            request.cluster.as_deref(),
+        )?;
+        snapshot.owner = Some(saved.owner()?);
+        if earlier.is_none() {
+            // A file with this name may be left from a run that nobody confirmed.
+            let own = Source::folder(&folder.path)?
+                .snapshot(Some(&snapshot.name), Identities::default())
+                .await?;
+            ensure!(
+                own.store.place() != snapshot.store.place(),
+                "the snapshot is in the state folder; use another --state-dir"
+            );
+            own.store.delete(&own.name).await?;
+            if let Some(stored) = stored_objects(&snapshot).await? {
+                own.store.write(&objects_of(&own.name), stored).await?;
+            }
+        }
+        let (snapshot, _) = snapshot.keep(&folder.path).await?;
+        let (has_begun, mut candidates) = (earlier.is_some(), Vec::new());
+        let state = if let Some(state) = earlier {
+            state
+        } else {
+            let found = Box::pin(survey(&dialer, &saved, &request)).await?;
+            let successions;
+            (successions, candidates) = found.newcomers.into_iter().unzip();
+            let operation = new_restore(&found.cluster.name_any(), "", ("", &snapshot.name), None);
+            State {
+                request: asked,
+                operation,
+                cluster: found.cluster,
+                machines: found.machines,
+                successions,
+                gone: found.gone,
+            }
+        };
+        Ok(Self {
+            snapshot,
+            candidates,
+            has_begun,
+            folder,
+            state,
+            saved,
+            dialer,
+            retry: request.retry,
+        })
+    }
+
+    /// Returns the operation, its cluster and the machines.
+    pub fn objects(&self) -> (&TalosOperation, &TalosCluster, &[TalosMachine]) {
+        (
+            &self.state.operation,
+            &self.state.cluster,
+            &self.state.machines,
+        )
+    }
+
+    /// Does the work. Returns the result, and the commands that bring the objects of the cluster up to date.
+    pub async fn run(
+        &mut self,
+        report: &mut dyn FnMut(Event),
+    ) -> Result<(String, Vec<String>), InitError> {
+        let mut progress = Progress::new(report, DAY);
+        self.save()?;
+        Box::pin(self.configure(&mut progress)).await?;
+        let (name, now, lease) = (self.state.cluster.name_any(), clock::now(), Fence::new());
+        lease.extend(clock::monotonic(), DAY);
+        let ca = self
+            .saved
+            .bundle
+            .kubernetes_ca(now)
+            .map_err(anyhow::Error::from)?;
+        let config = ClientConfig::kubernetes(
+            ca,
+            &name,
+            &self.state.cluster.spec.endpoint,
+            SignedDuration::from_hours(24),
+            now,
+        );
+        let client = config.map_err(anyhow::Error::from)?.client().await?;
+        let begun = clock::monotonic();
+        if self.retry {
+            let mut facts = self.facts(Duration::ZERO);
+            facts
+                .operation
+                .annotations_mut()
+                .insert(RETRY.to_owned(), YES.to_owned());
+            if let Entry::Retry(status) = operations::entry(&facts) {
+                self.set(Some(status))?;
+            }
+        }
+        loop {
+            let before = self.status();
+            if let Some(why) = before.failure_reason {
+                return Err(InitError::Ask(format!(
+                    "{why}. To resume, run the command again with --retry"
+                )));
+            }
+            let mut conditions = before.conditions.iter();
+            let message = conditions
+                .find(|it| it.type_ == COMPLETE)
+                .map(|it| it.message.clone())
+                .unwrap_or_default();
+            if self.state.is_completed() {
+                self.snapshot
+                    .store
+                    .delete(&self.snapshot.name)
+                    .await
+                    .map_err(anyhow::Error::from)?;
+                return Ok((message, self.follow_up()?));
+            }
+            let kubernetes = Nodes::new(client.clone(), &name, vec![lease.clone()]);
+            Box::pin(self.step(self.facts(clock::monotonic() - begun), kubernetes, &lease)).await?;
+            let after = self.status();
+            match before
+                .stage
+                .filter(|stage| Some(stage) != after.stage.as_ref())
+            {
+                Some(stage) => progress.done(stage),
+                None if let Some(text) = awaited(&after) => progress.wait(text).await?,
+                None => {}
+            }
+        }
+    }
+
+    /// Makes one step for each machine, as the controller does. Requests are sent after their records are on the disk [at-most-once].
+    async fn step(&mut self, mut facts: Snapshot, kubernetes: Nodes, lease: &Fence) -> Result<()> {
+        let jobs = match operations::next(&facts, &SETTINGS) {
+            Turn::Report(report) => return self.set(report.status),
+            Turn::Start(jobs) | Turn::Continue(jobs) => jobs,
+        };
+        let (dialer, snapshot) = (self.dialer.clone(), Some(&self.snapshot));
+        let restorer = Restorer {
+            dialer,
+            bundle: &self.saved.bundle,
+            snapshot,
+            kubernetes: Ok(kubernetes),
+            lock: None,
+        };
+        let steps = jobs.into_iter().map(async |mut job| match job.step() {
+            Some(Step::Restore(step)) => restorer.step(&mut job, step).await,
+            _ => Err(anyhow!("{STATE} has a step that is not part of a restore")),
+        });
+        let made = try_join_all(steps).await?;
+        facts.now = clock::now();
+        let plan = match operations::conclude(&facts, made, &SETTINGS) {
+            Plan::Report(report) => return self.set(report.status),
+            Plan::Request(plan) => plan,
+        };
+        self.set(Some(plan.status().clone()))?;
+        let recorded = self.state.operation.clone();
+        let orders = plan.recorded(&recorded).into_iter().flatten();
+        let answers =
+            join_all(orders.map(async |(name, order)| (name, restoring(order, lease).await))).await;
+        self.set(operations::answered(
+            &recorded,
+            &recorded,
+            &answers,
+            clock::now(),
+        ))
+    }
+
+    /// Sends each new machine its configuration, once.
+    async fn configure(&mut self, progress: &mut Progress<'_>) -> Result<()> {
+        while let Some(at) = self.state.successions.iter().position(|it| !it.is_sent) {
+            let Succession { new, address, .. } = self.state.successions[at].clone();
+            let machine = self.state.machines.iter().find(|it| it.name_any() == new);
+            let (objects, machine) = self
+                .saved
+                .objects
+                .as_ref()
+                .zip(machine)
+                .context("the objects of the first run are missing")?;
+            let (rendered, _) = retargeted(objects, &self.state.successions)
+                .objects(machine)
+                .first(&self.saved.secrets)?;
+            let pin = machine
+                .spec
+                .maintenance_fingerprint
+                .as_deref()
+                .unwrap_or_default();
+            let seen = Box::pin(pinned(&self.dialer, address.parse()?, pin)).await;
+            let again = format!(
+                "To start again, delete the folder {}",
+                self.folder.path.display()
+            );
+            let seen = seen.map_err(|it| anyhow!("machine {address}: {}. {again}", it.message))?;
+            self.state.successions[at].is_sent = true;
+            self.save()?;
+            if let Answer::NotCarriedOut { why, .. } = seen.apply(&rendered).await.answer {
+                self.state.successions[at].is_sent = false;
+                self.save()?;
+                bail!("{address} did not accept its configuration: {why}");
+            }
+            progress.done(format!("configuration sent to {address}"));
+        }
+        Ok(())
+    }
+
+    /// The restored objects describe the machines of the snapshot. Only a person can say that those are gone for good.
+    fn follow_up(&self) -> Result<Vec<String>> {
+        let State {
+            successions,
+            machines,
+            gone,
+            cluster,
+            ..
+        } = &self.state;
+        let lost: Vec<_> = successions
+            .iter()
+            .map(|it| &it.old)
+            .chain(gone)
+            .map(String::as_str)
+            .collect();
+        let Some(objects) = self.saved.objects.as_ref().filter(|_| !lost.is_empty()) else {
+            return Ok(Vec::new());
+        };
+        let namespace = cluster
+            .namespace()
+            .filter(|it| ichor_crds::is_object_name(it));
+        let names = lost
+            .into_iter()
+            .filter(|it| ichor_crds::is_object_name(it))
+            .collect::<Vec<_>>()
+            .join(" ");
+        let lost = format!(
+            "talosmachine {names} -n {}",
+            namespace.as_deref().unwrap_or("ichor-system")
+        );
+        let mut commands = vec![
+            format!("kubectl annotate {lost} {ABANDON}=true"),
+            format!("kubectl delete {lost}"),
+        ];
+        if !successions.is_empty() {
+            self.folder
+                .write(CHANGES, &changes(objects, successions, machines)?)?;
+            commands.push(format!(
+                "kubectl apply -f {}",
+                self.folder.path.join(CHANGES).display()
+            ));
+        }
+        commands.push(format!(
+            "ichor machine list{}",
+            namespace_flag(namespace.as_deref())
+        ));
+        Ok(commands)
+    }
+
+    fn facts(&self, known: Duration) -> Snapshot {
+        let (now, mut cluster, mut machines) = (
+            clock::now(),
+            self.state.cluster.clone(),
+            self.state.machines.clone(),
+        );
+        // This process does not run in the cluster, and nobody could lift a pause.
+        (
+            cluster.spec.kubernetes_access,
+            cluster.spec.paused,
+            cluster.status,
+        ) = (AccessMode::Bundle, None, None);
+        for machine in &mut machines {
+            machine.spec.paused = None;
+        }
+        Snapshot {
+            now,
+            operation: self.state.operation.clone(),
+            cluster: Some(cluster),
+            machines,
+            own_node: None,
+            is_own_cluster: false,
+            known,
+            leads_since: now,
+            superseded_by: None,
+        }
+    }
+
+    fn status(&self) -> TalosOperationStatus {
+        self.state.operation.status.clone().unwrap_or_default()
+    }
+
+    fn set(&mut self, status: Option<TalosOperationStatus>) -> Result<()> {
+        if status.is_none() || status == self.state.operation.status {
+            return Ok(());
+        }
+        self.state.operation.status = status;
+        self.save()
+    }
+
+    fn save(&self) -> Result<()> {
+        self.folder
+            .write(STATE, &serde_json::to_string_pretty(&self.state)?)
+    }
+}
+
+impl State {
+    fn snapshot(&self) -> &str {
+        self.operation
+            .spec
+            .etcd_restore
+            .as_ref()
+            .map_or("", |it| &it.snapshot)
+    }
+
+    fn is_completed(&self) -> bool {
+        self.operation
+            .status
+            .as_ref()
+            .is_some_and(|it| it.phase == OperationPhase::Completed)
+    }
+}
+
+/// Says what a restore waits for; `None` if it can go on at once.
+fn awaited(status: &TalosOperationStatus) -> Option<String> {
+    if status.phase == OperationPhase::Paused {
+        let waiting =
+            crate::actions::conditions::find(&status.conditions, ichor_crds::conditions::WAITING);
+        return waiting.map(|it| it.message.clone());
+    }
+    let entry = status
+        .machines
+        .iter()
+        .find(|it| it.phase == MachineOperationPhase::InProgress)?;
+    let text = entry.message.as_ref().or(entry.step.as_ref())?;
+    Some(format!(
+        "{}: {text}",
+        entry.hostname.as_ref().unwrap_or(&entry.name)
+    ))
+}

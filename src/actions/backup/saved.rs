@@ -1,0 +1,126 @@
+//! The secrets and objects of a cluster, from the file beside a snapshot or from the files of a user.
+
+use crate::access::owner;
+use crate::actions::config::{ClusterObjects, items};
+use anyhow::{Context as _, Result, anyhow, bail};
+use ichor_certs::bundle::SecretsBundle;
+use ichor_core::backup::Owner;
+use ichor_crds::{BUNDLE_KEY, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
+use ichor_machineconfig::Secrets;
+use ichor_webhook::patch_text;
+use k8s_openapi::api::core::v1::Secret;
+use kube::ResourceExt as _;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+/// What is known about a cluster. There is no `Debug`.
+pub struct Saved {
+    /// Its secrets bundle.
+    pub bundle: SecretsBundle,
+    /// The same, for configurations.
+    pub secrets: Secrets,
+    /// Its objects, if they were saved. Patches have the texts of their Secrets.
+    pub objects: Option<ClusterObjects>,
+}
+
+impl Saved {
+    /// Reads texts with objects. `bundle` is the text of the secrets bundle if they do not have it, and `cluster` chooses one of several.
+    pub fn parse(texts: &[String], bundle: Option<&str>, cluster: Option<&str>) -> Result<Self> {
+        let mut all = Vec::new();
+        for text in texts {
+            // The errors of both parsers may quote a Secret.
+            let documents = serde_json::from_str(text)
+                .map(|it| vec![it])
+                .or_else(|_| serde_saphyr::from_multiple(text));
+            all.extend(items(documents.map_err(|it| {
+                anyhow!("the objects are not valid YAML{}", line(&it))
+            })?));
+        }
+        let secrets: Vec<Secret> = of_kind(&all, "Secret")?;
+        let secret = |name: &str| secrets.iter().find(|it| it.name_any() == name);
+        let mut clusters: Vec<TalosCluster> = of_kind(&all, "TalosCluster")?;
+        let names: Vec<_> = clusters.iter().map(TalosCluster::name_any).collect();
+        clusters.retain(|it| cluster.is_none_or(|name| it.name_any() == name));
+        let cluster = match (clusters.pop(), clusters.is_empty()) {
+            (None, _) if texts.is_empty() => None,
+            (Some(cluster), true) => Some(cluster),
+            _ if names.is_empty() => bail!("the objects have no TalosCluster"),
+            _ => bail!("choose a cluster with --cluster: {}", names.join(", ")),
+        };
+        let stored = cluster.as_ref().and_then(|it| {
+            secret(&it.spec.secrets_bundle_ref.name)?
+                .data
+                .as_ref()?
+                .get(BUNDLE_KEY)
+        });
+        let bundle = bundle
+            .map(str::as_bytes)
+            .or(stored.map(|it| it.0.as_slice()));
+        let bundle = ichor_certs::file::read(bundle.context(
+            "the secrets bundle of the cluster is not stored with this snapshot; add --bundle FILE",
+        )?)?;
+        let objects = cluster.map(|cluster| {
+            let name = cluster.name_any();
+            let mut machines: Vec<TalosMachine> = of_kind(&all, "TalosMachine")?;
+            machines.retain(|it| {
+                it.is_approved()
+                    && it
+                        .spec
+                        .cluster_ref
+                        .as_ref()
+                        .is_some_and(|it| it.name == name)
+            });
+            let mut patches: Vec<TalosConfigPatch> = of_kind(&all, "TalosConfigPatch")?;
+            patches.retain(|it| it.spec.cluster_ref.name == name);
+            for spec in patches.iter_mut().map(|it| &mut it.spec) {
+                // A patch whose Secret is missing stays unread, and no configuration is rendered with it.
+                let text = spec
+                    .secret_ref
+                    .as_ref()
+                    .and_then(|it| patch_text(it, secret(&it.name)).ok());
+                spec.patch = text.unwrap_or_else(|| spec.patch.clone());
+            }
+            anyhow::Ok(ClusterObjects {
+                cluster,
+                machines,
+                patches,
+                storages: of_kind::<TalosStorage>(&all, "TalosStorage")?,
+            })
+        });
+        let unusable = "the secrets bundle cannot be used";
+        Ok(Self {
+            bundle: SecretsBundle::parse(bundle.as_bytes()).context(unusable)?,
+            secrets: Secrets::parse(&bundle).context(unusable)?,
+            objects: objects.transpose()?,
+        })
+    }
+
+    /// Returns what a snapshot of the cluster must show.
+    pub fn owner(&self) -> Result<Owner> {
+        owner(&self.bundle, &self.secrets)
+    }
+}
+
+fn line(error: &serde_saphyr::Error) -> String {
+    error
+        .location()
+        .map(|it| format!(" at line {}", it.line()))
+        .unwrap_or_default()
+}
+
+fn of_kind<K: DeserializeOwned>(all: &[Value], kind: &str) -> Result<Vec<K>> {
+    let parse = |object: &Value| {
+        let invalid = |error: serde_path_to_error::Error<_>| {
+            anyhow!(
+                "{kind} {} is not valid at {}",
+                object["metadata"]["name"],
+                error.path()
+            )
+        };
+        serde_path_to_error::deserialize(object).map_err(invalid)
+    };
+    all.iter()
+        .filter(|it| it["kind"] == kind)
+        .map(parse)
+        .collect()
+}

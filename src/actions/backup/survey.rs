@@ -1,0 +1,238 @@
+//! Finds the machines of a restore from the command line. Nothing is sent or stored.
+
+use super::Saved;
+use super::newcomer::{self, Succession};
+use super::recovery::Request;
+use crate::access::{Maintenance, Probe, credential, machine_identity};
+use crate::actions::init::{Candidate, patiently};
+use anyhow::{Context as _, Result, bail, ensure};
+use futures::future::join_all;
+use ichor_core::backup::host_of;
+use ichor_core::machines::{addresses, is_same};
+use ichor_crds::{MachineIdentity, MachineRole, NodeAddress, TalosCluster, TalosMachine};
+use ichor_machineconfig::{Config, network};
+use ichor_talos::{Connection, Dialer, MachineType};
+use kube::ResourceExt as _;
+use serde_json::json;
+
+/// The cluster as it is now.
+pub(super) struct Survey {
+    pub cluster: TalosCluster,
+    /// The control planes of the restore, and the workers.
+    pub machines: Vec<TalosMachine>,
+    /// The new machines among them.
+    pub newcomers: Vec<(Succession, Candidate)>,
+    /// The control planes in the objects that are not part of the restore.
+    pub gone: Vec<String>,
+}
+
+/// A machine that accepts the certificate of the cluster.
+struct Member {
+    connection: Connection,
+    identity: MachineIdentity,
+    role: MachineRole,
+    hostname: Option<String>,
+}
+
+enum Found {
+    Member(Member),
+    New(Box<Maintenance>),
+}
+
+fn address_of(machine: &TalosMachine) -> Option<NodeAddress> {
+    machine.dial_endpoint()?.parse().ok()
+}
+
+async fn member(dialer: &Dialer, saved: &Saved, address: NodeAddress) -> Result<Member> {
+    let connection = dialer
+        .connect(address.ip(), &credential(&saved.bundle)?)
+        .await?;
+    let (identity, kind, hostname) = tokio::try_join!(
+        connection.identity(),
+        connection.machine_type(),
+        connection.hostname()
+    )?;
+    let role = if kind == MachineType::Worker {
+        MachineRole::Worker
+    } else {
+        MachineRole::ControlPlane
+    };
+    Ok(Member {
+        connection,
+        identity: machine_identity(&identity),
+        role,
+        hostname,
+    })
+}
+
+async fn find(dialer: &Dialer, saved: &Saved, address: NodeAddress) -> Result<Found> {
+    match member(dialer, saved, address).await {
+        Ok(member) if member.role == MachineRole::Worker => {
+            bail!("{address} is a worker; list only control planes")
+        }
+        Ok(member) => Ok(Found::Member(member)),
+        Err(error) => match patiently(dialer, address).await {
+            Probe::Maintenance(seen) => Ok(Found::New(seen)),
+            Probe::Configured => Err(error.context(format!(
+                "{address} does not accept the secrets of this cluster"
+            ))),
+            _ => bail!(
+                "control plane {address} does not answer. List the ones that remain, or new machines, in --control-planes"
+            ),
+        },
+    }
+}
+
+/// Reads the control planes, and plans the configuration of those in maintenance mode.
+pub(super) async fn survey(dialer: &Dialer, saved: &Saved, request: &Request) -> Result<Survey> {
+    let known = saved.objects.iter().flat_map(|it| &it.machines).cloned();
+    let (mut old, mut workers): (Vec<_>, Vec<_>) =
+        known.partition(|it| it.spec.role == Some(MachineRole::ControlPlane));
+    old.sort_by_key(|it| it.spec.hostname.clone());
+    let mut listed = request.control_planes.clone();
+    if listed.is_empty() {
+        listed.extend(old.iter().filter_map(address_of));
+    }
+    ensure!(
+        !listed.is_empty(),
+        "no objects say where the control planes are; add --control-planes ADDRESS,..."
+    );
+    let (mut members, mut new, mut others) = (
+        Vec::new(),
+        Vec::new(),
+        old.iter().filter_map(address_of).collect::<Vec<_>>(),
+    );
+    for (address, found) in listed
+        .iter()
+        .zip(join_all(listed.iter().map(|it| Box::pin(find(dialer, saved, *it)))).await)
+    {
+        match found? {
+            Found::Member(member) => members.push((*address, member)),
+            Found::New(seen) => new.push((*address, seen)),
+        }
+    }
+    for (_, member) in &members {
+        let discovered = member
+            .connection
+            .cluster_members()
+            .await
+            .unwrap_or_default()
+            .into_iter();
+        others.extend(
+            discovered
+                .filter(|it| it.control_plane)
+                .flat_map(|it| it.addresses)
+                .map(NodeAddress::from),
+        );
+    }
+    others.retain(|it| !listed.contains(it));
+    others.sort_unstable();
+    others.dedup();
+    for (address, other) in others
+        .iter()
+        .zip(join_all(others.iter().map(|it| Box::pin(member(dialer, saved, *it)))).await)
+    {
+        let is_left_out = |it: Member| {
+            it.role == MachineRole::ControlPlane
+                && members
+                    .iter()
+                    .all(|listed| listed.1.identity != it.identity)
+        };
+        ensure!(
+            !other.is_ok_and(is_left_out),
+            "control plane {address} still runs, and would keep the old etcd. Add it to --control-planes, or switch it off"
+        );
+    }
+
+    let cluster = match (&saved.objects, members.first()) {
+        (Some(objects), _) => objects.cluster.clone(),
+        (None, Some((_, member))) if new.is_empty() => described(&member.connection).await?,
+        (None, _) => bail!(
+            "a machine in maintenance mode needs a configuration. Add --objects FILE, or use talosctl apply-config first"
+        ),
+    };
+    let mut machines = Vec::new();
+    for (address, member) in &members {
+        let known = old
+            .iter()
+            .position(|it| is_same(it, &member.identity))
+            .map(|at| old.remove(at));
+        machines.push(at(known, &cluster, *address, member)?);
+    }
+    let newcomers = match &saved.objects {
+        Some(objects) => newcomer::plan((objects, &saved.secrets), &mut old, &new, request)?,
+        None => Vec::new(),
+    };
+    machines.extend(newcomers.iter().map(|it| it.1.machine.clone()));
+    let host = host_of(&cluster.spec.endpoint);
+    let has_host = |it: &TalosMachine| addresses(it).any(|it| it.to_string() == host);
+    let was_a_machine = saved
+        .objects
+        .iter()
+        .flat_map(|it| &it.machines)
+        .any(has_host);
+    ensure!(
+        !was_a_machine || machines.iter().any(has_host),
+        "the endpoint of the cluster is {host}, so one of the control planes must have this address"
+    );
+    for address in &request.workers {
+        let member = member(dialer, saved, *address)
+            .await
+            .with_context(|| format!("worker {address}"))?;
+        ensure!(
+            member.role == MachineRole::Worker,
+            "{address} is a control plane; list it in --control-planes"
+        );
+        workers.retain(|it| !is_same(it, &member.identity));
+        workers.push(at(None, &cluster, *address, &member)?);
+    }
+    machines.append(&mut workers);
+    for (index, machine) in machines.iter().enumerate() {
+        let name = machine.name_any();
+        ensure!(
+            machines[..index].iter().all(|it| it.name_any() != name),
+            "machine {name} is listed twice"
+        );
+    }
+    Ok(Survey {
+        cluster,
+        machines,
+        newcomers,
+        gone: old.iter().map(TalosMachine::name_any).collect(),
+    })
+}
+
+/// Returns the object of a machine at its current address.
+fn at(
+    known: Option<TalosMachine>,
+    cluster: &TalosCluster,
+    address: NodeAddress,
+    member: &Member,
+) -> Result<TalosMachine> {
+    let new = || {
+        serde_json::from_value(json!({
+            "metadata": {"name": member.identity.uuid.to_lowercase()},
+            "spec": {
+                "identity": member.identity, "approval": "Approved", "role": member.role, "hostname": member.hostname,
+                "clusterRef": {"name": cluster.name_any()},
+            },
+        }))
+    };
+    let mut machine = known.map_or_else(new, Ok)?;
+    (machine.spec.endpoint, machine.status) = (Some(address.to_string()), None);
+    Ok(machine)
+}
+
+/// Returns the cluster of a control plane, as far as a restore needs it.
+async fn described(connection: &Connection) -> Result<TalosCluster> {
+    let (info, text) = tokio::try_join!(connection.cluster_info(), connection.configuration())?;
+    let config = text.and_then(|it| Config::parse(&it).ok());
+    let endpoint = config.as_ref().and_then(network::endpoint);
+    let (info, endpoint) = info.zip(endpoint).context(
+        "the configuration of the first control plane has no name or endpoint of its cluster",
+    )?;
+    Ok(serde_json::from_value(json!({
+        "metadata": {"name": info.name},
+        "spec": {"endpoint": endpoint, "talosVersion": "", "kubernetesVersion": "", "secretsBundleRef": {"name": ""}, "kubernetesAccess": "bundle"},
+    }))?)
+}

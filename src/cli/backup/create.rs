@@ -1,0 +1,226 @@
+//! `ichor backup create` and `ichor backup now`.
+
+use crate::actions::backup::{Url, find_backup, request_snapshot, requested_snapshot};
+use crate::actions::cluster::find_cluster;
+use crate::actions::object;
+use crate::actions::text::ichor_command;
+use crate::cli::connect::KubeArgs;
+use crate::cli::dry_run::DryRun;
+use crate::cli::outcome::Outcome;
+use crate::cli::output::{self, OutputFormat, resource_name};
+use crate::cli::screen::{Label, Line, Screen};
+use crate::runtime::{duration, file, names};
+use anyhow::{Context as _, Result, ensure};
+use ichor_crds::{
+    BackupDestination, BackupEncryption, BackupRetention, LocalReference, S3Destination,
+    TalosEtcdBackup, TalosEtcdBackupSpec, VolumeDestination,
+};
+use kube::{Client, ResourceExt as _};
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// Arguments of `ichor backup create`.
+#[derive(Debug, clap::Args)]
+#[command(after_long_help = "Example:
+  ichor backup create nightly --to https://s3.example.com/backups/prod --credentials-secret backup-s3 --recipient age1...")]
+pub struct CreateArgs {
+    /// Name of the backup.
+    #[arg(value_name = "NAME", value_parser = names::object)]
+    name: String,
+    /// Name of the cluster [default: the only one].
+    #[arg(long, value_name = "NAME", value_parser = names::object, required_if_eq("dry_run", "client"))]
+    cluster: Option<String>,
+    /// The endpoint, the bucket and a prefix [default prefix: the name of the backup].
+    #[arg(
+        long,
+        value_name = "URL",
+        required_unless_present = "claim",
+        requires = "credentials_secret"
+    )]
+    to: Option<Url>,
+    /// Secret with the keys accessKeyID and secretAccessKey.
+    #[arg(long, value_name = "NAME", value_parser = names::object, conflicts_with = "claim")]
+    credentials_secret: Option<String>,
+    /// Region of the bucket [default: us-east-1].
+    #[arg(long, value_name = "REGION", conflicts_with = "claim")]
+    region: Option<String>,
+    /// File with the CA of the service [default: the public CAs].
+    #[arg(long, value_name = "FILE", conflicts_with = "claim")]
+    ca_file: Option<PathBuf>,
+    /// PersistentVolumeClaim to use instead of a bucket. The chart value backups.claims must list it.
+    #[arg(long, value_name = "NAME", value_parser = names::object, conflicts_with = "to")]
+    claim: Option<String>,
+    /// Public key of age that can decrypt the snapshots. May be repeated.
+    #[arg(long, value_name = "KEY", required_unless_present = "no_encryption")]
+    recipient: Vec<String>,
+    /// Store the snapshots unencrypted, and without the secrets bundle.
+    #[arg(long, conflicts_with = "recipient")]
+    no_encryption: bool,
+    /// Schedule in the five fields of cron.
+    #[arg(long, value_name = "CRON", default_value = "0 3 * * *")]
+    schedule: String,
+    /// Time zone of the schedule, such as Europe/Berlin [default: UTC].
+    #[arg(long, value_name = "ZONE")]
+    time_zone: Option<String>,
+    /// Number of snapshots that are always kept.
+    #[arg(long, value_name = "NUMBER", default_value_t = 30, value_parser = clap::value_parser!(i32).range(1..=500))]
+    keep: i32,
+    /// Also keep all snapshots up to this age, such as 90d.
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    max_age: Option<Duration>,
+    /// Only print the backup (client), or let the API server check it (server).
+    #[arg(long, value_enum, value_name = "none|client|server", hide_possible_values = true, default_value_t = DryRun::None)]
+    dry_run: DryRun,
+    /// Print the backup as an object, for example for Git; all other output goes to standard error.
+    #[arg(
+        short,
+        long,
+        value_name = "json|yaml|name",
+        hide_possible_values = true
+    )]
+    output: Option<OutputFormat>,
+    #[command(flatten)]
+    wait: WaitArgs,
+}
+
+/// Arguments of `ichor backup now`.
+#[derive(Debug, clap::Args)]
+pub struct NowArgs {
+    /// Name of the backup.
+    #[arg(value_name = "NAME", value_parser = names::object)]
+    name: String,
+    #[command(flatten)]
+    wait: WaitArgs,
+}
+
+#[derive(Debug, clap::Args)]
+struct WaitArgs {
+    /// Maximum time to wait for the snapshot. After it, the exit code is 4.
+    #[arg(long, value_name = "DURATION", default_value = "30m", value_parser = duration::parse)]
+    timeout: Duration,
+    #[command(flatten)]
+    kube: KubeArgs,
+}
+
+impl CreateArgs {
+    fn backup(&self, cluster: &str) -> Result<TalosEtcdBackup> {
+        // The API server would repeat it in its error.
+        let is_public = |it: &String| it.trim().starts_with("age1");
+        ensure!(
+            self.recipient.iter().all(is_public),
+            "--recipient must be a public key of age (age1...), which age-keygen -y FILE prints"
+        );
+        let ca_bundle = self
+            .ca_file
+            .as_deref()
+            .map(|path| file::input(path, "CA"))
+            .transpose()?;
+        let s3 = self
+            .to
+            .clone()
+            .zip(self.credentials_secret.as_deref())
+            .map(|(url, secret)| S3Destination {
+                endpoint: url.endpoint,
+                bucket: url.bucket,
+                prefix: Some(url.prefix).filter(|it| !it.is_empty()),
+                region: self.region.clone(),
+                path_style: Some(true),
+                credentials_secret_ref: LocalReference::new(secret),
+                ca_bundle,
+            });
+        let volume = self.claim.clone().map(|claim_name| VolumeDestination {
+            claim_name,
+            path: None,
+        });
+        let recipients = self
+            .recipient
+            .iter()
+            .map(|it| it.trim().to_owned())
+            .collect();
+        let max_age = self
+            .max_age
+            .map(|it| format!("{}h", it.as_secs().div_ceil(3600)));
+        let spec = TalosEtcdBackupSpec {
+            cluster_ref: LocalReference::new(cluster),
+            schedule: self.schedule.clone(),
+            time_zone: self.time_zone.clone(),
+            suspend: None,
+            retention: Some(BackupRetention {
+                count: Some(self.keep),
+                max_age,
+            }),
+            destination: BackupDestination { s3, volume },
+            encryption: (!self.no_encryption).then_some(BackupEncryption { recipients }),
+        };
+        let mut backup = TalosEtcdBackup::new(&self.name, spec);
+        backup.metadata.namespace = Some(self.wait.kube.namespace().to_owned());
+        Ok(backup)
+    }
+}
+
+/// Creates a backup, and takes its first snapshot, which shows whether it works.
+pub async fn create(args: &CreateArgs) -> Result<Outcome> {
+    let (kube, mut screen) = (&args.wait.kube, Screen::new(args.output.is_some()));
+    let mut report = |backup: &TalosEtcdBackup| match args.output {
+        Some(format) => output::print(backup, format),
+        None => Ok(screen.print(&[Line::step(
+            Label::Request,
+            format!("{} created{}", resource_name(backup), args.dry_run.suffix()),
+        )])?),
+    };
+    if args.dry_run == DryRun::Client {
+        report(&args.backup(args.cluster.as_deref().unwrap_or_default())?)?;
+        return Ok(Outcome::Done);
+    }
+    let client = kube.client().await?;
+    let cluster = find_cluster(&client, kube.namespace(), args.cluster.as_deref()).await?;
+    let backup = object::create(
+        &client,
+        &args.backup(&cluster.name_any())?,
+        args.dry_run == DryRun::Server,
+    )
+    .await?;
+    report(&backup)?;
+    if args.dry_run == DryRun::Server {
+        return Ok(Outcome::Done);
+    }
+    let edit = format!(
+        "kubectl edit talosetcdbackup {} -n {}",
+        args.name,
+        kube.namespace()
+    );
+    let taken = snapshot(&client, &backup, &args.wait, screen).await;
+    taken.with_context(|| format!("the backup was created, but does not work yet ({edit})"))
+}
+
+/// Requests a snapshot.
+pub async fn now(args: &NowArgs) -> Result<Outcome> {
+    let client = args.wait.kube.client().await?;
+    let backup = find_backup(&client, args.wait.kube.namespace(), &args.name).await?;
+    snapshot(&client, &backup, &args.wait, Screen::new(false)).await
+}
+
+async fn snapshot(
+    client: &Client,
+    backup: &TalosEtcdBackup,
+    args: &WaitArgs,
+    mut screen: Screen,
+) -> Result<Outcome> {
+    let requested = request_snapshot(client, backup).await?;
+    screen.show_spinner("taking a snapshot");
+    let taken = tokio::time::timeout(args.timeout, requested_snapshot(client, requested)).await;
+    screen.clear_spinner();
+    let Ok(taken) = taken else {
+        let list = ichor_command(
+            &format!("backup list {}", backup.name_any()),
+            args.kube.namespace(),
+        );
+        screen.print_last(&[Line::step(
+            Label::Wait,
+            format!("--timeout has passed, and the request stays. To see the result: {list}"),
+        )]);
+        return Ok(Outcome::Continues);
+    };
+    screen.print(&[Line::step(Label::Done, format!("stored {}", taken?.name))])?;
+    Ok(Outcome::Done)
+}

@@ -1,0 +1,92 @@
+//! The flags that say where a snapshot is.
+
+use crate::access::store::{Identities, Packed};
+use crate::actions::backup::{Location, Source, find_backup};
+use crate::cli::connect::KubeArgs;
+use crate::runtime::{file, names};
+use anyhow::{Context as _, Result};
+use std::path::PathBuf;
+
+/// Flags that name a store.
+#[derive(Debug, clap::Args)]
+pub struct SourceArgs {
+    /// Name of the TalosEtcdBackup.
+    #[arg(value_name = "NAME", value_parser = names::object, conflicts_with = "from")]
+    pub name: Option<String>,
+    /// Use no API server, but this file, folder or URL: https://HOST/BUCKET/PREFIX. The credentials are in AWS_ACCESS_KEY_ID and
+    /// AWS_SECRET_ACCESS_KEY.
+    #[arg(long, value_name = "URL|PATH")]
+    #[allow(rustdoc::bare_urls, reason = "it is a help text")]
+    pub from: Option<String>,
+    /// Region of the bucket in --from [default: us-east-1].
+    #[arg(long, value_name = "REGION", requires = "from")]
+    region: Option<String>,
+    /// File with the CA of the service in --from [default: the public CAs].
+    #[arg(long, value_name = "FILE", requires = "from")]
+    ca_file: Option<PathBuf>,
+}
+
+/// Flags that name a snapshot.
+#[derive(Debug, clap::Args)]
+#[command(group(clap::ArgGroup::new("store").args(["name", "from"]).required(true)))]
+pub struct SnapshotArgs {
+    /// The store.
+    #[command(flatten)]
+    pub source: SourceArgs,
+    /// Name of the snapshot [default: the newest].
+    #[arg(long, value_name = "NAME")]
+    pub snapshot: Option<String>,
+    /// File of age-keygen with the identity that decrypts the snapshot.
+    #[arg(short, long, value_name = "FILE")]
+    pub identity: Option<PathBuf>,
+}
+
+impl SourceArgs {
+    /// Returns the location in `--from`.
+    pub fn location(&self) -> Result<Option<Location>> {
+        let ca = self
+            .ca_file
+            .as_deref()
+            .map(|path| file::input(path, "CA"))
+            .transpose()?;
+        let keys = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"]
+            .map(|name| std::env::var(name).ok().filter(|it| !it.is_empty()));
+        Ok(self.from.clone().map(|from| Location {
+            from,
+            region: self.region.clone(),
+            ca,
+            keys,
+        }))
+    }
+}
+
+impl SnapshotArgs {
+    /// Reads the text in `--identity`, and its keys.
+    pub fn identities(&self) -> Result<(Option<String>, Identities)> {
+        let Some(path) = &self.identity else {
+            return Ok((None, Identities::default()));
+        };
+        let text = file::input(path, "identity")?;
+        let identities = Identities::parse(text.as_bytes())
+            .with_context(|| format!("{} cannot be used", file::name(path)))?;
+        Ok((Some(text), identities))
+    }
+
+    /// Finds the snapshot in its store.
+    pub async fn find(&self, kube: &KubeArgs) -> Result<Packed> {
+        let (_, identities) = self.identities()?;
+        let source = if let Some(location) = self.source.location()? {
+            Source::at(&location)?
+        } else {
+            let client = kube.client().await?;
+            let backup = find_backup(
+                &client,
+                kube.namespace(),
+                self.source.name.as_deref().unwrap_or_default(),
+            )
+            .await?;
+            Source::of_backup(&client, &backup).await?
+        };
+        source.snapshot(self.snapshot.as_deref(), identities).await
+    }
+}

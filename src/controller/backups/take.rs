@@ -1,0 +1,103 @@
+//! Takes one snapshot, and stores it with the objects of its cluster and its record.
+
+use super::Backups;
+use crate::access::store::{Store, encrypt};
+use crate::access::{Managed, Source, owner};
+use crate::controller::restored::mark;
+use anyhow::{Result, anyhow};
+use ichor_core::backup::{objects_of, record_of};
+use ichor_crds::{ActiveSnapshot, Snapshot, TalosEtcdBackup};
+use tokio::sync::mpsc;
+
+impl Backups {
+    /// Returns the record of the new snapshot.
+    pub(super) async fn take(
+        &self,
+        backup: &TalosEtcdBackup,
+        cluster: &Managed,
+        (source, store): (&Source, &Store),
+        active: &ActiveSnapshot,
+    ) -> Result<Snapshot> {
+        let (name, recipients) = (
+            &active.name,
+            backup
+                .spec
+                .encryption
+                .as_ref()
+                .map(|it| it.recipients.as_slice()),
+        );
+        let owner = owner(
+            &cluster.bundle,
+            &*self.services.clusters.secrets(&cluster.object).await?,
+        )?;
+        anyhow::ensure!(
+            recipients.is_none_or(|it| !it.is_empty()),
+            "spec.encryption has no recipient"
+        );
+        let (packing, parts) = store.pack(name, recipients.unwrap_or_default()).await?;
+        let content = packing
+            .finish(self.read(cluster, source, parts).await)
+            .await?;
+        if let Some(recipients) = recipients {
+            let objects = serde_json::to_vec(&self.objects(backup, cluster).await?)?;
+            store
+                .write(&objects_of(name), encrypt(&objects, recipients)?)
+                .await?;
+        }
+        let machine = source.machine.status.clone().unwrap_or_default();
+        let record = Snapshot {
+            name: name.clone(),
+            taken_at: active.started_at.clone(),
+            machine: active.machine.clone(),
+            size: content.size.try_into().ok(),
+            hash: Some(content.hash),
+            revision: content.revision,
+            encrypted: recipients.is_some(),
+            cluster_id: Some(owner.cluster_id),
+            encryption_key_hash: owner.key_hash,
+            talos_version: machine.talos_version,
+            kubernetes_version: machine.kubernetes_version,
+        };
+        store
+            .write(&record_of(name), serde_json::to_vec_pretty(&record)?)
+            .await?;
+        Ok(record)
+    }
+
+    /// Reads the snapshot. One of Ichor's own cluster must contain the mark of a restore, so that is set until the first part has arrived
+    /// [restores-start-nothing].
+    async fn read(
+        &self,
+        cluster: &Managed,
+        source: &Source,
+        parts: mpsc::Sender<Vec<u8>>,
+    ) -> Result<()> {
+        let read = async |parts| source.read(parts).await.map_err(|it| anyhow!(it.message()));
+        if !self.services.machines.runs_in(cluster) {
+            return read(parts).await;
+        }
+        let marking = self.marking.lock().await;
+        let (send, mut received) = mpsc::channel(1);
+        let marked = mark(&self.leases, true).await;
+        let pass_on = async {
+            let mut part = received.recv().await;
+            // A mark that stays makes the next leader hold all objects.
+            mark(&self.leases, false).await?;
+            drop(marking);
+            while let Some(next) = part.filter(|_| !parts.is_closed()) {
+                parts.send(next).await.ok();
+                part = received.recv().await;
+            }
+            drop(received);
+            anyhow::Ok(())
+        };
+        let (read, passed) = tokio::join!(
+            async {
+                marked?;
+                read(send).await
+            },
+            pass_on
+        );
+        read.and(passed)
+    }
+}

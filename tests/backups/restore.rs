@@ -1,0 +1,139 @@
+//! Tests the operation `etcdRestore` [verify-before-wiping].
+
+use super::{Desk, calls, ichor};
+use crate::cli::terminal::check_output;
+use anyhow::{Context as _, Result, ensure};
+use ichor_ground::controller::NAMESPACE;
+use ichor_ground::etcd::GeneratedSnapshot;
+use ichor_ground::pki::KubernetesCa;
+use ichor_ground::{
+    ClusterSetup, ControlPlane, Controller, GroundCluster, World, ensure_eq, eventually, promptly,
+};
+use ichor_simulator::{Action, Bundle, Fault};
+
+#[tokio::test]
+async fn record_0095_a_destroyed_etcd_is_restored_and_a_failed_restore_is_resumed() -> Result<()> {
+    let (plane, options) = World::exclusive(ichor()).await?;
+    let options = options.with("--operation-watch-interval", "200ms");
+    let mut controller = Controller::start(&plane, &options).await?;
+    let kubernetes = ControlPlane::start_unaudited(KubernetesCa::generate()?).await?;
+    let setup = ClusterSetup {
+        access: "bundle",
+        control_planes: 3,
+        workers: 1,
+        orphans: 0,
+        ..ClusterSetup::new("far")
+    };
+    let cluster = GroundCluster::start_with_real_etcd(&plane, &kubernetes, &setup).await?;
+    cluster.settled().await?;
+    let (theirs, nodes) = (kubernetes.kubectl(), cluster.fleet.nodes());
+    let run = async |line: &str| {
+        anyhow::Ok(
+            theirs
+                .run(&line.split(' ').collect::<Vec<_>>())
+                .await?
+                .trim()
+                .to_owned(),
+        )
+    };
+    run("create configmap before -n kube-system --from-literal=answer=42").await?;
+    for (name, label) in [("proxy", "k8s-app=kube-proxy"), ("other", "app=other")] {
+        let pod = format!("run {name} -n kube-system --image=example.com/app --labels={label}");
+        eventually("a Pod", async || run(&pod).await.map(Some)).await?;
+    }
+    let mut desk = Desk::new(&plane, "far").await?;
+    run("create configmap after -n kube-system").await?;
+
+    let good = desk.listed().await?.remove(0);
+    let bytes = desk.s3.read(&format!("prod/{good}"))?;
+    let mut flipped = bytes.clone();
+    flipped[bytes.len() / 2] ^= 1;
+    desk.ok("ichor backup download far -i key.txt --file plain; age-keygen -o other.txt")
+        .await?;
+    let plain = std::fs::read(desk.path("plain"))?;
+    let foreign = std::fs::read(GeneratedSnapshot::new(&Bundle::generate()?)?.path()?)?;
+    for (content, key, want) in [
+        (&bytes[..bytes.len() - 100], "key.txt", "truncated"),
+        (&plain[..plain.len() - 4096], "key.txt", "corrupted"),
+        (&plain[..plain.len() - 100], "key.txt", "it is truncated"),
+        (&flipped, "key.txt", "corrupted"),
+        (&foreign, "key.txt", "belongs to another cluster"),
+        (&bytes, "other.txt", "encrypted for another key"),
+    ] {
+        desk.s3.write("prod/bad.snap", content)?;
+        let refused = desk
+            .sh(
+                &format!("ichor backup restore far --snapshot bad.snap -i {key} --yes --watch"),
+                "",
+            )
+            .await?;
+        check_output(&refused, 3, &["snapshot bad.snap cannot be used", want])?;
+        desk.ok(&format!(
+            "kubectl delete talosoperations --all -n {NAMESPACE}"
+        ))
+        .await?;
+    }
+    ensure_eq!(cluster.resets(), 0);
+
+    // Two members lose their data, and the third keeps the old etcd.
+    nodes[..2]
+        .iter()
+        .for_each(ichor_simulator::NodeHandle::lose_etcd_data);
+    let first = nodes.first().context("a node")?;
+    first.fault(
+        Fault::on(
+            "EtcdRecover",
+            Action::Refuse {
+                code: 13,
+                message: "no space left on device".to_owned(),
+            },
+        )
+        .times(1),
+    );
+    let restore = desk.guide("### A cluster that Ichor manages from outside")?;
+    let killed = async {
+        promptly("the first wipe", || cluster.resets() == 3).await?;
+        controller.kill_with_lease(&plane).await?;
+        controller = Controller::start(&plane, &options).await?;
+        anyhow::Ok(())
+    };
+    let (paused, ()) = tokio::try_join!(desk.sh(&restore, "far\n"), killed)?;
+    check_output(&paused, 3, &["is LOST", "no space left on device"])?;
+
+    // The store was in the cluster.
+    desk.s3.kill().await?;
+    let name = desk
+        .ok(&format!(
+            "kubectl get talosoperations -n {NAMESPACE} -o jsonpath={{.items[0].metadata.name}}"
+        ))
+        .await?;
+    check_output(
+        &desk
+            .sh(&format!("ichor operation pause {name}"), "")
+            .await?,
+        1,
+        &["cannot be paused"],
+    )?;
+    let resumed = desk
+        .sh(&format!("ichor operation resume {name} --watch"), "")
+        .await?;
+    check_output(&resumed, 0, &["etcd is restored from"]).map_err(|it| controller.explain(&it))?;
+
+    ensure_eq!(
+        run("get configmap before -n kube-system -o jsonpath={.data.answer}").await?,
+        "42"
+    );
+    ensure_eq!(
+        run("get configmap after -n kube-system --ignore-not-found").await?,
+        ""
+    );
+    ensure_eq!(run("get pods -n kube-system -o name").await?, "pod/other");
+    ensure_eq!(cluster.fleet.etcd_members("far")?.len(), 3);
+    ensure_eq!(
+        (calls(nodes, "Reset"), calls(nodes, "Bootstrap")),
+        (vec![1, 1, 1, 0], vec![1, 0, 0, 0])
+    );
+    ensure_eq!(calls(nodes, "ServiceRestart"), [1, 1, 1, 1]);
+    ensure!(nodes.iter().all(|it| !it.in_maintenance()));
+    cluster.settled().await
+}

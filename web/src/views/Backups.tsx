@@ -1,0 +1,92 @@
+import { Code, Group, Stack, Text, TextInput } from "@mantine/core";
+import type { JSX } from "react";
+import { api, type Backup, type Snapshot } from "../api/client";
+import { useCall } from "../api/hooks";
+import { useLive } from "../api/live";
+import { Action, Guarded } from "../components/Action";
+import { Ago } from "../components/Details";
+import { useForm } from "../components/form";
+import { Empty, Failure, Note, Page, Row, Section, Status } from "../components/Page";
+import { Start } from "../dialogs/operations";
+
+export function Backups(): JSX.Element {
+  const { backups } = useLive();
+  return (
+    <Page title="Backups" kind="TalosEtcdBackup" about="Verified snapshots of etcd.">
+      {backups.length === 0 && (
+        <Empty title="No backups">
+          Schedule one with <Code>ichor backup create</Code>.
+        </Empty>
+      )}
+      {backups.map((it) => (
+        <One key={it.name} backup={it} />
+      ))}
+    </Page>
+  );
+}
+
+function One({ backup }: { backup: Backup }): JSX.Element {
+  const { name, cluster, state, schedule, destination, warnings, snapshots } = backup;
+  const { busy, error, run } = useCall();
+  const request = (): void => run(async () => void (await api.backups.requestSnapshot({ name })));
+  return (
+    <Section
+      title={name}
+      side={
+        <Group gap="xs">
+          <Status state={state} />
+          <Guarded label="Back up now" needs={["patch talosetcdbackups"]} busy={busy || backup.busy} onClick={request} />
+        </Group>
+      }
+    >
+      <Stack gap="sm">
+        <Text size="sm" c="dimmed">
+          Cluster {cluster} · {schedule} · {destination}
+        </Text>
+        <Failure error={error} />
+        {warnings.map((it) => (
+          <Note key={it} tone="waiting">
+            {it}
+          </Note>
+        ))}
+        {snapshots.length === 0 && <Text size="sm">No snapshot yet.</Text>}
+        <div className="rows">
+          {snapshots.map((it) => (
+            <Row
+              key={it.name}
+              tone="good"
+              title={it.name}
+              about={
+                <>
+                  <Ago time={it.time} /> · {it.megabytes} MB · {it.encrypted ? "encrypted" : "not encrypted"}
+                </>
+              }
+            >
+              <Action label="Restore" title={`Restore ${cluster}`} needs={["create talosoperations", "wipe talosmachines"]} look="danger">
+                <Restore backup={backup} snapshot={it} />
+              </Action>
+            </Row>
+          ))}
+        </div>
+      </Stack>
+    </Section>
+  );
+}
+
+function Restore({ backup, snapshot }: { backup: Backup; snapshot: Snapshot }): JSX.Element {
+  const form = useForm({ identitySecret: "" });
+  const request = { ...form.values, kind: "etcdRestore", cluster: backup.cluster, backup: backup.name, snapshot: snapshot.name };
+  return (
+    <Start verb="Restore" request={request}>
+      {snapshot.encrypted ? (
+        <TextInput
+          label="Secret with the identity"
+          description="The name of a Secret whose key identity holds your age key. The key itself never passes through this page."
+          required
+          data-autofocus
+          {...form.text("identitySecret")}
+        />
+      ) : undefined}
+    </Start>
+  );
+}
