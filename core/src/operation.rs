@@ -20,9 +20,11 @@ pub fn may_act_on(operation: &Parsed<TalosOperation>, name: &str) -> bool {
 /// Whether an unfinished operation is for the machine `name`, or in progress on it.
 fn acts_on(operation: &TalosOperation, name: &str) -> bool {
     let status = operation.status.as_ref();
-    // A rollout that has failed lets a person repair its machine, also by a new installation.
+    // A rollout or a restore that has failed lets a person repair its machine, also by a new installation.
     let has_failed = status.is_some_and(|it| it.failure_reason.is_some());
-    if is_over(operation) || (has_failed && operation.spec.is_rollout()) {
+    if is_over(operation)
+        || (has_failed && (operation.spec.is_rollout() || operation.spec.etcd_restore.is_some()))
+    {
         return false;
     }
     let spec = &operation.spec;

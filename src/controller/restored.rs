@@ -22,7 +22,7 @@ pub async fn mark(leases: &Api<Lease>, is_set: bool) -> Result<(), kube::Error> 
     let found = leases.get_opt(MARK).await?;
     let mut lease = found.clone().unwrap_or_default();
     lease.metadata.name = Some(MARK.to_owned());
-    lease.spec.get_or_insert_default().holder_identity = is_set.then(|| "snapshot".to_owned());
+    lease.spec.get_or_insert_default().holder_identity = is_set.then(|| "restore".to_owned());
     match found {
         Some(_) => leases
             .replace(MARK, &PostParams::default(), &lease)

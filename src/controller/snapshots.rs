@@ -136,6 +136,12 @@ impl Snapshots {
                 .backups
                 .get(backup)
                 .with_context(|| format!("TalosEtcdBackup {backup} does not exist"))?;
+            // The copy is lost with this Pod, and then the store is needed again.
+            let mut conditions = backup.status.iter().flat_map(|it| &it.conditions);
+            anyhow::ensure!(
+                conditions.all(|it| it.type_ != ichor_crds::conditions::STORE_IN_CLUSTER),
+                "the store is in the cluster that would be wiped. Delete this operation, and restore from your computer: ichor backup restore --from URL"
+            );
             self.store(&backup)
                 .await?
                 .map_err(|it| anyhow!(it.message))?

@@ -127,6 +127,12 @@ impl Connection {
         Ok(machine_type(spec.unwrap_or_default().machine_type))
     }
 
+    /// Whether the node has the deprecated type `init`: a control plane that starts etcd without a Bootstrap.
+    pub async fn is_init(&self) -> Result<bool, TalosError> {
+        let spec: Option<specs::MachineType> = self.get(MACHINE_TYPE, "machine-type").await?;
+        Ok(spec.is_some_and(|it| it.machine_type == 1))
+    }
+
     /// Stage and readiness; `None` while a booting machine has neither.
     pub async fn machine_status(&self) -> Result<Option<MachineStatus>, TalosError> {
         let spec: Option<specs::MachineStatus> = self.get(MACHINE_STATUS, "machine").await?;

@@ -138,6 +138,13 @@ async fn a_cluster_that_manages_itself_returns_on_a_new_machine_and_its_old_obje
     promptly("the wipe", || !new.calls_of("Reset").is_empty()).await?;
     first.kill().await?;
     std::fs::remove_dir_all(desk.s3.path("prod"))?;
+    check_output(
+        &desk
+            .sh(&restore.replace("--identity key.txt", ""), "")
+            .await?,
+        1,
+        &["encrypted"],
+    )?;
     let output = desk.sh(&restore, "own\n").await?;
     check_output(&output, 0, &["continues it", "etcd is restored from own-"])?;
     ensure!(
@@ -163,7 +170,7 @@ async fn a_cluster_that_manages_itself_returns_on_a_new_machine_and_its_old_obje
         ))
         .await?;
     ensure!(
-        marks.contains("manager: ichor-controller") && marks.contains("holderIdentity: restore"),
+        marks.contains("manager: ichor-controller") && marks.contains("manager: ichor-restore"),
         "{marks}"
     );
     delete_leader_lease(&plane).await?;
@@ -247,10 +254,14 @@ async fn snapshots_of_talosctl_and_talos_backup_are_restored_on_the_old_machines
 
     let restore = restore.replace("10.5.0.2", &format!("{one},{two} --workers {worker}"));
     check_output(
-        &desk.sh(&format!("{restore} --dry-run"), "").await?,
+        &desk
+            .sh(&format!("{restore} --dry-run --state-dir ."), "")
+            .await?,
         0,
         &["RESTORE etcd of cluster plain from etcd.snapshot"],
     )?;
+    let copies = desk.ok("find . -name etcd.snapshot").await?;
+    ensure_eq!(copies.trim(), "./etcd.snapshot");
     let name = "plain-2026-01-31T03:00:00Z.snap.zst.age";
     desk.ok(&format!(
         "zstd -c etcd.snapshot | age -r $(age-keygen -y key.txt) -o {name}"

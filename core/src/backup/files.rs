@@ -1,8 +1,10 @@
 //! The files of a snapshot: the snapshot itself, the objects of its cluster if it is encrypted, and its record, which is written last.
 
+use crate::text::listed;
 use ichor_crds::{Snapshot, TalosEtcdBackup};
-use k8s_openapi::jiff::{SignedDuration, Timestamp, civil::DateTime};
+use k8s_openapi::jiff::{SignedDuration, Timestamp, civil::DateTime, tz::TimeZone};
 use kube::ResourceExt as _;
+use std::collections::HashSet;
 
 /// The time in the name of a snapshot, in UTC.
 const TIME: &str = "%Y%m%dT%H%M%SZ";
@@ -47,6 +49,63 @@ fn stem(snapshot: &str) -> &str {
     snapshot.rsplit_once(".snap").map_or(snapshot, |it| it.0)
 }
 
+/// Returns the backup and the time in the name of a snapshot of Ichor.
+fn origin(name: &str) -> Option<(&str, Timestamp)> {
+    let (backup, time) = stem(name).rsplit_once('-')?;
+    let time = DateTime::strptime(TIME, time)
+        .ok()?
+        .to_zoned(TimeZone::UTC)
+        .ok()?;
+    Some((backup, time.timestamp()))
+}
+
+impl File {
+    /// Returns when it was taken. A copy of a store has other times, so they count last.
+    pub fn taken_at(&self) -> Timestamp {
+        let recorded = self
+            .record
+            .as_ref()
+            .and_then(|it| Some(it.taken_at.as_ref()?.0));
+        recorded
+            .or_else(|| Some(origin(&self.name)?.1))
+            .unwrap_or(self.stored_at)
+    }
+}
+
+/// Returns the name of the newest snapshot, if there is no doubt that it is the one to use. `files` has the newest first, and `backup` is the one
+/// that was named.
+pub fn newest<'a>(files: &'a [File], backup: Option<&str>) -> Result<&'a str, String> {
+    let is_own = |file: &&File| {
+        backup.is_none_or(|name| {
+            origin(&file.name).is_some_and(|it| it.0 == format!("{name:.NAME_MAX$}"))
+        })
+    };
+    let own = files.iter().filter(is_own);
+    let mut clusters = HashSet::new();
+    let recorded = own.clone().filter(|it| {
+        it.record
+            .as_ref()
+            .is_some_and(|it| clusters.insert(&it.cluster_id))
+    });
+    let recorded: Vec<_> = recorded.map(|it| it.name.clone()).collect();
+    match (own.clone().next(), recorded.as_slice()) {
+        (None, _) => {
+            Err("none of the snapshots is of this backup; choose one with --snapshot".to_owned())
+        }
+        (_, [_, _, ..]) => Err(format!(
+            "the snapshots are of several clusters; choose one with --snapshot. The newest of each: {}",
+            listed(&recorded)
+        )),
+        (Some(first), [older]) if first.record.is_none() && origin(&first.name).is_some() => {
+            Err(format!(
+                "{} has no record, so it may be unfinished. Choose it with --snapshot, or else {older}",
+                first.name
+            ))
+        }
+        (Some(first), _) => Ok(&first.name),
+    }
+}
+
 /// Returns the name of the record of a snapshot.
 pub fn record_of(snapshot: &str) -> String {
     format!("{}.json", stem(snapshot))
@@ -68,12 +127,10 @@ pub fn expired<'a>(
     let Some((retention, new)) = backup.spec.retention.as_ref().zip(new) else {
         return Vec::new();
     };
-    let prefix = format!("{:.NAME_MAX$}-", backup.name_any());
+    let prefix = format!("{:.NAME_MAX$}", backup.name_any());
     let is_own = |file: &&File| {
-        let time = stem(&file.name).strip_prefix(&prefix);
         let cluster = file.record.as_ref().map(|it| &it.cluster_id);
-        time.is_some_and(|it| DateTime::strptime(TIME, it).is_ok())
-            && cluster == Some(&newest.cluster_id)
+        origin(&file.name).is_some_and(|it| it.0 == prefix) && cluster == Some(&newest.cluster_id)
     };
     let mut older: Vec<_> = files
         .iter()

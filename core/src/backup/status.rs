@@ -73,6 +73,11 @@ pub fn report(
             reason::SUSPENDED,
             "spec.suspend is set, so snapshots are taken only on request",
         )
+    } else if status.snapshots.is_empty() {
+        (
+            reason::SCHEDULED,
+            "there is no snapshot yet; the schedule takes one, or ichor backup now",
+        )
     } else {
         (reason::SCHEDULED, "snapshots are taken on schedule")
     };

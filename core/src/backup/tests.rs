@@ -456,3 +456,26 @@ fn a_store_in_the_cluster_is_recognised_by_its_address() {
         );
     }
 }
+
+#[test]
+#[rustfmt::skip]
+fn the_newest_snapshot_is_chosen_only_without_doubt() {
+    let file = |backup: &str, hour: u8, cluster: Option<&str>| File {
+        name: format!("{backup}-20260301T0{hour}0000Z.snap.zst"),
+        size: 1,
+        stored_at: at("03-09T00:00"),
+        record: cluster.map(|it| Snapshot { cluster_id: Some(it.to_owned()), ..Snapshot::default() }),
+    };
+    assert_eq!(file("a-b", 3, None).taken_at(), at("03-01T03:00"));
+    for (files, named, want) in [
+        (vec![file("a", 2, Some("x")), file("a", 1, Some("x"))], None, "a-20260301T02"),
+        (vec![file("a", 2, None), file("a", 1, None)], None, "a-20260301T02"),
+        (vec![file("a", 2, None), file("a", 1, Some("x"))], None, "! a-20260301T020000Z.snap.zst has no record"),
+        (vec![file("a-b", 2, Some("y")), file("a", 1, Some("x"))], None, "! the snapshots are of several clusters"),
+        (vec![file("a-b", 2, Some("y")), file("a", 1, Some("x"))], Some("a"), "a-20260301T01"),
+        (vec![file("b", 2, Some("y"))], Some("a"), "! none of the snapshots"),
+    ] {
+        let got = newest(&files, named).map_or_else(|why| format!("! {why}"), str::to_owned);
+        assert!(got.starts_with(want), "{got}");
+    }
+}

@@ -113,7 +113,7 @@ pub(super) fn wait(facts: &Facts, cluster: &TalosCluster, settings: &Settings) -
         ),
         State::Done => {
             let text = format!(
-                "etcd is not running on the machine yet. If no control plane of the cluster has etcd any more, request another bootstrap: {}",
+                "etcd is not running on the machine yet. If no control plane of the cluster has etcd any more, use ichor backup restore, or request another bootstrap, which starts an empty one: {}",
                 retry(cluster)
             );
             soon(etcd_reason(&facts.machine), &text)

@@ -84,6 +84,12 @@ fn turn(snapshot: &Snapshot, settings: &Settings) -> Result<Turn, Halt> {
         return Ok(stored(snapshot, stage, planned(snapshot, &*planner)?));
     }
     if end_departed(snapshot, &mut entries) {
+        // Another control plane must get the snapshot.
+        let stage = if stage == Some("recover") {
+            Some("wipe")
+        } else {
+            stage
+        };
         return Ok(stored(snapshot, stage, entries));
     }
     if let Some(halt) = obstacle(snapshot) {

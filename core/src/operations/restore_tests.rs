@@ -68,8 +68,8 @@ fn a_restore_starts_etcd_at_the_endpoint_and_is_refused_in_ichors_own_cluster() 
 #[test]
 #[rustfmt::skip]
 fn each_request_of_a_restore_is_sent_once_and_judged_by_its_effect() {
-    use Restore::{Check, Join, Recover, RestartKubelet, Upload, Wipe, WipeAgain};
-    let seen = |boot: &str, etcd, is_empty| Ok(Seen { boot_id: Some(boot.to_owned()), stage: Stage::Booting, etcd, is_empty, is_separate: false });
+    use Restore::{Check, Join, Recover, RestartKubelet, RestartNetwork, Upload, Wipe, WipeAgain};
+    let seen = |boot: &str, etcd, is_empty| Ok(Seen { boot_id: Some(boot.to_owned()), stage: Stage::Booting, etcd, is_empty, ..Seen::default() });
     let (blank, member) = (|boot| seen(boot, Etcd::Absent, true), |boot| seen(boot, Etcd::Member, false));
     let (silent, late) = (|| Err(Cause::Unreachable), LIMITS.overdue);
     // The request was recorded on boot a: in this attempt (true), or in an earlier one.
@@ -77,6 +77,9 @@ fn each_request_of_a_restore_is_sent_once_and_judged_by_its_effect() {
         (Check, None, silent(), Duration::ZERO, "wait: cp-1 does not answer"),
         (Check, None, Err(Cause::Maintenance), Duration::ZERO, "wait: cp-1 is in maintenance mode"),
         (Check, None, seen("a", Etcd::NotRead, false), Duration::ZERO, "fail: cp-1: the machine is a worker"),
+        (Check, None, Ok(Seen { is_init: true, etcd: Etcd::Member, ..Seen::default() }), Duration::ZERO, "fail: cp-1: machine.type is init"),
+        (RestartNetwork, None, silent(), Duration::ZERO, "RestartNetwork(Some"),
+        (RestartNetwork, None, silent(), late, "RestartNetwork(None"),
         (Wipe, None, member("a"), Duration::ZERO, "request Reset"),
         (Wipe, None, blank("a"), Duration::ZERO, "request Reset"),
         (Wipe, Some(true), member("a"), Duration::ZERO, "watch"),
@@ -121,6 +124,30 @@ fn each_request_of_a_restore_is_sent_once_and_judged_by_its_effect() {
         };
         assert!(got.starts_with(want), "{step:?} {recorded:?}: {got}");
     }
+}
+
+#[test]
+fn a_begun_restore_ignores_a_pause_and_outlives_the_machine_that_recovers() {
+    let stage_after = |stage: &str, phase: &str| {
+        let mut restore = restore();
+        restore.machines = vec![machine("b", "cp-2", "controlplane")];
+        let spec = &mut restore.cluster.as_mut().expect("a cluster").spec;
+        (spec.kubernetes_access, spec.paused) = (AccessMode::Bundle, Some(true));
+        restore.operation.status = from_value(json!({"phase": "InProgress", "stage": stage, "machines": [{"name": "gone", "phase": phase}]})).ok();
+        match super::next(&restore, &SETTINGS) {
+            super::Turn::Report(report) => report.status.and_then(|it| it.stage),
+            _ => None,
+        }
+    };
+    assert_eq!(
+        stage_after("wipe again", "Completed").as_deref(),
+        Some("recover")
+    );
+    assert_eq!(
+        stage_after("recover", "InProgress").as_deref(),
+        Some("wipe")
+    );
+    assert_eq!(stage_after("wipe", "Held").as_deref(), Some("wipe again"));
 }
 
 #[test]

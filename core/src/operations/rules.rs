@@ -100,7 +100,8 @@ fn is_paused(snapshot: &Snapshot) -> Option<Halt> {
         .flat_map(in_progress)
         .next()
         .is_some();
-    (!has_begun).then(|| Halt::wait(PAUSED, text))
+    (!has_begun && !crate::operation::is_restoring(&snapshot.operation))
+        .then(|| Halt::wait(PAUSED, text))
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use crate::machine::{Cause, Order, ReadFailure, Stage};
 use crate::time::in_words;
 use ichor_crds::ABANDON;
 use ichor_crds::conditions::reclaim::NOT_READY;
+use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use std::time::Duration;
 
@@ -75,6 +76,8 @@ pub struct Seen {
     pub is_empty: bool,
     /// Whether that folder is a partition [name-what-is-wiped].
     pub is_separate: bool,
+    /// Whether it has the type `init`, and so starts an empty etcd by itself.
+    pub is_init: bool,
 }
 
 impl Seen {
@@ -95,8 +98,8 @@ pub enum Action<F> {
     Mark,
     /// Restart the kubelet.
     RestartKubelet(F),
-    /// Delete the Pods of the network.
-    RestartNetwork,
+    /// Delete the Pods of the network, once all kubelets have sent a heartbeat since this time.
+    RestartNetwork(Option<Timestamp>),
 }
 
 /// Decides about a step. `F` is the proof of the reading, and holds its connection.
@@ -104,7 +107,12 @@ pub fn decide<F>(job: &Job, step: Restore, read: Result<(Seen, F), ReadFailure>)
     let whole = Step::Restore(step);
     let progress = match (step, read) {
         (Restore::Mark, _) => return Action::Mark,
-        (Restore::RestartNetwork, _) => return Action::RestartNetwork,
+        (Restore::RestartNetwork, _) => {
+            let since = job.entry.started_at.as_ref().map_or(job.now, |it| it.0);
+            return Action::RestartNetwork(
+                (job.waited < HEARTBEAT.min(job.limits.observe)).then_some(since),
+            );
+        }
         (Restore::RestartKubelet, Ok((_, fresh))) => return Action::RestartKubelet(fresh),
         (Restore::RestartKubelet, Err(failure)) => made(job, step, Err(failure.message)),
         (Restore::Wipe | Restore::WipeAgain, read) if whole.is_recorded(&job.entry) => {
@@ -128,6 +136,11 @@ pub fn decide<F>(job: &Job, step: Restore, read: Result<(Seen, F), ReadFailure>)
         (_, Ok((seen, _))) if seen.etcd == Etcd::NotRead => {
             failed(job, whole, "the machine is a worker, and has no etcd")
         }
+        (Restore::Check, Ok((seen, _))) if seen.is_init => failed(
+            job,
+            whole,
+            "machine.type is init, so it would start an empty etcd after the wipe. Change that to controlplane",
+        ),
         (Restore::Check, Ok(_)) => job.after(whole, None),
         (Restore::Wipe | Restore::WipeAgain, Ok((seen, fresh))) => wipe(job, whole, &seen, fresh),
         (Restore::Upload, Ok((seen, fresh))) if seen.is_blank() => return Action::Upload(fresh),
@@ -142,9 +155,11 @@ pub fn decide<F>(job: &Job, step: Restore, read: Result<(Seen, F), ReadFailure>)
     Action::None(Box::new(progress))
 }
 
+/// Time that a restarted kubelet has for its first heartbeat. Until then, it would miss the deletion of its Pods.
+const HEARTBEAT: Duration = Duration::from_secs(30);
 const RECOVER: Step = Step::Restore(Restore::Recover);
-const HAS_DATA: &str = "the machine has data of etcd again. A control plane that is not part of the restore may still run: switch it off, and \
-                        start another restore";
+const HAS_DATA: &str = "the machine has data of etcd again. A control plane that is not part of the restore may still run: switch it off, \
+                        make sure that the store has the snapshot, delete this restore, and start another";
 
 /// Determines what follows from an [`Action`].
 pub fn made<F>(job: &Job, step: Restore, result: Result<(), String>) -> Progress<F> {

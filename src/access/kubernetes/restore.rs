@@ -4,6 +4,8 @@ use super::{AccessRefused, Nodes};
 use http::StatusCode;
 use ichor_core::restored::MARK;
 use ichor_crds::is_object_name;
+use jiff::Timestamp;
+use k8s_openapi::api::coordination::v1::Lease;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, Preconditions};
 use kube::core::{PartialObjectMeta, Request};
 use serde_json::json;
@@ -40,9 +42,18 @@ impl Nodes {
         self.delete_pods(CONTROLLER).await
     }
 
-    /// Deletes the Pods of the network, so that their controllers replace them.
-    pub async fn restart_network(&self) -> Result<(), AccessRefused> {
-        self.delete_pods(NETWORK).await
+    /// Deletes the Pods of the network, so that their controllers replace them. Returns false instead if a kubelet has been silent `since`.
+    pub async fn restart_network(&self, since: Option<Timestamp>) -> Result<bool, AccessRefused> {
+        let silent = |lease: Lease| (lease.spec?.renew_time?.0 < since?).then_some(());
+        let path = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases";
+        if !self
+            .list(path, ListParams::default(), 1, silent)
+            .await?
+            .is_empty()
+        {
+            return Ok(false);
+        }
+        self.delete_pods(NETWORK).await.map(|()| true)
     }
 
     async fn delete_pods(&self, labels: &str) -> Result<(), AccessRefused> {

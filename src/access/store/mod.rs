@@ -123,15 +123,7 @@ impl Store {
             .buffer_unordered(8)
             .try_collect::<()>()
             .await?;
-        // A copy of a bucket has other times.
-        files.sort_by_key(|it| {
-            std::cmp::Reverse(
-                it.record
-                    .as_ref()
-                    .and_then(|it| it.taken_at.as_ref())
-                    .map_or(it.stored_at, |it| it.0),
-            )
-        });
+        files.sort_by_key(|it| std::cmp::Reverse(it.taken_at()));
         Ok(files)
     }
 

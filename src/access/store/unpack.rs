@@ -162,6 +162,8 @@ impl Packed {
         };
         match copy.read(io::sink()).await {
             Ok(content) => Ok((copy, content)),
+            // It may be the last copy, and the fault that of the identity.
+            Err(error) if is_there => Err(error),
             Err(error) => {
                 // A person may repair the file in the store.
                 copy.store.delete(&copy.name).await.ok();

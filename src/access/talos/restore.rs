@@ -91,12 +91,15 @@ impl Restorer<'_> {
                 }
                 .await
             }
-            Action::RestartNetwork => {
+            Action::RestartNetwork(since) => {
                 async {
-                    kubernetes?
-                        .restart_network()
+                    let has_restarted = kubernetes?
+                        .restart_network(since)
                         .await
-                        .map_err(|it| it.to_string())
+                        .map_err(|it| it.to_string())?;
+                    has_restarted
+                        .then_some(())
+                        .ok_or_else(|| "a kubelet has not sent a heartbeat yet".to_owned())
                 }
                 .await
             }
@@ -135,6 +138,7 @@ impl Restorer<'_> {
             MachineType::ControlPlane => {
                 let volumes = connection.volumes().await?;
                 seen.is_separate = volumes::separate(&volumes).any(|it| it == "ETCD");
+                seen.is_init = connection.is_init().await?;
                 seen.etcd = etcd_member(&connection).await?;
                 seen.is_empty = matches!(connection.is_etcd_empty().await, Ok(true));
             }

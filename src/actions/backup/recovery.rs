@@ -7,7 +7,7 @@ use super::newcomer::{Succession, changes, retargeted};
 use super::source::stored_objects;
 use super::survey::survey;
 use super::{Location, Saved, Source};
-use crate::access::store::{Identities, Packed};
+use crate::access::store::{Identities, Packed, Store};
 use crate::access::{Nodes, Restorer, pinned, restoring};
 use crate::actions::credentials::ClientConfig;
 use crate::actions::folder::StateFolder;
@@ -33,8 +33,10 @@ use kube::ResourceExt as _;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use std::time::Duration;
+use tempfile::TempDir;
 
 const STATE: &str = "restore.json";
+const COPY: &str = "snapshot-";
 const CHANGES: &str = "new-machines.yaml";
 const DAY: Duration = Duration::from_hours(24);
 const SETTINGS: Settings = Settings {
@@ -74,6 +76,8 @@ pub struct Request {
     pub folder: PathBuf,
     /// Whether a step that has failed runs again (record 0095).
     pub retry: bool,
+    /// Time limit for each stage.
+    pub timeout: Duration,
 }
 
 /// Everything that a later run needs besides the secrets. It contains none.
@@ -81,6 +85,8 @@ pub struct Request {
 struct State {
     /// The location and the control planes of the request.
     request: (String, Vec<String>),
+    /// Name of the folder with the copy of the snapshot. Only this one is ever deleted.
+    copy: String,
     operation: TalosOperation,
     cluster: TalosCluster,
     machines: Vec<TalosMachine>,
@@ -98,18 +104,19 @@ pub struct Recovery {
     /// Whether an earlier run has begun.
     pub has_begun: bool,
     folder: StateFolder,
+    /// Deletes a new copy unless the restore begins.
+    unconfirmed: Option<TempDir>,
     state: State,
     saved: Saved,
     dialer: Dialer,
     retry: bool,
+    timeout: Duration,
 }
 
 impl Recovery {
     /// Copies the snapshot into the state folder, verifies it, and reads the machines. No machine is changed.
     pub async fn open(request: Request, dialer: Dialer) -> Result<Self> {
         let folder = StateFolder::open(&request.folder, "backup restore")?;
-        // The folder may be in a Git repository.
-        folder.write(".gitignore", "*\n")?;
         let asked = (
             request.location.from.clone(),
             request
@@ -124,15 +131,22 @@ impl Recovery {
                 let (name, path) = (state.snapshot(), folder.path.display());
                 ensure!(
                     !state.is_completed(),
-                    "an earlier run has restored {name}. To restore again, delete the folder {path}"
+                    "an earlier run has restored {name}. To restore again, delete {path}/{STATE}"
                 );
                 let is_same =
                     state.request == asked && request.snapshot.as_ref().is_none_or(|it| it == name);
                 ensure!(
                     is_same,
-                    "{path} has an unfinished restore of {name} with other flags. Use those, or delete the folder to start again"
+                    "{path} has an unfinished restore of {name}. To continue it, use --from {}{}. {}",
+                    state.request.0,
+                    if state.request.1.is_empty() {
+                        " without --control-planes".to_owned()
+                    } else {
+                        format!(" --control-planes {}", state.request.1.join(","))
+                    },
+                    state.again(&folder)?
                 );
-                Source::folder(&folder.path)?
+                Source::folder(&state.copy(&folder)?)?
                     .snapshot(Some(name), request.identities.clone())
                     .await?
             }
@@ -143,7 +157,13 @@ impl Recovery {
             }
         };
         let texts = if request.objects.is_empty() {
-            Vec::from_iter(Saved::text_of(&snapshot).await?)
+            match Saved::text_of(&snapshot).await {
+                // The flags say all that is needed for machines that have their configuration.
+                Err(_) if request.bundle.is_some() && !request.control_planes.is_empty() => {
+                    Vec::new()
+                }
+                text => Vec::from_iter(text?),
+            }
         } else {
             request.objects.clone()
         };
@@ -153,21 +173,20 @@ impl Recovery {
             request.cluster.as_deref(),
         )?;
         snapshot.owner = Some(saved.owner()?);
-        if earlier.is_none() {
-            // A file with this name may be left from a run that nobody confirmed.
-            let own = Source::folder(&folder.path)?
-                .snapshot(Some(&snapshot.name), Identities::default())
-                .await?;
-            ensure!(
-                own.store.place() != snapshot.store.place(),
-                "the snapshot is in the state folder; use another --state-dir"
-            );
-            own.store.delete(&own.name).await?;
+        let (copy, unconfirmed) = if let Some(state) = &earlier {
+            (state.copy(&folder)?, None)
+        } else {
+            let new = TempDir::with_prefix_in(COPY, &folder.path)
+                .with_context(|| format!("writing in {}", folder.path.display()))?;
+            let store = Store::folder(new.path())?;
+            // The folder may be in a Git repository.
+            store.write(".gitignore", b"*\n".to_vec()).await?;
             if let Some(stored) = stored_objects(&snapshot).await? {
-                own.store.write(&objects_of(&own.name), stored).await?;
+                store.write(&objects_of(&snapshot.name), stored).await?;
             }
-        }
-        let (snapshot, _) = snapshot.keep(&folder.path).await?;
+            (new.path().to_owned(), Some(new))
+        };
+        let (snapshot, _) = snapshot.keep(&copy).await?;
         let (has_begun, mut candidates) = (earlier.is_some(), Vec::new());
         let state = if let Some(state) = earlier {
             state
@@ -178,6 +197,11 @@ impl Recovery {
             let operation = new_restore(&found.cluster.name_any(), "", ("", &snapshot.name), None);
             State {
                 request: asked,
+                copy: copy
+                    .file_name()
+                    .unwrap_or_default()
+                    .to_string_lossy()
+                    .into_owned(),
                 operation,
                 cluster: found.cluster,
                 machines: found.machines,
@@ -194,6 +218,8 @@ impl Recovery {
             saved,
             dialer,
             retry: request.retry,
+            timeout: request.timeout,
+            unconfirmed,
         })
     }
 
@@ -211,7 +237,8 @@ impl Recovery {
         &mut self,
         report: &mut dyn FnMut(Event),
     ) -> Result<(String, Vec<String>), InitError> {
-        let mut progress = Progress::new(report, DAY);
+        let mut progress = Progress::new(report, self.timeout);
+        self.unconfirmed.take().map(TempDir::keep);
         self.save()?;
         Box::pin(self.configure(&mut progress)).await?;
         let (name, now, lease) = (self.state.cluster.name_any(), clock::now(), Fence::new());
@@ -253,11 +280,13 @@ impl Recovery {
                 .map(|it| it.message.clone())
                 .unwrap_or_default();
             if self.state.is_completed() {
-                self.snapshot
-                    .store
-                    .delete(&self.snapshot.name)
-                    .await
-                    .map_err(anyhow::Error::from)?;
+                let copy = self.state.copy(&self.folder)?;
+                std::fs::remove_dir_all(&copy).with_context(|| {
+                    format!(
+                        "etcd is restored, but {} could not be deleted",
+                        copy.display()
+                    )
+                })?;
                 return Ok((message, self.follow_up()?));
             }
             let kubernetes = Nodes::new(client.clone(), &name, vec![lease.clone()]);
@@ -331,10 +360,7 @@ impl Recovery {
                 .as_deref()
                 .unwrap_or_default();
             let seen = Box::pin(pinned(&self.dialer, address.parse()?, pin)).await;
-            let again = format!(
-                "To start again, delete the folder {}",
-                self.folder.path.display()
-            );
+            let again = self.state.again(&self.folder)?;
             let seen = seen.map_err(|it| anyhow!("machine {address}: {}. {again}", it.message))?;
             self.state.successions[at].is_sent = true;
             self.save()?;
@@ -444,6 +470,28 @@ impl Recovery {
 }
 
 impl State {
+    fn copy(&self, folder: &StateFolder) -> Result<PathBuf> {
+        let id = self
+            .copy
+            .strip_prefix(COPY)
+            .filter(|it| it.chars().all(char::is_alphanumeric));
+        ensure!(
+            id.is_some(),
+            "{} is damaged",
+            folder.path.join(STATE).display()
+        );
+        Ok(folder.path.join(&self.copy))
+    }
+
+    fn again(&self, folder: &StateFolder) -> Result<String> {
+        let (state, copy) = (folder.path.join(STATE), self.copy(folder)?);
+        Ok(format!(
+            "To start again, delete only {}. etcd may be wiped, and {} has a copy of the snapshot for --from",
+            state.display(),
+            copy.display()
+        ))
+    }
+
     fn snapshot(&self) -> &str {
         self.operation
             .spec

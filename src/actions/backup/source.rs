@@ -4,7 +4,7 @@ use super::Saved;
 use crate::access::store::{Bucket, Identities, Packed, Store};
 use crate::actions::error::bounded;
 use anyhow::{Context as _, Result, bail, ensure};
-use ichor_core::backup::{File, SNAPSHOTS_MAX, is_snapshot, objects_of, prefix};
+use ichor_core::backup::{File, SNAPSHOTS_MAX, is_snapshot, newest, objects_of, prefix};
 use ichor_crds::TalosEtcdBackup;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client, ResourceExt as _};
@@ -69,6 +69,8 @@ pub struct Location {
 pub struct Source {
     store: Store,
     name: Option<String>,
+    /// The backup that was named. Others may share its folder.
+    backup: Option<String>,
 }
 
 impl Source {
@@ -91,6 +93,7 @@ impl Source {
         Ok(Self {
             store: Store::s3(&bucket, &prefix(backup))?,
             name: None,
+            backup: backup.metadata.name.clone(),
         })
     }
 
@@ -98,9 +101,12 @@ impl Source {
     pub fn at(location: &Location) -> Result<Self> {
         if !location.from.contains("://") {
             let path = PathBuf::from(&location.from);
-            let path = path
-                .canonicalize()
-                .with_context(|| format!("reading {}", path.display()))?;
+            let path = path.canonicalize().with_context(|| {
+                format!(
+                    "reading {} as a path; the URL of a bucket begins with https://",
+                    path.display()
+                )
+            })?;
             let name = path
                 .file_name()
                 .filter(|_| !path.is_dir())
@@ -109,6 +115,7 @@ impl Source {
             return Ok(Self {
                 store: Store::folder(folder)?,
                 name,
+                backup: None,
             });
         }
         let url: Url = location
@@ -136,6 +143,7 @@ impl Source {
         Ok(Self {
             store: Store::s3(&bucket, prefix)?,
             name,
+            backup: None,
         })
     }
 
@@ -143,6 +151,7 @@ impl Source {
         Ok(Self {
             store: Store::folder(path)?,
             name: None,
+            backup: None,
         })
     }
 
@@ -174,13 +183,9 @@ impl Source {
     pub async fn snapshot(&self, name: Option<&str>, identities: Identities) -> Result<Packed> {
         let name = match name.or(self.name.as_deref()) {
             Some(name) => name.to_owned(),
-            None => self
-                .list()
-                .await?
-                .into_iter()
-                .next()
-                .map(|it| it.name)
-                .unwrap_or_default(),
+            None => newest(&self.list().await?, self.backup.as_deref())
+                .map_err(anyhow::Error::msg)?
+                .to_owned(),
         };
         Ok(Packed {
             record: self.store.record(&name).await?,

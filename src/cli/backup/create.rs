@@ -115,6 +115,12 @@ impl CreateArgs {
             .as_deref()
             .map(|path| file::input(path, "CA"))
             .transpose()?;
+        let has_key =
+            |text: &String| text.contains("PRIVATE KEY") || text.contains("AGE-SECRET-KEY-");
+        anyhow::ensure!(
+            !ca_bundle.as_ref().is_some_and(has_key),
+            "--ca-file has a private key, which would be stored in the object; give only the certificates"
+        );
         let s3 = self
             .to
             .clone()

@@ -1,7 +1,6 @@
 //! `ichor backup list`, `download` and `verify`. They change nothing in a store or a cluster.
 
 use super::source::{SnapshotArgs, SourceArgs};
-use crate::access::store::Packed;
 use crate::actions::backup::{Saved, Source, find_backup, warnings};
 use crate::actions::credentials::write_private;
 use crate::actions::object;
@@ -12,12 +11,11 @@ use crate::cli::outcome::Outcome;
 use crate::cli::output::{self, OutputFormat};
 use crate::cli::screen::{Label, Line, Screen};
 use anyhow::{Context as _, Result, ensure};
-use ichor_core::backup::{Content, File};
+use ichor_core::backup::File;
 use ichor_crds::{Snapshot, TalosEtcdBackup};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
 use kube::api::ListParams;
-use std::io::Write;
 use std::path::{Path, PathBuf};
 
 /// Arguments of `ichor backup list`.
@@ -60,7 +58,7 @@ pub async fn list(args: &ListArgs) -> Result<Outcome> {
             (Some(location), _) => {
                 let unrecorded = |it: &File| Snapshot {
                     name: it.name.clone(),
-                    taken_at: Some(Time(it.stored_at)),
+                    taken_at: Some(Time(it.taken_at())),
                     ..Snapshot::default()
                 };
                 let files = Source::at(&location)?.list().await?;
@@ -106,7 +104,7 @@ pub async fn list(args: &ListArgs) -> Result<Outcome> {
         None => {
             let rows = snapshots.into_iter().map(|it| {
                 let time = it.taken_at.map(|it| format!("{:.0}", it.0));
-                let size = it.size.and_then(|it| it.try_into().ok()).map(megabytes);
+                let size = it.size.and_then(|it| it.try_into().ok()).map(in_units);
                 [
                     Some(it.name),
                     time,
@@ -136,14 +134,27 @@ fn warn(backups: &[TalosEtcdBackup]) {
     Screen::new(true).print_last(&lines.collect::<Vec<_>>());
 }
 
-fn megabytes(bytes: u64) -> String {
-    format!("{} MB", bytes.div_ceil(1_000_000))
+fn in_units(bytes: u64) -> String {
+    match bytes {
+        ..1_000_000 => format!("{} kB", bytes.div_ceil(1000)),
+        _ => format!("{} MB", bytes.div_ceil(1_000_000)),
+    }
 }
 
 /// Verifies a snapshot.
 pub async fn verify(args: &VerifyArgs) -> Result<Outcome> {
     let mut snapshot = args.snapshot.find(&args.kube).await?;
-    let content = read(&mut snapshot, std::io::sink()).await?;
+    let objects = Saved::text_of(&snapshot).await?;
+    let had_objects = snapshot.record.as_ref().is_some_and(|it| it.encrypted);
+    ensure!(
+        objects.is_some() || !had_objects,
+        "the file with the secrets bundle and the objects of {} is missing; take another snapshot",
+        snapshot.name
+    );
+    snapshot.owner = objects
+        .map(|text| Saved::parse(&[text], None, None)?.owner())
+        .transpose()?;
+    let content = snapshot.read(std::io::sink()).await?;
     let with = if snapshot.owner.is_some() {
         "It matches the secrets bundle that is stored with it"
     } else {
@@ -152,28 +163,27 @@ pub async fn verify(args: &VerifyArgs) -> Result<Outcome> {
     let text = format!(
         "{} is whole: {}, SHA-256 {:.16}. {with}",
         snapshot.name,
-        megabytes(content.size),
+        in_units(content.size),
         content.hash
     );
     Screen::new(false).print(&[Line::step(Label::Done, text)])?;
     Ok(Outcome::Done)
 }
 
-/// Reads a snapshot, and checks it against the bundle that is stored with it.
-async fn read(snapshot: &mut Packed, output: impl Write + Send + 'static) -> Result<Content> {
-    let objects = Saved::text_of(snapshot).await?;
-    snapshot.owner = objects
-        .map(|text| Saved::parse(&[text], None, None)?.owner())
-        .transpose()?;
-    snapshot.read(output).await
-}
-
 /// Saves a snapshot. The file appears only if the snapshot is whole.
 pub async fn download(args: &DownloadArgs) -> Result<Outcome> {
     for path in args.file.iter().chain(&args.objects) {
         ensure!(!path.exists(), "{} exists; name a new file", path.display());
+        ensure!(
+            path != Path::new("-"),
+            "the output has secrets, and must go to a file; name one"
+        );
     }
-    let (mut snapshot, mut screen) = (
+    ensure!(
+        args.file != args.objects,
+        "--file and --objects need different files"
+    );
+    let (snapshot, mut screen) = (
         args.verify.snapshot.find(&args.verify.kube).await?,
         Screen::new(false),
     );
@@ -203,7 +213,7 @@ pub async fn download(args: &DownloadArgs) -> Result<Outcome> {
             .filter(|it| !it.as_os_str().is_empty())
             .unwrap_or(Path::new("."));
         let file = tempfile::NamedTempFile::new_in(folder).with_context(|| failed(path))?;
-        read(&mut snapshot, file.reopen()?).await?;
+        snapshot.read(file.reopen()?).await?;
         file.persist_noclobber(path).with_context(|| failed(path))?;
         screen.print(&[Line::step(
             Label::Done,

@@ -170,6 +170,7 @@ async fn directly(args: &RestoreArgs, location: Location) -> Result<Outcome> {
             .clone()
             .unwrap_or_else(|| "ichor-restore".into()),
         retry: args.retry,
+        timeout: args.start.watch.end.timeout,
     };
     let mut dialogue = Dialogue {
         screen: Screen::new(false),
@@ -212,14 +213,17 @@ async fn directly(args: &RestoreArgs, location: Location) -> Result<Outcome> {
         rows::list("wiped", control_planes),
         row(
             "workers",
-            format!("{}; their kubelets are restarted", workers.len()),
+            match workers.len() {
+                0 => "none is known; list them in --workers, so that their kubelets are restarted"
+                    .to_owned(),
+                count => format!("{count}; their kubelets are restarted"),
+            },
         ),
     ];
-    plan.texts.extend(
-        recovery.has_begun.then(|| {
-            "An earlier run has begun this restore, and this one continues it.".to_owned()
-        }),
-    );
+    plan.texts.extend(recovery.has_begun.then(|| {
+        "An earlier run has begun this restore, so etcd may be wiped. This one continues it."
+            .to_owned()
+    }));
     dialogue.screen.print(&operation::about(&plan))?;
     if args.start.dry_run {
         return Ok(Outcome::Done);
@@ -235,10 +239,18 @@ async fn directly(args: &RestoreArgs, location: Location) -> Result<Outcome> {
     if let Some(outcome) = operation::ask(&plan, &mut dialogue.answers, screen).await? {
         return Ok(outcome);
     }
+    screen.print(&[Line::Plain(
+        "If this command stops, run it again: etcd may be wiped by then.".to_owned(),
+    )])?;
     let ended = Box::pin(recovery.run(&mut init::reporter(screen))).await;
     let (result, commands) = match ended {
         Ok(done) => done,
         Err(InitError::Failed(error)) => return Err(error),
+        Err(InitError::Late(text)) => {
+            let text = format!("--timeout has passed: {text}. To continue, run the command again");
+            screen.print_last(&[Line::step(Label::Wait, text)]);
+            return Ok(Outcome::Continues);
+        }
         Err(halt) => {
             screen.print_last(&[Line::step(Label::Paused, halt.to_string())]);
             return Ok(Outcome::Waiting);

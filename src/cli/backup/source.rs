@@ -66,6 +66,14 @@ impl SnapshotArgs {
         let Some(path) = &self.identity else {
             return Ok((None, Identities::default()));
         };
+        let is_key = path
+            .to_string_lossy()
+            .to_uppercase()
+            .contains("AGE-SECRET-KEY-");
+        anyhow::ensure!(
+            !is_key,
+            "--identity takes the file with the key, and not the key itself"
+        );
         let text = file::input(path, "identity")?;
         let identities = Identities::parse(text.as_bytes())
             .with_context(|| format!("{} cannot be used", file::name(path)))?;

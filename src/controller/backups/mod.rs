@@ -79,8 +79,8 @@ struct Backups {
     operations: Store<TalosOperation>,
     services: Arc<Services>,
     ports: Vec<u16>,
-    /// Held while the mark of a restore is set for a snapshot.
-    marking: Mutex<()>,
+    /// Held while the mark of a restore is set for a snapshot. It is true until the mark is removed again.
+    marking: Mutex<bool>,
     stop: CancellationToken,
 }
 
@@ -129,10 +129,11 @@ impl Reconciler for Backups {
         );
         let work = Box::pin(self.update(TalosEtcdBackup::clone(&stored))).instrument(span);
         // A snapshot may take minutes, and the next leader takes it again.
-        self.stop
-            .run_until_cancelled(work)
-            .await
-            .unwrap_or(Ok(Next::OnEvent))
+        let next = self.stop.run_until_cancelled(work).await;
+        if let Ok(mut is_marked) = self.marking.try_lock() {
+            self.unmark(&mut is_marked).await?;
+        }
+        next.unwrap_or(Ok(Next::OnEvent))
     }
 }
 
@@ -204,7 +205,9 @@ impl Backups {
             .active
             .take()
             .filter(|active| status.snapshots.iter().all(|it| it.name != active.name));
-        if let Some(active) = &interrupted {
+        if let Some(active) = &interrupted
+            && matches!(store.record(&active.name).await, Ok(None))
+        {
             // Without its record, it never counted.
             store.delete(&active.name).await.ok();
         }
@@ -302,9 +305,13 @@ impl Backups {
             .list(&status.snapshots, limit)
             .await
             .map_err(|error| self.unavailable(backup, &error))?;
+        // Another cluster may use the same folder.
+        let cluster = self.services.clusters.named(&backup.spec.cluster_ref.name);
+        let id = cluster.and_then(|it| it.status.as_ref()?.cluster_id.clone());
         status.snapshots = files
             .iter()
             .filter_map(|it| it.record.clone())
+            .filter(|it| id.is_none() || it.cluster_id == id)
             .take(SNAPSHOTS_MAX)
             .collect();
         Ok(files)

@@ -64,6 +64,15 @@ impl Backups {
         Ok(record)
     }
 
+    /// Removes the mark that this process has set. If it stays, the next leader holds all objects.
+    pub(super) async fn unmark(&self, is_marked: &mut bool) -> Result<()> {
+        if *is_marked {
+            mark(&self.leases, false).await?;
+            *is_marked = false;
+        }
+        Ok(())
+    }
+
     /// Reads the snapshot. One of Ichor's own cluster must contain the mark of a restore, so that is set until the first part has arrived
     /// [restores-start-nothing].
     async fn read(
@@ -76,13 +85,13 @@ impl Backups {
         if !self.services.machines.runs_in(cluster) {
             return read(parts).await;
         }
-        let marking = self.marking.lock().await;
+        let mut marking = self.marking.lock().await;
+        *marking = true;
         let (send, mut received) = mpsc::channel(1);
         let marked = mark(&self.leases, true).await;
         let pass_on = async {
             let mut part = received.recv().await;
-            // A mark that stays makes the next leader hold all objects.
-            mark(&self.leases, false).await?;
+            self.unmark(&mut marking).await?;
             drop(marking);
             while let Some(next) = part.filter(|_| !parts.is_closed()) {
                 parts.send(next).await.ok();

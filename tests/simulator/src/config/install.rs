@@ -1,4 +1,4 @@
-//! The disk to install Talos on: a path in `.machine.install`, or a CEL expression in `UnattendedInstallConfig`.
+//! The disk to install Talos on: a path or selector in `.machine.install`, or a CEL expression in `UnattendedInstallConfig`.
 
 use regex::Regex;
 use serde_json::Value;
@@ -10,6 +10,8 @@ use crate::spec::DiskSpec;
 pub enum Install {
     /// `.machine.install`: if there is no such disk, the installation fails.
     Path(String),
+    /// `.machine.install.diskSelector`, as an expression. It fails in the same way.
+    Selector(String),
     /// `UnattendedInstallConfig`: if no disk matches, the machine waits for one.
     Expression {
         /// `provisioning.diskSelector.match`
@@ -24,6 +26,16 @@ pub enum Install {
 impl Install {
     /// Extracts the installation from `.machine.install` and from the document.
     pub(super) fn read(section: &Value, document: &Value) -> Option<Self> {
+        if let Some(fields) = section["diskSelector"].as_object() {
+            // Only the fields that are patterns are simulated.
+            let conditions = fields.iter().map(|(field, pattern)| {
+                format!(
+                    "glob({pattern}, disk.{})",
+                    field.replace("busPath", "bus_path")
+                )
+            });
+            return Some(Self::Selector(conditions.collect::<Vec<_>>().join(" && ")));
+        }
         if let Some(disk) = section["disk"].as_str() {
             return Some(Self::Path(disk.to_owned()));
         }
@@ -42,7 +54,7 @@ impl Install {
     pub fn disk(&self, disks: &[DiskSpec]) -> Option<String> {
         let fits = |disk: &&DiskSpec| match self {
             Self::Path(path) => is_path(disk, path),
-            Self::Expression { text, .. } => matches(text, disk),
+            Self::Selector(text) | Self::Expression { text, .. } => matches(text, disk),
         };
         let mut writable = disks.iter().filter(|disk| !disk.readonly);
         writable.find(fits).map(|disk| disk.name.clone())

@@ -288,8 +288,11 @@ fn v1alpha1_errors(main: &Value, container: bool) -> Vec<String> {
         .is_some_and(|list| !list.is_empty());
     let mut errors = Vec::new();
     let install = &machine["install"];
-    if !container && !install.is_null() && install["disk"].is_null() {
-        // The simulator does not support `diskSelector` here.
+    if !container
+        && !install.is_null()
+        && install["disk"].is_null()
+        && install["diskSelector"].is_null()
+    {
         errors.push("either install disk or diskSelector should be defined".to_owned());
     }
     if certificate.is_none() && !accepted {

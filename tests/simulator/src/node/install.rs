@@ -25,7 +25,7 @@ impl Node {
             state.sequence = Some(Sequence::Install);
             let install = state.config.as_ref().and_then(|it| it.install.as_ref());
             // The document is processed while the machine boots.
-            if matches!(install, Some(Install::Path(_))) {
+            if matches!(install, Some(Install::Path(_) | Install::Selector(_))) {
                 state.stage = Stage::Installing;
                 state.unmet.clear();
             } else {
@@ -72,7 +72,7 @@ impl Node {
                     break (disk, Next::Boot);
                 }
                 (Some(disk), _) => break (disk, Next::Reboot),
-                (None, Some(Install::Path(_))) => return Next::Fail,
+                (None, Some(Install::Path(_) | Install::Selector(_))) => return Next::Fail,
                 (None, _) => tokio::time::sleep(POLL).await,
             }
         };
