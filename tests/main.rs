@@ -4,6 +4,7 @@
 mod admission;
 mod audit;
 mod backups;
+mod cilium;
 mod cli;
 mod common;
 mod conformance;

@@ -6,6 +6,7 @@
 pub mod access;
 pub mod adopt;
 pub mod backup;
+pub mod cilium;
 pub mod claims;
 pub mod cluster;
 pub mod configuration;

@@ -168,6 +168,21 @@ pub fn is_taken_over(live: &Value) -> bool {
         || managers.any(|it| MANAGERS.iter().any(|name| it["manager"] == *name))
 }
 
+/// Whether Flux or Argo CD has marked an object. By default, Argo CD 2 only sets a label that charts use as well, so its field manager counts too.
+pub(crate) fn is_of_git(live: &Value) -> bool {
+    let metadata = &live["metadata"];
+    let is_marked = |mark: &str| {
+        !(metadata["annotations"][mark].is_null() && metadata["labels"][mark].is_null())
+    };
+    let mut managers = metadata["managedFields"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(|it| it["manager"].as_str());
+    MARKS[1..].iter().copied().any(is_marked)
+        || (is_marked("app.kubernetes.io/instance") && managers.any(|it| it.starts_with("argocd-")))
+}
+
 /// Whether the result of a dry run has other settings than the object.
 pub fn differs(live: Value, applied: Value) -> bool {
     settings(live) != settings(applied)

@@ -320,7 +320,11 @@ pub struct TalosClusterStatus {
     /// Bootstrap of etcd. It is recorded before the request is sent, and a recorded request is never sent again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<BootstrapRecord>,
-    /// Progress of the migration to Cilium.
+    /// Version of Cilium that runs, as its Helm release or its image says. Only with the provider cilium.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub cilium_version: Option<String>,
+    /// Progress of the handover of Cilium.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cni_handover: Option<CniHandoverStatus>,
     /// Conditions. "Ready" is true while Ichor can manage the cluster.

@@ -1,4 +1,4 @@
-//! The pod network of a cluster, and the migration to Cilium.
+//! The pod network of a cluster, and its handover to Ichor.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::KubeSchema;
@@ -15,11 +15,11 @@ use serde::{Deserialize, Serialize};
         .message("provider cilium requires cilium.version: the version to install, such as v1.18.2"),
 )]
 pub struct CniSettings {
-    /// Provider of the pod network: flannel (default, installed by Talos), cilium (not installed by this version of Ichor) or none (not managed).
+    /// Provider of the pod network: flannel (default, installed by Talos), cilium (installed by Ichor, unless the cluster has a pod network) or none (not managed).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "CniProvider")]
     pub provider: Option<CniProvider>,
-    /// Migration of a running cluster from Talos's own network to Cilium, node by node: disabled (default), manual (a person starts each step) or automatic.
+    /// Handover of a Cilium that somebody else has installed to Ichor, with its version and settings: disabled (default), manual (only shows the plan) or automatic. It does not replace Flannel.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "CniHandover")]
     pub handover: Option<CniHandover>,
@@ -29,6 +29,7 @@ pub struct CniSettings {
 }
 
 /// Settings of Cilium.
+#[allow(clippy::doc_markdown, reason = "the texts are descriptions in the CRD")]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CiliumSettings {
@@ -37,10 +38,18 @@ pub struct CiliumSettings {
     #[schemars(length(max = 64))]
     #[x_kube(validation = crate::rules::version("v1.18.2"))]
     pub version: Option<String>,
-    /// Values of Cilium's Helm chart as YAML, in addition to those that Ichor sets for Talos.
+    /// Values of Cilium's Helm chart as YAML, in addition to those that Ichor sets for Talos. Later changes require a ciliumUpgrade.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 65_536))]
     pub values: Option<String>,
+    /// Location of the chart: the URL of a Helm repository (default: https://helm.cilium.io), or a reference such as oci://registry.example.com/charts/cilium.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 512))]
+    pub chart: Option<String>,
+    /// Image with Helm 4 for the Job that applies the chart (default: docker.io/alpine/helm:4.3.0).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 512))]
+    pub helm_image: Option<String>,
 }
 
 /// Provider of the pod network.
@@ -49,36 +58,36 @@ pub struct CiliumSettings {
 pub enum CniProvider {
     /// Flannel, installed by Talos.
     Flannel,
-    /// Cilium, not installed by this version of Ichor.
+    /// Cilium, installed by Ichor.
     Cilium,
     /// Not managed by Talos or Ichor.
     None,
 }
 
-/// Migration of a running cluster to Cilium.
+/// Handover of a running Cilium to Ichor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum CniHandover {
-    /// No migration.
+    /// No handover.
     Disabled,
-    /// A person starts each step.
+    /// Ichor shows the plan.
     Manual,
-    /// Ichor runs all steps.
+    /// Ichor takes Cilium over.
     Automatic,
 }
 
-/// Progress of the migration to Cilium.
+/// Progress of the handover of Cilium.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CniHandoverStatus {
-    /// Phase of the migration: InProgress, Reverting, Reverted or Completed. It can be reverted until it is completed.
+    /// Phase of the handover: InProgress or Completed.
     #[serde(default)]
     pub phase: CniHandoverPhase,
-    /// TalosMachine that is being migrated.
+    /// Not used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub machine: Option<String>,
-    /// Number of migrated machines.
+    /// Not used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moved_machines: Option<i32>,
     /// Start time.
@@ -87,22 +96,22 @@ pub struct CniHandoverStatus {
     /// Completion time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completed_at: Option<Time>,
-    /// What the migration is waiting for, or why it failed.
+    /// Not used; the condition Cilium says what the handover waits for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]
     pub message: Option<String>,
 }
 
-/// Phase of the migration to Cilium.
+/// Phase of the handover of Cilium.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum CniHandoverPhase {
-    /// Machines are being migrated.
+    /// Its operation is not finished.
     #[default]
     InProgress,
-    /// Machines are being reverted.
+    /// Not used.
     Reverting,
-    /// All machines are reverted.
+    /// Not used.
     Reverted,
-    /// The old network is removed, so the migration can no longer be reverted.
+    /// Ichor manages Cilium.
     Completed,
 }

@@ -30,6 +30,8 @@ pub const OVERDUE: &str = "Overdue";
 pub const PAUSED: &str = "Paused";
 /// Machines of a TalosCluster run other versions than those in its spec. Only present while it is true.
 pub const VERSIONS_DIFFER: &str = "VersionsDiffer";
+/// Ichor manages the Cilium of a TalosCluster, and it has the version and the values of the spec. Only present with the provider cilium.
+pub const CILIUM: &str = "Cilium";
 /// Objects of a TalosCluster are outdated or obsolete, compared with the bootstrap manifests of Talos. Only present while it is true.
 pub const MANIFESTS_DIFFER: &str = "ManifestsDiffer";
 /// The Bootstrap of a TalosCluster was recorded, but etcd did not start. Only present while it is true.
@@ -195,6 +197,18 @@ pub mod cluster {
     pub const VERSIONS_DIFFER: &str = "VersionsDiffer";
     /// Objects differ from the bootstrap manifests. Only an operation changes them.
     pub const MANIFESTS_DIFFER: &str = "ManifestsDiffer";
+    /// Ichor's release of Cilium matches the spec.
+    pub const CILIUM_INSTALLED: &str = "CiliumInstalled";
+    /// It has another version or other values. Only an operation changes them.
+    pub const CILIUM_DIFFERS: &str = "CiliumDiffers";
+    /// The cluster cannot be read yet, or an operation for Cilium is not finished.
+    pub const CILIUM_PENDING: &str = "CiliumPending";
+    /// Ichor leaves the pod network alone.
+    pub const CILIUM_NOT_MANAGED: &str = "CiliumNotManaged";
+    /// The handover is possible, and waits for an edit of the spec.
+    pub const HANDOVER_PLANNED: &str = "HandoverPlanned";
+    /// The spec asks for a handover, but perhaps since a time when that had no effect.
+    pub const HANDOVER_UNCONFIRMED: &str = "HandoverUnconfirmed";
 }
 
 /// Reasons of the conditions of a TalosMachine: causes that resolve with time, causes that require a person (record

@@ -99,10 +99,20 @@ spec:
                   cilium:
                     description: Settings of Cilium, required if the provider is cilium.
                     properties:
+                      chart:
+                        description: "Location of the chart: the URL of a Helm repository (default: https://helm.cilium.io), or a reference such as oci://registry.example.com/charts/cilium."
+                        maxLength: 512
+                        minLength: 1
+                        type: string
+                      helmImage:
+                        description: "Image with Helm 4 for the Job that applies the chart (default: docker.io/alpine/helm:4.3.0)."
+                        maxLength: 512
+                        minLength: 1
+                        type: string
                       values:
                         description: >-
                           Values of Cilium's Helm chart as YAML, in addition to those that Ichor sets for
-                          Talos.
+                          Talos. Later changes require a ciliumUpgrade.
                         maxLength: 65536
                         minLength: 1
                         type: string
@@ -117,14 +127,14 @@ spec:
                           rule: self.matches('^v[0-9]+[.][0-9]+[.][0-9]+(-[0-9A-Za-z.-]+)?$')
                     type: object
                   handover:
-                    description: "Migration of a running cluster from Talos's own network to Cilium, node by node: disabled (default), manual (a person starts each step) or automatic."
+                    description: "Handover of a Cilium that somebody else has installed to Ichor, with its version and settings: disabled (default), manual (only shows the plan) or automatic. It does not replace Flannel."
                     enum:
                     - disabled
                     - manual
                     - automatic
                     type: string
                   provider:
-                    description: "Provider of the pod network: flannel (default, installed by Talos), cilium (not installed by this version of Ichor) or none (not managed)."
+                    description: "Provider of the pod network: flannel (default, installed by Talos), cilium (installed by Ichor, unless the cluster has a pod network) or none (not managed)."
                     enum:
                     - flannel
                     - cilium
@@ -500,32 +510,38 @@ spec:
                 description: "Times when the CAs in the secrets bundle expire: talos, kubernetes, etcd and aggregator."
                 maxProperties: 8
                 type: object
+              ciliumVersion:
+                description: >-
+                  Version of Cilium that runs, as its Helm release or its image says. Only with
+                  the provider cilium.
+                maxLength: 64
+                type: string
               clusterID:
                 description: Cluster ID in the secrets bundle.
                 maxLength: 128
                 type: string
               cniHandover:
-                description: Progress of the migration to Cilium.
+                description: Progress of the handover of Cilium.
                 properties:
                   completedAt:
                     description: Completion time.
                     format: date-time
                     type: string
                   machine:
-                    description: TalosMachine that is being migrated.
+                    description: Not used.
                     maxLength: 253
                     type: string
                   message:
-                    description: What the migration is waiting for, or why it failed.
+                    description: Not used; the condition Cilium says what the handover waits for.
                     maxLength: 1024
                     type: string
                   movedMachines:
-                    description: Number of migrated machines.
+                    description: Not used.
                     format: int32
                     type: integer
                   phase:
                     default: InProgress
-                    description: "Phase of the migration: InProgress, Reverting, Reverted or Completed. It can be reverted until it is completed."
+                    description: "Phase of the handover: InProgress or Completed."
                     enum:
                     - InProgress
                     - Reverting

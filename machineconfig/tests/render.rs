@@ -493,22 +493,27 @@ fn volumes_are_documents() {
 #[test]
 fn a_custom_pod_network_replaces_flannel() {
     let cilium = json!({"provider": "cilium", "cilium": {"version": "v1.18.2"}});
-    let migration =
+    let handover =
         json!({"provider": "cilium", "cilium": {"version": "v1.18.2"}, "handover": "manual"});
-    for (cni, phase, flannel) in [
+    // The second field is the provider with which the machine was configured.
+    for (cni, before, flannel) in [
         (json!(null), None, true),
         (json!({"provider": "flannel"}), None, true),
         (json!({"provider": "none"}), None, false),
-        (cilium, None, false),
-        (migration.clone(), None, true),
-        (migration.clone(), Some("InProgress"), true),
-        (migration, Some("Completed"), false),
+        (cilium, Some("flannel"), false),
+        (handover.clone(), None, false),
+        (handover.clone(), Some("flannel"), true),
+        (handover, Some("none"), false),
     ] {
         let render = |contract| {
-            let mut objects = Objects::new(contract, "controlplane").cluster(json!({"cni": cni}));
-            let status = phase.map(|phase| json!({"cniHandover": {"phase": phase}}));
-            objects.cluster.status = serde_json::from_value(json!(status)).unwrap();
-            objects.render().unwrap()
+            let objects = |cni| Objects::new(contract, "controlplane").cluster(json!({"cni": cni}));
+            let config = before.map(|it| objects(json!({"provider": it})).render().unwrap());
+            objects(cni.clone())
+                .render_running(Running {
+                    config: config.as_ref(),
+                    ..Running::default()
+                })
+                .unwrap()
         };
         let old = render("v1.13").documents()[0].value()["cluster"]["network"]["cni"].clone();
         let want = if flannel {
@@ -516,9 +521,9 @@ fn a_custom_pod_network_replaces_flannel() {
         } else {
             json!({"name": "none"})
         };
-        assert_eq!(old, want, "{cni} {phase:?}");
+        assert_eq!(old, want, "{cni} {before:?}");
         let new = document(&render("v1.14"), "KubeFlannelCNIConfig");
-        assert_eq!(new.is_some(), flannel, "{cni} {phase:?}");
+        assert_eq!(new.is_some(), flannel, "{cni} {before:?}");
     }
 }
 

@@ -222,6 +222,7 @@ fn value(values: &[Assigned], address: NodeAddress) -> Option<&String> {
 
 impl InitArgs {
     fn request(&self) -> anyhow::Result<Request> {
+        self.settings.check()?;
         let endpoint = match (&self.endpoint, self.control_planes.as_slice()) {
             (Some(endpoint), _) => endpoint.clone(),
             (None, [only]) => format!("https://{}", SocketAddr::new(only.ip(), 6443)),

@@ -6,7 +6,7 @@ use crate::actions::plan::{Plan, obsolete, version};
 use crate::cli::operation::{EXIT_CODES, RolloutArgs, StartArgs, start};
 use crate::cli::outcome::Outcome;
 use crate::runtime::names;
-use ichor_crds::{ApplyManifests, KubernetesUpgrade, OperationKind, TalosUpgrade};
+use ichor_crds::{ApplyManifests, CiliumUpgrade, KubernetesUpgrade, OperationKind, TalosUpgrade};
 use kube::ResourceExt as _;
 
 /// The subcommands for upgrades.
@@ -16,6 +16,8 @@ pub enum UpgradeCommand {
     Talos(TalosArgs),
     /// Upgrade Kubernetes on a cluster, one component after the other.
     Kubernetes(KubernetesArgs),
+    /// Upgrade Cilium by one minor release at most, or apply changed values at the running version.
+    Cilium(CiliumArgs),
     /// Update the objects that Talos creates only once, such as CoreDNS and inline manifests.
     Manifests(ManifestsArgs),
 }
@@ -43,6 +45,16 @@ pub struct KubernetesArgs {
     /// Maximum number of workers whose kubelet is upgraded at the same time [default: 1].
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(i32).range(1..=100))]
     max_unavailable: Option<i32>,
+    #[command(flatten)]
+    common: CommonArgs,
+}
+
+/// Arguments of `ichor upgrade cilium`.
+#[derive(Debug, clap::Args)]
+pub struct CiliumArgs {
+    /// Version of Cilium, such as v1.20.0.
+    #[arg(id = "target_version", value_name = "VERSION", value_parser = version)]
+    version: String,
     #[command(flatten)]
     common: CommonArgs,
 }
@@ -77,6 +89,7 @@ pub async fn run(command: &UpgradeCommand) -> anyhow::Result<Outcome> {
     let (kind, args) = match command {
         UpgradeCommand::Talos(args) => (OperationKind::TalosUpgrade, &args.common),
         UpgradeCommand::Kubernetes(args) => (OperationKind::KubernetesUpgrade, &args.common),
+        UpgradeCommand::Cilium(args) => (OperationKind::CiliumUpgrade, &args.common),
         UpgradeCommand::Manifests(args) => (OperationKind::ApplyManifests, &args.common),
     };
     let kube = &args.start.watch.end.kube;
@@ -99,6 +112,11 @@ pub async fn run(command: &UpgradeCommand) -> anyhow::Result<Outcome> {
             spec.kubernetes_upgrade = Some(KubernetesUpgrade {
                 version: args.version.clone(),
                 max_unavailable: args.max_unavailable,
+            });
+        }
+        UpgradeCommand::Cilium(args) => {
+            spec.cilium_upgrade = Some(CiliumUpgrade {
+                version: args.version.clone(),
             });
         }
         UpgradeCommand::Manifests(args) => {

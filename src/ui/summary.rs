@@ -137,9 +137,7 @@ pub fn operation(operation: &TalosOperation) -> Summary {
         State::Working => state(Health::Working, &phase, message),
         State::ShutDown | State::Paused => state(Health::Waiting, &phase, message),
         State::Failed(why) => state(Health::Failed, "Failed", why),
-        other @ (State::Copied | State::Unsupported) => {
-            state(Health::Inactive, "NotCarriedOut", &other.next(operation))
-        }
+        other @ State::Copied => state(Health::Inactive, "NotCarriedOut", &other.next(operation)),
         State::Completed => state(Health::Good, &phase, message),
     };
     let machines = status.machines.iter().map(|it| api::OperationMachine {

@@ -180,12 +180,6 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     ),
     (
         "TalosOperation",
-        "not_carried_out",
-        "an upgrade of Cilium",
-        "this version of Ichor has no controller for operations of kind …: the operation is validated and stored, and other requests may wait for it until it is deleted",
-    ),
-    (
-        "TalosOperation",
         "waits",
         "another operation on the cluster",
         "operation \"…\" (…) on this cluster is not finished (phase \"…\")",
@@ -285,12 +279,6 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
         "default_port",
         "an endpoint without a port",
         "spec.endpoint has no port, so it means port 443, but control planes listen on port 6443: add :6443, or :443 for a load balancer",
-    ),
-    (
-        "TalosCluster",
-        "cilium",
-        "Cilium as the pod network of a cluster with bootstrap: true or manage: true",
-        "spec.cni.provider is cilium, but this version of Ichor does not install Cilium: the cluster has no pod network until you install it",
     ),
     (
         "TalosCluster",

@@ -115,9 +115,9 @@ async fn a_cluster_that_manages_itself_returns_on_a_new_machine_and_its_old_obje
     controller.kill().await?;
     broken.power_off();
     cluster.fleet.destroy_etcd("own")?;
-    let disk = new.disks().first().context("a disk")?.serial.clone();
+    let serial = new.disks().first().context("a disk")?.serial.clone();
     let commands = format!(
-        "{commands} --fingerprint {0}={1} --disk {0}={disk}",
+        "{commands} --fingerprint {0}={1} --disk {0}={serial}",
         new.address(),
         new.fingerprint()
     );

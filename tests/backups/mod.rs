@@ -31,10 +31,14 @@ struct Desk {
 impl Desk {
     /// Creates the backup as the guide says.
     async fn new(plane: &ControlPlane, cluster: &str) -> Result<Self> {
+        Self::with(plane, cluster, S3::start().await?).await
+    }
+
+    async fn with(plane: &ControlPlane, cluster: &str, s3: S3) -> Result<Self> {
         let kubectl = plane.kubectl();
         let desk = Self {
             cluster: cluster.to_owned(),
-            s3: S3::start().await?,
+            s3,
             backups: Api::namespaced(plane.client().await?, NAMESPACE),
             home: TempDir::new()?,
             programs: plugins(&kubectl)?,

@@ -41,7 +41,7 @@ async fn record_0095_a_destroyed_etcd_is_restored_and_a_failed_restore_is_resume
         let pod = format!("run {name} -n kube-system --image=example.com/app --labels={label}");
         eventually("a Pod", async || run(&pod).await.map(Some)).await?;
     }
-    let mut desk = Desk::new(&plane, "far").await?;
+    let mut desk = outside(&plane).await?;
     run("create configmap after -n kube-system").await?;
 
     let good = desk.listed().await?.remove(0);
@@ -136,4 +136,23 @@ async fn record_0095_a_destroyed_etcd_is_restored_and_a_failed_restore_is_resume
     ensure_eq!(calls(nodes, "ServiceRestart"), [1, 1, 1, 1]);
     ensure!(nodes.iter().all(|it| !it.in_maintenance()));
     cluster.settled().await
+}
+
+/// Returns a desk whose store is outside the cluster, after a restore from one at its endpoint was refused.
+async fn outside(plane: &ControlPlane) -> Result<Desk> {
+    let inside = Desk::new(plane, "far").await?;
+    check_output(
+        &inside
+            .sh("ichor backup restore far -i key.txt --yes --watch", "")
+            .await?,
+        3,
+        &["the store is in the cluster that would be wiped"],
+    )?;
+    inside.ok(&format!("kubectl delete talosoperations,talosetcdbackups --all -n {NAMESPACE}; kubectl delete secret far-s3 -n {NAMESPACE}")).await?;
+    Desk::with(
+        plane,
+        "far",
+        ichor_ground::S3::start_at([127, 0, 0, 2].into()).await?,
+    )
+    .await
 }

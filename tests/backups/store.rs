@@ -102,7 +102,10 @@ async fn snapshots_are_stored_verified_and_pruned_and_the_store_is_the_truth() -
     check_output(&desk.now().await?, 0, &["stored"])?;
     let (listed, keys) = (desk.listed().await?, desk.s3.keys()?);
     ensure!(
-        listed.len() == 4 && listed[1] == newest.name && keys.len() == 2 * 3 + 5,
+        listed.len() == 3
+            && !listed.iter().any(|it| it == foreign[1])
+            && listed[1] == newest.name
+            && keys.len() == 2 * 3 + 5,
         "{listed:?} {keys:?}"
     );
     ensure!(

@@ -1,5 +1,6 @@
 //! `ichor init` with simulated machines, a real API server and the real Helm. There is no kubelet, so the test plays the Deployment.
 
+use crate::cilium::kubelet::Kubelet;
 use crate::common::ichor;
 use crate::conformance::egress::Egress;
 use anyhow::{Context, Result, bail, ensure};
@@ -382,4 +383,94 @@ async fn init_is_killed_at_each_write_and_helm_takes_the_installation_over() -> 
     sentinels.ensure_absent("the log", &controller.log())?;
     let objects = get(&kubectl, "ichor").await?;
     sentinels.ensure_absent("the objects", &objects.to_string())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn init_installs_cilium_before_ichor() -> Result<()> {
+    let (mut user, endpoint) = (User::new()?, TcpListener::bind("127.0.0.1:0")?);
+    let bundle = keys_are_saved_first(&mut user, &endpoint).await?;
+    let fleet = machines(&["cp-1"], Some(&bundle)).await?;
+    fleet.node("cp-1")?.set_pod_network(false);
+    user.choose(fleet.nodes(), &endpoint)?;
+    let parsed = SecretsBundle::parse(bundle.as_bytes())?;
+    let ca = parsed.kubernetes_ca(ichor::runtime::clock::now())?;
+    let (egress, ca) = (
+        Egress::start()?,
+        KubernetesCa {
+            certificate: ca.certificate_pem(),
+            key: ca.key_pem().to_string(),
+        },
+    );
+    let plane = ControlPlane::start_behind(ca, &egress.socket()).await?;
+    fleet
+        .maintain_kubernetes_nodes("lab", &plane.admin_kubeconfig().display().to_string())
+        .await?;
+    let _proxy = Proxy::start_as_admin(
+        &plane,
+        endpoint,
+        Arc::new(|_| Box::pin(async { Verdict::Pass })),
+    )
+    .await?;
+    let (kubelet, kubectl) = (
+        Kubelet::start(&plane, fleet.nodes()).await?,
+        plane.kubectl(),
+    );
+    let flags = [
+        "--cni=cilium",
+        "--cilium-version=1.18.1",
+        "--cilium-values=cilium.yaml",
+        "--cilium-chart",
+        &kubelet.repository,
+    ];
+
+    user.run(
+        &["--cni=flannel", "--cilium-version=1.18.1"],
+        1,
+        "need --cni cilium",
+    )
+    .await?;
+    for (values, code, words) in [
+        ("- note", 2, "must be a YAML mapping"),
+        ("note: 1", 1, "want string"),
+    ] {
+        fs::write(user.path("cilium.yaml"), values)?;
+        user.run(&flags, code, words).await?;
+    }
+    ensure!(get(&kubectl, "deployment/ichor-controller").await.is_err());
+    fs::write(user.path("cilium.yaml"), "note: mine")?;
+    ensure!(
+        user.kill_when(&flags, |it| it.output().contains("Ichor is not ready"))
+            .await?
+    );
+    let _controller = play_deployment(&plane, &egress).await?;
+    user.run(&flags, 0, "manages itself").await?;
+    eventually("the condition", async || {
+        Ok(get(&kubectl, "taloscluster/lab")
+            .await?
+            .to_string()
+            .contains("CiliumInstalled")
+            .then_some(()))
+    })
+    .await?;
+    let values: Value = serde_json::from_str(
+        &kubelet
+            .helm("get values cilium -n kube-system -o json")
+            .await?,
+    )?;
+    let got = [
+        &values["note"],
+        &values["operator"]["replicas"],
+        &values["k8sServiceHost"],
+        &values["k8sServicePort"],
+    ];
+    ensure!(
+        got == [
+            &json!("mine"),
+            &json!(1),
+            &json!("localhost"),
+            &json!("7445")
+        ],
+        "{values}"
+    );
+    Ok(())
 }

@@ -14,18 +14,31 @@ use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering};
 
-/// Creates an upgrade of Cilium. This version of Ichor does not carry it out, so its status is the one that the test writes.
+/// Creates an upgrade of Cilium. It is being deleted, so the controller ignores it, and its status is the one that the test writes.
 async fn upgrade(name: &str, cluster: &str) -> Result<()> {
     let operation = json!({
         "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation",
-        "metadata": {"name": name, "namespace": NAMESPACE},
+        "metadata": {"name": name, "namespace": NAMESPACE, "finalizers": ["example.com/test"]},
         "spec": {
             "clusterRef": {"name": cluster}, "kind": "ciliumUpgrade",
             "ciliumUpgrade": {"version": "v1.18.3"},
         },
     });
     let admin = world().await?.plane.kubectl();
-    admin.apply(&operation.to_string()).await.map(drop)
+    admin.apply(&operation.to_string()).await?;
+    admin
+        .run(&[
+            "delete",
+            "talosoperation",
+            name,
+            "-n",
+            NAMESPACE,
+            "--wait=false",
+        ])
+        .await?;
+    let new =
+        json!({"phase": "Pending", "conditions": null, "failureReason": null, "machines": null});
+    set_status("talosoperation", name, &json!({"status": new})).await
 }
 
 /// Creates a cluster without machines and without secrets.
@@ -62,7 +75,7 @@ async fn record_0095_a_failed_operation_is_shown_and_resumed() -> Result<()> {
     check_output(&output, 0, &["no talosoperations found"])?;
     upgrade("upgrade-1", "upgraded").await?;
     let output = try_line(&alice, "operation show upgrade-1", "").await?;
-    let words = ["ciliumUpgrade v1.18.3", "does not carry out operations"];
+    let words = ["ciliumUpgrade v1.18.3", "ichor operation follow upgrade-1"];
     check_output(&output, 0, &words)?;
 
     let machine =
@@ -81,7 +94,8 @@ async fn record_0095_a_failed_operation_is_shown_and_resumed() -> Result<()> {
     )?;
     let output = try_line(&alice, "operation follow upgrade-1 -o name", "").await?;
     let words = [
-        "the step failed: cp-3 did not return within 10m. After fixing the cause:",
+        "the step failed: cp-3 did not return within 10m.",
+        "After fixing the cause:",
         hint,
     ];
     check_output(&output, 3, &words)?;

@@ -82,7 +82,7 @@ async fn check_descriptions(ground: &Ground) -> Result<()> {
             r#""correct" (default) or "warnOnly""#,
         ),
         ("taloscluster.spec.drain.timeout", "10m (default)"),
-        ("taloscluster.spec.cni.handover", "node by node"),
+        ("taloscluster.spec.cni.handover", "does not replace Flannel"),
         (
             "talosmachine.spec.maintenanceFingerprint",
             "the approver saw",

@@ -188,6 +188,13 @@ impl<'a> Lookups<'a> {
         }
     }
 
+    /// Whether the caller may create objects of one of Ichor's resources.
+    pub(crate) async fn may_create(&self, resource: &str) -> Result<bool, FailedLookup> {
+        let access = self.access("create", GROUP, resource, "").await;
+        let what = || format!("whether user {:?} may create {resource}", self.caller());
+        Ok(access.map_err(|error| error.about(what()))? == Access::Allowed)
+    }
+
     /// Looks up the cluster of a reference; `None` if there is no valid reference.
     pub(crate) async fn cluster(
         &self,

@@ -66,6 +66,9 @@ pub(super) fn plain(
         spec.drain = stored.drain;
         spec.paused = stored.paused;
         spec.discovery = stored.discovery;
+        spec.cni = stored
+            .cni
+            .filter(|it| it.provider == Some(CniProvider::Cilium));
     }
     let count = i32::try_from(control_planes.len()).ok()?;
     let limit = spec.control_plane.as_ref().and_then(|it| it.max);

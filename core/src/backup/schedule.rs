@@ -93,7 +93,9 @@ pub fn before<'a>(
     let (spec, Some(status)) = (&operation.spec, &operation.status) else {
         return Before::Nothing;
     };
-    let changes = spec.talos_upgrade.is_some() || status.stage.as_deref() == Some("kube-apiserver");
+    let changes = spec.talos_upgrade.is_some()
+        || spec.cilium_upgrade.is_some()
+        || status.stage.as_deref() == Some("kube-apiserver");
     let is_untouched = |phase| {
         matches!(
             phase,

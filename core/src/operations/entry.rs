@@ -5,7 +5,7 @@ use super::{CONSENT, Halt, Report, Snapshot, in_progress};
 use crate::Next;
 use crate::time::{elapsed, in_words};
 use ichor_crds::OperationKind::{
-    EtcdRestore, KubernetesUpgrade, ReplaceControlPlane, TalosUpgrade,
+    CiliumUpgrade, EtcdRestore, KubernetesUpgrade, ReplaceControlPlane, TalosUpgrade,
 };
 use ichor_crds::conditions::operation as reason;
 use ichor_crds::{
@@ -41,7 +41,7 @@ pub fn entry(snapshot: &Snapshot) -> Entry {
     });
     // A finalizer of another program may keep a deleted operation. What has begun is completed.
     let (is_deleted, is_under_way) = (is_deleted(operation), is_under_way(&status));
-    if !operation.spec.kind.is_carried_out() || (is_deleted && !is_under_way) {
+    if is_deleted && !is_under_way {
         return stop;
     }
     if is_copied(operation) {
@@ -126,6 +126,7 @@ fn may_be_inherited(snapshot: &Snapshot) -> bool {
     let kinds = [
         TalosUpgrade,
         KubernetesUpgrade,
+        CiliumUpgrade,
         ReplaceControlPlane,
         EtcdRestore,
     ];
@@ -152,8 +153,7 @@ pub(crate) fn interrupted(
 /// Whether an operation needs no more work.
 pub fn has_ended(operation: &TalosOperation) -> bool {
     let phase = operation.status.as_ref().map(|status| status.phase);
-    let is_completed = phase == Some(OperationPhase::Completed) && !is_requested(operation);
-    is_completed || !operation.spec.kind.is_carried_out()
+    phase == Some(OperationPhase::Completed) && !is_requested(operation)
 }
 
 /// Whether an ended operation can be deleted. It is kept for audits until `--operation-history` has passed. One from a file is always kept: a tool

@@ -247,15 +247,6 @@ fn an_operation_that_is_found_long_after_its_creation_needs_a_new_consent() {
     }
 }
 
-#[test]
-fn kinds_that_are_not_carried_out_are_left_alone() {
-    let mut snapshot = snapshot(OperationKind::Reboot);
-    snapshot.operation.spec.kind = OperationKind::CiliumUpgrade;
-    annotate(&mut snapshot, RETRY, "true");
-    assert_eq!(begins(&snapshot), "rest");
-    assert!(has_ended(&snapshot.operation));
-}
-
 /// Whoever applies the file of an operation with a fixed name would create it again.
 #[test]
 fn only_old_operations_with_a_generated_name_are_deleted() {

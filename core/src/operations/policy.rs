@@ -91,9 +91,7 @@ pub fn decide(
         .iter()
         .filter(|it| it.goals.values().any(|left| !left.is_empty()));
     let next = open.clone().find(|it| it.is_compatible && !it.is_downgrade);
-    let unfinished = operations
-        .iter()
-        .find(|it| !is_over(it) && it.spec.kind.is_carried_out());
+    let unfinished = operations.iter().find(|it| !is_over(it));
     let (mut start, flag) = (None, namespace_flag(cluster.metadata.namespace.as_deref()));
     let note = match (next, unfinished) {
         (None, _) => open.next().map(|wish| {
@@ -332,18 +330,16 @@ fn asks_for(wish: &TalosOperationSpec, started: &TalosOperationSpec) -> bool {
         && wish.kubernetes_upgrade == started.kubernetes_upgrade
 }
 
-/// Whether the policy has started the operation.
+/// Whether Ichor has started the operation by itself.
 pub(super) fn is_automatic(operation: &TalosOperation) -> bool {
     operation.spec.is_rollout() && operation.labels().contains_key(AUTOMATIC)
 }
 
 /// Whether the cluster no longer asks for an automatic upgrade, and no machine is in progress.
 pub(super) fn is_withdrawn(snapshot: &Snapshot, entries: &[MachineOperationStatus]) -> bool {
-    let Some(cluster) = snapshot
-        .cluster
-        .as_ref()
-        .filter(|_| is_automatic(&snapshot.operation))
-    else {
+    let Some(cluster) = snapshot.cluster.as_ref().filter(|_| {
+        is_automatic(&snapshot.operation) && snapshot.operation.spec.cilium_upgrade.is_none()
+    }) else {
         return false;
     };
     let (spec, wanted) = (&snapshot.operation.spec, &cluster.spec);

@@ -7,6 +7,7 @@
 mod absence;
 mod action;
 pub mod check;
+mod cilium;
 mod decide;
 mod effect;
 mod halt;
@@ -26,6 +27,7 @@ pub mod window;
 
 pub use absence::Absence;
 pub use action::Action;
+pub use cilium::Cilium;
 pub use decide::decide;
 pub use halt::{Halt, Wait};
 pub use install::pulled;

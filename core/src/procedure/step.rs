@@ -1,6 +1,6 @@
 //! The steps that the runner knows.
 
-use super::Restore;
+use super::{Cilium, Restore};
 use ichor_crds::conditions::{machine, operation as reason, reclaim};
 use ichor_crds::{MachineOperationStatus, MachineRole, TalosMachine};
 use ichor_machineconfig::Component;
@@ -45,6 +45,8 @@ pub enum Step {
     ApplyManifests,
     /// A step of the restore of etcd.
     Restore(Restore),
+    /// For the whole cluster: a step for Cilium.
+    Cilium(Cilium),
 }
 
 impl Step {
@@ -72,6 +74,7 @@ impl Step {
             Self::CheckApis => "looking for removed APIs",
             Self::ApplyManifests => "applying the manifests",
             Self::Restore(step) => step.name(),
+            Self::Cilium(step) => step.name(),
         }
     }
 
@@ -83,6 +86,7 @@ impl Step {
             | Self::Verify
             | Self::Prepare
             | Self::Update(_)
+            | Self::Cilium(_)
             | Self::CheckApis => reason::UPGRADING,
             Self::Join => machine::JOINING,
             Self::Restore(_) => reason::RESTORING,

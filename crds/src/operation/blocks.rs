@@ -53,7 +53,7 @@ pub struct ApplyManifests {
     pub prune: Vec<String>,
 }
 
-/// Upgrade of Cilium by a Job.
+/// Upgrade of Cilium by a Job, with the values in the TalosCluster. It also installs Cilium, and carries out a handover.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CiliumUpgrade {

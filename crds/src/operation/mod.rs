@@ -32,7 +32,7 @@ use serde::{Deserialize, Serialize};
     validation = Rule::new("self.spec.kind != 'etcdRestore' || !has(self.status) || !(has(self.status.startedAt) || self.status.phase == 'InProgress') || !has(self.spec.paused) || !self.spec.paused || (has(oldSelf.spec.paused) && oldSelf.spec.paused)")
         .message("an etcd restore cannot be paused after it has started")
         .field_path(".spec.paused"),
-    doc = "A single operation on a cluster or on one of its machines: an upgrade, a restore, a shutdown, a reboot or a reset. A cluster runs one operation at a time. Deleting an operation cancels the remaining steps, but does not undo requests that were sent. In this version, operations of kind ciliumUpgrade are only checked and stored.",
+    doc = "A single operation on a cluster or on one of its machines: an upgrade, a restore, a shutdown, a reboot or a reset. A cluster runs one operation at a time. Deleting an operation cancels the remaining steps, but does not undo requests that were sent.",
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterRef.name"),
     printcolumn(name = "Kind", type_ = "string", json_path = ".spec.kind"),
     printcolumn(name = "Machine", type_ = "string", json_path = ".spec.node.name"),
@@ -135,6 +135,7 @@ impl TalosOperationSpec {
         self.rolling_reboot.is_some()
             || self.talos_upgrade.is_some()
             || self.kubernetes_upgrade.is_some()
+            || self.cilium_upgrade.is_some()
     }
 
     /// Returns the machines that a rollout selects; `None` for all.
@@ -158,7 +159,7 @@ pub enum OperationKind {
     TalosUpgrade,
     /// Upgrade Kubernetes, component by component.
     KubernetesUpgrade,
-    /// Upgrade Cilium.
+    /// Install, take over or upgrade Cilium.
     CiliumUpgrade,
     /// Restore the control plane from a snapshot of etcd.
     EtcdRestore,
@@ -187,8 +188,9 @@ impl OperationKind {
         )
     }
 
-    /// Whether this version of Ichor carries out operations of this kind. The others are only checked and stored.
+    /// Whether Ichor carries out operations of this kind, which it does for all.
+    #[allow(clippy::unused_self, reason = "the signature is released")]
     pub fn is_carried_out(self) -> bool {
-        self != Self::CiliumUpgrade
+        true
     }
 }

@@ -4,8 +4,8 @@ use super::Input;
 use super::draft::Draft;
 use crate::leaf::host;
 use crate::schema::{MAIN, SAFEGUARDS};
-use crate::{Component, Secrets};
-use ichor_crds::{CniHandover, CniHandoverPhase, CniProvider, TalosCluster, TalosClusterSpec};
+use crate::{Component, Config, Secrets};
+use ichor_crds::{CniHandover, CniProvider, TalosCluster, TalosClusterSpec};
 use serde_json::json;
 
 const ACCOUNTS: &str = "KubeServiceAccountConfig";
@@ -35,7 +35,7 @@ pub(super) fn fill(draft: &mut Draft, input: &Input<'_>) {
     names(draft, spec);
     scheduling(draft, spec);
     protections(draft, input);
-    if !has_flannel(cluster) {
+    if !has_flannel(cluster, input.running.config) {
         draft.set(MAIN, "/cluster/network", "cni", json!({"name": "none"}));
         draft.remove("KubeFlannelCNIConfig");
     }
@@ -169,8 +169,8 @@ fn protections(draft: &mut Draft, input: &Input<'_>) {
     }
 }
 
-/// Whether Talos installs its own pod network. It stays until a migration to Cilium is completed.
-fn has_flannel(cluster: &TalosCluster) -> bool {
+/// Whether Talos installs its own pod network. A handover changes nothing about that for a machine that runs.
+fn has_flannel(cluster: &TalosCluster, running: Option<&Config>) -> bool {
     let Some(cni) = &cluster.spec.cni else {
         return true;
     };
@@ -178,13 +178,23 @@ fn has_flannel(cluster: &TalosCluster) -> bool {
         None | Some(CniProvider::Flannel) => true,
         Some(CniProvider::None) => false,
         Some(CniProvider::Cilium) => {
-            let migrates = matches!(
+            let hands_over = matches!(
                 cni.handover,
                 Some(CniHandover::Manual | CniHandover::Automatic)
             );
-            let status = cluster.status.as_ref();
-            let handover = status.and_then(|status| status.cni_handover.as_ref());
-            migrates && handover.is_none_or(|it| it.phase != CniHandoverPhase::Completed)
+            hands_over && running.is_some_and(runs_flannel)
         }
+    }
+}
+
+fn runs_flannel(config: &Config) -> bool {
+    let find = |kind: &str| config.documents().iter().find(|it| it.kind() == kind);
+    match find("KubeNetworkConfig") {
+        Some(_) => find("KubeFlannelCNIConfig").is_some(),
+        None => find(MAIN).is_some_and(|it| {
+            it.value()["cluster"]["network"]["cni"]["name"]
+                .as_str()
+                .is_none_or(|it| it == "flannel")
+        }),
     }
 }

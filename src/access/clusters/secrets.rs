@@ -95,7 +95,7 @@ mod tests {
     #[test]
     fn only_one_of_two_clusters_with_the_same_secrets_is_managed() {
         let old = || cluster("old", "a", 1, None);
-        for (what, one, other, ids, later) in [
+        for (what, one, other, ids, later) in vec![
             (
                 "different secrets",
                 old(),

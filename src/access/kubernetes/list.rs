@@ -30,7 +30,7 @@ struct PageMetadata {
 }
 
 /// Maximum number of Nodes that are listed.
-const NODES_MAX: usize = 20_000;
+pub(super) const NODES_MAX: usize = 20_000;
 
 impl Nodes {
     /// Lists the names of the Nodes.

@@ -2,6 +2,7 @@
 
 mod budgets;
 mod checks;
+mod cilium;
 mod clients;
 mod drain;
 pub(super) mod endpoint;

@@ -6,13 +6,14 @@ use super::orders::Fresh;
 use crate::access::clusters::Managed;
 use crate::access::kubernetes::{AccessRefused, Nodes};
 use crate::runtime::fence::Fence;
+use ichor_core::cilium::ControlPlane;
 use ichor_core::configuration::Rendered;
 use ichor_core::machine::Cause;
 use ichor_core::procedure::Components;
 use ichor_core::text::remote;
 use ichor_crds::MachineRole;
 use ichor_machineconfig::{Component, image_version};
-use ichor_talos::{Kind, UpgradeApi};
+use ichor_talos::{Connection, Kind, UpgradeApi};
 use serde_json::Value;
 
 impl Machines {
@@ -101,13 +102,35 @@ impl Fresh {
 
     /// Reads the bootstrap manifests of a control plane. It has some as soon as it has rendered them.
     pub async fn manifests(self) -> Result<Vec<Value>, ReadError> {
-        let all = self.connection.manifests().await?;
-        if all.is_empty() {
-            return Err(ReadError::new(
-                Cause::NotReady,
-                "the control plane has no manifests yet",
-            ));
-        }
-        Ok(all)
+        manifests(&self.connection).await
     }
+
+    /// Reads what a control plane says about the network of its cluster.
+    pub async fn control_plane(self) -> Result<ControlPlane, ReadError> {
+        control_plane(&self.connection).await
+    }
+}
+
+async fn manifests(connection: &Connection) -> Result<Vec<Value>, ReadError> {
+    let all = Some(connection.manifests().await?).filter(|it| !it.is_empty());
+    all.ok_or_else(|| ReadError::new(Cause::NotReady, "the control plane has no manifests yet"))
+}
+
+/// Reads what a control plane says about the network of its cluster.
+pub async fn control_plane(connection: &Connection) -> Result<ControlPlane, ReadError> {
+    let node = connection
+        .node_name()
+        .await?
+        .filter(|it| ichor_crds::is_object_name(it));
+    let node = node.ok_or_else(|| {
+        ReadError::new(
+            Cause::NotReady,
+            "the control plane has no name for its Node yet",
+        )
+    })?;
+    Ok(ControlPlane::of(
+        node,
+        &manifests(connection).await?,
+        &connection.configuration().await?.unwrap_or_default(),
+    ))
 }

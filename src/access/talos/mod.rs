@@ -23,6 +23,7 @@ mod user_volumes;
 mod volumes;
 
 pub use apply::Applied;
+pub use components::control_plane;
 pub use failure::ReadError;
 pub use ichor_core::machines::node_of;
 pub use machines::{Login, Machine, Machines};

@@ -3,6 +3,7 @@
 //! [`Init::open`] checks the request and reads the state folder. [`Init::plan`] reads the machines, and a person confirms them. [`Init::run`]
 //! stores the keys, installs Talos, installs Ichor, and adopts the cluster. A run that was killed continues from the folder.
 
+mod cilium;
 mod error;
 mod folder;
 mod kubernetes;
@@ -141,8 +142,10 @@ impl Init {
             .kubeconfig(SignedDuration::from_hours(24))?
             .client()
             .await?;
+        Box::pin(self.install_cilium(&client, &mut progress)).await?;
         self.install_ichor(&client, &mut progress).await?;
         self.hand_over(&client, &mut progress).await?;
+        self.store_cilium(&client).await?;
         self.state.finished = true;
         self.folder.save(&self.state)?;
         Ok(kubernetes)

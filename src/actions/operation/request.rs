@@ -143,7 +143,7 @@ fn is_in_the_way(kind: OperationKind, other: &Parsed<TalosOperation>) -> bool {
     let conflicts = kind != OperationKind::Shutdown
         || other.spec.kind == OperationKind::Shutdown && has_recorded;
     let state = State::of(other);
-    let never_runs = matches!(state, State::Copied | State::Unsupported);
+    let never_runs = state == State::Copied;
     conflicts && !never_runs && state != State::Completed
 }
 

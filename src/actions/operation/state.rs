@@ -18,8 +18,6 @@ pub enum State<'a> {
     Failed(&'a str),
     /// It comes from a backup or an export, so Ichor does not carry it out.
     Copied,
-    /// This version of Ichor does not carry out operations of its kind.
-    Unsupported,
     /// It is completed.
     Completed,
 }
@@ -29,11 +27,9 @@ impl<'a> State<'a> {
     pub fn of(operation: &'a TalosOperation) -> Self {
         let retry = operation.annotations().get(RETRY);
         let is_retried = retry.is_some_and(|value| value == YES);
-        let is_started = operation.status.is_some();
         match (phase(operation), failure(operation)) {
             (OperationPhase::Completed, _) => Self::Completed,
             _ if is_copied(operation) => Self::Copied,
-            _ if !is_started && !operation.spec.kind.is_carried_out() => Self::Unsupported,
             (OperationPhase::ShutDown, _) => Self::ShutDown,
             // "`spec.paused` still wins" (record 0095).
             (OperationPhase::Paused, _) if operation.spec.paused == Some(true) => Self::Paused,
@@ -69,10 +65,6 @@ impl<'a> State<'a> {
             Self::Copied => format!(
                 "It comes from a backup or an export, so Ichor does not carry it out. To carry it out after all: \
                  kubectl annotate talosoperation {name} -n {namespace} {COPIED}-"
-            ),
-            Self::Unsupported => format!(
-                "This version of Ichor does not carry out operations of this kind. To delete it: \
-                 kubectl delete talosoperation {name} -n {namespace}"
             ),
             Self::Completed => "Nothing to do.".to_owned(),
         }
@@ -112,7 +104,6 @@ pub fn message(operation: &TalosOperation) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ichor_crds::OperationKind;
     use serde_json::json;
 
     fn operation(phase: &str, failure: Option<&str>, paused: bool, key: &str) -> TalosOperation {
@@ -130,9 +121,6 @@ mod tests {
         let reason = Some("worker-7 did not return within 10m");
         let resume = "ichor operation resume reboot-x7k2p9wd";
         let follow = "ichor operation follow reboot-x7k2p9wd";
-        let mut unsupported = operation("Pending", None, false, "");
-        unsupported.spec.kind = OperationKind::CiliumUpgrade;
-        unsupported.status = None;
         for (operation, state, next) in [
             (
                 operation("Pending", None, false, ""),
@@ -169,11 +157,6 @@ mod tests {
                 operation("InProgress", None, false, COPIED),
                 State::Copied,
                 "ichor.maesh.dev/copied-",
-            ),
-            (
-                unsupported,
-                State::Unsupported,
-                "kubectl delete talosoperation reboot-x7k2p9wd",
             ),
             (
                 operation("Completed", None, false, COPIED),

@@ -96,13 +96,15 @@ impl Plan {
         Self::cluster(operation, text, "restore it")
     }
 
-    /// Describes an upgrade of Talos, of Kubernetes, or of the objects of the bootstrap manifests.
+    /// Describes an upgrade of Talos, Kubernetes or Cilium, or of the objects of the bootstrap manifests.
     pub fn upgrade(operation: TalosOperation, cluster: &TalosCluster) -> Self {
         let spec = &operation.spec;
         let (text, action) = if let Some(block) = &spec.talos_upgrade {
             (talos(cluster, block), "upgrade them")
         } else if let Some(block) = &spec.kubernetes_upgrade {
             (kubernetes(cluster, &block.version), "upgrade it")
+        } else if let Some(block) = &spec.cilium_upgrade {
+            (cilium(cluster, &block.version), "upgrade it")
         } else {
             let prunes = spec.apply_manifests.iter().any(|it| !it.prune.is_empty());
             (manifests(cluster, prunes), "change these objects")
@@ -115,9 +117,9 @@ impl Plan {
 pub fn version(text: &str) -> Result<String, String> {
     let version = format!("v{}", text.trim().trim_start_matches('v'));
     let is_valid = Minor::of(&version).is_some();
-    is_valid.then_some(version).ok_or_else(|| {
-        "must be a version with three numbers, such as v1.14.3 or v1.36.1".to_owned()
-    })
+    is_valid
+        .then_some(version)
+        .ok_or_else(|| "must be a version with three numbers, such as v1.14.3".to_owned())
 }
 
 /// Returns the names of the objects that are no longer in the bootstrap manifests.
@@ -147,6 +149,27 @@ fn kubernetes(cluster: &TalosCluster, version: &str) -> String {
             ""
         } else {
             &change
+        }
+    )
+}
+
+fn cilium(cluster: &TalosCluster, version: &str) -> String {
+    let running = cluster
+        .status
+        .as_ref()
+        .and_then(|it| it.cilium_version.as_deref());
+    let wanted = ichor_core::cilium::settings(cluster).and_then(|it| it.version.as_deref());
+    let restart = "The agents restart, which drops connections through their proxy (L7 policies, Ingress and Gateway).";
+    format!(
+        "Ichor applies the chart of Cilium {version} with the values in TalosCluster {}.{}{}",
+        cluster.name_any(),
+        running
+            .map(|it| format!(" Cilium {} runs now. {restart}", visible(it)))
+            .unwrap_or_default(),
+        if wanted == Some(version) {
+            String::new()
+        } else {
+            format!(" Afterwards, change spec.cni.cilium.version to {version}.")
         }
     )
 }

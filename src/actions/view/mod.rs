@@ -73,7 +73,7 @@ impl<'a> State<'a> {
     }
 }
 
-/// Returns a row for `Ready`, and one for each other condition that is true.
+/// Returns a row for `Ready`, and one for each other condition that is true, or is about Cilium.
 fn states(conditions: &[Condition]) -> Vec<Row> {
     let ready = match find(conditions, READY) {
         None => "unknown: Ichor has not reported anything yet".to_owned(),
@@ -83,7 +83,8 @@ fn states(conditions: &[Condition]) -> Vec<Row> {
     // These two say the same as `Ready`, for tools that do not know Ichor.
     let known = [READY, RECONCILING, STALLED];
     let others = conditions.iter().filter(|condition| {
-        condition.status == "True" && !known.contains(&condition.type_.as_str())
+        (condition.status == "True" || condition.type_ == ichor_crds::conditions::CILIUM)
+            && !known.contains(&condition.type_.as_str())
     });
     let others = others.map(|one| paragraph("also", &format!("{}: {}", one.type_, one.message)));
     std::iter::once(paragraph("ready", &ready))

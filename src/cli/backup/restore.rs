@@ -141,12 +141,8 @@ async fn by_operation(args: &RestoreArgs) -> Result<Outcome> {
     Ok(outcome)
 }
 
-async fn directly(args: &RestoreArgs, location: Location) -> Result<Outcome> {
-    ensure!(
-        args.start.watch.end.output.is_none(),
-        "--from creates no object, so -o cannot be used"
-    );
-    let request = RecoveryRequest {
+fn request(args: &RestoreArgs, location: Location) -> Result<RecoveryRequest> {
+    Ok(RecoveryRequest {
         location,
         snapshot: args.snapshot.snapshot.clone(),
         identities: args.snapshot.identities()?.1,
@@ -171,7 +167,15 @@ async fn directly(args: &RestoreArgs, location: Location) -> Result<Outcome> {
             .unwrap_or_else(|| "ichor-restore".into()),
         retry: args.retry,
         timeout: args.start.watch.end.timeout,
-    };
+    })
+}
+
+async fn directly(args: &RestoreArgs, location: Location) -> Result<Outcome> {
+    ensure!(
+        args.start.watch.end.output.is_none(),
+        "--from creates no object, so -o cannot be used"
+    );
+    let request = request(args, location)?;
     let mut dialogue = Dialogue {
         screen: Screen::new(false),
         answers: Answers::new(),

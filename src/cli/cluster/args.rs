@@ -3,10 +3,10 @@
 use crate::cli::connect::KubeArgs;
 use crate::cli::dry_run::DryRun;
 use crate::cli::output::OutputFormat;
-use crate::runtime::names;
+use crate::runtime::{file, names};
 use ichor_crds::{
-    AccessMode, Cidr, Discovery, LocalReference, Network, NodeAddress, TalosCluster,
-    TalosClusterSpec,
+    AccessMode, Cidr, CiliumSettings, CniProvider, CniSettings, Discovery, LocalReference, Network,
+    NodeAddress, TalosCluster, TalosClusterSpec,
 };
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
@@ -56,7 +56,7 @@ pub struct CreateArgs {
     #[arg(long)]
     bootstrap: bool,
     #[command(flatten)]
-    settings: SettingsArgs,
+    pub settings: SettingsArgs,
     /// Addresses where Ichor looks for new machines.
     #[arg(long, value_name = "ADDRESS,...", value_delimiter = ',')]
     discovery_addresses: Vec<NodeAddress>,
@@ -117,6 +117,35 @@ pub struct SettingsArgs {
     /// Let workloads run on control planes.
     #[arg(long)]
     allow_scheduling_on_control_planes: bool,
+    /// The pod network [default: flannel, as in Talos; cilium with one of its flags].
+    #[arg(long, value_name = "flannel|cilium|none", value_parser = ["flannel", "cilium", "none"], hide_possible_values = true)]
+    cni: Option<String>,
+    /// Version of Cilium [default: v1.20.0].
+    #[arg(long, value_name = "VERSION", value_parser = crate::actions::plan::version)]
+    cilium_version: Option<String>,
+    /// File with values for Cilium's chart, in addition to those for Talos.
+    #[arg(long, value_name = "FILE", value_parser = values)]
+    cilium_values: Option<String>,
+    /// URL of a Helm repository with that chart, or its oci:// reference [default: Cilium's repository].
+    #[arg(long, value_name = "URL")]
+    cilium_chart: Option<String>,
+    /// Image with Helm 4 for the Job that installs Cilium.
+    #[arg(long, value_name = "IMAGE")]
+    cilium_helm_image: Option<String>,
+}
+
+fn values(path: &str) -> Result<String, String> {
+    let text = file::input(path.as_ref(), "values").map_err(|it| format!("{it:#}"))?;
+    if text.chars().count() > 65_536 {
+        return Err("it has more than 65536 characters; keep only the values that differ from those of the chart".to_owned());
+    }
+    let settings = CiliumSettings {
+        values: Some(text.clone()),
+        ..CiliumSettings::default()
+    };
+    ichor_core::cilium::values_hash(&settings)
+        .map(|_| text)
+        .map_err(|why| format!("it {why}"))
 }
 
 /// The value of `--kubernetes-access`.
@@ -162,6 +191,39 @@ impl CreateArgs {
 }
 
 impl SettingsArgs {
+    /// Refuses flags that contradict each other.
+    pub fn check(&self) -> anyhow::Result<()> {
+        let is_mixed = self
+            .cni()
+            .is_some_and(|it| it.cilium.is_some() && it.provider != Some(CniProvider::Cilium));
+        anyhow::ensure!(
+            !is_mixed,
+            "the flags for Cilium need --cni cilium; remove them, or change --cni"
+        );
+        Ok(())
+    }
+
+    fn cni(&self) -> Option<CniSettings> {
+        let mut cilium = CiliumSettings {
+            version: self.cilium_version.clone(),
+            values: self.cilium_values.clone().filter(|it| !it.is_empty()),
+            chart: self.cilium_chart.clone(),
+            helm_image: self.cilium_helm_image.clone(),
+        };
+        let has_settings = cilium != CiliumSettings::default() || self.cilium_values.is_some();
+        let provider = match self.cni.as_deref().or(has_settings.then_some("cilium"))? {
+            "flannel" => CniProvider::Flannel,
+            "cilium" => CniProvider::Cilium,
+            _ => CniProvider::None,
+        };
+        cilium.version.get_or_insert_with(|| "v1.20.0".to_owned());
+        Some(CniSettings {
+            provider: Some(provider),
+            handover: None,
+            cilium: (has_settings || provider == CniProvider::Cilium).then_some(cilium),
+        })
+    }
+
     /// Builds the spec of a new cluster whose bundle is in the named Secret.
     pub fn spec(&self, endpoint: String, secret: String) -> TalosClusterSpec {
         let network = Network {
@@ -191,7 +253,7 @@ impl SettingsArgs {
             paused: None,
             accept: Vec::new(),
             discovery: None,
-            cni: None,
+            cni: self.cni(),
             bootstrap: true,
             manage: false,
             kubernetes_access: AccessMode::Bundle,

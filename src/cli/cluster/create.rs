@@ -21,6 +21,7 @@ use kube::ResourceExt as _;
 
 /// Runs the command.
 pub async fn create(args: &CreateArgs) -> anyhow::Result<Outcome> {
+    args.settings.check()?;
     if args.dry_run == DryRun::Client {
         let secret = new_secret(args)?;
         return report(args, &secret, &args.cluster(&secret));

@@ -101,7 +101,7 @@ fn ending(operation: &TalosOperation) -> Option<(Line, Outcome)> {
         State::Failed(reason) => {
             format!("the step failed: {}. {next}", reason.trim_end_matches('.'))
         }
-        State::Paused | State::Copied | State::Unsupported => next,
+        State::Paused | State::Copied => next,
     };
     Some((Line::step(Label::Paused, text), Outcome::Waiting))
 }

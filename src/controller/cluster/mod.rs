@@ -1,30 +1,33 @@
 //! Reconciles TalosClusters: reports whether their secrets bundle is usable, their cluster ID, the versions that their machines run, and outdated
-//! manifests. Starts the upgrades of the upgrade policy.
+//! manifests. Starts the upgrades of the upgrade policy, and the installation or handover of Cilium.
 
-mod manifests;
+mod looks;
 mod metrics;
 
 pub use metrics::ClusterMetrics as Metrics;
 
 use crate::access::{CredentialUnavailable, Managed};
 use crate::controller::services::Services;
+use crate::kit::digest::digest;
 use crate::kit::events::Events;
+use crate::kit::memory::Memory;
 use crate::kit::status::{self, Reported};
 use crate::kit::{Key, Kind, Manager, Next, Reconciler, Store, Stored};
 use crate::runtime::clock;
 use ichor_core::Notice;
+use ichor_core::cilium::{self, ControlPlane, Found};
 use ichor_core::cluster::{Secrets, add_versions, notices, report, versions};
-use ichor_core::machines::{configures_machines, keys_differ, keys_hash};
+use ichor_core::machines::{configures_machines, is_running, keys_differ, keys_hash};
 use ichor_core::operation::is_over;
 use ichor_core::operations::policy;
 use ichor_core::text::remote;
-use ichor_crds::{TalosCluster, TalosClusterStatus, TalosMachine, TalosOperation};
+use ichor_crds::{ManifestObject, TalosCluster, TalosClusterStatus, TalosMachine, TalosOperation};
 use ichor_machineconfig::Keys;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::PostParams;
 use kube::{Api, ResourceExt};
-use manifests::Manifests;
+use looks::{AGAIN, Looks};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,7 +55,7 @@ pub fn add(_: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc<Se
         let (metrics, clusters) = (metrics.clone(), clusters.clone());
         move || metrics.count(&clusters.all())
     });
-    let manifests = Arc::new(Manifests::default());
+    let (manifests, cilium) = (Looks::new(), Looks::new());
     let reconciler = ClusterReconciler {
         api: manager.api(),
         events: manager.events.clone(),
@@ -60,10 +63,14 @@ pub fn add(_: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc<Se
         operations: manager.store(),
         new_operations: manager.api(),
         manifests: Arc::clone(&manifests),
+        cilium: Arc::clone(&cilium),
+        known: Memory::default(),
+        since: clock::now(),
         services: Arc::clone(services),
     };
     let waker = manager.add(Arc::new(reconciler), WORKERS);
     manifests.waker.get_or_init(|| waker.clone());
+    cilium.waker.get_or_init(|| waker.clone());
     let has_ended = |before: &TalosOperation, now: &TalosOperation| is_over(before) != is_over(now);
     manager.wake_on::<TalosOperation>(&waker, has_ended, |it| {
         vec![it.spec.cluster_ref.name.clone()]
@@ -101,7 +108,7 @@ fn running_changed(before: &TalosMachine, now: &TalosMachine) -> bool {
         || keys_hash(before) != keys_hash(now)
         || (&before.spec.install, &before.spec.upgrade_hold)
             != (&now.spec.install, &now.spec.upgrade_hold)
-        || (keys_hash(now).is_some() && manifests::state(before) != manifests::state(now))
+        || (keys_hash(now).is_some() && looks::state(before) != looks::state(now))
 }
 
 /// Returns the times when the CAs of a cluster expire.
@@ -123,7 +130,11 @@ struct ClusterReconciler {
     machines: Store<TalosMachine>,
     operations: Store<TalosOperation>,
     new_operations: Api<TalosOperation>,
-    manifests: Arc<Manifests>,
+    manifests: Arc<Looks<Vec<ManifestObject>>>,
+    cilium: Arc<Looks<(Found, ControlPlane)>>,
+    /// The clusters that this process has seen without an automatic handover, and when it began.
+    known: Memory<()>,
+    since: Timestamp,
     services: Arc<Services>,
 }
 
@@ -134,6 +145,8 @@ impl Reconciler for ClusterReconciler {
         let Some(cluster) = self.services.clusters.named(name) else {
             // It was deleted, or cannot be decoded.
             self.manifests.forget(name);
+            self.cilium.forget(name);
+            self.known.forget(name);
             return Ok(Next::OnEvent);
         };
         let request_id = ichor_crds::request_id(&**cluster);
@@ -179,7 +192,12 @@ impl ClusterReconciler {
         if is_usable {
             let decision = policy::decide(&cluster, &machines, &operations);
             if let Err(refusal) = self.start(decision.start.as_ref()).await? {
-                (note, next) = (Some(refusal), Next::After(self.services.recheck));
+                (note, next) = (
+                    Some(format!(
+                        "the upgrade policy cannot start its operation ({refusal})"
+                    )),
+                    Next::After(self.services.recheck),
+                );
             } else {
                 (note, status.automatic_upgrades) = (decision.note, decision.handled);
             }
@@ -191,19 +209,90 @@ impl ClusterReconciler {
             note.as_deref(),
             now,
         );
-        if is_usable
-            && cluster.is_managed()
-            && let Some(objects) =
-                self.manifests
-                    .look(&self.services, &cluster, &control_planes, &operations)
-        {
-            ichor_core::manifests::report(&mut status, &cluster, objects, now);
+        let approved = control_planes.into_iter().filter(|it| it.is_approved());
+        let source = ichor_core::manifests::source(approved)
+            .filter(|it| is_usable && cluster.is_managed() && is_running(it));
+        self.add_objects(&mut status, &cluster, source, &operations)
+            .await?;
+        if cilium::is_polled(&cluster, &status) {
+            next = Next::After(self.services.recheck);
         }
         status::write(&self.api, &self.events, &**cluster, status, next).await?;
+        if cilium::handover(&cluster) != ichor_crds::CniHandover::Automatic {
+            self.known.set(cluster.name_any(), ());
+        }
         Ok(next)
     }
 
-    /// Creates an operation of the upgrade policy. The inner error says why admission has refused it.
+    /// Adds what is known about the manifests and about Cilium, which are read through the control plane `source`.
+    async fn add_objects(
+        &self,
+        status: &mut TalosClusterStatus,
+        cluster: &TalosCluster,
+        source: Option<&TalosMachine>,
+        operations: &[&TalosOperation],
+    ) -> Result<(), kube::Error> {
+        let (name, now, services) = (cluster.name_any(), clock::now(), || {
+            Arc::clone(&self.services)
+        });
+        let ended = operations.iter().filter(|it| is_over(it)).count();
+        let mut seen = None;
+        if let Some(machine) = source {
+            let state = digest((&cluster.metadata.uid, looks::state(machine), ended));
+            let read = || looks::manifests(services(), name.clone(), machine.clone());
+            if let Some(Ok(objects)) = self
+                .manifests
+                .look(name.clone(), (state, AGAIN), read)
+                .as_deref()
+            {
+                ichor_core::manifests::report(status, cluster, objects.clone(), now);
+            }
+            if cilium::settings(cluster).is_some() {
+                let again = if cilium::is_polled(cluster, status) {
+                    self.services.recheck
+                } else {
+                    AGAIN
+                };
+                let read = || looks::cilium(services(), name.clone(), machine.clone());
+                seen = self.cilium.look(
+                    name.clone(),
+                    (digest((state, cluster.metadata.generation)), again),
+                    read,
+                );
+            }
+        }
+        let is_new = cluster
+            .metadata
+            .creation_timestamp
+            .as_ref()
+            .is_some_and(|it| it.0.as_second() >= self.since.as_second());
+        let seen = seen
+            .as_deref()
+            .map(|it| it.as_ref().map_err(String::as_str));
+        let facts = cilium::Facts {
+            cluster,
+            operations,
+            seen,
+            is_known: is_new || self.known.get(&name).is_some(),
+        };
+        if let Err(why) = self
+            .start(cilium::report(status, facts, now).as_ref())
+            .await?
+        {
+            let why = format!("its operation is refused ({why})");
+            cilium::report(
+                status,
+                cilium::Facts {
+                    seen: Some(Err(&why)),
+                    ..facts
+                },
+                now,
+            );
+        }
+        Ok(())
+    }
+
+    /// Creates an operation that follows from the spec. The inner error says why admission has refused it.
     async fn start(
         &self,
         operation: Option<&TalosOperation>,
@@ -221,9 +310,7 @@ impl ClusterReconciler {
             Err(kube::Error::Api(status)) if status.code < 500 => {
                 // The name differs in each attempt [steady-state-writes-nothing].
                 let why = remote(&status.message.replace(&operation.name_any(), "NAME"));
-                Ok(Err(format!(
-                    "the upgrade policy cannot start its operation ({why})"
-                )))
+                Ok(Err(why))
             }
             Err(error) => Err(error),
         }

@@ -7,6 +7,7 @@
 
 mod args;
 mod backup;
+mod cilium;
 mod context;
 mod execute;
 mod look;

@@ -30,6 +30,7 @@ pub async fn step(context: &Context, snapshot: &mut Snapshot) -> anyhow::Result<
     let jobs = match next(snapshot, settings) {
         Turn::Report(report) => return Ok(*report),
         Turn::Continue(jobs) => jobs,
+        Turn::Start(jobs) if super::cilium::is_installation(snapshot) => jobs,
         Turn::Start(jobs) => match runner.gate(snapshot.cluster.as_ref()).await {
             Some(wait) => return Ok(halted(snapshot, Halt::Wait(wait), settings)),
             None => match super::backup::snapshot_first(context, snapshot).await? {
@@ -104,6 +105,9 @@ async fn steps(
                     lock,
                 ))
                 .await?
+            }
+            Some(Step::Cilium(step)) => {
+                super::cilium::step(context, operation, (&mut job, step), lock).await?
             }
             _ => Box::pin(context.runner(operation).step(&mut job, lock)).await?,
         };

@@ -15,7 +15,8 @@ use crate::ui::user::Patient;
 use connectrpc::{ConnectError, RequestContext, Response, ServiceRequest, ServiceResult};
 use ichor_api as api;
 use ichor_crds::{
-    ApplyManifests, KubernetesUpgrade, MachineTarget, OperationKind, RollingReboot, TalosUpgrade,
+    ApplyManifests, CiliumUpgrade, KubernetesUpgrade, MachineTarget, OperationKind, RollingReboot,
+    TalosUpgrade,
 };
 use kube::{Client, ResourceExt as _};
 
@@ -219,6 +220,11 @@ async fn of_cluster(
             spec.kubernetes_upgrade = Some(KubernetesUpgrade {
                 version: version()?,
                 max_unavailable,
+            });
+        }
+        OperationKind::CiliumUpgrade => {
+            spec.cilium_upgrade = Some(CiliumUpgrade {
+                version: version()?,
             });
         }
         OperationKind::ApplyManifests => {

@@ -166,7 +166,7 @@ pub fn upgrades() -> Vec<Row> {
             create(
                 json!({"kind": "ciliumUpgrade", "node": null, "ciliumUpgrade": {"version": "v1.18.2"}}),
             ),
-            "spec.ciliumUpgrade: Forbidden: the cluster's spec.cni.provider is not cilium: there is no Cilium to upgrade",
+            "spec.ciliumUpgrade: Forbidden: the cluster's spec.cni.provider is not cilium: there is no Cilium to upgrade; see docs/guides/cilium.md",
         ),
     ]
 }
@@ -177,6 +177,11 @@ pub fn clusters() -> Vec<Row> {
     let window = |zone: &str| {
         create(
             json!({"maintenanceWindows": [{"schedule": "0 2 * * sat", "duration": "4h", "timeZone": zone}]}),
+        )
+    };
+    let cilium = |values: &str| {
+        create(
+            json!({"cni": {"provider": "cilium", "cilium": {"version": "v1.18.2", "values": values}}}),
         )
     };
     let check = |kind: &str| {
@@ -198,6 +203,13 @@ pub fn clusters() -> Vec<Row> {
             check("ConfigMap"),
             check("Secret"),
             "spec.healthChecks[0].kind: Forbidden: a health check never reads Secrets; check the object that uses the Secret",
+        ),
+        row(
+            kind,
+            "the values of Cilium must be a YAML mapping",
+            cilium("hubble: {enabled: false}"),
+            cilium("hubble.enabled=false"),
+            "spec.cni.cilium.values: Forbidden: must be a YAML mapping as in a values file of Helm, such as hubble: {enabled: false}",
         ),
         row(
             kind,

@@ -106,6 +106,7 @@ func (l layout) apiserver() []string {
 		"--service-account-key-file=" + l.file("service-accounts.key"),
 		"--service-account-signing-key-file=" + l.file("service-accounts.key"),
 		"--authorization-mode=Node,RBAC",
+		"--allow-privileged=true", // as in Talos
 		"--enable-admission-plugins=NodeRestriction",
 		"--admission-control-config-file=" + l.file("admission.yaml"),
 		"--audit-policy-file=" + l.file("audit-policy.yaml"),

@@ -5,7 +5,7 @@ use crate::pki::KubernetesCa;
 use crate::{eventually, paths};
 use anyhow::{Context, Result};
 use std::fs;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::Stdio;
 use tempfile::TempDir;
@@ -36,7 +36,15 @@ pub struct S3 {
 impl S3 {
     /// Starts a server with an empty bucket, and waits until it listens.
     pub async fn start() -> Result<Self> {
-        let (address, folder) = (free_address()?, TempDir::with_prefix("ichor-s3-")?);
+        Self::start_at(Ipv4Addr::LOCALHOST).await
+    }
+
+    /// Does the same at another address of loopback than that of the control planes.
+    pub async fn start_at(ip: Ipv4Addr) -> Result<Self> {
+        let (address, folder) = (
+            SocketAddr::from((ip, free_address()?.port())),
+            TempDir::with_prefix("ichor-s3-")?,
+        );
         let ca = KubernetesCa::generate()?;
         let pair = ca.server(address.ip(), "localhost")?;
         fs::write(folder.path().join("tls.crt"), pair.certificate)?;

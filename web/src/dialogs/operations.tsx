@@ -58,13 +58,15 @@ function Rollout({ form, batchOnly }: { form: Form<typeof ROLLOUT>; batchOnly?: 
 const UPGRADES = [
   { value: "talosUpgrade", label: "Talos" },
   { value: "kubernetesUpgrade", label: "Kubernetes" },
+  { value: "ciliumUpgrade", label: "Cilium" },
   { value: "applyManifests", label: "Bootstrap manifests" },
 ];
 
 function Upgrade({ cluster }: { cluster: Cluster }): JSX.Element {
   const form = useForm(ROLLOUT);
   const { batch, ...values } = form.values;
-  const isTalos = values.kind === "talosUpgrade";
+  const [isTalos, isCilium] = [values.kind === "talosUpgrade", values.kind === "ciliumUpgrade"];
+  const inSpec = `The spec has ${isTalos ? cluster.talosVersion : cluster.kubernetesVersion}.`;
   return (
     <Start verb="Upgrade" request={{ ...values, cluster: cluster.name, maxUnavailable: Number(batch) }}>
       <NativeSelect label="What to upgrade" data={UPGRADES} {...form.text("kind")} />
@@ -76,7 +78,7 @@ function Upgrade({ cluster }: { cluster: Cluster }): JSX.Element {
             label="Version"
             required
             data-autofocus
-            description={`The spec has ${isTalos ? cluster.talosVersion : cluster.kubernetesVersion}.`}
+            description={isCilium ? "The running version applies changed values." : inSpec}
             {...form.text("version")}
           />
           {isTalos && (
@@ -86,7 +88,7 @@ function Upgrade({ cluster }: { cluster: Cluster }): JSX.Element {
               {...form.text("image")}
             />
           )}
-          <Rollout form={form} batchOnly={!isTalos} />
+          {!isCilium && <Rollout form={form} batchOnly={!isTalos} />}
         </>
       )}
     </Start>

@@ -1,5 +1,6 @@
 //! The planners. Each turns a request of one kind into batches of machines with steps, which the runner carries out.
 
+mod cilium;
 mod kubernetes_upgrade;
 mod manifests;
 mod node;
@@ -68,6 +69,8 @@ pub(super) fn stages(spec: &TalosOperationSpec) -> Vec<Box<dyn Planner + '_>> {
     if let Some(block) = &spec.rolling_reboot {
         vec![Box::new(block)]
     } else if let Some(block) = &spec.talos_upgrade {
+        vec![Box::new(block)]
+    } else if let Some(block) = &spec.cilium_upgrade {
         vec![Box::new(block)]
     } else if let Some(block) = &spec.kubernetes_upgrade {
         kubernetes_upgrade::stages(block)

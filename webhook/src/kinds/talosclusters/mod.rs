@@ -1,6 +1,7 @@
 //! Admission of talosclusters.
 
 mod bundle;
+mod cilium;
 mod deletion;
 mod discovery;
 mod endpoint;
@@ -50,6 +51,8 @@ pub(crate) struct Findings {
     patches: Option<Result<Found<TalosConfigPatch>, FailedLookup>>,
     /// Whether the namespace is being deleted.
     terminating: bool,
+    /// Whether the request needs the right to write patches, and the caller lacks it.
+    lacks_patch_right: bool,
 }
 
 impl AdmissionKind for TalosCluster {
@@ -68,6 +71,7 @@ impl AdmissionKind for TalosCluster {
         networks::endpoint_outside_networks,
         rollouts::windows,
         rollouts::health_checks,
+        cilium::fields,
         shape::immutable_bundle,
         shape::immutable_bootstrap,
     ];
@@ -79,6 +83,7 @@ impl AdmissionKind for TalosCluster {
         bundle::caller_may_read,
         bundle::is_valid,
         bundle::is_not_shared,
+        cilium::caller_may_patch,
     ];
     const DELETION_RULE: Option<DeletionRule<Self>> = Some(deletion::deny_deletion);
     const WARNINGS: &'static [Warning<Self>] = &[
@@ -91,7 +96,6 @@ impl AdmissionKind for TalosCluster {
         bundle::missing,
         bundle::malformed,
         warning::installer,
-        warning::cilium,
         endpoint::default_port,
         upgrade::not_upgraded,
     ];
@@ -151,6 +155,8 @@ impl AdmissionKind for TalosCluster {
         let (findings, machines, patches) = join!(findings, machines, patches);
         Ok(Findings {
             machines: machines?,
+            lacks_patch_right: cilium::needs_right(facts)
+                && !lookups.may_create("talosconfigpatches").await?,
             patches,
             ..findings?
         })

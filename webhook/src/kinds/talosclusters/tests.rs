@@ -370,20 +370,30 @@ async fn version_edits_follow_the_rules_of_upgrades() {
         .check_warning("");
 }
 
-/// Talos installs no pod network, and Ichor does not install Cilium.
 #[tokio::test]
-async fn a_new_cluster_with_cilium_has_no_pod_network() {
-    let warning = "the cluster has no pod network until you install it";
-    let with_cilium = |handover: &str| json!({"provider": "cilium", "handover": handover, "cilium": {"version": "v1.18.2"}});
-    for (bootstrap, cni, want) in [
-        (true, with_cilium("disabled"), warning),
-        (true, with_cilium("manual"), ""),
-        (true, json!({"provider": "none"}), ""),
-        (false, with_cilium("disabled"), ""),
+#[rustfmt::skip]
+async fn what_the_job_of_cilium_runs_is_checked_and_needs_the_right_to_write_patches() {
+    let cluster = |field: &str, value: &str| lab(&[("/spec/cni", json!({"provider": "cilium", "cilium": {"version": "v1.18.2", field: value}}))]);
+    let (right, chart) = ("requires verb \"create\" on talosconfigpatches", "must be the URL of a Helm repository");
+    for (field, value, verb, want) in [
+        ("version", "v1.18.3", Access::Denied, ""),
+        ("values", "a: 1", Access::Denied, right),
+        ("chart", "https://charts.example.com", Access::Denied, right),
+        ("helmImage", "example.com/helm:4", Access::Denied, right),
+        ("values", "\u{feff}# none\r\n---\r\na: 1\r\n", Access::Allowed, ""),
+        ("values", "a: 1\n b: 2", Access::Allowed, "is not valid YAML at line 2"),
+        ("values", "hubble.enabled=false", Access::Allowed, "must be a YAML mapping"),
+        ("chart", "oci://registry.example.com/charts/cilium", Access::Allowed, ""),
+        ("chart", "oci://registry.example.com/charts/cilium:1.18.2", Access::Allowed, chart),
+        ("chart", "https://user:password@charts.example.com", Access::Allowed, chart),
+        ("chart", "cilium/cilium", Access::Allowed, chart),
+        ("chart", "https://charts.example.com/cilium-1.18.2.tgz", Access::Allowed, chart),
     ] {
-        let given = [("/spec/bootstrap", json!(bootstrap)), ("/spec/cni", cni)];
-        create(empty(), &lab(&given)).await.check_warning(want);
+        create(Stub { verb: Ok(verb), ..empty() }, &cluster(field, value)).await.check(want);
     }
+    let old = stored(&cluster("values", "- stored before there was a rule"));
+    let new = with(old.clone(), &[("/spec/cni/cilium/version", json!("v1.18.3"))]);
+    update(Stub { verb: Ok(Access::Denied), ..empty() }, &old, &new).await.check("");
 }
 
 /// A machine rejects the whole configuration if its contract is newer than its Talos.

@@ -6,7 +6,7 @@ use crate::installer_image::unpublished_image_warning;
 use crate::kinds::talosconfigpatches::trial::broken_by;
 use ichor_core::discovery::DISCOVER_NOW;
 use ichor_core::text::namespace_flag;
-use ichor_crds::{ABANDON, Acceptance, CniHandover, CniProvider, RETRY, TalosClusterSpec};
+use ichor_crds::{ABANDON, Acceptance, RETRY, TalosClusterSpec};
 use kube::ResourceExt;
 
 /// A new contract changes the configuration of every machine.
@@ -42,20 +42,6 @@ pub(super) fn installer(snapshot: &Snapshot) -> Option<String> {
     let spec = snapshot.facts.spec()?;
     let image = spec.install_image.as_ref()?;
     unpublished_image_warning("spec.installImage", image, &spec.talos_version)
-}
-
-/// Warns about a new cluster whose machines get no pod network. During a migration, Talos installs Flannel.
-pub(super) fn cilium(snapshot: &Snapshot) -> Option<String> {
-    let spec = snapshot.facts.spec().filter(|spec| spec.is_managed())?;
-    let cni = spec.cni.as_ref()?;
-    let migrates = matches!(
-        cni.handover,
-        Some(CniHandover::Manual | CniHandover::Automatic)
-    );
-    let is_missing = cni.provider == Some(CniProvider::Cilium) && !migrates;
-    is_missing.then(|| {
-        "spec.cni.provider is cilium, but this version of Ichor does not install Cilium: the cluster has no pod network until you install it".to_owned()
-    })
 }
 
 pub(super) fn abandoned(snapshot: &Snapshot) -> Option<String> {

@@ -70,7 +70,6 @@ impl AdmissionKind for TalosOperation {
         reference::identity,
     ];
     const WARNINGS: &'static [Warning<Self>] = &[
-        warning::not_carried_out,
         warning::waits,
         warning::unreachable,
         warning::quorum,

@@ -395,8 +395,9 @@ async fn only_installed_cilium_can_be_upgraded() {
         )
     };
     let with_cilium = || {
-        let cni = json!({"provider": "cilium", "cilium": {"version": "v1.17.3"}});
-        let cluster = with(crate::stub::cluster("prod"), &[("/spec/cni", cni)]);
+        let cni = json!({"provider": "cilium", "cilium": {"version": "v1.12.3"}});
+        let running = ("/status", json!({"ciliumVersion": "v1.17.3"}));
+        let cluster = with(crate::stub::cluster("prod"), &[("/spec/cni", cni), running]);
         let mut stub = Stub::default();
         stub.objects.insert("talosclusters", vec![cluster]);
         stub
@@ -408,10 +409,11 @@ async fn only_installed_cilium_can_be_upgraded() {
             "v1.19.0",
             "skips a minor release after the running Cilium v1.17",
         ),
+        (with_cilium(), "v1.16.0", ""),
         (
             with_cilium(),
-            "v1.16.0",
-            "is older than the running Cilium v1.17",
+            "v1.15.0",
+            "skips a minor release before the running Cilium v1.17",
         ),
         (
             Stub::default(),
@@ -644,47 +646,6 @@ async fn only_paused_can_change_and_a_started_restore_cannot_be_paused() {
     ] {
         update(Stub::default(), &old, &new).await.check(want);
     }
-}
-
-#[tokio::test]
-async fn kinds_that_are_not_carried_out_draw_a_warning() {
-    let block = json!({"version": "v1.13.6"});
-    let upgrade = operation("talosUpgrade", &[("/spec/talosUpgrade", block)]);
-    let replace = json!({"machine": UUID, "replacement": OTHER, "confirm": UUID});
-    let replace = [("/spec/replaceControlPlane", replace)];
-    for (operation, is_carried_out) in [
-        (operation("shutdown", &[]), true),
-        (node("reboot", "cp-1"), true),
-        (node("reset", "cp-1"), true),
-        (node("remove", "cp-1"), true),
-        (node("powerOff", "cp-1"), true),
-        (upgrade, true),
-        (operation("replaceControlPlane", &replace), true),
-        (operation("applyManifests", &[]), true),
-    ] {
-        let response = create(two(), &operation).await;
-        response.check("");
-        let mut warnings = response.warnings.iter();
-        let warns = warnings.any(|text| text.contains("has no controller for operations of kind"));
-        assert_ne!(warns, is_carried_out, "{operation}");
-    }
-    let cilium = operation(
-        "ciliumUpgrade",
-        &[("/spec/ciliumUpgrade", json!({"version": "v1.18.2"}))],
-    );
-    let cni = [("/spec/cni", json!({"provider": "cilium"}))];
-    let mut stub = Stub::default();
-    stub.objects.insert(
-        "talosclusters",
-        vec![with(crate::stub::cluster("prod"), &cni)],
-    );
-    let response = create(stub, &cilium).await;
-    assert!(
-        response
-            .warnings
-            .concat()
-            .contains("has no controller for operations of kind")
-    );
 }
 
 #[tokio::test]

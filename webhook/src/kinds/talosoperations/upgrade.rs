@@ -117,25 +117,18 @@ pub(super) fn cilium(snapshot: &Snapshot) -> Vec<FieldError> {
     let cni = cluster.and_then(|cluster| cluster.spec.cni.as_ref());
     let provider = cni.and_then(|cni| cni.provider);
     if cluster.is_some() && provider != Some(CniProvider::Cilium) {
-        let why = "the cluster's spec.cni.provider is not cilium: there is no Cilium to upgrade";
+        let why = "the cluster's spec.cni.provider is not cilium: there is no Cilium to upgrade; see docs/guides/cilium.md";
         return vec![FieldError::forbidden("spec.ciliumUpgrade", why)];
     }
-    let Some(target) = Minor::of(version) else {
+    if Minor::of(version).is_none() {
         return vec![FieldError::invalid(
             path,
             version,
             "must be a version such as v1.18.2",
         )];
-    };
-    let installed = cni.and_then(|cni| cni.cilium.as_ref()?.version.as_deref());
-    let Some(at) = installed.and_then(Minor::of) else {
-        return Vec::new();
-    };
-    let running = RunningVersions {
-        oldest: at,
-        newest: at,
-    };
-    let why = running.upgrade_error("Cilium", target);
+    }
+    let running = cluster.and_then(|it| it.status.as_ref()?.cilium_version.as_deref());
+    let why = running.and_then(|it| ichor_core::cilium::step_error(it, version));
     why.map(|why| FieldError::invalid(path, version, why))
         .into_iter()
         .collect()

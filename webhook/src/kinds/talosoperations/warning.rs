@@ -5,17 +5,6 @@ use crate::common::short;
 use ichor_core::operation::{is_over, lets_pass};
 use ichor_crds::{MachineRole, OperationKind, OperationPhase, RETRY, TalosOperation, YES};
 
-/// Warns about the kinds of operations that this version does not carry out.
-pub(super) fn not_carried_out(snapshot: &Snapshot) -> Option<String> {
-    let kind = snapshot.facts.spec()?.kind;
-    (!kind.is_carried_out()).then(|| {
-        let kind = kind_name(kind);
-        format!(
-            "this version of Ichor has no controller for operations of kind {kind}: the operation is validated and stored, and other requests may wait for it until it is deleted"
-        )
-    })
-}
-
 /// Warns about the risks of removing a machine that is not wiped.
 pub(super) fn unreachable(snapshot: &Snapshot) -> Option<String> {
     let node = snapshot.facts.created()?.node.as_ref()?;
@@ -28,7 +17,7 @@ pub(super) fn unreachable(snapshot: &Snapshot) -> Option<String> {
 pub(super) fn quorum(snapshot: &Snapshot) -> Option<String> {
     let spec = snapshot.facts.created()?;
     let cluster = snapshot.findings.cluster.as_ref()?.found()?;
-    let role = if spec.is_rollout() && spec.kubernetes_upgrade.is_none() {
+    let role = if spec.rolling_reboot.is_some() || spec.talos_upgrade.is_some() {
         spec.target().and_then(|it| it.role)
     } else if spec.kind == OperationKind::Reboot {
         let candidates = snapshot.findings.candidates.as_ref()?;

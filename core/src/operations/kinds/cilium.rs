@@ -1,0 +1,35 @@
+//! Plans the installation, the handover or the upgrade of Cilium.
+
+use super::{Cluster, Planner, rollout};
+use crate::procedure::{Cilium, Step};
+use ichor_crds::{CiliumUpgrade, MachineOperationPhase, MachineOperationStatus, TalosMachine};
+
+impl Planner for &CiliumUpgrade {
+    fn refusal(&self, cluster: &Cluster<'_>) -> Option<String> {
+        let text = "the cluster has no approved control plane, on which Helm could run";
+        self.batches(cluster).is_empty().then(|| text.to_owned())
+    }
+
+    fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
+        rollout::one_control_plane(cluster)
+    }
+
+    fn steps(&self) -> Vec<Step> {
+        [Cilium::Start, Cilium::Helm, Cilium::Rollout]
+            .map(Step::Cilium)
+            .into()
+    }
+
+    fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {
+        if machines
+            .iter()
+            .any(|it| it.phase == MachineOperationPhase::Completed)
+        {
+            return format!(
+                "Cilium {} has rolled out, and all Nodes are ready",
+                self.version
+            );
+        }
+        "the control plane has left the cluster before Cilium had rolled out; start another operation".to_owned()
+    }
+}
