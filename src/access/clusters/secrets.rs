@@ -93,9 +93,10 @@ mod tests {
     }
 
     #[test]
+    #[allow(clippy::large_stack_arrays, reason = "the table has whole objects")]
     fn only_one_of_two_clusters_with_the_same_secrets_is_managed() {
         let old = || cluster("old", "a", 1, None);
-        for (what, one, other, ids, later) in vec![
+        for (what, one, other, ids, later) in [
             (
                 "different secrets",
                 old(),
