@@ -49,6 +49,7 @@ fn every_reason_has_an_entry() -> Result<()> {
     for module in source.split("\npub mod ").skip(1) {
         let heading = match module.split(' ').next().unwrap_or_default() {
             "access" => "TalosAccessRequest",
+            "backup" => "TalosEtcdBackup",
             "cluster" => "TalosCluster",
             "machine" => "TalosMachine",
             "operation" => "TalosOperation",

@@ -2,7 +2,7 @@
 
 use super::plan::Attempt;
 use super::{Found, values};
-use crate::procedure::Limits;
+use crate::procedure::{Limits, Outcome};
 use crate::text::{hash, listed, remote};
 use crate::time::in_words;
 use ichor_crds::TalosOperation;
@@ -27,17 +27,6 @@ const DEADLINE: u64 = 600;
 const PER_AGENT: Duration = Duration::from_secs(30);
 /// Maximum length of the end of a log in a message.
 const LOG_MAX: usize = 700;
-
-/// The state of a step.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome {
-    /// It is done.
-    Done,
-    /// It waits for this.
-    Waiting(String),
-    /// It has failed, for this reason.
-    Failed(String),
-}
 
 /// Returns the name of the Job for the current attempt of an operation (record 0095).
 pub fn job_name(operation: &TalosOperation) -> String {

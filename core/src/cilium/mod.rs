@@ -7,7 +7,8 @@ mod report;
 #[cfg(test)]
 mod tests;
 
-pub use job::{HelmJob, JOB, NAMESPACE, Outcome, SECRET, VALUES, job_name, objects, rollout};
+pub use crate::procedure::Outcome;
+pub use job::{HelmJob, JOB, NAMESPACE, SECRET, VALUES, job_name, objects, rollout};
 pub use plan::{Attempt, Base, Request, plan, step_error};
 pub use report::{Facts, is_polled, report};
 

@@ -1,28 +1,19 @@
 //! The steps that install, take over or upgrade Cilium. They are made through one control plane, on which the Job runs.
 
-use super::{Halt, Job, Progress, State, Step};
-use crate::cilium::Outcome;
+use super::{Cilium, Halt, Job, Progress, State, Step};
 
-/// A step for Cilium.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cilium {
-    /// Create the Job of this attempt, unless it exists.
-    Start,
-    /// Wait for the Job. It is not created again if it is gone.
-    Helm,
-    /// Wait for the agents and the Nodes.
-    Rollout,
+/// The state of a step.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// It is done.
+    Done,
+    /// It waits for this.
+    Waiting(String),
+    /// It has failed, for this reason.
+    Failed(String),
 }
 
 impl Cilium {
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Self::Start => "starting Helm",
-            Self::Helm => "running Helm",
-            Self::Rollout => "waiting for Cilium",
-        }
-    }
-
     /// Determines what follows from the step. After a failure, a resume begins with a new Job, because the values may have been corrected.
     pub fn progress<F>(self, job: &Job, outcome: Outcome) -> Progress<F> {
         match outcome {

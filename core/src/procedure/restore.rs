@@ -1,7 +1,7 @@
 //! The steps that restore etcd. They need only the machine, the secrets bundle and the snapshot, so the command line runs them as well.
 
 use super::effect::{Effect, judge};
-use super::{Halt, Job, Presence, Progress, State, Step};
+use super::{Halt, Job, Presence, Progress, Restore, State, Step};
 use crate::health::Etcd;
 use crate::machine::{Cause, Order, ReadFailure, Stage};
 use crate::time::in_words;
@@ -10,49 +10,6 @@ use ichor_crds::conditions::reclaim::NOT_READY;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use std::time::Duration;
-
-/// A step of a restore.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Restore {
-    /// Check the snapshot, and that the control plane answers.
-    Check,
-    /// Wipe the data of etcd.
-    Wipe,
-    /// The same, for a machine that has data again.
-    WipeAgain,
-    /// Send the snapshot to the machine.
-    Upload,
-    /// Start etcd from it.
-    Recover,
-    /// Wait for Kubernetes, and tell an Ichor that runs in the cluster about the restore.
-    Mark,
-    /// Wait until the control plane votes in etcd.
-    Join,
-    /// Restart the kubelet, whose watches are ahead of the restored etcd.
-    RestartKubelet,
-    /// Replace the Pods of kube-proxy, the pod network and the cluster's DNS, for the same reason.
-    RestartNetwork,
-}
-
-impl Restore {
-    /// Why a controller does not restore its own cluster.
-    pub const OWN_CLUSTER: &str = "Ichor runs in this cluster, so an operation would be lost with etcd. Restore it from your computer: ichor backup \
-                                   restore --from URL";
-
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Self::Check => "checking the snapshot",
-            Self::Wipe => "wiping etcd",
-            Self::WipeAgain => "checking that etcd is wiped",
-            Self::Upload => "uploading the snapshot",
-            Self::Recover => "restoring etcd",
-            Self::Mark => "waiting for Kubernetes",
-            Self::Join => "joining the restored etcd",
-            Self::RestartKubelet => "restarting the kubelet",
-            Self::RestartNetwork => "restarting the pod network",
-        }
-    }
-}
 
 /// Whether the current step of a job may only be made with a verified copy of the snapshot [verify-before-wiping].
 pub fn needs_snapshot(job: &Job) -> bool {

@@ -2,11 +2,13 @@
 
 mod newcomer;
 mod recovery;
+mod request;
 mod saved;
 mod source;
 mod survey;
 
-pub use recovery::{Recovery, Request as RecoveryRequest};
+pub use recovery::Recovery;
+pub use request::Request as RecoveryRequest;
 pub use saved::Saved;
 pub use source::{Location, Source, Url};
 

@@ -1,6 +1,6 @@
 //! A machine in maintenance mode takes the place of a lost control plane: it gets its host name, static addresses, labels and patches.
 
-use super::recovery::Request;
+use super::request::Request;
 use crate::access::Maintenance;
 use crate::actions::adopt::documents;
 use crate::actions::approval::{ApprovalRequest, Installation};

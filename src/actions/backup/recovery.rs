@@ -4,10 +4,11 @@
 //! killed continues from the state folder, and no longer needs the store.
 
 use super::newcomer::{Succession, changes, retargeted};
+use super::request::Request;
 use super::source::stored_objects;
 use super::survey::survey;
-use super::{Location, Saved, Source};
-use crate::access::store::{Identities, Packed, Store};
+use super::{Saved, Source};
+use crate::access::store::{Packed, Store};
 use crate::access::{Nodes, Restorer, pinned, restoring};
 use crate::actions::credentials::ClientConfig;
 use crate::actions::folder::StateFolder;
@@ -24,8 +25,8 @@ use ichor_core::procedure::Step;
 use ichor_core::text::namespace_flag;
 use ichor_crds::conditions::COMPLETE;
 use ichor_crds::{
-    ABANDON, AccessMode, MachineOperationPhase, NodeAddress, OperationPhase, RETRY, TalosCluster,
-    TalosMachine, TalosOperation, TalosOperationStatus, YES,
+    ABANDON, AccessMode, MachineOperationPhase, OperationPhase, RETRY, TalosCluster, TalosMachine,
+    TalosOperation, TalosOperationStatus, YES,
 };
 use ichor_talos::Dialer;
 use jiff::SignedDuration;
@@ -48,37 +49,6 @@ const SETTINGS: Settings = Settings {
     overdue: Duration::from_mins(15),
     history: DAY,
 };
-
-/// What to restore. There is no `Debug`.
-#[derive(Default)]
-pub struct Request {
-    /// Where the snapshots are.
-    pub location: Location,
-    /// Name of the snapshot, instead of the newest.
-    pub snapshot: Option<String>,
-    /// The keys that decrypt it.
-    pub identities: Identities,
-    /// Texts with the objects of the cluster, instead of those beside the snapshot.
-    pub objects: Vec<String>,
-    /// The secrets bundle, if the objects do not have it.
-    pub bundle: Option<String>,
-    /// The cluster, if the objects have several.
-    pub cluster: Option<String>,
-    /// The control planes, instead of those in the objects.
-    pub control_planes: Vec<NodeAddress>,
-    /// Workers besides those in the objects.
-    pub workers: Vec<NodeAddress>,
-    /// The disks of new machines.
-    pub disks: Vec<(NodeAddress, String)>,
-    /// The links of new machines for their static addresses.
-    pub links: Vec<(NodeAddress, String)>,
-    /// The state folder.
-    pub folder: PathBuf,
-    /// Whether a step that has failed runs again (record 0095).
-    pub retry: bool,
-    /// Time limit for each stage.
-    pub timeout: Duration,
-}
 
 /// Everything that a later run needs besides the secrets. It contains none.
 #[derive(Serialize, Deserialize)]

@@ -2,7 +2,7 @@
 
 use super::Saved;
 use super::newcomer::{self, Succession};
-use super::recovery::Request;
+use super::request::Request;
 use crate::access::{Maintenance, Probe, credential, machine_identity};
 use crate::actions::init::{Candidate, patiently};
 use anyhow::{Context as _, Result, bail, ensure};

@@ -365,8 +365,8 @@ async fn an_admission_requests_only_access_reviews_and_secrets() {
         ("TalosCluster", 4),
         ("TalosConfigPatch", 0),
         ("TalosAccessRequest", 0),
-        // The right to read the Secret, and the Secret.
-        ("TalosEtcdBackup", 2),
+        // The rights to read the bundle and the Secret, and the Secret.
+        ("TalosEtcdBackup", 3),
         // The verb.
         ("TalosStorage", 1),
     ] {

@@ -19,7 +19,7 @@ EOF";
 
 /// Leaves a pending machine, an orphan and a paused operation.
 pub(crate) async fn prepare(alice: &Person, edge: &Fleet, prod: &GroundCluster) -> Result<()> {
-    print("\n=== 6. The web page ===");
+    print("\n=== 7. The web page ===");
     print("\nSome work is left for you: a machine to approve, an orphan, and a paused operation.");
     let removed = edge.node("edge-worker-1")?;
     let found = alice

@@ -1,0 +1,65 @@
+//! The steps of a restore, and those for Cilium.
+
+/// A step of a restore.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Restore {
+    /// Check the snapshot, and that the control plane answers.
+    Check,
+    /// Wipe the data of etcd.
+    Wipe,
+    /// The same, for a machine that has data again.
+    WipeAgain,
+    /// Send the snapshot to the machine.
+    Upload,
+    /// Start etcd from it.
+    Recover,
+    /// Wait for Kubernetes, and tell an Ichor that runs in the cluster about the restore.
+    Mark,
+    /// Wait until the control plane votes in etcd.
+    Join,
+    /// Restart the kubelet, whose watches are ahead of the restored etcd.
+    RestartKubelet,
+    /// Replace the Pods of kube-proxy, the pod network and the cluster's DNS, for the same reason.
+    RestartNetwork,
+}
+
+impl Restore {
+    /// Why a controller does not restore its own cluster.
+    pub const OWN_CLUSTER: &str = "Ichor runs in this cluster, so an operation would be lost with etcd. Restore it from your computer: ichor backup \
+                                   restore --from URL";
+
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Check => "checking the snapshot",
+            Self::Wipe => "wiping etcd",
+            Self::WipeAgain => "checking that etcd is wiped",
+            Self::Upload => "uploading the snapshot",
+            Self::Recover => "restoring etcd",
+            Self::Mark => "waiting for Kubernetes",
+            Self::Join => "joining the restored etcd",
+            Self::RestartKubelet => "restarting the kubelet",
+            Self::RestartNetwork => "restarting the pod network",
+        }
+    }
+}
+
+/// A step for Cilium.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cilium {
+    /// Create the Job of this attempt, unless it exists.
+    Start,
+    /// Wait for the Job. It is not created again if it is gone.
+    Helm,
+    /// Wait for the agents and the Nodes.
+    Rollout,
+}
+
+impl Cilium {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Start => "starting Helm",
+            Self::Helm => "running Helm",
+            Self::Rollout => "waiting for Cilium",
+        }
+    }
+}
