@@ -10,6 +10,8 @@ mod health;
 mod mistakes;
 #[path = "upkeep_reasons.rs"]
 mod reasons;
+#[path = "upkeep_removal.rs"]
+mod removal;
 #[path = "upkeep_rendered.rs"]
 mod rendered;
 #[path = "upkeep_replace.rs"]
