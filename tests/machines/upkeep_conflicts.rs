@@ -87,9 +87,9 @@ async fn touch(client: &kube::Client, object: &str, seen: &Seen) -> Result<()> {
 }
 
 /// Returns how often a machine got a configuration.
-fn configured(node: &NodeHandle) -> usize {
+pub(super) fn configured(node: &NodeHandle) -> usize {
     let calls = node.calls_of("ApplyConfiguration");
-    let is_sent = |call: &&Call| call.request["dry_run"] != true;
+    let is_sent = |call: &&Call| !call.is_dry_run();
     calls.iter().filter(is_sent).count()
 }
 

@@ -1,5 +1,6 @@
 //! Tests that no change begins while Ichor's namespace is being deleted, however long that takes.
 
+use super::conflicts::configured;
 use super::reasons::{NAME, PATCH, create, objects, refuse, start, wait_for_readings};
 use super::{registered_in, set_spec};
 use crate::common;
@@ -7,7 +8,7 @@ use crate::machines::NewCluster;
 use anyhow::{Result, ensure};
 use ichor_crds::conditions::machine::{CONVERGED, REBOOT_REQUIRED};
 use ichor_ground::controller::NAMESPACE;
-use ichor_ground::{ControlPlane, Controller, World, ensure_eq, eventually};
+use ichor_ground::{ControlPlane, Controller, World, ensure_eq};
 use ichor_simulator::Fault;
 use k8s_openapi::api::core::v1::{Namespace, Node};
 use kube::Api;
@@ -58,20 +59,14 @@ async fn check(plane: &ControlPlane, cluster: &NewCluster) -> Result<()> {
     cp.forget_calls();
     let is_left_alone = async |node, change: &str| {
         wait_for_readings(&[node], 4).await?;
-        let calls = node.calls_of("ApplyConfiguration");
-        let is_sent = calls.iter().any(|call| call.request["dry_run"] != true);
-        ensure!(!is_sent, "{change} was sent");
+        ensure!(configured(node) == 0, "{change} was sent");
         Ok(())
     };
 
     set_policy(Some("rolling")).await?;
-    eventually("the drain to be refused", async || {
-        let ready = cluster.ready(&cp).await?;
-        let message = ready.map(|it| it.message).unwrap_or_default();
-        ensure!(message.contains("namespace is being deleted"), "{message}");
-        Ok(Some(()))
-    })
-    .await?;
+    cluster
+        .wait_for_message(&cp, "namespace is being deleted")
+        .await?;
     let nodes: Api<Node> = Api::all(plane.client().await?);
     let spec = nodes.get(cp.name()).await?.spec.unwrap_or_default();
     ensure_eq!(spec.unschedulable, None);
