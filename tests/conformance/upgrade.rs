@@ -12,6 +12,16 @@ use serde_json::json;
 /// [removal-changes-no-machine]
 #[tokio::test(flavor = "multi_thread")]
 async fn an_upgrade_of_the_chart_and_a_removal_change_no_machine() -> Result<()> {
+    Box::pin(upgrade_and_remove("0.2.0", "904dacf5")).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make test-more"]
+async fn an_upgrade_of_the_first_chart_changes_no_machine() -> Result<()> {
+    Box::pin(upgrade_and_remove("0.1.0", "b93670b1")).await
+}
+
+async fn upgrade_and_remove(version: &str, release: &str) -> Result<()> {
     let cluster = Cluster::claim().await?;
     let Some(ground) = &cluster.ground else {
         report_unchecked(
@@ -20,8 +30,9 @@ async fn an_upgrade_of_the_chart_and_a_removal_change_no_machine() -> Result<()>
         );
         return Ok(());
     };
-    let mut ichor = Release::without_pods(&cluster, &data("charts/ichor-0.1.0.tgz")).await?;
-    let recording = data("stored/b93670b1/converged.jsonl");
+    let released = data(&format!("charts/ichor-{version}.tgz"));
+    let mut ichor = Release::without_pods(&cluster, &released).await?;
+    let recording = data(&format!("stored/{release}/converged.jsonl"));
     let machines = Box::pin(stored::Cluster::restore(&ground.plane, &recording)).await?;
     // With the first flag, the new chart gets none of its new values.
     for flag in ["--reuse-values", "--reset-then-reuse-values"] {
@@ -47,7 +58,7 @@ async fn an_upgrade_of_the_chart_and_a_removal_change_no_machine() -> Result<()>
         .run(&[
             "patch",
             "talosconfigpatch",
-            "converged-b93670b1",
+            &format!("converged-{release}"),
             "-n",
             NAMESPACE,
             "--type=merge",

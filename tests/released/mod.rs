@@ -3,18 +3,21 @@
 //! To add a release, build its commit in a separate checkout, and record it:
 //!
 //! ```text
-//! ICHOR_RELEASE=v0.2.0 ICHOR_RELEASE_TREE=CHECKOUT ICHOR_RELEASE_PROGRAM=CHECKOUT/target/debug/ichor \
+//! ICHOR_RELEASE=v0.3.0 ICHOR_RELEASE_TREE=CHECKOUT ICHOR_RELEASE_PROGRAM=CHECKOUT/target/debug/ichor \
 //!     cargo test --workspace --test integration released::record -- --ignored
 //! ```
 //!
-//! This adds its commands, flags, chart values and metrics to `names/`, and writes the objects of `scenario.yaml` to a new folder in
-//! `stored/`. Put its packaged chart into `charts/`. Add its new routes to `names/routes.txt` and its new public items to `library.rs` by hand. Then raise the version. Never
-//! remove a name or edit a recording.
+//! This adds its commands, flags, chart values, metrics and Connect API to `names/`, and writes the objects and snapshots of
+//! `scenario.yaml` to a new folder in `stored/`. Put its packaged chart into `charts/`. Add its new routes to `names/routes.txt` and its
+//! new public items to `library/` by hand. Then raise the version. Never remove a name or edit a recording.
 
+mod api;
+mod finish;
 mod library;
 mod names;
 mod record;
 mod site;
+mod snapshots;
 pub mod stored;
 
 use std::path::PathBuf;

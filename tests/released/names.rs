@@ -101,7 +101,8 @@ pub fn add(file: &str, names: Names) -> Result<()> {
     Ok(std::fs::write(path, lines.collect::<String>())?)
 }
 
-fn read(file: &str) -> Result<Names> {
+/// Reads a file.
+pub fn read(file: &str) -> Result<Names> {
     let text = std::fs::read_to_string(data(&format!("names/{file}.txt")))?;
     let lines = text.lines().map(|line| {
         let (name, parts) = line.split_once(':').with_context(|| line.to_owned())?;

@@ -1,16 +1,16 @@
 //! Records a release: its names, and what its controller stores for `scenario.yaml`.
 
-use super::site::{Header, Machine, Site};
+use super::finish::changes;
+use super::site::{Header, Machine, Site, generate_lasting_keys, keys_of};
 use super::stored::{api, name};
-use super::{data, names};
-use anyhow::{Context as _, Result};
+use super::{data, names, snapshots};
+use anyhow::{Context as _, Result, ensure};
 use ichor::runtime::clock;
 use ichor_ground::controller::free_address;
 use ichor_ground::pki::KubernetesCa;
 use ichor_ground::wait::within;
 use ichor_ground::{ControlPlane, Controller, ControllerOptions, eventually, promptly};
 use ichor_simulator::{Action, Fault, NodeHandle, StartMode};
-use kube::Api;
 use kube::api::{ListParams, Patch, PatchParams};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -23,13 +23,15 @@ use std::time::Duration;
 #[serde(default, deny_unknown_fields)]
 struct Case {
     machines: BTreeMap<String, Option<String>>,
+    calls: BTreeMap<String, Vec<String>>,
     cluster: serde_json::Map<String, Value>,
+    separate: bool,
     steps: Vec<Vec<Value>>,
 }
 
 /// A case while it is recorded.
 struct Run {
-    file: String,
+    file: PathBuf,
     case: Case,
     header: Header,
     site: Site,
@@ -42,42 +44,43 @@ async fn record_a_release() -> Result<()> {
     let release = setting("ICHOR_RELEASE")?;
     let tree = PathBuf::from(setting("ICHOR_RELEASE_TREE")?);
     let program = PathBuf::from(setting("ICHOR_RELEASE_PROGRAM")?);
+    let folder = data(&format!("stored/{release}"));
+    std::fs::create_dir(&folder).with_context(|| format!("creating {}", folder.display()))?;
+    std::fs::create_dir(folder.join(snapshots::CLAIM))?;
     let plane = ControlPlane::start_unaudited(KubernetesCa::generate()?).await?;
-    let commands = names::commands(&program)?;
-    let flags = &commands["ichor controller"];
     let mut options = ControllerOptions::new(&program, free_address()?)
         .with("--lease-duration", "50s")
         .with("--lease-renew-deadline", "40s")
         .with("--lock-duration", "60s")
-        .with("--machine-watch-interval", "1s");
-    let mut limits = flags.clone();
-    limits.retain(|flag| flag.ends_with("observe-timeout") || flag.ends_with("overdue"));
-    // An alias may not be given together with its flag.
-    limits.retain(|flag| !flags.contains(&flag.replace("--", "--reclaim-")));
-    for flag in &limits {
-        options = options.with(flag, "1h");
+        .with("--reclaim-overdue", "1h")
+        .with("--backup-claims-dir", &folder.display().to_string());
+    for work in ["machine", "operation", "reclaim"] {
+        options = options
+            .with(&format!("--{work}-watch-interval"), "1s")
+            .with(&format!("--{work}-observe-timeout"), "1h");
     }
-    let is_known = |flag: &String| flags.contains(flag.split('=').next().unwrap_or_default());
-    options.flags.retain(is_known);
     install(&plane, &tree, options.webhook.port()).await?;
     let mut controller = Controller::start(&plane, &options).await?;
 
     let mut runs = Vec::new();
     let cases = std::fs::read_to_string(data("scenario.yaml"))?;
-    for (file, case) in serde_saphyr::from_str::<BTreeMap<String, Case>>(&cases)? {
-        let configures = flags.contains("--machine-watch-interval");
-        if configures || !case.cluster.contains_key("bootstrap") {
-            runs.push(Box::pin(Run::start(&plane, &release, file, case)).await?);
-        }
+    for (name, case) in serde_saphyr::from_str::<BTreeMap<String, Case>>(&cases)? {
+        let cluster = format!("{name}-{}", release.replace('.', "-"));
+        let file = folder.join(format!("{name}.jsonl"));
+        runs.push(Box::pin(Run::start(&plane, cluster, file, case)).await?);
     }
     settle(&plane).await?;
-    for run in &runs {
-        run.hold_calls()?;
-    }
+    // All cases reach their last step together, so that none waits for long with a call that it has sent.
     let steps = runs.iter().map(|run| run.case.steps.len()).max();
-    for step in 0..steps.unwrap_or_default() {
+    for left in (1..=steps.unwrap_or_default()).rev() {
         for run in &runs {
-            for object in run.case.steps.get(step).into_iter().flatten() {
+            let Some(step) = run.case.steps.len().checked_sub(left) else {
+                continue;
+            };
+            if left == 1 {
+                run.hold_calls()?;
+            }
+            for object in &run.case.steps[step] {
                 run.apply(&plane, object.clone()).await?;
             }
         }
@@ -87,24 +90,27 @@ async fn record_a_release() -> Result<()> {
     controller.kill().await?;
 
     let (objects, stopped) = (objects(&plane).await?, clock::now());
-    let folder = data(&format!("stored/{release}"));
-    std::fs::create_dir_all(&folder)?;
     for mut run in runs {
         run.header.stopped = stopped;
-        let text = Box::pin(run.recording(&plane, &objects)).await?;
-        std::fs::write(folder.join(format!("{}.jsonl", run.file)), text)?;
+        let text = Box::pin(run.recording(&objects)).await?;
+        std::fs::write(&run.file, text)?;
     }
     let version = [(names::version(&program)?, [release].into())];
     names::add("versions", version.into())?;
-    names::add("commands", commands)?;
+    names::add("commands", names::commands(&program)?)?;
+    names::add("api", super::api::names(&tree)?)?;
     names::add("values", names::values(&tree)?)?;
     names::add("metrics", names::metrics(&metrics))
 }
 
 impl Run {
     /// Starts the machines, and creates the Secret, the TalosCluster and the TalosMachines.
-    async fn start(plane: &ControlPlane, release: &str, file: String, case: Case) -> Result<Self> {
-        let cluster = format!("{file}-{}", release.replace('.', "-"));
+    async fn start(
+        plane: &ControlPlane,
+        cluster: String,
+        file: PathBuf,
+        case: Case,
+    ) -> Result<Self> {
         let machines = case.machines.keys().cloned();
         let header = Header {
             cluster: cluster.clone(),
@@ -116,7 +122,14 @@ impl Run {
         } else {
             StartMode::Configured
         };
-        let site = Site::start(plane, &header, mode).await?;
+        let keys = case.separate.then(generate_lasting_keys).transpose()?;
+        if let Some(keys) = &keys {
+            std::fs::write(keys_of(&file), keys.yaml()?)?;
+        }
+        let site = Site::start(plane, &header, mode, keys).await?;
+        if case.separate {
+            snapshots::create_marker(&site).await?;
+        }
         let mut spec = json!({
             "endpoint": "${endpoint}", "talosVersion": "v1.14.0", "kubernetesVersion": "v1.37.2",
             "secretsBundleRef": {"name": cluster}, "kubernetesAccess": "self",
@@ -130,7 +143,7 @@ impl Run {
         ];
         for short in case.machines.keys() {
             let role = match short.as_str() {
-                "worker" => "worker",
+                short if short.starts_with("worker") => "worker",
                 short if short.starts_with("cp") => "controlplane",
                 _ => continue,
             };
@@ -160,6 +173,7 @@ impl Run {
             node.forget_calls();
             match call.as_deref() {
                 Some("Shutdown") => node.fault(Fault::on("Shutdown", Action::Hang)),
+                Some("ApplyConfiguration") => node.hold_api_server(true),
                 Some(method) => node.fault(Fault::on(method, Action::Ignore)),
                 None => {}
             }
@@ -185,6 +199,10 @@ impl Run {
             let uuid = uuid(&self.site.node(short)?);
             text = text.replace(&format!("${{{short}.uuid}}"), &uuid);
         }
+        if text.contains("${snapshot}") {
+            let store = snapshots::store(&self.file, &self.site.cluster);
+            text = text.replace("${snapshot}", &snapshots::only_snapshot(&store)?);
+        }
         let object: Value = serde_json::from_str(&text.replace("${cluster}", &self.site.cluster))?;
         let (objects, how) = (
             api(&plane.client().await?, &object)?,
@@ -198,23 +216,38 @@ impl Run {
         applied.await.map(drop)
     }
 
-    async fn recording(&mut self, plane: &ControlPlane, objects: &[Value]) -> Result<String> {
+    async fn recording(&mut self, objects: &[Value]) -> Result<String> {
         self.site.note(&self.header)?;
-        let nodes = Api::all(plane.client().await?);
         for (short, machine) in &mut self.header.machines {
             let (site, call) = (&self.site, self.case.machines[short].clone());
-            let (node, registered) = (site.node(short)?, site.registered(&nodes, short).await?);
+            let (node, registered) = (site.node(short)?, site.registered(short).await?);
             let (metadata, spec) = (registered.metadata, registered.spec.unwrap_or_default());
             let mut managers = metadata.managed_fields.unwrap_or_default();
             managers.retain(|one| one.manager.iter().any(|name| name.starts_with("ichor")));
             let is_configured = self.case.cluster.contains_key("bootstrap");
             let config = || Some(site.generalize(&node.config().filter(|_| is_configured)?));
+            let required = self.case.calls.get(short).cloned().unwrap_or_default();
+            let received = changes(&node);
+            let later = required.strip_prefix(&received[..]);
+            ensure!(
+                later.is_some() || required.is_empty(),
+                "{} has got {received:?}, but the scenario requires {required:?}",
+                node.name()
+            );
+            let talos = node.talos_version();
+            let installed = node
+                .installs()
+                .pop()
+                .filter(|image| !image.contains(&talos));
             *machine = Machine {
                 uuid: Some(node.uuid().to_owned()),
                 serial: Some(node.serial().to_owned()),
                 macs: Some(node.macs()),
-                is_sent: call.iter().any(|call| !node.calls_of(call).is_empty()),
+                is_sent: call.as_ref().is_some_and(|call| received.contains(call)),
                 call,
+                later: later.unwrap_or_default().to_vec(),
+                talos: Some(talos),
+                installed,
                 config: config(),
                 staged: None,
                 node: json!({
@@ -232,7 +265,8 @@ impl Run {
         self.site.note_hashes(&self.header);
         let cluster = self.site.cluster.as_str();
         let own = objects.iter().filter(|object| {
-            let is_serving = self.file == "later" && name(object) == "ichor-webhook-tls";
+            let is_serving =
+                self.file.ends_with("later.jsonl") && name(object) == "ichor-webhook-tls";
             is_serving
                 || name(object).contains(cluster)
                 || object["spec"]["clusterRef"]["name"] == cluster

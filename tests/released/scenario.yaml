@@ -1,8 +1,10 @@
 # What a release is asked to do while it is recorded. Each entry is a cluster.
 #
-# machines: each with the one call that the work requires. It takes the call, but does not carry it out before the controller
-#           is killed. "worker" and names that begin with "cp" have an approved TalosMachine.
+# machines: each with the call at which its work stops. It takes the call, but does not carry it out before the controller is
+#           killed. Names that begin with "worker" or "cp" have an approved TalosMachine.
+# calls:    all calls that the last step requires of a machine, in their order, if there are others.
 # cluster:  more fields of the TalosCluster. With "bootstrap", the release installs the machines.
+# separate: whether the cluster has a Kubernetes API and an etcd of its own. Its keys are then part of the recording.
 # steps:    lists of objects, which get the cluster as their clusterRef and as their default name. A step begins when the
 #           controller has nothing left to do.
 
@@ -54,6 +56,7 @@ converged:
   - - kind: TalosCluster
       spec: &running
         endpoint: "${endpoint}"
+        accept: [{setting: endpoint, value: "${endpoint}"}]
         bootstrap: true
         kubernetesAccess: bundle
         talosVersion: v1.14.0
@@ -75,6 +78,75 @@ rolling:
   steps:
   - - {kind: TalosCluster, spec: {<<: *running, rebootPolicy: rolling}}
   - - {kind: TalosConfigPatch, spec: {patch: 'machine: {env: {ROLLING: "yes"}}'}}
+
+# One machine has got its Reboot, and the others wait for it.
+rollout:
+  machines: {cp: null, worker: Reboot, worker2: null}
+  calls: {cp: &staged [ApplyConfiguration, Reboot], worker: *staged, worker2: *staged}
+  cluster: *new
+  steps:
+  - - {kind: TalosCluster, spec: {<<: *running, rebootPolicy: rolling}}
+  - - {kind: TalosConfigPatch, spec: {patch: 'machine: {env: {ROLLING: "yes"}}'}}
+
+# The control plane runs the new version, one worker has installed it, and one waits.
+talos:
+  machines: {cp: null, worker: Reboot, worker2: null}
+  calls: {cp: &upgraded [Upgrade, Reboot], worker: *upgraded, worker2: *upgraded}
+  cluster: *new
+  steps:
+  - - {kind: TalosCluster, spec: *running}
+  - - {kind: TalosOperation, spec: {kind: talosUpgrade, talosUpgrade: {version: v1.14.3}}}
+
+# One API server runs the new version, and the other one has only got its configuration.
+kubernetes:
+  machines: {cp: null, cp2: ApplyConfiguration, worker: null}
+  calls:
+    # kube-apiserver, kube-controller-manager, kube-scheduler, kube-proxy and the kubelet.
+    cp: &components [ApplyConfiguration, ApplyConfiguration, ApplyConfiguration, ApplyConfiguration, ApplyConfiguration]
+    cp2: *components
+    worker: [ApplyConfiguration]
+  cluster: *new
+  separate: true
+  steps:
+  - - {kind: TalosCluster, spec: *running}
+  - - {kind: TalosOperation, spec: {kind: kubernetesUpgrade, kubernetesUpgrade: {version: v1.37.3}}}
+
+# The new control plane has joined, and the old one is drained.
+replace:
+  machines: {cp: null, cp2: Reset, cp3: null}
+  cluster: *new
+  steps:
+  - - {kind: TalosCluster, spec: *running}
+  - - kind: TalosOperation
+      spec:
+        kind: replaceControlPlane
+        replaceControlPlane: {machine: "${cp2.uuid}", replacement: "${cp3.uuid}", confirm: "${cp2.uuid}"}
+
+# The release takes a snapshot, and begins to restore it. The key protects nothing else.
+restore:
+  machines: {cp: Reset, worker: null}
+  calls: {cp: [Reset, EtcdRecover, Bootstrap]}
+  cluster: *new
+  separate: true
+  steps:
+  - - {kind: TalosCluster, spec: *running}
+  - - kind: TalosEtcdBackup
+      metadata: {annotations: {ichor.maesh.dev/backup-now: "true"}}
+      spec:
+        schedule: "15 3 1 1 *"
+        destination: {volume: {claimName: snapshots}}
+        encryption: {recipients: [age1merzlw9qlkg85kqk0fr27h5k65r0v4rzyhvfqyckj2dp7043v9sqnjx4tk]}
+  - - kind: Secret
+      metadata: {name: "${cluster}-identity"}
+      stringData: {identity: AGE-SECRET-KEY-12LPQQT5PUMQQPMZ0929D3Y59R0U4EECRSKEKW9A34WD237GWSUHS3HT3FH}
+    - kind: TalosOperation
+      spec:
+        kind: etcdRestore
+        etcdRestore:
+          backupRef: {name: "${cluster}"}
+          snapshot: "${snapshot}"
+          identitySecretRef: {name: "${cluster}-identity"}
+          confirm: "${cluster}"
 
 # Objects that change no machine. This recording also gets the Secret of the webhook.
 later:

@@ -4,6 +4,7 @@ use anyhow::{Context as _, Result};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ichor::runtime::clock;
+use ichor_ground::pki::KubernetesCa;
 use ichor_ground::{ControlPlane, eventually};
 use ichor_simulator::pki::{Algorithm, Authority, Bundle};
 use ichor_simulator::{
@@ -12,11 +13,12 @@ use ichor_simulator::{
 use ichor_talos::{Credential, Dialer, DialerOptions, Talosconfig};
 use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::jiff::Timestamp;
-use kube::Api;
+use kube::{Api, Client};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// The first line of a recording. Each other line is an object. `${name}` stands for a value that differs in each run.
@@ -35,10 +37,17 @@ pub struct Machine {
     pub uuid: Option<String>,
     pub serial: Option<String>,
     pub macs: Option<Vec<String>>,
-    /// The one call that the work requires.
+    /// The call at which its work has stopped.
     pub call: Option<String>,
     /// Whether the machine has got that call. It has not begun to carry it out.
     pub is_sent: bool,
+    /// The calls that the work requires after that one, in their order.
+    #[serde(default)]
+    pub later: Vec<String>,
+    /// The version of Talos that it runs.
+    pub talos: Option<String>,
+    /// The installer of the version that it boots next.
+    pub installed: Option<String>,
     /// Its configuration, if Ichor sent it.
     pub config: Option<String>,
     /// The configuration for its next boot.
@@ -47,23 +56,40 @@ pub struct Machine {
     pub node: Value,
 }
 
-/// The machines of a cluster. Their Nodes are in the control plane where Ichor runs.
+/// The machines of a cluster.
 pub struct Site {
     pub cluster: String,
     pub fleet: Fleet,
+    /// A client for the Kubernetes API that has their Nodes.
+    pub kubernetes: Client,
+    _separate: Option<ControlPlane>,
     /// The values that differ in each run, by placeholder.
     values: BTreeMap<String, String>,
 }
 
 impl Site {
-    pub async fn start(plane: &ControlPlane, header: &Header, mode: StartMode) -> Result<Self> {
+    /// Starts the machines. With `keys`, they get a control plane of their own. Otherwise they get new keys, and use the one where Ichor
+    /// runs.
+    pub async fn start(
+        plane: &ControlPlane,
+        header: &Header,
+        mode: StartMode,
+        keys: Option<Bundle>,
+    ) -> Result<Self> {
         let cluster = header.cluster.clone();
-        let kubernetes_ca = Authority {
-            certificate: plane.ca.certificate.clone(),
-            key: plane.ca.key.clone(),
+        let (bundle, separate) = if let Some(bundle) = keys {
+            let Authority { certificate, key } = bundle.kubernetes_ca()?;
+            let own = ControlPlane::start_unaudited(KubernetesCa { certificate, key });
+            (bundle, Some(own.await?))
+        } else {
+            let kubernetes_ca = Authority {
+                certificate: plane.ca.certificate.clone(),
+                key: plane.ca.key.clone(),
+            };
+            let os_ca = Authority::new(Algorithm::Ed25519, Some("talos"))?;
+            (Bundle::around(&os_ca, &kubernetes_ca)?, None)
         };
-        let os_ca = Authority::new(Algorithm::Ed25519, Some("talos"))?;
-        let bundle = Bundle::around(&os_ca, &kubernetes_ca)?;
+        let plane = separate.as_ref().unwrap_or(plane);
         let subnet = Subnet::claim()?;
         let nodes = header.machines.iter().zip(1..);
         let nodes = nodes.map(|((short, machine), number)| NodeSpec {
@@ -79,6 +105,7 @@ impl Site {
                 Role::Worker
             },
             cluster: Some(cluster.clone()),
+            talos_version: (machine.talos.clone()).unwrap_or(NodeSpec::default().talos_version),
             ..NodeSpec::default()
         });
         let fleet = Fleet::start(FleetSpec {
@@ -99,13 +126,19 @@ impl Site {
             ..FleetSpec::default()
         })
         .await?;
+        if let Some(own) = &separate {
+            fleet.set_etcd_data(&cluster, own.etcd())?;
+        }
         let talosconfig = fleet.admin_talosconfig(&cluster)?;
+        let endpoint = plane.url().to_owned();
         let mut site = Self {
             cluster,
             fleet,
+            kubernetes: plane.client().await?,
+            _separate: separate,
             values: BTreeMap::new(),
         };
-        site.set("endpoint", plane.url().to_owned());
+        site.set("endpoint", endpoint);
         site.set("bundle", STANDARD.encode(bundle.yaml()?));
         site.set("talosconfig", STANDARD.encode(talosconfig));
         site.set_all("bundle", &serde_json::to_value(&bundle)?);
@@ -156,8 +189,13 @@ impl Site {
         self.fleet.node(&format!("{}-{short}", self.cluster))
     }
 
+    pub fn nodes(&self) -> Api<Node> {
+        Api::all(self.kubernetes.clone())
+    }
+
     /// Waits for the Kubernetes Node of a machine.
-    pub async fn registered(&self, nodes: &Api<Node>, short: &str) -> Result<Node> {
+    pub async fn registered(&self, short: &str) -> Result<Node> {
+        let nodes = self.nodes();
         let name = self.node(short)?.name().to_owned();
         let node = eventually("a Node", async || Ok(nodes.get_opt(&name).await?)).await;
         node.context(name)
@@ -182,6 +220,22 @@ impl Site {
             self.set_all(&format!("{name}.{key}"), inner);
         }
     }
+}
+
+/// Returns the file with the keys of a recording. Only a cluster with a control plane of its own has one.
+pub fn keys_of(recording: &Path) -> PathBuf {
+    recording.with_extension("secrets.yaml")
+}
+
+/// Generates keys that a recording can keep.
+pub fn generate_lasting_keys() -> Result<Bundle> {
+    // Ichor sends no Bootstrap if the keys are older than the TalosCluster.
+    let since = time::OffsetDateTime::now_utc();
+    let until = since + time::Duration::days(36_500);
+    Bundle::around(
+        &Authority::valid(Algorithm::Ed25519, Some("talos"), since, until)?,
+        &Authority::valid(Algorithm::Ecdsa, Some("kubernetes"), since, until)?,
+    )
 }
 
 /// Returns what an administrator needs to connect to the machines of a cluster.

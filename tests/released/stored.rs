@@ -2,8 +2,8 @@
 //! managers. The current controller must open them whole and finish their work, with every call sent once [at-most-once]
 //! [state-in-status], and without a new configuration for any machine [same-input-same-bytes].
 
-use super::site::{Header, Site, talos_client};
-use super::{data, names};
+use super::site::{Header, Site, keys_of, talos_client};
+use super::{data, names, snapshots};
 use crate::common::ichor;
 use anyhow::{Context as _, Result, bail, ensure};
 use base64::Engine as _;
@@ -13,11 +13,11 @@ use ichor::runtime::clock;
 use ichor_certs::serving::ServingSecret;
 use ichor_crds as crds;
 use ichor_ground::controller::NAMESPACE;
-use ichor_ground::{ControlPlane, Controller, World, ensure_eq, eventually, promptly};
-use ichor_simulator::{NodeHandle, Stage, StartMode};
-use ichor_talos::ApplyMode;
+use ichor_ground::{ControlPlane, Controller, World, ensure_eq, eventually};
+use ichor_simulator::{Bundle, StartMode};
+use ichor_talos::{ApplyMode, UpgradeApi};
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::{Node, Secret};
+use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::api::{ApiResource, DynamicObject, Patch, PatchParams};
 use kube::core::GroupVersionKind;
@@ -25,32 +25,51 @@ use kube::{Api, Client};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
 use std::path::Path;
+use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
+/// Only the work of this version makes the controller report every released metric.
+const LAST_VERSION: &str = "0.2.0";
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn stored_objects_open_whole_and_their_work_continues() -> Result<()> {
+async fn objects_of_the_first_version_open_whole_and_their_work_continues() -> Result<()> {
+    Box::pin(upgrade_from("0.1.0", 8)).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn objects_of_the_second_version_open_whole_and_their_work_continues() -> Result<()> {
+    Box::pin(upgrade_from("0.2.0", 12)).await
+}
+
+/// Continues the work of all releases with this version, whose machines have got at least this many calls.
+async fn upgrade_from(version: &str, calls: usize) -> Result<()> {
     let (plane, mut options) = World::exclusive(ichor()).await?;
     for work in ["machine", "operation", "reclaim"] {
         options = options
             .with(&format!("--{work}-watch-interval"), "1s")
             .with(&format!("--{work}-observe-timeout"), "1h");
     }
+    let claims = TempDir::new()?;
     let options = options
         .with("--reclaim-overdue", "1h")
-        .with("--operation-silence", "1s");
+        .with("--operation-silence", "1s")
+        .with("--backup-claims-dir", &claims.path().display().to_string());
     let mut clusters = Vec::new();
-    for release in std::fs::read_dir(data("stored"))? {
-        for file in std::fs::read_dir(release?.path())? {
+    for release in &names::read("versions")?[version] {
+        let folder = data(&format!("stored/{release}"));
+        snapshots::copy_claim(&folder, claims.path())?;
+        for file in std::fs::read_dir(folder)? {
             let path = file?.path();
-            let cluster = Box::pin(Cluster::restore(&plane, &path)).await;
-            clusters.push(cluster.with_context(|| path.display().to_string())?);
+            if path.extension().is_some_and(|it| it == "jsonl") {
+                let cluster = Box::pin(Cluster::restore(&plane, &path)).await;
+                clusters.push(cluster.with_context(|| path.display().to_string())?);
+            }
         }
     }
     let machines = clusters.iter().flat_map(|it| it.header.machines.values());
     let sent = machines.filter(|machine| machine.is_sent).count();
-    ensure!(sent >= 8, "only {sent} calls are recorded");
+    ensure!(sent >= calls, "only {sent} calls are recorded");
 
     let controller = Controller::start(&plane, &options).await?;
     let finished = clusters.iter().map(async |cluster| {
@@ -62,6 +81,9 @@ async fn stored_objects_open_whole_and_their_work_continues() -> Result<()> {
     for cluster in &clusters {
         cluster.check_calls()?;
     }
+    if version != LAST_VERSION {
+        return Ok(());
+    }
     // Connections to the webhook are counted when they end.
     drop(tokio::net::TcpStream::connect(options.webhook).await?);
     eventually("the released metrics", async || {
@@ -71,12 +93,22 @@ async fn stored_objects_open_whole_and_their_work_continues() -> Result<()> {
     .await
 }
 
+#[test]
+fn the_last_version_has_a_test() -> Result<()> {
+    let versions = names::read("versions")?;
+    ensure_eq!(
+        versions.keys().last().map(String::as_str),
+        Some(LAST_VERSION)
+    );
+    Ok(())
+}
+
 /// A cluster as a release left it.
 pub struct Cluster {
-    header: Header,
-    site: Site,
-    objects: Vec<Value>,
-    client: Client,
+    pub(super) header: Header,
+    pub(super) site: Site,
+    pub(super) objects: Vec<Value>,
+    pub(super) client: Client,
 }
 
 impl Cluster {
@@ -85,7 +117,9 @@ impl Cluster {
         let text = std::fs::read_to_string(file)?;
         let (header, objects) = text.split_once('\n').context("no header")?;
         let header: Header = serde_json::from_str(header)?;
-        let site = Site::start(plane, &header, StartMode::Configured).await?;
+        let keys = std::fs::read_to_string(keys_of(file)).ok();
+        let keys = keys.as_deref().map(Bundle::parse).transpose()?;
+        let site = Site::start(plane, &header, StartMode::Configured, keys).await?;
         let mut cluster = Self {
             objects: Vec::new(),
             client: plane.client().await?,
@@ -106,10 +140,12 @@ impl Cluster {
     }
 
     async fn restore_machines(&self) -> Result<()> {
-        let (site, nodes) = (&self.site, Api::<Node>::all(self.client.clone()));
+        let site = &self.site;
+        let nodes = site.nodes();
+        let (dialer, admin) = talos_client(&site.fleet, &site.cluster)?;
         for (short, machine) in &self.header.machines {
             let node = site.node(short)?;
-            site.registered(&nodes, short).await?;
+            site.registered(short).await?;
             let patch: Value = serde_json::from_str(&site.fill(&machine.node.to_string()))?;
             let how = PatchParams::default();
             // The first patch takes over the fields that it changes, and the second one restores their managers.
@@ -118,17 +154,25 @@ impl Cluster {
                     .patch(node.name(), &how, &Patch::Merge(&patch))
                     .await?;
             }
+            if machine.call.as_deref() == Some("ApplyConfiguration") {
+                node.hold_api_server(true);
+            }
             if let Some(config) = &machine.config {
                 node.edit_config(&site.fill(config))?;
             }
             if let Some(staged) = &machine.staged {
-                let (dialer, admin) = talos_client(&site.fleet, &site.cluster)?;
                 let to = dialer.connect(node.address(), &admin).await?;
                 let staged = site.fill(staged);
                 let applied = to.apply_configuration(staged.as_bytes(), ApplyMode::Staged);
                 applied.await?;
-                node.forget_calls();
             }
+            if let Some(image) = &machine.installed {
+                let to = dialer.connect(node.address(), &admin).await?;
+                let (tagged, _digest) = image.split_once('@').unwrap_or((image, ""));
+                let pulled = to.pull_image(UpgradeApi::Lifecycle, tagged).await?;
+                ensure_eq!(to.install(&pulled).await?.exit_code, 0);
+            }
+            node.forget_calls();
         }
         Ok(())
     }
@@ -169,118 +213,6 @@ impl Cluster {
         }
         Ok(())
     }
-
-    /// Lets the controller see each machine as the last one left it. Then the machines carry out the calls that they got.
-    pub async fn finish(&self) -> Result<()> {
-        let mut watched = Vec::new();
-        for (short, machine) in &self.header.machines {
-            let node = self.site.node(short)?;
-            if machine.is_sent || machine.config.is_some() {
-                promptly("a visit", || visits(&node) > 0).await?;
-                watched.push((visits(&node), node, machine));
-            }
-        }
-        self.label("first").await?;
-        let mut is_staged = false;
-        for (before, node, machine) in watched {
-            // A visit begins when the last one has ended. A request has its own visits, besides those of the TalosMachine.
-            let enough = before + if machine.is_sent { 3 } else { 1 };
-            promptly("more visits", || visits(&node) >= enough).await?;
-            match machine.call.as_deref().filter(|_| machine.is_sent) {
-                Some("Reset") => node.wipe(),
-                Some("Shutdown") => node.power_off(),
-                None if machine.staged.is_none() => {}
-                // Ichor has requested the reboot, or waits for a person to do it.
-                _ => {
-                    node.power_off();
-                    node.power_on();
-                    let runs = || node.serving() && node.stage() == Stage::Running;
-                    promptly("the machine to run", runs).await?;
-                    is_staged = true;
-                }
-            }
-        }
-        if is_staged {
-            self.label("second").await?;
-        }
-        for object in &self.objects {
-            let what = format!("the end of {} {}", object["kind"], name(object));
-            eventually(&what, async || self.end(object).await.map(Some)).await?;
-        }
-        Ok(())
-    }
-
-    /// Changes each object of Ichor, which admission must allow. This wakes the controller.
-    async fn label(&self, value: &str) -> Result<()> {
-        let label = Patch::Merge(json!({"metadata": {"labels": {"upgraded": value}}}));
-        let is_own = |object: &&Value| object["apiVersion"] == "ichor.maesh.dev/v1alpha1";
-        for object in self.objects.iter().filter(is_own) {
-            let (objects, how) = (api(&self.client, object)?, PatchParams::default());
-            eventually("a label to be admitted", async || {
-                match objects.patch(name(object), &how, &label).await {
-                    // An operation has removed the machine.
-                    Err(kube::Error::Api(status)) if status.code == 404 => Ok(Some(())),
-                    patched => patched.map(|_| Some(())).map_err(Into::into),
-                }
-            })
-            .await?;
-        }
-        Ok(())
-    }
-
-    /// Fails until the work on an object is done, and does what a person has to do for it.
-    async fn end(&self, stored: &Value) -> Result<()> {
-        let mut machines = self.header.machines.values();
-        let is_configured = machines.any(|machine| machine.config.is_some());
-        let wanted = match stored["kind"].as_str().unwrap_or_default() {
-            "MachineReclaim" => "Complete",
-            "TalosOperation" if stored["spec"]["paused"] != true => "Complete",
-            "TalosCluster" | "TalosConfigPatch" | "TalosMachine" if is_configured => "Ready",
-            _ => return Ok(()),
-        };
-        let objects = api(&self.client, stored)?;
-        let object = objects.get(name(stored)).await?.data;
-        let (status, nodes) = (&object["status"], self.site.fleet.nodes());
-        if status["phase"] == "AwaitingConfirmation" && object["spec"]["confirmUUID"].is_null() {
-            let uuid = &status["inspection"]["identity"]["uuid"];
-            let consent = Patch::Merge(json!({"spec": {"confirmUUID": uuid}}));
-            let how = PatchParams::default();
-            objects.patch(name(stored), &how, &consent).await?;
-        }
-        if status["phase"] == "ShutDown" && !nodes.iter().any(NodeHandle::is_on) {
-            nodes.iter().for_each(NodeHandle::power_on);
-        }
-        let mut conditions = status["conditions"].as_array().into_iter().flatten();
-        let is_done = conditions.any(|one| one["type"] == wanted && one["status"] == "True");
-        ensure!(is_done && status["reboot"].is_null(), "{status}");
-        let restarted = [
-            &stored["status"]["machines"][0]["hostname"],
-            &stored["status"]["nodeName"],
-        ];
-        if stored["spec"]["kind"] == "reboot" || stored["status"]["reboot"].is_object() {
-            for node in restarted.into_iter().filter_map(Value::as_str) {
-                let node = Api::<Node>::all(self.client.clone()).get(node).await?;
-                let cordon = node.spec.and_then(|spec| spec.unschedulable);
-                ensure!(cordon != Some(true), "the Node is still cordoned");
-            }
-        }
-        Ok(())
-    }
-
-    /// Checks that each machine has got only the call that was still missing.
-    pub fn check_calls(&self) -> Result<()> {
-        let changes = "ApplyConfiguration Bootstrap EtcdLeaveCluster EtcdRecover EtcdRemoveMemberByID Reboot Reset Shutdown Upgrade";
-        for (short, machine) in &self.header.machines {
-            let node = self.site.node(short)?;
-            let mut calls = node.calls();
-            calls.retain(|call| changes.split(' ').any(|method| method == call.name()));
-            calls.retain(|call| call.request["dry_run"] != true);
-            let calls: Vec<_> = calls.iter().map(|call| call.name().to_owned()).collect();
-            let missing = machine.call.clone().filter(|_| !machine.is_sent);
-            ensure_eq!((node.name(), calls), (node.name(), Vec::from_iter(missing)));
-        }
-        Ok(())
-    }
 }
 
 /// Returns access to the objects of the same kind as `object`.
@@ -296,12 +228,6 @@ fn resource(object: &Value) -> Result<ApiResource> {
 
 pub fn name(object: &Value) -> &str {
     object["metadata"]["name"].as_str().unwrap_or_default()
-}
-
-/// Returns the number of connections on which a machine was read.
-fn visits(node: &NodeHandle) -> usize {
-    let connections: BTreeSet<_> = node.calls().iter().map(|call| call.connection).collect();
-    connections.len()
 }
 
 /// Writes an object to the etcd of the test's control plane.

@@ -1,0 +1,208 @@
+//! The released items of `ichor_crds`.
+
+use ichor_crds::{ABANDON, ADOPTED, AGE_IDENTITY_KEY, AUTOMATIC, Acceptance, AccessApproval, AccessMode, ActiveSnapshot, AddressError,
+    ApplyManifests, Approval, AutomaticUpgrade, BACKUP_NOW, BUNDLE_KEY, BackupDestination, BackupEncryption, BackupRetention, BootImage,
+    BootstrapRecord, COPIED, Cidr, CidrError, CiliumSettings, CiliumUpgrade, CniHandover, CniHandoverPhase, CniHandoverStatus, CniProvider,
+    CniSettings, ControlPlaneSettings, DECIDED_BY, DECISION_ID, Discovery, DrainSettings, DriftPolicy, EtcdMemberView, EtcdRestore, GROUP,
+    Hardware, HardwareDisk, HardwareLink, HealthCheck, IdentityMatch, Install, InstallationRecord, KubernetesUpgrade, LabelOperator,
+    LabelRequirement, LocalReference, MachineAddressing, MachineIdentity, MachineNetwork, MachineOperationPhase, MachineOperationStatus,
+    MachineReclaim, MachineReclaimSpec, MachineReclaimStatus, MachineRole, MachineSelector, MachineTarget, MachineVolume, MachineVolumes,
+    MaintenanceWindow, ManifestObject, ManifestState, NODE_ROLE, Network, NodeAddress, NodeOperation, NodeView, OperationKind,
+    OperationPhase, PatchSecretRef, REQUESTED_AT, REQUESTED_BY, REQUESTED_BY_UID, REQUEST_ID, RETRY, RebootPolicy, RebootRecord,
+    ReclaimInspection, ReclaimPhase, ReclaimProgress, ReplaceControlPlane, ResetRecord, ResetTries, RiskyChange, RollingReboot, Route,
+    S3Destination, S3_KEYS, SEPARATE_PARTITIONS, Selectable, Snapshot, SnapshotCause, SystemUuid, TALOSCONFIG_KEY, TALOSCONFIG_SECRET_TYPE,
+    Taint, TalosAccessRequest, TalosAccessRequestSpec, TalosAccessRequestStatus, TalosCluster, TalosClusterSpec, TalosClusterStatus,
+    TalosConfigPatch, TalosConfigPatchSpec, TalosConfigPatchStatus, TalosEtcdBackup, TalosEtcdBackupSpec, TalosEtcdBackupStatus,
+    TalosMachine, TalosMachineSpec, TalosMachineStatus, TalosOperation, TalosOperationSpec, TalosOperationStatus, TalosRole, TalosStorage,
+    TalosStorageSpec, TalosStorageStatus, TalosUpgrade, TrialRecord, TryRecord, UpgradePolicy, UserVolume, UuidError, VERSION,
+    VolumeDestination, VolumeDiskSelector, VolumeEncryption, VolumeFilesystem, VolumeKey, VolumePhase, VolumeView, WIPED_PARTITIONS, YES,
+    all_crds, condition, is_copied, is_local_network, is_namespace_name, is_object_name, is_request_id, is_worker_role, kubelet_may_set,
+    node_name, request_id};
+fields!(Acceptance: setting value);
+methods!(Acceptance: CNI DISK_ENCRYPTION ENDPOINT HOSTNAME NEXT_BOOT OTHER_SETTINGS REMOVE_ADDRESS SHARED_ADDRESS TRY_AGAIN);
+variants!(AccessApproval: Approved Denied Pending);
+variants!(AccessMode: Bundle OwnCluster);
+fields!(ActiveSnapshot: cause machine name started_at);
+variants!(AddressError: Empty NotAnAddress NotOneMachine Port);
+fields!(ApplyManifests: prune);
+variants!(Approval: Approved Pending Rejected);
+fields!(AutomaticUpgrade: goal held operation);
+fields!(BackupDestination: s3 volume);
+fields!(BackupEncryption: recipients);
+fields!(BackupRetention: count max_age);
+fields!(BootImage: extensions factory platform schematic secure_boot);
+fields!(BootstrapRecord: accepted_at boot_id completed_at machine recorded_at);
+methods!(Cidr: addresses around contains is_v6 overlaps prefix);
+variants!(CidrError: HostBits NotCidr);
+fields!(CiliumSettings: chart helm_image values version);
+fields!(CiliumUpgrade: version);
+variants!(CniHandover: Automatic Disabled Manual);
+variants!(CniHandoverPhase: Completed InProgress Reverted Reverting);
+fields!(CniHandoverStatus: completed_at machine message moved_machines phase started_at);
+variants!(CniProvider: Cilium Flannel None);
+fields!(CniSettings: cilium handover provider);
+fields!(ControlPlaneSettings: max);
+fields!(Discovery: addresses cidrs interval);
+fields!(DrainSettings: delete_empty_dir_data force timeout);
+methods!(DrainSettings: of_new_cluster);
+variants!(DriftPolicy: Correct WarnOnly);
+fields!(EtcdMemberView: healthy hostname id learner);
+fields!(EtcdRestore: backup_ref confirm identity_secret_ref snapshot);
+fields!(Hardware: boot_image disks links manufacturer product);
+fields!(HardwareDisk: boot_medium bus_path contents member model names path readonly rotational serial size system transport wwid);
+fields!(HardwareLink: current_mac mac name up);
+fields!(HealthCheck: api_version expression kind name namespace);
+variants!(IdentityMatch: Conflict Different Same);
+fields!(Install: disk disk_selector image);
+fields!(InstallationRecord: boot_id completed_at failed image recorded_at);
+fields!(KubernetesUpgrade: max_unavailable version);
+variants!(LabelOperator: DoesNotExist Exists In NotIn);
+fields!(LabelRequirement: key operator values);
+fields!(LocalReference: name);
+variants!(MachineAddressing: Dhcp4 Static);
+methods!(MachineAddressing: as_str);
+fields!(MachineIdentity: macs serial uuid);
+methods!(MachineIdentity: compare system_uuid);
+fields!(MachineNetwork: addresses addressing current_mac interface routes);
+variants!(MachineOperationPhase: Completed Held InProgress Pending Stopped);
+fields!(MachineOperationStatus: accepted_at attempt batch boot_id completed_at cordoned etcd_member_id failed hostname image message name
+    phase recorded_at recorded_request refusals started_at step stopped_at warned was_healthy);
+fields!(MachineReclaimSpec: address cluster_credentials cluster_ref confirm_cluster_name confirm_uuid credential_secret_ref force
+    force_ungraceful);
+fields!(MachineReclaimStatus: completed_at conditions consented_at inspection observed_generation phase progress reset result tries);
+variants!(MachineRole: ControlPlane Worker);
+fields!(MachineSelector: match_expressions match_labels);
+fields!(MachineTarget: machines role selector);
+fields!(MachineVolume: device message name phase size);
+fields!(MachineVolumes: hostname name volumes);
+fields!(MaintenanceWindow: duration schedule time_zone);
+fields!(ManifestObject: name state);
+variants!(ManifestState: Missing Obsolete Outdated TakenOver);
+fields!(Network: dns_domain pod_cidrs service_cidrs);
+methods!(NodeAddress: ip is_local);
+fields!(NodeOperation: confirm confirm_cluster_name force machine name no_drain unreachable);
+fields!(NodeView: matches name);
+variants!(OperationKind: ApplyManifests CiliumUpgrade EtcdRestore KubernetesUpgrade PowerOff Reboot Remove ReplaceControlPlane Reset
+    Shutdown TalosUpgrade);
+methods!(OperationKind: is_carried_out is_of_one_machine);
+variants!(OperationPhase: Completed InProgress Paused Pending ShutDown);
+fields!(PatchSecretRef: key name);
+methods!(PatchSecretRef: DEFAULT_KEY);
+variants!(RebootPolicy: Manual Rolling);
+fields!(RebootRecord: accepted_at boot_id config_hash cordoned drain_started_at recorded_at);
+fields!(ReclaimInspection: boot_id cluster_id cluster_name cluster_name_needed etcd_member_id etcd_members force graceful hostname identity
+    inspected_at kept kept_not_listed macs_not_listed managed_cluster manufacturer node product refusals role stage talos_version warnings
+    wiped);
+variants!(ReclaimPhase: AwaitingConfirmation AwaitingMaintenance Done Failed Inspecting Pending Refused Resetting);
+methods!(ReclaimPhase: is_final);
+fields!(ReclaimProgress: member_gone_at returned_address returned_at stopped_at);
+fields!(ReplaceControlPlane: confirm machine replacement unreachable);
+fields!(ResetRecord: accepted_at boot_id graceful identity node_identity recorded_at);
+fields!(ResetTries: count ended_at refusal);
+fields!(RiskyChange: current setting value);
+methods!(RiskyChange: acceptance);
+fields!(RollingReboot: max_unavailable no_drain only_required target);
+fields!(Route: gateway network);
+fields!(S3Destination: bucket ca_bundle credentials_secret_ref endpoint path_style prefix region);
+fields!(Snapshot: cluster_id encrypted encryption_key_hash hash kubernetes_version machine name revision size taken_at talos_version);
+variants!(SnapshotCause: Request Schedule);
+methods!(SystemUuid: is_distinctive same_board swapped);
+fields!(Taint: effect key value);
+fields!(TalosAccessRequestSpec: approval cluster_ref csr duration reason role);
+fields!(TalosAccessRequestStatus: ca certificate conditions endpoints expires_at issued_at observed_generation);
+methods!(TalosCluster: is_managed);
+fields!(TalosClusterSpec: accept allow_scheduling_on_control_planes bootstrap cert_sans cni control_plane discovery drain drift_policy
+    endpoint health_checks install_image kubernetes_access kubernetes_version maintenance_windows manage network paused reboot_policy
+    secrets_bundle_ref talos_version upgrade_policy version_contract);
+methods!(TalosClusterSpec: is_managed);
+fields!(TalosClusterStatus: automatic_upgrades bootstrap ca_expiry cilium_version cluster_id cni_handover conditions control_planes
+    controller_node kubernetes_versions machines manifests observed_generation pending_machines ready_machines talos_versions);
+fields!(TalosConfigPatchSpec: cluster_ref patch priority secret_ref target);
+methods!(TalosConfigPatchSpec: only_machine);
+fields!(TalosConfigPatchStatus: applied_machines conditions machines observed_generation secret_version);
+fields!(TalosEtcdBackupSpec: cluster_ref destination encryption retention schedule suspend time_zone);
+fields!(TalosEtcdBackupStatus: active conditions last_schedule_time last_successful_time next_schedule_time observed_generation snapshots);
+methods!(TalosMachine: dial_endpoint is_approved);
+fields!(TalosMachineSpec: adopted approval cluster_ref drift_policy endpoint hostname identity install labels maintenance_fingerprint
+    network paused role taints upgrade_hold);
+fields!(TalosMachineStatus: applied_at applied_hash awaiting_acceptance boot_id cluster_settings conditions config_hash hardware
+    ignores_roles installation keys_hash kubernetes_version maintenance_fingerprint matched_at network_try node_name observed_endpoint
+    observed_endpoint_for observed_generation pod_network_seen reboot rebooted_by_change running_image stage talos_version trial);
+fields!(TalosOperationSpec: apply_manifests cilium_upgrade cluster_ref etcd_restore kind kubernetes_upgrade node paused
+    replace_control_plane rolling_reboot talos_upgrade);
+methods!(TalosOperationSpec: is_rollout new target);
+fields!(TalosOperationStatus: completed_at conditions failure_reason from_version last_retry machines observed_generation phase snapshot
+    stage started_at);
+methods!(TalosOperationStatus: has_started);
+variants!(TalosRole: Admin Operator Reader);
+methods!(TalosRole: as_str);
+fields!(TalosStorageSpec: cluster_ref target volumes);
+fields!(TalosStorageStatus: conditions failed machines observed_generation provisioned waiting);
+fields!(TalosUpgrade: image max_unavailable no_drain target version);
+fields!(TrialRecord: alone boot_id change repairs started_at was_ready);
+fields!(TryRecord: address config_hash deadline failed network_hash recorded_at);
+variants!(UpgradePolicy: Automatic Manual);
+fields!(UserVolume: disk_selector encryption filesystem grow max_size min_size name);
+fields!(VolumeDestination: claim_name path);
+fields!(VolumeDiskSelector: expression);
+fields!(VolumeEncryption: key);
+variants!(VolumeFilesystem: Ext4 Xfs);
+variants!(VolumeKey: NodeId Tpm);
+variants!(VolumePhase: Failed Provisioned Waiting);
+fields!(VolumeView: description name size);
+methods!(TalosMachine: spec_fields status_fields);
+const _: fn(String) -> LocalReference = LocalReference::new;
+const _: fn(String, String) -> Acceptance = Acceptance::new;
+const _: fn(String) -> PatchSecretRef = PatchSecretRef::new;
+
+mod conditions {
+    use ichor_crds::conditions::{BOOTSTRAP_LOST, CILIUM, COMPLETE, FAILED, MANIFESTS_DIFFER, OVERDUE, PAUSED, READY, RECONCILING, REMOVAL,
+        SHUTDOWN, STALE, STALLED, STORE_IN_CLUSTER, UNMANAGED_NODES, UUID_MISMATCH, VERSIONS_DIFFER, WAITING};
+}
+
+mod conditions_access {
+    use ichor_crds::conditions::access::{APPROVAL_OUTDATED, AWAITING_APPROVAL, CLUSTER_NOT_FOUND, DENIED, EXPIRED, INVALID, ISSUED,
+        ROLES_IGNORED, SECRETS_BUNDLE_UNAVAILABLE};
+}
+
+mod conditions_backup {
+    use ichor_crds::conditions::backup::{CLAIM_NOT_MOUNTED, INVALID_SCHEDULE, PORT_BLOCKED, RETENTION_FAILED, SCHEDULED, SNAPSHOT_FAILED,
+        STORE_UNAVAILABLE, SUSPENDED};
+}
+
+mod conditions_cluster {
+    use ichor_crds::conditions::cluster::{BOOTSTRAP_LOST, BUNDLE_DIFFERS, CILIUM_DIFFERS, CILIUM_INSTALLED, CILIUM_NOT_MANAGED,
+        CILIUM_PENDING, CONFLICT, HANDOVER_PLANNED, HANDOVER_UNCONFIRMED, MANIFESTS_DIFFER, PAUSED, READY, SECRETS_BUNDLE_UNAVAILABLE,
+        VERSIONS_DIFFER};
+}
+
+mod conditions_machine {
+    use ichor_crds::conditions::machine::{APPLIED, APPLY_FAILED, AWAITING_ACCEPTANCE, AWAITING_APPROVAL, AWAITING_BOOTSTRAP,
+        AWAITING_CONTROL_PLANE, BOOTSTRAPPING, BOOTSTRAP_LOST, BUNDLE_DIFFERS, CLUSTER_LOCK_HELD, CLUSTER_NOT_FOUND, CLUSTER_SHUTTING_DOWN,
+        CLUSTER_TRANSITIONING, CONFIG_DIFF_FAILED, CONFLICT, CONTROL_PLANE_OVER_CAP, CONVERGED, CURRENT_CONFIG_UNAVAILABLE, DRAINING,
+        DRAIN_BLOCKED, DRIFT_CORRECTED, DRY_RUN_FAILED, EXISTING_CLUSTER, HEALTH_CHECK_FAILED, IDENTITY_MISMATCH, INSTALLING,
+        INSTALL_DISK_REFUSED, INSTALL_TIME_ONLY_CHANGE, JOINING, MAINTENANCE_CERTIFICATE_CHANGED, NETWORK_TRY_FAILED, NODE_DRIFTED,
+        NOT_RUNNING, OPERATION_IN_PROGRESS, OUTSIDE_WINDOW, PAUSED, REBOOTING, REBOOT_REQUIRED, RECORDED_NOT_OBSERVED, REJECTED,
+        RENDER_FAILED, SECRETS_BUNDLE_UNAVAILABLE, TALOS_CLIENT_NOT_CONFIGURED, TALOS_CONNECT_FAILED, TALOS_WARNING, TRYING_NETWORK,
+        UNHEALTHY, UNSUPPORTED_TALOS_VERSION};
+}
+
+mod conditions_operation {
+    use ichor_crds::conditions::operation::{APPLYING_MANIFESTS, AWAITING_SNAPSHOT, CLEANING_UP, COMPLETED, COPIED, IN_PROGRESS,
+        LEAVING_ETCD, PAUSED, POWERING_OFF, RESTORING, SHUTTING_DOWN, SHUT_DOWN, STEP_FAILED, UPGRADING};
+}
+
+mod conditions_reclaim {
+    use ichor_crds::conditions::reclaim::{AWAITING_CONFIRMATION, AWAITING_MAINTENANCE, CHANGED_AFTER_CONSENT, CLUSTER_LOCK_HELD,
+        CLUSTER_NOT_FOUND, CONFLICT, CONSENT_EXPIRED, COPIED, CREDENTIAL_UNAVAILABLE, DONE, INSPECTING, KUBERNETES_UNAVAILABLE,
+        LOCAL_ADDRESS, MACHINE_BUSY, NOT_READY, OVERDUE, RECORDED_NOT_OBSERVED, REFUSED, RESETTING, RESET_NOT_CARRIED_OUT, RESET_NOT_SENT,
+        RESET_REFUSED, RETURNED_CONFIGURED, RETURNED_UNWIPED, SECRETS_BUNDLE_UNAVAILABLE, TALOS_CONNECT_FAILED, UNREACHABLE, UUID_MISMATCH};
+}
+
+mod conditions_storage {
+    use ichor_crds::conditions::storage::SIZE_DIFFERS;
+}
+
+mod text {
+    use ichor_crds::text::{bounded, bounded_bytes, escape, escape_json, escape_lines, is_hidden, quoted};
+}

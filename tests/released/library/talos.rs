@@ -1,0 +1,63 @@
+//! The released items of `ichor_talos`.
+
+use ichor_talos::{Addresses, ApiServer, ApplyMode, ApplyReport, BootImage, Budget, Class, Clock, ClusterInfo, ClusterMember, Connection,
+    Credential, CredentialError, Dialer, DialerOptions, DiscoveredVolume, Disk, Encryption, EtcdMember, EtcdStatus, Fingerprint, Guard,
+    Hardware, HardwareDisk, HardwareLink, Identity, Installed, Kind, LeaseLost, LinkDefect, MachineStatus, MachineType, Observer, OtherLink,
+    Outcome, PORT, Pool, Readiness, RebootMode, ResetRequest, Service, Stage, TalosError, Talosconfig, TalosconfigError, Unguarded,
+    Unobserved, UpgradeApi, Version, Volume};
+fields!(Addresses: floating own);
+variants!(ApiServer: NotReady Outdated Ready Unknown);
+variants!(ApplyMode: DryRun First NoReboot Staged);
+fields!(ApplyReport: reboots warnings);
+fields!(BootImage: extensions factory platform schematic secure_boot);
+variants!(Class: Busy Gone Invalid NotReady Refused Unreachable);
+methods!(Class: name);
+fields!(ClusterInfo: id name);
+fields!(ClusterMember: addresses control_plane hostname);
+methods!(Connection: address addresses api_server apply_configuration boot_id boot_image bootstrap cluster_info cluster_members
+    configuration discovered_volumes disks etcd_leave etcd_local_member_id etcd_members etcd_remove_member etcd_snapshot etcd_status
+    fingerprint hardware hardware_noting_macs hostname identity install is_etcd_empty is_init is_usable machine_status machine_type
+    manifests next_configuration node_identity node_name peer_certificate peer_verified_by pull_image pull_pod_image readiness reboot
+    reboot_with recover_etcd reset reset_with restart_kubelet services shutdown stage static_pod try_configuration upgrade version
+    volume_errors volumes wipe_etcd);
+methods!(Credential: ca from_pem minted not_after not_before);
+variants!(CredentialError: Ca Certificate Key KeyKind KeyMismatch NoCa NoCertificate);
+methods!(Dialer: connect connect_maintenance new);
+fields!(DialerOptions: allow_local_addresses budget call_timeout clock connect_timeout guard observer);
+methods!(DialerOptions: new);
+fields!(DiscoveredVolume: content device kind label parent partition_label size);
+fields!(Disk: bus_path device members modalias model names readonly rotational serial size system transport uuid wwid);
+variants!(Encryption: Machine None Passphrase State Unknown);
+fields!(EtcdMember: hostname id learner peer_urls);
+fields!(EtcdStatus: errors leader learner member_id);
+methods!(EtcdStatus: is_healthy);
+methods!(dyn Guard: deadline);
+fields!(Hardware: disks links);
+fields!(HardwareDisk: boot_medium contents disk member);
+fields!(HardwareLink: mac name up);
+fields!(Identity: macs manufacturer other_links product serial uuid);
+methods!(Identity: machine);
+fields!(Installed: exit_code output);
+variants!(Kind: AlreadyDone Answer CertificateRequired ClientCa ClientCertificate ClientCertificateTime Closed Connect Deadline Garbled
+    Handshake LeaseLost LocalAddress Maintenance NodeCertificateTime PinMismatch RebootRequired Role TooLarge Unsupported Volume WrongCa
+    WrongName);
+variants!(LinkDefect: NoAddress NotEthernet Virtual);
+fields!(MachineStatus: ready stage);
+variants!(MachineType: ControlPlane Unknown Worker);
+methods!(dyn Observer: call dial);
+fields!(OtherLink: name why);
+variants!(Outcome: NotCarriedOut Unknown);
+methods!(Pool: get is_empty len new);
+fields!(Readiness: node_is_ready stage unmet);
+variants!(RebootMode: Default PowerCycle);
+fields!(ResetRequest: graceful);
+fields!(Service: healthy id);
+variants!(Stage: Booting Installing Maintenance Rebooting Resetting Running ShuttingDown Unknown Upgrading);
+methods!(TalosError: address class kind outcome remote_text summary verified_text);
+methods!(Talosconfig: context contexts endpoints nodes parse);
+variants!(TalosconfigError: Missing NoContexts NoneSelected NotATalosconfig NotBase64 UnknownContext Unusable);
+variants!(UpgradeApi: Lifecycle Machine);
+fields!(Version: arch platform tag);
+fields!(Volume: encryption failure location mounted name parent phase size);
+fn _describe(error: &TalosError) -> String { error.describe(str::to_owned) }
+fn _upload_snapshot(node: &Connection) -> impl Future { node.upload_snapshot(futures::stream::empty()) }

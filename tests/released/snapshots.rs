@@ -1,0 +1,116 @@
+//! The snapshots that releases have stored. `stored` restores them with the controller, and this file opens them with the command line.
+
+use super::data;
+use super::site::{Site, keys_of};
+use crate::common::ichor;
+use anyhow::{Context as _, Result, bail, ensure};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use ichor_ground::ensure_eq;
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::Api;
+use kube::api::PostParams;
+use serde_json::{Value, json};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use tempfile::TempDir;
+use walkdir::WalkDir;
+
+/// The claim of the backup in `scenario.yaml`. It is a folder beside the recordings.
+pub const CLAIM: &str = "snapshots";
+/// A ConfigMap that is created only while a release is recorded. So a test finds it only after a restore.
+const MARKER: &str = "in-the-snapshot";
+
+#[test]
+fn a_released_snapshot_and_its_objects_open_without_a_cluster() -> Result<()> {
+    let recording = data("stored/904dacf5/restore.jsonl");
+    let store = store(&recording, "restore-904dacf5");
+    let folder = TempDir::new()?;
+    std::fs::write(folder.path().join("key.txt"), identity(&recording)?)?;
+    let output = Command::new(ichor())
+        .current_dir(folder.path())
+        .args(["backup", "download", "--identity=key.txt"])
+        .args(["--file=etcd.snapshot", "--objects=objects.json", "--from"])
+        .arg(&store)
+        .output()?;
+    ensure!(output.status.success(), "{output:?}");
+
+    let snapshot = std::fs::read(folder.path().join("etcd.snapshot"))?;
+    let key = format!("/registry/configmaps/default/{MARKER}");
+    ensure!(String::from_utf8_lossy(&snapshot).contains(&key));
+    let objects: Value =
+        serde_json::from_slice(&std::fs::read(folder.path().join("objects.json"))?)?;
+    let items = objects["items"].as_array().context("a list")?;
+    let mut kinds: Vec<_> = items.iter().filter_map(|it| it["kind"].as_str()).collect();
+    kinds.sort_unstable();
+    let wanted = "Secret TalosCluster TalosEtcdBackup TalosMachine TalosMachine";
+    ensure_eq!(kinds.join(" "), wanted);
+    let bundle = STANDARD.encode(std::fs::read(keys_of(&recording))?);
+    ensure!(items.iter().any(|it| it["data"]["bundle"] == bundle));
+    Ok(())
+}
+
+/// Returns the age identity in the Secret of a recording.
+fn identity(recording: &Path) -> Result<Vec<u8>> {
+    for line in std::fs::read_to_string(recording)?.lines() {
+        let object: Value = serde_json::from_str(line)?;
+        if let Some(identity) = object["data"]["identity"].as_str() {
+            return Ok(STANDARD.decode(identity)?);
+        }
+    }
+    bail!("{} has no identity", recording.display())
+}
+
+/// Returns the folder with the snapshots of a recorded cluster.
+pub fn store(recording: &Path, cluster: &str) -> PathBuf {
+    recording.with_file_name(CLAIM).join(cluster)
+}
+
+/// Returns the name of the snapshot in a store that has one.
+pub fn only_snapshot(store: &Path) -> Result<String> {
+    for file in std::fs::read_dir(store)? {
+        let name = file?.file_name().to_string_lossy().into_owned();
+        if name.contains(".snap") {
+            return Ok(name);
+        }
+    }
+    bail!("{} has no snapshot", store.display())
+}
+
+/// Copies the claim of a release, if it has one, so that the controller cannot change the recording.
+pub fn copy_claim(release: &Path, claims: &Path) -> Result<()> {
+    let claim = release.join(CLAIM);
+    if !claim.exists() {
+        return Ok(());
+    }
+    for entry in WalkDir::new(claim) {
+        let entry = entry?;
+        let copy = claims.join(entry.path().strip_prefix(release)?);
+        if entry.file_type().is_dir() {
+            std::fs::create_dir_all(copy)?;
+        } else {
+            std::fs::copy(entry.path(), copy)?;
+        }
+    }
+    Ok(())
+}
+
+pub async fn create_marker(site: &Site) -> Result<()> {
+    let marker = json!({"metadata": {"name": MARKER}, "data": {"cluster": site.cluster}});
+    let marker = serde_json::from_value(marker)?;
+    config_maps(site)
+        .create(&PostParams::default(), &marker)
+        .await?;
+    Ok(())
+}
+
+pub async fn check_marker(site: &Site) -> Result<()> {
+    let marker = config_maps(site).get(MARKER).await;
+    let marker = marker.context("etcd lacks the content of the snapshot")?;
+    ensure_eq!(json!(marker.data), json!({"cluster": site.cluster}));
+    Ok(())
+}
+
+fn config_maps(site: &Site) -> Api<ConfigMap> {
+    Api::namespaced(site.kubernetes.clone(), "default")
+}
