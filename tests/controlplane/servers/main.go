@@ -1,6 +1,6 @@
 //go:build kubernetes
 
-// Command servers contains kube-apiserver, kube-controller-manager and etcd. The name by which it is called selects the program.
+// Command servers contains kube-apiserver and kube-controller-manager. The name by which it is called selects the program.
 //
 // It is built with -tags kubernetes (scripts/go-build). Otherwise, go vet and go test of ./... would analyse all of Kubernetes.
 package main
@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	_ "time/tzdata" // CronJob time zones
 
-	"go.etcd.io/etcd/server/v3/etcdmain"
 	"k8s.io/component-base/cli"
 	_ "k8s.io/component-base/logs/json/register"          // JSON log format
 	_ "k8s.io/component-base/metrics/prometheus/clientgo" // client-go metrics
@@ -26,9 +25,7 @@ func main() {
 		os.Exit(cli.Run(apiserver.NewAPIServerCommand()))
 	case "kube-controller-manager":
 		os.Exit(cli.Run(controllermanager.NewControllerManagerCommand()))
-	case "etcd":
-		etcdmain.Main(os.Args)
 	default:
-		log.Fatal("call this program as kube-apiserver, kube-controller-manager or etcd")
+		log.Fatal("call this program as kube-apiserver or kube-controller-manager")
 	}
 }

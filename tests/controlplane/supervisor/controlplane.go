@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	startTimeout = 3 * time.Minute // needed on a busy machine with two cores; usually seconds
+	startTimeout = 15 * time.Minute // for a very busy machine; usually seconds
 	stopTimeout  = 20 * time.Second
 	stopCrippled = 2 * time.Second // without one of the processes, the others cannot shut down in order
 )

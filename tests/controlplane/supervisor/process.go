@@ -1,11 +1,12 @@
 package supervisor
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -62,11 +63,15 @@ func (p *process) stop(timeout time.Duration) error {
 	}
 }
 
-// failure returns an error with the result of the child and the end of its log.
+// failure returns an error with the result of the child, and the start and the end of its log. A program that rejects a flag names it
+// first, and then prints its whole help.
 func (p *process) failure() error {
+	const head, tail = 3, 10
 	<-p.done
 	text, _ := os.ReadFile(p.log)
-	lines := bytes.Split(bytes.TrimSpace(text), []byte("\n"))
-	tail := bytes.Join(lines[max(0, len(lines)-10):], []byte("\n"))
-	return fmt.Errorf("%s ended unexpectedly (%v); end of %s:\n%s", p.name, p.err, p.log, tail)
+	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
+	if len(lines) > head+tail {
+		lines = slices.Concat(lines[:head], []string{"[…]"}, lines[len(lines)-tail:])
+	}
+	return fmt.Errorf("%s ended unexpectedly (%v); %s wrote:\n%s", p.name, p.err, p.cmd.Path, strings.Join(lines, "\n"))
 }

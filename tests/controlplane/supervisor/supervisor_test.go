@@ -162,6 +162,31 @@ func TestGivenCAAndPrograms(t *testing.T) {
 	})
 }
 
+// etcd 3.4 answers like this.
+func TestARejectedFlagIsReportedBeforeALongHelp(t *testing.T) {
+	const cause = "flag provided but not defined: -socket-reuse-port"
+	programs := t.TempDir()
+	for name, script := range map[string]string{
+		"etcd":                    "echo '" + cause + "'; seq 200; exit 2",
+		"kube-apiserver":          "exec sleep 600",
+		"kube-controller-manager": "exec sleep 600",
+		"kubectl":                 "exit 1",
+	} {
+		if err := os.WriteFile(filepath.Join(programs, name), []byte("#!/bin/sh\n"+script+"\n"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	cmd := exec.Command(planetest.Program(t), "start", "--dir", t.TempDir())
+	cmd.Env = append(os.Environ(), "CONTROLPLANE_PROGRAMS="+programs)
+	if _, err := cmd.StdinPipe(); err != nil { // the end of its input would stop it
+		t.Fatal(err)
+	}
+	output, err := cmd.CombinedOutput()
+	if err == nil || !strings.Contains(string(output), cause) || strings.Count(string(output), "\n") > 20 {
+		t.Errorf("%v: %s", err, output)
+	}
+}
+
 func TestInvalidArguments(t *testing.T) {
 	full := t.TempDir()
 	writeFile(t, filepath.Join(full, "something"), nil)
