@@ -11,7 +11,8 @@ DIRECT := env -u HTTP_PROXY -u HTTPS_PROXY -u ALL_PROXY -u http_proxy -u https_p
 # For a single crate, cargo would compile the shared dependencies again.
 ALL := --locked --workspace
 INTEGRATION := cargo test $(ALL) --test integration
-DEMO := $(DIRECT) "$${CARGO_TARGET_DIR:-target}/debug/ichor-demo"
+# The demo has its own folder, because it may use an older Kubernetes than the tests.
+DEMO_KUBERNETES := target/demo/bin
 # Most tests wait, for example for a lease or a boot, so more of them run at once than there are cores.
 THREADS ?= 8
 
@@ -26,30 +27,44 @@ help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: demo
-demo: page ## Adopt a cluster and back it up, create one, change and upgrade it, and reclaim an orphan, with a real API server and simulated nodes, until Ctrl-C (DEMO_ONCE=1: until the last step)
-	@scripts/tools cargo go cc
-	@$(GO) scripts/go-build kubernetes versitygw
+demo: ## Adopt a cluster and back it up, create one, change and upgrade it, and reclaim an orphan, with a real API server and simulated nodes, until Ctrl-C (DEMO_ONCE=1: until the last step)
+	@scripts/tools cargo go cc npm
+	@$(MAKE) --jobs page demo-go demo-rust
+	@CONTROLPLANE_PROGRAMS=$(DEMO_KUBERNETES) $(DIRECT) "$${CARGO_TARGET_DIR:-target}/debug/ichor-demo"
+
+.PHONY: demo-go demo-rust
+demo-go:
+	@$(GO) scripts/kubernetes --conda $(DEMO_KUBERNETES)
+	@$(GO) scripts/go-build controlplane snapshot
+demo-rust:
 	@cargo build $(ALL) --bin ichor --bin ichor-demo
-	@$(DEMO)
 
 .PHONY: unit
 unit: ## Run the unit tests of the pure crates: API types, decisions and machine configurations
+	@scripts/tools cargo cc
 	@cargo test --quiet --locked -p ichor-crds -p ichor-core -p ichor-machineconfig --lib
 
 .PHONY: test
-test: ## Run what CI runs: linters, the demo, and all tests but the long ones
+test: ## Run the linters, and all tests but the long ones
 	@scripts/tools cargo go cc npm shellcheck curl chromium age zstd
 	@rm -f $(TEST_OUTPUT)
 	@# The causes of failed tests are repeated at the end, where people look first.
-	@scripts/steps programs -- lint test-demo+test-replay+test-go test-rust test-rights || \
+	@scripts/steps programs -- lint test-replay+test-go test-rust test-rights || \
 		{ sed -n '/^---- .* stdout ----$$/,/^failures:$$/p' $(TEST_OUTPUT) 2>/dev/null | cut -c1-600 | tail -n 40; exit 1; }
 
 .PHONY: test-all
-test-all: ## Run `make test`, then the test of the release, the attacks, the soak test and every crash point
-	@scripts/steps -- test test-dist limits soak crash
+test-all: ## Run `make test` and `make test-more`, then the test of the release, the attacks, the soak test and every crash point
+	@scripts/steps -- test test-more test-dist limits soak crash
+
+# The other ignored tests have targets of their own.
+.PHONY: test-more
+test-more: programs ## Run the variations of integration tests that `make test` leaves out
+	@scripts/tools age zstd
+	@$(DIRECT) $(INTEGRATION) -- --ignored --test-threads=$(THREADS) --skip audit:: --skip limits:: --skip rotation::soak --skip released::record
 
 .PHONY: lint
 lint: web/node_modules ## Check the format and the lints of Rust, Go, TypeScript and shell code, and of the API; warnings are errors
+	@scripts/tools cargo go cc shellcheck
 	@cargo fmt --all --check
 	@unformatted=$$(gofmt -l benches tests); [ -z "$$unformatted" ] || { echo "run gofmt -w $$unformatted"; exit 1; }
 	@shellcheck .ci/run scripts/*
@@ -57,13 +72,11 @@ lint: web/node_modules ## Check the format and the lints of Rust, Go, TypeScript
 	@$(GO) go vet ./...
 	@npm --prefix web run --silent lint
 
-# The steps of `make test`. The demo, the replay and the Go tests mostly wait. The Rust tests keep the audit logs of their control planes for the
+# The steps of `make test`. The replay and the Go tests mostly wait. The Rust tests keep the audit logs of their control planes for the
 # last step.
 AUDIT := $(CURDIR)/target/audit
 TEST_OUTPUT := target/test-rust.log
-.PHONY: test-demo test-replay test-rust test-go test-rights
-test-demo:
-	@DEMO_ONCE=1 $(DEMO)
+.PHONY: test-replay test-rust test-go test-rights
 test-replay:
 	@$(DIRECT) $(INTEGRATION) --quiet -- replay::
 test-rust:
@@ -100,6 +113,7 @@ check: lint ## Also check import cycles, each crate alone, documentation and dep
 
 .PHONY: generate
 generate: ## Write the generated files: CRDs, files of the chart, table of Talos's types, and generated parts of the docs
+	@scripts/tools cargo go cc
 	@$(GO) scripts/go-build oracle
 	@target/go/oracle schema >machineconfig/data/talos.json
 	@cargo run --quiet --locked -p ichor-crds --example generate
@@ -111,12 +125,15 @@ generate: ## Write the generated files: CRDs, files of the chart, table of Talos
 
 .PHONY: bench
 bench: ## Measure Ichor and its peers in one run
-	@scripts/tools cargo go cc
-	@GOFLAGS="$(GO_FLAGS)" scripts/go-build kubernetes oracle peer versitygw # with all optimisations
+	@scripts/tools cargo go cc npm
+	@# The Go programs get all optimisations.
+	@GOFLAGS="$(GO_FLAGS)" scripts/kubernetes target/go
+	@GOFLAGS="$(GO_FLAGS)" scripts/go-build controlplane snapshot oracle peer versitygw
 	@scripts/bench
 
 .PHONY: fuzz
 fuzz: ## Fuzz all parsers of untrusted input, ten minutes each (FUZZ_SECONDS, FUZZ_TARGETS)
+	@scripts/tools cargo cc c++
 	@scripts/fuzz
 
 .PHONY: conformance
@@ -130,7 +147,8 @@ dist: page ## Build the release for this machine's architecture in target/dist: 
 	@scripts/tools cargo go musl-gcc readelf
 	@rustup target list --installed | grep -x $(MUSL) >/dev/null || rustup target add $(MUSL)
 	@cargo build --locked --release -p ichor --target $(MUSL)
-	@$(GO) scripts/go-build kubectl helm
+	@$(GO) scripts/kubernetes target/go kubectl
+	@$(GO) scripts/go-build helm
 	@scripts/dist $(PLATFORM)="$${CARGO_TARGET_DIR:-target}/$(MUSL)/release/ichor"
 
 .PHONY: test-dist
@@ -144,16 +162,18 @@ clean: ## Remove all build output
 
 # Builds the programs that the tests start, and the tests.
 .PHONY: programs go-programs rust-programs
-programs: page
-	@scripts/tools cargo go cc
-	@$(MAKE) --jobs go-programs rust-programs
+programs:
+	@scripts/tools cargo go cc npm
+	@$(MAKE) --jobs page go-programs rust-programs
 go-programs:
-	@$(GO) scripts/go-build kubernetes helm oracle versitygw
+	@$(GO) scripts/kubernetes target/go
+	@$(GO) scripts/go-build controlplane snapshot helm oracle versitygw
 rust-programs:
 	@cargo build $(ALL) --bin ichor --bin ichor-demo --tests
 
 .PHONY: release
 release: page ## Build target/release/ichor, with the web page
+	@scripts/tools cargo cc
 	@cargo build --locked --release -p ichor
 
 .PHONY: page

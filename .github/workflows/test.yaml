@@ -12,23 +12,29 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test, check, test-dist]
+        target: [demo, test, check, test-dist]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     env:
       CARGO_INCREMENTAL: "0" # each clone is built only once
+      DEMO_ONCE: "1"
     steps:
     - uses: actions/checkout@v4
     - uses: actions/setup-go@v5
       with:
         go-version: "1.26"
-    - uses: actions/cache@v4
+        cache: ${{ matrix.target != 'demo' }}
+    # The demo must work without anything that an earlier run has built.
+    - if: matrix.target != 'demo'
+      uses: actions/cache@v4
       with:
         path: |
           ~/.cargo/registry
           target/go
           target/tools
         key: ${{ matrix.target }}-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'go.sum', 'scripts/*') }}
+    - if: matrix.target == 'demo'
+      uses: mamba-org/setup-micromamba@v2
     - if: matrix.target == 'test'
       run: sudo apt-get update && sudo apt-get install --yes age
     - if: matrix.target == 'test-dist'

@@ -339,7 +339,8 @@ async fn service_account_kubeconfig(
         Api::namespaced(client(plane.admin_kubeconfig()).await?, NAMESPACE);
     let request = TokenRequest {
         spec: Some(TokenRequestSpec {
-            expiration_seconds: Some(7200),
+            // The demo may run for days.
+            expiration_seconds: Some(30 * 24 * 3600),
             ..TokenRequestSpec::default()
         }),
         ..TokenRequest::default()

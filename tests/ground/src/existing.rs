@@ -2,7 +2,7 @@
 
 use crate::etcd::GeneratedSnapshot;
 use crate::leftovers::{self, Objects};
-use crate::{ControlPlane, oracle};
+use crate::{ControlPlane, oracle, recorded};
 use anyhow::{Context as _, Result};
 use ichor_machineconfig::{Config, Patch};
 use ichor_simulator::pki::{Algorithm, Authority, Bundle};
@@ -59,9 +59,34 @@ pub struct ExistingCluster {
     _objects: Objects,
 }
 
+/// Where the configurations of the machines come from.
+#[derive(Clone, Copy)]
+enum Source {
+    Oracle,
+    Recording,
+}
+
 impl ExistingCluster {
     /// Starts the machines, and writes a talosconfig.
     pub async fn start(
+        plane: &ControlPlane,
+        name: &str,
+        machines: &[ExistingMachine],
+    ) -> Result<Self> {
+        Self::start_from(Source::Oracle, plane, name, machines).await
+    }
+
+    /// Does the same without the oracle, with configurations that Talos has generated earlier. They exist for the contracts from v1.9.
+    pub async fn start_recorded(
+        plane: &ControlPlane,
+        name: &str,
+        machines: &[ExistingMachine],
+    ) -> Result<Self> {
+        Self::start_from(Source::Recording, plane, name, machines).await
+    }
+
+    async fn start_from(
+        source: Source,
         plane: &ControlPlane,
         name: &str,
         machines: &[ExistingMachine],
@@ -84,9 +109,18 @@ impl ExistingCluster {
         for machines in machines.chunks(SUBNET.into()) {
             let subnet = Subnet::claim()?;
             for (number, machine) in (1..=SUBNET).zip(machines) {
-                let key = (machine.contract, machine.name.contains("cp"));
+                let role = if machine.name.contains("cp") {
+                    "controlplane"
+                } else {
+                    "worker"
+                };
+                let key = (machine.contract, role);
                 if let Entry::Vacant(entry) = generated.entry(key) {
-                    entry.insert(generate(&secrets, name, plane.url(), key).await?);
+                    let text = match source {
+                        Source::Oracle => generate(&secrets, name, plane.url(), key).await?,
+                        Source::Recording => recorded::config(&bundle, name, plane.url(), key)?,
+                    };
+                    entry.insert(Config::parse(&text)?);
                 }
                 let config = generated.get(&key).context("a configuration")?;
                 nodes.push(node(name, machine, subnet.address(number), config)?);
@@ -138,13 +172,8 @@ async fn generate(
     secrets: &Path,
     cluster: &str,
     endpoint: &str,
-    (contract, is_control_plane): (&str, bool),
-) -> Result<Config> {
-    let role = if is_control_plane {
-        "controlplane"
-    } else {
-        "worker"
-    };
+    (contract, role): (&str, &str),
+) -> Result<String> {
     let out = secrets.with_file_name("generated.yaml");
     let flags = [
         "gen-config".to_owned(),
@@ -160,7 +189,7 @@ async fn generate(
     ];
     let (ok, reply) = oracle::run(&flags.each_ref().map(String::as_str)).await?;
     anyhow::ensure!(ok, "{reply}");
-    Ok(Config::parse(&std::fs::read_to_string(out)?)?)
+    Ok(std::fs::read_to_string(out)?)
 }
 
 fn node(

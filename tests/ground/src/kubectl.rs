@@ -42,6 +42,21 @@ pub(crate) async fn write<T>(write: impl AsyncFn() -> Result<T, kube::Error>) ->
     })
 }
 
+/// Runs a command, and runs it again if admission timed out.
+pub async fn retry_if_late<F>(run: impl Fn() -> F) -> Result<CommandOutput>
+where
+    F: Future<Output = Result<CommandOutput>>,
+{
+    let mut output = run().await?;
+    for _ in 0..TRIES {
+        if output.ok || !is_late(&output.err) {
+            break;
+        }
+        output = run().await?;
+    }
+    Ok(output)
+}
+
 /// kubectl with a certain kubeconfig.
 #[derive(Clone, Debug)]
 pub struct Kubectl {
@@ -148,16 +163,18 @@ impl Kubectl {
 
     /// Waits until Ichor's CRDs are served.
     pub async fn established(&self) -> Result<()> {
-        self.run(&[
+        let wait = [
             "wait",
             "--for=condition=Established",
             "--timeout=60s",
             "crd",
             "-l",
             "app.kubernetes.io/name=ichor",
-        ])
+        ];
+        eventually("the CRDs to be served", async || {
+            self.run(&wait).await.map(|_| Some(()))
+        })
         .await
-        .map(drop)
     }
 
     /// Waits until a user with these groups has a right in Ichor's namespace, because new roles and bindings take effect after a delay.
@@ -210,14 +227,7 @@ impl Kubectl {
 
     /// Runs kubectl with `args` and `input` on standard input, and retries if admission timed out, as on a busy machine.
     pub async fn pipe(&self, args: &[&str], input: &str) -> Result<CommandOutput> {
-        let mut output = self.once(args, input).await?;
-        for _ in 0..TRIES {
-            if output.ok || !is_late(&output.err) {
-                break;
-            }
-            output = self.once(args, input).await?;
-        }
-        Ok(output)
+        retry_if_late(|| self.once(args, input)).await
     }
 
     async fn once(&self, args: &[&str], input: &str) -> Result<CommandOutput> {

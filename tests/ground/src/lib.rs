@@ -20,6 +20,7 @@ pub mod oracle;
 pub mod paths;
 pub mod pki;
 pub mod proxy;
+mod recorded;
 pub mod replicas;
 pub mod request;
 pub mod s3;

@@ -47,6 +47,9 @@ pub fn versitygw() -> Result<PathBuf> {
 fn built(name: &str) -> Result<PathBuf> {
     let path = target().join("go").join(name);
     let shown = path.display();
-    ensure!(path.exists(), "{shown} is missing: run make programs");
+    ensure!(
+        path.exists(),
+        "{shown} is missing; `make programs` builds it"
+    );
     Ok(path)
 }

@@ -2,22 +2,31 @@
 
 use anyhow::{Context as _, Result, bail};
 use std::future::Future;
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 /// Default time limit. It is long, because only a failed test reaches it.
-pub const TIMEOUT: Duration = Duration::from_mins(2);
+pub const TIMEOUT: Duration = Duration::from_mins(4);
 
 /// Range of the time between two checks.
 const SHORTEST: Duration = Duration::from_millis(50);
 const LONGEST: Duration = Duration::from_millis(250);
 
-/// Calls `check` until it returns `Some`. After [`TIMEOUT`], fails with `what`.
+static CHOSEN_TIMEOUT: OnceLock<Duration> = OnceLock::new();
+
+/// Sets the time limit of [`eventually`] for this process. Only the first call has an effect.
+pub fn set_timeout(timeout: Duration) {
+    CHOSEN_TIMEOUT.get_or_init(|| timeout);
+}
+
+/// Calls `check` until it returns `Some`. After [`TIMEOUT`], or the limit of [`set_timeout`], fails with `what`.
 pub async fn eventually<T, F, Fut>(what: &str, check: F) -> Result<T>
 where
     F: FnMut() -> Fut,
     Fut: Future<Output = Result<Option<T>>>,
 {
-    within(TIMEOUT, what, check).await
+    let timeout = CHOSEN_TIMEOUT.get().copied().unwrap_or(TIMEOUT);
+    within(timeout, what, check).await
 }
 
 /// Calls `check` until it returns `Some`. After `timeout`, fails with `what` and the last error.

@@ -10,11 +10,11 @@ const REGISTRY: &str = "machine: {registries: {config: {registry.example.com: {a
 const METRICS: &str = "cluster: {controllerManager: {extraArgs: {bind-address: 0.0.0.0}}}";
 const LINK: &str = "machine: {network: {interfaces: [{interface: eth0, addresses: [ADDRESS/24]}]}}";
 
-/// Runs the steps. Returns the adopted cluster, and another one for the user to adopt. Their machines run until they are dropped.
-pub(crate) async fn run(alice: &Person, plane: &ControlPlane) -> Result<[ExistingCluster; 2]> {
+/// Runs the steps. The machines run until the returned cluster is dropped.
+pub(crate) async fn run(alice: &Person, plane: &ControlPlane) -> Result<ExistingCluster> {
     print("\n=== 1. An existing cluster ===");
     print(
-        "\nThe cluster home was made with talosctl 1.7 and some patches, and has been upgraded since. alice has its talosconfig.",
+        "\nThe cluster home was made with talosctl 1.9 and some patches, and has been upgraded since. alice has its talosconfig.",
     );
     let home = start(plane, "home").await?;
     let talosconfig = home.talosconfig();
@@ -28,14 +28,15 @@ pub(crate) async fn run(alice: &Person, plane: &ControlPlane) -> Result<[Existin
     let mut nodes = home.fleet.nodes().iter();
     let is_unchanged = nodes.all(|it| it.calls_of("ApplyConfiguration").is_empty());
     ensure!(is_unchanged, "the adoption has changed a machine");
-    Ok([home, start(plane, "lab").await?])
+    Ok(home)
 }
 
-async fn start(plane: &ControlPlane, name: &str) -> Result<ExistingCluster> {
+/// Starts a cluster that runs without Ichor.
+pub(crate) async fn start(plane: &ControlPlane, name: &str) -> Result<ExistingCluster> {
     let machine = |host: &str, talos, own| {
         ExistingMachine::new(
             &format!("{name}-{host}"),
-            "v1.7",
+            "v1.9",
             talos,
             &[TIME, REGISTRY, own],
         )
@@ -45,6 +46,6 @@ async fn start(plane: &ControlPlane, name: &str) -> Result<ExistingCluster> {
         machine("worker-1", "v1.13.9", LINK),
         machine("worker-2", "v1.12.11", LINK),
     ];
-    let started = ExistingCluster::start(plane, name, &machines).await;
+    let started = ExistingCluster::start_recorded(plane, name, &machines).await;
     started.context("the simulated machines did not start")
 }

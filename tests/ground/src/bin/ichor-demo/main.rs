@@ -2,7 +2,7 @@
 //! machines (`make demo`).
 //!
 //! With `DEMO_ONCE=1`, it ends after the last step, with an error code if a step failed. Otherwise, everything keeps running until Ctrl-C,
-//! for further commands of the user.
+//! for further commands of the user. `DEMO_WITHOUT_PAGE=1` accepts a program that has no web page.
 
 mod adopt;
 mod backup;
@@ -11,19 +11,21 @@ mod new_cluster;
 mod operations;
 mod page;
 mod person;
+mod progress;
 mod reclaim;
+mod result;
 mod upkeep;
 
 use anyhow::{Context, Result, ensure};
 use ichor_ground::{Controller, ExistingCluster, GroundCluster, World};
 use ichor_simulator::Fleet;
+use page::Page;
 use person::Person;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::process::ExitCode;
-use std::time::Instant;
-use tokio::process::Child;
+use std::time::{Duration, Instant};
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Exit code of a command that SIGINT ended, as in a shell.
@@ -56,7 +58,7 @@ struct Failure {
 impl Failure {
     /// Returns a failure before there are logs.
     fn before_start(what: anyhow::Error) -> Self {
-        let remedy = "run `make demo` again, which builds what is missing. If it fails again, look for what the text above says is lacking: memory, disk below /tmp, or a port of 127.0.0.1";
+        let remedy = "the text above names the cause. The demo needs 2 GB of memory, disk space below /tmp, and free ports of 127.0.0.1";
         Self {
             what,
             remedy: remedy.to_owned(),
@@ -67,10 +69,10 @@ impl Failure {
     fn in_step(what: anyhow::Error, world: &World) -> Self {
         let remedy = match keep_logs(world.plane.folder()) {
             Ok(logs) => format!(
-                "read controller.log and control-plane.log in {}, and run `make demo` again: on a busy machine a step can be too late",
+                "if the text above names no remedy, report it with the logs in {}",
                 logs.display()
             ),
-            Err(error) => format!("run `make demo` again; the logs could not be kept: {error:#}"),
+            Err(error) => format!("report it. The logs could not be kept: {error:#}"),
         };
         Self { what, remedy }
     }
@@ -78,6 +80,8 @@ impl Failure {
 
 async fn run() -> Result<ExitCode, Failure> {
     let start = Instant::now();
+    // Once the control plane runs, `progress` ends a demo that is stuck.
+    ichor_ground::wait::set_timeout(Duration::from_mins(30));
     let mut stop = pin!(stop_requested().map_err(Failure::before_start)?);
     print("Starting a Kubernetes control plane and Ichor's controller …");
     let ichor = sibling_program("ichor").map_err(Failure::before_start)?;
@@ -89,14 +93,14 @@ async fn run() -> Result<ExitCode, Failure> {
         .context("a Kubernetes control plane with Ichor's controller did not start")
         .map_err(Failure::before_start)?;
     let ended = tokio::select! {
-        ended = show(&world, &ichor, start) => ended.map(Some),
+        ended = Box::pin(show(&world, &ichor, start)) => ended.map(Some),
+        stuck = progress::wait_until_stuck(&world.plane) => Err(stuck),
         () = &mut stop => Ok(None),
     };
-    let once = std::env::var_os("DEMO_ONCE").is_some_and(|value| value == "1");
     let ended = match ended {
-        Ok(Some((alice, [_home, lab], machines, cluster, _servers))) => {
-            if !once {
-                print_hints(&alice, &lab, &machines, &cluster);
+        Ok(Some(stage)) => {
+            if !is_set("DEMO_ONCE") {
+                stage.print_hints();
                 stop.await;
             }
             Ok(ExitCode::SUCCESS)
@@ -117,14 +121,23 @@ fn first_failure(
     stopped.map(|()| code)
 }
 
-/// Starts the control plane, and a controller with shorter intervals than usual.
+/// Starts the control plane and the controller. The controller has shorter intervals than usual, and long time limits.
 async fn start_world(ichor: &Path) -> Result<World> {
-    let (plane, options) = World::without_controller(ichor).await?;
+    let (plane, mut options) = World::without_controller(ichor).await?;
+    for work in ["machine", "operation", "reclaim"] {
+        options = options
+            .with(&format!("--{work}-watch-interval"), "500ms")
+            .with(&format!("--{work}-observe-timeout"), "10m");
+    }
+    let claims = backup::claims(&plane).display().to_string();
     let options = options
-        .with("--machine-watch-interval", "200ms")
-        .with("--machine-probe-interval", "1s")
-        .with("--operation-watch-interval", "200ms")
-        .with("--operation-silence", "1s");
+        .with("--backup-claims-dir", &claims)
+        .with("--lease-duration", "11m")
+        .with("--lease-renew-deadline", "10m")
+        .with("--lock-duration", "12m")
+        .with("--machine-probe-interval", "3s")
+        .with("--operation-silence", "1s")
+        .with("--reclaim-overdue", "30m");
     let controller = Controller::start(&plane, &options).await?;
     Ok(World {
         plane,
@@ -133,56 +146,76 @@ async fn start_world(ichor: &Path) -> Result<World> {
     })
 }
 
-/// Runs all parts of the demo. Returns the user, and the machines of all clusters, which run until they are dropped.
-async fn show(
-    world: &World,
-    ichor: &Path,
-    start: Instant,
-) -> Result<(
-    Person,
-    [ExistingCluster; 2],
-    Fleet,
-    GroundCluster,
-    (Child, ichor_ground::S3),
-)> {
-    let alice = Person::administrator("alice", world, ichor).await?;
-    print(&format!("Ready after {} s.", start.elapsed().as_secs()));
-    let existing = adopt::run(&alice, &world.plane).await?;
-    let s3 = backup::run(&alice, &world.plane).await?;
-    let machines = new_cluster::run(&alice, &world.plane).await?;
-    upkeep::run(&alice, &world.plane, &machines).await?;
-    operations::run(&alice, &machines).await?;
-    let cluster = reclaim::run(&alice, world).await?;
-    page::prepare(&alice, &machines, &cluster).await?;
-    let page = page::serve(&alice, ichor).await?;
-    print(&format!("\nThe demo took {} s.", start.elapsed().as_secs()));
-    Ok((alice, existing, machines, cluster, (page, s3)))
+/// What is left for the user at the end. The page and the machines run until this is dropped.
+struct Stage {
+    alice: Person,
+    page: Page,
+    _home: ExistingCluster,
+    lab: ExistingCluster,
+    edge: Fleet,
+    prod: GroundCluster,
 }
 
-/// Prints commands that the user can try.
-fn print_hints(alice: &Person, lab: &ExistingCluster, machines: &Fleet, cluster: &GroundCluster) {
-    print(
-        "\nEverything keeps running. In another terminal, as alice, who has only the role ichor-admin:\n",
-    );
-    print(&format!("  export KUBECONFIG={}", alice.kubeconfig()));
-    print(&format!(
-        "  export TALOSCONFIG={}",
-        lab.talosconfig().display()
-    ));
-    print(&format!("  export PATH={}:$PATH\n", alice.path()));
-    print("  ichor adopt --cluster lab");
-    if let Ok(second) = cluster.node("orphan-2") {
-        let address = second.address();
-        print(&format!("  ichor machine reclaim {address} --cluster prod"));
+/// Runs all parts of the demo.
+async fn show(world: &World, ichor: &Path, start: Instant) -> Result<Stage> {
+    let alice = Person::administrator("alice", world, ichor).await?;
+    let page = Page::serve(&alice, ichor).await?;
+    let lab = adopt::start(&world.plane, "lab").await?;
+    print(&format!("Ready after {} s.", start.elapsed().as_secs()));
+    print_access(&alice, &page, &lab);
+
+    let home = adopt::run(&alice, &world.plane).await?;
+    backup::run(&alice, &world.plane).await?;
+    let edge = new_cluster::run(&alice, &world.plane).await?;
+    upkeep::run(&alice, &world.plane, &edge).await?;
+    operations::run(&alice, &edge).await?;
+    let prod = reclaim::run(&alice, world).await?;
+    result::run(&alice, &edge, &prod).await?;
+    print(&format!("\nThe demo took {} s.", start.elapsed().as_secs()));
+    Ok(Stage {
+        alice,
+        page,
+        _home: home,
+        lab,
+        edge,
+        prod,
+    })
+}
+
+/// Prints how the user can act as alice.
+fn print_access(alice: &Person, page: &Page, lab: &ExistingCluster) {
+    print("\nWatch on the web page. A link works once, and the next one then appears here:");
+    print(&format!("\n  {}", page.link()));
+    print("\nOr use another terminal as alice, who has only the role ichor-admin:");
+    print(&format!("\n  export KUBECONFIG={}", alice.kubeconfig()));
+    let talosconfig = lab.talosconfig();
+    print(&format!("  export TALOSCONFIG={}", talosconfig.display()));
+    print(&format!("  export PATH={}:$PATH", alice.path()));
+}
+
+impl Stage {
+    /// Prints commands that the user can try.
+    fn print_hints(&self) {
+        print_access(&self.alice, &self.page, &self.lab);
+        print("\n  ichor adopt --cluster lab");
+        if let Ok(second) = self.prod.node("orphan-2") {
+            let address = second.address();
+            print(&format!("  ichor machine reclaim {address} --cluster prod"));
+        }
+        print("  ichor machine list");
+        for node in self.edge.nodes().iter().filter(|it| it.in_maintenance()) {
+            let (address, fingerprint) = (node.address(), node.fingerprint());
+            print(&format!(
+                "\nThe console of the machine at {address} shows the fingerprint {fingerprint}"
+            ));
+        }
+        print("\nEverything keeps running until Ctrl-C.");
     }
-    print("  ichor machine list\n");
-    for node in machines.nodes().iter().filter(|it| it.in_maintenance()) {
-        let (address, fingerprint) = (node.address(), node.fingerprint());
-        print(&format!(
-            "The console of the machine at {address} shows the fingerprint {fingerprint}\n"
-        ));
-    }
-    print("Ctrl-C ends it.");
+}
+
+/// Returns whether an environment variable is 1.
+fn is_set(name: &str) -> bool {
+    std::env::var_os(name).is_some_and(|value| value == "1")
 }
 
 /// Waits for SIGINT, SIGTERM or SIGHUP.
@@ -206,10 +239,11 @@ fn sibling_program(name: &str) -> Result<PathBuf> {
     Ok(path)
 }
 
-/// Copies the logs, because their folder is deleted at the end of the demo.
+/// Copies the logs to a new folder, because theirs is deleted at the end of the demo.
 fn keep_logs(folder: &Path) -> Result<PathBuf> {
-    let logs = ichor_ground::paths::target().join("demo");
-    std::fs::create_dir_all(&logs)?;
+    let all = ichor_ground::paths::target().join("demo");
+    std::fs::create_dir_all(&all)?;
+    let logs = tempfile::TempDir::with_prefix_in("logs-", all)?.keep();
     for name in ["controller.log", "control-plane.log"] {
         std::fs::copy(folder.join(name), logs.join(name))?;
     }
@@ -217,6 +251,7 @@ fn keep_logs(folder: &Path) -> Result<PathBuf> {
 }
 
 fn print(text: &str) {
+    progress::note_output();
     // Errors are ignored, because a closed terminal must not interrupt the reset of a machine.
     writeln!(std::io::stdout(), "{}", text.trim_end()).ok();
 }

@@ -9,7 +9,7 @@ use ichor_simulator::{Fleet, NodeHandle};
 const WAITING: i32 = 3;
 
 /// The command asks for the name of the machine, because it will be wiped.
-const REMOVE: &str = "ichor node remove edge-worker-1 --watch --timeout 1m <<'EOF'
+const REMOVE: &str = "ichor node remove edge-worker-1 --watch <<'EOF'
 edge-worker-1
 EOF";
 
@@ -27,13 +27,10 @@ async fn upgrade(alice: &Person, nodes: &[NodeHandle], worker: &NodeHandle) -> R
         "\nalice upgrades Talos. On edge-worker-1, the new version does not boot, and Talos falls back to the old one.",
     );
     worker.fail_next_boot();
-    let upgrade = "ichor upgrade talos v1.14.3 --cluster edge --yes --watch --timeout 3m";
+    let upgrade = "ichor upgrade talos v1.14.3 --cluster edge --yes --watch";
     let output = alice.run_with_code(upgrade, WAITING).await?;
     print("\nalice resumes the operation, and Ichor installs the image again.");
-    let resume = format!(
-        "ichor operation resume {} --watch --timeout 1m",
-        created(&output)?
-    );
+    let resume = format!("ichor operation resume {} --watch", created(&output)?);
     alice.run(&resume).await?;
     ensure!(
         nodes.iter().all(|node| node.talos_version() == "v1.14.3"),

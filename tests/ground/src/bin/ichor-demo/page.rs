@@ -1,90 +1,59 @@
-//! The last part of the demo: the health of the clusters, and the web page with something left to do.
+//! Serves the web page during the whole demo.
 
 use crate::person::Person;
 use crate::print;
 use anyhow::{Context as _, Result, ensure};
-use ichor_ground::{GroundCluster, eventually};
-use ichor_simulator::Fleet;
 use std::path::Path;
 use std::process::Stdio;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
+use tokio::sync::watch;
 
-const SHOW: &str = "ichor cluster show edge";
+/// Part of what `ichor ui` prints if it serves only the API.
+const NO_PAGE: &str = "without the web page";
 
-const PAUSED: &str = "kubectl create -f - <<'EOF'
-apiVersion: ichor.maesh.dev/v1alpha1
-kind: TalosOperation
-metadata: {name: reboot-workers}
-spec: {clusterRef: {name: prod}, kind: reboot, paused: true, rollingReboot: {target: {role: worker}}}
-EOF";
-
-/// Shows that all machines are ready. Then leaves a pending machine, an orphan and a paused operation.
-pub(crate) async fn prepare(alice: &Person, edge: &Fleet, prod: &GroundCluster) -> Result<()> {
-    print("\n=== 7. The result ===");
-    for cluster in ["home", "edge", "prod"] {
-        alice.wait_until_ready(cluster).await?;
-    }
-    eventually("the cluster edge to be healthy", async || {
-        let shown = alice.run_unseen(SHOW).await?;
-        ensure!(
-            shown.contains("every machine is ready") && !shown.contains("Differ"),
-            "{shown}"
-        );
-        Ok(Some(()))
-    })
-    .await?;
-    alice.run(SHOW).await?;
-    print("\nEvery approved machine is ready. A wiped one waits until somebody approves it again.");
-    alice.run("ichor machine list").await?;
-    print(
-        "\nOn the web page, some work is left for you: machines to approve, an orphan, and a paused operation.",
-    );
-    let removed = edge.node("edge-worker-1")?;
-    let found = alice
-        .run_unseen(&format!(
-            "ichor machine add {} --cluster edge",
-            removed.address()
-        ))
-        .await?;
-    ensure!(
-        found.contains(removed.uuid()),
-        "the removed machine was not found again"
-    );
-    let address = prod.node("orphan-2")?.address();
-    let discovery = format!(r#"{{"spec":{{"discovery":{{"addresses":["{address}"]}}}}}}"#);
-    alice
-        .run_unseen(&format!(
-            "kubectl patch taloscluster prod --type=merge -p '{discovery}'"
-        ))
-        .await?;
-    alice.run_unseen(PAUSED).await.map(drop)
+/// A running `ichor ui`. It ends when this is dropped.
+pub(crate) struct Page {
+    link: watch::Receiver<String>,
+    _server: Child,
 }
 
-/// Serves the page until the process is dropped, and prints each of its links.
-pub(crate) async fn serve(alice: &Person, ichor: &Path) -> Result<Child> {
-    print("\n$ ichor ui");
-    let mut child = Command::new(ichor)
-        .args([
-            "ui",
-            "--listen=127.0.0.1:0",
-            &format!("--kubeconfig={}", alice.kubeconfig()),
-        ])
-        .stdout(Stdio::piped())
-        .kill_on_drop(true)
-        .spawn()?;
-    let mut lines = BufReader::new(child.stdout.take().context("no output")?).lines();
-    loop {
-        let line = lines.next_line().await?.context("ichor ui has ended")?;
-        print(&line);
-        if line.starts_with("http") {
-            break;
-        }
+impl Page {
+    /// Starts the server. A link works once, so the next one is printed when somebody has used it.
+    pub(crate) async fn serve(alice: &Person, ichor: &Path) -> Result<Self> {
+        let mut server = Command::new(ichor)
+            .args(["ui", "--listen=127.0.0.1:0"])
+            .arg(format!("--kubeconfig={}", alice.kubeconfig()))
+            .stdout(Stdio::piped())
+            .kill_on_drop(true)
+            .spawn()?;
+        let mut lines = BufReader::new(server.stdout.take().context("no output")?).lines();
+        let first = loop {
+            let line = lines.next_line().await?.context("ichor ui has ended")?;
+            if line.starts_with("http") {
+                break line;
+            }
+            if line.contains(NO_PAGE) {
+                let is_expected = crate::is_set("DEMO_WITHOUT_PAGE");
+                ensure!(is_expected, "the page is missing; `make page` builds it");
+                print(&line);
+            }
+        };
+        let (latest, link) = watch::channel(first);
+        tokio::spawn(async move {
+            while let Ok(Some(line)) = lines.next_line().await {
+                print(&format!("The next link to the page: {line}"));
+                latest.send_replace(line);
+            }
+        });
+        Ok(Self {
+            link,
+            _server: server,
+        })
     }
-    tokio::spawn(async move {
-        while let Ok(Some(line)) = lines.next_line().await {
-            print(&format!("The next link to the page: {line}"));
-        }
-    });
-    Ok(child)
+
+    /// Returns the link that nobody has used yet.
+    pub(crate) fn link(&self) -> String {
+        self.link.borrow().clone()
+    }
 }

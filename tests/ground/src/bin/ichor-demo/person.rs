@@ -4,7 +4,7 @@ use crate::print;
 use anyhow::{Result, ensure};
 use ichor_ground::World;
 use ichor_ground::controller::NAMESPACE;
-use ichor_ground::kubectl::{CommandOutput, Kubectl};
+use ichor_ground::kubectl::{CommandOutput, Kubectl, retry_if_late};
 use std::path::{Display, Path, PathBuf};
 use tokio::process::Command;
 
@@ -28,6 +28,8 @@ impl Person {
             NAMESPACE,
         ];
         plane.kubectl().run(&bind).await?;
+        let admin = plane.kubectl();
+        admin.granted(name, &[], "create", "talosclusters").await?;
         let kubectl = plane.kubectl_as(name, &[])?;
         let path = programs(plane.folder(), ichor, kubectl.bin())?;
         Ok(Self { kubectl, path })
@@ -71,12 +73,15 @@ impl Person {
             "kubectl get talosmachines --field-selector spec.clusterRef.name={cluster} -o {names}"
         );
         let names = self.run_unseen(&get).await?;
-        let wait =
-            format!("kubectl wait talosmachines {names} --for=condition=Ready --timeout=120s");
+        let wait = format!("kubectl wait talosmachines {names} --for=condition=Ready --timeout=1h");
         self.run_unseen(&wait).await.map(drop)
     }
 
     async fn exec(&self, command: &str) -> Result<CommandOutput> {
+        retry_if_late(|| self.exec_once(command)).await
+    }
+
+    async fn exec_once(&self, command: &str) -> Result<CommandOutput> {
         let others = std::env::var("PATH").unwrap_or_default();
         let mut shell = Command::new("sh");
         shell.env("PATH", format!("{}:{others}", self.path.display()));

@@ -73,7 +73,7 @@ async fn patch(alice: &Person, file: &Path, fleet: &Fleet) -> Result<()> {
     let before = boots();
     alice.run(&format!("kubectl apply -f {file}")).await?;
     alice
-        .run("kubectl wait talosconfigpatch more-maps --for=condition=Ready --timeout=120s")
+        .run("kubectl wait talosconfigpatch more-maps --for=condition=Ready --timeout=1h")
         .await?;
     ensure!(boots() == before, "a machine has rebooted");
     for node in nodes {

@@ -1,0 +1,58 @@
+//! The last part of the demo: the health of the clusters, and something left to do on the web page.
+
+use crate::person::Person;
+use crate::print;
+use anyhow::{Result, ensure};
+use ichor_ground::{GroundCluster, eventually};
+use ichor_simulator::Fleet;
+
+const SHOW: &str = "ichor cluster show edge";
+
+const PAUSED: &str = "kubectl create -f - <<'EOF'
+apiVersion: ichor.maesh.dev/v1alpha1
+kind: TalosOperation
+metadata: {name: reboot-workers}
+spec: {clusterRef: {name: prod}, kind: reboot, paused: true, rollingReboot: {target: {role: worker}}}
+EOF";
+
+/// Shows that all machines are ready. Then leaves a pending machine, an orphan and a paused operation.
+pub(crate) async fn run(alice: &Person, edge: &Fleet, prod: &GroundCluster) -> Result<()> {
+    print("\n=== 7. The result ===");
+    for cluster in ["home", "edge", "prod"] {
+        alice.wait_until_ready(cluster).await?;
+    }
+    eventually("the cluster edge to be healthy", async || {
+        let shown = alice.run_unseen(SHOW).await?;
+        ensure!(
+            shown.contains("every machine is ready") && !shown.contains("Differ"),
+            "{shown}"
+        );
+        Ok(Some(()))
+    })
+    .await?;
+    alice.run(SHOW).await?;
+    print("\nEvery approved machine is ready. A wiped one waits until somebody approves it again.");
+    alice.run("ichor machine list").await?;
+    print(
+        "\nOn the web page, some work is left for you: machines to approve, an orphan, and a paused operation.",
+    );
+    let removed = edge.node("edge-worker-1")?;
+    let found = alice
+        .run_unseen(&format!(
+            "ichor machine add {} --cluster edge",
+            removed.address()
+        ))
+        .await?;
+    ensure!(
+        found.contains(removed.uuid()),
+        "the removed machine was not found again"
+    );
+    let address = prod.node("orphan-2")?.address();
+    let discovery = format!(r#"{{"spec":{{"discovery":{{"addresses":["{address}"]}}}}}}"#);
+    alice
+        .run_unseen(&format!(
+            "kubectl patch taloscluster prod --type=merge -p '{discovery}'"
+        ))
+        .await?;
+    alice.run_unseen(PAUSED).await.map(drop)
+}
