@@ -1,6 +1,7 @@
 //! Tests how the answers of control planes are combined.
 
 use super::*;
+use crate::quorum;
 
 const HERE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 5, 0, 4));
 
@@ -171,6 +172,22 @@ fn the_members_of_the_others_are_shown() {
         .map(|one| (one.id.as_str(), one.healthy))
         .collect();
     assert_eq!(shown, [("1", true), ("2", false)]);
+}
+
+/// [unknown-is-unhealthy]: `cp-2` was not asked, for example because it is an orphan as well.
+#[test]
+fn quorum_does_not_rely_on_a_member_of_unknown_health() {
+    let own = Replies {
+        members: three(),
+        member: Some(3),
+        healthy: true,
+    };
+    let etcd = judge(&own, &[other(&three(), true)], |_| {}).expect("judged");
+    let breaks = quorum::Effect::Breaks {
+        healthy: 1,
+        remaining: 2,
+    };
+    assert_eq!(quorum::effect(&etcd.members, "3", true), breaks);
 }
 
 /// The machine may only be busy, so the request waits. With `forceUngraceful`, the machine does not have to leave etcd, so there is no

@@ -3,11 +3,11 @@
 
 use crate::common::{alice, ichor, world};
 use anyhow::{Context, Result, ensure};
-use ichor_crds::{ReclaimPhase, conditions};
+use ichor_crds::{MachineReclaimStatus, ReclaimPhase, VolumeView, conditions};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::request::has_condition;
-use ichor_ground::{ClusterSetup, Request, World, ensure_eq, eventually};
-use ichor_simulator::{KubernetesNode, Role};
+use ichor_ground::{ClusterSetup, GroundCluster, Kubectl, Request, World, ensure_eq, eventually};
+use ichor_simulator::{KubernetesNode, NodeHandle, Role};
 use serde_json::json;
 
 /// "a machine that carries the configuration of a cluster Ichor manages but has no approved TalosMachine (an orphan
@@ -26,6 +26,12 @@ async fn an_orphan_is_wiped_and_its_node_deleted() -> Result<()> {
     let seen = request.inspected().await?;
     let in_use = |text: &String| text.contains("orphan-orphan-1 is Ready and runs");
     ensure!(seen.warnings.iter().any(in_use), "{seen:?}");
+    let adopt = format!(
+        "ichor adopt --cluster orphan --add-machine {}",
+        orphan.address()
+    );
+    let names_adopt = |text: &String| text.contains(&adopt);
+    ensure!(seen.warnings.iter().any(names_adopt), "{seen:?}");
     ensure!(seen.refusals.is_empty(), "{seen:?}");
     ensure!(
         seen.managed_cluster.as_deref() == Some("orphan") && seen.identity.uuid == orphan.uuid(),
@@ -63,17 +69,14 @@ async fn an_orphan_is_wiped_and_its_node_deleted() -> Result<()> {
         has_condition(&done, conditions::COMPLETE, conditions::reclaim::DONE),
         "{done:?}"
     );
-    Ok(())
+    check_reset(&orphan)?;
+    check_history(&done, &orphan)?;
+    check_events(&alice, &request).await?;
+    check_no_secret_was_written(&cluster).await
 }
 
 /// "graceful reset of STATE and EPHEMERAL, reboot into maintenance mode"; the request is exact [name-what-is-wiped].
-#[tokio::test]
-async fn a_graceful_reset_wipes_state_and_ephemeral_and_reboots() -> Result<()> {
-    let (world, alice) = (world().await?, alice().await?);
-    let cluster = world.cluster(&ClusterSetup::new("exact")).await?;
-    let orphan = cluster.node("orphan-1")?;
-    let request = Request::create(&alice, orphan.address(), "exact").await?;
-    request.confirm_and_finish(orphan.uuid()).await?;
+fn check_reset(orphan: &NodeHandle) -> Result<()> {
     let calls = orphan.calls_of("Reset");
     ensure!(calls.len() == 1, "{calls:?}");
     let wanted = json!({
@@ -81,11 +84,56 @@ async fn a_graceful_reset_wipes_state_and_ephemeral_and_reboots() -> Result<()> 
         "system_partitions_to_wipe": [{"label": "STATE", "wipe": true}, {"label": "EPHEMERAL", "wipe": true}],
     });
     ensure!(calls[0].request == wanted, "{}", calls[0].request);
-    ensure!(
-        orphan.wiped() == ["STATE", "EPHEMERAL"],
-        "{:?}",
-        orphan.wiped()
+    let wiped = orphan.wiped();
+    ensure!(wiped == ["STATE", "EPHEMERAL"], "{wiped:?}");
+    Ok(())
+}
+
+/// "the request, its inspection and its audit stay in MachineReclaim status and Events as before".
+fn check_history(done: &MachineReclaimStatus, orphan: &NodeHandle) -> Result<()> {
+    let seen = done.inspection.as_ref().context("the inspection is gone")?;
+    ensure!(seen.identity.uuid == orphan.uuid(), "{seen:?}");
+    ensure_eq!(
+        (done.reset.is_some(), done.completed_at.is_some()),
+        (true, true)
     );
+    Ok(())
+}
+
+/// [events-for-people]: each transition has exactly one Event.
+async fn check_events(alice: &Kubectl, request: &Request) -> Result<()> {
+    let wanted = [
+        conditions::reclaim::INSPECTING,
+        conditions::reclaim::AWAITING_CONFIRMATION,
+        conditions::reclaim::RESETTING,
+        conditions::reclaim::AWAITING_MAINTENANCE,
+        conditions::reclaim::DONE,
+    ];
+    let get = ["get", "events.events.k8s.io", "-n", NAMESPACE, "-o", "json"];
+    eventually("an Event for each transition", async || {
+        let events: serde_json::Value = serde_json::from_str(&alice.run(&get).await?)?;
+        let items = events["items"].as_array().cloned().unwrap_or_default();
+        let of_it = items
+            .iter()
+            .filter(|event| event["regarding"]["name"] == request.name);
+        let reasons: Vec<&str> = of_it.filter_map(|event| event["reason"].as_str()).collect();
+        let each_once = |reason| reasons.iter().filter(|one| *one == reason).count() == 1;
+        Ok(wanted.iter().all(each_once).then_some(()))
+    })
+    .await
+}
+
+/// "No Secret is written for such a request".
+async fn check_no_secret_was_written(cluster: &GroundCluster) -> Result<()> {
+    // Other tests create Secrets with kubectl, or as "ground".
+    let each = r#"jsonpath={range .items[*]}{.metadata.name}{" "}{.metadata.managedFields[*].manager}{"\n"}{end}"#;
+    let list = ["get", "secrets", "-n", NAMESPACE, "--show-managed-fields"];
+    let list = [&list[..], &["-o", each]].concat();
+    let all = cluster.kubectl().run(&list).await?;
+    let is_for_tests = |line: &str| line.contains(" kubectl") || line.contains(" ground");
+    let is_other = |line: &&str| !is_for_tests(line) && !line.starts_with("ichor-webhook-tls ");
+    let others: Vec<&str> = all.lines().filter(is_other).collect();
+    ensure!(others.is_empty(), "{others:?}");
     Ok(())
 }
 
@@ -118,28 +166,6 @@ async fn only_the_address_of_the_request_is_dialled_as_os_admin() -> Result<()> 
     Ok(())
 }
 
-/// "No Secret is written for such a request".
-#[tokio::test]
-async fn no_secret_is_written_for_cluster_credentials() -> Result<()> {
-    let (world, alice) = (world().await?, alice().await?);
-    let cluster = world.cluster(&ClusterSetup::new("no-secret")).await?;
-    let orphan = cluster.node("orphan-1")?;
-    Request::create(&alice, orphan.address(), "no-secret")
-        .await?
-        .confirm_and_finish(orphan.uuid())
-        .await?;
-    // Other tests create Secrets with kubectl, or as "ground".
-    let each = r#"jsonpath={range .items[*]}{.metadata.name}{" "}{.metadata.managedFields[*].manager}{"\n"}{end}"#;
-    let list = ["get", "secrets", "-n", NAMESPACE, "--show-managed-fields"];
-    let list = [&list[..], &["-o", each]].concat();
-    let all = cluster.kubectl().run(&list).await?;
-    let is_for_tests = |line: &str| line.contains(" kubectl") || line.contains(" ground");
-    let is_other = |line: &&str| !is_for_tests(line) && !line.starts_with("ichor-webhook-tls ");
-    let others: Vec<&str> = all.lines().filter(is_other).collect();
-    ensure!(others.is_empty(), "{others:?}");
-    Ok(())
-}
-
 /// "A machine that still has an approved TalosMachine is refused with a pointer to Remove node"; "the approved
 /// machine's refusal does not mention adopt".
 #[tokio::test]
@@ -164,55 +190,9 @@ async fn reclaim_of_an_approved_machine_points_to_remove_node() -> Result<()> {
     Ok(())
 }
 
-/// "A pending or rejected TalosMachine of the UUID does not count".
-#[tokio::test]
-async fn pending_and_rejected_machines_are_orphans() -> Result<()> {
-    let (world, alice) = (world().await?, alice().await?);
-    let cluster = world
-        .cluster(&ClusterSetup {
-            orphans: 2,
-            ..ClusterSetup::new("undecided")
-        })
-        .await?;
-    for (short, approval) in [("orphan-1", "Pending"), ("orphan-2", "Rejected")] {
-        cluster.register(short, approval).await?;
-        let node = cluster.node(short)?;
-        Request::create(&alice, node.address(), "undecided")
-            .await?
-            .confirm_and_finish(node.uuid())
-            .await?;
-        ensure!(node.in_maintenance(), "{short} ({approval})");
-    }
-    Ok(())
-}
-
-/// "For an orphan it adds a Warning that names the alternative which keeps the configuration"; "Reclaim never refuses
-/// an orphan with a pointer to adopt".
-#[tokio::test]
-async fn only_the_warning_names_adopt() -> Result<()> {
-    let (world, alice) = (world().await?, alice().await?);
-    let cluster = world.cluster(&ClusterSetup::new("warned")).await?;
-    let orphan = cluster.node("orphan-1")?;
-    let seen = Request::create(&alice, orphan.address(), "warned")
-        .await?
-        .inspected()
-        .await?;
-    let wanted = format!(
-        "ichor adopt --cluster warned --add-machine {}",
-        orphan.address()
-    );
-    ensure!(
-        seen.warnings
-            .iter()
-            .any(|warning| warning.contains(&wanted)),
-        "{seen:?}"
-    );
-    ensure!(seen.refusals.is_empty(), "{seen:?}");
-    Ok(())
-}
-
 /// "A machine that joined with the user's own talosctl apply-config is also an orphan by this definition".
 #[tokio::test]
+#[ignore = "runs in make test-more"]
 async fn a_machine_configured_with_talosctl_is_an_orphan() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let setup = ClusterSetup {
@@ -244,35 +224,8 @@ async fn a_machine_configured_with_talosctl_is_an_orphan() -> Result<()> {
     Ok(())
 }
 
-/// "the inspection lists the volumes that are not wiped".
-#[tokio::test]
-async fn the_inspection_lists_volumes_that_are_not_wiped() -> Result<()> {
-    let (world, alice) = (world().await?, alice().await?);
-    let setup = ClusterSetup {
-        adjust: |node| node.user_volumes = vec!["data".to_owned()],
-        ..ClusterSetup::new("volumes")
-    };
-    let cluster = world.cluster(&setup).await?;
-    let orphan = cluster.node("orphan-1")?;
-    let seen = Request::create(&alice, orphan.address(), "volumes")
-        .await?
-        .inspected()
-        .await?;
-    ensure!(seen.wiped == ["STATE", "EPHEMERAL"], "{seen:?}");
-    ensure!(
-        seen.kept
-            .iter()
-            .any(|kept| format!("{kept:?}").contains("data")),
-        "{seen:?}"
-    );
-    ensure!(
-        seen.kept.iter().any(|kept| kept.name.contains("META")),
-        "{seen:?}"
-    );
-    Ok(())
-}
-
-/// A volume whose keys need the salt in STATE cannot be read after the wipe, so it is not listed as kept.
+/// "the inspection lists the volumes that are not wiped". A volume whose keys need the salt in STATE cannot be read after the wipe, so it
+/// is not listed as kept.
 #[tokio::test]
 async fn a_volume_whose_keys_need_state_is_listed_as_wiped() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
@@ -291,6 +244,8 @@ async fn a_volume_whose_keys_need_state_is_listed_as_wiped() -> Result<()> {
     ensure!(seen.wiped == ["STATE", "EPHEMERAL", entry], "{seen:?}");
     let kept = |name: &str| seen.kept.iter().any(|volume| volume.name == name);
     ensure!(kept("u-plain") && !kept("u-secret"), "{seen:?}");
+    let is_meta = |volume: &VolumeView| volume.name.contains("META");
+    ensure!(seen.kept.iter().any(is_meta), "{seen:?}");
     request.confirm(orphan.uuid()).await?;
     request.reaches(ReclaimPhase::Done).await?;
     Ok(())
@@ -336,36 +291,9 @@ async fn the_inspection_lists_all_destroyed_volumes() -> Result<()> {
     Ok(())
 }
 
-/// "a Node of that name with another UUID is left and the result says kubectl delete node NAME".
-#[tokio::test]
-async fn a_node_with_another_system_uuid_is_kept() -> Result<()> {
-    let (world, alice) = (world().await?, alice().await?);
-    let setup = ClusterSetup {
-        adjust: |node| {
-            node.kubernetes_node = KubernetesNode {
-                system_uuid: Some("11111111-2222-4333-8444-555555555555".to_owned()),
-                ..KubernetesNode::default()
-            };
-        },
-        ..ClusterSetup::new("stranger")
-    };
-    let cluster = world.cluster(&setup).await?;
-    let orphan = cluster.node("orphan-1")?;
-    wait_for_node(&cluster, "stranger-orphan-1").await?;
-    let request = Request::create(&alice, orphan.address(), "stranger").await?;
-    let done = request.confirm_and_finish(orphan.uuid()).await?;
-    ensure!(node_exists(&cluster, "stranger-orphan-1").await?);
-    ensure!(
-        done.result
-            .as_deref()
-            .is_some_and(|text| text.contains("kubectl delete node stranger-orphan-1")),
-        "{done:?}"
-    );
-    Ok(())
-}
-
 /// "A hostname that differs from the Kubernetes Node name (a custom nodeName) leaves the Node".
 #[tokio::test]
+#[ignore = "runs in make test-more"]
 async fn a_node_with_another_name_is_kept() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let setup = ClusterSetup {
@@ -392,6 +320,7 @@ async fn a_node_with_another_name_is_kept() -> Result<()> {
 
 /// "the controller dials the node only after the cluster named by clusterRef was found".
 #[tokio::test]
+#[ignore = "runs in make test-more"]
 async fn no_machine_is_dialled_before_its_cluster_is_found() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let cluster = world
@@ -428,25 +357,10 @@ async fn no_machine_is_dialled_before_its_cluster_is_found() -> Result<()> {
     Ok(())
 }
 
-/// "A node that does not belong to that cluster cannot be dialled (its certificate is not signed by that CA)".
-#[tokio::test]
-async fn a_node_of_another_cluster_cannot_be_dialled() -> Result<()> {
-    let (world, alice) = (world().await?, alice().await?);
-    let cluster = world.cluster(&ClusterSetup::new("mine")).await?;
-    let other = world.cluster(&ClusterSetup::new("theirs")).await?;
-    let stranger = other.node("orphan-1")?;
-    let request = Request::create(&alice, stranger.address(), "mine").await?;
-    let status = request.reaches(ReclaimPhase::Refused).await?;
-    let text = status.result.clone().unwrap_or_default();
-    ensure!(text.contains("has a certificate of another CA"), "{text}");
-    ensure!(status.inspection.is_none(), "{status:?}");
-    ensure_eq!((stranger.calls().len(), cluster.resets()), (0, 0));
-    Ok(())
-}
-
 /// "an orphan control plane still in etcd is assessed like any other: its members are read"; "the reset is graceful
 /// when the cluster answers (leave etcd)"; "An orphan that is still a working member of its cluster … is reset gracefully".
 #[tokio::test]
+#[ignore = "runs in make test-more"]
 async fn an_orphan_control_plane_leaves_etcd_and_is_wiped() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let setup = ClusterSetup {
@@ -514,6 +428,11 @@ async fn a_reset_that_breaks_quorum_needs_force_and_the_cluster_name() -> Result
     ensure!(output.ok, "{output:?}");
     // etcd does not remove a member that its quorum needs, and a graceful reset requires the removal.
     let failed = forced.reaches(ReclaimPhase::Failed).await?;
+    let unwiped = conditions::reclaim::RETURNED_UNWIPED;
+    ensure!(
+        has_condition(&failed, conditions::FAILED, unwiped),
+        "{failed:?}"
+    );
     let text = failed.result.unwrap_or_default();
     ensure!(text.contains("forceUngraceful"), "{text}");
     ensure_eq!((orphan.in_maintenance(), cluster.resets()), (false, 1));
@@ -535,6 +454,7 @@ async fn a_reset_that_breaks_quorum_needs_force_and_the_cluster_name() -> Result
 
 /// "a removal that would … remove the last control plane is refused unless --force and the typed cluster name".
 #[tokio::test]
+#[ignore = "runs in make test-more"]
 async fn a_reset_of_the_last_control_plane_needs_force_and_the_cluster_name() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let setup = ClusterSetup {
@@ -677,6 +597,7 @@ async fn a_reclaim_with_a_talosconfig_also_deletes_the_node() -> Result<()> {
 /// "Who may ask is unchanged: the reclaim verb on machinereclaims, judged by the webhook"; "creates the request as the
 /// user (the webhook checks the audit annotations)".
 #[tokio::test]
+#[ignore = "runs in make test-more"]
 async fn the_requester_is_recorded_and_cannot_be_forged() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let cluster = world.cluster(&ClusterSetup::new("requester")).await?;
@@ -709,45 +630,6 @@ async fn the_requester_is_recorded_and_cannot_be_forged() -> Result<()> {
     Ok(())
 }
 
-/// "the request, its inspection and its audit stay in MachineReclaim status and Events as before"; [events-for-people]: each transition has
-/// exactly one Event.
-#[tokio::test]
-async fn a_finished_request_keeps_its_inspection_and_events() -> Result<()> {
-    let (world, alice) = (world().await?, alice().await?);
-    let cluster = world.cluster(&ClusterSetup::new("told")).await?;
-    let orphan = cluster.node("orphan-1")?;
-    let request = Request::create(&alice, orphan.address(), "told").await?;
-    let done = request.confirm_and_finish(orphan.uuid()).await?;
-    ensure!(
-        done.inspection
-            .is_some_and(|seen| seen.identity.uuid == orphan.uuid()),
-        "the inspection is gone"
-    );
-    ensure_eq!(
-        (done.reset.is_some(), done.completed_at.is_some()),
-        (true, true)
-    );
-    let wanted = [
-        conditions::reclaim::INSPECTING,
-        conditions::reclaim::AWAITING_CONFIRMATION,
-        conditions::reclaim::RESETTING,
-        conditions::reclaim::AWAITING_MAINTENANCE,
-        conditions::reclaim::DONE,
-    ];
-    let get = ["get", "events.events.k8s.io", "-n", NAMESPACE, "-o", "json"];
-    eventually("an Event for each transition", async || {
-        let events: serde_json::Value = serde_json::from_str(&alice.run(&get).await?)?;
-        let items = events["items"].as_array().cloned().unwrap_or_default();
-        let of_it = items
-            .iter()
-            .filter(|event| event["regarding"]["name"] == request.name);
-        let reasons: Vec<&str> = of_it.filter_map(|event| event["reason"].as_str()).collect();
-        let each_once = |reason| reasons.iter().filter(|one| *one == reason).count() == 1;
-        Ok(wanted.iter().all(each_once).then_some(()))
-    })
-    .await
-}
-
 /// [right-kubernetes-api]: with `kubernetesAccess: bundle`, the Node is deleted in another control plane, reached with
 /// an administrator's certificate minted from the bundle's Kubernetes CA.
 #[tokio::test]
@@ -758,7 +640,7 @@ async fn the_node_is_deleted_in_a_cluster_with_bundle_access() -> Result<()> {
         access: "bundle",
         ..ClusterSetup::new("remote")
     };
-    let cluster = ichor_ground::GroundCluster::start(&world.plane, &second, &setup).await?;
+    let cluster = GroundCluster::start(&world.plane, &second, &setup).await?;
     let orphan = cluster.node("orphan-1")?;
     eventually("the Node in the other control plane", async || {
         Ok(second
@@ -786,43 +668,41 @@ async fn the_node_is_deleted_in_a_cluster_with_bundle_access() -> Result<()> {
 /// [right-kubernetes-api]: `self` is refused if the root CA of the API server is not that of the bundle.
 #[tokio::test]
 async fn self_access_requires_the_root_ca_of_the_bundle() -> Result<()> {
-    let (world, alice) = (world().await?, alice().await?);
+    let world = world().await?;
+    let (second, _) = World::exclusive(ichor()).await?;
+    let setup = ClusterSetup {
+        access: "self",
+        ..ClusterSetup::new("not-self")
+    };
+    let cluster = GroundCluster::start(&world.plane, &second, &setup).await?;
+    let orphan = cluster.node("orphan-1")?;
+    wipe_without_kubernetes_access(&cluster, &orphan).await?;
+    ensure!(node_exists(&cluster, orphan.name()).await?);
+    Ok(())
+}
+
+/// [every-wait-ends]: the result names the command that deletes the Node.
+#[tokio::test]
+#[ignore = "runs in make test-more"]
+async fn a_reclaim_ends_although_its_node_cannot_be_deleted() -> Result<()> {
+    let world = world().await?;
     let (second, _) = World::exclusive(ichor()).await?;
     let setup = ClusterSetup {
         access: "self",
         orphans: 2,
-        ..ClusterSetup::new("not-self")
+        ..ClusterSetup::new("no-access")
     };
-    let cluster = ichor_ground::GroundCluster::start(&world.plane, &second, &setup).await?;
+    let cluster = GroundCluster::start(&world.plane, &second, &setup).await?;
     let nodes = [cluster.node("orphan-1")?, cluster.node("orphan-2")?];
     let mut requests = Vec::new();
     for orphan in &nodes {
-        // The API server that Ichor uses has a Node with the same name and system UUID. It belongs to another cluster and must be kept.
-        cluster
-            .kubectl()
-            .create_node(orphan.name(), orphan.uuid())
-            .await?;
-        let request = Request::create(&alice, orphan.address(), "not-self").await?;
-        let seen = request.inspected().await?;
-        ensure!(seen.node.is_none(), "{seen:?}");
-        let warned = |warning: &String| warning.contains("kubernetesAccess");
-        ensure!(seen.warnings.iter().any(warned), "{seen:?}");
-        request.confirm(orphan.uuid()).await?;
-        requests.push(request);
-    }
-    for request in &requests {
-        request
-            .until("the condition KubernetesUnavailable", |status| {
-                let mut all = status.conditions.iter();
-                all.any(|one| one.reason == conditions::reclaim::KUBERNETES_UNAVAILABLE)
-            })
-            .await?;
+        requests.push(wipe_without_kubernetes_access(&cluster, orphan).await?);
     }
     // This machine gets a new configuration before the controller can delete its Node. The reclaim still succeeds, because the machine was
     // wiped.
     let config = cluster
         .fleet
-        .machine_config("not-self", "not-self-orphan-2", Role::Worker)?;
+        .machine_config("no-access", "no-access-orphan-2", Role::Worker)?;
     ichor_ground::oracle::apply(nodes[1].address(), &config).await?;
     for (request, orphan) in requests.iter().zip(&nodes) {
         let done = request.reaches(ReclaimPhase::Done).await?;
@@ -835,7 +715,32 @@ async fn self_access_requires_the_root_ca_of_the_bundle() -> Result<()> {
     Ok(())
 }
 
-async fn node_exists(cluster: &ichor_ground::GroundCluster, name: &str) -> Result<bool> {
+/// Wipes an orphan of a cluster whose `kubernetesAccess: self` is wrong. Returns the request when it reports that the Node is not deleted.
+async fn wipe_without_kubernetes_access(
+    cluster: &GroundCluster,
+    orphan: &NodeHandle,
+) -> Result<Request> {
+    // The API server that Ichor uses has a Node with the same name and system UUID. It belongs to another cluster and must be kept.
+    cluster
+        .kubectl()
+        .create_node(orphan.name(), orphan.uuid())
+        .await?;
+    let request = Request::create(&alice().await?, orphan.address(), &cluster.name).await?;
+    let seen = request.inspected().await?;
+    ensure!(seen.node.is_none(), "{seen:?}");
+    let warned = |warning: &String| warning.contains("kubernetesAccess");
+    ensure!(seen.warnings.iter().any(warned), "{seen:?}");
+    request.confirm(orphan.uuid()).await?;
+    request
+        .until("the condition KubernetesUnavailable", |status| {
+            let mut all = status.conditions.iter();
+            all.any(|one| one.reason == conditions::reclaim::KUBERNETES_UNAVAILABLE)
+        })
+        .await?;
+    Ok(request)
+}
+
+async fn node_exists(cluster: &GroundCluster, name: &str) -> Result<bool> {
     let output = cluster
         .kubectl()
         .try_run(&["get", "node", name, "-o", "name"])
@@ -844,7 +749,7 @@ async fn node_exists(cluster: &ichor_ground::GroundCluster, name: &str) -> Resul
     Ok(output.ok)
 }
 
-async fn wait_for_node(cluster: &ichor_ground::GroundCluster, name: &str) -> Result<()> {
+async fn wait_for_node(cluster: &GroundCluster, name: &str) -> Result<()> {
     eventually(&format!("Node {name}"), async || {
         Ok(node_exists(cluster, name).await?.then_some(()))
     })

@@ -38,6 +38,7 @@ async fn wait_for_condition(
 /// [name-bundle-defects]: the condition names each defect of a bundle, and no machine is dialled. When the bundle is fixed, the request
 /// continues.
 #[tokio::test]
+#[ignore = "runs in make test-more"]
 async fn bundle_defects_are_reported_until_they_are_fixed() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let cluster = world
@@ -108,6 +109,7 @@ async fn bundle_defects_are_reported_until_they_are_fixed() -> Result<()> {
 
 /// [name-bundle-defects] (talos#10668): a reclaim works with ECDSA and RSA CAs.
 #[tokio::test]
+#[ignore = "runs in make test-more"]
 async fn machines_of_clusters_with_ecdsa_and_rsa_cas_are_reclaimed() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     for (name, os_ca) in [("ecdsa", Algorithm::Ecdsa), ("rsa", Algorithm::Rsa)] {
@@ -127,53 +129,6 @@ async fn machines_of_clusters_with_ecdsa_and_rsa_cas_are_reclaimed() -> Result<(
     Ok(())
 }
 
-/// [wrong-uuid-can-be-corrected]: after a wrong UUID, the request stays in `AwaitingConfirmation` with the condition `UUIDMismatch`, also
-/// if it is the right UUID in the other byte order [accept-both-byte-orders]. After the right UUID, the reclaim continues.
-#[tokio::test]
-async fn a_wrong_uuid_can_be_corrected() -> Result<()> {
-    let (world, alice) = (world().await?, alice().await?);
-    let cluster = world.cluster(&ClusterSetup::new("typed")).await?;
-    let orphan = cluster.node("orphan-1")?;
-    let request = Request::create(&alice, orphan.address(), "typed").await?;
-    request.inspected().await?;
-    let swapped = orphan
-        .uuid()
-        .parse::<ichor_crds::SystemUuid>()?
-        .swapped()
-        .to_string();
-    // No machine of another test may have this UUID, because its approval would be refused meanwhile.
-    let wrong = ["3b0e8d7c-1111-4222-8333-0123456789ab", &swapped];
-    for (generation, wrong) in (2..).zip(wrong) {
-        request.confirm(wrong).await?;
-        let status = request
-            .until("the condition UUIDMismatch", |status| {
-                has_condition(
-                    status,
-                    conditions::UUID_MISMATCH,
-                    conditions::reclaim::UUID_MISMATCH,
-                ) && status.observed_generation >= Some(generation)
-            })
-            .await?;
-        ensure!(
-            status.phase == ReclaimPhase::AwaitingConfirmation && status.reset.is_none(),
-            "{status:?}"
-        );
-    }
-    ensure!(cluster.resets() == 0, "a wrong UUID wiped something");
-    request.confirm(orphan.uuid()).await?;
-    let done = request.reaches(ReclaimPhase::Done).await?;
-    ensure!(
-        !has_condition(
-            &done,
-            conditions::UUID_MISMATCH,
-            conditions::reclaim::UUID_MISMATCH
-        ),
-        "{done:?}"
-    );
-    ensure!(cluster.resets() == 1);
-    Ok(())
-}
-
 /// A machine of another managed cluster is refused (record 0136, "Credentials"). With the credentials of the request's cluster, it cannot
 /// be dialled. With a talosconfig of its own cluster, it is refused as well.
 #[tokio::test]
@@ -182,6 +137,16 @@ async fn a_machine_of_another_managed_cluster_is_refused_with_any_credential() -
     let mine = world.cluster(&ClusterSetup::new("this")).await?;
     let other = world.cluster(&ClusterSetup::new("that")).await?;
     let stranger = other.node("orphan-1")?;
+    let request = Request::create(&alice, stranger.address(), "this").await?;
+    let refused = request.reaches(ReclaimPhase::Refused).await?;
+    ensure!(
+        refused.inspection.is_none(),
+        "the machine was read: {refused:?}"
+    );
+    let text = refused.result.unwrap_or_default();
+    ensure!(text.contains("has a certificate of another CA"), "{text}");
+    ensure!(stranger.calls().is_empty(), "{:?}", stranger.calls());
+
     let admin = mine.kubectl();
     let secret = json!({
         "apiVersion": "v1", "kind": "Secret", "type": ichor_crds::TALOSCONFIG_SECRET_TYPE,
@@ -199,24 +164,13 @@ async fn a_machine_of_another_managed_cluster_is_refused_with_any_credential() -
             && text.contains("--cluster that"),
         "{text}"
     );
-
-    let request = Request::create(&alice, stranger.address(), "this").await?;
-    let refused = request.reaches(ReclaimPhase::Refused).await?;
-    ensure!(
-        refused.inspection.is_none(),
-        "the machine was read: {refused:?}"
-    );
-    ensure!(
-        refused
-            .result
-            .is_some_and(|text| text.contains("has a certificate of another CA"))
-    );
     ensure_eq!((other.resets(), mine.resets()), (0, 0));
     Ok(())
 }
 
 /// [poll-what-time-fixes]: a machine that is not reachable before its reset was recorded is dialled again.
 #[tokio::test]
+#[ignore = "runs in make test-more"]
 async fn an_unreachable_machine_is_dialled_again() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let cluster = world.cluster(&ClusterSetup::new("dark")).await?;
@@ -247,14 +201,8 @@ async fn an_unreachable_machine_is_dialled_again() -> Result<()> {
 #[tokio::test]
 async fn a_machine_waits_while_the_bundle_of_its_cluster_is_unreadable() -> Result<()> {
     let world = world().await?;
-    let setup = ClusterSetup {
-        control_planes: 3,
-        orphans: 0,
-        orphan_control_planes: 1,
-        ..ClusterSetup::new("unread")
-    };
-    let cluster = world.cluster(&setup).await?;
-    let (admin, orphan) = (cluster.kubectl(), cluster.node("orphan-cp-1")?);
+    let cluster = world.cluster(&ClusterSetup::new("unread")).await?;
+    let (admin, orphan) = (cluster.kubectl(), cluster.node("orphan-1")?);
     let ready = [
         "wait",
         "taloscluster/unread",
@@ -291,6 +239,7 @@ async fn a_machine_waits_while_the_bundle_of_its_cluster_is_unreadable() -> Resu
 
 /// [deadline-for-every-call]: every call has a deadline, and the TLS handshake as well.
 #[tokio::test]
+#[ignore = "runs in make test-more"]
 async fn a_call_to_a_hanging_machine_times_out_and_is_retried() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let cluster = world
@@ -331,6 +280,7 @@ async fn a_call_to_a_hanging_machine_times_out_and_is_retried() -> Result<()> {
 /// [tolerate-clock-skew] (topf#27, talos#2889): certificates are backdated, so that a clock may be some minutes behind. If a clock is hours
 /// off, the error names the clocks.
 #[tokio::test]
+#[ignore = "runs in make test-more"]
 async fn clock_skew_is_reported() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let cluster = world.cluster(&ClusterSetup::new("clocks")).await?;
@@ -352,28 +302,6 @@ async fn clock_skew_is_reported() -> Result<()> {
     // Certificates are backdated by ten minutes, so eight minutes are accepted.
     orphan.set_clock_offset(-480).await?;
     request.inspected().await?;
-    Ok(())
-}
-
-/// [keep-quorum] (CACPPT#193): a reset of one of two members is refused, although both are healthy.
-#[tokio::test]
-async fn a_reset_of_one_of_two_members_is_refused() -> Result<()> {
-    let (world, alice) = (world().await?, alice().await?);
-    let setup = ClusterSetup {
-        orphans: 0,
-        orphan_control_planes: 1,
-        ..ClusterSetup::new("two")
-    };
-    let cluster = world.cluster(&setup).await?;
-    let orphan = cluster.node("orphan-cp-1")?;
-    let request = Request::create(&alice, orphan.address(), "two").await?;
-    let refused = request.reaches(ReclaimPhase::Refused).await?;
-    let text = refused.result.unwrap_or_default();
-    ensure!(
-        text.contains("--force") && text.contains("\"two\""),
-        "{text}"
-    );
-    ensure!(cluster.resets() == 0);
     Ok(())
 }
 

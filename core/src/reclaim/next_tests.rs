@@ -3,7 +3,9 @@
 use super::*;
 use crate::disruption::Transition as _;
 use crate::reclaim::status::Draft;
-use ichor_crds::{LocalReference, MachineIdentity, MachineRole, ReclaimPhase, ResetTries};
+use ichor_crds::{
+    LocalReference, MachineIdentity, MachineRole, NodeView, ReclaimPhase, ResetTries,
+};
 
 const UUID: &str = "4c4c4544-0042-3510-8052-b4c04f463133";
 const SWAPPED: &str = "44454c4c-4200-1035-8052-b4c04f463133";
@@ -346,6 +348,38 @@ fn a_changed_role_cluster_or_identity_after_consent_is_refused() {
 }
 
 #[test]
+fn a_refusal_after_the_consent_names_the_change_and_the_remedy() {
+    type Change = fn(&mut ReclaimInspection);
+    let changes: [(&str, Change); 3] = [
+        ("has another role", |seen| {
+            seen.role = Some(MachineRole::ControlPlane);
+        }),
+        ("belongs to another cluster", |seen| {
+            seen.managed_cluster = None;
+        }),
+        (
+            "Kubernetes node that would be deleted (none when it was shown, worker-7 now)",
+            |seen| {
+                seen.node = Some(NodeView {
+                    name: "worker-7".to_owned(),
+                    matches: true,
+                });
+            },
+        ),
+    ];
+    for (what, change) in changes {
+        let Err(Step::End(ending)) = judge(|facts, _, _| change(&mut facts.inspection)) else {
+            panic!("{what}: it goes on");
+        };
+        assert_eq!(ending.phase, ReclaimPhase::Refused, "{what}");
+        assert_eq!(ending.reason, reason::CHANGED_AFTER_CONSENT, "{what}");
+        for words in [what, "nothing was sent", "create a new one"] {
+            assert!(ending.result.contains(words), "{words}: {}", ending.result);
+        }
+    }
+}
+
+#[test]
 fn the_fresh_assessment_refuses_as_the_first_one_would() {
     let step =
         judge(|_, assessment, _| assessment.refusals.push("no".to_owned())).expect_err("refused");
@@ -535,6 +569,8 @@ fn a_control_plane_that_is_no_member_is_reset_while_it_boots() {
     assert!(!ungraceful(|_| {}).expect("a record").graceful);
     let more = ungraceful(|seen| seen.wiped.push("u-db".to_owned())).expect_err("more to lose");
     assert_eq!(ends(&more), Some(reason::CHANGED_AFTER_CONSENT));
+    let names_volume = matches!(&more, Step::End(ending) if ending.result.contains("u-db"));
+    assert!(names_volume, "{more:?}");
 }
 
 /// Bob adds a flag to the request of Alice after she has read the inspection.

@@ -3,6 +3,7 @@
 use super::*;
 use crate::identity::Sign;
 use crate::machine::Cause;
+use ichor_crds::conditions::UUID_MISMATCH;
 use ichor_crds::{
     LocalReference, MachineIdentity, MachineReclaimSpec, MachineRole, ReclaimInspection,
     ReclaimProgress, ResetRecord,
@@ -126,6 +127,34 @@ fn a_request_goes_from_inspection_to_consent_to_reset() {
     let status = plan.status().clone();
     assert_eq!(status.phase, ReclaimPhase::Resetting);
     assert!(status.reset.is_some() && status.tries.is_some_and(|tries| tries.count == 1));
+}
+
+/// [wrong-uuid-can-be-corrected]: the right UUID in the other byte order is also wrong [accept-both-byte-orders].
+#[test]
+fn a_wrong_uuid_can_be_corrected() {
+    let mut snapshot = new(10);
+    step(&mut snapshot, Reading::Nothing);
+    step(&mut snapshot, Reading::Inspection(Box::new(findings())));
+    for (typed, is_wrong) in [
+        ("5f1e0000-0042-3510-8052-b4c04f463133", true),
+        ("44454c4c-4200-1035-8052-b4c04f463133", true),
+        (UUID, false),
+    ] {
+        snapshot.request.spec.confirm_uuid = Some(typed.to_owned());
+        assert_eq!(visit(&snapshot, &SETTINGS), Visit::Nothing, "{typed}");
+        step(&mut snapshot, Reading::Nothing);
+        let status = snapshot.status();
+        assert_eq!(status.phase, ReclaimPhase::AwaitingConfirmation, "{typed}");
+        assert!(status.reset.is_none(), "{typed}");
+        let is_reported = status.conditions.iter().any(|one| {
+            one.type_ == UUID_MISMATCH
+                && one.status == "True"
+                && one.reason == reason::UUID_MISMATCH
+        });
+        assert_eq!(is_reported, is_wrong, "{typed}");
+        let resets = visit(&snapshot, &SETTINGS) == Visit::Reset { lock: None };
+        assert_eq!(resets, !is_wrong, "{typed}");
+    }
 }
 
 /// A consent alone does not reset a machine.

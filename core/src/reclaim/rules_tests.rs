@@ -1,7 +1,11 @@
 //! Tests the sentences of record 0136 and the rules of docs/design.md that belong to them.
 
 use super::*;
-use ichor_crds::{EtcdMemberView, LocalReference, MachineIdentity, ReclaimInspection};
+use crate::Parsed;
+use crate::reclaim::approved::candidates;
+use ichor_crds::{
+    EtcdMemberView, LocalReference, MachineIdentity, ReclaimInspection, TalosMachine,
+};
 
 const UUID: &str = "4c4c4544-0042-3510-8052-b4c04f463133";
 const SWAPPED: &str = "44454c4c-4200-1035-8052-b4c04f463133";
@@ -132,6 +136,75 @@ fn another_machine_with_the_uuid_of_an_approved_one_is_refused_and_that_one_stay
     }
 }
 
+/// Assesses the orphan while there is a TalosMachine with this approval and identity, at another address.
+fn judge_with_machine(approval: &str, identity: &MachineIdentity) -> Assessment {
+    let stored = serde_json::json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosMachine", "metadata": {"name": identity.uuid},
+        "spec": {"approval": approval, "clusterRef": {"name": "prod"}, "hostname": "worker-3", "endpoint": "10.5.0.3", "identity": identity},
+    });
+    let machines: [Parsed<TalosMachine>; 1] = [Parsed::read(&stored).expect("a machine")];
+    let facts = orphan();
+    let found = candidates(&machines, &facts.inspection, "10.5.0.7").expect("every field");
+    let approved: Vec<ApprovedMachine> = found
+        .into_iter()
+        .filter_map(|(sign, machine)| ApprovedMachine::new(machine, sign, false))
+        .collect();
+    judge(&spec(), &facts, &approved)
+}
+
+#[test]
+fn record_0136_a_pending_or_rejected_machine_is_an_orphan() {
+    for (approval, refusals) in [("Pending", 0), ("Rejected", 0), ("Approved", 1)] {
+        let said = judge_with_machine(approval, &identity());
+        assert_eq!(said.refusals.len(), refusals, "{approval}: {said:?}");
+    }
+}
+
+/// [accept-both-byte-orders] [same-uuid-is-conflict]
+#[test]
+fn a_machine_with_the_uuid_or_the_hardware_of_an_approved_one_is_refused() {
+    let old_uuid = "5f1e0000-0042-3510-8052-b4c04f463133";
+    let with_uuid = |uuid: &str| MachineIdentity {
+        uuid: uuid.to_owned(),
+        ..identity()
+    };
+    let other_hardware = MachineIdentity {
+        serial: "7C6SG24".to_owned(),
+        macs: vec!["02:00:00:00:00:09".to_owned()],
+        ..identity()
+    };
+    for (what, stored, words, abandon) in [
+        (
+            "the other byte order",
+            with_uuid(SWAPPED),
+            vec!["Use Remove node: ichor node remove worker-3"],
+            false,
+        ),
+        (
+            "a new UUID",
+            with_uuid(old_uuid),
+            vec![
+                old_uuid,
+                "the serial number and a MAC address match",
+                "ichor node remove worker-3",
+            ],
+            true,
+        ),
+        (
+            "only the UUID",
+            other_hardware,
+            vec!["has the same UUID as"],
+            false,
+        ),
+    ] {
+        let text = judge_with_machine("Approved", &stored).refusals.concat();
+        for word in words {
+            assert!(text.contains(word), "{what}: {word} is not in {text}");
+        }
+        assert_eq!(text.contains("abandon"), abandon, "{what}: {text}");
+    }
+}
+
 #[test]
 fn the_place_of_an_approved_machine_is_refused_unless_that_one_answers_elsewhere() {
     let away = approved(SWAPPED, Sign::Place("has the host name of"));
@@ -244,7 +317,9 @@ fn record_0136_quorum_and_the_last_control_plane_need_force_and_the_typed_name()
             assert_eq!(said.refusals, Vec::<String>::new(), "{what}");
             continue;
         };
-        assert!(said.refusals.concat().contains(text), "{what}: {said:?}");
+        for words in [text, "(--force)", "the name of the cluster: \"prod\""] {
+            assert!(said.refusals.concat().contains(words), "{what}: {said:?}");
+        }
         let mut forced = spec();
         forced.force = Some(true);
         let said = judge(&forced, &facts, &[]);

@@ -203,7 +203,13 @@ fn two_minutes_on_the_recorded_boot_is_recorded_not_observed() {
 #[test]
 fn an_ok_is_not_an_effect() {
     let failed = look(&record(true), &configured("boot-1", Stage::Running), 120);
-    assert_eq!(failure(&failed), Some(reason::RESET_NOT_CARRIED_OUT));
+    let WatchResult::Failed(ending) = failed else {
+        panic!("it goes on: {failed:?}")
+    };
+    assert_eq!(ending.reason, reason::RESET_NOT_CARRIED_OUT);
+    for words in ["accepted", "boot-1"] {
+        assert!(ending.result.contains(words), "{words}: {}", ending.result);
+    }
     // A reset may take 20 minutes, because the machine is drained and leaves etcd.
     for stage in [Stage::Resetting, Stage::Rebooting] {
         assert_eq!(
@@ -216,12 +222,16 @@ fn an_ok_is_not_an_effect() {
 
 #[test]
 fn a_return_with_the_old_ca_on_a_new_boot_is_a_failure() {
-    for stage in [Stage::Booting, Stage::Running] {
-        let failed = look(&record(true), &configured("boot-2", stage), 60);
+    for (stage, accepted) in [
+        (Stage::Booting, true),
+        (Stage::Running, true),
+        (Stage::Running, false),
+    ] {
+        let failed = look(&record(accepted), &configured("boot-2", stage), 60);
         assert_eq!(
             failure(&failed),
             Some(reason::RETURNED_UNWIPED),
-            "{stage:?}"
+            "{stage:?} {accepted}"
         );
     }
 }

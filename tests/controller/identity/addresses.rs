@@ -1,12 +1,15 @@
 //! The address of a machine may change, so it does not identify the machine.
 
 use super::has_reason;
-use crate::common::{alice, world};
+use crate::common::{alice, ichor, world};
 use anyhow::{Context, Result, ensure};
 use ichor_crds::conditions::{OVERDUE, reclaim as reason};
 use ichor_crds::{ReclaimPhase, TalosMachine};
 use ichor_ground::controller::NAMESPACE;
-use ichor_ground::{ClusterSetup, GroundCluster, Request, ensure_eq, eventually, promptly};
+use ichor_ground::world::operator;
+use ichor_ground::{
+    ClusterSetup, Controller, GroundCluster, Request, World, ensure_eq, eventually, promptly,
+};
 use ichor_simulator::{Action, Fault, NodeHandle, NodeSpec, Stage, StartMode};
 use ichor_talos::{Dialer, DialerOptions};
 use serde_json::json;
@@ -21,32 +24,6 @@ pub(crate) fn unused_address(node: &NodeHandle, last: u8) -> IpAddr {
         }
         v6 @ IpAddr::V6(_) => v6,
     }
-}
-
-/// [same-connection] (omni#888): two machines swap addresses between inspection and consent. Neither is reset.
-#[tokio::test]
-async fn no_reset_is_sent_if_machines_swapped_their_addresses() -> Result<()> {
-    let (world, alice) = (world().await?, alice().await?);
-    let setup = ClusterSetup {
-        orphans: 2,
-        ..ClusterSetup::new("swapped")
-    };
-    let cluster = world.cluster(&setup).await?;
-    let (one, two) = (cluster.node("orphan-1")?, cluster.node("orphan-2")?);
-    let (first, second) = (one.address(), two.address());
-    let request = Request::create(&alice, first, "swapped").await?;
-    request.inspected().await?;
-    one.move_to(unused_address(&one, 100)).await?;
-    two.move_to(first).await?;
-    one.move_to(second).await?;
-    request.confirm(one.uuid()).await?;
-    let status = request.reaches(ReclaimPhase::Refused).await?;
-    ensure!(
-        has_reason(&status, reason::CHANGED_AFTER_CONSENT),
-        "{status:?}"
-    );
-    ensure!(cluster.resets() == 0, "a machine was reset");
-    Ok(())
 }
 
 /// [same-connection]: the identity is read on the connection that would send the reset. If any part of it differs, no changing call is
@@ -100,6 +77,7 @@ async fn no_reset_is_sent_if_the_identity_changed() -> Result<()> {
 
 /// [ipv6-everywhere] (CABPT 0044f9b, talos-operator#53, talos#13403): a complete reclaim at an IPv6 address.
 #[tokio::test]
+#[ignore = "runs in make test-more"]
 async fn a_machine_at_an_ipv6_address_is_reclaimed() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let setup = ClusterSetup {
@@ -172,9 +150,12 @@ async fn a_machine_that_returns_at_another_address_completes_its_request() -> Re
 /// A machine with another CA at the address might be the wiped one with a new configuration. The condition asks the user to check this.
 #[tokio::test]
 async fn an_overdue_request_reports_another_ca_at_the_address() -> Result<()> {
-    let (world, alice) = (world().await?, alice().await?);
-    let cluster = world.cluster(&ClusterSetup::new("replaced")).await?;
-    let others = world.cluster(&ClusterSetup::new("replacing")).await?;
+    let (plane, options) = World::exclusive(ichor()).await?;
+    let options = options.with("--reclaim-overdue", "3s");
+    let _controller = Controller::start(&plane, &options).await?;
+    let cluster = GroundCluster::start(&plane, &plane, &ClusterSetup::new("replaced")).await?;
+    let others = GroundCluster::start(&plane, &plane, &ClusterSetup::new("replacing")).await?;
+    let alice = operator(&plane, "alice").await?;
     let (orphan, other) = (cluster.node("orphan-1")?, others.node("orphan-1")?);
     let old = orphan.address();
     let request = Request::create(&alice, old, "replaced").await?;

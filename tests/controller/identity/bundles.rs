@@ -47,6 +47,16 @@ async fn a_reclaim_without_a_bundle_wakes_its_cluster() -> Result<()> {
     is_ready(&cluster, "False").await?;
     cluster.replace_bundle(&cluster.bundle.yaml()?).await?;
     is_ready(&cluster, "True").await?;
+    // The Event about the unreachable machine is repeated, and counted as a series.
+    waits_for(reason::UNREACHABLE).await?;
+    let of_request = format!("--field-selector=involvedObject.name={}", request.name);
+    let counts = "jsonpath={.items[*].series.count}";
+    let get = ["get", "events", "-n", NAMESPACE, &of_request, "-o", counts];
+    eventually("a series of Events", async || {
+        let counts = cluster.kubectl().run(&get).await?;
+        Ok((!counts.trim().is_empty()).then_some(()))
+    })
+    .await?;
     orphan.power_on();
     request.inspected().await?;
     ensure!(cluster.resets() == 0);
@@ -55,6 +65,7 @@ async fn a_reclaim_without_a_bundle_wakes_its_cluster() -> Result<()> {
 
 /// The API server uses the user agent as the name of the field manager.
 #[tokio::test]
+#[ignore = "runs in make test-more"]
 async fn a_status_has_the_controller_as_its_field_manager() -> Result<()> {
     let cluster = world().await?.cluster(&ClusterSetup::new("signed")).await?;
     is_ready(&cluster, "True").await?;

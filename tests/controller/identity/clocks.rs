@@ -11,6 +11,7 @@ use ichor_ground::{
     ClusterSetup, Controller, ControllerOptions, GroundCluster, MovedClock, Request, World,
     ensure_eq, eventually,
 };
+use std::time::Duration;
 
 /// The UUID is confirmed while no controller runs. When one starts, the consent has expired, and the machine is not wiped.
 #[tokio::test]
@@ -26,10 +27,6 @@ async fn a_consent_that_expired_without_a_controller_is_refused() -> Result<()> 
         ..options.clone()
     };
     let _webhook = Controller::start(&plane, &webhook).await?;
-    let options = options
-        .with("--lease-duration", "20s")
-        .with("--lease-renew-deadline", "15s")
-        .with("--lock-duration", "24s");
     let options = ControllerOptions {
         webhook: free_address()?,
         ..options.with("--reclaim-consent", "5s")
@@ -40,9 +37,10 @@ async fn a_consent_that_expired_without_a_controller_is_refused() -> Result<()> 
     let alice = operator(&plane, "alice").await?;
     let request = Request::create(&alice, orphan.address(), "unseen").await?;
     request.inspected().await?;
-    // Its lease is valid for 20 s, so there is no leader for that time.
-    controller.kill().await?;
+    controller.kill_with_lease(&plane).await?;
     request.confirm(orphan.uuid()).await?;
+    // The consent expires during this time.
+    tokio::time::sleep(Duration::from_secs(5)).await;
     let _controller = Controller::start(&plane, &options).await?;
     let status = request.reaches(ReclaimPhase::Refused).await?;
     ensure!(has_reason(&status, reason::CONSENT_EXPIRED), "{status:?}");
@@ -52,6 +50,7 @@ async fn a_consent_that_expired_without_a_controller_is_refused() -> Result<()> 
 
 /// The clock of the leader is ahead by more than the history. Ended requests are kept, because the clock of the API server is used.
 #[tokio::test]
+#[ignore = "runs in make test-more"]
 async fn a_clock_that_is_ahead_does_not_prune_ended_requests() -> Result<()> {
     let (plane, options) = World::exclusive(ichor()).await?;
     let clock = MovedClock::new(plane.folder())?;

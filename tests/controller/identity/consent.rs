@@ -8,10 +8,7 @@ use ichor_crds::conditions::reclaim as reason;
 use ichor_crds::{MachineReclaimStatus, ReclaimPhase};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::world::operator;
-use ichor_ground::{
-    ClusterSetup, Controller, GroundCluster, Request, World, ensure_eq, eventually,
-};
-use ichor_simulator::KubernetesNode;
+use ichor_ground::{ClusterSetup, Controller, GroundCluster, Request, World, ensure_eq};
 use serde_json::json;
 
 /// Waits until the request is refused with this reason, with all of `words` in the result and without a reset.
@@ -72,34 +69,6 @@ async fn a_machine_that_returns_with_more_volumes_is_refused() -> Result<()> {
     Ok(())
 }
 
-/// The kubelet of the machine registers after the inspection. The consent does not include the deletion of this Node.
-#[tokio::test]
-async fn a_node_that_the_inspection_did_not_show_is_not_deleted() -> Result<()> {
-    let (world, alice) = (world().await?, alice().await?);
-    let setup = ClusterSetup {
-        adjust: |node| node.kubernetes_node.skip = true,
-        ..ClusterSetup::new("late-node")
-    };
-    let cluster = world.cluster(&setup).await?;
-    let orphan = cluster.node("orphan-1")?;
-    let request = Request::create(&alice, orphan.address(), "late-node").await?;
-    ensure!(request.inspected().await?.node.is_none());
-    orphan.register_as(KubernetesNode::default());
-    eventually("its Node", async || {
-        let there = super::node_exists(&cluster, "late-node-orphan-1").await?;
-        Ok(there.then_some(()))
-    })
-    .await?;
-    request.confirm(orphan.uuid()).await?;
-    let words = [
-        "Kubernetes node",
-        "none when it was shown, late-node-orphan-1 now",
-    ];
-    expect_refusal(&cluster, &request, &words).await?;
-    ensure!(super::node_exists(&cluster, "late-node-orphan-1").await?);
-    Ok(())
-}
-
 /// Quorum would not be lost, but a member that was healthy in the inspection is no longer healthy.
 #[tokio::test]
 async fn a_reset_is_refused_if_a_member_became_unhealthy_after_the_inspection() -> Result<()> {
@@ -127,6 +96,7 @@ async fn a_reset_is_refused_if_a_member_became_unhealthy_after_the_inspection() 
 
 /// Neither an unreachable machine, nor a lock with another holder, nor a restart of the controller extends the consent.
 #[tokio::test]
+#[ignore = "runs in make test-more"]
 async fn an_expired_consent_is_refused() -> Result<()> {
     let (plane, options) = World::exclusive(ichor()).await?;
     let options = options.with("--reclaim-consent", "10s");

@@ -6,7 +6,7 @@ use super::has_reason;
 use crate::common::{alice, world};
 use anyhow::{Context, Result, ensure};
 use ichor_crds::ReclaimPhase;
-use ichor_crds::conditions::{FAILED, OVERDUE, reclaim as reason};
+use ichor_crds::conditions::{OVERDUE, reclaim as reason};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::request::has_condition;
 use ichor_ground::{ClusterSetup, GroundCluster, Request, ensure_eq, eventually, oracle, promptly};
@@ -27,44 +27,6 @@ async fn inspected_request_in(
     let request = Request::create(&alice, orphan.address(), &setup.name).await?;
     request.inspected().await?;
     Ok((cluster, orphan, request))
-}
-
-/// [verify-the-effect]: Talos answers OK but ignores the request, because another sequence holds the lock.
-#[tokio::test]
-async fn an_accepted_reset_without_effect_fails() -> Result<()> {
-    let (cluster, orphan, request) = inspected_request("dropped").await?;
-    let boot = orphan.boot_id();
-    orphan.occupy_sequence();
-    request.confirm(orphan.uuid()).await?;
-    let status = request.reaches(ReclaimPhase::Failed).await?;
-    ensure!(
-        has_reason(&status, reason::RESET_NOT_CARRIED_OUT),
-        "{status:?}"
-    );
-    let text = status.result.unwrap_or_default();
-    ensure!(text.contains("accepted") && text.contains(&boot), "{text}");
-    ensure_eq!((orphan.sequence_errors().len(), cluster.resets()), (1, 1));
-    Ok(())
-}
-
-/// [verify-the-effect]: the machine returns on a new boot with the old CA. The request fails, and the result describes this.
-#[tokio::test]
-async fn a_machine_that_rebooted_without_a_wipe_fails() -> Result<()> {
-    let (cluster, orphan, request) = inspected_request("rebooted").await?;
-    orphan.occupy_sequence();
-    orphan.fault(Fault::on("Reset", Action::LoseAnswer));
-    request.confirm(orphan.uuid()).await?;
-    eventually("the reset to be sent", async || {
-        Ok((cluster.resets() == 1).then_some(()))
-    })
-    .await?;
-    orphan.power_off();
-    orphan.clear_faults();
-    orphan.power_on();
-    let status = request.reaches(ReclaimPhase::Failed).await?;
-    ensure!(has_reason(&status, reason::RETURNED_UNWIPED), "{status:?}");
-    ensure_eq!((cluster.resets(), orphan.in_maintenance()), (1, false));
-    Ok(())
 }
 
 /// After the wipe, a machine gets a configuration from its platform and is a member again before it was seen in maintenance mode. The
@@ -106,23 +68,26 @@ async fn a_wiped_machine_with_a_new_configuration_is_recognised() -> Result<()> 
     Ok(())
 }
 
-/// [keep-uncertain-records]: the reset has an effect, but the response is lost or the connection breaks. The machine is watched, and no
-/// second reset is sent.
+/// [keep-uncertain-records]: the reset has an effect, but the connection breaks before the response.
 #[tokio::test]
 async fn a_reset_with_a_lost_response_is_sent_only_once() -> Result<()> {
-    for (name, action) in [
-        ("lost-answer", Action::LoseAnswer),
-        ("broken-after", Action::DropAfter),
-    ] {
-        let (cluster, orphan, request) = inspected_request(name).await?;
-        orphan.fault(Fault::on("Reset", action));
-        request.confirm(orphan.uuid()).await?;
-        request.reaches(ReclaimPhase::Done).await?;
-        ensure_eq!(
-            (name, orphan.in_maintenance(), cluster.resets()),
-            (name, true, 1)
-        );
-    }
+    reclaim_without_a_response("broken-after", Action::DropAfter).await
+}
+
+/// [keep-uncertain-records]: the reset has an effect, but the machine never responds.
+#[tokio::test]
+#[ignore = "runs in make test-more"]
+async fn a_reset_that_is_never_answered_is_sent_only_once() -> Result<()> {
+    reclaim_without_a_response("lost-answer", Action::LoseAnswer).await
+}
+
+/// Checks that the machine is watched until it returns, and that no second reset is sent.
+async fn reclaim_without_a_response(name: &str, action: Action) -> Result<()> {
+    let (cluster, orphan, request) = inspected_request(name).await?;
+    orphan.fault(Fault::on("Reset", action));
+    request.confirm(orphan.uuid()).await?;
+    request.reaches(ReclaimPhase::Done).await?;
+    ensure_eq!((orphan.in_maintenance(), cluster.resets()), (true, 1));
     Ok(())
 }
 
@@ -150,25 +115,9 @@ async fn a_reset_that_was_recorded_but_not_observed_is_not_repeated() -> Result<
     Ok(())
 }
 
-/// [keep-uncertain-records]: a definite rejection removes the record. If a retry cannot succeed, the request ends, and a new one is
-/// required.
-#[tokio::test]
-async fn the_record_of_a_rejected_reset_is_removed() -> Result<()> {
-    let (cluster, orphan, request) = inspected_request("refusing").await?;
-    orphan.fault(refusal(7, "not authorized"));
-    request.confirm(orphan.uuid()).await?;
-    let status = request.reaches(ReclaimPhase::Refused).await?;
-    ensure!(status.reset.is_none(), "{status:?}");
-    ensure!(
-        has_condition(&status, FAILED, reason::TALOS_CONNECT_FAILED),
-        "{status:?}"
-    );
-    ensure!(cluster.resets() == 1);
-    Ok(())
-}
-
 /// [keep-uncertain-records]: a busy machine has not processed the reset either, so it is sent again later.
 #[tokio::test]
+#[ignore = "runs in make test-more"]
 async fn a_reset_that_a_busy_machine_rejected_is_repeated() -> Result<()> {
     let (_cluster, orphan, request) = inspected_request("busy").await?;
     orphan.fault(refusal(9, "another sequence is in progress").times(1));
@@ -191,6 +140,7 @@ async fn a_reset_that_a_busy_machine_rejected_is_repeated() -> Result<()> {
 /// A user changes a label of the request between the record and the response of Talos. The response is still stored, so that the result is
 /// complete.
 #[tokio::test]
+#[ignore = "runs in make test-more"]
 async fn the_response_is_stored_if_the_request_was_changed() -> Result<()> {
     let (cluster, orphan, request) = inspected_request("labelled").await?;
     orphan.fault(Fault::on("Reset", Action::Hold));
@@ -219,6 +169,7 @@ async fn the_response_is_stored_if_the_request_was_changed() -> Result<()> {
 /// [every-wait-ends]: if a machine does not return in time, a condition describes the reset and its time, and the controller continues to
 /// look for the machine. If it returns later, the request is done.
 #[tokio::test]
+#[ignore = "runs in make test-more"]
 async fn an_overdue_machine_is_reported_and_can_still_return() -> Result<()> {
     // The machine stays off long enough for the test to power it off.
     let timings = Timings {
@@ -274,7 +225,7 @@ fn refusal(code: i32, message: &str) -> Fault {
 #[tokio::test]
 async fn the_deletion_of_a_request_after_its_reset_is_reported() -> Result<()> {
     let (cluster, orphan, request) = inspected_request("deleted").await?;
-    orphan.fault(Fault::on("Reset", Action::Hang));
+    orphan.fault(Fault::on("Reset", Action::Hold));
     request.confirm(orphan.uuid()).await?;
     eventually("the reset to be sent", async || {
         Ok((cluster.resets() == 1).then_some(()))
@@ -284,6 +235,7 @@ async fn the_deletion_of_a_request_after_its_reset_is_reported() -> Result<()> {
     kubectl
         .run(&["delete", "machinereclaim", &request.name, "-n", NAMESPACE])
         .await?;
+    orphan.clear_faults();
     let of_request = format!("--field-selector=involvedObject.name={}", request.name);
     eventually("the Event", async || {
         let text = kubectl

@@ -3,7 +3,6 @@
 
 mod addresses;
 mod bundles;
-mod changed;
 mod clocks;
 mod consent;
 mod effect;

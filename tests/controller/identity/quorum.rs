@@ -103,41 +103,10 @@ async fn two_of_four_control_planes_are_reset_one_after_the_other() -> Result<()
     Ok(())
 }
 
-/// Two of three members are orphans, and only one approved control plane can confirm the health of members. Neither orphan is reset
-/// [unknown-is-unhealthy].
-#[tokio::test]
-async fn members_with_unknown_health_are_not_reset() -> Result<()> {
-    let setup = ClusterSetup {
-        control_planes: 1,
-        orphans: 0,
-        orphan_control_planes: 2,
-        ..ClusterSetup::new("two-of-three")
-    };
-    let cluster = world().await?.cluster(&setup).await?;
-    let alice = alice().await?;
-    let mut requests = Vec::new();
-    for short in ["orphan-cp-1", "orphan-cp-2"] {
-        let address = cluster.node(short)?.address();
-        requests.push(Request::create(&alice, address, "two-of-three").await?);
-    }
-    for request in &requests {
-        let status = request.reaches(ReclaimPhase::Refused).await?;
-        let text = status.result.unwrap_or_default();
-        ensure!(text.contains("quorum"), "{text}");
-    }
-    ensure_eq!(
-        (
-            cluster.resets(),
-            cluster.fleet.etcd_members("two-of-three")?.len()
-        ),
-        (0, 3)
-    );
-    Ok(())
-}
-
 /// A control plane lists the members of etcd, but not which member it is, and another one is down. The request waits, because the effect on
 /// the quorum is unknown, and no reset is sent.
 #[tokio::test]
+#[ignore = "runs in make test-more"]
 async fn a_request_waits_while_the_member_of_its_machine_is_unknown() -> Result<()> {
     let setup = ClusterSetup {
         control_planes: 3,

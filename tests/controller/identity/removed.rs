@@ -1,11 +1,9 @@
 //! A control plane was removed from etcd by another one. After its next boot, it stays at stage `booting`, and its own etcd does not answer
 //! [talos-removed-member].
 
-use super::has_reason;
 use crate::common::{alice, world};
 use anyhow::{Context, Result, ensure};
 use ichor_crds::ReclaimPhase;
-use ichor_crds::conditions::reclaim as reason;
 use ichor_ground::{ClusterSetup, GroundCluster, Request, ensure_eq, eventually};
 use ichor_simulator::{NodeHandle, Stage};
 use serde_json::json;
@@ -41,30 +39,39 @@ async fn create_request(orphan: &NodeHandle, cluster: &str, ungraceful: bool) ->
 
 #[tokio::test]
 async fn a_control_plane_removed_from_etcd_is_wiped_at_stage_booting() -> Result<()> {
-    for (name, ungraceful) in [("removed", false), ("removed-too", true)] {
-        let (cluster, orphan) = removed_member(name).await?;
-        let request = create_request(&orphan, name, ungraceful).await?;
-        let seen = request.inspected().await?;
-        ensure!(
-            seen.etcd_member_id.is_none() && seen.etcd_members.len() == 2,
-            "{seen:?}"
-        );
-        let warned = |warning: &String| warning.contains("no member of etcd");
-        ensure!(seen.warnings.iter().any(warned), "{seen:?}");
-        ensure!(seen.graceful == Some(!ungraceful), "{seen:?}");
-        request.confirm(orphan.uuid()).await?;
-        request.reaches(ReclaimPhase::Done).await?;
-        let resets = orphan.calls_of("Reset");
-        let graceful = resets.first().context("a reset")?.request.get("graceful");
-        ensure!(graceful.is_some() != ungraceful, "{resets:?}");
-        ensure_eq!((orphan.in_maintenance(), cluster.resets()), (true, 1));
-        ensure!(cluster.fleet.etcd_members(name)?.len() == 2);
-    }
+    wipe_removed_member("removed", false).await
+}
+
+#[tokio::test]
+#[ignore = "runs in make test-more"]
+async fn a_control_plane_removed_from_etcd_is_also_wiped_ungracefully() -> Result<()> {
+    wipe_removed_member("removed-too", true).await
+}
+
+async fn wipe_removed_member(name: &str, ungraceful: bool) -> Result<()> {
+    let (cluster, orphan) = removed_member(name).await?;
+    let request = create_request(&orphan, name, ungraceful).await?;
+    let seen = request.inspected().await?;
+    ensure!(
+        seen.etcd_member_id.is_none() && seen.etcd_members.len() == 2,
+        "{seen:?}"
+    );
+    let warned = |warning: &String| warning.contains("no member of etcd");
+    ensure!(seen.warnings.iter().any(warned), "{seen:?}");
+    ensure!(seen.graceful == Some(!ungraceful), "{seen:?}");
+    request.confirm(orphan.uuid()).await?;
+    request.reaches(ReclaimPhase::Done).await?;
+    let resets = orphan.calls_of("Reset");
+    let graceful = resets.first().context("a reset")?.request.get("graceful");
+    ensure!(graceful.is_some() != ungraceful, "{resets:?}");
+    ensure_eq!((orphan.in_maintenance(), cluster.resets()), (true, 1));
+    ensure!(cluster.fleet.etcd_members(name)?.len() == 2);
     Ok(())
 }
 
 /// If no other control plane has a leader, nothing proves that the machine is not a member, so the cluster counts as unreachable.
 #[tokio::test]
+#[ignore = "runs in make test-more"]
 async fn without_an_etcd_leader_no_machine_counts_as_removed() -> Result<()> {
     let (cluster, orphan) = removed_member("leaderless").await?;
     cluster.node("cp-2")?.power_off();
@@ -73,23 +80,5 @@ async fn without_an_etcd_leader_no_machine_counts_as_removed() -> Result<()> {
     let text = status.result.unwrap_or_default();
     ensure!(text.contains("--force-ungraceful"), "{text}");
     ensure!(cluster.resets() == 0);
-    Ok(())
-}
-
-/// [consent-to-what-was-shown] also applies at this stage.
-#[tokio::test]
-async fn a_machine_at_stage_booting_is_compared_with_the_inspection() -> Result<()> {
-    let (cluster, orphan) = removed_member("booting-more").await?;
-    let request = create_request(&orphan, "booting-more", true).await?;
-    request.inspected().await?;
-    orphan.set_user_directories(vec!["db".to_owned()]);
-    request.confirm(orphan.uuid()).await?;
-    let status = request.reaches(ReclaimPhase::Refused).await?;
-    ensure!(
-        has_reason(&status, reason::CHANGED_AFTER_CONSENT),
-        "{status:?}"
-    );
-    let text = status.result.unwrap_or_default();
-    ensure!(text.contains("u-db") && cluster.resets() == 0, "{text}");
     Ok(())
 }

@@ -4,8 +4,9 @@
 use super::has_reason;
 use crate::common::{alice, ichor, world};
 use anyhow::{Context, Result, ensure};
-use ichor_crds::conditions::reclaim as reason;
+use ichor_crds::conditions::{FAILED, reclaim as reason};
 use ichor_crds::{MachineReclaimStatus, ReclaimPhase};
+use ichor_ground::request::has_condition;
 use ichor_ground::world::operator;
 use ichor_ground::{ClusterSetup, Controller, GroundCluster, Request, World, eventually};
 use ichor_simulator::{Action, Fault, NodeHandle};
@@ -61,6 +62,7 @@ async fn wake(cluster: &GroundCluster, request: &Request, number: usize) -> Resu
 }
 
 #[tokio::test]
+#[ignore = "runs in make test-more"]
 async fn a_request_fails_after_three_rejected_resets() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let mut machines = Vec::new();
@@ -107,6 +109,7 @@ async fn a_request_fails_after_three_rejected_resets() -> Result<()> {
 
 /// Talos uses no specific code for its own checks of a reset. Only the message contains the volume.
 #[tokio::test]
+#[ignore = "runs in make test-more"]
 async fn the_condition_names_a_volume_that_is_not_located() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let cluster = world.cluster(&ClusterSetup::new("unlocated")).await?;
@@ -147,6 +150,7 @@ async fn a_reset_that_is_accepted_at_the_third_attempt_succeeds() -> Result<()> 
     check_resets(&orphan, 3, Duration::from_secs(1))
 }
 
+/// [keep-uncertain-records]: a definite rejection removes the record. If a retry cannot succeed, the request ends.
 #[tokio::test]
 async fn a_permanent_rejection_ends_the_request_at_once() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
@@ -158,7 +162,7 @@ async fn a_permanent_rejection_ends_the_request_at_once() -> Result<()> {
     request.confirm(orphan.uuid()).await?;
     let refused = request.reaches(ReclaimPhase::Refused).await?;
     ensure!(
-        has_reason(&refused, reason::TALOS_CONNECT_FAILED) && refused.reset.is_none(),
+        has_condition(&refused, FAILED, reason::TALOS_CONNECT_FAILED) && refused.reset.is_none(),
         "{refused:?}"
     );
     check_resets(&orphan, 1, Duration::ZERO)
@@ -167,6 +171,7 @@ async fn a_permanent_rejection_ends_the_request_at_once() -> Result<()> {
 /// The number of attempts is stored in the status. If the controller is killed between two attempts, the next one neither starts again nor
 /// sends too early.
 #[tokio::test]
+#[ignore = "runs in make test-more"]
 async fn a_controller_restart_does_not_reset_the_number_of_attempts() -> Result<()> {
     let (plane, options) = World::exclusive(ichor()).await?;
     let options = options.with("--recheck-interval", "3s");

@@ -6,17 +6,13 @@ use anyhow::{Result, ensure};
 use ichor::runtime::clock;
 use ichor_crds::ReclaimPhase;
 use ichor_crds::conditions::reclaim as reason;
-use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{ClusterSetup, Request, ensure_eq, eventually};
-use ichor_simulator::{Action, Fault, KubernetesNode, Stage};
-use serde_json::json;
-
-const BOARD: &str = "4c4c4544-0042-3510-8052-b4c04f463133";
-const SWAPPED: &str = "44454c4c-4200-1035-8052-b4c04f463133";
+use ichor_simulator::{KubernetesNode, Stage};
 
 /// [same-uuid-is-conflict] (omni#3341, #2836): while a machine is being reclaimed, the reclaim of another machine with the same UUID is
 /// refused and does not affect the first one.
 #[tokio::test]
+#[ignore = "runs in make test-more"]
 async fn a_second_machine_with_the_same_uuid_is_refused() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let setup = ClusterSetup {
@@ -48,61 +44,6 @@ async fn a_second_machine_with_the_same_uuid_is_refused() -> Result<()> {
         (true, false)
     );
     ensure_eq!((second.calls_of("Reset").len(), cluster.resets()), (0, 1));
-    Ok(())
-}
-
-/// [same-uuid-is-conflict]: another machine with the UUID of an approved machine is refused, and the approved machine stays as it is.
-#[tokio::test]
-async fn the_uuid_of_an_approved_machine_is_refused() -> Result<()> {
-    let (world, alice) = (world().await?, alice().await?);
-    let setup = ClusterSetup {
-        workers: 1,
-        adjust: |node| {
-            if !node.name.contains("-cp-") {
-                node.uuid = Some("8e0e8d7c-1111-4222-8333-0123456789ab".to_owned());
-            }
-        },
-        ..ClusterSetup::new("lookalike")
-    };
-    let cluster = world.cluster(&setup).await?;
-    let worker = cluster.node("worker-1")?;
-    let request = Request::create(&alice, cluster.node("orphan-1")?.address(), "lookalike").await?;
-    let status = request.reaches(ReclaimPhase::Refused).await?;
-    let text = status.result.unwrap_or_default();
-    ensure!(
-        text.contains("has the same UUID as") && !text.contains("abandon"),
-        "{text}"
-    );
-    ensure_eq!((cluster.resets(), worker.stage()), (0, Stage::Running));
-    Ok(())
-}
-
-/// An approved machine has a new UUID, because its board was replaced or because it is a restored virtual machine.
-#[tokio::test]
-async fn an_approved_machine_with_a_new_uuid_is_not_an_orphan() -> Result<()> {
-    let (world, alice) = (world().await?, alice().await?);
-    let setup = ClusterSetup {
-        workers: 1,
-        ..ClusterSetup::new("new-board")
-    };
-    let cluster = world.cluster(&setup).await?;
-    let worker = cluster.node("worker-1")?;
-    worker.fault(Fault::always(Action::AnswerAs {
-        uuid: Some("7d0e8d7c-1111-4222-8333-0123456789ab".to_owned()),
-        serial: None,
-        macs: None,
-    }));
-    let request = Request::create(&alice, worker.address(), "new-board").await?;
-    let status = request.reaches(ReclaimPhase::Refused).await?;
-    let text = status.result.unwrap_or_default();
-    for words in [
-        worker.uuid(),
-        "the serial number and a MAC address match",
-        "ichor node remove new-board-worker-1",
-    ] {
-        ensure!(text.contains(words), "{words} is not in {text}");
-    }
-    ensure!(cluster.resets() == 0);
     Ok(())
 }
 
@@ -148,44 +89,9 @@ async fn the_hostname_of_an_unreachable_approved_machine_is_refused() -> Result<
     Ok(())
 }
 
-/// [accept-both-byte-orders]: a UUID in the other byte order identifies the same machine, which is therefore not an orphan.
-#[tokio::test]
-async fn an_approved_machine_is_refused_in_either_byte_order() -> Result<()> {
-    let (world, alice) = (world().await?, alice().await?);
-    let setup = ClusterSetup {
-        adjust: |node| {
-            if node.name.ends_with("orphan-1") {
-                node.uuid = Some(BOARD.to_owned());
-            }
-        },
-        ..ClusterSetup::new("byte-order")
-    };
-    let cluster = world.cluster(&setup).await?;
-    let node = cluster.node("orphan-1")?;
-    let approved = json!({
-        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosMachine",
-        "metadata": {"name": SWAPPED, "namespace": NAMESPACE},
-        "spec": {
-            "clusterRef": {"name": "byte-order"}, "approval": "Approved", "role": "worker",
-            "identity": {"uuid": SWAPPED, "serial": node.serial(), "macs": node.macs()},
-            "endpoint": node.address().to_string(), "hostname": "printed-otherwise", "install": {"disk": "/dev/sda"},
-            "maintenanceFingerprint": "5MyYvGEYNLhaDCqSeI9zIZPmSsO3a7hQnaMsmcjM2aU=",
-        },
-    });
-    cluster.kubectl().apply(&approved.to_string()).await?;
-    let request = Request::create(&alice, node.address(), "byte-order").await?;
-    let status = request.reaches(ReclaimPhase::Refused).await?;
-    let text = status.result.unwrap_or_default();
-    ensure!(
-        text.contains("Remove node") && text.contains("printed-otherwise"),
-        "{text}"
-    );
-    ensure!(cluster.resets() == 0);
-    Ok(())
-}
-
 /// [accept-both-byte-orders]: to delete a Node with the other byte order, its name must match as well, which is the case here.
 #[tokio::test]
+#[ignore = "runs in make test-more"]
 async fn a_node_with_the_other_byte_order_is_deleted_if_its_name_matches() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let setup = ClusterSetup {
