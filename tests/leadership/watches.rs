@@ -79,10 +79,19 @@ async fn silent_watches_are_restarted() -> Result<()> {
     Ok(())
 }
 
-/// There are 1,200 clusters before the controller starts, stored without the webhook. Each gets a status, so no page was skipped.
 #[tokio::test]
+async fn a_list_of_three_pages_is_complete() -> Result<()> {
+    every_cluster_gets_a_status(120).await
+}
+
+#[tokio::test]
+#[ignore = "runs in make test-more"]
 async fn a_list_of_1200_objects_is_complete() -> Result<()> {
-    const COUNT: usize = 1200;
+    every_cluster_gets_a_status(1200).await
+}
+
+/// The clusters exist before the controller starts, stored without the webhook. Each gets a status, so no page was skipped.
+async fn every_cluster_gets_a_status(count: usize) -> Result<()> {
     let replicas = replicas(&[&LONG_LEASES[..], &[("--recheck-interval", "1h")]].concat()).await?;
     let clusters: Api<TalosCluster> = Api::namespaced(replicas.plane.client().await?, NAMESPACE);
     crate::leadership::exclude_from_webhooks(&replicas.plane.kubectl(), true).await?;
@@ -106,19 +115,19 @@ async fn a_list_of_1200_objects_is_complete() -> Result<()> {
         Ok(store(0).await.ok())
     })
     .await?;
-    futures::stream::iter((1..COUNT).map(store))
+    futures::stream::iter((1..count).map(store))
         .buffer_unordered(16)
         .try_collect::<()>()
         .await?;
 
     let leader = replicas.replica().await?;
     let many = ListParams::default().labels("many=yes");
-    within(Duration::from_mins(5), "1,200 statuses", async || {
+    within(Duration::from_mins(5), "all statuses", async || {
         // A list of all clusters needs much processor time, so it is not repeated often.
         tokio::time::sleep(Duration::from_secs(2)).await;
         let seen = clusters.list(&many).await?;
         let judged = seen.items.iter().filter(|one| one.status.is_some()).count();
-        Ok((judged == COUNT).then_some(()))
+        Ok((judged == count).then_some(()))
     })
     .await?;
     ensure!(leader.controller.leads().await?);

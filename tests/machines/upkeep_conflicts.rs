@@ -94,6 +94,7 @@ pub(super) fn configured(node: &NodeHandle) -> usize {
 }
 
 #[tokio::test]
+#[ignore = "runs in make test-more"]
 async fn a_conflict_on_every_write_changes_nothing_about_the_end() -> Result<()> {
     let (plane, options) = World::exclusive(common::ichor()).await?;
     let conflicts = Conflicts::default();

@@ -245,20 +245,24 @@ async fn an_installation_that_may_have_finished_is_not_repeated_by_a_new_operati
 }
 
 #[tokio::test]
+#[ignore = "runs in make test-more"]
 async fn an_upgrade_waits_for_drains_windows_and_checks_and_keeps_a_cordon_of_somebody_else()
 -> Result<()> {
-    let target = start("gated", 1, 2, |it| it.talos_version = "v1.13.9".to_owned()).await?;
+    let target = start("guarded", 1, 2, |it| {
+        it.talos_version = "v1.13.9".to_owned();
+    })
+    .await?;
     let (kubectl, nodes) = (target.cluster.kubectl(), &target.cluster.fleet.nodes()[1..]);
     let set = async |spec: Value| {
         let merged = kubectl
-            .merge("taloscluster", "gated", &json!({"spec": spec}), &[])
+            .merge("taloscluster", "guarded", &json!({"spec": spec}), &[])
             .await?;
         ensure!(merged.ok, "{merged:?}");
         Ok(())
     };
     let says = async |text: &str| {
         target
-            .seen("gated", |it| format!("{:?}", it.status).contains(text))
+            .seen("guarded", |it| format!("{:?}", it.status).contains(text))
             .await
     };
     let installs = || {
@@ -267,15 +271,15 @@ async fn an_upgrade_waits_for_drains_windows_and_checks_and_keeps_a_cordon_of_so
             .map(|it| it.installs().len())
             .collect::<Vec<_>>()
     };
-    kubectl.run(&["cordon", "gated-worker-2"]).await?;
-    target.run_needed_pod("gated-worker-1").await?;
-    target.request("gated", upgrade("v1.14.3", None)).await?;
+    kubectl.run(&["cordon", "guarded-worker-2"]).await?;
+    target.run_needed_pod("guarded-worker-1").await?;
+    target.request("guarded", upgrade("v1.14.3", None)).await?;
     says("PodDisruptionBudget gated").await?;
     ensure_eq!(installs(), [0, 0]);
 
     set(json!({"maintenanceWindows": [{"schedule": "0 0 29 2 *", "duration": "1m"}]})).await?;
     kubectl
-        .run(&["delete", "pdb", "gated", "-n", "default"])
+        .run(&["delete", "pdb", "guarded", "-n", "default"])
         .await?;
     says("OutsideMaintenanceWindow").await?;
     let check = json!({"apiVersion": "v1", "kind": "Namespace", "name": "default", "expression": "object.metadata.name == 'other'"});
@@ -284,7 +288,7 @@ async fn an_upgrade_waits_for_drains_windows_and_checks_and_keeps_a_cordon_of_so
     ensure_eq!(installs(), [1, 0]);
 
     set(json!({"healthChecks": null})).await?;
-    target.completed("gated").await?;
+    target.completed("guarded").await?;
     ensure_eq!(installs(), [1, 1]);
     ensure_eq!(
         (
