@@ -14,7 +14,7 @@ use ichor_simulator::{Action, Bundle, Fault};
 #[tokio::test]
 async fn record_0095_a_destroyed_etcd_is_restored_and_a_failed_restore_is_resumed() -> Result<()> {
     let (plane, options) = World::exclusive(ichor()).await?;
-    let options = options.with("--operation-watch-interval", "200ms");
+    let options = options.with("--operation-watch-interval", "500ms");
     let mut controller = Controller::start(&plane, &options).await?;
     let kubernetes = ControlPlane::start_unaudited(KubernetesCa::generate()?).await?;
     let setup = ClusterSetup {

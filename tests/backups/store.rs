@@ -280,7 +280,7 @@ async fn an_upload_that_is_interrupted_lists_no_file_and_deletes_none() -> Resul
 async fn record_0067_an_upgrade_takes_a_snapshot_first_and_a_shutdown_takes_none() -> Result<()> {
     let (plane, options) = World::exclusive(ichor()).await?;
     let options = options
-        .with("--operation-watch-interval", "200ms")
+        .with("--operation-watch-interval", "500ms")
         .with("--operation-silence", "1s");
     let _controller = Controller::start(&plane, &options).await?;
     let cluster = GroundCluster::start(&plane, &plane, &setup("first")).await?;

@@ -28,7 +28,7 @@ struct Lab {
 impl Lab {
     async fn start(name: &str) -> Result<Self> {
         let (plane, options) = World::without_controller(ichor()).await?;
-        let options = options.with("--operation-watch-interval", "200ms");
+        let options = options.with("--operation-watch-interval", "500ms");
         let controller = Controller::start(&plane, &options).await?;
         let no_cni = "cluster: {network: {cni: {name: none}}}";
         let machines = ["cp", "worker"]

@@ -26,13 +26,13 @@ use serde_json::{Value, json};
 async fn ground() -> Result<&'static World> {
     static GROUND: SharedWorld = SharedWorld::new();
     let flags = [
-        ("--machine-watch-interval", "500ms"),
-        ("--machine-probe-interval", "1s"),
+        ("--machine-watch-interval", "1s"),
+        ("--machine-probe-interval", "3s"),
         ("--machine-settle-time", "1s"),
         ("--machine-bootstrap-timeout", "5s"),
         ("--machine-try-timeout", "15s"),
         ("--machine-try-delay", "1s"),
-        ("--storage-interval", "1s"),
+        ("--storage-interval", "3s"),
         ("--operation-watch-interval", "500ms"),
         ("--operation-silence", "1s"),
     ];

@@ -38,11 +38,11 @@ struct Home {
 impl Home {
     async fn start() -> Result<Self> {
         let flags = [
-            ("--operation-watch-interval", "200ms"),
+            ("--operation-watch-interval", "500ms"),
             ("--operation-observe-timeout", "5s"),
             ("--operation-return-timeout", "30s"),
-            ("--machine-watch-interval", "500ms"),
-            ("--machine-probe-interval", "2s"),
+            ("--machine-watch-interval", "1s"),
+            ("--machine-probe-interval", "5s"),
         ];
         let world = World::start_with(common::ichor(), &flags).await?;
         let names = ["cp-1", "cp-2", "cp-3", "worker-1", "worker-2", "worker-3"];

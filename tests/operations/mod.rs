@@ -27,7 +27,7 @@ use serde_json::{Value, json};
 async fn ground() -> Result<&'static World> {
     static GROUND: SharedWorld = SharedWorld::new();
     let flags = [
-        ("--operation-watch-interval", "200ms"),
+        ("--operation-watch-interval", "500ms"),
         ("--operation-observe-timeout", "5s"),
         ("--operation-silence", "1s"),
         ("--operation-history", "1s"),

@@ -48,17 +48,13 @@ async fn record_a_release() -> Result<()> {
     std::fs::create_dir(&folder).with_context(|| format!("creating {}", folder.display()))?;
     std::fs::create_dir(folder.join(snapshots::CLAIM))?;
     let plane = ControlPlane::start_unaudited(KubernetesCa::generate()?).await?;
-    let mut options = ControllerOptions::new(&program, free_address()?)
+    let options = ControllerOptions::new(&program, free_address()?)
         .with("--lease-duration", "50s")
         .with("--lease-renew-deadline", "40s")
         .with("--lock-duration", "60s")
+        .with_watching("1s", "1h")
         .with("--reclaim-overdue", "1h")
         .with("--backup-claims-dir", &folder.display().to_string());
-    for work in ["machine", "operation", "reclaim"] {
-        options = options
-            .with(&format!("--{work}-watch-interval"), "1s")
-            .with(&format!("--{work}-observe-timeout"), "1h");
-    }
     install(&plane, &tree, options.webhook.port()).await?;
     let mut controller = Controller::start(&plane, &options).await?;
 

@@ -44,14 +44,10 @@ async fn objects_of_the_second_version_open_whole_and_their_work_continues() -> 
 
 /// Continues the work of all releases with this version, whose machines have got at least this many calls.
 async fn upgrade_from(version: &str, calls: usize) -> Result<()> {
-    let (plane, mut options) = World::exclusive(ichor()).await?;
-    for work in ["machine", "operation", "reclaim"] {
-        options = options
-            .with(&format!("--{work}-watch-interval"), "1s")
-            .with(&format!("--{work}-observe-timeout"), "1h");
-    }
+    let (plane, options) = World::exclusive(ichor()).await?;
     let claims = TempDir::new()?;
     let options = options
+        .with_watching("1s", "1h")
         .with("--reclaim-overdue", "1h")
         .with("--operation-silence", "1s")
         .with("--backup-claims-dir", &claims.path().display().to_string());

@@ -68,6 +68,17 @@ impl ControllerOptions {
         }
     }
 
+    /// Sets how often machines, operations and reclaims are checked while they change, and how long a call may take to show its effect.
+    #[must_use]
+    pub fn with_watching(mut self, interval: &str, observe_timeout: &str) -> Self {
+        for work in ["machine", "operation", "reclaim"] {
+            self = self
+                .with(&format!("--{work}-watch-interval"), interval)
+                .with(&format!("--{work}-observe-timeout"), observe_timeout);
+        }
+        self
+    }
+
     /// Sets the value of a flag, such as `--reclaim-observe-timeout`.
     #[must_use]
     pub fn with(mut self, flag: &str, value: &str) -> Self {

@@ -19,51 +19,39 @@ use kube::api::{ApiResource, DeleteParams, DynamicObject, ListParams, PostParams
 use std::net::{SocketAddr, TcpListener};
 use std::ops::Deref;
 use std::sync::Arc;
-use tokio::sync::{Mutex, MutexGuard, OnceCell};
+use std::time::{Duration, Instant};
+use tokio::sync::{MappedMutexGuard, Mutex, MutexGuard};
 
 /// Name of both webhook configurations.
 const WEBHOOKS: &str = "ichor";
 
-/// Most of the tests wait, so several run at the same time.
-static SLOTS: [Slot; 5] = [const { Slot::new() }; 5];
+/// Time after which a control plane without a test stops. Waiting for this long costs about as much processor time as a new start.
+const IDLE: Duration = Duration::from_mins(1);
 
-/// A control plane that is started when it is first needed.
-struct Slot {
-    turn: Mutex<()>,
-    installation: OnceCell<Installation>,
-}
-
-impl Slot {
-    const fn new() -> Self {
-        Self {
-            turn: Mutex::const_new(()),
-            installation: OnceCell::const_new(),
-        }
-    }
-}
+/// Most of the tests wait, so several run at the same time. A control plane is started when it is needed.
+static SLOTS: [Mutex<Option<Installation>>; 5] = [const { Mutex::const_new(None) }; 5];
 
 /// A control plane that no other test uses, as after the installation of Ichor. Only Nodes, Events, RoleBindings and the audit log of earlier
 /// tests are kept. It must be dropped after the controllers of the test.
 #[derive(Debug)]
 pub struct ExclusivePlane {
-    installation: &'static Installation,
-    _turn: MutexGuard<'static, ()>,
+    slot: usize,
+    installation: MappedMutexGuard<'static, Installation>,
 }
 
 impl ExclusivePlane {
     /// Waits until a control plane is free.
     pub(crate) async fn claim() -> Result<Self> {
         // The first free one is taken, so that the last ones are only started if they are needed.
-        let turns = SLOTS.iter().map(|slot| Box::pin(slot.turn.lock()));
-        let (turn, number, _) = select_all(turns).await;
-        let slot = &SLOTS[number];
-        let installation = slot.installation.get_or_try_init(Installation::start);
-        let installation = installation.await?;
+        let turns = SLOTS.iter().map(|slot| Box::pin(slot.lock()));
+        let (mut turn, slot, _) = select_all(turns).await;
+        let running = match turn.take() {
+            Some(running) => running,
+            None => Installation::start().await?,
+        };
+        let installation = MutexGuard::map(turn, |it| it.insert(running));
         installation.reset().await?;
-        Ok(Self {
-            installation,
-            _turn: turn,
-        })
+        Ok(Self { slot, installation })
     }
 
     /// Returns the address at which the API server calls the webhook. Nothing listens there yet.
@@ -73,6 +61,19 @@ impl ExclusivePlane {
 
     pub(crate) fn plane(&self) -> Arc<ControlPlane> {
         Arc::clone(&self.installation.plane)
+    }
+}
+
+impl Drop for ExclusivePlane {
+    fn drop(&mut self) {
+        let (slot, released) = (&SLOTS[self.slot], Instant::now());
+        self.installation.released = released;
+        std::thread::spawn(move || {
+            std::thread::sleep(IDLE);
+            if let Ok(mut free) = slot.try_lock() {
+                free.take_if(|it| it.released == released);
+            }
+        });
     }
 }
 
@@ -98,6 +99,8 @@ struct Installation {
     webhook: SocketAddr,
     /// The webhook configurations, as the manifests define them.
     configurations: Vec<(ApiResource, DynamicObject)>,
+    /// When its last test ended.
+    released: Instant,
 }
 
 impl Installation {
@@ -123,6 +126,7 @@ impl Installation {
             plane: Arc::new(plane),
             webhook,
             configurations,
+            released: Instant::now(),
         })
     }
 

@@ -10,7 +10,7 @@ pub const TIMEOUT: Duration = Duration::from_mins(4);
 
 /// Range of the time between two checks.
 const SHORTEST: Duration = Duration::from_millis(50);
-const LONGEST: Duration = Duration::from_millis(250);
+const LONGEST: Duration = Duration::from_secs(1);
 
 static CHOSEN_TIMEOUT: OnceLock<Duration> = OnceLock::new();
 
@@ -44,7 +44,7 @@ where
             Err(error) => last = Some(error),
         }
         // After a long wait, checks become rarer, because they need processor time that other tests need as well.
-        let pause = start.elapsed() / 10;
+        let pause = start.elapsed() / 5;
         tokio::time::sleep(pause.clamp(SHORTEST, LONGEST)).await;
     }
     match last {

@@ -69,7 +69,7 @@ fn keep(shared: &Arc<Shared>, client: Client, cluster_id: &str) {
                 if is_heartbeat {
                     due = Instant::now() + heartbeat;
                 }
-                let _notified = tokio::time::timeout_at(due, kubelets.notified()).await;
+                let _notified = tokio::time::timeout(heartbeat / 5, kubelets.notified()).await;
             }
         };
         tokio::select! {

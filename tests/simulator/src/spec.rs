@@ -324,7 +324,7 @@ pub struct Timings {
     pub no_leader: u64,
     /// Time from the loss of quorum until the member resource is removed.
     pub member_gone: u64,
-    /// Interval of kubelet heartbeats.
+    /// Interval of kubelet heartbeats. Kubelets look for changes five times as often.
     pub heartbeat: u64,
     /// Factor for the timeout of mode TRY, for tests on slow machines.
     pub trial_factor: u32,
@@ -358,7 +358,7 @@ impl Default for Timings {
             quorum_hang: 300,
             no_leader: 100,
             member_gone: 400,
-            heartbeat: 1000,
+            heartbeat: 5000,
             trial_factor: 1,
         }
     }

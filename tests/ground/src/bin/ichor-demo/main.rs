@@ -58,7 +58,7 @@ struct Failure {
 impl Failure {
     /// Returns a failure before there are logs.
     fn before_start(what: anyhow::Error) -> Self {
-        let remedy = "the text above names the cause. The demo needs 2 GB of memory, disk space below /tmp, and free ports of 127.0.0.1";
+        let remedy = "the text above names the cause. The demo needs free memory, disk space below /tmp, and free ports of 127.0.0.1";
         Self {
             what,
             remedy: remedy.to_owned(),
@@ -123,14 +123,10 @@ fn first_failure(
 
 /// Starts the control plane and the controller. The controller has shorter intervals than usual, and long time limits.
 async fn start_world(ichor: &Path) -> Result<World> {
-    let (plane, mut options) = World::without_controller(ichor).await?;
-    for work in ["machine", "operation", "reclaim"] {
-        options = options
-            .with(&format!("--{work}-watch-interval"), "500ms")
-            .with(&format!("--{work}-observe-timeout"), "10m");
-    }
+    let (plane, options) = World::without_controller(ichor).await?;
     let claims = backup::claims(&plane).display().to_string();
     let options = options
+        .with_watching("500ms", "10m")
         .with("--backup-claims-dir", &claims)
         .with("--lease-duration", "11m")
         .with("--lease-renew-deadline", "10m")
