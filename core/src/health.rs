@@ -1,12 +1,22 @@
 //! The health check of a running machine, which statuses, rollouts and operations all use [one-health-check].
 
+use crate::readyz::Probe;
+use ichor_crds::Acceptance;
+
+/// The message of a control plane whose etcd has no quorum, or is cut off from it.
+pub const NO_LEADER: &str = "the etcd member on the machine has no leader";
+
 /// What shows whether a machine works. The default is a healthy worker.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Health {
     /// Its etcd member.
     pub etcd: Etcd,
-    /// Its API server.
+    /// Its API server, as Talos reports it. Without probes in the Pod, this shows only that the process runs.
     pub api_server: ApiServer,
+    /// What its API server says itself. It is asked after Talos, so that the answer comes from the process that Talos reports.
+    pub readyz: Option<Probe>,
+    /// What the endpoint of its cluster says. It is asked with each control plane.
+    pub endpoint: Option<Probe>,
     /// The unmet conditions of Talos, in the form of a status.
     pub unmet: Vec<String>,
     /// Its Kubernetes Node.
@@ -57,19 +67,40 @@ pub enum Node {
 
 impl Health {
     /// Says why the machine does not work as a control plane. Others must not rely on it then.
-    pub fn outage(&self) -> Option<&'static str> {
-        Some(match (self.etcd, self.api_server) {
+    pub fn outage(&self) -> Option<String> {
+        let text = match (self.etcd, self.api_server) {
             (Etcd::Starting | Etcd::Absent, _) => "etcd is not running on the machine yet",
             (Etcd::Learner, _) => {
                 "the machine is copying etcd data before it becomes a voting member, which may take minutes"
             }
-            (Etcd::Unhealthy, _) => "the etcd member on the machine has no leader",
+            (Etcd::Unhealthy, _) => NO_LEADER,
             (_, ApiServer::NotReady) => "the API server on the machine is not ready",
             (_, ApiServer::Outdated) => {
                 "the API server on the machine has yet to restart with its new settings"
             }
-            (Etcd::NotRead | Etcd::Member, ApiServer::Ready) => return None,
-        })
+            (Etcd::NotRead | Etcd::Member, ApiServer::Ready) => {
+                return self.readyz.as_ref()?.problem();
+            }
+        };
+        Some(text.to_owned())
+    }
+
+    /// Returns the requests to API servers that were sent.
+    pub fn probes(&self) -> impl Iterator<Item = &Probe> {
+        self.readyz.iter().chain(&self.endpoint)
+    }
+
+    /// Returns what a person must accept if ports were closed on purpose. This is no explanation while Talos itself reports a fault.
+    pub fn closed_ports(&self) -> Vec<Acceptance> {
+        if (self.etcd, self.api_server) != (Etcd::Member, ApiServer::Ready) {
+            return Vec::new();
+        }
+        let lost = self.probes().filter(|it| it.is_lost());
+        lost.map(|it| it.question.server.acceptance()).collect()
+    }
+
+    fn endpoint_problem(&self) -> Option<String> {
+        self.endpoint.as_ref()?.problem()
     }
 
     /// Says why the machine is not healthy.
@@ -85,7 +116,7 @@ impl Health {
                 Some(format!("the Kubernetes Node is not ready{why}"))
             }
         };
-        match self.outage().map(str::to_owned).or(node) {
+        match self.outage().or_else(|| self.endpoint_problem()).or(node) {
             Some(text) => Some(self.with_unmet(&text)),
             None if self.unmet.is_empty() => None,
             None => Some(self.with_unmet("Talos is not ready")),
@@ -99,7 +130,8 @@ impl Health {
 
     /// Whether everything works that does not need a pod network.
     pub fn may_lack_only_pod_network(&self) -> bool {
-        self.outage().is_none() && self.unmet.is_empty() && matches!(self.node, Node::NotReady(_))
+        let serves = self.outage().is_none() && self.endpoint_problem().is_none();
+        serves && self.unmet.is_empty() && matches!(self.node, Node::NotReady(_))
     }
 
     /// Adds the unmet conditions of Talos to a message.
@@ -188,6 +220,7 @@ mod tests {
                 api_server,
                 unmet,
                 node,
+                ..Health::default()
             };
             let problem = health.problem().unwrap_or_default();
             assert!(problem.contains(want), "{health:?}: {problem}");

@@ -35,6 +35,7 @@ pub mod patch_text;
 pub mod patches;
 pub mod procedure;
 pub mod quorum;
+pub mod readyz;
 pub mod reclaim;
 mod recorded;
 pub mod restored;

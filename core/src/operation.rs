@@ -1,6 +1,7 @@
 //! Determines whether an operation is in progress on a machine [one-actor-per-machine].
 
 use crate::Parsed;
+use crate::procedure::{Restore, Step};
 use ichor_crds::{
     MachineOperationPhase, OperationPhase, TalosOperation, TalosOperationSpec, is_copied,
 };
@@ -54,7 +55,14 @@ pub fn holds_configurations(operation: &TalosOperation) -> bool {
         .as_ref()
         .is_some_and(|it| it.phase == OperationPhase::InProgress);
     (operation.spec.kubernetes_upgrade.is_some() && is_working && !is_copied(operation))
-        || is_restoring(operation)
+        || (is_restoring(operation) && !awaits_endpoint(operation))
+}
+
+/// Whether a restore has started etcd, and waits for the endpoint. Only a change of a machine may be able to repair that [endpoint-survives].
+pub fn awaits_endpoint(operation: &TalosOperation) -> bool {
+    let mut entries = operation.status.iter().flat_map(|it| &it.machines);
+    let step = Step::Restore(Restore::Mark).name();
+    is_restoring(operation) && entries.any(|it| it.step.as_deref() == Some(step))
 }
 
 /// Whether a restore has checked its machines, and is neither completed nor failed. Until then, a new control plane may get its configuration.

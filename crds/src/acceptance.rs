@@ -8,7 +8,7 @@ use std::fmt;
 /// A setting with the new value that Ichor may send to machines.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, KubeSchema)]
 pub struct Acceptance {
-    /// "endpoint", "removeAddress", "sharedAddress", "cni", "diskEncryption", "hostname", "tryAgain", "nextBoot", "otherSettings", or a path as "ichor config diff" prints it.
+    /// "endpoint", "removeAddress", "sharedAddress", "cni", "diskEncryption", "hostname", "closedPort", "withoutVIP", "tryAgain", "nextBoot", "otherSettings", or a path as "ichor config diff" prints it.
     #[schemars(length(min = 1, max = 512))]
     pub setting: String,
     /// Its new value, such as https://10.5.0.3:6443.
@@ -29,6 +29,10 @@ impl Acceptance {
     pub const DISK_ENCRYPTION: &str = "diskEncryption";
     /// A Kubernetes Node gets this name.
     pub const HOSTNAME: &str = "hostname";
+    /// API servers no longer have to answer at this port, or at this endpoint.
+    pub const CLOSED_PORT: &str = "closedPort";
+    /// Control planes may lack this virtual IP address of the endpoint.
+    pub const WITHOUT_VIP: &str = "withoutVIP";
     /// The change of the network that was tried at this time, and not confirmed, is tried once more.
     pub const TRY_AGAIN: &str = "tryAgain";
     /// What a restored machine has saved for its next boot is replaced by the configuration that it runs.

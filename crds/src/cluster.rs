@@ -317,6 +317,13 @@ pub struct TalosClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub controller_node: Option<String>,
+    /// Virtual IP address of the endpoint. It stays when the last control plane that had it is gone.
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        rename = "endpointVIP"
+    )]
+    pub endpoint_vip: Option<EndpointVip>,
     /// Bootstrap of etcd. It is recorded before the request is sent, and a recorded request is never sent again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<BootstrapRecord>,
@@ -332,6 +339,18 @@ pub struct TalosClusterStatus {
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
+}
+
+/// A virtual IP address that Talos moves between control planes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct EndpointVip {
+    /// The IPv4 or IPv6 address.
+    #[schemars(length(max = 64))]
+    pub address: String,
+    /// Names of the TalosMachines whose configuration has it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub control_planes: Vec<String>,
 }
 
 /// Record of a bootstrap, written before the request is sent.

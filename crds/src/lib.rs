@@ -48,7 +48,7 @@ pub use backup::{
 pub use cidr::{Cidr, CidrError};
 pub use cluster::{
     AccessMode, BootstrapRecord, ControlPlaneSettings, Discovery, DrainSettings, DriftPolicy,
-    Network, RebootPolicy, TalosCluster, TalosClusterSpec, TalosClusterStatus,
+    EndpointVip, Network, RebootPolicy, TalosCluster, TalosClusterSpec, TalosClusterStatus,
 };
 pub use cni::{
     CiliumSettings, CniHandover, CniHandoverPhase, CniHandoverStatus, CniProvider, CniSettings,

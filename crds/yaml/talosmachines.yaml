@@ -333,6 +333,17 @@ spec:
           status:
             description: Observed state of a machine.
             properties:
+              answeringEndpoint:
+                description: >-
+                  Endpoint of the cluster, if it has answered while Ichor checked this control
+                  plane. It must answer from then on.
+                type: string
+              apiServerPort:
+                description: >-
+                  Port at which the API server of a control plane must answer, because it has
+                  before. Without it, a missing answer is no fault.
+                format: int32
+                type: integer
               appliedAt:
                 description: Time when a configuration was last applied.
                 format: date-time
@@ -378,7 +389,7 @@ spec:
                   description: A setting with the new value that Ichor may send to machines.
                   properties:
                     setting:
-                      description: "\"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"diskEncryption\", \"hostname\", \"tryAgain\", \"nextBoot\", \"otherSettings\", or a path as \"ichor config diff\" prints it."
+                      description: "\"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"diskEncryption\", \"hostname\", \"closedPort\", \"withoutVIP\", \"tryAgain\", \"nextBoot\", \"otherSettings\", or a path as \"ichor config diff\" prints it."
                       maxLength: 512
                       minLength: 1
                       type: string
@@ -799,6 +810,12 @@ spec:
                     description: Whether the machine was healthy before the change.
                     type: boolean
                 type: object
+              virtualAddresses:
+                description: Virtual IP addresses in the configuration that a control plane runs.
+                items:
+                  type: string
+                maxItems: 8
+                type: array
             type: object
             x-kubernetes-map-type: atomic
         required:

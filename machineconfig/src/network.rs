@@ -111,6 +111,26 @@ pub fn endpoint(config: &Config) -> Option<&str> {
         .or_else(|| setting(config, MAIN, "/cluster/controlPlane/endpoint"))
 }
 
+/// Returns the port at which the API server of a control plane listens.
+pub fn api_server_port(config: &Config) -> u16 {
+    // Extra arguments take precedence in Talos.
+    let places = [
+        ("KubeAPIServerConfig", "/extraArgs/secure-port"),
+        ("KubeAPIServerConfig", "/apiPort"),
+        (MAIN, "/cluster/apiServer/extraArgs/secure-port"),
+        (MAIN, "/cluster/controlPlane/localAPIServerPort"),
+    ];
+    let port_at = |(kind, pointer): (&str, &str)| {
+        let document = config.documents().iter().find(|it| it.kind() == kind)?;
+        let port: u16 = match document.value().pointer(pointer)? {
+            Value::String(text) => text.parse().ok()?,
+            number => number.as_u64()?.try_into().ok()?,
+        };
+        (port != 0).then_some(port)
+    };
+    places.into_iter().find_map(port_at).unwrap_or(6443)
+}
+
 /// Returns the static host name.
 pub fn hostname(config: &Config) -> Option<&str> {
     setting(config, "HostnameConfig", "/hostname")

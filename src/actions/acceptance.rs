@@ -69,6 +69,12 @@ pub fn describe(change: &RiskyChange) -> String {
     match setting {
         Acceptance::REMOVE_ADDRESS => format!("{setting}: the address {value} is removed"),
         Acceptance::SHARED_ADDRESS => format!("{setting}: several machines get {value}"),
+        Acceptance::CLOSED_PORT => format!(
+            "{setting}: Ichor gets no answer at {value}, and continues without this check. A change that takes the API down may then reach all control planes"
+        ),
+        Acceptance::WITHOUT_VIP => format!(
+            "{setting}: new control planes cannot hold {value}, so the endpoint is down when the others are"
+        ),
         Acceptance::TRY_AGAIN => {
             format!("{setting}: the network change that was reverted is tried again ({value})")
         }

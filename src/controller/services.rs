@@ -41,6 +41,8 @@ pub struct Services {
     pub own_node: Option<String>,
     /// Time between two attempts when time can fix a failure (record 0060).
     pub recheck: Duration,
+    /// Time for which a machine is watched after a change, before others follow.
+    pub settle: Duration,
     /// Whether loopback and link-local addresses are dialled.
     pub allow_local_addresses: bool,
 }
@@ -67,6 +69,7 @@ impl Services {
         settings: Settings,
         own_node: Option<String>,
         claims: PathBuf,
+        settle: Duration,
     ) -> Self {
         let (client, namespace) = (manager.client.clone(), manager.namespace.clone());
         let allow_local_addresses = settings.allow_local_addresses;
@@ -98,6 +101,7 @@ impl Services {
             failed_checks: Memory::default(),
             own_node: own_node.filter(|name| !name.is_empty()),
             recheck: settings.recheck,
+            settle,
             allow_local_addresses,
         }
     }

@@ -343,7 +343,7 @@ async fn disks_for_volumes_are_shown_before_an_approval() -> Result<()> {
         "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosCluster",
         "metadata": {"name": "volumes", "namespace": NAMESPACE},
         "spec": {
-            "endpoint": "https://10.9.0.10:6443", "talosVersion": "v1.14.0", "kubernetesVersion": "v1.37.0",
+            "endpoint": "https://127.9.0.10:6443", "talosVersion": "v1.14.0", "kubernetesVersion": "v1.37.0",
             "secretsBundleRef": {"name": "volumes"}, "kubernetesAccess": "bundle", "bootstrap": true,
         },
     });

@@ -4,7 +4,7 @@ use super::{has, sysctl};
 use crate::machines::{NewCluster, ground};
 use anyhow::{Result, ensure};
 use ichor_core::machines::NO_POD_NETWORK;
-use ichor_crds::conditions::machine::{CONVERGED, NOT_RUNNING, UNHEALTHY};
+use ichor_crds::conditions::machine::{CLUSTER_TRANSITIONING, CONVERGED, NOT_RUNNING, UNHEALTHY};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{eventually, promptly};
 use ichor_simulator::{Action, Fault, KubernetesNode, NodeHandle};
@@ -50,6 +50,34 @@ async fn a_machine_is_ready_when_kubernetes_works_on_it() -> Result<()> {
     })
     .await?;
     worker.set_pod_network(true);
+    cluster.joined().await
+}
+
+/// [ask-the-api-server]: Talos reports an API server that listens only on `localhost` as ready.
+#[tokio::test]
+async fn a_patch_that_closes_the_port_of_the_api_server_stops_at_one_control_plane() -> Result<()> {
+    let hosts = ["deaf-cp-1", "deaf-cp-2", "deaf-cp-3"];
+    let cluster = NewCluster::with_kubernetes("deaf", &hosts).await?;
+    let nodes = cluster.fleet.nodes();
+    let patch =
+        "{apiVersion: v1alpha1, kind: KubeAPIServerConfig, extraArgs: {bind-address: 127.0.0.1}}";
+    cluster.patch_role("controlplane", patch).await?;
+    let first = eventually("the change", async || {
+        let is_changed = |node: &&NodeHandle| has(node, "bind-address").is_ok_and(|it| it);
+        Ok(nodes.iter().find(is_changed))
+    });
+    let first = first.await?;
+    // The offer comes after three times the settle time, when the next machine would have followed.
+    let closed = ":6443 does not answer: the connection was refused";
+    cluster.wait_for_message(first, closed).await?;
+    cluster.wait_for_message(first, "cluster accept").await?;
+    for other in nodes.iter().filter(|it| it.name() != first.name()) {
+        cluster.has_reason(other, CLUSTER_TRANSITIONING).await?;
+        ensure!(!has(other, "bind-address")?, "{} followed", other.name());
+    }
+
+    cluster.delete_patch().await?;
+    cluster.all_agree("bind-address", false).await?;
     cluster.joined().await
 }
 

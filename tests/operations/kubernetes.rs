@@ -209,6 +209,24 @@ impl Home {
         }
     }
 
+    /// Makes the API servers slow to start. Ends with an error as soon as two of them are down [ask-the-api-server].
+    fn watch_api_servers(&self) -> impl Future<Output = anyhow::Error> + use<> {
+        let control_planes = self.cluster.fleet.nodes()[..3].to_vec();
+        for node in &control_planes {
+            node.delay_api_server(Duration::from_secs(3));
+        }
+        async move {
+            loop {
+                let down = control_planes.iter().filter(|it| !it.runs_api_server());
+                let down: Vec<_> = down.map(NodeHandle::name).collect();
+                if down.len() > 1 {
+                    return anyhow::anyhow!("the API servers of {down:?} are down at once");
+                }
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+        }
+    }
+
     async fn next_step(&self, killed: &BTreeSet<String>) -> Result<Option<Option<String>>> {
         let all = self.operations().await?;
         for operation in &all {
@@ -328,7 +346,11 @@ async fn a_cluster_follows_its_spec_although_the_controller_is_killed_at_each_st
 
     home.set(json!({"talosVersion": "v1.14.3", "kubernetesVersion": "v1.33.1"}))
         .await?;
-    let killed = Box::pin(home.upgrade_with_crashes()).await?;
+    let outage = home.watch_api_servers();
+    let killed = tokio::select! {
+        killed = Box::pin(home.upgrade_with_crashes()) => killed?,
+        error = outage => return Err(error),
+    };
     ensure!(killed.len() >= 10, "{killed:?}");
     home.converged("v1.14.3", "v1.33.1-slim").await?;
     let mut installed = home.order("Upgrade");

@@ -3,6 +3,7 @@
 #[cfg(test)]
 mod tests;
 
+use crate::machines::is_in_maintenance;
 use crate::time::elapsed;
 use crate::{Next, Notice};
 use ichor_crds::conditions::{READY, access as reason};
@@ -120,9 +121,10 @@ pub fn ignored_role<'a>(
     Some(State::Blocked(reason::ROLES_IGNORED, text))
 }
 
-/// Returns the endpoints for a talosconfig: the addresses of the approved control planes among these machines.
+/// Returns the endpoints for a talosconfig: the addresses of the approved control planes among these machines. One in maintenance mode would
+/// not be trusted.
 pub fn endpoints<'a>(machines: impl Iterator<Item = &'a TalosMachine>) -> Vec<String> {
-    let control_planes = machines.filter(|machine| is_control_plane(machine));
+    let control_planes = machines.filter(|it| is_control_plane(it) && !is_in_maintenance(it));
     let addresses: BTreeSet<_> = control_planes
         .filter_map(TalosMachine::dial_endpoint)
         .collect();

@@ -101,10 +101,12 @@ fn the_endpoints_are_the_approved_control_planes() {
         ("Approved", "worker", "10.5.0.4"),
         ("Pending", "controlplane", "10.5.0.5"),
         ("Approved", "controlplane", "10.5.0.2"),
+        ("Approved", "controlplane", "10.5.0.6"),
     ];
-    let machines = machines.map(|(approval, role, endpoint)| {
+    let mut machines = machines.map(|(approval, role, endpoint)| {
         let spec = json!({"approval": approval, "role": role, "endpoint": endpoint, "identity": {"uuid": "a"}});
         TalosMachine::new("a", serde_json::from_value(spec).expect("a spec"))
     });
+    machines[4].status.get_or_insert_default().stage = Some("maintenance".to_owned());
     assert_eq!(endpoints(machines.iter()), ["10.5.0.2", "10.5.0.3"]);
 }

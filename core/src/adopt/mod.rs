@@ -275,6 +275,9 @@ fn eligible<'a>(input: &Input<'a>, renderer: &Renderer<'_>) -> (Vec<&'a Member>,
     (members, blocked)
 }
 
+/// `talosctl cluster create` uses Docker by default.
+const NOT_IN_DOCKER: &str = "Talos in Docker has no UUID, physical link or disk; to try Ichor, use QEMU (docs/guides/try-with-qemu.md)";
+
 fn obstacle(
     input: &Input<'_>,
     member: &Member,
@@ -287,6 +290,16 @@ fn obstacle(
         let (oldest, newest) = (crate::version::OLDEST_TALOS, crate::version::NEWEST_TALOS);
         return Some(format!(
             "it runs Talos {version}, but Ichor supports {oldest} to {newest}"
+        ));
+    }
+    if identity.system_uuid().is_none() || identity.macs.is_empty() {
+        let missing = if identity.macs.is_empty() {
+            "physical network link"
+        } else {
+            "SMBIOS UUID"
+        };
+        return Some(format!(
+            "it has no {missing}, which Ichor needs to identify a machine. {NOT_IN_DOCKER}"
         ));
     }
     if !is_unique || identity.compare(identity) != IdentityMatch::Same {

@@ -94,8 +94,12 @@ pub(super) fn machine(
     member: &Member,
     stored: Option<&TalosMachine>,
 ) -> Result<TalosMachine, Cause> {
-    let why = "it has no disk with Talos, and its configuration names none; set machine.install.disk with talosctl edit machineconfig";
-    let mut install = disk(member).ok_or_else(|| Cause::Other(why.to_owned()))?;
+    let mut install = disk(member).ok_or_else(|| {
+        Cause::Other(format!(
+            "it has no disk with Talos, and its configuration names none; name one with talosctl edit machineconfig. {}",
+            super::NOT_IN_DOCKER
+        ))
+    })?;
     let repository = |image: &str| image.rsplit_once(':').map(|it| it.0.to_owned());
     let shared = cluster.spec.install_image.as_deref().map(repository);
     let own = installer(&member.config, &member.talos_version);

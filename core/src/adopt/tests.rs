@@ -303,6 +303,41 @@ fn an_address_that_moves_between_machines_becomes_no_endpoint() {
     assert_eq!(texts.filter(|it| it.contains("load balancer")).count(), 2);
 }
 
+/// [endpoint-survives]
+#[test]
+fn a_new_control_plane_gets_the_vip_that_all_others_have() {
+    let vip = "{apiVersion: v1alpha1, kind: Layer2VIPConfig, name: 10.5.0.10, link: eth0}";
+    let with_address = |number: u8| {
+        let link = format!(
+            "{{apiVersion: v1alpha1, kind: LinkConfig, name: eth0, addresses: [{{address: 10.5.0.{number}/24}}]}}"
+        );
+        member(number, "v1.12", CP, &[&link, vip])
+    };
+    let members = [2, 3, 4].map(with_address);
+    let plan = adopted(&members);
+    for (role, want) in [("controlplane", 1), ("worker", 0)] {
+        let config = newcomer(&plan, 9, role).render(None, &secrets(&members));
+        let vips = ichor_machineconfig::network::virtual_addresses(&config.expect("rendered"));
+        assert_eq!(vips.len(), want, "{role}");
+    }
+}
+
+#[test]
+fn a_machine_in_docker_is_told_what_it_lacks() {
+    let mut members = [2, 3, 4].map(|number| member(number, "v1.13", CP, &[]));
+    members[1].identity.uuid.clear();
+    members[2].identity.macs.clear();
+    let plan = try_plan(&members, &secrets(&members), &Stored::default(), false).expect("a plan");
+    let texts: Vec<_> = plan.blocked.iter().map(ToString::to_string).collect();
+    for (text, missing) in texts
+        .iter()
+        .zip(["no SMBIOS UUID", "no physical network link"])
+    {
+        assert!(text.contains(missing) && text.contains("QEMU"), "{text}");
+    }
+    assert_eq!(texts.len(), 2);
+}
+
 #[test]
 fn the_control_planes_decide_between_the_formats_before_and_since_1_14() {
     let renewed = |contract: &str, members: &[Member], number| {

@@ -22,14 +22,15 @@ pub(super) enum Reach {
 
 /// Topics with their fields of the main document and their kinds of documents. The first match applies.
 #[rustfmt::skip]
-const TOPICS: [(&str, Reach, &[&str]); 18] = [
+const TOPICS: [(&str, Reach, &[&str]); 19] = [
     ("hostname", Reach::Own, &["machine.network.hostname", "machine.kubelet.extraArgs.hostname-override", "HostnameConfig"]),
     ("install-disk", Reach::Own, &["machine.install.disk", "machine.install.diskSelector", "UnattendedInstallConfig.provisioning.diskSelector"]),
     (LINKS, Reach::Hardware, &[
         "machine.network.interfaces", "BGPInstanceConfig", "BlackholeRouteConfig", "BondConfig", "BridgeConfig", "DHCPv4Config", "DHCPv6Config",
-        "DummyLinkConfig", "EthernetConfig", "HCloudVIPConfig", "Layer2VIPConfig", "LinkAliasConfig", "LinkConfig", "RoutingRuleConfig", "VLANConfig",
+        "DummyLinkConfig", "EthernetConfig", "LinkAliasConfig", "LinkConfig", "RoutingRuleConfig", "VLANConfig",
         "VRFConfig", "VethConfig", "WireguardConfig",
     ]),
+    ("vip", Reach::Role, &["HCloudVIPConfig", "Layer2VIPConfig"]),
     ("volumes", Reach::Hardware, &[
         "machine.disks", "ExistingVolumeConfig", "ExternalVolumeConfig", "LVMLogicalVolumeConfig", "LVMVolumeGroupConfig", "RAIDArrayConfig",
         "RawVolumeConfig", "SwapVolumeConfig", "UserVolumeConfig", "VolumeConfig",

@@ -1,6 +1,7 @@
 //! Decides what a TalosCluster reports about its secrets and versions, and builds its Events.
 
 mod versions;
+pub mod vip;
 
 pub use versions::{add_versions, versions};
 

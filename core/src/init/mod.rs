@@ -251,7 +251,9 @@ fn repeat(facts: &Facts<'_>, sent: &Sent, index: usize) -> Result<usize, Step> {
     let is_wiped = member.configuration.is_none() || !member.is_control_plane();
     let has_rebooted = is_wiped || matches!(seen, Seen::Configured(seen) if seen.boot != sent.boot);
     let name = member.address();
-    if !has_rebooted && !is_late(sent, BOOTSTRAP, facts.now) {
+    // With data, the Bootstrap has worked, and etcd only needs some seconds after a boot.
+    let has_data = !is_wiped && matches!(seen, Seen::Configured(seen) if !seen.is_etcd_empty);
+    if has_data || (!has_rebooted && !is_late(sent, BOOTSTRAP, facts.now)) {
         return Err(Step::Wait(format!("etcd is starting on {name}")));
     }
     if !facts.retry.contains(sent) {

@@ -125,6 +125,7 @@ fn etcd_is_bootstrapped_once_and_only_if_no_control_plane_has_any() {
         ("cp idle", Some(0), 9, true, "[Wait(\"etcd is starting"),
         ("cp idle", Some(0), 10, false, "[Ask(\"etcd did not start"),
         ("cp idle rebooted", Some(0), 0, false, "[Ask(\"etcd did not start"),
+        ("cp idle rebooted data", Some(0), 10, false, "[Wait(\"etcd is starting"),
         ("cp idle rebooted", Some(0), 0, true, "[Bootstrap(0)]"),
         ("cp idle, cp idle", Some(1), 10, true, "[Bootstrap(1)]"),
         ("cp idle, cp new", Some(1), 0, true, "[Bootstrap(0)]"),

@@ -2,6 +2,7 @@
 
 use super::reboot::recorded;
 use super::tries;
+use crate::cluster::vip;
 use crate::configuration::{Update, hash};
 use crate::machines::hold::Hold;
 use crate::machines::{Facts, Settings, Upkeep, keys_differ};
@@ -10,6 +11,7 @@ use crate::text::{LINE_MAX, listed, namespace_flag, shorten};
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{Acceptance, RiskyChange, TalosCluster};
 use ichor_machineconfig::Config;
+use ichor_machineconfig::network::virtual_addresses;
 use kube::ResourceExt;
 
 /// Maximum number of changes in a status.
@@ -119,7 +121,27 @@ pub(super) fn of_new_machine(facts: &Facts, settings: &Settings) -> Option<Hold>
     })
 }
 
-fn accept_command(cluster: &TalosCluster) -> String {
+/// `AwaitingAcceptance` for a new control plane that could not hold the VIP of the endpoint [endpoint-survives].
+pub(super) fn of_missing_vip(facts: &Facts, settings: &Settings) -> Option<Hold> {
+    facts.waiting().filter(|_| facts.is_control_plane())?;
+    let cluster = facts.cluster.as_ref().ok()?;
+    let address = vip::required(cluster)?;
+    let first = Config::parse(facts.rendered()?.text()).ok()?;
+    if virtual_addresses(&first).contains(&address.parse().ok()?) {
+        return None;
+    }
+    let text = format!(
+        "the control plane could not hold the VIP of the endpoint. {}, or accept it: {}",
+        vip::remedy(address),
+        accept_command(cluster)
+    );
+    Some(Hold {
+        awaits: vec![change(Acceptance::WITHOUT_VIP, address, None)],
+        ..Hold::person(reason::AWAITING_ACCEPTANCE, text).with_recheck(settings.recheck)
+    })
+}
+
+pub(super) fn accept_command(cluster: &TalosCluster) -> String {
     let flag = namespace_flag(cluster.metadata.namespace.as_deref());
     format!("ichor cluster accept {}{flag}", cluster.name_any())
 }

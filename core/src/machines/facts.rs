@@ -7,7 +7,7 @@ use crate::configuration::Rendered;
 use crate::disks::Disk;
 use crate::health::Health;
 use crate::machine::ReadFailure;
-use crate::operation::{holds_configurations, is_over, may_act_on};
+use crate::operation::{awaits_endpoint, holds_configurations, is_over, may_act_on};
 use crate::reclaim::CompetingReclaim;
 use ichor_crds::{
     Acceptance, Hardware, MachineIdentity, MachineReclaim, MachineRole, NodeAddress, TalosCluster,
@@ -38,6 +38,8 @@ pub struct Facts {
     pub rebooted_on: Option<String>,
     /// Whether it replaces another control plane (`replaceControlPlane`).
     pub replaces: bool,
+    /// Whether a restore of its cluster waits for the endpoint, which a change may repair.
+    pub restore_awaits_endpoint: bool,
     /// Its cluster, or why the cluster or its secrets cannot be used.
     pub cluster: Result<TalosCluster, ReadFailure>,
     /// Time since this process first saw the timestamp in the cluster's `status.bootstrap`.
@@ -196,6 +198,10 @@ pub struct RunningConfiguration {
     pub lacks_rbac: bool,
     /// Endpoint and pod network in it, if it is that of a control plane.
     pub cluster_settings: Vec<Acceptance>,
+    /// Virtual IP addresses in it, if it is that of a control plane.
+    pub virtual_addresses: Vec<String>,
+    /// Port of the API server in it, if it is that of a control plane.
+    pub api_server_port: Option<u16>,
 }
 
 impl Facts {
@@ -289,6 +295,7 @@ pub fn request<'a>(
     let cluster = machine.spec.cluster_ref.as_ref();
     let operation = operations.find(|one| {
         cluster == Some(&one.spec.cluster_ref)
+            && !awaits_endpoint(one)
             && (may_act_on(one, &name) || holds_configurations(one))
     });
     reclaim.or_else(|| operation.map(|one| format!("talosoperation/{}", one.name_any())))

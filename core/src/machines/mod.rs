@@ -4,6 +4,7 @@
 //! [`decide`] turns the [`Facts`] into one [`Plan`], which leaves no choice to its executor.
 
 mod acceptance;
+mod api_server;
 mod bootstrap;
 mod comparison;
 mod facts;
@@ -28,6 +29,7 @@ mod tries;
 mod upkeep;
 mod versions;
 
+pub use api_server::record_answers;
 pub use bootstrap::needs_evidence;
 pub use comparison::{Comparison, Outcome, Upkeep, change};
 pub use facts::{
@@ -39,6 +41,7 @@ pub use keys::{control_plane_keys, keys_differ, keys_hash};
 pub(crate) use moved::record_address;
 pub use moved::{is_spec_endpoint, may_have_moved, other_addresses};
 pub use order::{affects_others, is_running, is_waiting, may_be_joining};
+pub(crate) use order::{is_configured, is_in_maintenance};
 pub use plan::{Connection, Plan, decide};
 pub use readiness::{NO_POD_NETWORK, needs_node};
 pub use reboot::reboot_since;

@@ -11,13 +11,13 @@ use std::time::Duration;
 pub(super) const MAINTENANCE: &str = "maintenance";
 
 /// Whether the machine was last seen without a configuration.
-pub(super) fn is_in_maintenance(machine: &TalosMachine) -> bool {
+pub(crate) fn is_in_maintenance(machine: &TalosMachine) -> bool {
     let status = machine.status.as_ref();
     status.is_some_and(|status| status.stage.as_deref() == Some(MAINTENANCE))
 }
 
 /// Whether a configuration was recorded for the machine.
-pub(super) fn is_configured(machine: &TalosMachine) -> bool {
+pub(crate) fn is_configured(machine: &TalosMachine) -> bool {
     let status = machine.status.as_ref();
     status.is_some_and(|status| status.applied_hash.is_some())
 }

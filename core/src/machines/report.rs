@@ -3,7 +3,7 @@
 use super::facts::Facts;
 use super::hold::Hold;
 use super::trial::Trial;
-use super::{Settings, bootstrap, readiness, reboot, status};
+use super::{Settings, api_server, bootstrap, readiness, reboot, status};
 use crate::Next;
 use ichor_crds::conditions::STALLED;
 use ichor_crds::{TalosClusterStatus, TalosMachineStatus};
@@ -49,7 +49,9 @@ pub(super) fn report(
     settings: &Settings,
 ) -> Report {
     let unhealthy = readiness::unhealthy(facts, settings);
-    let hold = hold.or(unhealthy.as_ref());
+    let hold = hold.cloned().or(unhealthy);
+    let hold = hold.map(|hold| api_server::offer_acceptance(hold, facts, settings));
+    let hold = hold.as_ref();
     let mut status = status::report(facts, hold, runs);
     if !runs {
         reboot::expire(&mut status, facts, settings);

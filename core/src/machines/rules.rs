@@ -22,7 +22,7 @@ use kube::ResourceExt;
 /// Returns the machine's hold; `None` if the rule does not apply.
 type Rule = fn(&Facts, &Settings) -> Option<Hold>;
 
-const RULES: [Rule; 23] = [
+const RULES: [Rule; 24] = [
     approval,
     unique,
     cluster,
@@ -44,6 +44,7 @@ const RULES: [Rule; 23] = [
     turn,
     version,
     acceptance::of_new_machine,
+    acceptance::of_missing_vip,
     tries::unproven,
     pause,
 ];

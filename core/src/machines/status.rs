@@ -1,5 +1,6 @@
 //! Builds the status of a TalosMachine, and its Events.
 
+use super::api_server::{record_answers, with_unchecked};
 use super::comparison::Upkeep;
 use super::facts::{Facts, Reading};
 use super::hold::Hold;
@@ -49,23 +50,24 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
             record_address(&mut status, machine, address);
         }
     }
+    record_answers(&mut status, facts);
     let (reason, text) = match (hold, unproven(facts), &facts.upkeep) {
-        (Some(hold), ..) => (hold.reason, hold.message.as_str()),
-        (None, Some(changed), _) => (changed.reason.as_str(), changed.message.as_str()),
-        (None, None, Some(_)) => (
-            reason::CONVERGED,
-            "the machine runs the rendered configuration",
-        ),
-        (None, None, None) => (
-            reason::APPLIED,
-            "the machine runs its own configuration, which Ichor does not change",
-        ),
+        (Some(hold), ..) => (hold.reason, hold.message.clone()),
+        (None, Some(changed), _) => (changed.reason.as_str(), changed.message.clone()),
+        (None, None, Some(_)) => {
+            let text = "the machine runs the rendered configuration";
+            (reason::CONVERGED, with_unchecked(text, facts))
+        }
+        (None, None, None) => {
+            let text = "the machine runs its own configuration, which Ichor does not change";
+            (reason::APPLIED, with_unchecked(text, facts))
+        }
     };
     let is_ready = hold.is_none();
     let text = if is_ready && awaits_pod_network(facts) {
         NO_POD_NETWORK
     } else {
-        text
+        &text
     };
     set_ready(&mut status, machine, is_ready, reason, text, facts.now);
     show_pause(&mut status, facts);
@@ -145,6 +147,7 @@ fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
             status.kubernetes_version = None;
             status.keys_hash = None;
             status.cluster_settings.clear();
+            status.virtual_addresses.clear();
             status.pod_network_seen = None;
             status.ignores_roles = None;
             status.running_image = None;
@@ -164,6 +167,7 @@ fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
                 let is_optional = version.is_some_and(|it| it < Minor::new(1, 12));
                 status.ignores_roles = (configuration.lacks_rbac && is_optional).then_some(true);
                 (status.cluster_settings).clone_from(&configuration.cluster_settings);
+                (status.virtual_addresses).clone_from(&configuration.virtual_addresses);
                 // After a restore, this marks the machine as configured. It is no record that Ichor may change it [accept-risky-changes].
                 let applied = &mut status.applied_hash;
                 applied.get_or_insert_with(|| configuration.hash.clone());

@@ -2,6 +2,7 @@
 
 mod acceptances;
 mod addressing;
+mod api_servers;
 mod bootstraps;
 mod health;
 mod joining;
@@ -157,6 +158,7 @@ fn facts(machine: TalosMachine, reading: Reading) -> Facts {
         request: None,
         rebooted_on: None,
         replaces: false,
+        restore_awaits_endpoint: false,
         cluster: Ok(cluster()),
         bootstrap_for: Duration::ZERO,
         control_planes: Vec::new(),

@@ -24,6 +24,8 @@ mod status;
 #[cfg(test)]
 pub(crate) mod tests;
 mod transition;
+#[cfg(test)]
+mod vip_tests;
 
 pub use crate::procedure::{Halt, Presence, Wait};
 pub use batch::{Turn, needed, next};
@@ -34,7 +36,7 @@ pub use kinds::{Batch, Procedure};
 pub use notices::{deletion, notices};
 pub use record::answered;
 pub use removal::{moved, removal, without_removal};
-pub use transition::{needs_lock, only_reboot};
+pub use transition::{has_outstanding_call, needs_lock, only_reboot};
 
 use crate::Next;
 use crate::procedure::Limits;
@@ -62,6 +64,8 @@ pub struct Settings {
     pub observe: Duration,
     /// Time without an answer after which a machine counts as stopped (record 0067).
     pub silence: Duration,
+    /// Time after a change within which the kubelet has restarted the static Pods, if it does that.
+    pub settle: Duration,
     /// Time that the workers have to stop before the operation pauses (record 0067).
     pub workers: Duration,
     /// Time that a machine has to come back before the operation pauses.
@@ -75,6 +79,7 @@ impl Settings {
         Limits {
             observe: self.observe,
             silence: self.silence,
+            settle: self.settle,
             overdue: self.overdue,
         }
     }

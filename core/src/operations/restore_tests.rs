@@ -4,7 +4,7 @@ use super::tests::{LIMITS, SETTINGS, at, machine, snapshot};
 use super::{Entry, Halt, Procedure, entry, policy};
 use crate::health::Etcd;
 use crate::machine::{Cause, ReadFailure, Stage};
-use crate::procedure::restore::{Action, Seen, decide};
+use crate::procedure::restore::{Action, Seen, awaits_kubelets, decide, network_restarted};
 use crate::procedure::{Job, Restore, State, Step, Terms};
 use crate::restored;
 use ichor_crds::{
@@ -78,8 +78,7 @@ fn each_request_of_a_restore_is_sent_once_and_judged_by_its_effect() {
         (Check, None, Err(Cause::Maintenance), Duration::ZERO, "wait: cp-1 is in maintenance mode"),
         (Check, None, seen("a", Etcd::NotRead, false), Duration::ZERO, "fail: cp-1: the machine is a worker"),
         (Check, None, Ok(Seen { is_init: true, etcd: Etcd::Member, ..Seen::default() }), Duration::ZERO, "fail: cp-1: machine.type is init"),
-        (RestartNetwork, None, silent(), Duration::ZERO, "RestartNetwork(Some"),
-        (RestartNetwork, None, silent(), late, "RestartNetwork(None"),
+        (RestartNetwork, None, silent(), Duration::ZERO, "RestartNetwork("),
         (Wipe, None, member("a"), Duration::ZERO, "request Reset"),
         (Wipe, None, blank("a"), Duration::ZERO, "request Reset"),
         (Wipe, Some(true), member("a"), Duration::ZERO, "watch"),
@@ -203,4 +202,26 @@ fn restored_objects_start_nothing() {
         assert!(decision.start.is_none(), "{decision:?}");
         held.status.get_or_insert_default().automatic_upgrades = decision.handled;
     }
+}
+
+#[test]
+fn a_restore_waits_for_kubelets_and_then_names_the_silent_ones() {
+    let mut job = Job {
+        machine: machine("a", "cp-1", "controlplane"),
+        steps: vec![Step::Restore(Restore::RestartNetwork)],
+        entry: MachineOperationStatus::default(),
+        upgrade: None,
+        terms: Terms::default(),
+        limits: LIMITS,
+        now: at(100),
+        waited: Duration::from_mins(1),
+    };
+    let silent = ["removed".to_owned()];
+    assert_eq!(awaits_kubelets(&job, &[]), None);
+    assert!(awaits_kubelets(&job, &silent).is_some_and(|it| it.contains("removed")));
+    job.waited = Duration::from_mins(2);
+    assert_eq!(awaits_kubelets(&job, &silent), None);
+    let left = |silent| network_restarted::<()>(&job, silent).entry.message;
+    assert_eq!(left(&[]), None);
+    assert!(left(&silent).is_some_and(|it| it.contains("kubectl delete node")));
 }

@@ -18,6 +18,7 @@ pub(crate) const SETTINGS: Settings = Settings {
     recheck: Duration::from_secs(30),
     watch: Duration::from_secs(5),
     observe: Duration::from_mins(2),
+    settle: Duration::from_mins(1),
     silence: Duration::from_secs(90),
     workers: Duration::from_mins(15),
     overdue: Duration::from_mins(10),
@@ -26,6 +27,7 @@ pub(crate) const SETTINGS: Settings = Settings {
 
 pub(crate) const LIMITS: Limits = Limits {
     observe: SETTINGS.observe,
+    settle: SETTINGS.settle,
     silence: SETTINGS.silence,
     overdue: SETTINGS.overdue,
 };

@@ -2,9 +2,18 @@
 
 use super::in_progress;
 use crate::disruption::Transition;
-use crate::procedure::Step;
+use crate::procedure::{Restore, Step};
 use ichor_crds::{OperationKind, OperationPhase, TalosOperation, is_copied};
 use serde_json::{Value, json};
+
+/// The steps that begin only after the last request of their machine has had its effect.
+const AFTER_EFFECT: [Step; 5] = [
+    Step::Verify,
+    Step::Uncordon,
+    Step::DeleteNode,
+    Step::DeleteMachine,
+    Step::Restore(Restore::Mark),
+];
 
 impl Transition for TalosOperation {
     /// Returns the cluster from the record of a request until the machine has done what was requested, or until the operation pauses because it
@@ -35,6 +44,15 @@ impl Transition for TalosOperation {
 pub fn needs_lock(operation: &TalosOperation) -> bool {
     let phase = operation.status.as_ref().map(|status| status.phase);
     phase == Some(OperationPhase::InProgress) || operation.cluster().is_some()
+}
+
+/// Whether a machine of the operation may still be carrying out a request. The record of a request stays during later steps that have none.
+pub fn has_outstanding_call(operation: &TalosOperation) -> bool {
+    let follows_effect = |name: &str| AFTER_EFFECT.iter().any(|step| step.name() == name);
+    let mut entries = operation.status.iter().flat_map(in_progress);
+    operation.cluster().is_some()
+        && entries
+            .any(|it| it.recorded_at.is_some() && !it.step.as_deref().is_some_and(follows_effect))
 }
 
 /// Returns the name of the machine if the only recorded request of the operation is its reboot.
@@ -72,6 +90,24 @@ mod tests {
             status.failure_reason = failure.map(str::to_owned);
             let cluster = want.then(|| "prod".to_owned());
             assert_eq!(operation.cluster(), cluster, "{kind:?} {phase:?}");
+        }
+    }
+
+    #[test]
+    fn a_call_is_outstanding_until_its_effect_was_seen() {
+        for (step, is_recorded, want) in [
+            ("draining", false, false),
+            ("rebooting", true, true),
+            ("uncordoning", true, false),
+            ("restoring etcd", true, true),
+            ("waiting for Kubernetes", true, false),
+            ("a step of a newer version", true, true),
+        ] {
+            let mut operation = snapshot(OperationKind::Reboot).operation;
+            let mut entry = begun(step);
+            entry.recorded_at = is_recorded.then(|| Time(at(100)));
+            operation.status.get_or_insert_default().machines = vec![entry];
+            assert_eq!(has_outstanding_call(&operation), want, "{step}");
         }
     }
 

@@ -4,6 +4,7 @@ use super::halt::Halt;
 use super::step::{OLD_UPGRADE, Step};
 use super::upgrade::Upgrade;
 use crate::machine::Order;
+use crate::machines::is_running;
 use crate::text::{LINE_MAX, shorten};
 use ichor_crds::{MachineOperationPhase, MachineOperationStatus, NodeAddress, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -60,6 +61,8 @@ pub struct Limits {
     pub observe: Duration,
     /// Time without an answer after which a machine counts as stopped (record 0067).
     pub silence: Duration,
+    /// Time after a change within which the kubelet has restarted the static Pods, if it does that.
+    pub settle: Duration,
     /// Time that a machine has to come back.
     pub overdue: Duration,
 }
@@ -108,6 +111,13 @@ impl Job {
     /// Whether the machine reboots, and must be healthy again afterwards.
     pub fn reboots(&self) -> bool {
         self.steps.contains(&Step::Reboot)
+    }
+
+    /// Whether the job waits while the endpoint of the cluster is down [ask-the-api-server]. A machine that does not run may need the job as its
+    /// repair, and a person who skips the drain does not rely on the endpoint.
+    pub fn needs_endpoint(&self) -> bool {
+        let is_disruptive = |step: &Step| matches!(step, Step::Drain | Step::Update(_));
+        self.steps.iter().any(is_disruptive) && is_running(&self.machine)
     }
 
     /// Whether its current step depends on the members of etcd.

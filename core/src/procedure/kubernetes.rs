@@ -135,6 +135,9 @@ fn awaited<F>(
         format!("{name} is not ready with {version}")
     } else if job.entry.was_healthy == Some(true) && !seen.is_healthy {
         format!("the machine is not healthy with {name} {version}")
+    } else if may_restart_api_server(job, component, seen) {
+        let text = "Ichor watches the API server, which the new kubelet may restart";
+        return Ok(job.watching(step, text).into());
     } else {
         return Ok(job.after(step, None).into());
     };
@@ -149,6 +152,14 @@ fn awaited<F>(
         "after {}, {why}. Find the cause with ichor machine show and {logs}. A corrected patch reaches the machine while the operation is paused",
         in_words(job.limits.overdue)
     )))
+}
+
+/// A new minor release of the kubelet recreates all static Pods about 20 seconds after its start. Until then, nothing shows that it will.
+fn may_restart_api_server(job: &Job, component: Component, seen: &Running) -> bool {
+    component == Component::Kubelet
+        && seen.is_control_plane
+        && Step::Update(component).is_recorded(&job.entry)
+        && job.waited < job.limits.settle
 }
 
 /// Whether the machine has the component. In the main document, kube-proxy without an image gets the default version of Talos.

@@ -4,6 +4,7 @@ use super::*;
 use crate::operations::tests::{LIMITS, at, begun, machine};
 use crate::procedure::Components;
 use crate::procedure::{Reading, Terms, decide};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use std::time::Duration;
 
 const NEW: &str = "v1.33.1";
@@ -214,5 +215,28 @@ fn nothing_is_upgraded_that_could_not_be_verified_or_would_be_newer_than_an_api_
     ] {
         let found = outcome(&job(step), seen);
         assert!(found.contains(want), "{found}");
+    }
+}
+
+/// [ask-the-api-server]
+#[test]
+fn a_control_plane_is_watched_after_its_kubelet_has_changed() {
+    for (is_control_plane, waited, want) in [
+        (true, Duration::from_secs(20), "Watching"),
+        (true, LIMITS.settle, "Done"),
+        (false, Duration::ZERO, "Done"),
+    ] {
+        let mut job = job(Step::Update(Component::Kubelet));
+        job.waited = waited;
+        crate::procedure::job::record(&mut job.entry, "ApplyConfiguration", Time(at(0)));
+        let new = format!("{{image: 'k:{NEW}'}}");
+        let text = format!(
+            "machine: {{kubelet: {new}}}\ncluster: {{apiServer: {new}, controllerManager: {new}, scheduler: {new}, proxy: {{disabled: true}}}}\n"
+        );
+        let mut seen = seen("", None);
+        seen.is_control_plane = is_control_plane;
+        seen.components.configuration = Some(Rendered::of_text(text));
+        seen.components.ready = vec![(Component::Kubelet, NEW.to_owned())];
+        assert_eq!(outcome(&job, seen), want, "{is_control_plane} {waited:?}");
     }
 }

@@ -4,6 +4,7 @@ use super::effect::{Effect, judge};
 use super::{Halt, Job, Presence, Progress, Restore, State, Step};
 use crate::health::Etcd;
 use crate::machine::{Cause, Order, ReadFailure, Stage};
+use crate::text::listed;
 use crate::time::in_words;
 use ichor_crds::ABANDON;
 use ichor_crds::conditions::reclaim::NOT_READY;
@@ -55,8 +56,8 @@ pub enum Action<F> {
     Mark,
     /// Restart the kubelet.
     RestartKubelet(F),
-    /// Delete the Pods of the network, once all kubelets have sent a heartbeat since this time.
-    RestartNetwork(Option<Timestamp>),
+    /// Find the kubelets without a heartbeat since this time, and delete the Pods of the network if [`awaits_kubelets`] allows it.
+    RestartNetwork(Timestamp),
 }
 
 /// Decides about a step. `F` is the proof of the reading, and holds its connection.
@@ -66,9 +67,7 @@ pub fn decide<F>(job: &Job, step: Restore, read: Result<(Seen, F), ReadFailure>)
         (Restore::Mark, _) => return Action::Mark,
         (Restore::RestartNetwork, _) => {
             let since = job.entry.started_at.as_ref().map_or(job.now, |it| it.0);
-            return Action::RestartNetwork(
-                (job.waited < HEARTBEAT.min(job.limits.observe)).then_some(since),
-            );
+            return Action::RestartNetwork(since);
         }
         (Restore::RestartKubelet, Ok((_, fresh))) => return Action::RestartKubelet(fresh),
         (Restore::RestartKubelet, Err(failure)) => made(job, step, Err(failure.message)),
@@ -112,8 +111,6 @@ pub fn decide<F>(job: &Job, step: Restore, read: Result<(Seen, F), ReadFailure>)
     Action::None(Box::new(progress))
 }
 
-/// Time that a restarted kubelet has for its first heartbeat. Until then, it would miss the deletion of its Pods.
-const HEARTBEAT: Duration = Duration::from_secs(30);
 const RECOVER: Step = Step::Restore(Restore::Recover);
 const HAS_DATA: &str = "the machine has data of etcd again. A control plane that is not part of the restore may still run: switch it off, \
                         make sure that the store has the snapshot, delete this restore, and start another";
@@ -136,6 +133,22 @@ pub fn made<F>(job: &Job, step: Restore, result: Result<(), String>) -> Progress
         ),
         (_, Err(why)) => awaited(job, whole, &why),
     }
+}
+
+/// Says why the Pods of the network are not deleted yet: a kubelet that has not reconnected would miss it. `silent` are the names of their Nodes.
+pub fn awaits_kubelets(job: &Job, silent: &[String]) -> Option<String> {
+    let is_awaited = !silent.is_empty() && job.waited < job.limits.settle * 2;
+    is_awaited.then(|| format!("the kubelets of {} have not reconnected", listed(silent)))
+}
+
+/// Ends a restore. Its snapshot may have brought back the Nodes of machines that were removed since.
+pub fn network_restarted<F>(job: &Job, silent: &[String]) -> Progress<F> {
+    let left = format!(
+        "the kubelets of {} have not reconnected. Reboot these machines. If one was removed after the snapshot, delete its Node: kubectl delete node NAME",
+        listed(silent)
+    );
+    let left = (!silent.is_empty()).then_some(left.as_str());
+    job.after(Step::Restore(Restore::RestartNetwork), left)
 }
 
 fn name(job: &Job) -> String {

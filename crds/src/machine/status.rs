@@ -80,6 +80,16 @@ pub struct TalosMachineStatus {
     /// Whether the Node of a control plane has been ready in a cluster for which Talos installs no CNI. Until then, machines are ready without one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_network_seen: Option<bool>,
+    /// Virtual IP addresses in the configuration that a control plane runs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8))]
+    pub virtual_addresses: Vec<String>,
+    /// Port at which the API server of a control plane must answer, because it has before. Without it, a missing answer is no fault.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub api_server_port: Option<i32>,
+    /// Endpoint of the cluster, if it has answered while Ichor checked this control plane. It must answer from then on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub answering_endpoint: Option<String>,
     /// Whether the Talos API of the machine gives every role all rights. Talos before v1.12 does this unless machine.features.rbac is true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ignores_roles: Option<bool>,

@@ -14,7 +14,7 @@ pub(super) struct Known<T> {
     pub client: T,
 }
 
-/// Clients by the names of their clusters.
+/// Clients by the names of their clusters and their routes.
 #[derive(Debug)]
 pub(super) struct Clients<T>(Mutex<HashMap<String, Known<T>>>);
 

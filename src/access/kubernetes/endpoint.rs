@@ -33,13 +33,17 @@ const PROGRAM: &str = concat!("ichor-controller/", env!("CARGO_PKG_VERSION"));
 #[error("the host has no address of another machine")]
 pub struct LocalHost;
 
-/// Creates a client that dials local addresses only if `allow_local` is set.
-pub fn client(config: &Config, allow_local: bool) -> Result<Client, kube::Error> {
+/// The cause of a request that has reached its time limit.
+pub const TIMED_OUT: &str = "the request timed out";
+
+/// Creates a client that dials local addresses only if `allow_local` is set. It keeps at most `idle` connections for later requests.
+pub fn client(config: &Config, allow_local: bool, idle: usize) -> Result<Client, kube::Error> {
     let mut http = HttpConnector::new_with_resolver(RemoteResolver { allow_local });
     http.enforce_http(false);
     http.set_connect_timeout(config.connect_timeout);
     let https = config.rustls_https_connector_with_connector(http)?;
     let https: HttpsClient<_, Body> = HttpsClient::builder(TokioExecutor::new())
+        .pool_max_idle_per_host(idle)
         .http1_max_buf_size(HEAD_LIMIT as usize)
         .http2_max_header_list_size(HEAD_LIMIT)
         .http2_initial_stream_window_size(WINDOW)
@@ -75,6 +79,39 @@ pub fn is_local(error: &kube::Error) -> bool {
 /// Whether the cause of an error is a response that exceeds its limit.
 pub fn is_too_large(error: &kube::Error) -> bool {
     causes(error).any(<dyn std::error::Error>::is::<LengthLimitError>)
+}
+
+/// Says why a request got no response. The words are Ichor's own, because the peer may not be verified [never-show-secrets].
+pub fn cause(error: &kube::Error) -> &'static str {
+    let known = causes(error).find_map(|cause| {
+        let mut error = cause.downcast_ref::<io::Error>()?;
+        // The `source` of an I/O error skips the error that it wraps.
+        while let Some(inner) = error.get_ref() {
+            if let Some(tls) = inner.downcast_ref::<rustls::Error>() {
+                return Some(match tls {
+                    rustls::Error::InvalidCertificate(_) => {
+                        "its certificate is not valid for this cluster and name"
+                    }
+                    _ => "the TLS handshake failed",
+                });
+            }
+            error = inner.downcast_ref()?;
+        }
+        match error.kind() {
+            io::ErrorKind::ConnectionRefused => Some("the connection was refused"),
+            io::ErrorKind::HostUnreachable | io::ErrorKind::NetworkUnreachable => {
+                Some("there is no route to the host")
+            }
+            io::ErrorKind::TimedOut => Some(TIMED_OUT),
+            _ => None,
+        }
+    });
+    let is_name_unknown = causes(error).any(|it| it.to_string().starts_with("dns error"));
+    known.unwrap_or(if is_name_unknown {
+        "the host name could not be resolved"
+    } else {
+        "the connection failed"
+    })
 }
 
 fn causes<'a>(
@@ -152,7 +189,7 @@ mod tests {
             .ok();
         for allow_local in [false, true] {
             let url = "https://localhost:1".parse().expect("a URL");
-            let client = client(&Config::new(url), allow_local).expect("a client");
+            let client = client(&Config::new(url), allow_local, 0).expect("a client");
             let error = client.apiserver_version().await;
             let error = error.expect_err("nothing listens there");
             assert_eq!(is_local(&error), !allow_local, "{error:?}");

@@ -10,6 +10,7 @@ mod list;
 mod manifests;
 mod object;
 mod own;
+mod readyz;
 mod removed;
 mod request;
 mod restore;
@@ -37,6 +38,7 @@ use kube::core::Request;
 use kube::{Client, Config};
 use serde::de::DeserializeOwned;
 use std::collections::HashMap;
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -103,8 +105,36 @@ pub enum AccessRefused {
         why: String,
     },
     /// The API did not answer.
-    #[error("a request to the Kubernetes API of cluster {0} failed")]
-    Unavailable(String),
+    #[error("a request to the Kubernetes API of cluster {0} failed{1}")]
+    Unavailable(String, Failure),
+}
+
+/// Where and why a request got no usable response.
+#[derive(Debug)]
+pub struct Failure {
+    /// The URL of the API server, unless it is the one that stores Ichor's objects.
+    url: Option<String>,
+    cause: &'static str,
+}
+
+impl std::fmt::Display for Failure {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        if let Some(url) = &self.url {
+            write!(f, " at {url}")?;
+        }
+        write!(f, ": {}", self.cause)
+    }
+}
+
+/// How a client with a certificate from the bundle reaches an API server.
+#[derive(Clone, Copy, Debug)]
+enum Route {
+    /// Through the endpoint of the cluster.
+    Endpoint,
+    /// The same, with a new connection for each request.
+    EndpointProbe,
+    /// At the address of a control plane, with a new connection for each request.
+    MachineProbe(SocketAddr),
 }
 
 /// Gives access to the Kubernetes APIs of clusters.
@@ -139,25 +169,27 @@ impl KubernetesAccess {
 
     /// Returns access to the Nodes of a cluster.
     pub fn nodes(&self, cluster: &Managed) -> Result<Nodes, AccessRefused> {
-        let client = match cluster.object.spec.kubernetes_access {
-            AccessMode::OwnCluster => self.own_cluster(cluster)?,
-            AccessMode::Bundle => self.by_bundle(cluster)?,
+        let nodes = match cluster.object.spec.kubernetes_access {
+            AccessMode::OwnCluster => {
+                Nodes::new(self.own_cluster(cluster)?, &cluster.name, Vec::new())
+            }
+            AccessMode::Bundle => self.as_administrator(cluster)?,
         };
         // Nothing panics while the map is locked.
         let mut all = self.searches.lock().unwrap_or_else(PoisonError::into_inner);
         Ok(Nodes {
             searches: Arc::clone(all.entry(cluster.name.clone()).or_default()),
-            ..Nodes::new(client, &cluster.name, Vec::new())
+            ..nodes
         })
     }
 
     /// Returns access with a certificate from the bundle, whatever `kubernetesAccess` is. Without leases, it changes nothing.
     pub fn as_administrator(&self, cluster: &Managed) -> Result<Nodes, AccessRefused> {
-        Ok(Nodes::new(
-            self.by_bundle(cluster)?,
-            &cluster.name,
-            Vec::new(),
-        ))
+        let client = self.by_bundle(cluster, Route::Endpoint)?;
+        Ok(Nodes {
+            url: Some(cluster.object.spec.endpoint.clone()),
+            ..Nodes::new(client, &cluster.name, Vec::new())
+        })
     }
 
     /// Whether the API server of this process may be that of the cluster.
@@ -179,7 +211,7 @@ impl KubernetesAccess {
         }
     }
 
-    fn by_bundle(&self, cluster: &Managed) -> Result<Client, AccessRefused> {
+    fn by_bundle(&self, cluster: &Managed, route: Route) -> Result<Client, AccessRefused> {
         let now = clock::now();
         let bundle = |why: String| AccessRefused::Bundle {
             cluster: cluster.name.clone(),
@@ -192,11 +224,16 @@ impl KubernetesAccess {
             .map_err(|error| bundle(error.to_string()))?;
         let endpoint = &cluster.object.spec.endpoint;
         let made_from = format!("{endpoint} {:?}", cluster.bundle.fingerprint());
-        if let Some(client) = self.clients.get(&cluster.name, &made_from, now) {
+        let key = format!("{} {route:?}", cluster.name);
+        if let Some(client) = self.clients.get(&key, &made_from, now) {
             return Ok(client);
         }
         let admin = kubernetes_admin(ca, now).map_err(|error| bundle(error.to_string()))?;
-        let url: http::Uri = endpoint.parse().map_err(|_| refused())?;
+        let url = match route {
+            Route::Endpoint | Route::EndpointProbe => endpoint.clone(),
+            Route::MachineProbe(address) => format!("https://{address}"),
+        };
+        let url: http::Uri = url.parse().map_err(|_| refused())?;
         let host = url.host().unwrap_or_default();
         if url.scheme_str() != Some("https")
             || !endpoint::may_dial(host, self.allow_local_addresses)
@@ -205,13 +242,21 @@ impl KubernetesAccess {
         }
         let mut config = Config::new(url);
         config.root_cert = Some(vec![ca.certificate_der().to_vec()]);
+        if let Route::MachineProbe(_) = route {
+            // The certificate always has this name, but no address that a router translates.
+            config.tls_server_name = Some("kubernetes".to_owned());
+        }
         config.connect_timeout = Some(TIMEOUT);
         config.auth_info = AuthInfo {
             client_certificate_data: Some(STANDARD.encode(admin.certificate_pem())),
             client_key_data: Some(STANDARD.encode(admin.key_pem().as_bytes()).into()),
             ..AuthInfo::default()
         };
-        let client = endpoint::client(&config, self.allow_local_addresses)
+        let idle = match route {
+            Route::Endpoint => usize::MAX,
+            Route::EndpointProbe | Route::MachineProbe(_) => 0,
+        };
+        let client = endpoint::client(&config, self.allow_local_addresses, idle)
             .map_err(|error| bundle(error.to_string()))?;
         let since = admin.not_before();
         let half = since.duration_until(admin.not_after()) / 2;
@@ -220,7 +265,7 @@ impl KubernetesAccess {
             valid: (since, since + half),
             client: client.clone(),
         };
-        self.clients.set(&cluster.name, known, now);
+        self.clients.set(&key, known, now);
         Ok(client)
     }
 }
@@ -239,6 +284,8 @@ fn kubernetes_ca(cluster: &Managed) -> Result<Vec<u8>, AccessRefused> {
 pub struct Nodes {
     client: Client,
     cluster: String,
+    /// The URL of the API server, unless it is the one that stores Ichor's objects.
+    url: Option<String>,
     leases: Vec<Fence>,
     searches: Arc<Searches>,
 }
@@ -273,6 +320,7 @@ impl Nodes {
         Self {
             client,
             cluster: cluster.to_owned(),
+            url: None,
             leases,
             searches: Arc::default(),
         }

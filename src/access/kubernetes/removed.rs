@@ -28,7 +28,7 @@ impl Nodes {
     }
 
     async fn requested_apis(&self, release: Minor) -> Result<BTreeSet<String>, AccessRefused> {
-        let failed = |error: kube::Error| self.unavailable(&error.to_string());
+        let failed = |error: kube::Error| self.failed(&error);
         let mut request = http::Request::new(Body::empty());
         *request.uri_mut() = http::Uri::from_static("/metrics");
         let answer = self.client.send(request).await.map_err(failed)?;

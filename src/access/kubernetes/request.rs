@@ -104,8 +104,8 @@ impl Nodes {
             Ok(Err(error)) if endpoint::is_too_large(&error) => {
                 Err(AccessRefused::TooLarge(self.cluster.clone()))
             }
-            Ok(Err(error)) => Err(self.unavailable(&error.to_string())),
-            Err(_) => Err(self.unavailable("no answer in time")),
+            Ok(Err(error)) => Err(self.failed(&error)),
+            Err(_) => Err(self.unavailable(endpoint::TIMED_OUT)),
         }
     }
 
@@ -140,11 +140,17 @@ impl Nodes {
         }
     }
 
-    /// Logs why a request got no usable response. The peer may not be verified, so the text does not appear in a status.
-    pub(super) fn unavailable(&self, why: &str) -> AccessRefused {
-        let error = bounded(why, ERROR_MAX);
-        tracing::info!(cluster = %self.cluster, error, "a request to a Kubernetes API failed");
-        AccessRefused::Unavailable(self.cluster.clone())
+    /// Logs why a request got no response. The peer may not be verified, so only the kind of the error appears in a status.
+    pub(super) fn failed(&self, error: &kube::Error) -> AccessRefused {
+        let text = bounded(&error.to_string(), ERROR_MAX);
+        tracing::info!(cluster = %self.cluster, error = text, "a request to a Kubernetes API failed");
+        self.unavailable(endpoint::cause(error))
+    }
+
+    /// Returns the error for a request without a usable response.
+    pub(super) fn unavailable(&self, cause: &'static str) -> AccessRefused {
+        let url = self.url.clone();
+        AccessRefused::Unavailable(self.cluster.clone(), super::Failure { url, cause })
     }
 }
 

@@ -42,18 +42,20 @@ impl Nodes {
         self.delete_pods(CONTROLLER).await
     }
 
-    /// Deletes the Pods of the network, so that their controllers replace them. Returns false instead if a kubelet has been silent `since`.
-    pub async fn restart_network(&self, since: Option<Timestamp>) -> Result<bool, AccessRefused> {
-        let silent = |lease: Lease| (lease.spec?.renew_time?.0 < since?).then_some(());
+    /// Returns the names of the Nodes whose kubelets have sent no heartbeat `since`.
+    pub async fn silent_nodes(&self, since: Timestamp) -> Result<Vec<String>, AccessRefused> {
+        let silent = |lease: Lease| {
+            let name = lease.metadata.name.filter(|it| is_object_name(it))?;
+            (lease.spec?.renew_time?.0 < since).then_some(name)
+        };
         let path = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases";
-        if !self
-            .list(path, ListParams::default(), 1, silent)
-            .await?
-            .is_empty()
-        {
-            return Ok(false);
-        }
-        self.delete_pods(NETWORK).await.map(|()| true)
+        self.list(path, ListParams::default(), OBJECTS_MAX, silent)
+            .await
+    }
+
+    /// Deletes the Pods of the network, so that their controllers replace them.
+    pub async fn restart_network(&self) -> Result<(), AccessRefused> {
+        self.delete_pods(NETWORK).await
     }
 
     async fn delete_pods(&self, labels: &str) -> Result<(), AccessRefused> {

@@ -15,7 +15,7 @@ async fn listen() -> (TcpListener, Nodes) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("its address");
     let url = format!("http://{address}").parse().expect("a URL");
-    let client = endpoint::client(&Config::new(url), true).expect("a client");
+    let client = endpoint::client(&Config::new(url), true, 1).expect("a client");
     (listener, Nodes::new(client, "other", Vec::new()))
 }
 
@@ -89,7 +89,7 @@ async fn an_endless_response_is_an_error_that_names_the_cluster() {
     let head = "HTTP/1.1 200 OK\r\n";
     let (seen, sent) = answered(head, &b"X-Padding: 0123456789\r\n".repeat(100)).await;
     let error = seen.expect_err("no Node");
-    assert!(matches!(error, AccessRefused::Unavailable(_)), "{error}");
+    assert!(matches!(error, AccessRefused::Unavailable(..)), "{error}");
     assert!(sent < 16 << 20, "{sent} bytes were taken");
 }
 
@@ -125,7 +125,7 @@ async fn an_object_with_very_many_elements_is_not_read() {
 async fn an_endless_list_ends() {
     let error = listed(vec![json!({}); 100_000]).await;
     let error = error.expect_err("no end");
-    assert!(matches!(error, AccessRefused::Unavailable(_)), "{error}");
+    assert!(matches!(error, AccessRefused::Unavailable(..)), "{error}");
 }
 
 /// [fenced-by-lease]

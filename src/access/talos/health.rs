@@ -3,10 +3,12 @@
 use super::failure::ReadError;
 use super::machines::{Machine, Machines};
 use crate::access::clusters::Managed;
+use crate::kit::Key;
 use crate::runtime::clock;
 use ichor_core::health::{ApiServer, Etcd, Health, Node};
-use ichor_crds::MachineRole;
-use std::net::IpAddr;
+use ichor_core::readyz::Question;
+use ichor_crds::{MachineRole, TalosMachine};
+use std::net::{IpAddr, SocketAddr};
 
 impl Machine {
     /// Reads the health as far as Talos knows it.
@@ -31,6 +33,38 @@ impl Machine {
 }
 
 impl Machines {
+    /// Adds what the API server of a control plane and the endpoint of its cluster say [ask-the-api-server].
+    pub async fn add_readyz(
+        &self,
+        cluster: &Managed,
+        stored: &TalosMachine,
+        address: SocketAddr,
+        health: &mut Health,
+    ) {
+        if health.etcd != Etcd::Member {
+            return;
+        }
+        let ask = |question| Box::pin(self.kubernetes.ask(cluster, question));
+        let (own, endpoint) = tokio::join!(
+            ask(Question::machine(&cluster.object, stored, address)),
+            ask(Question::endpoint(&cluster.object, [stored])),
+        );
+        health.readyz = Some(own);
+        health.endpoint = Some(endpoint);
+    }
+
+    /// Says why the endpoint of a cluster does not work, if it has worked before.
+    pub async fn endpoint_problem(&self, cluster: &Managed) -> Option<String> {
+        let control_planes = self.store.find(&Key::ControlPlane(cluster.name.clone()));
+        let control_planes = control_planes.iter().map(|it| &***it);
+        let question = Question::endpoint(&cluster.object, control_planes);
+        if !question.needs_answer {
+            return None;
+        }
+        let probe = Box::pin(self.kubernetes.ask(cluster, question)).await;
+        probe.problem()
+    }
+
     /// Adds what Kubernetes reports about the Node of a machine. If Ichor cannot reach the API, the report of Talos stands.
     pub async fn add_node(&self, cluster: &Managed, machine: &Machine, health: &mut Health) {
         let seen = &machine.description;
@@ -43,8 +77,14 @@ impl Machines {
         }
     }
 
-    /// Runs the whole check on a machine that was just read. Returns why it is not healthy.
-    pub async fn problem(&self, cluster: &Managed, machine: &Machine) -> Option<String> {
+    /// Runs the check on a machine that was just read, for an operation. Returns why it is not healthy. Operations ask the endpoint before each
+    /// batch instead, because some of them must work without it.
+    pub async fn problem(
+        &self,
+        cluster: &Managed,
+        stored: &TalosMachine,
+        machine: &Machine,
+    ) -> Option<String> {
         let seen = &machine.description;
         let stage = seen.stage.as_deref().unwrap_or("unknown");
         if stage != "running" {
@@ -56,6 +96,11 @@ impl Machines {
         let is_control_plane = seen.role == Some(MachineRole::ControlPlane);
         match machine.health(is_control_plane).await {
             Ok(mut health) => {
+                let address = machine.connection.address();
+                let question = Question::known_machine(&cluster.object, stored, address);
+                if let Some(question) = question.filter(|_| health.etcd == Etcd::Member) {
+                    health.readyz = Some(Box::pin(self.kubernetes.ask(cluster, question)).await);
+                }
                 self.add_node(cluster, machine, &mut health).await;
                 health.problem()
             }
@@ -64,13 +109,18 @@ impl Machines {
     }
 
     /// Does the same for the machine at an address.
-    pub async fn problem_at(&self, cluster: &Managed, address: IpAddr) -> Option<String> {
+    pub async fn problem_at(
+        &self,
+        cluster: &Managed,
+        stored: &TalosMachine,
+        address: IpAddr,
+    ) -> Option<String> {
         let read = async {
             self.read(address, self.minted(cluster, address)?, None)
                 .await
         };
         match Box::pin(read).await {
-            Ok(machine) => Box::pin(self.problem(cluster, &machine)).await,
+            Ok(machine) => Box::pin(self.problem(cluster, stored, &machine)).await,
             Err(error) => Some(unread(error)),
         }
     }

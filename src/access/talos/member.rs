@@ -15,9 +15,12 @@ use ichor_core::machines::{Discovered, RunningConfiguration, Trace, control_plan
 use ichor_core::risks::cluster_settings;
 use ichor_core::text::field;
 use ichor_crds::{NodeAddress, TalosMachine};
-use ichor_machineconfig::Config;
+use ichor_machineconfig::{Config, network};
 use ichor_talos::{Connection, Kind, TalosError};
 use std::net::IpAddr;
+
+/// Maximum number of virtual IP addresses in a status.
+const VIPS_MAX: usize = 8;
 
 impl Machine {
     /// Reads the configuration that the machine runs. It is not parsed if it is the one that is `known`.
@@ -117,11 +120,16 @@ fn configuration(text: &str, known: Option<RunningConfiguration>) -> RunningConf
     let image = config.as_ref().and_then(install_image);
     let keys = config.as_ref().and_then(control_plane_keys);
     let of_control_plane = config.as_ref().filter(|_| keys.is_some());
+    let vips = of_control_plane
+        .into_iter()
+        .flat_map(network::virtual_addresses);
     RunningConfiguration {
         hash,
         kubernetes_version: version.and_then(|version| field(version, 64)),
         install_image: image.and_then(|image| field(image, 512)),
         cluster_settings: of_control_plane.map(cluster_settings).unwrap_or_default(),
+        virtual_addresses: vips.take(VIPS_MAX).map(|it| it.to_string()).collect(),
+        api_server_port: of_control_plane.map(network::api_server_port),
         lacks_rbac: config.as_ref().is_some_and(lacks_rbac),
         keys,
     }

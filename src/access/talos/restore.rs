@@ -15,10 +15,13 @@ use ichor_core::backup::Owner;
 use ichor_core::health::Etcd;
 use ichor_core::machine::{Cause, ReadFailure};
 use ichor_core::machines::is_same;
-use ichor_core::procedure::restore::{Action, Seen, decide, made};
+use ichor_core::procedure::restore::{
+    Action, Seen, awaits_kubelets, decide, made, network_restarted,
+};
 use ichor_core::procedure::{Job, Progress, Restore};
 use ichor_machineconfig::{Keys, Secrets};
 use ichor_talos::{Credential, Dialer, MachineType};
+use jiff::Timestamp;
 use std::io::{self, Write};
 use tokio::sync::mpsc;
 
@@ -91,21 +94,25 @@ impl Restorer<'_> {
                 }
                 .await
             }
-            Action::RestartNetwork(since) => {
-                async {
-                    let has_restarted = kubernetes?
-                        .restart_network(since)
-                        .await
-                        .map_err(|it| it.to_string())?;
-                    has_restarted
-                        .then_some(())
-                        .ok_or_else(|| "a kubelet has not sent a heartbeat yet".to_owned())
-                }
-                .await
-            }
+            Action::RestartNetwork(since) => match self.restart_network(job, since).await {
+                Ok(silent) => return Ok(network_restarted(job, &silent)),
+                Err(why) => Err(why),
+            },
         };
         job.now = clock::now();
         Ok(made(job, step, result))
+    }
+
+    /// Returns the Nodes whose kubelets have missed the restart. The error says what it waits for.
+    async fn restart_network(&self, job: &Job, since: Timestamp) -> Result<Vec<String>, String> {
+        let kubernetes = self.kubernetes.as_ref().map_err(ToString::to_string)?;
+        let silent = kubernetes.silent_nodes(since).await;
+        let silent = silent.map_err(|it| it.to_string())?;
+        if let Some(why) = awaits_kubelets(job, &silent) {
+            return Err(why);
+        }
+        let restarted = kubernetes.restart_network().await;
+        restarted.map(|()| silent).map_err(|it| it.to_string())
     }
 
     /// Reads the machine on the connection that will carry the next request [same-connection].

@@ -45,6 +45,7 @@ const SETTINGS: Settings = Settings {
     watch: Duration::from_secs(1),
     observe: Duration::from_mins(2),
     silence: DAY,
+    settle: Duration::from_mins(1),
     workers: DAY,
     overdue: Duration::from_mins(15),
     history: DAY,

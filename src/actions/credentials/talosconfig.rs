@@ -29,6 +29,10 @@ pub(super) fn add(
     if !endpoints.is_empty() || context["endpoints"].is_null() {
         context["endpoints"] = endpoints.into();
     }
+    // Without nodes, talosctl refuses even `talosctl version`.
+    if let Some(first) = endpoints.first().filter(|_| context["nodes"].is_null()) {
+        context["nodes"] = [first.as_str()].into();
+    }
     context["ca"] = encode(&config.ca);
     context["crt"] = encode(&config.signed.certificate);
     context["key"] = encode(config.key.pem());

@@ -19,6 +19,7 @@ const DAY: Duration = Duration::from_hours(24);
 const LIMITS: Limits = Limits {
     observe: Duration::from_mins(2),
     silence: DAY,
+    settle: Duration::ZERO,
     overdue: DAY,
 };
 

@@ -4,6 +4,9 @@ use super::{State, TRYING, View, WAITING, name_and_creator, states, unreported};
 use crate::actions::conditions::if_true;
 use crate::actions::rows::{Row, display_name, paragraph, row, visible};
 use crate::actions::text::ichor_command;
+use ichor_core::access::is_control_plane;
+use ichor_core::health::NO_LEADER;
+use ichor_core::machines::is_running;
 use ichor_core::text::listed;
 use ichor_core::{Parsed, discovery};
 use ichor_crds::conditions::{BOOTSTRAP_LOST, READY, cluster as reasons};
@@ -73,6 +76,8 @@ struct Counts {
     unaccepted: usize,
     /// The names of the approved ones that are not ready.
     unready: Vec<String>,
+    /// Whether no control plane runs, and one says that etcd has no leader.
+    has_lost_quorum: bool,
 }
 
 impl Counts {
@@ -91,6 +96,7 @@ impl Counts {
             machine.is_approved() && !statuses.any(|it| if_true(&it.conditions, READY).is_some())
         });
         Self {
+            has_lost_quorum: has_lost_quorum(machines),
             unready: unready.map(|it| display_name(it)).collect(),
             unaccepted: unaccepted.count(),
             control_planes: approved(MachineRole::ControlPlane),
@@ -107,6 +113,10 @@ impl Counts {
         match (self.approved(), self.unready.len()) {
             (0, _) => "no: it has no approved machine yet".to_owned(),
             (_, 0) => "yes: every machine is ready".to_owned(),
+            _ if self.has_lost_quorum => format!(
+                "no: etcd has lost its quorum. Not ready: {}",
+                listed(&self.unready)
+            ),
             (all, unready) => format!(
                 "no: {} of {all} machines ready. Not ready: {}",
                 all.saturating_sub(unready),
@@ -136,6 +146,14 @@ impl Counts {
     }
 }
 
+fn has_lost_quorum(machines: &[Parsed<TalosMachine>]) -> bool {
+    let mut control_planes = machines.iter().filter(|it| is_control_plane(it));
+    let statuses = control_planes.clone().flat_map(|it| &it.status);
+    let mut conditions = statuses.flat_map(|it| &it.conditions);
+    conditions.any(|it| it.type_ == READY && it.message.contains(NO_LEADER))
+        && !control_planes.any(|it| is_running(it))
+}
+
 /// Returns the next step for a cluster. Ichor configures machines only in a cluster that it created.
 fn next(cluster: &TalosCluster, conditions: &[Condition], counts: &Counts) -> String {
     let name = cluster.name_any();
@@ -159,6 +177,10 @@ fn next(cluster: &TalosCluster, conditions: &[Condition], counts: &Counts) -> St
         State::Ready if if_true(conditions, BOOTSTRAP_LOST).is_some() => format!(
             "Start all approved control planes, then request another bootstrap: \
              kubectl annotate taloscluster {name} -n {namespace} {RETRY}={YES}"
+        ),
+        State::Ready if counts.has_lost_quorum => format!(
+            "Start the control planes that are down. If they are gone, restore etcd from a snapshot: {}",
+            ichor_command("backup restore --help", &namespace)
         ),
         State::Ready if counts.unaccepted > 0 => format!(
             "Revert the changes that the machines wait with, or show and accept them: {}",

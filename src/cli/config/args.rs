@@ -146,9 +146,9 @@ pub struct RenderArgs {
 #[derive(Debug, Args)]
 pub struct DiffArgs {
     /// Name or hostname of a TalosMachine.
-    #[arg(value_name = "MACHINE", value_parser = names::machine, required_unless_present_all = ["cluster", "patch"], required_unless_present = "contract")]
+    #[arg(value_name = "MACHINE", value_parser = names::machine, required_unless_present_any = ["cluster", "contract"])]
     pub name: Option<String>,
-    /// Cluster of the machine. Without MACHINE, show what the patch would change on all its machines.
+    /// Cluster of the machine. Without MACHINE, compare all its machines, or show what --patch would change on them.
     #[arg(long, value_name = "NAME", value_parser = names::object)]
     pub cluster: Option<String>,
     /// Show what this spec.versionContract would change on the machines of the cluster, and which patches it breaks.

@@ -91,16 +91,48 @@ async fn diff(args: &DiffArgs) -> anyhow::Result<ExitCode> {
         &args.common.patch,
     ) {
         (None, Some(cluster), Some(patch)) => preview(args, cluster, patch).await,
-        (name, cluster, _) => compare(name.unwrap_or_default(), cluster, &args.common).await,
+        (None, Some(cluster), None) => compare_all(args, cluster).await,
+        (name, cluster, _) => {
+            let differs = compare(name.unwrap_or_default(), cluster, &args.common).await?;
+            Ok(ExitCode::from(u8::from(differs)))
+        }
     }
 }
 
-/// Compares the configuration that a machine runs with the rendered one.
-async fn compare(
-    machine: &str,
-    cluster: Option<&str>,
-    args: &CommonArgs,
-) -> anyhow::Result<ExitCode> {
+/// Compares each machine of a cluster. One that cannot be read does not keep the others from being shown.
+async fn compare_all(args: &DiffArgs, cluster: &str) -> anyhow::Result<ExitCode> {
+    let common = &args.common;
+    anyhow::ensure!(
+        !common
+            .talosconfig
+            .as_deref()
+            .is_some_and(file::is_standard_input),
+        "without MACHINE, --talosconfig must be a file"
+    );
+    let client = common
+        .connect
+        .client(common.kube_context.as_deref())
+        .await?;
+    let objects = read_cluster(&client, &common.connect.namespace, Some(cluster)).await?;
+    let mut code = 0;
+    for machine in objects.select(&args.machines)? {
+        let name = machine.name_any();
+        let shown = machine.spec.hostname.as_ref().unwrap_or(&name);
+        print(&escape_lines(&format!("{shown}:\n")))?;
+        match compare(&name, Some(cluster), common).await {
+            Ok(false) => print("in sync\n")?,
+            Ok(true) => code = code.max(1),
+            Err(error) => {
+                errors::print(&error);
+                code = 2;
+            }
+        }
+    }
+    Ok(ExitCode::from(code))
+}
+
+/// Compares the configuration that a machine runs with the rendered one. Returns whether they differ.
+async fn compare(machine: &str, cluster: Option<&str>, args: &CommonArgs) -> anyhow::Result<bool> {
     let (objects, access, client) = read(machine, cluster, args).await?;
     let current = read_current(&objects, &access).await?;
     let found = config::compare(&objects, &current, access.secrets.as_ref())?;
@@ -120,7 +152,7 @@ async fn compare(
     if let Some(refusal) = verdict.refusals.first() {
         anyhow::bail!("Ichor would not send this configuration: {refusal}");
     }
-    Ok(ExitCode::from(u8::from(!found.is_empty())))
+    Ok(!found.is_empty())
 }
 
 /// Shows what a patch would change on the machines of a cluster.

@@ -16,7 +16,7 @@ use crate::kit::{Key, Kind, Manager, Next, Reconciler, Store, Stored};
 use crate::runtime::clock;
 use ichor_core::Notice;
 use ichor_core::cilium::{self, ControlPlane, Found};
-use ichor_core::cluster::{Secrets, add_versions, notices, report, versions};
+use ichor_core::cluster::{Secrets, add_versions, notices, report, versions, vip};
 use ichor_core::machines::{configures_machines, is_running, keys_differ, keys_hash};
 use ichor_core::operation::is_over;
 use ichor_core::operations::policy;
@@ -102,9 +102,12 @@ pub fn add(_: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc<Se
         .on_bundle_change(move |name| waker.wake(name));
 }
 
-/// Whether a machine runs other versions, keys or manifests, or should run another image.
+/// Whether a machine runs other versions, keys, virtual addresses or manifests, or should run another image.
 fn running_changed(before: &TalosMachine, now: &TalosMachine) -> bool {
+    let [old_vips, new_vips] =
+        [before, now].map(|it| it.status.iter().flat_map(|it| &it.virtual_addresses));
     versions(before) != versions(now)
+        || old_vips.ne(new_vips)
         || keys_hash(before) != keys_hash(now)
         || (&before.spec.install, &before.spec.upgrade_hold)
             != (&now.spec.install, &now.spec.upgrade_hold)
@@ -180,9 +183,10 @@ impl ClusterReconciler {
         let machines = self.machines.find(&Key::Cluster(cluster.name_any()));
         let machines: Vec<_> = machines.iter().map(|machine| &***machine).collect();
         let control_planes = self.machines.find(&Key::ControlPlane(cluster.name_any()));
-        let control_planes: Vec<_> = control_planes.iter().map(|it| &***it).collect();
-        let approved = control_planes.iter().filter(|it| it.is_approved()).count();
-        status.control_planes = i32::try_from(approved).ok().filter(|it| *it > 0);
+        let control_planes = control_planes.iter().map(|it| &***it);
+        let approved: Vec<_> = control_planes.filter(|it| it.is_approved()).collect();
+        status.control_planes = i32::try_from(approved.len()).ok().filter(|it| *it > 0);
+        status.endpoint_vip = vip::observe(&cluster, &approved);
         let operations = self.operations.all();
         let operations = operations.iter().map(|it| &***it);
         let operations: Vec<_> = operations
@@ -209,8 +213,7 @@ impl ClusterReconciler {
             note.as_deref(),
             now,
         );
-        let approved = control_planes.into_iter().filter(|it| it.is_approved());
-        let source = ichor_core::manifests::source(approved)
+        let source = ichor_core::manifests::source(approved.into_iter())
             .filter(|it| is_usable && cluster.is_managed() && is_running(it));
         self.add_objects(&mut status, &cluster, source, &operations)
             .await?;

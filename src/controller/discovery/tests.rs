@@ -255,7 +255,13 @@ fn leader(server: &Server, supervisor: &mut Supervisor) -> Context {
         recheck: Duration::from_secs(30),
         allow_local_addresses: true,
     };
-    let services = Arc::new(Services::new(&mut manager, settings, None, "claims".into()));
+    let services = Arc::new(Services::new(
+        &mut manager,
+        settings,
+        None,
+        "claims".into(),
+        Duration::ZERO,
+    ));
     let args = Args {
         discovery_concurrency: 8,
     };

@@ -12,7 +12,7 @@ use ichor_core::Notice;
 use ichor_core::machine::Answer;
 use ichor_core::machines::{
     ApplyPlan, Comparison, ConfirmPlan, Facts, Obstacle, Reading, Report, may_uncordon,
-    node_settings, report_obstacle, try_record,
+    node_settings, record_answers, report_obstacle, try_record,
 };
 use ichor_core::node_settings::NodeSettings;
 use ichor_core::operation::holds_configurations;
@@ -147,7 +147,8 @@ async fn record(
     let name = facts.machine.name_any();
     let is_alone = !staged && context.rollout(&facts.machine, |it| it.is_alone(&name));
     let stored = is_alone.then(|| facts.machine.status.clone().unwrap_or_default());
-    if let Some(status) = announced.or(stored) {
+    if let Some(mut status) = announced.or(stored) {
+        record_answers(&mut status, facts);
         let changed = with_trial(context, facts, status);
         facts.machine = status::put(&context.statuses, &facts.machine, changed).await?;
     }

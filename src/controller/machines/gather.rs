@@ -15,11 +15,12 @@ use ichor_core::machines::{
     is_trying, lacks_configuration, may_have_moved, needs_comparison, needs_evidence, needs_node,
     reboot_since, rebooted_on, replaces, request, tried_address,
 };
+use ichor_core::operation::awaits_endpoint;
 use ichor_core::text::field;
 use ichor_crds::{MachineRole, NodeAddress, TalosCluster, TalosMachine, node_name};
 use ichor_webhook::{Cache, Selector};
 use kube::ResourceExt;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -149,6 +150,8 @@ fn stored(context: &Context, machine: &TalosMachine) -> Facts {
         rebooted_on: (request.as_ref()).and_then(|it| rebooted_on(machine, it, operations())),
         request,
         replaces: replaces(machine, operations()),
+        restore_awaits_endpoint: operations()
+            .any(|it| cluster == Some(&it.spec.cluster_ref) && awaits_endpoint(it)),
         cluster: Err(ReadFailure::new(
             Cause::ClusterNotFound,
             "the machine has no cluster",
@@ -243,7 +246,7 @@ async fn read(
         _ => Box::pin(machines.read(address, access, None)).await,
     };
     match seen {
-        Ok(seen) => running(context, machine, seen).await,
+        Ok(seen) => running(context, cluster, machine, address, seen).await,
         Err(ReadError::Machine(failure)) if failure.cause == Cause::Maintenance => {
             waiting(context, machine, address).await
         }
@@ -267,14 +270,17 @@ async fn read_elsewhere(
         }
         let found = context.services.machines.find(cluster, machine).await;
         let (address, seen) = found?;
-        Some((address, running(context, machine, seen).await.ok()?))
+        let read = running(context, cluster, machine, address.ip(), seen).await;
+        Some((address, read.ok()?))
     };
     timeout(SEARCH, Box::pin(read)).await.ok().flatten()
 }
 
 async fn running(
     context: &Context,
+    cluster: &Managed,
     machine: &TalosMachine,
+    address: IpAddr,
     read: Machine,
 ) -> Result<(Reading, ReadOn), ReadError> {
     let seen = &read.description;
@@ -296,6 +302,12 @@ async fn running(
         }
         known => known,
     };
+    let mut health = read.health(is_control_plane).await?;
+    if let Some(port) = configuration.as_ref().and_then(|it| it.api_server_port) {
+        let machines = &context.services.machines;
+        let address = SocketAddr::new(address, port);
+        Box::pin(machines.add_readyz(cluster, machine, address, &mut health)).await;
+    }
     let reading = Running {
         image,
         identity: seen.identity.clone(),
@@ -304,7 +316,7 @@ async fn running(
         talos_version: field(&seen.version, 64),
         node_name: seen.node_name.as_ref().and_then(|name| field(name, 253)),
         configuration,
-        health: read.health(is_control_plane).await?,
+        health,
     };
     Ok((
         Reading::Running(Box::new(reading)),

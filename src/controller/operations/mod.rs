@@ -23,7 +23,6 @@ use crate::kit::status::Reported;
 use crate::kit::{History, Kind, Manager, Next, Reconciler, spec_changed};
 use context::{Context, purpose};
 use ichor_core::Notice;
-use ichor_core::disruption::Transition as _;
 use ichor_core::operations::{self, Entry, Snapshot, entry, has_ended};
 use ichor_crds::{
     COPIED, OperationKind, RETRY, TalosCluster, TalosEtcdBackup, TalosOperation,
@@ -132,7 +131,7 @@ impl Reconciler for Operations {
     async fn deleted(&self, operation: &TalosOperation) {
         let (context, purpose) = (&self.0, purpose(operation));
         context.forget(operation).await;
-        if operation.cluster().is_some() {
+        if operations::has_outstanding_call(operation) {
             // The machine may still be leaving, and nobody watches it now.
             if let Some(machine) = operations::only_reboot(operation) {
                 context

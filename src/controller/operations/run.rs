@@ -31,7 +31,7 @@ pub async fn step(context: &Context, snapshot: &mut Snapshot) -> anyhow::Result<
         Turn::Report(report) => return Ok(*report),
         Turn::Continue(jobs) => jobs,
         Turn::Start(jobs) if super::cilium::is_installation(snapshot) => jobs,
-        Turn::Start(jobs) => match runner.gate(snapshot.cluster.as_ref()).await {
+        Turn::Start(jobs) => match runner.gate_for(snapshot.cluster.as_ref(), &jobs).await {
             Some(wait) => return Ok(halted(snapshot, Halt::Wait(wait), settings)),
             None => match super::backup::snapshot_first(context, snapshot).await? {
                 Some(report) => return Ok(report),

@@ -76,7 +76,7 @@ impl Runner<'_> {
                     }
                 );
                 let problem = if is_back && job.reboots() {
-                    Box::pin(machines.problem_at(&cluster, address(machine)?)).await
+                    Box::pin(machines.problem_at(&cluster, machine, address(machine)?)).await
                 } else {
                     None
                 };
@@ -123,7 +123,9 @@ impl Runner<'_> {
             job.step(),
             Some(Step::Install | Step::Reboot | Step::Join | Step::Update(_))
         ) || (job.reboots() && job.entry.boot_id.is_some()))
-            && Box::pin(machines.problem(cluster, &seen)).await.is_none();
+            && Box::pin(machines.problem(cluster, &job.machine, &seen))
+                .await
+                .is_none();
         let etcd = if role == MachineRole::ControlPlane && job.needs_etcd() {
             // The machine does not have to leave etcd itself.
             Some(Box::pin(machines.etcd(&seen, Some(cluster), None, true)).await?)

@@ -19,6 +19,7 @@ use ichor_core::procedure::{
     Action, Job, Progress, Wait, apis_checked, applied, cleaned, decide, prepared, pulled, window,
 };
 use ichor_crds::TalosCluster;
+use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
 use kube::ResourceExt;
 use std::time::Duration;
 
@@ -65,6 +66,22 @@ impl<'a> Runner<'a> {
         };
         failed.set(uid, (clock::monotonic(), generation, wait.clone()));
         Some(wait)
+    }
+
+    /// Returns what an operation waits for before it starts these jobs: the [`Self::gate`], or the endpoint of the cluster [ask-the-api-server].
+    pub async fn gate_for(&self, cluster: Option<&TalosCluster>, jobs: &[Job]) -> Option<Wait> {
+        let wait = self.gate(cluster).await;
+        if wait.is_some() || !jobs.iter().all(Job::needs_endpoint) {
+            return wait;
+        }
+        let machines = &self.services.machines;
+        // If the secrets cannot be read, the first step reports that.
+        let cluster = machines.visited(self.cluster).await.ok()?;
+        let problem = machines.endpoint_problem(&cluster).await?;
+        Some(Wait {
+            reason: KUBERNETES_UNAVAILABLE,
+            message: format!("{problem}. No further machine is changed until it works"),
+        })
     }
 
     /// Acquires the disruption lock of the cluster, or keeps it.

@@ -81,6 +81,12 @@ impl Shared {
             .find(|authority| authority.certificate == ca.certificate)
     }
 
+    /// Returns the Kubernetes CA of the cluster with this ID.
+    pub(crate) fn kubernetes_ca(&self, cluster: &str) -> Option<Authority> {
+        let bundle = self.bundles.iter().find(|it| it.cluster_id() == cluster)?;
+        bundle.kubernetes_ca().ok()
+    }
+
     /// Returns whether the Kubernetes API of a cluster can run: its etcd has members, or its control planes are elsewhere.
     pub(crate) fn is_bootstrapped(&self, cluster: &str) -> bool {
         let etcd = lock(&self.etcd)

@@ -324,6 +324,12 @@ pub struct Timings {
     pub no_leader: u64,
     /// Time from the loss of quorum until the member resource is removed.
     pub member_gone: u64,
+    /// From a change until the old API server closes its port.
+    pub api_server_stop: u64,
+    /// From then until the new one starts.
+    pub api_server_down: u64,
+    /// From its start until it says that it is ready.
+    pub api_server_ready: u64,
     /// Interval of kubelet heartbeats. Kubelets look for changes five times as often.
     pub heartbeat: u64,
     /// Factor for the timeout of mode TRY, for tests on slow machines.
@@ -358,6 +364,9 @@ impl Default for Timings {
             quorum_hang: 300,
             no_leader: 100,
             member_gone: 400,
+            api_server_stop: 100,
+            api_server_down: 200,
+            api_server_ready: 100,
             heartbeat: 5000,
             trial_factor: 1,
         }
@@ -393,6 +402,9 @@ impl Timings {
             quorum_hang: 10_000,
             no_leader: 2600,
             member_gone: 20_000,
+            api_server_stop: 15_000,
+            api_server_down: 45_000,
+            api_server_ready: 15_000,
             heartbeat: 10_000,
             trial_factor: 1,
         }

@@ -137,8 +137,10 @@ fn turn(facts: &Facts, reboots: bool, settings: &Settings) -> Turn {
         was_ready: seen.is_some_and(|seen| seen.health.is_good()),
         change: change.unwrap_or_default(),
         alone: reboots || facts.is_control_plane(),
-        // Members of etcd change one at a time, even if only their API servers are down.
-        repairs: !reboots && !votes && needs_repair(facts, settings),
+        // Members of etcd change one at a time, even if only their API servers are down. A restored etcd has only one.
+        repairs: !reboots
+            && (!votes || facts.restore_awaits_endpoint)
+            && needs_repair(facts, settings),
     }
 }
 

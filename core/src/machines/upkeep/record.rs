@@ -59,6 +59,7 @@ impl<C> RebootPlan<C> {
             limits: Limits {
                 observe: settings.observe,
                 silence: settings.observe,
+                settle: settings.settle,
                 overdue: settings.overdue,
             },
             now: self.now,

@@ -1,6 +1,7 @@
 //! The rules for the configuration of a running machine, in the order in which they apply. Most reasons come from record 0060.
 
 use crate::configuration::{Rendered, Update};
+use crate::health::Etcd;
 use crate::machines::hold::Hold;
 use crate::machines::order::{has_joined, is_configured, is_running, ready};
 use crate::machines::reboot::{Phase, is_rebooting, record, recorded};
@@ -337,10 +338,10 @@ fn stopped_control_plane(facts: &Facts) -> Option<&Stored> {
 }
 
 /// Whether this control plane has been down for a while, and another one is down too. Both may need the change to recover, and would otherwise wait
-/// for each other.
+/// for each other. In a restore, the others run only after the endpoint does.
 pub(super) fn needs_repair(facts: &Facts, settings: &Settings) -> bool {
     let is_down = facts.stopped_for >= settings.settle && rules::health(facts, settings).is_some();
-    is_down && stopped_control_plane(facts).is_some()
+    (is_down || facts.restore_awaits_endpoint) && stopped_control_plane(facts).is_some()
 }
 
 /// Whether etcd keeps its quorum while the machine reboots. If there is only one control plane, it does not matter.
@@ -358,6 +359,15 @@ fn is_rolling(facts: &Facts) -> bool {
 /// Returns the command that removes another machine if it does not come back.
 fn if_gone(facts: &Facts, name: &str) -> String {
     let namespace = facts.machine.namespace().unwrap_or_default();
+    // Only a quorum can remove a member.
+    let has_no_leader = facts
+        .running()
+        .is_some_and(|it| it.health.etcd == Etcd::Unhealthy);
+    if has_no_leader {
+        return format!(
+            "etcd has no quorum. If most control planes are gone, restore it: ichor backup restore --help -n {namespace}"
+        );
+    }
     format!("If it is gone: ichor node remove {name} --unreachable -n {namespace}")
 }
 

@@ -1,6 +1,7 @@
 //! Plans the operations on one machine: `reboot`, `powerOff`, `reset` and `remove`.
 
 use super::{Cluster, Planner, drained};
+use crate::cluster::vip;
 use crate::procedure::Step::{
     self, DeleteMachine, DeleteNode, Drain, LeaveEtcd, PowerOff, Reboot, Reset,
 };
@@ -11,6 +12,18 @@ use ichor_crds::{MachineOperationStatus, NodeOperation, OperationKind, TalosMach
 pub(super) struct OneMachine<'a>(pub OperationKind, pub &'a NodeOperation);
 
 impl Planner for OneMachine<'_> {
+    fn refusal(&self, cluster: &Cluster<'_>) -> Option<String> {
+        let terms = self.terms();
+        if !self.steps().contains(&Reset) || terms.force {
+            return None;
+        }
+        let address = vip::lost_without(cluster.object, self.1.machine.as_ref()?)?;
+        Some(format!(
+            "no other control plane can hold the VIP of the endpoint. {}, or use --force",
+            vip::remedy(address)
+        ))
+    }
+
     fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
         let machines = cluster.machines.iter().copied();
         let named = machines.filter(|it| it.metadata.name == self.1.machine);

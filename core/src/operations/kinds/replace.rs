@@ -2,6 +2,7 @@
 //! member while another one is down.
 
 use super::{Cluster, Planner, node};
+use crate::cluster::vip;
 use crate::machines::{addresses, is_running};
 use crate::procedure::{Step, Terms};
 use crate::text::namespace_flag;
@@ -43,7 +44,17 @@ impl Planner for Stage<'_> {
                  virtual IP address or another control plane"
             ));
         }
-        let has_joined = named(cluster, &self.block.replacement).is_some_and(is_running);
+        // Until it has its configuration, the rules for new machines check the VIP.
+        let joined = named(cluster, &self.block.replacement).filter(|it| is_running(it));
+        if let Some((new, address)) = joined.zip(vip::lost_without(cluster.object, name))
+            && !vip::can_hold(new, address)
+        {
+            return Some(format!(
+                "only the old machine can hold the VIP of the endpoint. {}",
+                vip::remedy(address)
+            ));
+        }
+        let has_joined = joined.is_some();
         (self.joins && !has_joined && !is_running(old)).then(|| {
             format!(
                 "the old machine is not running, and etcd admits no member while one is down. If it is gone, replace it with --unreachable. If it \

@@ -3,9 +3,10 @@
 use super::rollout::{self, is_control_plane};
 use super::{Cluster, Planner};
 use crate::backup::host_of;
-use crate::machines::addresses;
+use crate::cluster::vip;
+use crate::machines::{addresses, is_configured};
 use crate::procedure::{Restore, Step};
-use ichor_crds::{AccessMode, EtcdRestore, MachineOperationStatus, TalosMachine};
+use ichor_crds::{Acceptance, AccessMode, EtcdRestore, MachineOperationStatus, TalosMachine};
 
 /// Number of kubelets that are restarted at the same time.
 const KUBELETS: usize = 50;
@@ -47,17 +48,22 @@ impl Planner for Stage<'_> {
         {
             return Some(Restore::OWN_CLUSTER.to_owned());
         }
-        let text = "the cluster has no approved control plane to restore";
-        (!cluster.machines.iter().any(|it| is_control_plane(it))).then(|| text.to_owned())
+        if !cluster.machines.iter().any(|it| is_control_plane(it)) {
+            return Some("the cluster has no approved control plane to restore".to_owned());
+        }
+        let wipes = self.1.1 == [Restore::Wipe];
+        missing_vip(cluster).filter(|_| wipes)
     }
 
     fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
         let mut control_planes = rollout::batches(cluster, None, is_control_plane).concat();
         // The others join only when the endpoint works.
         let host = host_of(&cluster.object.spec.endpoint);
+        let vip = vip::required(cluster.object);
         control_planes.sort_by_key(|it| {
             it.spec.hostname.as_deref() != Some(host)
                 && !addresses(it).any(|it| it.to_string() == host)
+                && !vip.is_some_and(|address| vip::can_hold(it, address))
         });
         match self.1.1.last() {
             Some(Restore::RestartKubelet) => {
@@ -80,4 +86,21 @@ impl Planner for Stage<'_> {
             machines,
         )
     }
+}
+
+/// The other control planes join through the endpoint, so one must be able to hold its VIP [endpoint-survives]. One in maintenance mode may
+/// still get it.
+fn missing_vip(cluster: &Cluster<'_>) -> Option<String> {
+    let address = vip::required(cluster.object)?;
+    let mut control_planes = cluster.machines.iter().filter(|it| is_control_plane(it));
+    if control_planes.any(|it| vip::can_hold(it, address) || !is_configured(it)) {
+        return None;
+    }
+    let waiver = Acceptance::new(Acceptance::WITHOUT_VIP, address);
+    Some(format!(
+        "no control plane can hold the VIP of the endpoint {}, so the restore could not finish. {}. If a load balancer has the address now, add \
+         {waiver} to spec.accept of the TalosCluster",
+        cluster.object.spec.endpoint,
+        vip::remedy(address)
+    ))
 }

@@ -55,7 +55,7 @@ spec:
                   description: A setting with the new value that Ichor may send to machines.
                   properties:
                     setting:
-                      description: "\"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"diskEncryption\", \"hostname\", \"tryAgain\", \"nextBoot\", \"otherSettings\", or a path as \"ichor config diff\" prints it."
+                      description: "\"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"diskEncryption\", \"hostname\", \"closedPort\", \"withoutVIP\", \"tryAgain\", \"nextBoot\", \"otherSettings\", or a path as \"ichor config diff\" prints it."
                       maxLength: 512
                       minLength: 1
                       type: string
@@ -615,6 +615,23 @@ spec:
                   cluster. Rollouts take its machine last.
                 maxLength: 253
                 type: string
+              endpointVIP:
+                description: >-
+                  Virtual IP address of the endpoint. It stays when the last control plane that
+                  had it is gone.
+                properties:
+                  address:
+                    description: The IPv4 or IPv6 address.
+                    maxLength: 64
+                    type: string
+                  controlPlanes:
+                    description: Names of the TalosMachines whose configuration has it.
+                    items:
+                      type: string
+                    type: array
+                required:
+                - address
+                type: object
               kubernetesVersions:
                 description: Kubernetes versions of the machines.
                 items:

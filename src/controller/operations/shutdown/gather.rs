@@ -192,7 +192,7 @@ async fn problem(
     let check = context
         .services
         .machines
-        .problem_at(cluster, address(machine).ok()?);
+        .problem_at(cluster, machine, address(machine).ok()?);
     let problem = timeout(HEALTH, Box::pin(check)).await;
     let problem = problem.unwrap_or_else(|_| Some("it answers too slowly".to_owned()));
     Some((machine.name_any(), problem?))

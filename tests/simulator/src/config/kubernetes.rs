@@ -1,5 +1,7 @@
 //! The images of Kubernetes and the bootstrap manifests in a configuration (read in `controllers/k8s` of Talos).
 
+use std::net::{IpAddr, Ipv4Addr};
+
 use serde_json::{Value, json};
 
 use super::documents::list;
@@ -12,6 +14,10 @@ const DEFAULT: &str = "v1.37.2";
 pub struct Kubernetes {
     /// The names and images of the static Pods of a control plane.
     pub pods: Vec<(&'static str, String)>,
+    /// The address at which the API server listens.
+    pub bind_address: IpAddr,
+    /// The port at which it listens.
+    pub api_server_port: u16,
     /// The version that the kubelet reports.
     pub kubelet: String,
     /// The IDs of the manifests, with their objects. Of Talos's own, there is only a short form of kube-proxy's.
@@ -19,6 +25,18 @@ pub struct Kubernetes {
 }
 
 impl Kubernetes {
+    /// Returns whether Talos defines the API server again. A new image of the scheduler has this effect, too.
+    pub fn defines_other_api_server(&self, new: &Self) -> bool {
+        let mut pairs = self.pods.iter().zip(&new.pods);
+        self.api_server_port != new.api_server_port
+            || pairs.any(|(old, new)| old.0 == "kube-scheduler" && old != new)
+    }
+
+    /// Returns whether the kubelet has another minor release. It then recreates all static Pods, although their definitions stay.
+    pub fn has_other_kubelet_release(&self, new: &Self) -> bool {
+        self.kubelet.split('.').nth(1) != new.kubelet.split('.').nth(1)
+    }
+
     pub(super) fn read(main: &Value, documents: &[Value]) -> Self {
         let of_kind = |kind: &'static str| documents.iter().filter(move |it| it["kind"] == kind);
         let image = |old: &Value, kind, name: &str| {
@@ -55,7 +73,16 @@ impl Kubernetes {
                     objects,
                 )
             });
+        let document = of_kind("KubeAPIServerConfig").next();
+        let api_server = document.unwrap_or(&cluster["apiServer"]);
+        let bind_address = api_server["extraArgs"]["bind-address"].as_str();
+        let port = api_server["apiPort"].as_u64();
+        let port = port.or(cluster["controlPlane"]["localAPIServerPort"].as_u64());
         Self {
+            bind_address: bind_address
+                .and_then(|it| it.parse().ok())
+                .unwrap_or(Ipv4Addr::UNSPECIFIED.into()),
+            api_server_port: port.and_then(|it| it.try_into().ok()).unwrap_or(6443),
             pods: pods
                 .map(|(name, field, kind)| (name, image(&cluster[field], kind, name)))
                 .into(),

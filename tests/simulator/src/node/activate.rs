@@ -28,10 +28,16 @@ impl Node {
         {
             tracing::warn!(node = self.machine.name, %error, "certificate was not renewed");
         }
-        if before.api_server != config.api_server && self.read(|state| state.etcd_running) {
-            self.define_api_server();
-        } else if before.kubernetes.pods != config.kubernetes.pods {
-            self.start_static_pods();
+        if self.read(|state| state.etcd_running) {
+            let (old, new) = (&before.kubernetes, &config.kubernetes);
+            if before.api_server != config.api_server || old.defines_other_api_server(new) {
+                self.define_api_server();
+            } else if old.has_other_kubelet_release(new) {
+                self.restart_api_server();
+            }
+            if old.pods != new.pods {
+                self.start_static_pods();
+            }
         }
         self.shared.kubelets.notify_one();
         let (node, moves) = (Arc::clone(self), before.address != config.address);

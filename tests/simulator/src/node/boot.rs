@@ -39,7 +39,7 @@ impl Node {
                     self.etcd_not_running();
                     self.start_etcd_when_possible();
                 } else {
-                    self.define_api_server();
+                    self.run_api_server();
                 }
                 self.api_up().await
             }
@@ -61,6 +61,7 @@ impl Node {
             state.node_ready = false;
             state.api_server.defined.0 = 0;
             state.api_server.started = None;
+            state.api_server.ready_from = None;
             state.static_pods.clear();
             state.draining = false;
             state.installing = false;

@@ -352,6 +352,17 @@ impl NodeHandle {
         self.node.change(|state| state.api_server.held = held);
     }
 
+    /// Makes each later API server need this much longer until it is ready. Talos reports it as ready meanwhile.
+    pub fn delay_api_server(&self, delay: std::time::Duration) {
+        self.node.change(|state| state.api_server.delay = delay);
+    }
+
+    /// Returns whether the process of its API server runs and has finished its start. Its port may still be closed.
+    pub fn runs_api_server(&self) -> bool {
+        let ready_from = self.node.read(|state| state.api_server.ready_from);
+        ready_from.is_some_and(|at| at <= tokio::time::Instant::now())
+    }
+
     /// Returns the objects of its bootstrap manifests. Unlike Talos, the simulator does not create them.
     pub fn manifests(&self) -> Vec<serde_json::Value> {
         let config = self.node.read(|state| state.config.clone());

@@ -54,6 +54,7 @@ impl Node {
         let serving = self.read(|state| state.serving);
         self.api_down();
         self.change(|state| state.address = address);
+        self.serve_readyz();
         if !serving {
             return Ok(());
         }
@@ -115,7 +116,7 @@ impl Node {
 }
 
 /// Binds the address, and waits for a short time if the port is still being closed.
-async fn bind(address: SocketAddr) -> Result<TcpListener> {
+pub(super) async fn bind(address: SocketAddr) -> Result<TcpListener> {
     let mut last = None;
     for _ in 0..50 {
         match TcpListener::bind(address).await {
@@ -141,7 +142,8 @@ async fn accept(node: &Arc<Node>, listener: TcpListener, api: &CancellationToken
         };
         let token = api.child_token();
         let connection = handshake(Arc::clone(node), stream, config, token.clone());
-        let connection = behind_firewall(Arc::clone(node), peer.ip(), Box::pin(connection));
+        let port = node.machine.port;
+        let connection = behind_firewall(Arc::clone(node), peer.ip(), port, Box::pin(connection));
         tokio::spawn(async move {
             tokio::select! {
                 () = token.cancelled() => {}
@@ -154,12 +156,13 @@ async fn accept(node: &Arc<Node>, listener: TcpListener, api: &CancellationToken
 /// Drives a connection only while the firewall passes its packets. TCP repeats those that were dropped, so it continues afterwards.
 ///
 /// The kernel has already accepted the connection. A blocked caller therefore waits for the TLS handshake, and not for that of TCP.
-async fn behind_firewall(
+pub(super) async fn behind_firewall(
     node: Arc<Node>,
     source: IpAddr,
+    port: u16,
     mut connection: impl Future<Output = ()> + Unpin,
 ) {
-    let (mut firewall, port) = (node.firewall.subscribe(), node.machine.port);
+    let mut firewall = node.firewall.subscribe();
     let mut established = false;
     loop {
         established |= firewall.borrow_and_update().admits(source, port);

@@ -9,6 +9,7 @@ mod images;
 mod install;
 mod installer;
 mod listener;
+mod readyz;
 mod recover;
 mod sequence;
 mod slots;
@@ -51,6 +52,8 @@ pub struct Node {
     power: Mutex<CancellationToken>,
     /// Cancelled to stop the listener and its connections.
     api: Mutex<CancellationToken>,
+    /// Cancelled to close the port of the API server.
+    readyz: Mutex<CancellationToken>,
     /// TLS settings for new connections.
     tls: Mutex<Option<Arc<ServerConfig>>>,
     /// The firewall that is in effect.
@@ -70,6 +73,7 @@ impl Node {
             state: Mutex::new(state),
             power: token(),
             api: token(),
+            readyz: token(),
             tls: Mutex::default(),
             firewall: watch::Sender::default(),
             moving: tokio::sync::Mutex::default(),

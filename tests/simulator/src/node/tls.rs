@@ -9,9 +9,10 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{WebPkiSupportedAlgorithms, ring, verify_tls13_signature};
+use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, ServerConfig,
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, ServerConfig,
     SignatureScheme,
 };
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
@@ -115,6 +116,24 @@ pub fn configured(leaf: &Leaf, accepted: &[String], clock_offset: i64) -> Result
         builder()?.with_client_cert_verifier(Arc::new(verifier)),
         leaf,
     )
+}
+
+/// Returns the TLS settings of an API server. A client certificate is optional in the handshake.
+pub fn api_server(ca: &Authority, address: IpAddr, now: OffsetDateTime) -> Result<ServerConfig> {
+    let names = Names {
+        hostname: "kubernetes".to_owned(),
+        address,
+        extra: Vec::new(),
+    };
+    let leaf = leaf(ca, "kube-apiserver", &names, &[], now)?;
+    let mut roots = RootCertStore::empty();
+    roots.add(certificate(&ca.certificate)?)?;
+    let provider = Arc::new(ring::default_provider());
+    let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider);
+    let verifier = verifier.allow_unauthenticated().build()?;
+    let mut config = finish(builder()?.with_client_cert_verifier(verifier), &leaf)?;
+    config.alpn_protocols.clear();
+    Ok(config)
 }
 
 type Builder = rustls::ConfigBuilder<ServerConfig, rustls::server::WantsServerCert>;
