@@ -99,7 +99,8 @@ impl Health {
         lost.map(|it| it.question.server.acceptance()).collect()
     }
 
-    fn endpoint_problem(&self) -> Option<String> {
+    /// Says why the endpoint of its cluster does not work.
+    pub fn endpoint_problem(&self) -> Option<String> {
         self.endpoint.as_ref()?.problem()
     }
 
@@ -123,9 +124,9 @@ impl Health {
         }
     }
 
-    /// Whether the machine passes the check.
+    /// Whether the machine passes the check, whatever the endpoint of its cluster does.
     pub fn is_good(&self) -> bool {
-        self.problem().is_none()
+        self.outage().is_none() && self.node == Node::Ready && self.unmet.is_empty()
     }
 
     /// Whether everything works that does not need a pod network.

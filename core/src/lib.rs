@@ -25,6 +25,7 @@ pub mod lease;
 pub mod machine;
 pub mod machines;
 pub mod manifests;
+mod membership;
 mod next;
 pub mod node_settings;
 mod notice;
@@ -47,6 +48,7 @@ pub mod target;
 pub mod text;
 pub mod time;
 pub mod version;
+pub mod vip;
 
 pub use next::Next;
 pub use notice::Notice;

@@ -55,14 +55,20 @@ pub fn holds_configurations(operation: &TalosOperation) -> bool {
         .as_ref()
         .is_some_and(|it| it.phase == OperationPhase::InProgress);
     (operation.spec.kubernetes_upgrade.is_some() && is_working && !is_copied(operation))
-        || (is_restoring(operation) && !awaits_endpoint(operation))
+        || (is_restoring(operation) && awaits_endpoint(operation).is_none())
 }
 
-/// Whether a restore has started etcd, and waits for the endpoint. Only a change of a machine may be able to repair that [endpoint-survives].
-pub fn awaits_endpoint(operation: &TalosOperation) -> bool {
-    let mut entries = operation.status.iter().flat_map(|it| &it.machines);
+/// Returns the machine on which a restore has started etcd, while it waits for the endpoint. Only a change of this machine can repair a VIP
+/// [endpoint-survives].
+pub fn awaits_endpoint(operation: &TalosOperation) -> Option<&str> {
+    let status = operation
+        .status
+        .as_ref()
+        .filter(|_| is_restoring(operation))?;
     let step = Step::Restore(Restore::Mark).name();
-    is_restoring(operation) && entries.any(|it| it.step.as_deref() == Some(step))
+    let mut entries = status.machines.iter();
+    let entry = entries.find(|it| it.step.as_deref() == Some(step))?;
+    Some(&entry.name)
 }
 
 /// Whether a restore has checked its machines, and is neither completed nor failed. Until then, a new control plane may get its configuration.

@@ -3,8 +3,11 @@
 //! Ichor may be unable to reach an API server that works, for example behind a firewall. So a missing answer counts only where an answer came
 //! before. The status of each control plane records this.
 
+use crate::membership::{has_joined, is_in_maintenance};
 use crate::text::listed;
-use ichor_crds::{Acceptance, TalosCluster, TalosMachine, TalosMachineStatus};
+use ichor_crds::{
+    Acceptance, MachineRole, NodeAddress, TalosCluster, TalosMachine, TalosMachineStatus,
+};
 use std::net::{IpAddr, SocketAddr};
 
 /// Maximum number of failed checks that a message names.
@@ -92,6 +95,29 @@ impl Question {
         let mut statuses = control_planes.into_iter().flat_map(|it| &it.status);
         let has_answered = statuses.any(|it| it.answering_endpoint.as_ref() == Some(url));
         Self::new(cluster, Server::Endpoint(url.clone()), has_answered)
+    }
+
+    /// Returns what must answer before an operation disrupts a machine: the endpoint, and for a control plane the API servers of the other
+    /// members. The result has the same order each time.
+    pub fn before_disruption(
+        cluster: &TalosCluster,
+        machine: &TalosMachine,
+        control_planes: &[&TalosMachine],
+    ) -> Vec<Self> {
+        let is_control_plane = machine.spec.role == Some(MachineRole::ControlPlane);
+        let mut others = control_planes.to_vec();
+        others.retain(|other| {
+            let is_member = other.is_approved() && has_joined(other) && !is_in_maintenance(other);
+            is_member && is_control_plane && other.metadata.name != machine.metadata.name
+        });
+        others.sort_by_key(|other| &other.metadata.name);
+        let api_servers = others.into_iter().filter_map(|other| {
+            let address: NodeAddress = other.dial_endpoint()?.parse().ok()?;
+            Self::known_machine(cluster, other, address.ip())
+        });
+        let endpoint = Self::endpoint(cluster, control_planes.iter().copied());
+        let all = api_servers.chain([endpoint]);
+        all.filter(|it| it.needs_answer).collect()
     }
 
     fn new(cluster: &TalosCluster, server: Server, has_answered: bool) -> Self {

@@ -67,6 +67,17 @@ pub fn hash(text: &str) -> String {
     format!("{:x}", Sha256::digest(text))
 }
 
+/// Returns the host of a URL, without the brackets of an IPv6 address.
+pub fn host_of(url: &str) -> &str {
+    let rest = url.split_once("://").map_or(url, |it| it.1);
+    let host = rest.split('/').next().unwrap_or_default();
+    let host = host
+        .rsplit_once(':')
+        .filter(|it| !it.1.ends_with(']'))
+        .map_or(host, |it| it.0);
+    host.trim_matches(['[', ']'])
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

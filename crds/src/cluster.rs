@@ -350,6 +350,7 @@ pub struct EndpointVip {
     pub address: String,
     /// Names of the TalosMachines whose configuration has it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(length(max = 253)))]
     pub control_planes: Vec<String>,
 }
 

@@ -627,7 +627,9 @@ spec:
                   controlPlanes:
                     description: Names of the TalosMachines whose configuration has it.
                     items:
+                      maxLength: 253
                       type: string
+                    maxItems: 64
                     type: array
                 required:
                 - address

@@ -252,3 +252,31 @@ pub(crate) fn interfaces(document: &Document) -> &[Value] {
 pub(crate) fn items(value: &Value) -> &[Value] {
     value.as_array().map(Vec::as_slice).unwrap_or_default()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_port_of_the_api_server_is_found_in_both_formats() {
+        let document = "{}\n---\napiVersion: v1alpha1\nkind: KubeAPIServerConfig";
+        for (cluster, want) in [
+            ("{}", 6443),
+            ("{controlPlane: {localAPIServerPort: 0}}", 6443),
+            ("{controlPlane: {localAPIServerPort: 443}}", 443),
+            (
+                "{controlPlane: {localAPIServerPort: 443}, apiServer: {extraArgs: {secure-port: '8443'}}}",
+                8443,
+            ),
+            (&format!("{document}\napiPort: 443"), 443),
+            (
+                &format!("{document}\napiPort: 443\nextraArgs: {{secure-port: '8443'}}"),
+                8443,
+            ),
+        ] {
+            let text = format!("version: v1alpha1\nmachine: {{}}\ncluster: {cluster}\n");
+            let config = Config::parse(&text).expect("a configuration");
+            assert_eq!(api_server_port(&config), want, "{cluster}");
+        }
+    }
+}

@@ -417,6 +417,8 @@ async fn mistakes_after_an_adoption_are_explained() -> Result<()> {
         ("kubeconfig --cluster tpyed --file -", 1, no_cluster),
         ("talosconfig --request tpyed --file -", 1, no_request),
         ("access deny tpyed", 1, no_request),
+        ("config diff --cluster typed", 0, "typed-worker: in sync"),
+        ("config diff --cluster tpyed", 2, no_cluster),
         ("config diff --cluster typed --patch @FILE", 1, "vm.typed"),
         ("config patch typed-p @FILE --cluster typed --machine typed-worker --print", 0, "vm.typed"),
         ("config patch typed-p FILE --cluster typed --machine typed-worker --role controlplane", 1, "another role"),

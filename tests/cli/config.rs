@@ -118,6 +118,9 @@ async fn a_configuration_is_compared_with_that_of_the_machine() -> Result<()> {
     let output = run(&dora, &diff, "").await?;
     check_output(&output, 0, &[])?;
     ensure!(output.out.is_empty(), "{output:?}");
+    // The control plane still differs.
+    let output = run(&dora, &["config", "diff", "--cluster", "unequal"], "").await?;
+    check_output(&output, 1, &["document KubeletConfig", "in sync"])?;
     let output = run(&alice, &own, "").await?;
     check_output(&output, 0, &["secrets are not compared"])?;
     ensure!(output.out.is_empty(), "{output:?}");

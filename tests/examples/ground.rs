@@ -7,6 +7,7 @@ use kube::api::{Api, ApiResource, DynamicObject};
 use kube::core::GroupVersionKind;
 use serde_json::Value;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 pub const NAMESPACE: &str = "ichor-system";
 
@@ -88,8 +89,12 @@ fn files() -> Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// Returns the examples as objects.
+/// Returns the examples as objects. They are parsed once, because hundreds of cases use them.
 pub fn examples() -> Result<Vec<DynamicObject>> {
+    static PARSED: OnceLock<Vec<DynamicObject>> = OnceLock::new();
+    if let Some(objects) = PARSED.get() {
+        return Ok(objects.clone());
+    }
     let mut objects = Vec::new();
     for file in files()? {
         let text = std::fs::read_to_string(&file)?;
@@ -99,7 +104,7 @@ pub fn examples() -> Result<Vec<DynamicObject>> {
             objects.push(serde_json::from_value(value)?);
         }
     }
-    Ok(objects)
+    Ok(PARSED.get_or_init(|| objects).clone())
 }
 
 /// Whether an object is a request. Requests are not declared in a repository, and require the objects that they refer to.

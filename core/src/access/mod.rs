@@ -3,7 +3,7 @@
 #[cfg(test)]
 mod tests;
 
-use crate::machines::is_in_maintenance;
+use crate::membership::is_in_maintenance;
 use crate::time::elapsed;
 use crate::{Next, Notice};
 use ichor_crds::conditions::{READY, access as reason};

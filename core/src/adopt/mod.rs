@@ -275,7 +275,7 @@ fn eligible<'a>(input: &Input<'a>, renderer: &Renderer<'_>) -> (Vec<&'a Member>,
     (members, blocked)
 }
 
-/// `talosctl cluster create` uses Docker by default.
+/// The hint for people who try Ichor with `talosctl cluster create docker`.
 const NOT_IN_DOCKER: &str = "Talos in Docker has no UUID, physical link or disk; to try Ichor, use QEMU (docs/guides/try-with-qemu.md)";
 
 fn obstacle(

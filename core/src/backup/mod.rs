@@ -11,6 +11,6 @@ mod tests;
 
 pub use content::{Checker, Content, Defect, Owner};
 pub use files::{File, expired, is_snapshot, name, newest, objects_of, record_of};
-pub use place::{host_of, is_inside, prefix};
+pub use place::{is_inside, prefix};
 pub use schedule::{Before, before, due, is_requested};
 pub use status::{Problem, SNAPSHOTS_MAX, notices, report};

@@ -1,6 +1,7 @@
 //! Where a backup stores its snapshots.
 
 use crate::machines::addresses;
+use crate::text::host_of;
 use ichor_crds::{TalosCluster, TalosEtcdBackup, TalosMachine};
 use kube::ResourceExt as _;
 
@@ -13,17 +14,6 @@ pub fn prefix(backup: &TalosEtcdBackup) -> String {
         .unwrap_or_else(|| backup.name_any())
         .trim_end_matches('/')
         .to_owned()
-}
-
-/// Returns the host of a URL, without the brackets of an IPv6 address.
-pub fn host_of(url: &str) -> &str {
-    let rest = url.split_once("://").map_or(url, |it| it.1);
-    let host = rest.split('/').next().unwrap_or_default();
-    let host = host
-        .rsplit_once(':')
-        .filter(|it| !it.1.ends_with(']'))
-        .map_or(host, |it| it.0);
-    host.trim_matches(['[', ']'])
 }
 
 /// Whether the destination of a backup is in its own cluster, as far as its address shows that. `is_own` says whether Ichor runs there.

@@ -1,7 +1,7 @@
 //! Decides whether Helm may run, and with which values.
 
 use super::{ControlPlane, Found, Owner, handover, settings, values_hash};
-use crate::backup::host_of;
+use crate::text::host_of;
 use crate::version::Minor;
 use ichor_crds::conditions::{CILIUM, cluster::HANDOVER_UNCONFIRMED};
 use ichor_crds::{CiliumSettings, CniHandover, TalosCluster};

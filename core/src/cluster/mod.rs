@@ -1,7 +1,6 @@
 //! Decides what a TalosCluster reports about its secrets and versions, and builds its Events.
 
 mod versions;
-pub mod vip;
 
 pub use versions::{add_versions, versions};
 

@@ -2,12 +2,12 @@
 
 use super::reboot::recorded;
 use super::tries;
-use crate::cluster::vip;
 use crate::configuration::{Update, hash};
 use crate::machines::hold::Hold;
 use crate::machines::{Facts, Settings, Upkeep, keys_differ};
 use crate::risks::{change, cluster_settings, of_difference};
 use crate::text::{LINE_MAX, listed, namespace_flag, shorten};
+use crate::vip;
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{Acceptance, RiskyChange, TalosCluster};
 use ichor_machineconfig::Config;
@@ -131,9 +131,8 @@ pub(super) fn of_missing_vip(facts: &Facts, settings: &Settings) -> Option<Hold>
         return None;
     }
     let text = format!(
-        "the control plane could not hold the VIP of the endpoint. {}, or accept it: {}",
-        vip::remedy(address),
-        accept_command(cluster)
+        "the control plane could not hold the VIP of the endpoint. {}",
+        vip::remedy(address)
     );
     Some(Hold {
         awaits: vec![change(Acceptance::WITHOUT_VIP, address, None)],

@@ -5,9 +5,10 @@ use super::Settings;
 use super::facts::{Discovered, Evidence, Facts, Reading, Stored, Trace};
 use super::hold::Hold;
 use super::identity::is_same;
-use super::order::{etcd_reason, has_joined, is_joining, is_new, is_running, precedes};
+use super::order::{etcd_reason, is_joining, is_new, precedes};
 use super::rivals::{addresses, named_node};
 use crate::health::Etcd;
+use crate::membership::{has_joined, is_running};
 use ichor_crds::conditions::{BOOTSTRAP_LOST, cluster as cluster_reason, machine as reason};
 use ichor_crds::text::quoted;
 use ichor_crds::{

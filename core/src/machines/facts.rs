@@ -38,7 +38,7 @@ pub struct Facts {
     pub rebooted_on: Option<String>,
     /// Whether it replaces another control plane (`replaceControlPlane`).
     pub replaces: bool,
-    /// Whether a restore of its cluster waits for the endpoint, which a change may repair.
+    /// Whether a restore of its cluster waits for the endpoint, which a change of this machine may repair.
     pub restore_awaits_endpoint: bool,
     /// Its cluster, or why the cluster or its secrets cannot be used.
     pub cluster: Result<TalosCluster, ReadFailure>,
@@ -196,12 +196,26 @@ pub struct RunningConfiguration {
     pub keys: Option<String>,
     /// Whether `machine.features.rbac` is not true in it.
     pub lacks_rbac: bool,
-    /// Endpoint and pod network in it, if it is that of a control plane.
+    /// Its settings for a control plane. They are on the heap, because the controller remembers this for thousands of workers.
+    pub control_plane: Option<Box<ControlPlaneSettings>>,
+}
+
+/// The settings that matter only in the configuration of a control plane.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ControlPlaneSettings {
+    /// The endpoint and the pod network.
     pub cluster_settings: Vec<Acceptance>,
-    /// Virtual IP addresses in it, if it is that of a control plane.
+    /// The virtual IP addresses.
     pub virtual_addresses: Vec<String>,
-    /// Port of the API server in it, if it is that of a control plane.
-    pub api_server_port: Option<u16>,
+    /// The port of the API server.
+    pub api_server_port: u16,
+}
+
+impl Running {
+    /// Returns the settings of a control plane whose configuration was read.
+    pub(super) fn control_plane(&self) -> Option<&ControlPlaneSettings> {
+        self.configuration.as_ref()?.control_plane.as_deref()
+    }
 }
 
 impl Facts {
@@ -295,8 +309,10 @@ pub fn request<'a>(
     let cluster = machine.spec.cluster_ref.as_ref();
     let operation = operations.find(|one| {
         cluster == Some(&one.spec.cluster_ref)
-            && !awaits_endpoint(one)
-            && (may_act_on(one, &name) || holds_configurations(one))
+            && match awaits_endpoint(one) {
+                Some(restored) => restored != name,
+                None => may_act_on(one, &name) || holds_configurations(one),
+            }
     });
     reclaim.or_else(|| operation.map(|one| format!("talosoperation/{}", one.name_any())))
 }

@@ -29,19 +29,20 @@ mod tries;
 mod upkeep;
 mod versions;
 
+pub use crate::membership::is_running;
 pub use api_server::record_answers;
 pub use bootstrap::needs_evidence;
 pub use comparison::{Comparison, Outcome, Upkeep, change};
 pub use facts::{
-    Discovered, Evidence, Facts, Reading, Running, RunningConfiguration, Stored, Trace, Waiting,
-    configures_machines, lacks_configuration, rebooted_on, replaces, request,
+    ControlPlaneSettings, Discovered, Evidence, Facts, Reading, Running, RunningConfiguration,
+    Stored, Trace, Waiting, configures_machines, lacks_configuration, rebooted_on, replaces,
+    request,
 };
 pub use identity::{has_other_parts, is_same};
 pub use keys::{control_plane_keys, keys_differ, keys_hash};
 pub(crate) use moved::record_address;
 pub use moved::{is_spec_endpoint, may_have_moved, other_addresses};
-pub use order::{affects_others, is_running, is_waiting, may_be_joining};
-pub(crate) use order::{is_configured, is_in_maintenance};
+pub use order::{affects_others, is_waiting, may_be_joining};
 pub use plan::{Connection, Plan, decide};
 pub use readiness::{NO_POD_NETWORK, needs_node};
 pub use reboot::reboot_since;

@@ -1,32 +1,13 @@
 //! Determines the order in which machines join their cluster.
 
+use crate::membership::{
+    has_joined, is_configured, is_in_maintenance, is_ready, is_running, ready,
+};
 use crate::time::elapsed;
-use ichor_crds::conditions::{READY, machine as reason, reclaim};
+use ichor_crds::conditions::machine as reason;
 use ichor_crds::{MachineRole, TalosMachine};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 use std::time::Duration;
-
-/// The stage of a machine without a configuration.
-pub(super) const MAINTENANCE: &str = "maintenance";
-
-/// Whether the machine was last seen without a configuration.
-pub(crate) fn is_in_maintenance(machine: &TalosMachine) -> bool {
-    let status = machine.status.as_ref();
-    status.is_some_and(|status| status.stage.as_deref() == Some(MAINTENANCE))
-}
-
-/// Whether a configuration was recorded for the machine.
-pub(crate) fn is_configured(machine: &TalosMachine) -> bool {
-    let status = machine.status.as_ref();
-    status.is_some_and(|status| status.applied_hash.is_some())
-}
-
-/// Whether the machine has joined its cluster since its first configuration. The name of its Kubernetes Node is recorded then.
-pub(super) fn has_joined(machine: &TalosMachine) -> bool {
-    let status = machine.status.as_ref();
-    status.is_some_and(|status| status.node_name.is_some())
-}
 
 /// Whether Ichor has configured the machine, and it has not joined its cluster since then. If the status of a machine was lost, it is not new.
 pub(super) fn is_new(machine: &TalosMachine) -> bool {
@@ -75,54 +56,6 @@ pub(super) fn is_next(machine: &TalosMachine) -> bool {
     let needs_configuration = !is_configured(machine) || is_in_maintenance(machine);
     needs_configuration
         && (is_approved_again || reason.is_none_or(|reason| waits.contains(&reason)))
-}
-
-/// Whether the machine runs as part of its cluster, and has the desired configuration.
-fn is_ready(machine: &TalosMachine) -> bool {
-    ready(machine).is_some_and(|ready| ready.status == "True")
-}
-
-/// The reasons why a machine that runs as part of its cluster is not ready: it must change, cannot be compared, or has a fault on which no
-/// other machine depends.
-const OUTDATED: [&str; 22] = [
-    reason::APPLY_FAILED,
-    reason::AWAITING_ACCEPTANCE,
-    reason::BUNDLE_DIFFERS,
-    reason::CLUSTER_LOCK_HELD,
-    reason::CLUSTER_SHUTTING_DOWN,
-    reason::CLUSTER_TRANSITIONING,
-    reason::CONFIG_DIFF_FAILED,
-    reason::DRAINING,
-    reason::DRAIN_BLOCKED,
-    reason::DRY_RUN_FAILED,
-    reason::HEALTH_CHECK_FAILED,
-    reason::INSTALL_TIME_ONLY_CHANGE,
-    reason::NETWORK_TRY_FAILED,
-    reason::NODE_DRIFTED,
-    reason::OPERATION_IN_PROGRESS,
-    reason::OUTSIDE_WINDOW,
-    reason::PAUSED,
-    reason::REBOOT_REQUIRED,
-    reason::RENDER_FAILED,
-    reason::UNHEALTHY,
-    reason::UNSUPPORTED_TALOS_VERSION,
-    reclaim::KUBERNETES_UNAVAILABLE,
-];
-
-/// Whether the machine runs as part of its cluster. Its configuration may be outdated.
-pub fn is_running(machine: &TalosMachine) -> bool {
-    let stage = machine.status.as_ref().and_then(|it| it.stage.as_deref());
-    let is_outdated = || {
-        let reason = ready(machine).map(|ready| ready.reason.as_str());
-        reason.is_some_and(|reason| OUTDATED.contains(&reason))
-    };
-    is_ready(machine) || (has_joined(machine) && stage == Some("running") && is_outdated())
-}
-
-/// Returns the condition `Ready`. A machine without one was never reconciled, or its status was lost.
-pub(super) fn ready(machine: &TalosMachine) -> Option<&Condition> {
-    let mut conditions = machine.status.as_ref()?.conditions.iter();
-    conditions.find(|condition| condition.type_ == READY)
 }
 
 /// Whether one approved machine has priority over another. Configured machines come first, then older ones. Names break ties.

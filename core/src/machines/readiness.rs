@@ -3,10 +3,10 @@
 use super::Settings;
 use super::facts::Facts;
 use super::hold::Hold;
-use super::order::{has_joined, is_running, ready};
 use super::reboot::is_rebooting;
 use super::trial::Trial;
 use crate::health::Node;
+use crate::membership::{has_joined, is_running, ready};
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{Acceptance, TalosMachineStatus};
 use std::time::Duration;
@@ -33,7 +33,10 @@ pub(super) fn awaits_pod_network(facts: &Facts) -> bool {
         return false;
     };
     let others = facts.control_planes.iter().flat_map(|it| &it.status);
-    let own = seen.configuration.iter().map(|it| &it.cluster_settings);
+    let own = seen
+        .control_plane()
+        .map(|it| &it.cluster_settings)
+        .into_iter();
     let mut settings = own.chain(others.clone().map(|it| &it.cluster_settings));
     let mut statuses = others.chain(&facts.machine.status);
     seen.health.may_lack_only_pod_network()

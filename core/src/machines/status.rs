@@ -6,13 +6,13 @@ use super::facts::{Facts, Reading};
 use super::hold::Hold;
 use super::identity::is_same;
 use super::moved::record_address;
-use super::order::{MAINTENANCE, ready};
 use super::readiness::{NO_POD_NETWORK, awaits_pod_network, note_pod_network};
 use super::rules::pending;
 use super::trial::Trial;
 use super::tries;
 use super::versions::other_image;
 use crate::Notice;
+use crate::membership::{MAINTENANCE, ready};
 use crate::status::set_progress;
 use crate::text::field;
 use crate::version::Minor;
@@ -166,8 +166,12 @@ fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
                 let version = seen.talos_version.as_deref().and_then(Minor::of);
                 let is_optional = version.is_some_and(|it| it < Minor::new(1, 12));
                 status.ignores_roles = (configuration.lacks_rbac && is_optional).then_some(true);
-                (status.cluster_settings).clone_from(&configuration.cluster_settings);
-                (status.virtual_addresses).clone_from(&configuration.virtual_addresses);
+                let settings = seen.control_plane().cloned().unwrap_or_default();
+                status.cluster_settings = settings.cluster_settings;
+                // Talos may revert a try, but the cluster would remember its VIP.
+                if status.network_try.is_none() {
+                    status.virtual_addresses = settings.virtual_addresses;
+                }
                 // After a restore, this marks the machine as configured. It is no record that Ichor may change it [accept-risky-changes].
                 let applied = &mut status.applied_hash;
                 applied.get_or_insert_with(|| configuration.hash.clone());

@@ -2,8 +2,9 @@
 //! server, and an edit of the TalosCluster upgrades nothing. Also reports installer images that machines do not have yet for that reason.
 
 use super::facts::{Facts, Running, configures_machines};
-use super::order::{is_in_maintenance, is_new, is_running, ready};
+use super::order::is_new;
 use crate::installation::{installer, same_image, schematic};
+use crate::membership::{is_in_maintenance, is_running, ready};
 use crate::version::{Minor, is_older, too_old};
 use ichor_crds::{Hardware, MachineRole, TalosCluster, TalosMachine};
 

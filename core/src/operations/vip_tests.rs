@@ -2,19 +2,20 @@
 
 use super::Procedure;
 use super::tests::{at, begun, machine, snapshot};
-use crate::cluster::vip;
 use crate::operation::{awaits_endpoint, holds_configurations};
+use crate::vip;
 use ichor_crds::{AccessMode, OperationKind, TalosMachine, TalosOperationSpec, condition};
 use serde_json::{Value, from_value, json};
 
 const VIP: &str = "10.5.0.2";
 
-/// `vip` and `plain` are control planes with and without the VIP, and `new` is one without a configuration.
+/// `vip` and `plain` are control planes with and without the VIP, and `new` and `wiped` ones have no configuration.
 fn control_plane(name: &str, kind: &str) -> TalosMachine {
     let mut machine = machine(name, name, "controlplane");
     if kind != "new" {
         let status = machine.status.get_or_insert_default();
         status.applied_hash = Some("hash".to_owned());
+        status.stage = (kind == "wiped").then(|| "maintenance".to_owned());
         status.virtual_addresses = (kind == "vip")
             .then(|| VIP.to_owned())
             .into_iter()
@@ -61,6 +62,7 @@ fn the_last_control_plane_with_the_vip_stays() {
         (replace(), ["vip", "vip", "plain"], ""),
         (restore(), ["plain", "plain", "plain"], "no control plane can hold the VIP of the endpoint https://10.5.0.2:6443"),
         (restore(), ["plain", "plain", "new"], ""),
+        (restore(), ["plain", "plain", "wiped"], ""),
         (restore(), ["plain", "vip", "plain"], ""),
     ] {
         let mut cluster = snapshot(OperationKind::Reboot).cluster.expect("a cluster");
@@ -84,7 +86,7 @@ fn a_restore_holds_configurations_unless_it_waits_for_the_endpoint() {
         operation.spec = restore();
         let status = operation.status.get_or_insert_default();
         (status.stage, status.machines) = (Some("recover".to_owned()), vec![begun(step)]);
-        assert_eq!(awaits_endpoint(&operation), waits, "{step}");
+        assert_eq!(awaits_endpoint(&operation).is_some(), waits, "{step}");
         assert_eq!(holds_configurations(&operation), !waits, "{step}");
     }
 }

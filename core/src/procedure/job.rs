@@ -4,7 +4,7 @@ use super::halt::Halt;
 use super::step::{OLD_UPGRADE, Step};
 use super::upgrade::Upgrade;
 use crate::machine::Order;
-use crate::machines::is_running;
+use crate::membership::is_running;
 use crate::text::{LINE_MAX, shorten};
 use ichor_crds::{MachineOperationPhase, MachineOperationStatus, NodeAddress, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -113,9 +113,9 @@ impl Job {
         self.steps.contains(&Step::Reboot)
     }
 
-    /// Whether the job waits while the endpoint of the cluster is down [ask-the-api-server]. A machine that does not run may need the job as its
-    /// repair, and a person who skips the drain does not rely on the endpoint.
-    pub fn needs_endpoint(&self) -> bool {
+    /// Whether the job waits while the endpoint or another API server is down [ask-the-api-server]. A machine that does not run may need the job
+    /// as its repair, and a person who skips the drain does not rely on Kubernetes.
+    pub fn needs_kubernetes(&self) -> bool {
         let is_disruptive = |step: &Step| matches!(step, Step::Drain | Step::Update(_));
         self.steps.iter().any(is_disruptive) && is_running(&self.machine)
     }

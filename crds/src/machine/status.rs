@@ -82,13 +82,14 @@ pub struct TalosMachineStatus {
     pub pod_network_seen: Option<bool>,
     /// Virtual IP addresses in the configuration that a control plane runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 8))]
+    #[schemars(length(max = 8), inner(length(max = 64)))]
     pub virtual_addresses: Vec<String>,
     /// Port at which the API server of a control plane must answer, because it has before. Without it, a missing answer is no fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub api_server_port: Option<i32>,
     /// Endpoint of the cluster, if it has answered while Ichor checked this control plane. It must answer from then on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 512))]
     pub answering_endpoint: Option<String>,
     /// Whether the Talos API of the machine gives every role all rights. Talos before v1.12 does this unless machine.features.rbac is true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -135,6 +136,9 @@ pub struct TrialRecord {
     /// Whether the machine was healthy before the change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub was_ready: Option<bool>,
+    /// Whether the endpoint of the cluster worked before the change. It must then work afterwards.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub endpoint_worked: Option<bool>,
     /// Whether the machine changes alone: it is the first one, is a control plane, or reboots.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub alone: Option<bool>,

@@ -5,8 +5,9 @@ use super::machines::{Machine, Machines};
 use crate::access::clusters::Managed;
 use crate::kit::Key;
 use crate::runtime::clock;
+use futures::future::join_all;
 use ichor_core::health::{ApiServer, Etcd, Health, Node};
-use ichor_core::readyz::Question;
+use ichor_core::readyz::{Probe, Question};
 use ichor_crds::{MachineRole, TalosMachine};
 use std::net::{IpAddr, SocketAddr};
 
@@ -53,16 +54,14 @@ impl Machines {
         health.endpoint = Some(endpoint);
     }
 
-    /// Says why the endpoint of a cluster does not work, if it has worked before.
-    pub async fn endpoint_problem(&self, cluster: &Managed) -> Option<String> {
-        let control_planes = self.store.find(&Key::ControlPlane(cluster.name.clone()));
-        let control_planes = control_planes.iter().map(|it| &***it);
-        let question = Question::endpoint(&cluster.object, control_planes);
-        if !question.needs_answer {
-            return None;
-        }
-        let probe = Box::pin(self.kubernetes.ask(cluster, question)).await;
-        probe.problem()
+    /// Names a server that must work before an operation disrupts this machine, and does not.
+    pub async fn outage_beside(&self, cluster: &Managed, machine: &TalosMachine) -> Option<String> {
+        let stored = self.store.find(&Key::ControlPlane(cluster.name.clone()));
+        let control_planes: Vec<&TalosMachine> = stored.iter().map(|it| &***it).collect();
+        let questions = Question::before_disruption(&cluster.object, machine, &control_planes);
+        let ask = |question| Box::pin(self.kubernetes.ask(cluster, question));
+        let probes = join_all(questions.into_iter().map(ask)).await;
+        probes.iter().find_map(Probe::problem)
     }
 
     /// Adds what Kubernetes reports about the Node of a machine. If Ichor cannot reach the API, the report of Talos stands.

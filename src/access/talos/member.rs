@@ -11,7 +11,9 @@ use ichor_core::access::lacks_rbac;
 use ichor_core::configuration::{hash, install_image, kubernetes_version};
 use ichor_core::health::Etcd;
 use ichor_core::machine::Answer;
-use ichor_core::machines::{Discovered, RunningConfiguration, Trace, control_plane_keys, is_same};
+use ichor_core::machines::{
+    ControlPlaneSettings, Discovered, RunningConfiguration, Trace, control_plane_keys, is_same,
+};
 use ichor_core::risks::cluster_settings;
 use ichor_core::text::field;
 use ichor_crds::{NodeAddress, TalosMachine};
@@ -120,18 +122,24 @@ fn configuration(text: &str, known: Option<RunningConfiguration>) -> RunningConf
     let image = config.as_ref().and_then(install_image);
     let keys = config.as_ref().and_then(control_plane_keys);
     let of_control_plane = config.as_ref().filter(|_| keys.is_some());
-    let vips = of_control_plane
-        .into_iter()
-        .flat_map(network::virtual_addresses);
     RunningConfiguration {
         hash,
         kubernetes_version: version.and_then(|version| field(version, 64)),
         install_image: image.and_then(|image| field(image, 512)),
-        cluster_settings: of_control_plane.map(cluster_settings).unwrap_or_default(),
-        virtual_addresses: vips.take(VIPS_MAX).map(|it| it.to_string()).collect(),
-        api_server_port: of_control_plane.map(network::api_server_port),
+        control_plane: of_control_plane.map(|it| Box::new(control_plane_settings(it))),
         lacks_rbac: config.as_ref().is_some_and(lacks_rbac),
         keys,
+    }
+}
+
+fn control_plane_settings(config: &Config) -> ControlPlaneSettings {
+    let vips = network::virtual_addresses(config)
+        .into_iter()
+        .take(VIPS_MAX);
+    ControlPlaneSettings {
+        cluster_settings: cluster_settings(config),
+        virtual_addresses: vips.map(|it| it.to_string()).collect(),
+        api_server_port: network::api_server_port(config),
     }
 }
 

@@ -57,6 +57,7 @@ fn a_context_is_renewed_only_if_nothing_is_lost() {
         let mut document = Value::Null;
         let first = talos(&own, Admin, 8, later(0));
         first.add(&mut document, &[], later(0)).expect("added");
+        assert_eq!(document["contexts"]["prod"]["nodes"], json!(["10.5.0.2"]));
         document["contexts"]["prod"]["nodes"] = json!(["10.5.0.7"]);
         let before = document["contexts"]["prod"].clone();
         let second = talos(ca, role, hours, later(at));

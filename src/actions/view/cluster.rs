@@ -149,9 +149,10 @@ impl Counts {
 fn has_lost_quorum(machines: &[Parsed<TalosMachine>]) -> bool {
     let mut control_planes = machines.iter().filter(|it| is_control_plane(it));
     let statuses = control_planes.clone().flat_map(|it| &it.status);
-    let mut conditions = statuses.flat_map(|it| &it.conditions);
-    conditions.any(|it| it.type_ == READY && it.message.contains(NO_LEADER))
-        && !control_planes.any(|it| is_running(it))
+    let conditions = statuses.flat_map(|it| &it.conditions);
+    let says = |words: &str| conditions.clone().any(|it| it.message.contains(words));
+    // Only a voting member reports on its API server.
+    says(NO_LEADER) && !says("the API server") && !control_planes.any(|it| is_running(it))
 }
 
 /// Returns the next step for a cluster. Ichor configures machines only in a cluster that it created.
@@ -271,6 +272,32 @@ mod tests {
             "                ichor machine list --cluster prod",
         ];
         assert_eq!(view.lines(), want);
+    }
+
+    #[test]
+    fn a_lost_quorum_is_named_with_its_remedy() {
+        let usable = cluster(&json!([condition("Ready", "True", "Ready", "")]));
+        let (gone, silent) = (
+            "no route",
+            "the API server at 10.5.0.3:6443 does not answer",
+        );
+        for (messages, is_lost) in [
+            ([NO_LEADER, gone, gone], true),
+            ([NO_LEADER, silent, silent], false),
+            ([gone, gone, gone], false),
+        ] {
+            let machines = messages.map(|message| {
+                let machine = json!({
+                    "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosMachine", "metadata": {"name": "cp"},
+                    "spec": {"approval": "Approved", "role": "controlplane", "identity": {"uuid": "cp"}},
+                    "status": {"conditions": [condition("Ready", "False", "NotRunning", message)]},
+                });
+                Parsed::read(&machine).expect("a machine")
+            });
+            let text = cluster_view(&usable, &machines).lines().join("\n");
+            assert_eq!(text.contains("lost its quorum"), is_lost, "{text}");
+            assert_eq!(text.contains("ichor backup restore"), is_lost, "{text}");
+        }
     }
 
     #[test]

@@ -28,7 +28,9 @@ pub enum ConfigCommand {
     /// Each line has a field, its value on the machine, and the rendered value. Strings that may be secret are hidden. Ichor keeps the
     /// versions and the installer image that the machine runs, because only operations change them.
     ///
-    /// With --cluster and no MACHINE, the patch is tested like a new TalosConfigPatch, without storing it. You need permission to create one. For each machine
+    /// With only --cluster, all its machines are compared.
+    ///
+    /// With --cluster, --patch and no MACHINE, the patch is tested like a new TalosConfigPatch, without storing it. You need permission to create one. For each machine
     /// to which it applies, the output shows what it would change, and whether this requires a reboot. No machine is read.
     #[command(after_long_help = "Examples:
   ichor config diff worker-7
@@ -264,10 +266,7 @@ mod tests {
                 Some(ErrorKind::UnknownArgument),
             ),
             ("diff", Some(ErrorKind::MissingRequiredArgument)),
-            (
-                "diff --cluster prod",
-                Some(ErrorKind::MissingRequiredArgument),
-            ),
+            ("diff --cluster prod", None),
             (
                 "diff worker-7 --patch p --machine worker-8",
                 Some(ErrorKind::ArgumentConflict),

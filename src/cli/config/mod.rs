@@ -102,13 +102,6 @@ async fn diff(args: &DiffArgs) -> anyhow::Result<ExitCode> {
 /// Compares each machine of a cluster. One that cannot be read does not keep the others from being shown.
 async fn compare_all(args: &DiffArgs, cluster: &str) -> anyhow::Result<ExitCode> {
     let common = &args.common;
-    anyhow::ensure!(
-        !common
-            .talosconfig
-            .as_deref()
-            .is_some_and(file::is_standard_input),
-        "without MACHINE, --talosconfig must be a file"
-    );
     let client = common
         .connect
         .client(common.kube_context.as_deref())

@@ -150,8 +150,7 @@ fn stored(context: &Context, machine: &TalosMachine) -> Facts {
         rebooted_on: (request.as_ref()).and_then(|it| rebooted_on(machine, it, operations())),
         request,
         replaces: replaces(machine, operations()),
-        restore_awaits_endpoint: operations()
-            .any(|it| cluster == Some(&it.spec.cluster_ref) && awaits_endpoint(it)),
+        restore_awaits_endpoint: operations().any(|it| awaits_endpoint(it) == Some(&name)),
         cluster: Err(ReadFailure::new(
             Cause::ClusterNotFound,
             "the machine has no cluster",
@@ -303,9 +302,12 @@ async fn running(
         known => known,
     };
     let mut health = read.health(is_control_plane).await?;
-    if let Some(port) = configuration.as_ref().and_then(|it| it.api_server_port) {
+    if let Some(settings) = configuration
+        .as_ref()
+        .and_then(|it| it.control_plane.as_ref())
+    {
         let machines = &context.services.machines;
-        let address = SocketAddr::new(address, port);
+        let address = SocketAddr::new(address, settings.api_server_port);
         Box::pin(machines.add_readyz(cluster, machine, address, &mut health)).await;
     }
     let reading = Running {

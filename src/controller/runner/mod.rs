@@ -68,16 +68,17 @@ impl<'a> Runner<'a> {
         Some(wait)
     }
 
-    /// Returns what an operation waits for before it starts these jobs: the [`Self::gate`], or the endpoint of the cluster [ask-the-api-server].
+    /// Returns what an operation waits for before it starts these jobs: the [`Self::gate`], or an API server [ask-the-api-server].
     pub async fn gate_for(&self, cluster: Option<&TalosCluster>, jobs: &[Job]) -> Option<Wait> {
-        let wait = self.gate(cluster).await;
-        if wait.is_some() || !jobs.iter().all(Job::needs_endpoint) {
-            return wait;
+        if let Some(wait) = self.gate(cluster).await {
+            return Some(wait);
         }
+        // A control plane is alone in its batch.
+        let job = jobs.iter().find(|it| it.needs_kubernetes())?;
         let machines = &self.services.machines;
         // If the secrets cannot be read, the first step reports that.
         let cluster = machines.visited(self.cluster).await.ok()?;
-        let problem = machines.endpoint_problem(&cluster).await?;
+        let problem = machines.outage_beside(&cluster, &job.machine).await?;
         Some(Wait {
             reason: KUBERNETES_UNAVAILABLE,
             message: format!("{problem}. No further machine is changed until it works"),

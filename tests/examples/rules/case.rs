@@ -67,7 +67,12 @@ impl Case {
     }
 
     /// Tries both changes and returns the rule of the refusal.
-    pub async fn check(&self, ground: &Ground, number: usize) -> Result<Rule> {
+    pub async fn check(
+        &self,
+        ground: &Ground,
+        schemas: &mut Schemas,
+        number: usize,
+    ) -> Result<Rule> {
         let what = || format!("{} {}", self.example, self.message);
         let example = example(self.example)?;
         let kind = example.types.as_ref().context("a kind")?.kind.clone();
@@ -94,7 +99,7 @@ impl Case {
             .await
             .with_context(what)?;
         if let Attempt::Create(example) = &attempt {
-            self.check_offline(example, &cause.field)
+            self.check_offline(schemas, example, &cause.field)
                 .with_context(what)?;
         }
         Ok(Rule {
@@ -105,8 +110,12 @@ impl Case {
     }
 
     /// `ichor config validate` must decide as the API server does.
-    fn check_offline(&self, example: &DynamicObject, field: &str) -> Result<()> {
-        let mut schemas = Schemas::default();
+    fn check_offline(
+        &self,
+        schemas: &mut Schemas,
+        example: &DynamicObject,
+        field: &str,
+    ) -> Result<()> {
         let mut check = |change, name| schemas.check(&mut json!(changed(example, change, name)));
         let (refused, accepted) = (
             check(&self.refused, self.name.as_deref()),

@@ -13,6 +13,7 @@ mod storage;
 use crate::examples::ground::Ground;
 use anyhow::{Result, ensure};
 use case::{Case, Rule};
+use ichor_core::schema::Schemas;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     JSONSchemaProps, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,
 };
@@ -21,10 +22,11 @@ use std::collections::BTreeSet;
 #[tokio::test]
 async fn every_rule_refuses_and_accepts_an_example() -> Result<()> {
     let ground = Ground::start().await?;
+    let mut schemas = Schemas::default();
     let mut shown = BTreeSet::new();
     let mut wrong = Vec::new();
     for (number, case) in cases().iter().enumerate() {
-        match case.check(&ground, number).await {
+        match case.check(&ground, &mut schemas, number).await {
             Ok(rule) => {
                 shown.insert(rule);
             }

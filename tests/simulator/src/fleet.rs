@@ -35,7 +35,10 @@ pub struct Shared {
     /// The etcd of each cluster by its ID, and those that a Bootstrap has replaced.
     pub(crate) etcd: Mutex<HashMap<String, Etcd>>,
     nodes: Mutex<Vec<WeakNode>>,
+    /// The secrets of the clusters that were bootstrapped before the fleet started.
     bundles: Vec<Bundle>,
+    /// The Kubernetes CA of each cluster, by its ID.
+    pub(crate) kubernetes_cas: HashMap<String, Authority>,
 }
 
 impl Shared {
@@ -79,12 +82,6 @@ impl Shared {
         authorities
             .into_iter()
             .find(|authority| authority.certificate == ca.certificate)
-    }
-
-    /// Returns the Kubernetes CA of the cluster with this ID.
-    pub(crate) fn kubernetes_ca(&self, cluster: &str) -> Option<Authority> {
-        let bundle = self.bundles.iter().find(|it| it.cluster_id() == cluster)?;
-        bundle.kubernetes_ca().ok()
     }
 
     /// Returns whether the Kubernetes API of a cluster can run: its etcd has members, or its control planes are elsewhere.
@@ -144,6 +141,11 @@ impl Fleet {
             data: Mutex::default(),
             etcd: Mutex::default(),
             nodes: Mutex::default(),
+            kubernetes_cas: clusters
+                .iter()
+                .map(|it| &it.bundle)
+                .filter_map(|it| Some((it.cluster_id().to_owned(), it.kubernetes_ca().ok()?)))
+                .collect(),
             bundles: clusters
                 .iter()
                 .filter(|cluster| cluster.spec.bootstrapped.unwrap_or(true))

@@ -3,7 +3,7 @@
 
 use super::upkeep::{SYSCTL, joined, member, objects, outcome, spec, stopped};
 use super::*;
-use crate::readyz::{Answer as Readyz, Probe, Question};
+use crate::readyz::{Answer as Readyz, Probe, Question, Server};
 use ichor_crds::{Acceptance, EndpointVip};
 use std::time::Instant;
 
@@ -117,6 +117,57 @@ fn what_answered_before_a_change_stops_its_rollout_in_another_process_too() {
             ..turn
         };
         assert!(rollout.begin(next, later, SETTINGS.overdue).is_err());
+    }
+}
+
+#[test]
+fn a_correction_does_not_wait_for_an_endpoint_that_was_down_before_it() {
+    let (mut rollout, start) = (Rollout::default(), Instant::now());
+    let mut facts = member(answered(), SYSCTL, SYSCTL);
+    ask(&mut facts, Readyz::Ready, refused());
+    for (change, endpoint_worked, want) in [
+        ("mistake", true, Trial::Failed),
+        ("mistake", false, Trial::Failed),
+        ("correction", false, Trial::Passed),
+    ] {
+        let turn = Turn {
+            machine: uuid(1),
+            change: change.to_owned(),
+            was_ready: true,
+            endpoint_worked,
+            ..Turn::default()
+        };
+        assert!(rollout.begin(turn, start, SETTINGS.overdue).is_ok());
+        rollout.observe(&facts, start + SETTINGS.settle, &SETTINGS);
+        let trial = rollout.observe(&facts, start + SETTINGS.settle * 2, &SETTINGS);
+        assert_eq!(trial, want, "{change}");
+    }
+}
+
+#[test]
+fn an_operation_needs_the_endpoint_and_for_a_control_plane_the_other_api_servers() {
+    let control_plane = |number, stage: &str| {
+        let mut control_plane = machine(number, "controlplane");
+        let status = control_plane
+            .status
+            .insert(answered().status.expect("a status"));
+        status.stage = Some(stage.to_owned());
+        control_plane
+    };
+    let known = [(1, "running"), (2, "booting"), (3, "maintenance")];
+    let known = known.map(|(number, stage)| control_plane(number, stage));
+    let (worker, unreached) = (machine(4, "worker"), [joined("controlplane")]);
+    let endpoint = || Server::Endpoint(cluster().spec.endpoint);
+    let second = Server::Machine("10.5.0.2:6443".parse().expect("an address"));
+    for (next, control_planes, want) in [
+        (&known[0], &known[..], vec![second, endpoint()]),
+        (&worker, &known, vec![endpoint()]),
+        (&known[1], &unreached, Vec::new()),
+    ] {
+        let control_planes: Vec<_> = control_planes.iter().collect();
+        let questions = Question::before_disruption(&cluster(), next, &control_planes);
+        let servers: Vec<_> = questions.into_iter().map(|it| it.server).collect();
+        assert_eq!(servers, want);
     }
 }
 

@@ -3,7 +3,7 @@
 use super::upkeep::{ENV, SYSCTL, joined, member, outcome, spec, stopped};
 use super::*;
 use crate::health::{ApiServer, Node};
-use crate::machines::order::is_running;
+use crate::membership::is_running;
 use ichor_crds::{Acceptance, RebootPolicy};
 
 fn no_cni() -> Vec<Acceptance> {
@@ -71,7 +71,11 @@ fn only_a_cluster_that_never_had_its_cni_is_ready_without_it() {
     let control_plane = |settings: Vec<Acceptance>, node: Node| {
         let mut facts = member(joined("controlplane"), "", "");
         let seen = running(&mut facts);
-        seen.configuration.get_or_insert_default().cluster_settings = settings;
+        let configuration = seen.configuration.get_or_insert_default();
+        configuration
+            .control_plane
+            .get_or_insert_default()
+            .cluster_settings = settings;
         seen.health.node = node;
         facts
     };

@@ -389,6 +389,6 @@ fn what_prevents_a_change_at_the_last_moment_is_reported() {
         // Others may rely on the machine.
         let mut seen = facts.machine.clone();
         seen.status = Some(report.status);
-        assert!(crate::machines::order::is_running(&seen), "{want}");
+        assert!(is_running(&seen), "{want}");
     }
 }

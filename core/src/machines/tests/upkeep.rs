@@ -202,7 +202,7 @@ fn record_0060_a_change_waits_for_the_first_reason() {
         assert_eq!((person, after), (needs_person, next), "{what}");
         // Others may rely on the machine.
         facts.machine.status = Some(report.status.clone());
-        let is_running = crate::machines::order::is_running(&facts.machine);
+        let is_running = is_running(&facts.machine);
         assert!(is_running, "{what}");
         let again = reported(&facts).status;
         assert!(same(&report.status, &again), "{what} is written again");

@@ -1,6 +1,7 @@
 //! Tracks a changed machine until it has stayed ready for the settle time. Another process can resume from `status.trial`.
 
 use super::turn::Turn;
+use crate::health::Health;
 use crate::machines::reboot::{Phase, is_active, record};
 use crate::machines::record::as_stored;
 use crate::machines::tries::{has_failed_try, is_trying, try_record};
@@ -65,6 +66,7 @@ impl Current {
             machine: machine.name_any(),
             boot: trial.boot_id.clone(),
             was_ready: trial.was_ready == Some(true),
+            endpoint_worked: trial.endpoint_worked == Some(true),
             change: trial.change.clone()?,
             alone: trial.alone == Some(true),
             repairs: trial.repairs == Some(true),
@@ -96,6 +98,7 @@ impl Current {
             started_at: started_at.or_else(|| Some(Time(as_stored(at)))),
             boot_id: turn.boot.clone().filter(|_| is_suspect),
             was_ready: turn.was_ready.then_some(true),
+            endpoint_worked: turn.endpoint_worked.then_some(true),
             alone: turn.alone.then_some(true),
             repairs: turn.repairs.then_some(true),
         }
@@ -141,8 +144,7 @@ impl Current {
             self.boot = boot.cloned();
             self.ready_since = None;
         }
-        let is_ready =
-            seen.is_some_and(|seen| runs && (seen.health.is_good() || !self.turn.was_ready));
+        let is_ready = seen.is_some_and(|seen| runs && self.is_as_before(&seen.health));
         self.ready_since = self.ready_since.or(Some(now)).filter(|_| is_ready);
         let age = |at: Instant| now.saturating_duration_since(at);
         match self.ready_since.map(age) {
@@ -156,6 +158,13 @@ impl Current {
             }
             None => Trial::Failed,
         }
+    }
+
+    /// Whether everything works that did before the change.
+    fn is_as_before(&self, health: &Health) -> bool {
+        let broke_machine = self.turn.was_ready && !health.is_good();
+        let broke_endpoint = self.turn.endpoint_worked && health.endpoint_problem().is_some();
+        !broke_machine && !broke_endpoint
     }
 
     /// Whether it has not become ready in time. Then it delays only those that would get the same change [dead-machines-do-not-block].

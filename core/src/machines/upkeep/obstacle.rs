@@ -2,9 +2,9 @@
 
 use crate::machine::{Cause, ReadFailure};
 use crate::machines::hold::Hold;
-use crate::machines::order::ready;
 use crate::machines::report::report;
 use crate::machines::{Facts, Report, Settings, rules};
+use crate::membership::ready;
 use crate::procedure::{Halt, Wait};
 use ichor_crds::conditions::{machine as reason, reclaim};
 use std::time::Duration;

@@ -9,13 +9,14 @@ use crate::Next;
 use crate::configuration::{Rendered, Update};
 use crate::health::Etcd;
 use crate::machines::hold::Hold;
-use crate::machines::order::has_joined;
 use crate::machines::readiness::unhealthy;
 use crate::machines::reboot::{ended, record, recorded, suspend, unstage};
 use crate::machines::record::as_stored;
 use crate::machines::report::{Report, report};
 use crate::machines::status::set_ready;
 use crate::machines::{Facts, Settings, Upkeep};
+use crate::membership::has_joined;
+use crate::readyz::Answer;
 use ichor_crds::TalosMachineStatus;
 use ichor_crds::conditions::machine as reason;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -130,11 +131,13 @@ fn may_be_repaired(facts: &Facts, settings: &Settings) -> bool {
 fn turn(facts: &Facts, reboots: bool, settings: &Settings) -> Turn {
     let change = facts.upkeep.as_ref().map(|upkeep| upkeep.change.clone());
     let seen = facts.running();
+    let endpoint = seen.and_then(|seen| seen.health.endpoint.as_ref());
     let votes = seen.is_some_and(|seen| seen.health.etcd == Etcd::Member);
     Turn {
         machine: facts.machine.name_any(),
         boot: seen.and_then(|seen| seen.boot_id.clone()),
         was_ready: seen.is_some_and(|seen| seen.health.is_good()),
+        endpoint_worked: endpoint.is_some_and(|it| it.answer == Answer::Ready),
         change: change.unwrap_or_default(),
         alone: reboots || facts.is_control_plane(),
         // Members of etcd change one at a time, even if only their API servers are down. A restored etcd has only one.

@@ -107,6 +107,10 @@ impl Rollout {
         if let Some(mut before) = before {
             current.began = before.began;
             current.turn.was_ready |= before.turn.was_ready;
+            // A correction may have to reach another machine before the endpoint works again.
+            if current.turn.change == before.turn.change {
+                current.turn.endpoint_worked |= before.turn.endpoint_worked;
+            }
             // An observed failure is remembered until the machine is ready again.
             current.ready_since = before.ready_since.map(|_| now);
             before.replaced = None;

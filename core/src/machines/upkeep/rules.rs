@@ -3,12 +3,12 @@
 use crate::configuration::{Rendered, Update};
 use crate::health::Etcd;
 use crate::machines::hold::Hold;
-use crate::machines::order::{has_joined, is_configured, is_running, ready};
 use crate::machines::reboot::{Phase, is_rebooting, record, recorded};
 use crate::machines::{
     Comparison, Facts, Outcome, Settings, Stored, Trial, Upkeep, configures_machines, rules,
 };
 use crate::machines::{acceptance, tries};
+use crate::membership::{has_joined, is_configured, is_running, ready};
 use crate::text::{LINE_MAX, listed, shorten};
 use crate::version::{Minor, too_old};
 use ichor_crds::conditions::machine as reason;
@@ -365,7 +365,7 @@ fn if_gone(facts: &Facts, name: &str) -> String {
         .is_some_and(|it| it.health.etcd == Etcd::Unhealthy);
     if has_no_leader {
         return format!(
-            "etcd has no quorum. If most control planes are gone, restore it: ichor backup restore --help -n {namespace}"
+            "If most control planes are gone, etcd has no quorum, and needs a restore: ichor backup restore --help -n {namespace}"
         );
     }
     format!("If it is gone: ichor node remove {name} --unreachable -n {namespace}")

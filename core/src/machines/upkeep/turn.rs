@@ -9,6 +9,8 @@ pub struct Turn {
     pub boot: Option<String>,
     /// Whether it was healthy before the change. Without a pod network, no machine is.
     pub was_ready: bool,
+    /// Whether the endpoint of the cluster worked before this change.
+    pub endpoint_worked: bool,
     /// Identifies the change.
     pub change: String,
     /// Whether it must be changed on its own, because it is a control plane or will reboot.

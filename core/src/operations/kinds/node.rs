@@ -1,12 +1,12 @@
 //! Plans the operations on one machine: `reboot`, `powerOff`, `reset` and `remove`.
 
 use super::{Cluster, Planner, drained};
-use crate::cluster::vip;
 use crate::procedure::Step::{
     self, DeleteMachine, DeleteNode, Drain, LeaveEtcd, PowerOff, Reboot, Reset,
 };
 use crate::procedure::Terms;
 use crate::text::namespace_flag;
+use crate::vip;
 use ichor_crds::{MachineOperationStatus, NodeOperation, OperationKind, TalosMachine};
 
 pub(super) struct OneMachine<'a>(pub OperationKind, pub &'a NodeOperation);
@@ -19,7 +19,7 @@ impl Planner for OneMachine<'_> {
         }
         let address = vip::lost_without(cluster.object, self.1.machine.as_ref()?)?;
         Some(format!(
-            "no other control plane can hold the VIP of the endpoint. {}, or use --force",
+            "no other control plane can hold the VIP of the endpoint. {}",
             vip::remedy(address)
         ))
     }

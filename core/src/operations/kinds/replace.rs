@@ -2,10 +2,10 @@
 //! member while another one is down.
 
 use super::{Cluster, Planner, node};
-use crate::cluster::vip;
 use crate::machines::{addresses, is_running};
 use crate::procedure::{Step, Terms};
 use crate::text::namespace_flag;
+use crate::vip;
 use ichor_crds::{MachineOperationStatus, ReplaceControlPlane, TalosMachine};
 
 struct Stage<'a> {
@@ -35,7 +35,7 @@ impl Planner for Stage<'_> {
             return None;
         }
         let endpoint = &cluster.object.spec.endpoint;
-        let host = crate::backup::host_of(endpoint);
+        let host = crate::text::host_of(endpoint);
         if addresses(old).any(|it| it.to_string() == host)
             || old.spec.hostname.as_deref() == Some(host)
         {

@@ -2,11 +2,12 @@
 
 use super::rollout::{self, is_control_plane};
 use super::{Cluster, Planner};
-use crate::backup::host_of;
-use crate::cluster::vip;
-use crate::machines::{addresses, is_configured};
+use crate::machines::addresses;
+use crate::membership::{is_configured, is_in_maintenance};
 use crate::procedure::{Restore, Step};
-use ichor_crds::{Acceptance, AccessMode, EtcdRestore, MachineOperationStatus, TalosMachine};
+use crate::text::host_of;
+use crate::vip;
+use ichor_crds::{AccessMode, EtcdRestore, MachineOperationStatus, TalosMachine};
 
 /// Number of kubelets that are restarted at the same time.
 const KUBELETS: usize = 50;
@@ -93,13 +94,13 @@ impl Planner for Stage<'_> {
 fn missing_vip(cluster: &Cluster<'_>) -> Option<String> {
     let address = vip::required(cluster.object)?;
     let mut control_planes = cluster.machines.iter().filter(|it| is_control_plane(it));
-    if control_planes.any(|it| vip::can_hold(it, address) || !is_configured(it)) {
+    if control_planes
+        .any(|it| vip::can_hold(it, address) || !is_configured(it) || is_in_maintenance(it))
+    {
         return None;
     }
-    let waiver = Acceptance::new(Acceptance::WITHOUT_VIP, address);
     Some(format!(
-        "no control plane can hold the VIP of the endpoint {}, so the restore could not finish. {}. If a load balancer has the address now, add \
-         {waiver} to spec.accept of the TalosCluster",
+        "no control plane can hold the VIP of the endpoint {}, so the restore could not finish. {}",
         cluster.object.spec.endpoint,
         vip::remedy(address)
     ))

@@ -337,6 +337,7 @@ spec:
                 description: >-
                   Endpoint of the cluster, if it has answered while Ichor checked this control
                   plane. It must answer from then on.
+                maxLength: 512
                 type: string
               apiServerPort:
                 description: >-
@@ -797,6 +798,11 @@ spec:
                     description: ID of the change. It is the same for all machines that get the change.
                     maxLength: 128
                     type: string
+                  endpointWorked:
+                    description: >-
+                      Whether the endpoint of the cluster worked before the change. It must then work
+                      afterwards.
+                    type: boolean
                   repairs:
                     description: >-
                       Whether the machine is one of several stopped control planes, which do not wait
@@ -813,6 +819,7 @@ spec:
               virtualAddresses:
                 description: Virtual IP addresses in the configuration that a control plane runs.
                 items:
+                  maxLength: 64
                   type: string
                 maxItems: 8
                 type: array

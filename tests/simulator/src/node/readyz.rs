@@ -44,8 +44,8 @@ impl Node {
 
     async fn listen(self: &Arc<Self>, address: SocketAddr) -> Result<()> {
         let (cluster, now) = self.read(|state| (state.cluster_id(), state.now()));
-        let authority = self.shared.kubernetes_ca(&cluster).context("no CA")?;
-        let acceptor = TlsAcceptor::from(Arc::new(tls::api_server(&authority, address.ip(), now)?));
+        let authority = self.shared.kubernetes_cas.get(&cluster).context("no CA")?;
+        let acceptor = TlsAcceptor::from(Arc::new(tls::api_server(authority, address.ip(), now)?));
         let listener = bind(address).await?;
         let mut connections = JoinSet::new();
         loop {

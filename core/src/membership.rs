@@ -1,0 +1,74 @@
+//! Reads from the status of a machine whether it is part of its cluster.
+
+use ichor_crds::TalosMachine;
+use ichor_crds::conditions::{READY, machine as reason, reclaim};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+
+/// The stage of a machine without a configuration.
+pub(crate) const MAINTENANCE: &str = "maintenance";
+
+/// Whether the machine was last seen without a configuration.
+pub(crate) fn is_in_maintenance(machine: &TalosMachine) -> bool {
+    let status = machine.status.as_ref();
+    status.is_some_and(|status| status.stage.as_deref() == Some(MAINTENANCE))
+}
+
+/// Whether a configuration was recorded for the machine.
+pub(crate) fn is_configured(machine: &TalosMachine) -> bool {
+    let status = machine.status.as_ref();
+    status.is_some_and(|status| status.applied_hash.is_some())
+}
+
+/// Whether the machine has joined its cluster since its first configuration. The name of its Kubernetes Node is recorded then.
+pub(crate) fn has_joined(machine: &TalosMachine) -> bool {
+    let status = machine.status.as_ref();
+    status.is_some_and(|status| status.node_name.is_some())
+}
+
+/// Whether the machine runs as part of its cluster, and has the desired configuration.
+pub(crate) fn is_ready(machine: &TalosMachine) -> bool {
+    ready(machine).is_some_and(|ready| ready.status == "True")
+}
+
+/// The reasons why a machine that runs as part of its cluster is not ready: it must change, cannot be compared, or has a fault on which no
+/// other machine depends.
+const OUTDATED: [&str; 22] = [
+    reason::APPLY_FAILED,
+    reason::AWAITING_ACCEPTANCE,
+    reason::BUNDLE_DIFFERS,
+    reason::CLUSTER_LOCK_HELD,
+    reason::CLUSTER_SHUTTING_DOWN,
+    reason::CLUSTER_TRANSITIONING,
+    reason::CONFIG_DIFF_FAILED,
+    reason::DRAINING,
+    reason::DRAIN_BLOCKED,
+    reason::DRY_RUN_FAILED,
+    reason::HEALTH_CHECK_FAILED,
+    reason::INSTALL_TIME_ONLY_CHANGE,
+    reason::NETWORK_TRY_FAILED,
+    reason::NODE_DRIFTED,
+    reason::OPERATION_IN_PROGRESS,
+    reason::OUTSIDE_WINDOW,
+    reason::PAUSED,
+    reason::REBOOT_REQUIRED,
+    reason::RENDER_FAILED,
+    reason::UNHEALTHY,
+    reason::UNSUPPORTED_TALOS_VERSION,
+    reclaim::KUBERNETES_UNAVAILABLE,
+];
+
+/// Whether the machine runs as part of its cluster. Its configuration may be outdated.
+pub fn is_running(machine: &TalosMachine) -> bool {
+    let stage = machine.status.as_ref().and_then(|it| it.stage.as_deref());
+    let is_outdated = || {
+        let reason = ready(machine).map(|ready| ready.reason.as_str());
+        reason.is_some_and(|reason| OUTDATED.contains(&reason))
+    };
+    is_ready(machine) || (has_joined(machine) && stage == Some("running") && is_outdated())
+}
+
+/// Returns the condition `Ready`. A machine without one was never reconciled, or its status was lost.
+pub(crate) fn ready(machine: &TalosMachine) -> Option<&Condition> {
+    let mut conditions = machine.status.as_ref()?.conditions.iter();
+    conditions.find(|condition| condition.type_ == READY)
+}
