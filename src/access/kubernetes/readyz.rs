@@ -2,7 +2,7 @@
 
 use super::{KubernetesAccess, Route, TIMEOUT, endpoint};
 use crate::access::clusters::Managed;
-use http_body_util::{BodyExt as _, Limited};
+use http_body_util::{BodyExt as _, Collected, Limited};
 use ichor_core::readyz::{Answer, Probe, Question, Server};
 use kube::Client;
 use kube::client::Body;
@@ -46,6 +46,6 @@ async fn readyz(client: &Client) -> Result<Answer, kube::Error> {
     let status = response.status().as_u16();
     // The status is the answer. The body only names the checks that fail.
     let body = Limited::new(response.into_body(), BODY_MAX).collect().await;
-    let body = body.map(|it| it.to_bytes()).unwrap_or_default();
+    let body = body.map(Collected::to_bytes).unwrap_or_default();
     Ok(Answer::of_response(status, &String::from_utf8_lossy(&body)))
 }

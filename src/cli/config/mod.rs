@@ -91,7 +91,7 @@ async fn diff(args: &DiffArgs) -> anyhow::Result<ExitCode> {
         &args.common.patch,
     ) {
         (None, Some(cluster), Some(patch)) => preview(args, cluster, patch).await,
-        (None, Some(cluster), None) => compare_all(args, cluster).await,
+        (None, Some(cluster), None) => Box::pin(compare_all(args, cluster)).await,
         (name, cluster, _) => {
             let differs = compare(name.unwrap_or_default(), cluster, &args.common).await?;
             Ok(ExitCode::from(u8::from(differs)))

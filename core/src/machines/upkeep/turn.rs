@@ -2,6 +2,7 @@
 
 /// A machine that is being changed, or is about to be.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Turn {
     /// Its name.
     pub machine: String,
