@@ -294,6 +294,12 @@ async fn a_firewall_that_locks_ichor_out_is_reverted_and_stops_the_rollout() -> 
 
     nodes.iter().for_each(NodeHandle::forget_calls);
     cluster.patch(&firewall("127.0.0.0/8")).await?;
+    // The firewall also closes the port of the API server [ask-the-api-server].
+    let control_plane = cluster.fleet.node("locked-cp")?;
+    let offer = "the request timed out. Correct the last change. If the port is closed on purpose";
+    cluster.wait_for_message(&control_plane, offer).await?;
+    let accept = json!({"accept": [{"setting": "closedPort", "value": "6443"}]});
+    cluster.set(&accept).await?;
     for node in nodes {
         cluster.is_saved(node, "127.0.0.0/8").await?;
         cluster.has_reason(node, CONVERGED).await?;

@@ -128,6 +128,16 @@ async fn an_endless_list_ends() {
     assert!(matches!(error, AccessRefused::Unavailable(..)), "{error}");
 }
 
+#[tokio::test]
+async fn a_failed_request_names_the_url_and_the_cause() {
+    let (listener, mut nodes) = listen().await;
+    drop(listener);
+    nodes.url = Some("https://api.example:6443".to_owned());
+    let error = nodes.get("a").await.expect_err("nothing listens");
+    let want = "failed at https://api.example:6443: the connection was refused";
+    assert!(error.to_string().ends_with(want), "{error}");
+}
+
 /// [fenced-by-lease]
 #[tokio::test]
 async fn nothing_is_changed_without_a_lease() {

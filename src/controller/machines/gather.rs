@@ -302,10 +302,11 @@ async fn running(
         known => known,
     };
     let mut health = read.health(is_control_plane).await?;
-    if let Some(settings) = configuration
+    let control_plane = configuration
         .as_ref()
-        .and_then(|it| it.control_plane.as_ref())
-    {
+        .and_then(|it| it.control_plane.as_ref());
+    // A port that the try has closed would delay its confirmation. The trial that follows asks the API server.
+    if let Some(settings) = control_plane.filter(|_| !is_trying(machine)) {
         let machines = &context.services.machines;
         let address = SocketAddr::new(address, settings.api_server_port);
         Box::pin(machines.add_readyz(cluster, machine, address, &mut health)).await;
