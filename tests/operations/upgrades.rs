@@ -274,7 +274,7 @@ async fn an_upgrade_waits_for_drains_windows_and_checks_and_keeps_a_cordon_of_so
     kubectl.run(&["cordon", "guarded-worker-2"]).await?;
     target.run_needed_pod("guarded-worker-1").await?;
     target.request("guarded", upgrade("v1.14.3", None)).await?;
-    says("PodDisruptionBudget gated").await?;
+    says("PodDisruptionBudget guarded").await?;
     ensure_eq!(installs(), [0, 0]);
 
     set(json!({"maintenanceWindows": [{"schedule": "0 0 29 2 *", "duration": "1m"}]})).await?;
