@@ -53,8 +53,8 @@ test: ## Run the linters, and all tests but the long ones
 		{ sed -n '/^---- .* stdout ----$$/,/^failures:$$/p' $(TEST_OUTPUT) 2>/dev/null | cut -c1-600 | tail -n 40; exit 1; }
 
 .PHONY: test-all
-test-all: ## Run `make test` and `make test-more`, then the test of the release, the attacks, the soak test and every crash point
-	@scripts/steps -- test test-more test-dist limits soak crash
+test-all: ## Run `make test` and `make test-more`, then the acceptance suite, the test of the release, the attacks, the soak test and every crash point
+	@scripts/steps -- test test-more acceptance-simulated test-dist limits soak crash
 
 # The other ignored tests have targets of their own.
 .PHONY: test-more
@@ -139,6 +139,17 @@ fuzz: ## Fuzz all parsers of untrusted input, ten minutes each (FUZZ_SECONDS, FU
 .PHONY: conformance
 conformance: programs ## Install the chart and test every rule, on the cluster in CONFORMANCE_KUBECONFIG, or on a control plane for tests
 	@$(INTEGRATION) conformance:: -- --nocapture
+
+.PHONY: acceptance acceptance-simulated
+acceptance: ## Adopt, patch, reboot, upgrade and restore the disposable cluster in ACCEPTANCE_TALOSCONFIG, or a simulated one
+	@scripts/tools cargo go cc
+	@$(GO) scripts/kubernetes --conda $(DEMO_KUBERNETES)
+	@$(GO) scripts/go-build controlplane snapshot acceptance
+	@cargo build $(ALL) --bin ichor --bin ichor-acceptance
+	@CONTROLPLANE_PROGRAMS=$(DEMO_KUBERNETES) $(DIRECT) "$${CARGO_TARGET_DIR:-target}/debug/ichor-acceptance"
+# `make test-all` never touches a real cluster, whatever the environment says.
+acceptance-simulated:
+	@$(MAKE) acceptance ACCEPTANCE_TALOSCONFIG= ACCEPTANCE_CHAPTERS= ACCEPTANCE_ICHOR=
 
 MUSL := $(shell uname -m)-unknown-linux-musl
 PLATFORM := linux-$(subst x86_64,amd64,$(subst aarch64,arm64,$(shell uname -m)))

@@ -9,12 +9,15 @@ use ichor_simulator::pki::{Algorithm, Authority, Bundle};
 use ichor_simulator::{ClusterSpec, Fleet, FleetSpec, NodeSpec, Role, StartMode, Subnet, Timings};
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
 /// Number of machines in one subnet.
 const SUBNET: u8 = 200;
+
+/// An address in the certificate of every control plane, at which none listens. Clusters differ in their port.
+const VIP: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 96, 0, 1));
 
 /// A machine of such a cluster.
 #[derive(Clone, Debug)]
@@ -47,7 +50,7 @@ impl ExistingMachine {
     }
 }
 
-/// The running cluster. Its Kubernetes API is the control plane in which Ichor runs.
+/// The running cluster. Unless it is behind a VIP, its Kubernetes API is the control plane in which Ichor runs.
 pub struct ExistingCluster {
     /// Its name.
     pub name: String,
@@ -66,6 +69,35 @@ enum Source {
     Recording,
 }
 
+/// What surrounds the machines.
+struct Setup<'a> {
+    source: Source,
+    /// Where Ichor runs.
+    plane: &'a ControlPlane,
+    /// Where the machines register their Nodes.
+    kubernetes: &'a ControlPlane,
+    endpoint: String,
+    timings: Timings,
+}
+
+impl<'a> Setup<'a> {
+    /// Describes a cluster in which Ichor runs.
+    fn inside(source: Source, plane: &'a ControlPlane) -> Self {
+        Self {
+            source,
+            plane,
+            kubernetes: plane,
+            endpoint: plane.url().to_owned(),
+            // The machines have known each other for long.
+            timings: Timings {
+                discovery: 0,
+                heartbeat: Timings::real().heartbeat,
+                ..Timings::default()
+            },
+        }
+    }
+}
+
 impl ExistingCluster {
     /// Starts the machines, and writes a talosconfig.
     pub async fn start(
@@ -73,7 +105,7 @@ impl ExistingCluster {
         name: &str,
         machines: &[ExistingMachine],
     ) -> Result<Self> {
-        Self::start_from(Source::Oracle, plane, name, machines).await
+        Self::start_from(Setup::inside(Source::Oracle, plane), name, machines).await
     }
 
     /// Does the same without the oracle, with configurations that Talos has generated earlier. They exist for the contracts from v1.9.
@@ -82,15 +114,53 @@ impl ExistingCluster {
         name: &str,
         machines: &[ExistingMachine],
     ) -> Result<Self> {
-        Self::start_from(Source::Recording, plane, name, machines).await
+        Self::start_from(Setup::inside(Source::Recording, plane), name, machines).await
+    }
+
+    /// Starts a cluster that Ichor manages from outside. Its endpoint is a VIP of all control planes, which hold the data of the real etcd of
+    /// `kubernetes`. No other test may use that control plane.
+    pub async fn start_behind_vip(
+        (plane, kubernetes): (&ControlPlane, &ControlPlane),
+        name: &str,
+        machines: &[ExistingMachine],
+        timings: Timings,
+    ) -> Result<Self> {
+        let server: SocketAddr = kubernetes.url().trim_start_matches("https://").parse()?;
+        let vip = SocketAddr::new(VIP, server.port());
+        let mut machines = machines.to_vec();
+        for machine in machines.iter_mut().filter(|it| it.name.contains("cp")) {
+            machine.patches.extend([
+                format!(
+                    "cluster: {{controlPlane: {{localAPIServerPort: {}}}}}",
+                    vip.port()
+                ),
+                format!("{{apiVersion: v1alpha1, kind: Layer2VIPConfig, name: {VIP}, link: eth0}}"),
+            ]);
+        }
+        let setup = Setup {
+            kubernetes,
+            endpoint: format!("https://{vip}"),
+            timings,
+            ..Setup::inside(Source::Recording, plane)
+        };
+        let cluster = Self::start_from(setup, name, &machines).await?;
+        cluster.fleet.set_etcd_data(name, kubernetes.etcd())?;
+        cluster.fleet.serve_vip(name, vip, server).await?;
+        Ok(cluster)
     }
 
     async fn start_from(
-        source: Source,
-        plane: &ControlPlane,
+        setup: Setup<'_>,
         name: &str,
         machines: &[ExistingMachine],
     ) -> Result<Self> {
+        let Setup {
+            source,
+            plane,
+            kubernetes,
+            endpoint,
+            timings,
+        } = setup;
         if let Err(error) = leftovers::delete_ended(plane).await {
             // They only slow down this test.
             eprintln!("objects of ended clusters are left: {error:#}");
@@ -99,8 +169,8 @@ impl ExistingCluster {
         let (since, until) = (now - time::Duration::DAY, now + time::Duration::days(3650));
         let os_ca = Authority::valid(Algorithm::Ed25519, Some("talos"), since, until)?;
         let kubernetes_ca = Authority {
-            certificate: plane.ca.certificate.clone(),
-            key: plane.ca.key.clone(),
+            certificate: kubernetes.ca.certificate.clone(),
+            key: kubernetes.ca.key.clone(),
         };
         let bundle = Bundle::around(&os_ca, &kubernetes_ca)?.yaml()?;
         let secrets = folder.path().join("secrets.yaml");
@@ -117,8 +187,8 @@ impl ExistingCluster {
                 let key = (machine.contract, role);
                 if let Entry::Vacant(entry) = generated.entry(key) {
                     let text = match source {
-                        Source::Oracle => generate(&secrets, name, plane.url(), key).await?,
-                        Source::Recording => recorded::config(&bundle, name, plane.url(), key)?,
+                        Source::Oracle => generate(&secrets, name, &endpoint, key).await?,
+                        Source::Recording => recorded::config(&bundle, name, &endpoint, key)?,
                     };
                     entry.insert(Config::parse(&text)?);
                 }
@@ -130,17 +200,12 @@ impl ExistingCluster {
             clusters: vec![ClusterSpec {
                 name: name.to_owned(),
                 bundle: Some(bundle),
-                endpoint: Some(plane.url().to_owned()),
-                kubeconfig: Some(plane.admin_kubeconfig().display().to_string()),
+                endpoint: Some(endpoint),
+                kubeconfig: Some(kubernetes.admin_kubeconfig().display().to_string()),
                 ..ClusterSpec::default()
             }],
             nodes,
-            // The machines have known each other for long.
-            timings: Timings {
-                discovery: 0,
-                heartbeat: Timings::real().heartbeat,
-                ..Timings::default()
-            },
+            timings,
             ..FleetSpec::default()
         })
         .await?;

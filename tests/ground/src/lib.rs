@@ -1,7 +1,7 @@
 //! The test environment: a real Kubernetes control plane, simulated Talos nodes, and Ichor's controller as a process with its own
 //! ServiceAccount. Tests, the demo and the benchmarks use it [test-with-real-parts].
 //!
-//! It never reads KUBECONFIG of the environment, and all traffic stays on loopback.
+//! It never reads KUBECONFIG of the environment, and all traffic stays on loopback, except for `make acceptance` with a real cluster.
 
 pub mod balancer;
 pub mod check;

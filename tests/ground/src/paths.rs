@@ -24,6 +24,11 @@ pub fn kubernetes() -> Result<PathBuf> {
     Ok(built("kubectl")?.with_file_name(""))
 }
 
+/// Returns the path of the acceptance suite.
+pub fn acceptance() -> Result<PathBuf> {
+    built("acceptance")
+}
+
 /// Returns the path of the oracle.
 pub fn oracle() -> Result<PathBuf> {
     built("oracle")

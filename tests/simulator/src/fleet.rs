@@ -1,7 +1,7 @@
 //! A fleet of machines and their shared state: etcd of each cluster, and the CA keys that trustd uses.
 
 use std::collections::HashMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, Weak};
 
 use anyhow::{Context, Result};
@@ -13,7 +13,7 @@ use crate::data::EtcdData;
 use crate::etcd::Etcd;
 use crate::kube::{KubernetesApi, maintain_nodes};
 use crate::lock;
-use crate::node::{Machine, Node, NodeHandle, WeakNode};
+use crate::node::{Machine, Node, NodeHandle, Vip, WeakNode};
 use crate::pki::{Authority, Bundle};
 use crate::spec::{ClusterSpec, FleetSpec, NodeSpec, Role, StartMode, Timings};
 
@@ -30,6 +30,8 @@ pub struct Shared {
     pub kubelets: Arc<Notify>,
     /// The Kubernetes API of each cluster that has one, by the ID of the cluster.
     pub(crate) kubernetes: Mutex<HashMap<String, KubernetesApi>>,
+    /// The endpoint of each cluster that has a VIP, by the ID of the cluster.
+    pub(crate) vips: Mutex<HashMap<String, Arc<Vip>>>,
     /// The data that tests have set, by the ID of the cluster.
     pub(crate) data: Mutex<HashMap<String, Arc<dyn EtcdData>>>,
     /// The etcd of each cluster by its ID, and those that a Bootstrap has replaced.
@@ -138,6 +140,7 @@ impl Fleet {
             timings: spec.timings,
             kubelets: Arc::default(),
             kubernetes: Mutex::default(),
+            vips: Mutex::default(),
             data: Mutex::default(),
             etcd: Mutex::default(),
             nodes: Mutex::default(),
@@ -285,6 +288,19 @@ impl Fleet {
     /// Starts to maintain the Kubernetes Nodes of a cluster's machines, if the control plane was started after the fleet.
     pub async fn maintain_kubernetes_nodes(&self, cluster: &str, kubeconfig: &str) -> Result<()> {
         maintain_nodes(&self.shared, kubeconfig, self.secrets(cluster)?).await
+    }
+
+    /// Makes the endpoint of a cluster a VIP. While its holder has a ready API server, `address` leads to the Kubernetes API at `server`.
+    pub async fn serve_vip(
+        &self,
+        cluster: &str,
+        address: SocketAddr,
+        server: SocketAddr,
+    ) -> Result<()> {
+        let id = self.secrets(cluster)?.cluster_id().to_owned();
+        let vip = Vip::serve(&self.shared, address, server).await?;
+        lock(&self.shared.vips).insert(id, vip);
+        Ok(())
     }
 
     /// Returns the etcd members of a cluster in the order in which they joined.

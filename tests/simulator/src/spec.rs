@@ -324,7 +324,7 @@ pub struct Timings {
     pub no_leader: u64,
     /// Time from the loss of quorum until the member resource is removed.
     pub member_gone: u64,
-    /// From a change until the old API server closes its port.
+    /// From a change until the old API server closes its port, and from the start of etcd until the first one starts.
     pub api_server_stop: u64,
     /// From then until the new one starts.
     pub api_server_down: u64,

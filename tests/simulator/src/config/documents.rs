@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::install::Install;
 use super::kubernetes::Kubernetes;
-use super::network::{Firewall, address_without_permanent_mac, static_address};
+use super::network::{Firewall, address_without_permanent_mac, static_address, virtual_addresses};
 use super::registration::Registration;
 use super::values::can_write;
 use crate::pki::Authority;
@@ -32,6 +32,8 @@ pub struct MachineConfig {
     pub address: Option<IpAddr>,
     /// What replaces `address` on a machine whose links have no permanent MAC address.
     pub address_without_permanent_mac: Option<IpAddr>,
+    /// The virtual addresses that it may hold.
+    pub virtual_addresses: Vec<IpAddr>,
     /// The ingress firewall.
     pub firewall: Firewall,
     /// Whether a boot can write `machine.files`.
@@ -40,6 +42,8 @@ pub struct MachineConfig {
     pub cluster_id: String,
     /// Cluster name.
     pub cluster_name: String,
+    /// URL of the Kubernetes API.
+    pub endpoint: String,
     /// Whether it uses a discovery service.
     pub discovery: bool,
     /// `skipNodeRegistration`.
@@ -94,6 +98,7 @@ impl MachineConfig {
             ]),
             address: static_address(main, documents),
             address_without_permanent_mac: address_without_permanent_mac(main, documents),
+            virtual_addresses: virtual_addresses(main, documents),
             firewall: Firewall::read(documents),
             boots: can_write(&machine["files"]),
             cluster_id: first_text(&[
@@ -104,6 +109,11 @@ impl MachineConfig {
             cluster_name: first_text(&[
                 &main["cluster"]["clusterName"],
                 &kind("KubeClusterConfig")["clusterName"],
+            ])
+            .unwrap_or_default(),
+            endpoint: first_text(&[
+                &main["cluster"]["controlPlane"]["endpoint"],
+                &kind("KubeClusterConfig")["endpoint"],
             ])
             .unwrap_or_default(),
             discovery: has_discovery(

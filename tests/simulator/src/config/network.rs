@@ -37,6 +37,15 @@ pub(super) fn address_without_permanent_mac(main: &Value, documents: &[Value]) -
     static_address(main, documents).filter(|_| !is_missing)
 }
 
+/// Returns the virtual addresses of all links.
+pub(super) fn virtual_addresses(main: &Value, documents: &[Value]) -> Vec<IpAddr> {
+    list(&main["machine"]["network"]["interfaces"])
+        .map(|link| &link["vip"]["ip"])
+        .chain(of_kind(documents, "Layer2VIPConfig").map(|it| &it["name"]))
+        .filter_map(|address| address.as_str()?.parse().ok())
+        .collect()
+}
+
 /// The API is on `eth0`. An alias or a selector is assumed to name that link.
 fn is_another_link(name: &str) -> bool {
     let number = name.strip_prefix("eth").map(str::parse::<u32>);

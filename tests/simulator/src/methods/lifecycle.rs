@@ -55,10 +55,10 @@ pub async fn handle(node: &Arc<Node>, request: &Request) -> Result<Reply, Status
         "Bootstrap" => bootstrap(node, request.message()?),
         "Kubeconfig" => {
             only_control_plane(node, "kubeconfig")?;
-            // The archive is only a gzip header without content.
-            Ok(data(vec![
-                0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff, 3, 0, 0, 0, 0, 0, 0, 0, 0, 0,
-            ]))
+            let archive = super::kubeconfig::archive(node);
+            archive
+                .map(data)
+                .map_err(|error| Status::unknown(error.to_string()))
         }
         "GenerateClientConfiguration" => client_configuration(node, &request.message()?),
         _ => Err(unsupported(node)),

@@ -3,6 +3,7 @@
 mod cosi;
 mod etcd;
 mod info;
+mod kubeconfig;
 mod lifecycle;
 mod older;
 mod snapshot;

@@ -7,6 +7,7 @@ use tokio::time::Instant;
 
 use super::Node;
 use crate::config::MachineConfig;
+use crate::resources::timestamp;
 use crate::spec::ms;
 
 /// The timer of mode TRY.
@@ -91,9 +92,12 @@ impl Node {
             let configured = state.config.as_ref().and_then(|config| config.address);
             (state.address, configured.unwrap_or(state.dhcp_address))
         });
-        if current != wanted
-            && let Err(error) = self.change_address(wanted).await
-        {
+        if current == wanted {
+            return;
+        }
+        // The kubelet restarts with the new address of its Node.
+        self.change(|state| state.kubelet_restart = Some(timestamp()));
+        if let Err(error) = self.change_address(wanted).await {
             tracing::warn!(node = self.machine.name, %error, "the new address is unreachable");
         }
     }

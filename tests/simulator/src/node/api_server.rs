@@ -59,8 +59,8 @@ impl Node {
             let timings = &node.shared.timings;
             let is_current = || node.read(|state| state.api_server.restarts == restart);
             node.until_kubelet_acts().await;
+            sleep(ms(timings.api_server_stop)).await;
             if runs {
-                sleep(ms(timings.api_server_stop)).await;
                 if is_current() {
                     node.change(|state| state.api_server.ready_from = None);
                     node.serve_readyz();

@@ -134,8 +134,7 @@ impl Node {
             state.runtime = true;
             state.sequence = None;
         });
-        if self.read(|state| state.config.as_ref().map(|config| config.role)) == Some(Role::Worker)
-        {
+        if self.is_worker() {
             self.change(|state| state.unmet.clear());
             tokio::time::sleep(ms(self.shared.timings.ready)).await;
             self.change(|state| state.stage = Stage::Running);
@@ -146,12 +145,20 @@ impl Node {
         self.start_etcd_when_possible();
     }
 
-    /// Starts the API. That of a worker starts only after trustd of a control plane has signed its certificate.
+    /// Starts the API. That of a worker starts only after trustd of a control plane has signed its certificate. It finds trustd through the
+    /// endpoint.
     pub(super) async fn serve_api(self: &Arc<Self>) {
+        while self.is_worker() && !self.reaches_endpoint() {
+            tokio::time::sleep(POLL).await;
+        }
         while let Err(error) = self.api_up().await {
             tracing::debug!(node = self.machine.name, %error, "API waits");
             tokio::time::sleep(POLL).await;
         }
+    }
+
+    fn is_worker(&self) -> bool {
+        self.read(|state| state.config.as_ref().map(|config| config.role)) == Some(Role::Worker)
     }
 
     fn etcd_not_running(&self) {
@@ -205,7 +212,11 @@ impl Node {
             return true;
         }
         let has_leader = || self.with_etcd(|etcd| etcd.leader().is_some());
-        let may_join = || has_leader() && !self.with_etcd(|etcd| etcd.awaits_kubernetes);
+        let may_join = || {
+            has_leader()
+                && !self.with_etcd(|etcd| etcd.awaits_kubernetes)
+                && self.reaches_endpoint()
+        };
         if bootstrap.is_none() && !may_join() {
             return false;
         }

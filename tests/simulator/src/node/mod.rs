@@ -16,11 +16,13 @@ mod slots;
 mod state;
 pub(crate) use state::mac;
 mod tls;
+mod vip;
 
 pub use handle::NodeHandle;
 pub use images::Image;
 pub use sequence::ResetPlan;
 pub use state::{Machine, Sequence, Stage, State};
+pub(crate) use vip::Vip;
 
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, Weak};

@@ -18,7 +18,7 @@ pub fn drafts(node: &Node) -> Vec<Draft> {
             )
         })
     });
-    let Some((server, name, mut pods)) = pod else {
+    let Some((server, name, pods)) = pod else {
         return Vec::new();
     };
     let mut definition = Draft::new(
@@ -30,17 +30,16 @@ pub fn drafts(node: &Node) -> Vec<Draft> {
         "apiVersion: v1\nkind: Pod\n".to_owned(),
     );
     definition.changed = Some(server.defined);
-    if pods.is_empty() {
-        pods.push(("kube-apiserver", String::new()));
-    }
+    // After a boot, there is no status until the kubelet has started the Pods.
+    let Some(mut started) = server.started else {
+        return vec![definition];
+    };
+    started.nanos = 0;
     let statuses = pods.into_iter().map(|(pod, image)| {
-        let status = server.started.map_or("phase: Pending\n".to_owned(), |mut started| {
-            started.nanos = 0;
-            format!(
-                "containerStatuses:\n    - image: {image}\n      name: {pod}\n      ready: true\n      state:\n        running:\n            \
-                 startedAt: \"{started}\"\nphase: Running\n"
-            )
-        });
+        let status = format!(
+            "containerStatuses:\n    - image: {image}\n      name: {pod}\n      ready: true\n      state:\n        running:\n            \
+             startedAt: \"{started}\"\nphase: Running\n"
+        );
         Draft::new(
             "k8s",
             "StaticPodStatuses.kubernetes.talos.dev",

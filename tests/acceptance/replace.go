@@ -1,0 +1,101 @@
+package main
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/tls"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/siderolabs/talos/pkg/machinery/client"
+)
+
+// spare is what a user reads on the console and the disk of a new machine.
+type spare struct{ fingerprint, disk string }
+
+func replace(ctx context.Context, s *suite) error {
+	old, _ := s.cluster.replaceable()
+	vip := s.cluster.endpointHost()
+	hadVIP, err := s.cluster.holdsVIP(ctx, old, vip)
+	if err != nil {
+		return err
+	}
+	if err := approveSpare(ctx, s); err != nil {
+		return err
+	}
+	oldMachine, err := s.ichor.machineAt(ctx, old)
+	if err != nil {
+		return err
+	}
+	name := oldMachine.Status.NodeName
+	s.probe.add(s.spare)
+	if err := s.ichor.follow(ctx, name+"\n", "node", "replace", name, "--with", s.spare); err != nil {
+		return err
+	}
+	s.probe.remove(old)
+	s.cluster.controlPlanes[slices.Index(s.cluster.controlPlanes, old)] = s.spare
+
+	if err := s.probe.allAnswer(ctx); err != nil {
+		return fmt.Errorf("the replacement has completed too early: %w", err)
+	}
+	if _, err := readSpare(ctx, old); err != nil {
+		return fmt.Errorf("the old control plane is not in maintenance mode: %w", err)
+	}
+	if hasVIP, err := s.cluster.holdsVIP(ctx, s.spare, vip); err != nil || hasVIP != hadVIP {
+		return errors.Join(err, fmt.Errorf("the new control plane cannot hold the VIP %s", vip))
+	}
+	return s.cluster.checkMembers(ctx)
+}
+
+func approveSpare(ctx context.Context, s *suite) error {
+	read, err := readSpare(ctx, s.spare)
+	if err != nil {
+		return err
+	}
+	if err := s.ichor.run(ctx, "machine", "add", s.spare, "--cluster", clusterName); err != nil {
+		return err
+	}
+	found, err := s.ichor.machineAt(ctx, s.spare)
+	if err != nil {
+		return err
+	}
+	return s.ichor.run(ctx, "machine", "approve", found.Name, "--role", "controlplane", "--fingerprint", read.fingerprint, "--disk", read.disk)
+}
+
+// readSpare trusts whatever answers at the address, which is enough for the keys of a disposable cluster.
+func readSpare(ctx context.Context, address string) (spare, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	fingerprints := make(chan string, 1)
+	config := &tls.Config{InsecureSkipVerify: true, VerifyConnection: func(state tls.ConnectionState) error {
+		digest := sha256.Sum256(state.PeerCertificates[0].RawSubjectPublicKeyInfo)
+		select {
+		case fingerprints <- base64.StdEncoding.EncodeToString(digest[:]):
+		default:
+		}
+		return nil
+	}}
+	talos, err := client.New(ctx, client.WithEndpoints(address), client.WithTLSConfig(config))
+	if err != nil {
+		return spare{}, err
+	}
+	defer talos.Close()
+	answer, err := talos.Disks(ctx)
+	if err != nil {
+		return spare{}, fmt.Errorf("%s: %w", address, err)
+	}
+	var disks []string
+	for _, message := range answer.GetMessages() {
+		for _, disk := range message.GetDisks() {
+			if !disk.GetReadonly() && disk.GetSize() > 1<<30 {
+				disks = append(disks, disk.GetDeviceName())
+			}
+		}
+	}
+	if len(disks) != 1 {
+		return spare{}, fmt.Errorf("%s has %d disks", address, len(disks))
+	}
+	return spare{fingerprint: <-fingerprints, disk: disks[0]}, nil
+}
