@@ -4,7 +4,9 @@
 
 use crate::membership::is_in_maintenance;
 use crate::text::host_of;
-use ichor_crds::{Acceptance, EndpointVip, TalosCluster, TalosMachine};
+use ichor_crds::{Acceptance, EndpointVip, TalosCluster, TalosConfigPatch, TalosMachine};
+use ichor_machineconfig::Config;
+use ichor_machineconfig::network::virtual_addresses;
 use kube::ResourceExt as _;
 use std::net::IpAddr;
 
@@ -71,6 +73,29 @@ pub(crate) fn can_hold(machine: &TalosMachine, address: &str) -> bool {
     own.any(|it| it == address)
 }
 
+/// Says why a restore without a controller must not begin: the `patches` give a control plane the VIP of the endpoint, and none of those that
+/// remain has it. Saved objects have no status that would remember the VIP.
+pub fn missing_in_restore(
+    cluster: &TalosCluster,
+    patches: &[TalosConfigPatch],
+    control_planes: &[TalosMachine],
+) -> Option<String> {
+    let host: IpAddr = host_of(&cluster.spec.endpoint).parse().ok()?;
+    let address = host.to_string();
+    let mut configs = patches
+        .iter()
+        .filter_map(|it| Config::parse(&it.spec.patch).ok());
+    let is_vip = configs.any(|config| virtual_addresses(&config).contains(&host));
+    let waiver = Acceptance::new(Acceptance::WITHOUT_VIP, &address);
+    let is_held = control_planes.iter().any(|it| can_hold(it, &address));
+    (is_vip && !is_held && !cluster.spec.accept.contains(&waiver)).then(|| {
+        format!(
+            "none of these control planes can hold the VIP {address} of the endpoint, so the restore could not finish. Add the VIP to one with \
+             talosctl patch machineconfig. If the endpoint does not need it, add {waiver} to spec.accept of the TalosCluster in --objects"
+        )
+    })
+}
+
 /// Says how control planes get a VIP.
 pub(crate) fn remedy(address: &str) -> String {
     let waiver = Acceptance::new(Acceptance::WITHOUT_VIP, address);
@@ -88,6 +113,34 @@ mod tests {
     use super::*;
     use crate::operations::tests::{machine, snapshot};
     use ichor_crds::OperationKind;
+
+    #[test]
+    fn a_restore_from_saved_objects_needs_a_control_plane_with_the_vip_of_their_patches() {
+        const DOCUMENT: &str =
+            "{apiVersion: v1alpha1, kind: Layer2VIPConfig, name: 10.5.0.9, link: eth0}";
+        const INTERFACE: &str =
+            "machine: {network: {interfaces: [{interface: eth0, vip: {ip: 10.5.0.9}}]}}";
+        let mut cluster = snapshot(OperationKind::Reboot).cluster.expect("a cluster");
+        cluster.spec.endpoint = "https://10.5.0.9:6443".to_owned();
+        // The patch, whether the control plane has the VIP, whether its loss is accepted, and whether the restore is refused.
+        for (text, holds, is_waived, want) in [
+            (DOCUMENT, false, false, true),
+            (INTERFACE, false, false, true),
+            (DOCUMENT, true, false, false),
+            (DOCUMENT, false, true, false),
+            ("machine: {certSANs: [10.5.0.9]}", false, false, false),
+        ] {
+            let spec = serde_json::json!({"clusterRef": {"name": "prod"}, "patch": text});
+            let patch = TalosConfigPatch::new("vip", serde_json::from_value(spec).expect("a spec"));
+            let mut remaining = machine("a", "a", "controlplane");
+            let own = holds.then(|| "10.5.0.9".to_owned());
+            remaining.status.get_or_insert_default().virtual_addresses = Vec::from_iter(own);
+            let waiver = is_waived.then(|| Acceptance::new(Acceptance::WITHOUT_VIP, "10.5.0.9"));
+            cluster.spec.accept = Vec::from_iter(waiver);
+            let refusal = missing_in_restore(&cluster, &[patch], &[remaining]);
+            assert_eq!(refusal.is_some(), want, "{text} {holds} {is_waived}");
+        }
+    }
 
     #[test]
     fn the_vip_of_the_endpoint_is_remembered_until_a_person_gives_it_up() {

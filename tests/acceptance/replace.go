@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
@@ -90,7 +91,7 @@ func readSpare(ctx context.Context, address string) (spare, error) {
 	for _, message := range answer.GetMessages() {
 		for _, disk := range message.GetDisks() {
 			if !disk.GetReadonly() && disk.GetSize() > 1<<30 {
-				disks = append(disks, disk.GetDeviceName())
+				disks = append(disks, cmp.Or(disk.GetSerial(), disk.GetDeviceName()))
 			}
 		}
 	}

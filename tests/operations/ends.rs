@@ -121,19 +121,38 @@ async fn a_deleted_operation_leaves_no_cordon_and_lets_its_machine_be_repaired()
     delete(&target, "hung-reboot").await?;
     let without_drain =
         json!({"kind": "reboot", "node": {"name": blocked.hostname(), "noDrain": true}});
-    target.request("hung-other", without_drain).await?;
+    target.request("hung-other", without_drain.clone()).await?;
+    let waits_for_deleted = |message: &str| message.contains("which was deleted");
     let waits = |it: &TalosOperation| {
-        condition(it, WAITING).is_some_and(|it| it.message.contains("which was deleted"))
+        condition(it, WAITING).is_some_and(|it| waits_for_deleted(&it.message))
     };
     target.seen("hung-other", waits).await?;
-    stuck.power_off();
-    stuck.power_on();
     target
         .request("hung-repair", reboot(stuck.hostname()))
         .await?;
+    let has_its_turn = |it: &TalosOperation| {
+        condition(it, WAITING)
+            .is_some_and(|it| it.status == "True" && !waits_for_deleted(&it.message))
+    };
+    target.seen("hung-repair", has_its_turn).await?;
+    stuck.power_off();
+    stuck.power_on();
     target.completed("hung-repair").await?;
     target.completed("hung-other").await?;
     ensure!(stuck.calls_of("Reboot")[1].time < blocked.calls_of("Reboot")[0].time);
+
+    // Without a repair, the others wait until the machine is back.
+    stuck.fault(Fault::on("Reboot", Action::Stall { serving: false }).times(1));
+    target
+        .request("hung-again", reboot(stuck.hostname()))
+        .await?;
+    target.seen("hung-again", says("does not answer")).await?;
+    delete(&target, "hung-again").await?;
+    target.request("hung-next", without_drain).await?;
+    target.seen("hung-next", waits).await?;
+    stuck.power_off();
+    stuck.power_on();
+    target.completed("hung-next").await?;
     Ok(())
 }
 

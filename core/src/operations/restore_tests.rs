@@ -72,6 +72,7 @@ fn each_request_of_a_restore_is_sent_once_and_judged_by_its_effect() {
     let seen = |boot: &str, etcd, is_empty| Ok(Seen { boot_id: Some(boot.to_owned()), stage: Stage::Booting, etcd, is_empty, ..Seen::default() });
     let (blank, member) = (|boot| seen(boot, Etcd::Absent, true), |boot| seen(boot, Etcd::Member, false));
     let (silent, late) = (|| Err(Cause::Unreachable), LIMITS.overdue);
+    let starting = || Ok(Seen { etcd: Etcd::Member, api_server: Some("it is not ready".to_owned()), ..Seen::default() });
     // The request was recorded on boot a: in this attempt (true), or in an earlier one.
     for (step, recorded, read, waited, want) in [
         (Check, None, silent(), Duration::ZERO, "wait: cp-1 does not answer"),
@@ -99,6 +100,9 @@ fn each_request_of_a_restore_is_sent_once_and_judged_by_its_effect() {
         (Recover, Some(true), blank("b"), Duration::ZERO, "fail: cp-1: etcd has not started"),
         (Recover, Some(true), member("a"), Duration::ZERO, "next"),
         (Join, None, seen("a", Etcd::Learner, false), late, "watch"),
+        (Join, None, member("a"), Duration::ZERO, "next"),
+        (Join, None, starting(), Duration::ZERO, "watch"),
+        (Join, None, starting(), late, "next"),
         (Join, None, silent(), late * 2, "fail: cp-1: joining the restored etcd has not ended"),
         (RestartKubelet, None, silent(), Duration::ZERO, "next"),
     ] {

@@ -2,8 +2,10 @@
 
 use super::in_progress;
 use crate::disruption::Transition;
-use crate::procedure::{Restore, Step};
-use ichor_crds::{OperationKind, OperationPhase, TalosOperation, is_copied};
+use crate::procedure::{Presence, Restore, Step};
+use ichor_crds::{
+    MachineOperationStatus, OperationKind, OperationPhase, TalosOperation, is_copied,
+};
 use serde_json::{Value, json};
 
 /// The steps that begin only after the last request of their machine has had its effect.
@@ -46,13 +48,21 @@ pub fn needs_lock(operation: &TalosOperation) -> bool {
     phase == Some(OperationPhase::InProgress) || operation.cluster().is_some()
 }
 
-/// Whether a machine of the operation may still be carrying out a request. The record of a request stays during later steps that have none.
-pub fn has_outstanding_call(operation: &TalosOperation) -> bool {
+/// Returns the machines that may still be carrying out a request. The record of a request stays during later steps that have none.
+pub fn outstanding_calls(operation: &TalosOperation) -> Vec<&MachineOperationStatus> {
     let follows_effect = |name: &str| AFTER_EFFECT.iter().any(|step| step.name() == name);
-    let mut entries = operation.status.iter().flat_map(in_progress);
-    operation.cluster().is_some()
-        && entries
-            .any(|it| it.recorded_at.is_some() && !it.step.as_deref().is_some_and(follows_effect))
+    let status = operation.status.iter();
+    status
+        .filter(|_| operation.cluster().is_some())
+        .flat_map(in_progress)
+        .filter(|it| it.recorded_at.is_some() && !it.step.as_deref().is_some_and(follows_effect))
+        .collect()
+}
+
+/// Whether the machine of an outstanding call is back from it. Without a recorded boot, nothing shows that.
+pub fn is_back(entry: &MachineOperationStatus, presence: &Presence) -> bool {
+    let recorded = entry.boot_id.as_deref();
+    recorded.is_some() && presence.is_new_boot(recorded)
 }
 
 /// Returns the name of the machine if the only recorded request of the operation is its reboot.
@@ -107,7 +117,31 @@ mod tests {
             let mut entry = begun(step);
             entry.recorded_at = is_recorded.then(|| Time(at(100)));
             operation.status.get_or_insert_default().machines = vec![entry];
-            assert_eq!(has_outstanding_call(&operation), want, "{step}");
+            assert_eq!(!outstanding_calls(&operation).is_empty(), want, "{step}");
+        }
+    }
+
+    #[test]
+    fn a_machine_is_back_only_with_another_boot() {
+        let running = |boot: &str| Presence::Running {
+            boot_id: Some(boot.to_owned()),
+            stage: crate::machine::Stage::Running,
+        };
+        for (recorded, presence, want) in [
+            (Some("a"), running("a"), false),
+            (Some("a"), running("b"), true),
+            (Some("a"), Presence::Maintenance { boot_id: None }, true),
+            (Some("a"), Presence::Silence, false),
+            (Some("a"), Presence::Other, false),
+            (None, running("b"), false),
+        ] {
+            let mut entry = begun("rebooting");
+            entry.boot_id = recorded.map(str::to_owned);
+            assert_eq!(
+                is_back(&entry, &presence),
+                want,
+                "{recorded:?} {presence:?}"
+            );
         }
     }
 

@@ -44,3 +44,10 @@ impl<F> From<Progress<F>> for Action<F> {
 }
 
 pub(super) type Decided<F> = Result<Action<F>, Halt>;
+
+impl<F> Action<F> {
+    /// Whether the step cannot be made.
+    pub fn is_halt(&self) -> bool {
+        matches!(self, Self::None(progress) if matches!(progress.state, super::State::Halted(_)))
+    }
+}

@@ -120,6 +120,12 @@ impl Job {
         self.steps.iter().any(is_disruptive) && is_running(&self.machine)
     }
 
+    /// Whether it is about to disrupt a machine outside a rollout, and must wait for the API servers like one [ask-the-api-server].
+    pub fn begins_alone(&self) -> bool {
+        let has_begun = self.entry.phase != MachineOperationPhase::Pending;
+        !has_begun && !self.terms.is_rollout && !self.terms.force && self.needs_kubernetes()
+    }
+
     /// Whether its current step depends on the members of etcd.
     pub fn needs_etcd(&self) -> bool {
         !matches!(

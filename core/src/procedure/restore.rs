@@ -36,6 +36,8 @@ pub struct Seen {
     pub is_separate: bool,
     /// Whether it has the type `init`, and so starts an empty etcd by itself.
     pub is_init: bool,
+    /// What is wrong with its API server, if that was asked [ask-the-api-server].
+    pub api_server: Option<String>,
 }
 
 impl Seen {
@@ -74,7 +76,11 @@ pub fn decide<F>(job: &Job, step: Restore, read: Result<(Seen, F), ReadFailure>)
         (Restore::Wipe | Restore::WipeAgain, read) if whole.is_recorded(&job.entry) => {
             wiped(job, step, read.map(|it| it.0))
         }
-        (Restore::Join, Ok((seen, _))) if seen.etcd == Etcd::Member => job.after(whole, None),
+        (Restore::Join, Ok((seen, _))) if seen.etcd == Etcd::Member => match seen.api_server {
+            Some(problem) if job.waited < job.limits.overdue => job.watching(whole, &problem),
+            // One that stays down needs a patch, which the restore would hold back.
+            _ => job.after(whole, None),
+        },
         // The Bootstrap may also be that of an earlier attempt, which was carried out later than expected.
         (Restore::Upload | Restore::Recover, Ok((seen, _)))
             if seen.etcd == Etcd::Member && RECOVER.was_requested(&job.entry) =>

@@ -18,7 +18,8 @@ use ichor_core::machines::is_same;
 use ichor_core::procedure::restore::{
     Action, Seen, awaits_kubelets, decide, made, network_restarted,
 };
-use ichor_core::procedure::{Job, Progress, Restore};
+use ichor_core::procedure::{Job, Progress, Restore, Step};
+use ichor_core::readyz::Question;
 use ichor_machineconfig::{Keys, Secrets};
 use ichor_talos::{Credential, Dialer, MachineType};
 use jiff::Timestamp;
@@ -46,23 +47,37 @@ pub struct Restorer<'a> {
     pub kubernetes: Result<Nodes, AccessRefused>,
     /// The disruption lock.
     pub lock: Option<&'a Fence>,
+    /// What is wrong with the API server of a control plane that joins. Only the controller knows where it has answered before.
+    pub api_server: Option<String>,
 }
 
 impl Machines {
-    /// Returns what makes the steps for a managed cluster.
+    /// Returns what makes the next step of a job in a managed cluster.
     pub async fn restorer<'a>(
         &self,
         cluster: &'a crate::access::Managed,
+        job: &Job,
         snapshot: Option<&'a Packed>,
         lock: Option<&'a Fence>,
     ) -> Restorer<'a> {
         let kubernetes = self.administrator(&cluster.name, lock).await;
+        let joins = job.step() == Some(Step::Restore(Restore::Join));
+        let question = address(&job.machine)
+            .filter(|_| joins)
+            .and_then(|at| Question::known_machine(&cluster.object, &job.machine, at));
+        let api_server = match question {
+            Some(question) => Box::pin(self.kubernetes.ask(cluster, question))
+                .await
+                .problem(),
+            None => None,
+        };
         Restorer {
             dialer: self.dialer_within(lock),
             bundle: &cluster.bundle,
             snapshot,
             kubernetes,
             lock,
+            api_server,
         }
     }
 }
@@ -137,6 +152,7 @@ impl Restorer<'_> {
         let mut seen = Seen {
             boot_id: id(boot_id),
             stage: stage(at),
+            api_server: self.api_server.clone(),
             ..Seen::default()
         };
         match kind {

@@ -287,6 +287,7 @@ impl Recovery {
             snapshot,
             kubernetes: Ok(kubernetes),
             lock: None,
+            api_server: None,
         };
         let steps = jobs.into_iter().map(async |mut job| match job.step() {
             Some(Step::Restore(step)) => restorer.step(&mut job, step).await,
@@ -409,6 +410,9 @@ impl Recovery {
         for machine in &mut machines {
             machine.spec.paused = None;
         }
+        // A control plane that can hold the VIP starts etcd.
+        let vip = ichor_core::vip::observe(&cluster, &Vec::from_iter(&machines));
+        cluster.status.get_or_insert_default().endpoint_vip = vip;
         Snapshot {
             now,
             operation: self.state.operation.clone(),

@@ -9,6 +9,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use futures::future::join_all;
 use ichor_core::machines::{addresses, is_same};
 use ichor_core::text::host_of;
+use ichor_core::vip;
 use ichor_crds::{MachineIdentity, MachineRole, NodeAddress, TalosCluster, TalosMachine};
 use ichor_machineconfig::{Config, network};
 use ichor_talos::{Connection, Dialer, MachineType};
@@ -157,7 +158,16 @@ pub(super) async fn survey(dialer: &Dialer, saved: &Saved, request: &Request) ->
             .iter()
             .position(|it| is_same(it, &member.identity))
             .map(|at| old.remove(at));
-        machines.push(at(known, &cluster, *address, member)?);
+        let mut machine = at(known, &cluster, *address, member)?;
+        machine.status.get_or_insert_default().virtual_addresses =
+            virtual_addresses(member).await?;
+        machines.push(machine);
+    }
+    // A new machine gets the patches of a lost one, and with them its VIP [endpoint-survives].
+    if let Some(objects) = saved.objects.as_ref().filter(|_| new.is_empty())
+        && let Some(why) = vip::missing_in_restore(&cluster, &objects.patches, &machines)
+    {
+        bail!(why);
     }
     let newcomers = match &saved.objects {
         Some(objects) => newcomer::plan((objects, &saved.secrets), &mut old, &new, request)?,
@@ -200,6 +210,13 @@ pub(super) async fn survey(dialer: &Dialer, saved: &Saved, request: &Request) ->
         newcomers,
         gone: old.iter().map(TalosMachine::name_any).collect(),
     })
+}
+
+async fn virtual_addresses(member: &Member) -> Result<Vec<String>> {
+    let text = member.connection.configuration().await?;
+    let config = text.and_then(|it| Config::parse(&it).ok());
+    let addresses = config.iter().flat_map(network::virtual_addresses);
+    Ok(addresses.map(|it| it.to_string()).collect())
 }
 
 /// Returns the object of a machine at its current address.

@@ -1,6 +1,7 @@
 //! Starts, pauses and resumes TalosOperations, and describes their state and their progress (records 0067 and 0095).
 
 mod change;
+mod left_patches;
 mod preview;
 mod progress;
 mod request;

@@ -101,6 +101,8 @@ pub async fn preview(client: &Client, operation: &TalosOperation) -> anyhow::Res
     preview
         .warnings
         .extend(surprises(spec, &cluster, &machines));
+    let left = super::left_patches::warning(client, operation).await;
+    preview.warnings.extend(left);
     if spec.is_rollout() {
         let closed = window::closed(&cluster.spec.maintenance_windows, clock::now());
         preview.warnings.extend(closed.map(|wait| wait.message));

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 /// A reboot whose request was deleted.
 pub(super) struct Abandoned {
     machine: String,
-    /// The name of the request.
-    by: String,
+    /// The request.
+    by: Purpose,
     /// The lock that it has left.
     lease: Arc<DisruptionLease>,
     /// The time until which the machine may be leaving.
@@ -26,7 +26,7 @@ impl DisruptionLocks {
         for ((cluster, _), lease) in self.leases_of(purpose) {
             let abandoned = Abandoned {
                 machine: machine.to_owned(),
-                by: purpose.name.clone(),
+                by: purpose.clone(),
                 lease,
                 until: clock::monotonic() + longest,
                 heir: None,
@@ -56,13 +56,19 @@ impl DisruptionLocks {
             .retain(|_, it| it.heir.as_ref() != Some(heir));
     }
 
+    /// Notes that the machine of a deleted reboot is no longer leaving because of it. A request that has taken it over keeps its turn.
+    pub fn returned(&self, deleted: &Purpose) {
+        self.abandoned()
+            .retain(|_, it| it.by != *deleted || it.heir.is_some());
+    }
+
     /// Returns the deleted request whose machine may still be leaving, unless `purpose` has taken it over.
     pub(super) fn abandoned_by(&self, cluster: &str, purpose: &Purpose) -> Option<String> {
         let all = self.abandoned();
         let found = all
             .get(cluster)
             .filter(|it| it.heir.as_ref() != Some(purpose))?;
-        Some(format!("{}, which was deleted,", found.by))
+        Some(format!("{}, which was deleted,", found.by.name))
     }
 
     fn abandoned(&self) -> MutexGuard<'_, HashMap<String, Abandoned>> {

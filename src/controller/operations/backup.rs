@@ -69,7 +69,7 @@ pub async fn restore(
         None => None,
     };
     machines
-        .restorer(&cluster, copy.as_ref(), lock)
+        .restorer(&cluster, job, copy.as_ref(), lock)
         .await
         .step(job, step)
         .await

@@ -9,6 +9,7 @@ mod args;
 mod backup;
 mod cilium;
 mod context;
+mod deleted;
 mod execute;
 mod look;
 mod metrics;
@@ -129,20 +130,9 @@ impl Reconciler for Operations {
     /// There is no finalizer, so that an operation can always be deleted. A request that was sent is not recalled, and an Event says so
     /// [deletion-recalls-nothing].
     async fn deleted(&self, operation: &TalosOperation) {
-        let (context, purpose) = (&self.0, purpose(operation));
+        let context = &self.0;
         context.forget(operation).await;
-        if operations::has_outstanding_call(operation) {
-            // The machine may still be leaving, and nobody watches it now.
-            if let Some(machine) = operations::only_reboot(operation) {
-                context
-                    .services
-                    .locks
-                    .abandon(&purpose, machine, context.settings.overdue);
-            }
-            context.services.locks.stop_renewing(&purpose);
-        } else {
-            context.services.locks.release(&purpose).await;
-        }
+        deleted::release_lock(context, operation).await;
         run::forget(context, operation).await;
         if let Some(notice) = operations::deletion(operation) {
             let regarding = operation.object_ref(&());

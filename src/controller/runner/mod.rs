@@ -16,7 +16,8 @@ use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use ichor_core::machine::ReadFailure;
 use ichor_core::procedure::{
-    Action, Job, Progress, Wait, apis_checked, applied, cleaned, decide, prepared, pulled, window,
+    Action, Halt, Job, Progress, Wait, apis_checked, applied, cleaned, decide, prepared, pulled,
+    window,
 };
 use ichor_crds::TalosCluster;
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
@@ -75,13 +76,20 @@ impl<'a> Runner<'a> {
         }
         // A control plane is alone in its batch.
         let job = jobs.iter().find(|it| it.needs_kubernetes())?;
+        self.outage(job).await
+    }
+
+    /// Returns the API server or the endpoint that must work before this job begins.
+    async fn outage(&self, job: &Job) -> Option<Wait> {
         let machines = &self.services.machines;
         // If the secrets cannot be read, the first step reports that.
         let cluster = machines.visited(self.cluster).await.ok()?;
         let problem = machines.outage_beside(&cluster, &job.machine).await?;
         Some(Wait {
             reason: KUBERNETES_UNAVAILABLE,
-            message: format!("{problem}. No further machine is changed until it works"),
+            message: format!(
+                "{problem}. No healthy machine is changed until it works, except by a reboot with --no-drain"
+            ),
         })
     }
 
@@ -122,7 +130,15 @@ impl<'a> Runner<'a> {
     ) -> anyhow::Result<Action<Fresh>> {
         let reading = Box::pin(self.reading(job, lock)).await?;
         job.now = clock::now();
-        Ok(decide(job, reading))
+        let action = decide(job, reading);
+        // A refusal, such as for the quorum, says more than the API server of a dead machine.
+        if job.begins_alone()
+            && !action.is_halt()
+            && let Some(wait) = Box::pin(self.outage(job)).await
+        {
+            return Ok(Action::None(Box::new(job.halted(Halt::Wait(wait)))));
+        }
+        Ok(action)
     }
 
     /// Decides about the current step, and carries out what needs no record.

@@ -18,6 +18,9 @@ use tokio::process::Command;
 /// Name of the simulated cluster.
 const SIMULATED: &str = "simulated";
 
+const LINK: &str =
+    "{apiVersion: v1alpha1, kind: LinkConfig, name: eth0, addresses: [{address: ADDRESS/24}]}";
+
 /// Patches for a version of Kubernetes from which the simulated Talos can upgrade to the next minor release.
 const KUBELET: &str = "machine: {kubelet: {image: ghcr.io/siderolabs/kubelet:v1.35.4}}";
 const CONTROL_PLANE: &str = "cluster:
@@ -104,9 +107,9 @@ async fn simulate(mut suite: Command, plane: &ControlPlane) -> Result<bool> {
             "v1.13",
             "v1.13.9",
             if name.contains("cp") {
-                &[KUBELET, CONTROL_PLANE]
+                &[LINK, KUBELET, CONTROL_PLANE]
             } else {
-                &[KUBELET]
+                &[LINK, KUBELET]
             },
         )
     });
