@@ -98,13 +98,18 @@ type fatal struct{ error }
 // waitFor calls check until it returns nil or a fatal error.
 func waitFor(ctx context.Context, what string, check func() error) error {
 	fmt.Printf("%s waiting for %s\n", time.Now().Format(time.TimeOnly), what)
-	for start := time.Now(); ; {
+	start := time.Now()
+	for printed := start; ; {
 		err := check()
 		if err == nil || errors.As(err, &fatal{}) {
 			return err
 		}
 		if time.Since(start) > patience {
 			return fmt.Errorf("waited %s for %s: %w", patience, what, err)
+		}
+		if time.Since(printed) > time.Minute {
+			printed = time.Now()
+			fmt.Printf("%s   %s\n", printed.Format(time.TimeOnly), printable(err.Error()))
 		}
 		select {
 		case <-ctx.Done():

@@ -6,7 +6,8 @@
 use anyhow::{Context as _, Result};
 use ichor_ground::pki::KubernetesCa;
 use ichor_ground::{
-    ControlPlane, Controller, ControllerOptions, ExistingCluster, ExistingMachine, World, paths,
+    ControlPlane, Controller, ControllerOptions, ExistingCluster, ExistingMachine, World,
+    eventually, paths,
 };
 use ichor_simulator::{NodeSpec, Timings};
 use std::io::Write as _;
@@ -130,6 +131,15 @@ async fn simulate(mut suite: Command, plane: &ControlPlane) -> Result<bool> {
         ..NodeSpec::maintenance("spare", &spare)?
     };
     cluster.fleet.add(machine).await?;
+    // The suite finds the machines through their Nodes.
+    eventually("the Nodes of the cluster", async || {
+        let names = kubernetes
+            .kubectl()
+            .run(&["get", "nodes", "-o", "name"])
+            .await?;
+        Ok((names.lines().count() == machines.len()).then_some(()))
+    })
+    .await?;
 
     let talosconfig: &Path = &cluster.talosconfig();
     let mut suite = suite

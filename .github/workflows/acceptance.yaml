@@ -1,0 +1,52 @@
+# Runs the acceptance suite on Talos in QEMU, with real disks, and upgrades of Talos and Kubernetes.
+name: acceptance
+on:
+  workflow_dispatch:
+  schedule: [{cron: "43 2 * * 1"}]
+permissions: {contents: read}
+jobs:
+  qemu:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    env:
+      CARGO_INCREMENTAL: "0"
+      CARGO_PROFILE_DEV_DEBUG: "false"
+      FIRST_TALOS: v1.13.8
+      FIRST_KUBERNETES: 1.35.4
+      ACCEPTANCE_TALOS: v1.13.9
+      ACCEPTANCE_KUBERNETES: v1.36.1
+      ACCEPTANCE_TALOSCONFIG: ${{ github.workspace }}/lab.talosconfig
+      # talosctl numbers the control planes from 10.5.0.2, and then the workers.
+      ACCEPTANCE_SPARE: 10.5.0.6
+    steps:
+    - uses: actions/checkout@v4
+    - uses: actions/setup-go@v5
+      with:
+        go-version: "1.26"
+    - uses: mamba-org/setup-micromamba@v2
+    - name: Install QEMU and talosctl
+      run: |
+        sudo apt-get update && sudo apt-get install --yes qemu-system-x86 ovmf
+        sudo curl --fail --location --output /usr/local/bin/talosctl \
+          "https://github.com/siderolabs/talos/releases/download/$FIRST_TALOS/talosctl-linux-amd64"
+        sudo chmod +x /usr/local/bin/talosctl
+    - name: Create the cluster
+      run: |
+        sudo -E talosctl cluster create qemu --name lab --controlplanes 3 --workers 2 --talos-version "$FIRST_TALOS" \
+          --kubernetes-version "$FIRST_KUBERNETES" --disks virtio:12GiB --talosconfig-destination "$ACCEPTANCE_TALOSCONFIG"
+        sudo chown -R "$USER" "$ACCEPTANCE_TALOSCONFIG" ~/.kube
+    - name: Turn the second worker into a spare machine
+      run: |
+        talosctl --talosconfig "$ACCEPTANCE_TALOSCONFIG" --nodes "$ACCEPTANCE_SPARE" reset --reboot \
+          --system-labels-to-wipe STATE,EPHEMERAL
+        kubectl delete node lab-worker-2
+    - name: Run the suite
+      run: echo lab | make acceptance
+    - name: Show the report
+      if: always()
+      run: cat target/acceptance/report.md >>"$GITHUB_STEP_SUMMARY"
+    - uses: actions/upload-artifact@v4
+      if: failure()
+      with:
+        name: acceptance
+        path: target/acceptance
