@@ -108,11 +108,16 @@ func upgradeTalos(ctx context.Context, s *suite) error {
 	)
 }
 
-// operate follows an operation to its end. Ichor may not report that while an API server is still starting.
+// operate follows an operation to its end.
 func (s *suite) operate(ctx context.Context, arguments ...string) error {
 	if err := s.ichor.follow(ctx, "", arguments...); err != nil {
 		return err
 	}
+	return s.checkEnd(ctx)
+}
+
+// checkEnd fails if Ichor has completed an operation while an API server is still starting.
+func (s *suite) checkEnd(ctx context.Context) error {
 	if err := s.probe.allAnswer(ctx); err != nil {
 		return fmt.Errorf("the operation has completed too early: %w", err)
 	}

@@ -38,16 +38,16 @@ func replace(ctx context.Context, s *suite) error {
 	s.probe.remove(old)
 	s.cluster.controlPlanes[slices.Index(s.cluster.controlPlanes, old)] = s.spare
 
-	if err := s.probe.allAnswer(ctx); err != nil {
-		return fmt.Errorf("the replacement has completed too early: %w", err)
-	}
+	errs := []error{s.checkEnd(ctx), s.cluster.checkMembers(ctx)}
 	if _, err := readSpare(ctx, old); err != nil {
-		return fmt.Errorf("the old control plane is not in maintenance mode: %w", err)
+		errs = append(errs, fmt.Errorf("the old control plane is not in maintenance mode: %w", err))
 	}
-	if hasVIP, err := s.cluster.holdsVIP(ctx, s.spare, vip); err != nil || hasVIP != hadVIP {
-		return errors.Join(err, fmt.Errorf("the new control plane cannot hold the VIP %s", vip))
+	if hasVIP, err := s.cluster.holdsVIP(ctx, s.spare, vip); err != nil {
+		errs = append(errs, err)
+	} else if hadVIP && !hasVIP {
+		errs = append(errs, fmt.Errorf("the new control plane cannot hold the VIP %s", vip))
 	}
-	return s.cluster.checkMembers(ctx)
+	return errors.Join(errs...)
 }
 
 func approveSpare(ctx context.Context, s *suite) error {
