@@ -91,7 +91,7 @@ pub fn missing_in_restore(
     (is_vip && !is_held && !cluster.spec.accept.contains(&waiver)).then(|| {
         format!(
             "none of these control planes can hold the VIP {address} of the endpoint, so the restore could not finish. Add the VIP to one with \
-             talosctl patch machineconfig. If the endpoint does not need it, add {waiver} to spec.accept of the TalosCluster in --objects"
+             talosctl patch machineconfig, or for a new machine to its patch in --objects. If the endpoint does not need it, add {waiver} to spec.accept of the TalosCluster in --objects"
         )
     })
 }

@@ -20,8 +20,9 @@ var chapters = []chapter{
 	{name: "reboot", does: "reboots every machine", run: reboot},
 	{name: "upgrade-kubernetes", does: "upgrades Kubernetes", run: upgradeKubernetes, lacks: kubernetesVersion},
 	{name: "upgrade-talos", does: "upgrades Talos", run: upgradeTalos, lacks: talosVersion},
-	{name: "replace", does: "installs Talos on the spare machine, and WIPES a control plane", run: replace, lacks: spareMachine},
 	{name: "restore", does: "takes a snapshot, WIPES etcd, and restores it", run: restore, stopsAll: true},
+	// This is last, because a load balancer may not know the new control plane.
+	{name: "replace", does: "installs Talos on the spare machine, and WIPES a control plane", run: replace, lacks: spareMachine},
 }
 
 func twoControlPlanes(s *suite) string {
@@ -38,7 +39,7 @@ func talosVersion(s *suite) string {
 
 func spareMachine(s *suite) string {
 	if _, ok := s.cluster.replaceable(); !ok {
-		return "the only control plane is the endpoint"
+		return "the endpoint depends on the only control plane"
 	}
 	return unless(s.spare != "", "ACCEPTANCE_SPARE names no machine")
 }

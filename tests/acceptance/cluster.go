@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"os"
 	"regexp"
 	"slices"
@@ -28,7 +29,9 @@ type cluster struct {
 	// controlPlanes and workers have the addresses of the machines.
 	controlPlanes, workers []string
 	// port is that of the API server on each control plane.
-	port        string
+	port string
+	// hasVIP is set if the endpoint is a virtual address of Talos.
+	hasVIP      bool
 	talosconfig *clientconfig.Config
 	kubernetes  *api
 }
@@ -99,6 +102,7 @@ func (c *cluster) add(ctx context.Context, n node) error {
 		return nil
 	}
 	c.controlPlanes = append(c.controlPlanes, address)
+	c.hasVIP = c.hasVIP || c.namesVIP(configuration)
 	if found := localPort.FindStringSubmatch(configuration); found != nil {
 		c.port = found[1]
 	}
@@ -125,10 +129,15 @@ func (c *cluster) machines() []string { return slices.Concat(c.controlPlanes, c.
 
 func (c *cluster) endpointHost() string { return c.kubernetes.url.Hostname() }
 
-// replaceable returns a control plane whose own address is not the endpoint.
+// replaceable returns a control plane without which the endpoint still works.
 func (c *cluster) replaceable() (string, bool) {
+	if len(c.controlPlanes) == 1 && !c.hasVIP {
+		return "", false
+	}
+	// The cluster was reached at this name, so it resolves.
+	endpoint, _ := net.LookupHost(c.endpointHost())
 	for _, address := range c.controlPlanes {
-		if address != c.endpointHost() {
+		if !slices.Contains(endpoint, address) {
 			return address, true
 		}
 	}
@@ -188,10 +197,9 @@ func (c *cluster) noneHas(ctx context.Context, text string) error {
 	return err
 }
 
-// holdsVIP returns whether the configuration of a machine has this virtual address, in a document or in an interface.
-func (c *cluster) holdsVIP(ctx context.Context, address, vip string) (bool, error) {
-	configuration, err := c.configuration(ctx, address)
-	return regexp.MustCompile(`(?m)^\s*(name|ip): "?` + regexp.QuoteMeta(vip) + `"?\s*(#|$)`).MatchString(configuration), err
+// namesVIP returns whether a configuration has the endpoint as a virtual address, in a document or in an interface.
+func (c *cluster) namesVIP(configuration string) bool {
+	return regexp.MustCompile(`(?m)^\s*(name|ip): "?` + regexp.QuoteMeta(c.endpointHost()) + `"?\s*(#|$)`).MatchString(configuration)
 }
 
 func (c *cluster) nodes(ctx context.Context) ([]node, error) {

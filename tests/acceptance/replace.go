@@ -18,11 +18,6 @@ type spare struct{ fingerprint, disk string }
 
 func replace(ctx context.Context, s *suite) error {
 	old, _ := s.cluster.replaceable()
-	vip := s.cluster.endpointHost()
-	hadVIP, err := s.cluster.holdsVIP(ctx, old, vip)
-	if err != nil {
-		return err
-	}
 	if err := approveSpare(ctx, s); err != nil {
 		return err
 	}
@@ -42,10 +37,10 @@ func replace(ctx context.Context, s *suite) error {
 	if _, err := readSpare(ctx, old); err != nil {
 		errs = append(errs, fmt.Errorf("the old control plane is not in maintenance mode: %w", err))
 	}
-	if hasVIP, err := s.cluster.holdsVIP(ctx, s.spare, vip); err != nil {
+	if configuration, err := s.cluster.configuration(ctx, s.spare); err != nil {
 		errs = append(errs, err)
-	} else if hadVIP && !hasVIP {
-		errs = append(errs, fmt.Errorf("the new control plane cannot hold the VIP %s", vip))
+	} else if s.cluster.hasVIP && !s.cluster.namesVIP(configuration) {
+		errs = append(errs, fmt.Errorf("the new control plane cannot hold the VIP %s", s.cluster.endpointHost()))
 	}
 	return errors.Join(errs...)
 }

@@ -36,7 +36,7 @@ pub use kinds::{Batch, Procedure};
 pub use notices::{deletion, notices};
 pub use record::answered;
 pub use removal::{moved, removal, without_removal};
-pub use transition::{is_back, needs_lock, only_reboot, outstanding_calls};
+pub use transition::{has_had_effect, needs_lock, only_reboot, outstanding_calls};
 
 use crate::Next;
 use crate::procedure::Limits;

@@ -2,6 +2,8 @@
 
 use super::in_progress;
 use crate::disruption::Transition;
+use crate::etcd::Etcd;
+use crate::machine::Stage;
 use crate::procedure::{Presence, Restore, Step};
 use ichor_crds::{
     MachineOperationStatus, OperationKind, OperationPhase, TalosOperation, is_copied,
@@ -59,10 +61,31 @@ pub fn outstanding_calls(operation: &TalosOperation) -> Vec<&MachineOperationSta
         .collect()
 }
 
-/// Whether the machine of an outstanding call is back from it. Without a recorded boot, nothing shows that.
-pub fn is_back(entry: &MachineOperationStatus, presence: &Presence) -> bool {
-    let recorded = entry.boot_id.as_deref();
-    recorded.is_some() && presence.is_new_boot(recorded)
+/// Whether an outstanding call has had its effect: the machine is back, or its member has left. `etcd` is what the other control planes list.
+pub fn has_had_effect(entry: &MachineOperationStatus, presence: &Presence, etcd: &Etcd) -> bool {
+    // Without a recorded boot, every boot would be a new one.
+    let boot = entry.boot_id.as_deref();
+    let has_booted = boot.is_some() && presence.is_new_boot(boot);
+    let is_known = !etcd.members.is_empty();
+    match entry.step.as_deref().unwrap_or_default() {
+        step if step == Step::Reset.name() && Step::Reset.was_requested(entry) => {
+            has_booted || (presence.is_silent() && is_known && etcd.own.is_none())
+        }
+        _ if Step::LeaveEtcd.was_requested(entry) => {
+            let removed = entry.etcd_member_id.as_ref();
+            is_known && etcd.members.iter().all(|it| Some(&it.id) != removed)
+        }
+        // A wiped control plane stays at stage booting until it has an etcd.
+        step if step == Step::Restore(Restore::Wipe).name()
+            || step == Step::Restore(Restore::WipeAgain).name() =>
+        {
+            has_booted
+        }
+        _ => {
+            has_booted
+                && !matches!(presence, Presence::Running { stage, .. } if *stage != Stage::Running)
+        }
+    }
 }
 
 /// Returns the name of the machine if the only recorded request of the operation is its reboot.
@@ -77,7 +100,7 @@ mod tests {
     use super::*;
     use crate::disruption::in_transition;
     use crate::operations::tests::{at, begun, machine, snapshot};
-    use ichor_crds::{MachineOperationPhase, RebootRecord, TalosMachine};
+    use ichor_crds::{EtcdMemberView, MachineOperationPhase, RebootRecord, TalosMachine};
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
     #[test]
@@ -122,26 +145,34 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_is_back_only_with_another_boot() {
-        let running = |boot: &str| Presence::Running {
-            boot_id: Some(boot.to_owned()),
-            stage: crate::machine::Stage::Running,
-        };
-        for (recorded, presence, want) in [
-            (Some("a"), running("a"), false),
-            (Some("a"), running("b"), true),
-            (Some("a"), Presence::Maintenance { boot_id: None }, true),
-            (Some("a"), Presence::Silence, false),
-            (Some("a"), Presence::Other, false),
-            (None, running("b"), false),
+    #[rustfmt::skip]
+    fn a_call_has_had_its_effect_when_the_machine_is_back_or_its_member_is_gone() {
+        let at = |boot: &str, stage| Presence::Running { boot_id: Some(boot.to_owned()), stage };
+        let (wipe, remove) = (Step::Restore(Restore::Wipe), "EtcdRemoveMemberByID");
+        // The call was recorded on boot a, for the member m. The last text has the members that the others list.
+        for (step, request, presence, members, want) in [
+            (Step::Reboot, "Reboot", at("a", Stage::Running), "m x", false),
+            (Step::Reboot, "Reboot", Presence::Silence, "x", false),
+            (Step::Reboot, "Reboot", at("b", Stage::Booting), "m x", false),
+            (Step::Reboot, "Reboot", at("b", Stage::Running), "m x", true),
+            (Step::Reset, "Reset", at("a", Stage::Running), "x", false),
+            (Step::Reset, "Reset", Presence::Silence, "m x", false),
+            (Step::Reset, "Reset", Presence::Silence, "", false),
+            (Step::Reset, "Reset", Presence::Silence, "x", true),
+            (Step::Reset, "Reset", Presence::Maintenance { boot_id: None }, "", true),
+            (Step::LeaveEtcd, remove, Presence::Silence, "m x", false),
+            (Step::LeaveEtcd, remove, Presence::Silence, "", false),
+            (Step::LeaveEtcd, remove, at("a", Stage::Running), "x", true),
+            (wipe, "Reset", Presence::Silence, "x", false),
+            (wipe, "Reset", at("b", Stage::Booting), "", true),
         ] {
-            let mut entry = begun("rebooting");
-            entry.boot_id = recorded.map(str::to_owned);
-            assert_eq!(
-                is_back(&entry, &presence),
-                want,
-                "{recorded:?} {presence:?}"
-            );
+            let mut entry = begun(step.name());
+            entry.recorded_request = Some(request.to_owned());
+            (entry.boot_id, entry.etcd_member_id) = (Some("a".to_owned()), Some("m".to_owned()));
+            let member = |id: &str| EtcdMemberView { id: id.to_owned(), ..EtcdMemberView::default() };
+            let own = members.contains('m').then(|| "m".to_owned());
+            let etcd = Etcd { own, members: members.split_whitespace().map(member).collect(), ..Etcd::default() };
+            assert_eq!(has_had_effect(&entry, &presence, &etcd), want, "{step:?} {presence:?} {members}");
         }
     }
 

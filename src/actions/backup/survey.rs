@@ -1,7 +1,7 @@
 //! Finds the machines of a restore from the command line. Nothing is sent or stored.
 
 use super::Saved;
-use super::newcomer::{self, Succession};
+use super::newcomer::{self, Succession, retargeted};
 use super::request::Request;
 use crate::access::{Maintenance, Probe, credential, machine_identity};
 use crate::actions::init::{Candidate, patiently};
@@ -159,21 +159,28 @@ pub(super) async fn survey(dialer: &Dialer, saved: &Saved, request: &Request) ->
             .position(|it| is_same(it, &member.identity))
             .map(|at| old.remove(at));
         let mut machine = at(known, &cluster, *address, member)?;
-        machine.status.get_or_insert_default().virtual_addresses =
-            virtual_addresses(member).await?;
+        note_vips(
+            &mut machine,
+            member.connection.configuration().await?.as_deref(),
+        );
         machines.push(machine);
-    }
-    // A new machine gets the patches of a lost one, and with them its VIP [endpoint-survives].
-    if let Some(objects) = saved.objects.as_ref().filter(|_| new.is_empty())
-        && let Some(why) = vip::missing_in_restore(&cluster, &objects.patches, &machines)
-    {
-        bail!(why);
     }
     let newcomers = match &saved.objects {
         Some(objects) => newcomer::plan((objects, &saved.secrets), &mut old, &new, request)?,
         None => Vec::new(),
     };
     machines.extend(newcomers.iter().map(|it| it.1.machine.clone()));
+    if let Some(objects) = &saved.objects {
+        let successions: Vec<_> = newcomers.iter().map(|it| it.0.clone()).collect();
+        let planned = retargeted(objects, &successions);
+        for machine in machines.iter_mut().skip(members.len()) {
+            let (rendered, _) = planned.objects(machine).first(&saved.secrets)?;
+            note_vips(machine, Some(rendered.text()));
+        }
+        if let Some(why) = vip::missing_in_restore(&cluster, &objects.patches, &machines) {
+            bail!(why);
+        }
+    }
     let host = host_of(&cluster.spec.endpoint);
     let has_host = |it: &TalosMachine| addresses(it).any(|it| it.to_string() == host);
     let was_a_machine = saved
@@ -212,11 +219,12 @@ pub(super) async fn survey(dialer: &Dialer, saved: &Saved, request: &Request) ->
     })
 }
 
-async fn virtual_addresses(member: &Member) -> Result<Vec<String>> {
-    let text = member.connection.configuration().await?;
-    let config = text.and_then(|it| Config::parse(&it).ok());
+/// Writes the virtual addresses of a configuration into the status, as the controller does [endpoint-survives].
+fn note_vips(machine: &mut TalosMachine, configuration: Option<&str>) {
+    let config = configuration.and_then(|it| Config::parse(it).ok());
     let addresses = config.iter().flat_map(network::virtual_addresses);
-    Ok(addresses.map(|it| it.to_string()).collect())
+    let status = machine.status.get_or_insert_default();
+    status.virtual_addresses = addresses.map(|it| it.to_string()).collect();
 }
 
 /// Returns the object of a machine at its current address.

@@ -3,7 +3,7 @@
 use super::context::{Context, purpose};
 use futures::future::join_all;
 use ichor_core::Parsed;
-use ichor_core::operations::{is_back, only_reboot, outstanding_calls};
+use ichor_core::operations::{has_had_effect, only_reboot, outstanding_calls};
 use ichor_crds::{MachineOperationStatus, TalosOperation};
 use std::sync::Arc;
 use tokio::time::{sleep, timeout};
@@ -22,7 +22,7 @@ pub async fn release_lock(context: &Arc<Context>, operation: &TalosOperation) {
     tokio::spawn(async move {
         let calls = outstanding_calls(&operation).into_iter();
         let effects = join_all(calls.map(|entry| async {
-            while !Box::pin(has_had_effect(&context, &operation, entry)).await {
+            while !Box::pin(has_ended(&context, &operation, entry)).await {
                 sleep(context.settings.watch).await;
             }
         }));
@@ -34,8 +34,8 @@ pub async fn release_lock(context: &Arc<Context>, operation: &TalosOperation) {
     });
 }
 
-/// Whether a machine is back, or its member has left etcd.
-async fn has_had_effect(
+/// Looks whether the call to one machine has had its effect.
+async fn has_ended(
     context: &Context,
     operation: &TalosOperation,
     entry: &MachineOperationStatus,
@@ -45,15 +45,11 @@ async fn has_had_effect(
     let Some(machine) = stored.ok().flatten().and_then(Parsed::into_complete) else {
         return false;
     };
-    if let Some(member) = &entry.etcd_member_id {
-        let address = machines.own_address(cluster, &machine);
-        if machines.member_is_gone(cluster, member, address).await {
-            return true;
-        }
-    }
     let Ok(managed) = machines.managed(cluster).await else {
         return false;
     };
-    let (presence, _) = context.runner(operation).presence(&managed, &machine).await;
-    is_back(entry, &presence)
+    let runner = context.runner(operation);
+    let (presence, _) = runner.presence(&managed, &machine).await;
+    let etcd = runner.etcd_without(&managed, &machine).await;
+    has_had_effect(entry, &presence, &etcd.unwrap_or_default())
 }

@@ -184,7 +184,7 @@ impl Runner<'_> {
     }
 
     /// Returns the members of etcd as the other control planes see them; none for a worker.
-    async fn etcd_without(
+    pub async fn etcd_without(
         &self,
         cluster: &Managed,
         machine: &TalosMachine,
