@@ -278,3 +278,21 @@ fn a_patch_names_a_machine_only_while_its_spec_does_not() {
         "{error}"
     );
 }
+
+#[test]
+fn kernel_arguments_count_unless_the_image_brings_its_own() {
+    for (install, want) in [
+        ("{}", false),
+        ("{extraKernelArgs: []}", false),
+        ("{extraKernelArgs: [quiet]}", true),
+        ("{extraKernelArgs: [quiet], grubUseUKICmdline: true}", false),
+    ] {
+        let text = format!("version: v1alpha1\nmachine: {{install: {install}}}\n");
+        let config = Config::parse(&text).expect("a configuration");
+        assert_eq!(
+            InstallSettings::of(&config).has_kernel_args,
+            want,
+            "{install}"
+        );
+    }
+}

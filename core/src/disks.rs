@@ -80,6 +80,27 @@ pub fn obstacle(disk: &Disk, disks: &[Disk]) -> Option<String> {
     RULES.iter().find_map(|rule| rule(disk, disks))
 }
 
+/// Returns an installation that names only this disk, also after a reboot. `None` if the disk cannot be distinguished from another one.
+pub fn stable_install(disk: &Disk, disks: &[Disk]) -> Option<Install> {
+    let disk_selector = stable_selector(disk, disks);
+    // No selector of Talos matches a disk without a transport, as behind some RAID controllers. The path of an only disk does not change.
+    let is_only = disks
+        .iter()
+        .all(|other| other == disk || obstacle(other, disks).is_some());
+    let link = disk
+        .names
+        .iter()
+        .find(|it| it.starts_with("/dev/disk/by-id/"));
+    let path = link.or(is_only.then_some(&disk.hardware.path));
+    let path = path.filter(|_| disk_selector.is_none() && disk.hardware.transport.is_none());
+    (path.is_some() || disk_selector.is_some()).then(|| Install {
+        disk: path.cloned(),
+        disk_selector,
+        image: None,
+        schematic: None,
+    })
+}
+
 /// Returns a disk selector that matches only this disk, also after a reboot, when its path may be that of another disk. `None` if the disk
 /// cannot be distinguished from another one.
 pub fn stable_selector(disk: &Disk, disks: &[Disk]) -> Option<BTreeMap<String, String>> {
@@ -103,6 +124,7 @@ pub fn stable_selector(disk: &Disk, disks: &[Disk]) -> Option<BTreeMap<String, S
             disk: None,
             disk_selector: Some(selector),
             image: None,
+            schematic: None,
         };
         let mut matching = disks.iter().filter(|other| matches(&install, other));
         let is_only = matching.next() == Some(disk) && matching.next().is_none();

@@ -268,3 +268,24 @@ fn separate_partitions_with_the_state_of_an_earlier_cluster_are_refused() {
         assert_eq!(is_refused, want, "{label}: {why}");
     }
 }
+
+#[test]
+fn a_disk_without_a_transport_is_named_by_a_path_that_stays() {
+    let disk = |path: &str, names: &[&str]| {
+        let hardware = serde_json::json!({"path": path, "size": 100_u64 << 30, "names": names});
+        Disk::from(&serde_json::from_value::<ichor_crds::HardwareDisk>(hardware).expect("a disk"))
+    };
+    let link = "/dev/disk/by-id/scsi-3600";
+    for (disks, want) in [
+        (vec![disk("/dev/xvda", &[])], Some("/dev/xvda")),
+        (
+            vec![disk("/dev/sda", &[link]), disk("/dev/sdb", &[])],
+            Some(link),
+        ),
+        (vec![disk("/dev/xvda", &[]), disk("/dev/xvdb", &[])], None),
+    ] {
+        let install = stable_install(&disks[0], &disks);
+        assert!(install.iter().all(|it| select(it, &disks) == Ok(&disks[0])));
+        assert_eq!(install.and_then(|it| it.disk).as_deref(), want);
+    }
+}

@@ -203,6 +203,8 @@ pub enum InstallCall {
     Upgrade {
         /// Whether Talos skips its check of etcd, which refuses every cluster with two members.
         force: bool,
+        /// Whether it reboots through the firmware.
+        power_cycle: bool,
     },
 }
 
@@ -211,6 +213,8 @@ pub enum InstallCall {
 pub enum Power {
     /// Reboot it.
     Reboot,
+    /// Reboot it through its firmware, without kexec.
+    Cycle,
     /// Switch it off.
     Shutdown {
         /// Whether Talos does not cordon and drain it first.

@@ -14,7 +14,7 @@ pub fn applies(
 }
 
 /// Whether the target of an object includes the machine. Without a target, all machines of the cluster are included.
-pub(crate) fn includes(target: Option<&MachineTarget>, machine: &TalosMachine) -> bool {
+pub fn includes(target: Option<&MachineTarget>, machine: &TalosMachine) -> bool {
     let Some(target) = target else {
         return true;
     };

@@ -53,6 +53,7 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("self.?bootstrap.orValue(false) == oldSelf.?bootstrap.orValue(false)").message("bootstrap cannot change after creation; create another cluster").field_path(".bootstrap"))]
 #[x_kube(validation = Rule::new("self.?manage.orValue(false) || !oldSelf.?manage.orValue(false)").message("manage cannot be switched off; to stop all changes, set paused").field_path(".manage"))]
+#[x_kube(validation = Rule::new("!has(self.installImage) || !has(self.schematic)").message("installImage and schematic exclude each other; remove one of them").field_path(".schematic"))]
 pub struct TalosClusterSpec {
     /// URL of the cluster's Kubernetes API, such as https://10.5.0.2:6443.
     #[schemars(length(max = 512))]
@@ -79,6 +80,15 @@ pub struct TalosClusterSpec {
     #[schemars(length(min = 1, max = 512))]
     #[x_kube(validation = crate::rules::image())]
     pub install_image: Option<String>,
+    /// Extensions, kernel arguments and overlay of the machines, as a text in the format of the Image Factory. Each machine keeps its platform and its Secure Boot variant. A change is an upgrade at the same version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 8192))]
+    pub schematic: Option<String>,
+    /// URL of the Image Factory that builds the schematics of the cluster and of its machines (default https://factory.talos.dev).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 256))]
+    #[x_kube(validation = Rule::new("self.matches('^https?://([A-Za-z0-9.-]+|\\\\[[0-9A-Fa-f:]+\\\\])(:[0-9]+)?/?$')").message("must be a URL without a path, such as https://factory.example.com"))]
+    pub image_factory: Option<String>,
     /// Additional names and addresses in the certificate of the Kubernetes API.
     #[serde(default, rename = "certSANs", skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(min = 1, max = 253)))]
@@ -101,7 +111,7 @@ pub struct TalosClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "RebootPolicy")]
     pub reboot_policy: Option<RebootPolicy>,
-    /// Upgrades after a change of talosVersion, kubernetesVersion or an installer image: "manual" (default, started by a person) or "automatic" (started by Ichor, which never downgrades).
+    /// Upgrades after a change of talosVersion, kubernetesVersion, a schematic or an installer image: "manual" (default, started by a person) or "automatic" (started by Ichor, which never downgrades).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "UpgradePolicy")]
     pub upgrade_policy: Option<UpgradePolicy>,

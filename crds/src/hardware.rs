@@ -53,6 +53,10 @@ pub struct BootImage {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), inner(length(max = 64)))]
     pub extensions: Vec<String>,
+    /// Its schematic, in the format of the Image Factory. Absent if it may contain secrets.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 8192))]
+    pub definition: Option<String>,
 }
 
 /// A disk of a machine.

@@ -56,9 +56,9 @@ pub use cni::{
 pub use hardware::{BootImage, Hardware, HardwareDisk, HardwareLink};
 pub use identity::{IdentityMatch, MachineIdentity};
 pub use machine::{
-    Approval, Install, InstallationRecord, MachineAddressing, MachineNetwork, MachineRole,
-    RebootRecord, Route, Taint, TalosMachine, TalosMachineSpec, TalosMachineStatus, TrialRecord,
-    TryRecord,
+    Approval, ImageRecord, Install, InstallationRecord, MachineAddressing, MachineNetwork,
+    MachineRole, RebootRecord, Route, Taint, TalosMachine, TalosMachineSpec, TalosMachineStatus,
+    TrialRecord, TryRecord,
 };
 pub use meta::{LocalReference, condition};
 pub use node_labels::{NODE_ROLE, is_worker_role, kubelet_may_set};

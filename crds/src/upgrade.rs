@@ -1,5 +1,6 @@
 //! What a TalosCluster says about upgrades and bootstrap manifests.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -29,6 +30,9 @@ pub struct AutomaticUpgrade {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(max = 253)))]
     pub held: Vec<String>,
+    /// Time when the newest of the machines that had this goal had joined. The policy upgrades a machine that joins later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_joined_at: Option<Time>,
 }
 
 /// An object of a cluster that differs from the bootstrap manifests of Talos.

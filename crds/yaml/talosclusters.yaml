@@ -274,6 +274,15 @@ spec:
                   type: object
                 maxItems: 16
                 type: array
+              imageFactory:
+                description: >-
+                  URL of the Image Factory that builds the schematics of the cluster and of its
+                  machines (default https://factory.talos.dev).
+                maxLength: 256
+                type: string
+                x-kubernetes-validations:
+                - message: must be a URL without a path, such as https://factory.example.com
+                  rule: self.matches('^https?://([A-Za-z0-9.-]+|\\[[0-9A-Fa-f:]+\\])(:[0-9]+)?/?$')
               installImage:
                 description: Installer image for new machines and upgrades.
                 maxLength: 512
@@ -378,6 +387,14 @@ spec:
                 - manual
                 - rolling
                 type: string
+              schematic:
+                description: >-
+                  Extensions, kernel arguments and overlay of the machines, as a text in the
+                  format of the Image Factory. Each machine keeps its platform and its Secure Boot
+                  variant. A change is an upgrade at the same version.
+                maxLength: 8192
+                minLength: 1
+                type: string
               secretsBundleRef:
                 description: >-
                   Secret in the same namespace whose key "bundle" contains the cluster's secrets
@@ -408,7 +425,7 @@ spec:
                 - message: must be a version such as v1.14.3
                   rule: self.matches('^v[0-9]+[.][0-9]+[.][0-9]+(-[0-9A-Za-z.-]+)?$')
               upgradePolicy:
-                description: "Upgrades after a change of talosVersion, kubernetesVersion or an installer image: \"manual\" (default, started by a person) or \"automatic\" (started by Ichor, which never downgrades)."
+                description: "Upgrades after a change of talosVersion, kubernetesVersion, a schematic or an installer image: \"manual\" (default, started by a person) or \"automatic\" (started by Ichor, which never downgrades)."
                 enum:
                 - manual
                 - automatic
@@ -436,6 +453,9 @@ spec:
             - fieldPath: .manage
               message: manage cannot be switched off; to stop all changes, set paused
               rule: self.?manage.orValue(false) || !oldSelf.?manage.orValue(false)
+            - fieldPath: .schematic
+              message: installImage and schematic exclude each other; remove one of them
+              rule: "!has(self.installImage) || !has(self.schematic)"
           status:
             description: Observed state of a cluster.
             properties:
@@ -461,6 +481,12 @@ spec:
                         type: string
                       maxItems: 64
                       type: array
+                    lastJoinedAt:
+                      description: >-
+                        Time when the newest of the machines that had this goal had joined. The policy
+                        upgrades a machine that joins later.
+                      format: date-time
+                      type: string
                     operation:
                       description: TalosOperation that the policy has started. Absent if no machine needed one.
                       maxLength: 63

@@ -212,6 +212,9 @@ spec:
                   noDrain:
                     description: "For reboot and powerOff: stops the machine without evicting its Pods first, for example while the Kubernetes API is down."
                     type: boolean
+                  powerCycle:
+                    description: "For reboot: reboots through the firmware instead of with kexec (default false)."
+                    type: boolean
                   unreachable:
                     description: "For remove: removes a machine that is gone, without wiping it. Power it off first: Kubernetes starts its Pods elsewhere, and its disk still contains the keys of the cluster. Refused while the machine responds, its Node is ready, or its etcd member is healthy."
                     type: boolean
@@ -220,8 +223,9 @@ spec:
                 type: object
               paused:
                 description: >-
-                  Pauses the operation before the next machine. Set it to false to continue. A
-                  failed step runs again only with the annotation ichor.maesh.dev/retry=true.
+                  Pauses the operation before its next request to a machine, such as an
+                  installation or a reboot. Set it to false to continue. A failed step runs again only with
+                  the annotation ichor.maesh.dev/retry=true.
                 type: boolean
               replaceControlPlane:
                 description: Required for kind replaceControlPlane. Immutable.
@@ -276,6 +280,9 @@ spec:
                     type: boolean
                   onlyRequired:
                     description: Reboots only the machines whose new configuration requires it (default false).
+                    type: boolean
+                  powerCycle:
+                    description: Reboots through the firmware instead of with kexec (default false).
                     type: boolean
                   target:
                     description: Machines to reboot (default all approved machines of the cluster).
@@ -358,8 +365,9 @@ spec:
                   image:
                     description: >-
                       Installer image. Without a tag, the version is used as the tag. The default is
-                      the image of each TalosMachine, else that of the cluster, else that of the
-                      schematic that the machine runs. Requires the verb update on the TalosCluster.
+                      the image or schematic of each TalosMachine, else that of the cluster. A machine
+                      keeps what it runs if it would lose something that no change of these specs has
+                      asked for. Requires the verb update on the TalosCluster.
                     maxLength: 512
                     minLength: 1
                     type: string
@@ -376,6 +384,9 @@ spec:
                     type: integer
                   noDrain:
                     description: Upgrades the machines without evicting their Pods first.
+                    type: boolean
+                  powerCycle:
+                    description: Reboots through the firmware instead of with kexec (default false).
                     type: boolean
                   target:
                     description: Machines to upgrade (default all approved machines of the cluster).
@@ -516,6 +527,8 @@ spec:
                 (!has(self.applyManifests) || self.applyManifests == oldSelf.applyManifests)
             - message: node.noDrain is only for reboot and powerOff; remove the field
               rule: "!has(self.node) || !has(self.node.noDrain) || self.kind in ['reboot', 'powerOff']"
+            - message: node.powerCycle is only for reboot; remove the field
+              rule: "!has(self.node) || !has(self.node.powerCycle) || self.kind == 'reboot'"
             - fieldPath: .talosUpgrade
               message: >-
                 talosUpgrade cannot be set, cleared or changed after creation; create another

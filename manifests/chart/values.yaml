@@ -72,8 +72,8 @@ podDisruptionBudget:
   enabled: true
 networkPolicy:
   enabled: true
-  # TCP ports that the controller may connect to: API servers (including the endpoints of the clusters), machines and
-  # S3 stores.
+  # TCP ports that the controller may connect to: API servers (including the endpoints of the clusters), machines,
+  # S3 stores and Image Factories.
   egressPorts: [443, 6443, 50000]
   # Address blocks from which the API servers reach the webhook, such as 10.5.0.2/32. All other addresses are then
   # blocked. If empty, every Pod can connect. docs/guides/restrict-webhook.md explains how to find the addresses.

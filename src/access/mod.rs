@@ -1,11 +1,14 @@
-//! Access to what Ichor manages: the secrets of clusters, their Kubernetes APIs, their machines, and the stores of their snapshots.
+//! Access to what Ichor manages: the secrets of clusters, their Kubernetes APIs, their machines, their Image Factories, and the stores of their snapshots.
 
 mod clusters;
+mod factory;
+mod http;
 mod kubernetes;
 pub mod store;
 mod talos;
 
 pub(crate) use clusters::{CheckedSecrets, Clusters, CredentialUnavailable, Managed};
+pub use factory::{Factory, FactoryError};
 pub use kubernetes::{AccessRefused, Nodes, OwnNode};
 pub(crate) use kubernetes::{KubernetesAccess, ManifestMode, drain_settings};
 pub(crate) use talos::*;

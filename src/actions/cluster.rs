@@ -3,10 +3,11 @@
 use super::bundle::CONTENT;
 use super::creation::{self, Caller, Fate, NotCreated};
 use super::error::bounded;
+use super::object::{self, of_cluster};
 use super::text::ichor_command;
 use anyhow::{Context as _, ensure};
 use ichor_core::text::listed;
-use ichor_crds::TalosCluster;
+use ichor_crds::{TalosCluster, TalosMachine};
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
@@ -70,4 +71,16 @@ pub async fn create_cluster(
         }
         created => created,
     }
+}
+
+/// Returns the approved machines of a cluster.
+pub async fn approved_machines(
+    client: &Client,
+    cluster: &TalosCluster,
+) -> anyhow::Result<Vec<TalosMachine>> {
+    let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
+    let stored = object::list::<TalosMachine>(client, &namespace, &of_cluster(&name)).await?;
+    let stored = stored.iter().filter_map(object::parsed::<TalosMachine>);
+    let approved = stored.filter(|it| it.is_approved());
+    Ok(approved.map(|it| TalosMachine::clone(&it)).collect())
 }

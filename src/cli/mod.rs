@@ -112,6 +112,8 @@ pub enum ClusterCommand {
     Show(objects::ShowArgs),
     /// Show the changes that could cut off a cluster, and accept them.
     Accept(cluster::AcceptArgs),
+    /// Print the links of the ISO, the disk image and PXE for new machines of a cluster.
+    Media(cluster::MediaArgs),
     /// Reboot the machines of a cluster, one batch after the other.
     Reboot(Box<cluster::RebootArgs>),
     /// Shut down all machines of a cluster.
@@ -148,7 +150,7 @@ pub enum OperationCommand {
     /// Show an operation, its progress, and the next step.
     #[command(mut_arg("name", |name| name.help("Name of the operation")))]
     Show(objects::ShowArgs),
-    /// Pause an operation before its next machine.
+    /// Pause an operation before its next request to a machine.
     Pause(operation::PauseArgs),
     /// Resume an operation. If a step has failed, it runs again.
     Resume(operation::ResumeArgs),
@@ -191,6 +193,7 @@ fn execute(command: Command) -> ExitCode {
             ClusterCommand::List(args) => block_on(objects::list_clusters(&args)),
             ClusterCommand::Show(args) => block_on(objects::show_cluster(&args)),
             ClusterCommand::Accept(args) => block_on(cluster::accept(&args)),
+            ClusterCommand::Media(args) => block_on(cluster::media(&args)),
             ClusterCommand::Reboot(args) => block_on(cluster::reboot(&args)),
             ClusterCommand::Shutdown(args) => block_on(cluster::shutdown(&args)),
         }),

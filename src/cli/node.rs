@@ -14,7 +14,7 @@ use kube::ResourceExt as _;
 #[derive(Debug, clap::Subcommand)]
 pub enum NodeCommand {
     /// Drain a machine and reboot it.
-    Reboot(PowerArgs),
+    Reboot(RebootArgs),
     /// Drain a machine and wipe it, so that it comes back in maintenance mode.
     Reset(ResetArgs),
     /// Remove a machine from its cluster and wipe it.
@@ -50,6 +50,16 @@ pub struct PowerArgs {
     no_drain: bool,
     #[command(flatten)]
     node: NodeArgs,
+}
+
+/// Arguments of `ichor node reboot`.
+#[derive(Debug, clap::Args)]
+pub struct RebootArgs {
+    /// Reboot through the firmware instead of with kexec, which hangs some boards.
+    #[arg(long)]
+    power_cycle: bool,
+    #[command(flatten)]
+    power: PowerArgs,
 }
 
 /// Arguments of `ichor node reset`.
@@ -89,7 +99,7 @@ pub struct ReplaceArgs {
 pub async fn run(command: &NodeCommand) -> anyhow::Result<Outcome> {
     use OperationKind::{PowerOff, Reboot, Remove, ReplaceControlPlane, Reset};
     let (kind, args, yes, force, unreachable) = match command {
-        NodeCommand::Reboot(args) => (Reboot, &args.node, args.yes, false, false),
+        NodeCommand::Reboot(args) => (Reboot, &args.power.node, args.power.yes, false, false),
         NodeCommand::PowerOff(args) => (PowerOff, &args.node, args.yes, false, false),
         NodeCommand::Reset(args) => (Reset, &args.node, false, args.force, false),
         NodeCommand::Remove(args) => {
@@ -115,7 +125,8 @@ pub async fn run(command: &NodeCommand) -> anyhow::Result<Outcome> {
         cluster: &cluster.context("the machine has no cluster")?.name,
         force,
         unreachable,
-        no_drain: matches!(command, NodeCommand::Reboot(args) | NodeCommand::PowerOff(args) if args.no_drain),
+        power_cycle: matches!(command, NodeCommand::Reboot(args) if args.power_cycle),
+        no_drain: matches!(command, NodeCommand::Reboot(RebootArgs { power: args, .. }) | NodeCommand::PowerOff(args) if args.no_drain),
     };
     let operation = match command {
         NodeCommand::Replace(args) => {

@@ -8,7 +8,6 @@ use anyhow::Context as _;
 use std::io::Write as _;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use tokio::net::TcpListener;
 
 /// Arguments of `ichor ui`.
 #[derive(Debug, clap::Args)]
@@ -72,7 +71,7 @@ async fn run(args: &UiArgs) -> anyhow::Result<Outcome> {
         .bearer_tokens
         .then(|| Tls::new(files, &args.host))
         .transpose()?;
-    let listener = TcpListener::bind(address).await;
+    let listener = crate::runtime::listen::listen(address);
     let listener = listener.with_context(|| {
         format!("listening on {address} failed; choose another port with --listen")
     })?;

@@ -1,13 +1,17 @@
 //! `ichor upgrade`.
 
 use crate::actions::cluster::find_cluster;
+use crate::actions::images::talos_versions;
 use crate::actions::operation::new_operation;
 use crate::actions::plan::{Plan, obsolete, version};
 use crate::cli::operation::{EXIT_CODES, RolloutArgs, StartArgs, start};
 use crate::cli::outcome::Outcome;
+use crate::cli::output;
 use crate::runtime::names;
-use ichor_crds::{ApplyManifests, CiliumUpgrade, KubernetesUpgrade, OperationKind, TalosUpgrade};
-use kube::ResourceExt as _;
+use ichor_crds::{
+    ApplyManifests, CiliumUpgrade, KubernetesUpgrade, OperationKind, TalosCluster, TalosUpgrade,
+};
+use kube::{Client, ResourceExt as _};
 
 /// The subcommands for upgrades.
 #[derive(Debug, clap::Subcommand)]
@@ -72,9 +76,9 @@ pub struct ManifestsArgs {
 /// Arguments of `ichor upgrade talos`.
 #[derive(Debug, clap::Args)]
 pub struct TalosArgs {
-    /// Version of Talos, such as v1.14.3.
+    /// Version of Talos, such as v1.14.3. Without it, the command lists the versions of the Image Factory that fit the cluster.
     #[arg(id = "target_version", value_name = "VERSION", value_parser = version)]
-    version: String,
+    version: Option<String>,
     /// Installer image, instead of that of the specs or the schematic that each machine runs. Requires the role ichor-admin.
     #[arg(long, value_name = "IMAGE")]
     image: Option<String>,
@@ -100,11 +104,18 @@ pub async fn run(command: &UpgradeCommand) -> anyhow::Result<Outcome> {
     let spec = &mut operation.spec;
     match command {
         UpgradeCommand::Talos(args) => {
+            let Some(version) = args.version.clone() else {
+                return Box::pin(list_versions(&client, &cluster, &args.common)).await;
+            };
             spec.talos_upgrade = Some(TalosUpgrade {
-                version: args.version.clone(),
+                version,
+                power_cycle: args.rollout.power_cycle.then_some(true),
                 image: args.image.clone(),
                 max_unavailable: args.rollout.max_unavailable,
-                target: args.rollout.target(),
+                target: args
+                    .rollout
+                    .target(&client, kube.namespace(), &name)
+                    .await?,
                 no_drain: args.rollout.no_drain.then_some(true),
             });
         }
@@ -130,4 +141,25 @@ pub async fn run(command: &UpgradeCommand) -> anyhow::Result<Outcome> {
     }
     let plan = Plan::upgrade(operation, &cluster).unless(args.yes);
     Box::pin(start(&client, &plan, &args.start)).await
+}
+
+/// Prints the versions of Talos to which a cluster can be upgraded, the newest first.
+async fn list_versions(
+    client: &Client,
+    cluster: &TalosCluster,
+    args: &CommonArgs,
+) -> anyhow::Result<Outcome> {
+    // A script whose variable is empty must not succeed.
+    if args.yes {
+        anyhow::bail!(
+            "--yes requires a VERSION. Without both, the command lists the versions that fit"
+        );
+    }
+    let versions = talos_versions(client, cluster, true).await?;
+    if versions.is_empty() {
+        output::write("The Image Factory has no newer release of Talos that fits this cluster.\n")?;
+    } else {
+        output::write(&format!("{}\n", versions.join("\n")))?;
+    }
+    Ok(Outcome::Done)
 }

@@ -8,6 +8,7 @@ use crate::kit::{Stores, WATCH_SECONDS};
 use crate::runtime::admin::{self, Admin};
 use crate::runtime::dedicated::DedicatedRuntime;
 use crate::runtime::elector::Holder;
+use crate::runtime::listen::listen;
 use crate::runtime::metrics::Metrics;
 use crate::runtime::supervisor::Supervisor;
 use crate::runtime::telemetry::LogFilter;
@@ -20,15 +21,13 @@ use prometheus_client::registry::Registry;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpSocket};
+use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tower::util::MapErrLayer;
 
 /// User agent in the audit log. The API server derives the field manager `ichor-controller` from it.
 const PROGRAM: &str = concat!("ichor-controller/", env!("CARGO_PKG_VERSION"));
-/// Maximum number of connections that wait to be accepted. The default limit of the kernel is 4096, too.
-const BACKLOG: u32 = 4096;
 /// The read timeout is longer than a watch by this time, so that only a dead connection reaches it.
 const READ_TIMEOUT_MARGIN: Duration = Duration::from_secs(15);
 
@@ -159,19 +158,6 @@ fn bind(address: SocketAddr, flag: &str) -> anyhow::Result<TcpListener> {
     // With port 0, only this line shows the actual port.
     tracing::info!(flag, address = %listener.local_addr()?, "listening");
     Ok(listener)
-}
-
-/// The kernel drops connections that exceed the backlog, and their clients retry after 1 and 3 s. A long backlog keeps the probes working
-/// during a flood of connections.
-fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
-    let socket = if address.is_ipv6() {
-        TcpSocket::new_v6()?
-    } else {
-        TcpSocket::new_v4()?
-    };
-    socket.set_reuseaddr(true)?;
-    socket.bind(address)?;
-    socket.listen(BACKLOG)
 }
 
 /// The identity of this process in a Lease: the name of its Pod or host, and a random suffix.

@@ -10,6 +10,7 @@ pub mod elector;
 pub mod fence;
 pub mod file;
 pub mod lease;
+pub mod listen;
 pub mod metrics;
 pub mod names;
 pub mod queue;

@@ -105,6 +105,11 @@ impl Connection {
         self.request_reboot(RebootMode::Default).await
     }
 
+    /// As [`Self::reboot`], through the firmware instead of with kexec.
+    pub async fn power_cycle(&self) -> Result<String, TalosError> {
+        self.request_reboot(RebootMode::Powercycle).await
+    }
+
     pub(crate) async fn request_reboot(&self, mode: RebootMode) -> Result<String, TalosError> {
         let request = machine::RebootRequest { mode: mode.into() };
         let mut machine = self.machine();

@@ -280,6 +280,10 @@ pub struct BootImage {
     pub schematic: String,
     /// Host of that Image Factory.
     pub factory: String,
+    /// URL of that Image Factory.
+    pub factory_url: String,
+    /// Text of the schematic. It may contain secrets.
+    pub definition: String,
     /// Platform, such as `metal`.
     pub platform: String,
     /// Whether it was started with Secure Boot; `None` if the machine does not report it.

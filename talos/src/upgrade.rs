@@ -7,12 +7,13 @@ use crate::meter::MESSAGE_LIMIT;
 use crate::proto::machine::image_service_client::ImageServiceClient;
 use crate::proto::machine::lifecycle_progress::Response as Progress;
 use crate::proto::machine::lifecycle_service_client::LifecycleServiceClient;
+use crate::proto::machine::upgrade_request::RebootMode;
 use crate::proto::machine::{self, ContainerDriver, ContainerdNamespace};
 use std::time::Duration;
 use tonic::{Status, Streaming};
 
-/// Time limit of a pull or an installation.
-const TIMEOUT: Duration = Duration::from_mins(10);
+/// Time limit of a pull or an installation. Talos up to 1.13 repeats a failed pull for 20 minutes, and names the cause only then.
+const TIMEOUT: Duration = Duration::from_mins(30);
 /// Time to wait for the end of the stream after the exit code. Talos holds its lock until then.
 const CLEANUP: Duration = Duration::from_secs(5);
 /// Maximum size of a stream of progress, in bytes. A pull reports about 1 KiB per second for each layer.
@@ -165,7 +166,23 @@ impl Connection {
     /// An answer means that Talos accepted the request. If the installer fails, the machine reboots into its old version
     /// [verify-the-effect].
     pub async fn upgrade(&self, image: &str, force: bool) -> Result<(), TalosError> {
+        self.upgrade_with(image, force, false).await
+    }
+
+    /// As [`Self::upgrade`]. With `power_cycle`, the machine reboots through its firmware instead of with kexec.
+    pub async fn upgrade_with(
+        &self,
+        image: &str,
+        force: bool,
+        power_cycle: bool,
+    ) -> Result<(), TalosError> {
+        let mode = if power_cycle {
+            RebootMode::Powercycle
+        } else {
+            RebootMode::Default
+        };
         let request = machine::UpgradeRequest {
+            reboot_mode: mode.into(),
             image: image.to_owned(),
             force,
             ..machine::UpgradeRequest::default()

@@ -56,7 +56,11 @@ async fn a_machine_without_schematic_permanent_mac_and_disk_serials_joins() -> R
     ensure_eq!(cluster.calls("ApplyConfiguration"), [0]);
 
     fields["network"]["currentMAC"] = json!(true);
+    node.fail_first_install(Some("failed to pull: 401 Unauthorized"));
     approve(&cluster, &node, &fields).await?;
+    let cause = "installation: failed to pull: 401 Unauthorized";
+    cluster.wait_for_message(&node, cause).await?;
+    node.fail_first_install(None);
     cluster.joined().await?;
     let installed: Vec<bool> = node.disks().iter().map(|disk| disk.system).collect();
     ensure_eq!(installed, [false, true]);

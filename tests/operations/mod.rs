@@ -4,6 +4,7 @@ mod budget;
 mod ends;
 mod hardware;
 mod health;
+mod images;
 mod kubernetes;
 mod own_controller;
 mod rollouts;

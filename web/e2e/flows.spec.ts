@@ -36,6 +36,12 @@ test("a failed upgrade is resumed behind a confirmation", async ({ alice: page }
   await expect(page.getByText("Completed").first()).toBeVisible();
   expect((await machine("worker-1")).version).toBe("v1.14.9");
   expect(operations()[0].metadata.annotations["ichor.maesh.dev/requested-by"]).toBe("alice");
+
+  await follow(page, "Operations");
+  await press(page, "Update spec");
+  await press(dialog(page), "Save");
+  await expect(page.getByRole("button", { name: "Update spec" })).toBeHidden();
+  expect(JSON.parse(kubectl("get taloscluster prod -o json")).spec.talosVersion).toBe("v1.14.9");
 });
 
 test("a cluster is shut down by keyboard, and powered on", async ({ alice: page }) => {

@@ -51,6 +51,7 @@ mod released;
 mod rendered;
 mod request;
 mod review;
+mod schematic;
 mod server;
 mod state;
 mod stored;

@@ -4,78 +4,35 @@ pub(crate) use ichor_core::version::{Minor, NEWEST_TALOS, OLDEST_TALOS};
 
 use crate::machine_state::{is_in_maintenance, runs_configuration};
 use ichor_core::Parsed;
-use ichor_crds::{TalosMachine, TalosMachineStatus};
+use ichor_core::skew::{Product, Running};
+use ichor_crds::{TalosClusterSpec, TalosMachine};
 use std::sync::Arc;
 
-/// The oldest and the newest minor release that run in a cluster.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct RunningVersions {
-    pub(crate) oldest: Minor,
-    pub(crate) newest: Minor,
-}
-
-impl RunningVersions {
-    /// The Talos versions of `machines`, or `specified` if no machine has reported one.
-    pub(crate) fn talos(
-        machines: &[Arc<Parsed<TalosMachine>>],
-        specified: Option<&str>,
-    ) -> Option<Self> {
-        Self::seen(
-            machines,
-            |status| status.talos_version.as_deref(),
-            specified,
-        )
+/// Returns the versions of the approved, configured machines. Other machines report the version that they were booted with. Machines with an
+/// upgrade hold are ignored, because upgrades skip them. Where no machine has reported a version, that of the `stored` spec counts.
+pub(crate) fn running<'a>(
+    machines: impl IntoIterator<Item = &'a Arc<Parsed<TalosMachine>>>,
+    stored: Option<&'a TalosClusterSpec>,
+) -> Vec<Running<'a>> {
+    let machines = machines.into_iter();
+    let machines = machines.filter(|it| is_seen_running(it) && !it.has_upgrade_hold());
+    let mut all: Vec<_> = machines.map(|it| Running::of(it)).collect();
+    let is_unknown = |product| {
+        all.iter()
+            .all(|it| it.version(product).and_then(Minor::of).is_none())
+    };
+    let talos = stored.filter(|_| is_unknown(Product::Talos));
+    let kubernetes = stored.filter(|_| is_unknown(Product::Kubernetes));
+    if all.is_empty() {
+        all.push(Running::default());
     }
-
-    /// The Kubernetes versions of `machines`, or `specified` if no machine has reported one.
-    pub(crate) fn kubernetes(
-        machines: &[Arc<Parsed<TalosMachine>>],
-        specified: Option<&str>,
-    ) -> Option<Self> {
-        Self::seen(
-            machines,
-            |status| status.kubernetes_version.as_deref(),
-            specified,
-        )
+    for machine in &mut all {
+        machine.talos = talos.map(|it| it.talos_version.as_str()).or(machine.talos);
+        machine.kubernetes = kubernetes
+            .map(|it| it.kubernetes_version.as_str())
+            .or(machine.kubernetes);
     }
-
-    /// The versions of approved, configured machines. Other machines report the version that they were booted with.
-    /// Machines with an upgrade hold are ignored, because upgrades skip them.
-    fn seen(
-        machines: &[Arc<Parsed<TalosMachine>>],
-        version: impl Fn(&TalosMachineStatus) -> Option<&str>,
-        specified: Option<&str>,
-    ) -> Option<Self> {
-        let held = |machine: &TalosMachine| {
-            let hold = machine.spec.upgrade_hold.as_ref();
-            hold.is_some_and(|why| !why.is_empty())
-        };
-        let machines = machines.iter();
-        let machines = machines.filter(|machine| is_seen_running(machine) && !held(machine));
-        let mut minors: Vec<Minor> = machines
-            .filter_map(|machine| Minor::of(version(machine.status.as_ref()?)?))
-            .collect();
-        if minors.is_empty() {
-            minors.extend(specified.and_then(Minor::of));
-        }
-        Some(Self {
-            oldest: *minors.iter().min()?,
-            newest: *minors.iter().max()?,
-        })
-    }
-
-    /// Why `what` cannot be upgraded to `target` in one step; `None` if it can.
-    pub(crate) fn upgrade_error(&self, what: &str, target: Minor) -> Option<String> {
-        let Self { oldest, newest } = self;
-        if target < *newest {
-            return Some(format!(
-                "is older than the running {what} {newest}: a downgrade to an earlier minor release is not supported"
-            ));
-        }
-        oldest.skips_minor(target).then(|| {
-            format!("skips a minor release after the running {what} {oldest}: upgrade one minor release at a time, first to {}", oldest.next())
-        })
-    }
+    all
 }
 
 /// Whether a machine may run a configuration: every approved machine that is not known to be in maintenance mode.

@@ -5,6 +5,7 @@
 
 mod blocked;
 mod cluster;
+mod image;
 mod patches;
 mod render;
 mod specs;
@@ -17,7 +18,7 @@ pub use patches::Derived;
 
 use crate::version::Minor;
 use ichor_crds::{
-    ADOPTED, AccessMode, IdentityMatch, MachineIdentity, MachineRole, TalosCluster,
+    ADOPTED, AccessMode, BootImage, IdentityMatch, MachineIdentity, MachineRole, TalosCluster,
     TalosConfigPatch, TalosMachine, TalosStorage,
 };
 use ichor_machineconfig::{Config, Keys, Secrets, Setting, network};
@@ -39,6 +40,10 @@ pub struct Member {
     pub identity: MachineIdentity,
     /// Version of Talos.
     pub talos_version: String,
+    /// The image that it runs.
+    pub image: BootImage,
+    /// URL of the Image Factory that has built that image, if it names one.
+    pub factory: Option<String>,
     /// The disk with Talos.
     pub system_disk: Option<String>,
     /// The configuration that it runs.

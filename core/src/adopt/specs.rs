@@ -1,7 +1,7 @@
 //! Finds the specs of a cluster and of its machines in their configurations.
 
-use super::{Cause, Input, Member};
-use crate::configuration::{install_image, kubernetes_version};
+use super::{Cause, Input, Member, image};
+use crate::configuration::kubernetes_version;
 use crate::version::Minor;
 use ichor_crds::{
     ADOPTED, Approval, CniProvider, CniSettings, ControlPlaneSettings, DrainSettings, Install,
@@ -78,7 +78,7 @@ pub(super) fn plain(
     }
     spec.version_contract = Some(contract.to_owned());
     spec.network = Some(networks(&model.config));
-    spec.install_image = installer(&model.config, talos);
+    image::describe_cluster(&mut spec, model, input.members);
     spec.manage = true;
     let mut cluster = TalosCluster::new(input.cluster, spec);
     cluster.metadata.namespace = Some(input.namespace.to_owned());
@@ -100,10 +100,7 @@ pub(super) fn machine(
             super::NOT_IN_DOCKER
         ))
     })?;
-    let repository = |image: &str| image.rsplit_once(':').map(|it| it.0.to_owned());
-    let shared = cluster.spec.install_image.as_deref().map(repository);
-    let own = installer(&member.config, &member.talos_version);
-    install.image = own.filter(|own| Some(repository(own)) != shared);
+    image::describe_machine(&mut install, member, &cluster.spec);
     let old = stored.map(|it| &it.spec);
     let spec = TalosMachineSpec {
         cluster_ref: Some(LocalReference::new(input.cluster)),
@@ -117,6 +114,7 @@ pub(super) fn machine(
         drift_policy: old.and_then(|it| it.drift_policy),
         paused: old.and_then(|it| it.paused),
         upgrade_hold: old.and_then(|it| it.upgrade_hold.clone()),
+        power_cycle: old.and_then(|it| it.power_cycle),
         labels: BTreeMap::new(),
         taints: Vec::new(),
         maintenance_fingerprint: None,
@@ -235,16 +233,7 @@ fn disk(member: &Member) -> Option<Install> {
         disk,
         disk_selector: selector,
         image: None,
-    })
-}
-
-/// Returns the installer image of a configuration, for a version of Talos. Upgrades leave the old version there.
-fn installer(config: &Config, version: &str) -> Option<String> {
-    let image = install_image(config)?;
-    let tagged = image.rsplit_once(':');
-    Some(match tagged.filter(|(_, tag)| Minor::of(tag).is_some()) {
-        Some((repository, _)) => format!("{repository}:{version}"),
-        None => image.to_owned(),
+        schematic: None,
     })
 }
 

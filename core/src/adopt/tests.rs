@@ -34,6 +34,12 @@ fn member(number: u8, contract: &str, file: &str, patches: &[&str]) -> Member {
             macs: vec![format!("02:00:0a:05:00:{number:02x}")],
         },
         talos_version: "v1.14.1".to_owned(),
+        image: BootImage {
+            platform: Some("metal".to_owned()),
+            secure_boot: Some(false),
+            ..BootImage::default()
+        },
+        factory: None,
         system_disk: Some("/dev/sda".to_owned()),
         config,
     }
@@ -150,8 +156,7 @@ fn the_specs_say_what_they_can() {
         );
         assert_eq!(spec.allow_scheduling_on_control_planes, Some(true));
         assert_eq!(spec.version_contract.as_deref(), Some(*contract));
-        let image = spec.install_image.as_deref();
-        assert_eq!(image, Some("ghcr.io/siderolabs/installer:v1.14.1"));
+        assert_eq!((&spec.install_image, &spec.schematic), (&None, &None));
         let domain = spec
             .network
             .as_ref()
@@ -445,4 +450,52 @@ fn record_0136_add_machine_blocks_what_the_spec_cannot_represent() {
         let spec = &plan.machines[0].object.spec;
         assert!(spec.hostname.is_none() && spec.network.is_none() && plan.patches.is_empty());
     }
+}
+
+/// [keep-what-runs]
+#[test]
+fn the_specs_describe_the_images_that_run() {
+    let stale = format!(
+        "machine: {{install: {{image: 'factory.talos.dev/metal-installer/{}:v1.13.0'}}}}",
+        "a".repeat(64)
+    );
+    let runs = |number, file, text: &str, is_secret: bool| {
+        let mut member = member(number, "v1.13", file, &[&stale]);
+        let schematic = crate::image::Schematic::parse(text).expect("a schematic");
+        member.image.schematic = Some(schematic.id());
+        member.image.definition = (!is_secret).then(|| schematic.text());
+        member
+    };
+    let (noapic, quiet) = (
+        "customization: {extraKernelArgs: [noapic]}",
+        "customization: {extraKernelArgs: [quiet]}",
+    );
+    let members = [
+        runs(1, CP, noapic, false),
+        runs(2, WORKER, noapic, false),
+        runs(3, WORKER, "{}", false),
+        runs(4, WORKER, quiet, true),
+    ];
+    let plan = adopted(&members);
+    let spec = &plan.cluster.spec;
+    assert_eq!(
+        (&spec.schematic, &spec.install_image),
+        (&members[0].image.definition, &None)
+    );
+    let installs = plan
+        .machines
+        .iter()
+        .filter_map(|it| it.object.spec.install.clone());
+    let own: Vec<_> = installs.map(|it| it.schematic.or(it.image)).collect();
+    let id = members[3].image.schematic.as_deref().unwrap_or_default();
+    let by_id = format!("factory.talos.dev/metal-installer/{id}:v1.14.1");
+    assert_eq!(
+        own,
+        [
+            None,
+            None,
+            Some("customization: {}\n".to_owned()),
+            Some(by_id)
+        ]
+    );
 }

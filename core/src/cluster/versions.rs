@@ -4,7 +4,7 @@ use crate::machines::configures_machines;
 use crate::text::namespace_flag;
 use crate::version::is_older;
 use ichor_crds::conditions::{VERSIONS_DIFFER, cluster as reason};
-use ichor_crds::{TalosCluster, TalosClusterStatus, TalosMachine, condition};
+use ichor_crds::{TalosCluster, TalosClusterStatus, TalosMachine, UpgradePolicy, condition};
 use ichor_machineconfig::without_variant;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -57,7 +57,10 @@ pub fn add_versions<'a>(
         images.first(),
         policy.is_some(),
     );
-    let lead = policy.unwrap_or("editing the TalosCluster does not upgrade its machines");
+    let lead = policy.unwrap_or(match cluster.spec.upgrade_policy {
+        Some(UpgradePolicy::Automatic) => "the upgrade policy starts nothing for this",
+        _ => "editing the TalosCluster does not upgrade its machines",
+    });
     let text = text.map(|text| format!("{lead}: {text}"));
     status.talos_versions = listed(talos);
     status.kubernetes_versions = listed(kubernetes);

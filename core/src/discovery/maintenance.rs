@@ -197,6 +197,7 @@ fn registered(place: Place<'_>, seen: &Sighting) -> TalosMachine {
         drift_policy: None,
         paused: None,
         upgrade_hold: None,
+        power_cycle: None,
         labels: BTreeMap::new(),
         taints: Vec::new(),
         maintenance_fingerprint: None,

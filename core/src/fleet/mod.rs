@@ -3,6 +3,7 @@
 //! A cluster may have 10,000 machines, so few of them are rendered: one for each set of patches that a change affects, and for an address
 //! only those whose patches contain it. Host names are compared in [`crate::patches::hostnames`].
 
+mod skew;
 #[cfg(test)]
 mod tests;
 mod verdict;
@@ -245,7 +246,10 @@ impl<'a> Fleet<'a> {
             cluster: self.cluster,
             machine: &machine.spec,
             secrets: &Secrets::placeholders("unknown"),
-            running: Running::default(),
+            running: Running {
+                kubernetes: kubernetes_version(machine),
+                config: None,
+            },
             volumes: &volumes.collect::<Vec<_>>(),
             patches: &patches.collect::<Vec<_>>(),
         }))
@@ -314,6 +318,10 @@ fn mentions(patch: &str, address: IpAddr, written: &str) -> bool {
     let is_part = |sign: char| sign.is_ascii_hexdigit() || sign == '.' || sign == ':';
     let mut words = patch.split(|sign| !is_part(sign));
     (address.is_ipv6() || patch.contains(written)) && words.any(|it| it.parse() == Ok(address))
+}
+
+fn kubernetes_version(machine: &TalosMachine) -> Option<&str> {
+    machine.status.as_ref()?.kubernetes_version.as_deref()
 }
 
 fn is_control_plane(machine: &TalosMachine) -> bool {

@@ -1,11 +1,10 @@
 //! What a person is told about a change before it is made. Only problems that it adds are refused [old-defects-may-stay].
 
-use super::{Fleet, called, claims, is_control_plane};
+use super::{Fleet, called, claims, is_control_plane, kubernetes_version, skew};
 use crate::patch_text::{concealed, is_unread};
 use crate::version::Minor;
 use ichor_crds::TalosMachine;
 use ichor_crds::text::bounded;
-use ichor_machineconfig::{Component, image_version};
 use ichor_machineconfig::{Concealed, Config, Skipped, Weight, findings};
 use std::collections::HashSet;
 
@@ -90,8 +89,12 @@ impl Fleet<'_> {
             let text = concealed.message(&finding.text);
             verdict.note(text, is_known, finding.weight >= refused);
         }
-        for text in skipped_releases(before, after) {
-            verdict.note(text, false, true);
+        let runs = self.kubernetes_release();
+        for problem in runs
+            .into_iter()
+            .flat_map(|it| skew::problems(before, after, it))
+        {
+            verdict.note(problem.text, false, problem.is_refused);
         }
         let known = claims(machine, before);
         let mut all: Vec<_> = claims(machine, after).into_iter().collect();
@@ -110,12 +113,21 @@ impl Fleet<'_> {
         verdict
     }
 
+    /// Returns the release of Kubernetes on the oldest control plane, or else that of the spec.
+    fn kubernetes_release(&self) -> Option<Minor> {
+        let control_planes = self.machines.iter().filter(|it| is_control_plane(it));
+        let running = control_planes.filter_map(|it| Minor::of(kubernetes_version(it)?));
+        running
+            .min()
+            .or(Minor::of(&self.cluster.spec.kubernetes_version))
+    }
+
     fn concealed(&self, machine: &TalosMachine) -> Concealed {
         concealed(self.patches_of(machine).map(|it| &it.object.spec))
     }
 
     /// Judges the change from the objects in `old` to these. `machines` has each affected machine before and after the change. Of those with
-    /// the same role, patches, storages and routes, one stands for all.
+    /// the same role, version, patches, storages and routes, one stands for all.
     pub fn judge_change<'m>(
         &self,
         old: &Self,
@@ -133,7 +145,14 @@ impl Fleet<'_> {
                 .map(|it| &it.metadata.name)
                 .collect();
             let routes = machine.spec.network.as_ref().map(|it| &it.routes);
-            let group = (is_control_plane(machine), routes, patches, storages);
+            let version = kubernetes_version(machine);
+            let group = (
+                is_control_plane(machine),
+                version,
+                routes,
+                patches,
+                storages,
+            );
             if seen.contains(&group) {
                 continue;
             }
@@ -178,42 +197,5 @@ impl Fleet<'_> {
             add(&mut verdict.warnings, text.to_owned());
         }
         verdict
-    }
-}
-
-/// Describes the images of Kubernetes that would skip a minor release. Only an upgrade could go back, and it refuses to.
-fn skipped_releases(before: &Config, after: &Config) -> impl Iterator<Item = String> {
-    Component::ALL.into_iter().filter_map(move |component| {
-        let [old, new] = [before, after].map(|it| Minor::of(image_version(component.image(it)?)?));
-        let (old, new) = old.zip(new).filter(|(old, new)| old.skips_minor(*new))?;
-        let name = component.name();
-        Some(format!("the image of {name} would go from {old} to {new}, which skips a minor release; give it the version that runs, and use ichor upgrade kubernetes"))
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_image_may_not_skip_a_minor_release() {
-        let config = |tag: &str| {
-            Config::parse(&format!(
-                "version: v1alpha1\nmachine: {{kubelet: {{image: 'kubelet:{tag}'}}}}"
-            ))
-            .expect("a configuration")
-        };
-        for (tag, refusals) in [
-            ("v1.33.4", 0),
-            ("v1.34.0", 0),
-            ("v1.35.0", 1),
-            ("latest", 0),
-        ] {
-            assert_eq!(
-                skipped_releases(&config("v1.33.1"), &config(tag)).count(),
-                refusals,
-                "{tag}"
-            );
-        }
     }
 }

@@ -7,7 +7,7 @@ mod tests;
 use crate::claims::{Claim, Usage};
 use crate::disks::{self, Disk};
 use crate::health::Etcd;
-use crate::installation::installer;
+use crate::image::{Source, first_installer};
 use crate::machines::is_same;
 use ichor_crds::{Hardware, MachineIdentity, MachineRole, TalosClusterSpec, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -149,16 +149,17 @@ pub fn decide(facts: &Facts<'_>) -> Vec<Step> {
     }
 }
 
-/// Returns the installer for the spec of a machine: that of its booted image, unless the cluster names one [install-what-was-booted].
+/// Returns the installer for the spec of a machine, if the cluster does not name that one [install-what-was-booted].
 pub fn install_image(
     hardware: &Hardware,
     booted: &str,
     cluster: &TalosClusterSpec,
 ) -> Result<Option<String>, String> {
-    if cluster.install_image.is_some() {
-        return Ok(None);
-    }
-    installer(hardware, booted, cluster).map_err(|why| format!("{why}; add --install-image"))
+    let source = Source::of_cluster(cluster)?;
+    let image = first_installer(source.as_ref(), hardware, booted, cluster, None);
+    let remedy = source.map_or("; add --install-image", |_| "");
+    let image = image.map_err(|why| format!("{why}{remedy}"))?;
+    Ok(image.filter(|it| cluster.install_image.as_ref() != Some(it)))
 }
 
 /// Returns a static address that would replace the one at which a machine is dialled.

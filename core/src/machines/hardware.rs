@@ -4,21 +4,27 @@ use super::Settings;
 use super::facts::Facts;
 use super::hold::Hold;
 use crate::configuration::install_image;
-use crate::installation;
+use crate::{image, installation};
 use ichor_crds::conditions::machine::RENDER_FAILED;
 use ichor_machineconfig::Config;
 
-/// An image in the specs or in a patch is used as it is [install-what-was-booted].
+/// The machine must be able to start what it installs. An image in a patch takes the place of one that Ichor cannot choose
+/// [install-what-was-booted].
 pub(super) fn installer(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let (seen, cluster) = (facts.waiting()?, facts.cluster.as_ref().ok()?);
-    let why = installation::installer(&seen.hardware, &seen.talos_version, &cluster.spec).err()?;
     let config = Config::parse(facts.rendered()?.text()).ok()?;
-    let text = format!(
-        "Ichor cannot choose an installer image for the machine: {why}. Set spec.install.image of the TalosMachine or spec.installImage of its \
-         TalosCluster"
-    );
-    let hold = Hold::time(RENDER_FAILED, text, settings.recheck);
-    install_image(&config).is_none().then_some(hold)
+    let rendered = install_image(&config);
+    let own = facts.machine.spec.install.as_ref();
+    let named = own.and_then(|it| it.image.as_deref());
+    let named = named.or(cluster.spec.install_image.as_deref());
+    let text = match facts.install_image(cluster) {
+        Err(why) if rendered.is_none() || rendered == named => format!(
+            "Ichor cannot choose an installer image for the machine: {why}. Set spec.install.image of the TalosMachine or spec.installImage of \
+             its TalosCluster"
+        ),
+        _ => image::check_first(rendered?, &seen.hardware).err()?,
+    };
+    Some(Hold::time(RENDER_FAILED, text, settings.recheck))
 }
 
 /// A selector by the permanent MAC address does not fall back to the current one.

@@ -2,7 +2,7 @@
 
 use super::api_server::{record_answers, with_unchecked};
 use super::comparison::Upkeep;
-use super::facts::{Facts, Reading};
+use super::facts::{Facts, Reading, configures_machines};
 use super::hold::Hold;
 use super::identity::is_same;
 use super::moved::record_address;
@@ -10,16 +10,16 @@ use super::readiness::{NO_POD_NETWORK, awaits_pod_network, note_pod_network};
 use super::rules::pending;
 use super::trial::Trial;
 use super::tries;
-use super::versions::other_image;
 use crate::Notice;
+use crate::image::{self, Upgrade};
 use crate::membership::{MAINTENANCE, ready};
 use crate::status::set_progress;
 use crate::text::field;
 use crate::version::Minor;
 use ichor_crds::conditions::{PAUSED, READY, STALLED, VERSIONS_DIFFER};
 use ichor_crds::conditions::{cluster as cluster_reason, machine as reason};
-use ichor_crds::{TalosMachine, TalosMachineStatus, condition};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use ichor_crds::{TalosCluster, TalosMachine, TalosMachineStatus, condition};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 
 /// Builds the status of a machine from its reading and its `hold`. Without a hold, it is ready. `runs` says whether it is running as part of its
@@ -44,7 +44,11 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
     status.awaiting_acceptance = hold.map(|hold| hold.awaits.clone()).unwrap_or_default();
     // Ignore readings that came from a different machine.
     if facts.identity().is_some_and(|seen| is_same(machine, seen)) {
+        let had_joined = status.node_name.is_some();
         add_reading(&mut status, &facts.reading, runs);
+        if !had_joined && status.node_name.is_some() {
+            status.joined_at = Some(Time(facts.now));
+        }
         show_image(&mut status, facts);
         if let Some(address) = facts.moved_to {
             record_address(&mut status, machine, address);
@@ -109,13 +113,24 @@ fn show_pause(status: &mut TalosMachineStatus, facts: &Facts) {
     );
 }
 
-/// Sets or removes the condition `VersionsDiffer`, which means that the machine's installer image differs from the specs. If this is unknown, the
-/// condition is left unchanged.
+/// Updates the record of images, and sets or removes the condition `VersionsDiffer`, which means that the machine's image differs from the specs.
+/// If this is unknown, both are left unchanged.
 fn show_image(status: &mut TalosMachineStatus, facts: &Facts) {
     let machine = &facts.machine;
     let text = match (&facts.reading, &facts.cluster) {
-        (Reading::Running(seen), Ok(cluster)) if seen.configuration.is_some() => {
-            other_image(machine, cluster, seen)
+        (Reading::Running(seen), Ok(cluster))
+            if let Some(configuration) = &seen.configuration
+                && seen.image.is_some() =>
+        {
+            let mut updated = machine.clone();
+            updated.status = Some(status.clone());
+            let configured = configuration.install_image.as_deref();
+            image::update_record(&mut updated, &cluster.spec, configured);
+            status.image_record = updated
+                .status
+                .as_ref()
+                .and_then(|it| it.image_record.clone());
+            other_image(&updated, cluster)
         }
         (Reading::Maintenance(_), _) => None,
         _ => return,
@@ -136,6 +151,21 @@ fn show_image(status: &mut TalosMachineStatus, facts: &Facts) {
     );
 }
 
+fn other_image(machine: &TalosMachine, cluster: &TalosCluster) -> Option<String> {
+    if !configures_machines(cluster) && cluster.spec.upgrade_policy.is_none() {
+        return None;
+    }
+    let status = machine.status.as_ref()?;
+    let (version, runs) = (
+        status.talos_version.as_ref()?,
+        status.running_image.as_ref()?,
+    );
+    match Upgrade::new(version, None, machine, &cluster.spec) {
+        Ok(upgrade) => upgrade.difference(runs),
+        Err(why) => Some(why),
+    }
+}
+
 fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
     match reading {
         Reading::Maintenance(seen) => {
@@ -151,6 +181,8 @@ fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
             status.pod_network_seen = None;
             status.ignores_roles = None;
             status.running_image = None;
+            status.image_record = None;
+            status.installation = None;
             status.network_try = None;
         }
         Reading::Running(seen) => {

@@ -2,8 +2,9 @@
 
 use super::conclude::{halted, reported, said};
 use super::kinds::{Planner, Procedure, is_member, next_stage, planner};
-use super::policy::{is_automatic, is_withdrawn};
+use super::policy::is_automatic;
 use super::rules::{missing_cluster, obstacle};
+use super::withdrawal::{is_unwanted, is_withdrawn};
 use super::{Halt, Report, Settings, Snapshot};
 use crate::Next;
 use crate::procedure::{Job, Step, Terms};
@@ -126,7 +127,9 @@ fn turn(snapshot: &Snapshot, settings: &Settings) -> Result<Turn, Halt> {
 /// Ends an automatic upgrade to a version that the spec of its cluster no longer has.
 fn withdrawn(snapshot: &Snapshot) -> Report {
     let mut draft = snapshot.draft();
-    draft.machines().retain(|it| it.phase != Pending);
+    draft
+        .machines()
+        .retain(|it| !matches!(it.phase, Pending | InProgress));
     let text = "the upgrade has stopped, because the TalosCluster no longer asks for it. Machines that are upgraded keep their version";
     draft.completed(text).report(Next::OnEvent)
 }
@@ -215,9 +218,13 @@ fn job(
     };
     let since = entry.recorded_at.as_ref().or(entry.started_at.as_ref());
     let (mut entry, mut steps) = (entry.clone(), planner.steps());
-    // A person has put the machine on hold since the start. Unless it has got a request, it is only uncordoned.
+    // A person has put the machine on hold since the start, or has changed the version. Unless it has got a request, it is only uncordoned.
+    let is_reverted = snapshot.operation.spec.talos_upgrade.is_some() && is_unwanted(snapshot);
+    let reverted =
+        is_reverted.then(|| "the TalosCluster no longer asks for this version".to_owned());
     if let Some(why) = planner
         .hold(machine)
+        .or(reverted)
         .filter(|_| entry.recorded_request.is_none())
     {
         (entry.step, entry.message, steps) = (None, Some(why), vec![Step::Uncordon]);
@@ -230,6 +237,7 @@ fn job(
         terms: Terms {
             awaits_bootstrap: awaits_bootstrap(cluster),
             is_rollout: snapshot.operation.spec.is_rollout(),
+            cycles_power: snapshot.operation.spec.cycles_power(),
             is_unasked: is_automatic(&snapshot.operation),
             ..planner.terms()
         },

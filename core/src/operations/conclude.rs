@@ -9,7 +9,7 @@ use crate::procedure::{Progress, State, Step};
 use crate::text::{LINE_MAX, shorten};
 use crate::{Next, Recorded};
 use ichor_crds::MachineOperationPhase::{InProgress, Pending};
-use ichor_crds::conditions::operation::IN_PROGRESS;
+use ichor_crds::conditions::{operation::IN_PROGRESS, reclaim::UNREACHABLE};
 use ichor_crds::{MachineOperationStatus, TalosOperation, TalosOperationStatus};
 use std::time::Duration;
 
@@ -60,7 +60,10 @@ pub fn conclude<F>(snapshot: &Snapshot, all: Vec<Progress<F>>, settings: &Settin
             .iter()
             .any(|it| entry.step.as_deref() == Some(it.name()));
         match state {
-            State::Halted(halt) if is_rollout => halts.push(noted(&mut entry, halt)),
+            State::Halted(halt) if is_rollout => {
+                let halt = with_remedy(&snapshot.operation, &entry, halt);
+                halts.push(noted(&mut entry, halt));
+            }
             State::Halted(halt) => halts.push(halt),
             State::Requests(order) => orders.push((entry.name.clone(), order)),
             State::Watching | State::Moved(_) => again.push(settings.watch),
@@ -91,6 +94,21 @@ pub fn conclude<F>(snapshot: &Snapshot, all: Vec<Progress<F>>, settings: &Settin
             Next::After(again.unwrap_or(settings.watch)),
         ),
     }))
+}
+
+/// Says how an upgrade goes on without a machine that does not answer. A hold has no effect after a request.
+fn with_remedy(operation: &TalosOperation, entry: &MachineOperationStatus, halt: Halt) -> Halt {
+    let can_be_held = operation.spec.is_upgrade_of_machines() && entry.recorded_request.is_none();
+    match halt {
+        Halt::Wait(wait) if can_be_held && wait.reason == UNREACHABLE => Halt::wait(
+            UNREACHABLE,
+            format!(
+                "{}. To skip the machine, set spec.upgradeHold of its TalosMachine",
+                wait.message
+            ),
+        ),
+        halt => halt,
+    }
 }
 
 /// Notes a halt in the entry of its machine, and returns it with the name of the machine.

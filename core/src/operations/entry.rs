@@ -1,6 +1,7 @@
 //! Decides whether an operation may continue (record 0095): a failed step runs again once for each request of a person.
 
 use super::policy::is_automatic;
+use super::withdrawal::is_withdrawn;
 use super::{CONSENT, Halt, Report, Snapshot, in_progress};
 use crate::Next;
 use crate::time::{elapsed, in_words};
@@ -53,6 +54,8 @@ pub fn entry(snapshot: &Snapshot) -> Entry {
         (true, true) if !is_paused && !is_deleted => {
             Entry::Retry(snapshot.draft().retried().finish())
         }
+        // It ends without another step, so it needs no consent.
+        (true, _) if is_withdrawn(snapshot, &status.machines) => Entry::Continue,
         (true, _) => stop,
         // "a `true` on an operation that is not waiting on a failure is removed … without running anything".
         (false, true) => Entry::RemoveRetry,

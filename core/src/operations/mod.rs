@@ -26,6 +26,7 @@ pub(crate) mod tests;
 mod transition;
 #[cfg(test)]
 mod vip_tests;
+mod withdrawal;
 
 pub use crate::procedure::{Halt, Presence, Wait};
 pub use batch::{Turn, needed, next};

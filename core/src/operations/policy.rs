@@ -1,24 +1,28 @@
 //! Decides which upgrade follows from the specs of a cluster with `upgradePolicy: automatic`.
 //!
 //! A goal is a version with its installer image. The status of the cluster keeps each goal for which an operation was started, or that needed
-//! none, for as long as the specs have it. So only a change of the specs starts an operation.
+//! none, for as long as the specs have it. So only a change of the specs starts an operation, or a machine that joins late or whose hold ends.
 
-use super::Snapshot;
-use super::kinds::{hold, talos_goal};
+use super::kinds::hold;
+use crate::image::{Installer, Source, Upgrade};
 use crate::operation::is_over;
+use crate::skew::{self, Product, Running};
 use crate::text::{hash, namespace_flag};
 use crate::version::{Minor, is_older};
+use ichor_crds::conditions::VERSIONS_DIFFER;
 use ichor_crds::{
-    AUTOMATIC, AutomaticUpgrade, KubernetesUpgrade, MachineOperationPhase, MachineOperationStatus,
-    OperationKind, TalosCluster, TalosMachine, TalosOperation, TalosOperationSpec, TalosUpgrade,
-    UpgradePolicy, YES,
+    AUTOMATIC, AutomaticUpgrade, KubernetesUpgrade, MachineOperationPhase, OperationKind,
+    TalosCluster, TalosMachine, TalosOperation, TalosOperationSpec, TalosUpgrade, UpgradePolicy,
+    YES,
 };
-use ichor_machineconfig::without_variant;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
 use std::collections::BTreeMap;
 
 /// Maximum number of skipped machines in a record.
 const HELD_MAX: usize = 64;
+/// Ends the prefix in the name of an operation to a version on the way to that of the spec.
+pub(super) const CATCH_UP: &str = "catch-up-";
 
 /// What the policy does now.
 #[derive(Debug, Default)]
@@ -33,12 +37,89 @@ pub struct Decision {
 
 /// What the specs ask of the machines, for Talos or Kubernetes.
 struct Wish<'a> {
-    spec: TalosOperationSpec,
+    product: Product,
+    version: &'a str,
     /// The machines that do not run each goal.
     goals: BTreeMap<String, Vec<&'a TalosMachine>>,
+    /// The version that the oldest machines need first [no-skipped-minors].
+    step: Option<String>,
     is_downgrade: bool,
-    /// Whether the target works with what the machines run of the other one.
+    /// Whether the next version works with what the machines run of the other product.
     is_compatible: bool,
+}
+
+impl<'a> Wish<'a> {
+    fn new(product: Product, cluster: &'a TalosCluster, machines: &[&'a TalosMachine]) -> Self {
+        let (version, goals) = match product {
+            Product::Talos => (&cluster.spec.talos_version, talos_goals(cluster, machines)),
+            Product::Kubernetes => (
+                &cluster.spec.kubernetes_version,
+                kubernetes_goals(cluster, machines),
+            ),
+        };
+        let free = machines.iter().filter(|it| hold(it).is_none());
+        let free: Vec<_> = free.map(|it| Running::of(it)).collect();
+        let step = skew::next_step(product, &free, version);
+        let next = Minor::of(step.as_ref().unwrap_or(version));
+        let mut running = free.iter().filter_map(|it| it.version(product));
+        Self {
+            product,
+            version,
+            goals,
+            step,
+            is_downgrade: running.any(|it| is_older(version, it)),
+            is_compatible: next.is_none_or(|it| skew::refusals(product, &free, it).is_empty()),
+        }
+    }
+
+    fn both(cluster: &'a TalosCluster, machines: &[&'a TalosMachine]) -> [Self; 2] {
+        [Product::Talos, Product::Kubernetes].map(|it| Self::new(it, cluster, machines))
+    }
+
+    /// Returns the goal of its step. It is kept only until the oldest machines have made that.
+    fn step_goal(&self) -> Option<String> {
+        let (name, step) = (self.product.name(), self.step.as_ref()?);
+        Some(format!("{name} {step} on the way to {}", self.version))
+    }
+
+    /// Returns the request for the next version.
+    fn spec(&self, cluster: &TalosCluster) -> TalosOperationSpec {
+        let version = self.step.as_deref().unwrap_or(self.version).to_owned();
+        let new = |kind| TalosOperationSpec::new(&cluster.name_any(), kind);
+        match self.product {
+            Product::Talos => TalosOperationSpec {
+                talos_upgrade: Some(TalosUpgrade {
+                    version,
+                    ..TalosUpgrade::default()
+                }),
+                ..new(OperationKind::TalosUpgrade)
+            },
+            Product::Kubernetes => TalosOperationSpec {
+                kubernetes_upgrade: Some(KubernetesUpgrade {
+                    version,
+                    max_unavailable: None,
+                }),
+                ..new(OperationKind::KubernetesUpgrade)
+            },
+        }
+    }
+
+    /// Notes that an operation carries out the step, or else the goals.
+    fn note_start(&self, handled: &mut Vec<AutomaticUpgrade>, operation: &str) {
+        let goals = match self.step_goal() {
+            Some(goal) => vec![record(&goal, &[])],
+            None => self.records().collect(),
+        };
+        for mut goal in goals {
+            goal.operation = Some(operation.to_owned());
+            handled.retain(|it| it.goal != goal.goal);
+            handled.push(goal);
+        }
+    }
+
+    fn records(&self) -> impl Iterator<Item = AutomaticUpgrade> {
+        self.goals.iter().map(|(goal, left)| record(goal, left))
+    }
 }
 
 /// Decides for a cluster with these machines and operations.
@@ -66,19 +147,24 @@ pub fn decide(
             ..Decision::default()
         };
     }
-    let mut wishes = [
-        for_talos(cluster, &joined),
-        for_kubernetes(cluster, &joined),
-    ];
+    let mut wishes = Wish::both(cluster, &joined);
     // After a restore, a machine has no version until it is read again.
     let asked = all_handled(cluster, machines).unwrap_or_default();
-    handled.retain(|it| asked.iter().any(|asked| asked.goal == it.goal));
-    for (goal, left) in wishes.iter().flat_map(|it| &it.goals) {
-        if left.is_empty() && handled.iter().all(|it| it.goal != *goal) {
-            handled.push(record(goal, None));
+    let steps: Vec<_> = wishes.iter().filter_map(Wish::step_goal).collect();
+    handled
+        .retain(|it| asked.iter().any(|asked| asked.goal == it.goal) || steps.contains(&it.goal));
+    if was_refused_before(cluster) {
+        for record in wishes.iter().flat_map(Wish::records) {
+            handled.retain(|it| it.goal != record.goal);
+            handled.push(record);
         }
     }
-    remember(&mut handled, &wishes, operations);
+    for (goal, left) in wishes.iter().flat_map(|it| &it.goals) {
+        if left.is_empty() && handled.iter().all(|it| it.goal != *goal) {
+            handled.push(record(goal, &[]));
+        }
+    }
+    remember(cluster, &mut handled, &wishes, operations);
     let mut outdated = wishes.iter().flat_map(|it| it.goals.values()).flatten();
     let on_hold = outdated.find(|it| hold(it).is_some()).map(|it| {
         let name = it.spec.hostname.clone().unwrap_or_else(|| it.name_any());
@@ -115,13 +201,8 @@ pub fn decide(
         }
         (Some(wish), None) => {
             let operation = operation(cluster, wish, &handled);
-            handled.retain(|it| !wish.goals.contains_key(&it.goal));
             let name = operation.name_any();
-            handled.extend(
-                wish.goals
-                    .keys()
-                    .map(|goal| record(goal, Some(name.clone()))),
-            );
+            wish.note_start(&mut handled, &name);
             start = Some(operation);
             Some(format!(
                 "an operation is not finished (ichor operation show {name}{flag})"
@@ -145,26 +226,40 @@ pub(crate) fn all_handled(
         .copied()
         .filter(|it| it.is_approved())
         .collect();
-    let wishes = [
-        for_talos(cluster, &approved),
-        for_kubernetes(cluster, &approved),
-    ];
-    let goals = wishes.iter().flat_map(|it| it.goals.keys());
+    let wishes = Wish::both(cluster, &approved);
     (cluster.spec.upgrade_policy == Some(UpgradePolicy::Automatic))
-        .then(|| goals.map(|goal| record(goal, None)).collect())
+        .then(|| wishes.iter().flat_map(Wish::records).collect())
 }
 
-fn record(goal: &str, operation: Option<String>) -> AutomaticUpgrade {
-    let (goal, held) = (goal.to_owned(), Vec::new());
+/// Returns the record of a goal that these machines do not run yet.
+fn record(goal: &str, left: &[&TalosMachine]) -> AutomaticUpgrade {
     AutomaticUpgrade {
-        goal,
-        operation,
-        held,
+        goal: goal.to_owned(),
+        last_joined_at: left.iter().filter_map(|it| joined_at(it)).max().cloned(),
+        ..AutomaticUpgrade::default()
     }
+}
+
+fn joined_at(machine: &TalosMachine) -> Option<&Time> {
+    machine.status.as_ref()?.joined_at.as_ref()
+}
+
+/// Whether admission has refused the operation that Ichor 0.2.0 wanted for this spec, because that release could not let a machine catch up.
+/// An upgrade of Ichor starts no operation, so the difference waits for a person.
+fn was_refused_before(cluster: &TalosCluster) -> bool {
+    let mut conditions = cluster.status.iter().flat_map(|it| &it.conditions);
+    conditions.any(|it| {
+        it.type_ == VERSIONS_DIFFER
+            && it.observed_generation == cluster.metadata.generation
+            && it
+                .message
+                .starts_with("the upgrade policy cannot start its operation")
+    })
 }
 
 /// Updates the records from the operations. The process that has created one may not have written the status.
 fn remember(
+    cluster: &TalosCluster,
     handled: &mut Vec<AutomaticUpgrade>,
     wishes: &[Wish<'_>],
     operations: &[&TalosOperation],
@@ -172,12 +267,9 @@ fn remember(
     for operation in operations.iter().filter(|it| is_automatic(it)) {
         let name = &operation.metadata.name;
         if !is_over(operation) && handled.iter().all(|it| it.operation != *name) {
-            let wishes = wishes
-                .iter()
-                .filter(|it| asks_for(&it.spec, &operation.spec));
-            for goal in wishes.flat_map(|it| it.goals.keys()) {
-                handled.retain(|it| it.goal != *goal);
-                handled.push(record(goal, name.clone()));
+            let is_started = |it: &&Wish<'_>| asks_for(&it.spec(cluster), &operation.spec);
+            for wish in wishes.iter().filter(is_started) {
+                wish.note_start(handled, &operation.name_any());
             }
         }
         let entries = operation.status.iter().flat_map(|it| &it.machines);
@@ -193,13 +285,18 @@ fn remember(
     }
 }
 
-/// Whether a machine needs a goal that was not handled, or was on hold then.
+/// Whether a machine needs a goal that was not handled, or was on hold or had not joined then. Each step on its way is started once.
 fn is_new(wish: &Wish<'_>, handled: &[AutomaticUpgrade]) -> bool {
-    wish.goals.iter().any(|(goal, left)| {
-        let record = handled.iter().find(|it| it.goal == *goal);
-        left.iter()
-            .any(|machine| record.is_none_or(|it| it.held.contains(&machine.name_any())))
-    })
+    let record = |goal: &String| handled.iter().find(|it| it.goal == *goal);
+    let is_owed = wish.goals.iter().any(|(goal, left)| {
+        left.iter().any(|machine| {
+            record(goal).is_none_or(|it| {
+                it.held.contains(&machine.name_any())
+                    || joined_at(machine) > it.last_joined_at.as_ref()
+            })
+        })
+    });
+    is_owed && wish.step_goal().is_none_or(|goal| record(&goal).is_none())
 }
 
 /// Its name follows from what was known, so that two processes cannot create two.
@@ -208,11 +305,8 @@ fn operation(
     wish: &Wish<'_>,
     handled: &[AutomaticUpgrade],
 ) -> TalosOperation {
-    let prefix = if wish.spec.kind == OperationKind::TalosUpgrade {
-        "talos-upgrade-"
-    } else {
-        "kubernetes-upgrade-"
-    };
+    let purpose = wish.step.as_ref().map_or("upgrade-", |_| CATCH_UP);
+    let prefix = format!("{}-{purpose}", wish.product.name().to_lowercase());
     let left: BTreeMap<_, _> = wish
         .goals
         .values()
@@ -220,105 +314,68 @@ fn operation(
         .map(|it| (&it.metadata.name, it.metadata.generation))
         .collect();
     let id = short_hash(&format!(
-        "{:?} {:?} {handled:?} {left:?}",
-        cluster.metadata.uid, cluster.metadata.generation
+        "{:?} {:?} {:?} {handled:?} {left:?}",
+        cluster.metadata.uid, cluster.metadata.generation, wish.step
     ));
-    let mut operation = TalosOperation::new(&format!("{prefix}{id}"), wish.spec.clone());
+    let mut operation = TalosOperation::new(&format!("{prefix}{id}"), wish.spec(cluster));
     // Only then is it deleted after `--operation-history`.
-    operation.metadata.generate_name = Some(prefix.to_owned());
+    operation.metadata.generate_name = Some(prefix);
     operation
         .labels_mut()
         .insert(AUTOMATIC.to_owned(), YES.to_owned());
     operation
 }
 
-fn for_talos<'a>(cluster: &TalosCluster, machines: &[&'a TalosMachine]) -> Wish<'a> {
+fn talos_goals<'a>(
+    cluster: &TalosCluster,
+    machines: &[&'a TalosMachine],
+) -> BTreeMap<String, Vec<&'a TalosMachine>> {
     let version = &cluster.spec.talos_version;
-    let block = TalosUpgrade {
-        version: version.clone(),
-        ..TalosUpgrade::default()
-    };
     let mut goals: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for machine in machines {
-        let upgrade = talos_goal(&block, cluster, machine);
-        let runs = machine
-            .status
-            .as_ref()
-            .and_then(|it| it.running_image.as_deref());
-        let is_reached = match (&upgrade, runs) {
-            (Ok(upgrade), Some(runs)) => {
-                upgrade.is_reached(talos(machine).unwrap_or_default(), runs)
-            }
-            _ => talos(machine) == Some(version),
-        };
-        let image = upgrade
-            .map_or_else(Some, |it| it.image)
-            .map(|it| format!(" {}", short_hash(&it)));
         let left = goals
-            .entry(format!("Talos {version}{}", image.unwrap_or_default()))
+            .entry(talos_goal(cluster, machine, version))
             .or_default();
-        left.extend((!is_reached).then_some(*machine));
+        left.extend((!has_talos(cluster, machine, version)).then_some(*machine));
     }
-    let mut spec = TalosOperationSpec::new(&cluster.name_any(), OperationKind::TalosUpgrade);
-    spec.talos_upgrade = Some(block);
-    let mut free = machines.iter().filter(|it| hold(it).is_none());
-    Wish {
-        spec,
-        goals,
-        is_downgrade: free
-            .clone()
-            .filter_map(|it| talos(it))
-            .any(|it| is_older(version, it)),
-        is_compatible: free.all(|it| works(Some(version), kubernetes(it))),
+    goals
+}
+
+/// Whether a machine needs no upgrade to a version. An image that nobody has asked for starts none [keep-what-runs].
+fn has_talos(cluster: &TalosCluster, machine: &TalosMachine, version: &str) -> bool {
+    let upgrade = Upgrade::new(version, None, machine, &cluster.spec).ok();
+    let runs = machine.status.as_ref();
+    let runs = runs.and_then(|it| it.running_image.as_deref());
+    match upgrade.filter(Upgrade::is_requested).zip(runs) {
+        Some((upgrade, runs)) => upgrade.is_reached(talos(machine).unwrap_or_default(), runs),
+        None => talos(machine) == Some(version),
     }
 }
 
-fn for_kubernetes<'a>(cluster: &TalosCluster, machines: &[&'a TalosMachine]) -> Wish<'a> {
+/// Names the goal of a machine. Statuses keep the name, so it must be the same in every release.
+fn talos_goal(cluster: &TalosCluster, machine: &TalosMachine, version: &str) -> String {
+    let image = match Source::of(&machine.spec, &cluster.spec) {
+        Ok(None) => return format!("Talos {version}"),
+        Ok(Some(Source::Image(image))) => Installer::parse(&image).at_version(version),
+        Ok(Some(schematic)) => Ok(schematic.identity()),
+        Err(why) => Err(why),
+    };
+    let (Ok(text) | Err(text)) = image;
+    format!("Talos {version} {}", short_hash(&text))
+}
+
+fn kubernetes_goals<'a>(
+    cluster: &TalosCluster,
+    machines: &[&'a TalosMachine],
+) -> BTreeMap<String, Vec<&'a TalosMachine>> {
     let version = &cluster.spec.kubernetes_version;
-    let left = machines
-        .iter()
-        .copied()
-        .filter(|it| kubernetes(it).is_some_and(|it| it != version));
-    let mut spec = TalosOperationSpec::new(&cluster.name_any(), OperationKind::KubernetesUpgrade);
-    spec.kubernetes_upgrade = Some(KubernetesUpgrade {
-        version: version.clone(),
-        max_unavailable: None,
-    });
-    let mut free = machines.iter().filter(|it| hold(it).is_none());
-    Wish {
-        spec,
-        goals: [(format!("Kubernetes {version}"), left.collect())].into(),
-        is_downgrade: free
-            .clone()
-            .filter_map(|it| kubernetes(it))
-            .any(|it| is_older(version, it)),
-        is_compatible: free.all(|it| works(talos(it), Some(version))),
-    }
+    let differs = |it: &&TalosMachine| Running::of(it).kubernetes.is_some_and(|it| it != version);
+    let left = machines.iter().copied().filter(differs);
+    [(format!("Kubernetes {version}"), left.collect())].into()
 }
 
-fn works(talos: Option<&str>, kubernetes: Option<&str>) -> bool {
-    let both = talos
-        .and_then(Minor::of)
-        .zip(kubernetes.and_then(Minor::of));
-    both.is_none_or(|(talos, kubernetes)| talos.runs(kubernetes))
-}
-
-/// A machine that has not joined its cluster reports the version that it has booted.
 fn talos(machine: &TalosMachine) -> Option<&str> {
-    let status = machine
-        .status
-        .as_ref()
-        .filter(|it| it.node_name.is_some() && it.stage.as_deref() != Some("maintenance"))?;
-    status.talos_version.as_deref()
-}
-
-fn kubernetes(machine: &TalosMachine) -> Option<&str> {
-    machine
-        .status
-        .as_ref()?
-        .kubernetes_version
-        .as_deref()
-        .map(without_variant)
+    Running::joined(machine)?.talos
 }
 
 fn short_hash(text: &str) -> String {
@@ -333,42 +390,6 @@ fn asks_for(wish: &TalosOperationSpec, started: &TalosOperationSpec) -> bool {
 /// Whether Ichor has started the operation by itself.
 pub(super) fn is_automatic(operation: &TalosOperation) -> bool {
     operation.spec.is_rollout() && operation.labels().contains_key(AUTOMATIC)
-}
-
-/// Whether the cluster no longer asks for an automatic upgrade, and no machine is in progress.
-pub(super) fn is_withdrawn(snapshot: &Snapshot, entries: &[MachineOperationStatus]) -> bool {
-    let Some(cluster) = snapshot.cluster.as_ref().filter(|_| {
-        is_automatic(&snapshot.operation) && snapshot.operation.spec.cilium_upgrade.is_none()
-    }) else {
-        return false;
-    };
-    let (spec, wanted) = (&snapshot.operation.spec, &cluster.spec);
-    let is_wanted = spec
-        .talos_upgrade
-        .as_ref()
-        .is_some_and(|it| it.version == wanted.talos_version)
-        || spec
-            .kubernetes_upgrade
-            .as_ref()
-            .is_some_and(|it| it.version == wanted.kubernetes_version);
-    let is_idle = entries
-        .iter()
-        .all(|it| it.phase != MachineOperationPhase::InProgress);
-    // The statuses have only the versions of the kubelets, so nothing would report a control plane that is upgraded in part.
-    let has_changed = entries
-        .iter()
-        .any(|it| it.phase == MachineOperationPhase::Completed);
-    let may_stop = match snapshot
-        .operation
-        .status
-        .as_ref()
-        .and_then(|it| it.stage.as_deref())
-    {
-        None | Some("APIs" | "images" | "manifests") => true,
-        Some("kube-apiserver") => !has_changed,
-        Some(stage) => stage == "kubelet" && has_changed,
-    };
-    is_idle && may_stop && !(is_wanted && wanted.upgrade_policy == Some(UpgradePolicy::Automatic))
 }
 
 #[cfg(test)]

@@ -2,7 +2,8 @@
 
 use super::*;
 use crate::operations::tests::{SETTINGS, begun, machine, snapshot};
-use crate::operations::{Turn, next};
+use crate::operations::withdrawal::is_withdrawn;
+use crate::operations::{Entry, Turn, entry, next};
 use ichor_crds::{OperationPhase, TalosOperationStatus};
 use serde_json::json;
 
@@ -37,8 +38,38 @@ impl World {
     }
 
     fn run(&mut self, at: usize, [talos, kubernetes]: [&str; 2]) {
-        let status = json!({"nodeName": "a", "talosVersion": talos, "kubernetesVersion": kubernetes, "runningImage": {"schematic": "a".repeat(64)}});
+        let status = json!({"nodeName": "a", "talosVersion": talos, "kubernetesVersion": kubernetes, "imageRecord": {}, "runningImage": {"schematic": "a".repeat(64)}});
+        let joined_at = self.machines[at]
+            .status
+            .as_ref()
+            .and_then(|it| it.joined_at.clone());
         self.machines[at].status = serde_json::from_value(status).expect("a status");
+        self.machines[at].status.get_or_insert_default().joined_at = joined_at;
+    }
+
+    /// Carries out each operation that the policy starts, and returns their versions.
+    fn converge(&mut self) -> Vec<String> {
+        let mut versions = Vec::new();
+        while self.reconcile().ends_with("Upgrade") {
+            let operation = self.operations.last_mut().expect("an operation");
+            operation.status.get_or_insert_default().phase = OperationPhase::Completed;
+            let spec = operation.spec.clone();
+            let talos = spec.talos_upgrade.map(|it| (0, it.version));
+            let (product, version) = talos
+                .or(spec.kubernetes_upgrade.map(|it| (1, it.version)))
+                .expect("a version");
+            for at in 0..self.machines.len() {
+                let runs = Running::of(&self.machines[at]);
+                let mut runs =
+                    [runs.talos, runs.kubernetes].map(|it| it.unwrap_or_default().to_owned());
+                if is_older(&runs[product], &version) {
+                    runs[product].clone_from(&version);
+                    self.run(at, runs.each_ref().map(String::as_str));
+                }
+            }
+            versions.push(version);
+        }
+        versions
     }
 
     fn decision(&self) -> Decision {
@@ -215,5 +246,114 @@ fn a_reverted_upgrade_of_kubernetes_does_not_end_inside_the_control_plane() {
             want,
             "{stage} {phase}"
         );
+    }
+}
+
+#[test]
+fn a_machine_that_joins_late_catches_up_one_minor_release_at_a_time() {
+    for (joined_at, want) in [
+        (Some("2026-01-01T00:00:00Z"), "v1.12.11 v1.13.9 v1.14.3"),
+        // It has joined before Ichor noted that, and an upgrade of Ichor starts nothing.
+        (None, ""),
+    ] {
+        let mut world = World::new(OLD, NEW);
+        assert_eq!(world.converge(), ["v1.14.3"]);
+        world.machines.push(machine("c", "worker-2", "worker"));
+        world.run(2, ["v1.11.5", NEW[1]]);
+        world.machines[2].status.get_or_insert_default().joined_at =
+            serde_json::from_value(json!(joined_at)).expect("a time");
+        assert_eq!(world.converge().join(" "), want);
+        let names: std::collections::BTreeSet<_> = world
+            .operations
+            .iter()
+            .map(TalosOperation::name_any)
+            .collect();
+        assert_eq!(names.len(), world.operations.len());
+    }
+}
+
+#[test]
+fn a_machine_that_was_held_for_a_year_catches_up_with_both_products() {
+    let wanted = ["v1.14.3", "v1.34.2"];
+    let mut world = World::new(wanted, wanted);
+    world.run(1, ["v1.12.4", "v1.31.1"]);
+    assert_eq!(
+        world.converge().join(" "),
+        "v1.13.9 v1.32.0 v1.14.3 v1.33.0 v1.34.2"
+    );
+}
+
+#[test]
+fn a_deleted_step_is_not_started_again() {
+    let mut world = World::new(NEW, NEW);
+    world.run(1, ["v1.12.4", NEW[1]]);
+    assert_eq!(world.reconcile(), "TalosUpgrade");
+    let mut snapshot = snapshot(OperationKind::Reboot);
+    (snapshot.operation, snapshot.cluster) =
+        (world.operations.remove(0), Some(world.cluster.clone()));
+    assert!(!is_withdrawn(&snapshot, &[]));
+    assert!(world.reconcile().contains("does not start again"));
+}
+
+#[test]
+fn an_upgrade_of_ichor_starts_nothing() {
+    // Nobody has asked for the image, although the machines would lose nothing.
+    let mut world = World::new(OLD, OLD);
+    world.cluster.spec.install_image = Some(format!("f.example/installer/{}", "b".repeat(64)));
+    for machine in &mut world.machines {
+        let status = machine.status.get_or_insert_default();
+        (status.image_record, status.running_image) = (None, Some(Box::default()));
+    }
+    assert_eq!(world.reconcile(), "");
+
+    let mut world = World::new(NEW, NEW);
+    world.run(1, ["v1.12.4", NEW[1]]);
+    let refused = json!({"conditions": [{
+        "type": "VersionsDiffer", "status": "True", "reason": "VersionsDiffer", "lastTransitionTime": "2026-01-01T00:00:00Z",
+        "observedGeneration": world.cluster.metadata.generation, "message": "the upgrade policy cannot start its operation (skips a minor release)",
+    }]});
+    world.cluster.status = serde_json::from_value(refused).expect("a status");
+    assert!(world.reconcile().contains("does not start again"));
+    world
+        .cluster
+        .status
+        .get_or_insert_default()
+        .conditions
+        .clear();
+    assert!(world.reconcile().contains("does not start again"));
+}
+
+#[test]
+fn a_failed_upgrade_ends_after_a_correction_unless_its_machine_has_changed() {
+    for (wanted, step, cordoned, ends) in [
+        (NEW, "pulling the image", false, false),
+        (OLD, "pulling the image", false, true),
+        (OLD, "pulling the image", true, false),
+        (OLD, "installing", true, false),
+    ] {
+        let mut world = World::new(OLD, NEW);
+        world.reconcile();
+        world.want(wanted);
+        let mut snapshot = snapshot(OperationKind::Reboot);
+        (snapshot.operation, snapshot.cluster) = (world.operations.remove(0), Some(world.cluster));
+        let machine = json!({"name": "a", "phase": "InProgress", "step": step, "cordoned": cordoned, "failed": true});
+        let status =
+            json!({"phase": "Paused", "failureReason": "it failed", "machines": [machine]});
+        snapshot.operation.status = serde_json::from_value(status).expect("a status");
+        assert_eq!(
+            entry(&snapshot) == Entry::Continue,
+            ends,
+            "{wanted:?} {step}"
+        );
+        if ends {
+            let status = match next(&snapshot, &SETTINGS) {
+                Turn::Report(report) => report.status.expect("a status"),
+                other => panic!("{other:?}"),
+            };
+            assert_eq!(
+                (status.phase, status.failure_reason),
+                (OperationPhase::Completed, None)
+            );
+        }
     }
 }

@@ -239,6 +239,7 @@ impl Draft {
     pub(super) fn completed(mut self, result: &str) -> Self {
         self.status.phase = OperationPhase::Completed;
         self.status.completed_at.get_or_insert(Time(self.now));
+        self.status.failure_reason = None;
         self.clear(WAITING);
         self.clear(FAILED);
         self.set(COMPLETE, true, reason::COMPLETED, result);

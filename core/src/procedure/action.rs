@@ -3,6 +3,7 @@
 use super::halt::Halt;
 use super::job::Progress;
 use super::step::Step;
+use crate::image::Registration;
 use crate::version::Minor;
 use ichor_machineconfig::Component;
 
@@ -26,6 +27,8 @@ pub enum Action<F> {
         image: String,
         /// Whether the machine has the calls of v1.13.
         has_lifecycle: bool,
+        /// The schematic that its Image Factory must learn first.
+        registration: Option<Box<Registration>>,
     },
     /// Pull images of Kubernetes.
     Prepare(F, Vec<(Component, String)>),

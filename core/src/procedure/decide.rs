@@ -192,6 +192,7 @@ fn running<F>(job: &Job, step: Step, seen: &Running, fresh: F) -> Decided<F> {
                 call,
             }
         }
+        (Step::Reboot, _) if job.cycles_power() => Order::Power(fresh, Power::Cycle),
         (Step::Reboot, _) => Order::Power(fresh, Power::Reboot),
         // Its pods were evicted before.
         (Step::PowerOff, _) => Order::Power(fresh, Power::Shutdown { force: true }),

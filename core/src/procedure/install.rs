@@ -8,10 +8,11 @@ use super::halt::Halt;
 use super::job::{Job, Progress, State};
 use super::reading::Running;
 use super::step::Step;
-use super::upgrade::Upgrade;
+use crate::image::{EMPTY_SCHEMATIC, Installer, Upgrade};
 use crate::machine::InstallCall;
 use crate::time::{elapsed, in_words};
 use crate::version::{Minor, is_older};
+use ichor_crds::conditions::reclaim::NOT_READY;
 use ichor_crds::{InstallationRecord, MachineOperationStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -21,7 +22,17 @@ const LIFECYCLE: Minor = Minor::new(1, 13);
 /// Decides about what a machine has installed or booted. `None` if the step has yet to be made.
 pub(super) fn outcome<F>(job: &Job, step: Step, seen: &Running) -> Option<Decided<F>> {
     let upgrade = job.upgrade.as_ref()?;
-    let is_reached = upgrade.is_reached(&seen.version, &seen.image);
+    if lacks_extensions(job, seen) {
+        let text = "the machine is starting, and does not list its extensions yet";
+        return Some(Err(Halt::wait(NOT_READY, text)));
+    }
+    let is_reached = match &job.entry.image {
+        // The specs may have changed since the installation.
+        Some(image) if step == Step::Verify => {
+            seen.version == upgrade.version && has_schematic(image, seen)
+        }
+        _ => upgrade.is_reached(&seen.version, &seen.image),
+    };
     Some(Ok(match (step, installed(job, seen)) {
         (Step::Verify, _) if is_reached => job.after(step, job.entry.message.as_deref()).into(),
         (Step::Verify, _) => fallen_back(job, upgrade, seen).into(),
@@ -43,8 +54,41 @@ pub(super) fn outcome<F>(job: &Job, step: Step, seen: &Running) -> Option<Decide
             }
             job.watching(step, "the request is recorded").into()
         }
+        (Step::Drain | Step::Install | Step::Reboot, None)
+            if !step.is_recorded(&job.entry) && is_outdated(job, upgrade, seen) =>
+        {
+            let (entry, state) = (job.at(Step::PullImage, None), State::Advanced);
+            Progress { entry, state }.into()
+        }
         _ => return None,
     }))
+}
+
+/// Whether a machine that starts would be mistaken for one without a schematic.
+fn lacks_extensions(job: &Job, seen: &Running) -> bool {
+    let known = job.machine.status.as_ref();
+    let known = known.and_then(|it| it.running_image.as_ref()?.schematic.as_ref());
+    seen.stage.as_deref() == Some("booting") && seen.image.schematic.is_none() && known.is_some()
+}
+
+fn has_schematic(image: &str, seen: &Running) -> bool {
+    let runs = seen.image.schematic.as_deref().unwrap_or(EMPTY_SCHEMATIC);
+    Installer::parse(image)
+        .schematic()
+        .is_none_or(|it| it == runs)
+}
+
+/// Whether the machine has pulled another image than it would get now. The specs have changed, or an earlier release of Ichor has chosen it.
+fn is_outdated(job: &Job, upgrade: &Upgrade, seen: &Running) -> bool {
+    let pulled = job.entry.image.as_ref();
+    pulled.is_some_and(|pulled| installer(upgrade, seen).as_ref() != Ok(pulled))
+}
+
+/// Chooses the installer, with the configuration that was just read.
+fn installer(upgrade: &Upgrade, seen: &Running) -> Result<String, String> {
+    let mut upgrade = upgrade.clone();
+    upgrade.configured.clone_from(&seen.settings.image);
+    upgrade.choose(&seen.image).map(|choice| choice.image)
 }
 
 /// Returns the installation that may have finished on this boot.
@@ -69,9 +113,10 @@ fn awaited<F>(job: &Job, record: &InstallationRecord) -> Progress<F> {
 
 /// Fails, so that a resume begins again on this boot.
 fn fallen_back<F>(job: &Job, upgrade: &Upgrade, seen: &Running) -> Progress<F> {
-    let runs = match upgrade.other_schematic(&seen.image) {
-        Some(_) if seen.version == upgrade.version => "another schematic",
-        _ => &seen.version,
+    let runs = if seen.version == upgrade.version {
+        "another schematic"
+    } else {
+        &seen.version
     };
     let why = format!(
         "after its reboot, the machine runs {runs} instead of {}: Talos has fallen back, or has installed nothing. Check its console, and resume \
@@ -96,10 +141,16 @@ pub(super) fn pull<F>(job: &Job, seen: &Running, fresh: F) -> Decided<F> {
         .upgrade
         .as_ref()
         .ok_or_else(|| Halt::Fail("the operation is no upgrade".to_owned()))?;
-    let image = upgrade.installer(&seen.image).map_err(Halt::Fail)?;
-    upgrade
-        .check(&seen.version, &seen.image, &seen.settings)
-        .map_err(Halt::Fail)?;
+    let image = installer(upgrade, seen).map_err(Halt::Fail)?;
+    // The machine may have changed since the request was admitted.
+    if let Some((own, target)) = Minor::of(&seen.version).zip(Minor::of(&upgrade.version))
+        && (target < own || own.skips_minor(target))
+    {
+        return Err(Halt::Fail(format!(
+            "the machine runs {}, so {} is an older minor release or skips one. Delete the operation",
+            seen.version, upgrade.version
+        )));
+    }
     if job.terms.is_unasked && is_older(&upgrade.version, &seen.version) {
         let runs = &seen.version;
         return Err(Halt::Fail(format!(
@@ -114,7 +165,9 @@ pub(super) fn pull<F>(job: &Job, seen: &Running, fresh: F) -> Decided<F> {
     }
     if job.entry.image.as_ref() == Some(&image) {
         let has_lifecycle = has_lifecycle(seen);
+        let registration = upgrade.registration(&image, &seen.image);
         return Ok(Action::Pull {
+            registration: registration.cloned().map(Box::new),
             fresh,
             image,
             has_lifecycle,
@@ -157,6 +210,7 @@ pub(super) fn call(job: &Job, step: Step, seen: &Running) -> Option<InstallCall>
     match (step, has_lifecycle(seen)) {
         (Step::Install, true) => Some(InstallCall::Lifecycle),
         (Step::Reboot, false) => Some(InstallCall::Upgrade {
+            power_cycle: job.cycles_power(),
             force: voters.count() == 2,
         }),
         _ => None,
@@ -173,8 +227,12 @@ pub(super) fn record(job: &Job, seen: &Running) -> InstallationRecord {
     }
 }
 
+/// Whether this version of Talos has only the older call, which always drains the Node.
+pub fn always_drains(version: &str) -> bool {
+    Minor::of(version).is_some_and(|minor| minor < LIFECYCLE)
+}
+
 /// Only the older call passes `machine.install.extraKernelArgs` to the installer.
 fn has_lifecycle(seen: &Running) -> bool {
-    !seen.settings.has_kernel_args
-        && Minor::of(&seen.version).is_none_or(|minor| minor >= LIFECYCLE)
+    !seen.settings.has_kernel_args && !always_drains(&seen.version)
 }

@@ -2,7 +2,7 @@
 
 use super::halt::Halt;
 use super::step::{OLD_UPGRADE, Step};
-use super::upgrade::Upgrade;
+use crate::image::Upgrade;
 use crate::machine::Order;
 use crate::membership::is_running;
 use crate::text::{LINE_MAX, shorten};
@@ -46,6 +46,8 @@ pub struct Terms {
     pub is_unasked: bool,
     /// Other machines follow this one, or stop at the same time.
     pub is_rollout: bool,
+    /// The machine reboots through its firmware.
+    pub cycles_power: bool,
     /// The cluster is new, and has never had a Kubernetes API to wait for.
     pub awaits_bootstrap: bool,
     /// The version of Kubernetes that the cluster must run afterwards.
@@ -111,6 +113,11 @@ impl Job {
     /// Whether the machine reboots, and must be healthy again afterwards.
     pub fn reboots(&self) -> bool {
         self.steps.contains(&Step::Reboot)
+    }
+
+    /// Whether the request or the machine's spec rules out kexec.
+    pub(super) fn cycles_power(&self) -> bool {
+        self.terms.cycles_power || self.machine.spec.power_cycle == Some(true)
     }
 
     /// Whether the job waits while the endpoint or another API server is down [ask-the-api-server]. A machine that does not run may need the job

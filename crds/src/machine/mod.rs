@@ -4,7 +4,9 @@ mod network;
 mod status;
 
 pub use network::{MachineAddressing, MachineNetwork, Route};
-pub use status::{InstallationRecord, RebootRecord, TalosMachineStatus, TrialRecord, TryRecord};
+pub use status::{
+    ImageRecord, InstallationRecord, RebootRecord, TalosMachineStatus, TrialRecord, TryRecord,
+};
 
 use crate::{DriftPolicy, LocalReference, MachineIdentity};
 use kube::{CustomResource, KubeSchema};
@@ -108,6 +110,9 @@ pub struct TalosMachineSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub upgrade_hold: Option<String>,
+    /// Whether Ichor reboots this machine through its firmware instead of with kexec, also in upgrades (default false). Some boards hang after kexec.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub power_cycle: Option<bool>,
     /// Labels of the Kubernetes Node. A worker may have labels that its kubelet may set, and roles, such as node-role.kubernetes.io/storage, which Ichor sets.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 64, "additionalProperties" = {"type": "string", "maxLength": 63}))]
@@ -153,6 +158,7 @@ pub enum MachineRole {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("has(self.disk) != has(self.diskSelector)").message("exactly one of disk and diskSelector is required"))]
+#[x_kube(validation = Rule::new("!has(self.image) || !has(self.schematic)").message("image and schematic exclude each other; remove one of them").field_path(".schematic"))]
 pub struct Install {
     /// Path of the disk, such as /dev/sda.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -169,6 +175,10 @@ pub struct Install {
     #[schemars(length(min = 1, max = 512))]
     #[x_kube(validation = crate::rules::image())]
     pub image: Option<String>,
+    /// Schematic for this machine instead of the cluster's schematic or installImage, as a text in the format of the Image Factory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 8192))]
+    pub schematic: Option<String>,
 }
 
 /// A taint of a Kubernetes Node.
@@ -192,6 +202,14 @@ impl TalosMachine {
     /// Whether the machine is approved.
     pub fn is_approved(&self) -> bool {
         self.spec.approval == Approval::Approved
+    }
+
+    /// Whether upgrades skip the machine.
+    pub fn has_upgrade_hold(&self) -> bool {
+        self.spec
+            .upgrade_hold
+            .as_ref()
+            .is_some_and(|why| !why.is_empty())
     }
 
     /// The address of the machine's Talos API (record 0086): the observed one, if it was observed for the current

@@ -26,6 +26,9 @@ pub struct TalosMachineStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub node_name: Option<String>,
+    /// Time when Ichor first saw the machine run in its cluster. Absent if that was before Ichor 0.3.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub joined_at: Option<Time>,
     /// Machine stage as reported by Talos.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]
@@ -41,6 +44,9 @@ pub struct TalosMachineStatus {
     /// Image that the configured machine runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub running_image: Option<Box<BootImage>>,
+    /// What Ichor remembers to decide whether a person has asked for another image.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image_record: Option<Box<ImageRecord>>,
     /// Last installation by an upgrade. It is never repeated on the same boot, because that would overwrite the version to which Talos falls back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub installation: Option<Box<InstallationRecord>>,
@@ -220,4 +226,26 @@ pub struct InstallationRecord {
     /// Whether the installer failed, and may have written a part of the image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed: Option<bool>,
+}
+
+/// The images that the specs and the configuration of a machine name.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ImageRecord {
+    /// Image or schematic of the specs, without its tag, when Ichor first saw the machine or when the machine last ran it. Empty if they had none. Only other specs are a request that may remove an extension.
+    #[serde(default)]
+    #[schemars(length(max = 640))]
+    pub settled: String,
+    /// Installer image in the configuration of the machine. Talos reads it only for the first installation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 512))]
+    pub configured: Option<String>,
+    /// Installer image from which Ichor has last installed a version that the machine then ran.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 640))]
+    pub installed: Option<String>,
+    /// ID of the schematic that the machine reported after that installation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 256))]
+    pub installed_schematic: Option<String>,
 }

@@ -12,7 +12,7 @@ pub struct TalosUpgrade {
     #[schemars(length(max = 64))]
     #[x_kube(validation = crate::rules::version("v1.14.3"))]
     pub version: String,
-    /// Installer image. Without a tag, the version is used as the tag. The default is the image of each TalosMachine, else that of the cluster, else that of the schematic that the machine runs. Requires the verb update on the TalosCluster.
+    /// Installer image. Without a tag, the version is used as the tag. The default is the image or schematic of each TalosMachine, else that of the cluster. A machine keeps what it runs if it would lose something that no change of these specs has asked for. Requires the verb update on the TalosCluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
     #[x_kube(validation = crate::rules::image())]
@@ -24,6 +24,9 @@ pub struct TalosUpgrade {
     /// Machines to upgrade (default all approved machines of the cluster).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<MachineTarget>,
+    /// Reboots through the firmware instead of with kexec (default false).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub power_cycle: Option<bool>,
     /// Upgrades the machines without evicting their Pods first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub no_drain: Option<bool>,
@@ -130,6 +133,9 @@ pub struct NodeOperation {
     /// For remove: removes a machine that is gone, without wiping it. Power it off first: Kubernetes starts its Pods elsewhere, and its disk still contains the keys of the cluster. Refused while the machine responds, its Node is ready, or its etcd member is healthy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unreachable: Option<bool>,
+    /// For reboot: reboots through the firmware instead of with kexec (default false).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub power_cycle: Option<bool>,
     /// For reboot and powerOff: stops the machine without evicting its Pods first, for example while the Kubernetes API is down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub no_drain: Option<bool>,
@@ -149,6 +155,9 @@ pub struct RollingReboot {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100))]
     pub max_unavailable: Option<i32>,
+    /// Reboots through the firmware instead of with kexec (default false).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub power_cycle: Option<bool>,
     /// Reboots without evicting Pods first, for example while the Kubernetes API is down (default false).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub no_drain: Option<bool>,

@@ -61,6 +61,8 @@ use serde::{Deserialize, Serialize};
     validation = crate::rules::immutable_block("applyManifests"),
     validation = Rule::new("!has(self.node) || !has(self.node.noDrain) || self.kind in ['reboot', 'powerOff']")
         .message("node.noDrain is only for reboot and powerOff; remove the field"),
+    validation = Rule::new("!has(self.node) || !has(self.node.powerCycle) || self.kind == 'reboot'")
+        .message("node.powerCycle is only for reboot; remove the field"),
     validation = crate::rules::immutable_block("talosUpgrade"),
     validation = crate::rules::immutable_block("kubernetesUpgrade"),
     validation = crate::rules::immutable_block("ciliumUpgrade"),
@@ -83,7 +85,7 @@ pub struct TalosOperationSpec {
     pub cluster_ref: LocalReference,
     /// Kind of the operation: talosUpgrade, kubernetesUpgrade, applyManifests, ciliumUpgrade, etcdRestore, replaceControlPlane or shutdown, and for one machine reboot, reset, remove or powerOff. Immutable.
     pub kind: OperationKind,
-    /// Pauses the operation before the next machine. Set it to false to continue. A failed step runs again only with the annotation ichor.maesh.dev/retry=true.
+    /// Pauses the operation before its next request to a machine, such as an installation or a reboot. Set it to false to continue. A failed step runs again only with the annotation ichor.maesh.dev/retry=true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<bool>,
     /// Required for kind talosUpgrade. Immutable.
@@ -136,6 +138,21 @@ impl TalosOperationSpec {
             || self.talos_upgrade.is_some()
             || self.kubernetes_upgrade.is_some()
             || self.cilium_upgrade.is_some()
+    }
+
+    /// Whether the operation upgrades Talos or Kubernetes. It then skips machines with `upgradeHold`.
+    pub fn is_upgrade_of_machines(&self) -> bool {
+        self.talos_upgrade.is_some() || self.kubernetes_upgrade.is_some()
+    }
+
+    /// Whether the operation asks for reboots through the firmware.
+    pub fn cycles_power(&self) -> bool {
+        let flags = [
+            self.node.as_ref().and_then(|it| it.power_cycle),
+            self.rolling_reboot.as_ref().and_then(|it| it.power_cycle),
+            self.talos_upgrade.as_ref().and_then(|it| it.power_cycle),
+        ];
+        flags.contains(&Some(true))
     }
 
     /// Returns the machines that a rollout selects; `None` for all.

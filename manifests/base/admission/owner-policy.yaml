@@ -88,7 +88,7 @@ spec:
   policyName: ichor-images
   validationActions: [Deny, Audit]
 ---
-# The installer image of a machine gives root access to it, like the install image of its cluster. A machine keeps it when
+# The installer image or schematic of a machine gives root access to it, like the install image of its cluster. A machine keeps it when
 # it is approved, so the rule also applies before. The webhook checks the same
 # (webhook/src/kinds/talosmachines/image.rs).
 apiVersion: admissionregistration.k8s.io/v1
@@ -110,9 +110,10 @@ spec:
   matchConditions:
   - name: changes-image # or the cluster of a machine with an image
     expression: >-
-      request.operation == 'CREATE' ? object.spec.?install.?image.hasValue() :
+      request.operation == 'CREATE' ? object.spec.?install.?image.hasValue() || object.spec.?install.?schematic.hasValue() :
       object.spec.?install.?image != oldObject.spec.?install.?image ||
-      (object.spec.?install.?image.hasValue() && object.spec.?clusterRef != oldObject.spec.?clusterRef)
+      object.spec.?install.?schematic != oldObject.spec.?install.?schematic ||
+      ((object.spec.?install.?image.hasValue() || object.spec.?install.?schematic.hasValue()) && object.spec.?clusterRef != oldObject.spec.?clusterRef)
   validations:
   - expression: >-
       authorizer.group('ichor.maesh.dev').resource('talosclusters').namespace(request.namespace)

@@ -8,14 +8,10 @@ use k8s_openapi::api::core::v1::Secret;
 use object_store::aws::{AmazonS3, AmazonS3Builder};
 use object_store::client::{HttpClient, HttpConnector};
 use object_store::{ClientOptions, RetryConfig};
-use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 use std::error::Error;
-use std::sync::Arc;
 use std::time::Duration;
 
-/// Time limit for a connection.
-const CONNECT: Duration = Duration::from_secs(10);
 /// Time limit for the next bytes of an answer, including the upload of a part before it.
 const READ: Duration = Duration::from_mins(5);
 
@@ -133,28 +129,15 @@ impl Bucket {
             Some(pem) => drop(roots.add_parsable_certificates(
                 CertificateDer::pem_slice_iter(pem.as_bytes()).flatten(),
             )),
-            None => roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned()),
+            None => roots = crate::access::http::public_roots(),
         }
         if roots.is_empty() {
             return Err(StoreError::new(
                 "the CA of the store has no certificate in PEM",
             ));
         }
-        let tls = rustls::ClientConfig::builder_with_provider(Arc::new(
-            rustls::crypto::ring::default_provider(),
-        ));
-        let tls = tls
-            .with_safe_default_protocol_versions()
-            .map_err(|it| StoreError::new(it.to_string()))?;
-        reqwest::Client::builder()
-            .tls_backend_preconfigured(tls.with_root_certificates(roots).with_no_client_auth())
-            .dns_resolver(Resolver(self.allow_local_addresses))
-            .redirect(reqwest::redirect::Policy::none())
-            .user_agent(concat!("ichor/", env!("CARGO_PKG_VERSION")))
-            .connect_timeout(CONNECT)
-            .read_timeout(READ)
-            .build()
-            .map_err(|it| StoreError::new(it.to_string()))
+        crate::access::http::client(roots, self.allow_local_addresses, READ)
+            .map_err(StoreError::new)
     }
 }
 
@@ -164,18 +147,6 @@ struct Connector(reqwest::Client);
 impl HttpConnector for Connector {
     fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
         Ok(HttpClient::new(self.0.clone()))
-    }
-}
-
-/// Resolves names. The flag allows local addresses.
-struct Resolver(bool);
-
-impl Resolve for Resolver {
-    fn resolve(&self, name: Name) -> Resolving {
-        let allow_local = self.0;
-        Box::pin(async move {
-            Ok(Box::new(endpoint::resolve(name.as_str(), allow_local).await?) as Addrs)
-        })
     }
 }
 

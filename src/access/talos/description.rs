@@ -3,12 +3,15 @@
 use ichor_core::health::{Health, Node};
 use ichor_core::machine::{LinkDefect, OtherLink, Stage};
 use ichor_core::text::{field, remote};
+use ichor_core::version::Minor;
 use ichor_crds::text::bounded;
 use ichor_crds::{MachineIdentity, MachineRole};
 use ichor_talos::{Class, Connection, Identity, MachineType, Readiness, TalosError};
 
 /// Maximum number of MAC addresses in an identity.
 const MACS_MAX: usize = 64;
+/// The first version that reports why its installation has failed.
+const UNATTENDED_INSTALL: Minor = Minor::new(1, 14);
 
 /// What a machine reports about itself. Texts are unchanged unless a field says otherwise.
 #[derive(Clone, Debug)]
@@ -79,6 +82,17 @@ impl Description {
             connection.node_name(),
             connection.version()
         )?;
+        let stage = status.as_ref().map(|status| status.stage.to_string());
+        let mut health = health(status.unwrap_or_default());
+        // A machine whose installer has failed stays at this stage. The cause is only a hint, so an error does not fail the read.
+        if stage.as_deref() == Some("booting")
+            && Minor::of(&version.tag) >= Some(UNATTENDED_INSTALL)
+            && let Ok(Some(why)) = Box::pin(connection.installation_error()).await
+        {
+            health
+                .unmet
+                .insert(0, remote(&format!("installation: {why}")));
+        }
         Ok(Self {
             more_macs: identity.macs.len().saturating_sub(MACS_MAX),
             identity: machine_identity(&identity),
@@ -91,8 +105,8 @@ impl Description {
             version: version.tag,
             cluster_id: None,
             cluster_name: None,
-            stage: status.as_ref().map(|status| status.stage.to_string()),
-            health: health(status.unwrap_or_default()),
+            stage,
+            health,
             boot_id: id(boot_id),
             node_identity: None,
         })

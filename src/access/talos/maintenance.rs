@@ -9,6 +9,7 @@ use ichor_certs::Role;
 use ichor_core::Recorded;
 use ichor_core::configuration::Rendered;
 use ichor_core::disks::Disk;
+use ichor_core::image::Schematic;
 use ichor_core::machine::{Cause, ReadFailure};
 use ichor_core::machines::ConfigurationOrder;
 use ichor_core::text::field;
@@ -30,6 +31,8 @@ const NAMES_MAX: usize = 8;
 const CONTENTS_MAX: usize = 16;
 /// Maximum number of extensions in the CRD.
 const EXTENSIONS_MAX: usize = 16;
+/// Maximum length of a schematic in a status.
+const DEFINITION_MAX: usize = 8192;
 /// Maximum length of most texts about hardware in the CRD.
 const TEXT_MAX: usize = 256;
 
@@ -240,8 +243,14 @@ fn disk(seen: ichor_talos::HardwareDisk) -> Disk {
     }
 }
 
-pub(super) fn boot_image(seen: &ichor_talos::BootImage) -> BootImage {
+/// Describes an image for a status. A schematic that may contain secrets is left out [never-show-secrets].
+pub fn boot_image(seen: &ichor_talos::BootImage) -> BootImage {
+    let fits = |text: &&String| text.len() <= DEFINITION_MAX;
+    let definition = Some(&seen.definition).filter(fits);
+    let definition = definition.and_then(|text| Schematic::parse(text).ok());
+    let definition = definition.filter(|it| it.id() == seen.schematic);
     BootImage {
+        definition: definition.map(|it| it.text()),
         schematic: field(&seen.schematic, TEXT_MAX),
         factory: field(&seen.factory, TEXT_MAX),
         platform: field(&seen.platform, 64),

@@ -27,7 +27,7 @@ pub use components::control_plane;
 pub use failure::ReadError;
 pub use ichor_core::machines::node_of;
 pub use machines::{Login, Machine, Machines};
-pub use maintenance::{ClusterCheck, Maintenance, Probe};
+pub use maintenance::{ClusterCheck, Maintenance, Probe, boot_image};
 pub use moved::endpoint_addresses;
 pub use orders::{Fresh, restoring};
 pub use presence::Presence;

@@ -110,6 +110,7 @@ impl Machines {
                 tracing::info!(address = %connection.address(), ?request, "stopping the machine");
                 match request {
                     Power::Reboot => answer(connection.reboot().await, "the reboot"),
+                    Power::Cycle => answer(connection.power_cycle().await, "the reboot"),
                     Power::Shutdown { force } => {
                         answer(connection.shutdown(force).await, "the shutdown")
                     }
@@ -134,8 +135,9 @@ impl Machines {
                 let (connection, image) = (fresh.into_connection(&self.leader)?, &record.image);
                 tracing::info!(address = %connection.address(), image, ?call, "installing an image");
                 match call {
-                    InstallCall::Upgrade { force } => {
-                        answer(connection.upgrade(image, force).await, "the upgrade")
+                    InstallCall::Upgrade { force, power_cycle } => {
+                        let sent = connection.upgrade_with(image, force, power_cycle);
+                        answer(sent.await, "the upgrade")
                     }
                     InstallCall::Lifecycle => install(&connection, image).await,
                 }

@@ -248,10 +248,12 @@ impl<'a> Finder<'a> {
                 node.configuration(),
                 node.disks(),
                 node.addresses(),
+                node.boot_image(),
             )
         };
         let read = Box::pin(reads).await;
-        let (identity, hostname, version, text, disks, addresses) = read.map_err(Unread::Talos)?;
+        let (identity, hostname, version, text, disks, addresses, image) =
+            read.map_err(Unread::Talos)?;
         let config = Config::parse(&text.unwrap_or_default());
         let system = disks.into_iter().find(|it| it.system);
         let member = Member {
@@ -260,6 +262,8 @@ impl<'a> Finder<'a> {
             addresses: addresses.own,
             identity: machine_identity(&identity),
             talos_version: printable(&version.tag, NAME_MAX),
+            image: crate::access::boot_image(&image),
+            factory: ichor_core::text::field(&image.factory_url, 256),
             system_disk: system.map(|it| it.device),
             config: config.map_err(|error| Unread::Config(error.to_string()))?,
         };

@@ -93,7 +93,7 @@ pub async fn adopt(
 ) -> Result<Plan, AdoptError> {
     let kubernetes = Kubernetes { client, roots: &[] };
     let adoption = plan(Some(kubernetes), dialer, request).await?;
-    write(client, adoption).await
+    Box::pin(write(client, adoption)).await
 }
 
 /// Reads everything, and changes nothing. Without `kubernetes`, no objects are assumed to exist.

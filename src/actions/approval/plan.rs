@@ -203,17 +203,15 @@ impl ApprovalRequest {
                 Ok((disk, install))
             }
             stored => {
-                let selector = disks::stable_selector(disk, all).ok_or_else(|| {
+                let mut install = disks::stable_install(disk, all).ok_or_else(|| {
                     format!(
                         "{} cannot be distinguished from the other disks of the machine",
                         describe(&disk.hardware)
                     )
                 })?;
-                let install = Install {
-                    disk: None,
-                    disk_selector: Some(selector),
-                    image: stored.and_then(|install| install.image),
-                };
+                if let Some(stored) = stored {
+                    (install.image, install.schematic) = (stored.image, stored.schematic);
+                }
                 Ok((disk, install))
             }
         }

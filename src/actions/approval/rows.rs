@@ -24,14 +24,24 @@ pub fn hardware_rows(machine: &TalosMachine) -> Vec<Row> {
             values: hardware.disks.iter().map(describe).collect(),
         },
     ];
-    rows.extend(hardware.boot_image.as_ref().map(boot_image));
+    let booted =
+        status.filter(|it| it.node_name.is_none() || it.stage.as_deref() == Some("maintenance"));
+    let version = booted.and_then(|it| it.talos_version.as_deref());
+    rows.extend(
+        hardware
+            .boot_image
+            .as_ref()
+            .map(|it| boot_image(it, version)),
+    );
     rows
 }
 
-/// `metal, Secure Boot, factory.talos.dev, schematic 3765…`
-fn boot_image(image: &BootImage) -> Row {
+/// `Talos v1.14.3, metal, Secure Boot, factory.talos.dev, schematic 3765…`
+fn boot_image(image: &BootImage, version: Option<&str>) -> Row {
+    let version = version.map(|it| format!("Talos {it}"));
     let schematic = image.schematic.as_ref().map(|id| format!("schematic {id}"));
     let parts = [
+        version.as_deref(),
         image.platform.as_deref(),
         (image.secure_boot == Some(true)).then_some("Secure Boot"),
         image.factory.as_deref(),
@@ -49,7 +59,9 @@ impl Approval {
         let cluster = cluster.map_or("", |cluster| cluster.name.as_str());
         let hostname = spec.hostname.as_deref().map(visible);
         let install = spec.install.as_ref();
-        let image = install.and_then(|install| install.image.as_deref());
+        let schematic = install.and_then(|it| it.schematic.as_ref());
+        let schematic = schematic.map(|_| "the schematic of the machine");
+        let image = install.and_then(|it| it.image.as_deref()).or(schematic);
         let mut rows = vec![
             row("role", format!("{role}, cluster {cluster}")),
             row(

@@ -30,7 +30,9 @@ pub async fn read(client: &Client, mut machine: TalosMachine) -> Result<Objects,
         if let Ok(version) = kubernetes_version(&machine, &cluster, machines.iter()) {
             machine.status.get_or_insert_default().kubernetes_version = Some(version.to_owned());
         }
-        let image = install_image(&machine, &cluster, machines.iter());
+        let image = install_image(&machine, &cluster, machines.iter())
+            .ok()
+            .flatten();
         if let (Some(install), Some(image)) = (&mut machine.spec.install, image) {
             install.image = Some(image);
         }

@@ -8,7 +8,7 @@ use kube::api::Patch;
 use kube::{Client, ResourceExt as _};
 use serde_json::{Value, json};
 
-/// Pauses an operation before its next machine.
+/// Pauses an operation before its next request to a machine.
 pub async fn pause(
     client: &Client,
     operation: &TalosOperation,

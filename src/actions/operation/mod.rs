@@ -8,7 +8,7 @@ mod request;
 mod state;
 
 pub use change::{pause, resume};
-pub use preview::{Preview, preview};
+pub use preview::{MachineUpgrade, Preview, preview};
 pub use progress::{about, headline, steps};
 pub use request::{NodeRequest, new_operation, new_restore, refusal};
 pub use state::{State, failure, message};

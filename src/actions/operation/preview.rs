@@ -12,10 +12,10 @@ use anyhow::Context as _;
 use ichor_core::cluster::versions;
 use ichor_core::machines::node_of;
 use ichor_core::operations::Procedure;
-use ichor_core::procedure::{Step, check, removed, window};
+use ichor_core::procedure::{Step, always_drains, check, removed, window};
 use ichor_core::text::listed;
 use ichor_core::version::{Minor, is_older};
-use ichor_crds::conditions::READY;
+use ichor_crds::conditions::{READY, machine::CURRENT_CONFIG_UNAVAILABLE};
 use ichor_crds::{
     AccessMode, KubernetesUpgrade, MachineRole, ManifestObject, ManifestState, TalosCluster,
     TalosMachine, TalosOperation, TalosOperationSpec,
@@ -38,10 +38,36 @@ pub struct Preview {
     pub manifests: Vec<ManifestObject>,
     /// The images of an upgrade, each with the names of its machines. `None` stands for a running image that is not known yet.
     pub images: BTreeMap<Option<String>, Vec<String>>,
+    /// What each machine gets in an upgrade of Talos.
+    pub upgrades: Vec<MachineUpgrade>,
     /// What would stop the operation or delay it, and what it risks.
     pub warnings: Vec<String>,
     /// Why the Pods that would block a drain are not known.
     pub unchecked: Option<String>,
+}
+
+/// One machine in an upgrade of Talos.
+#[derive(Debug)]
+pub struct MachineUpgrade {
+    /// Its name for people.
+    pub machine: String,
+    /// The version that it runs.
+    pub from: String,
+    /// The version that it gets.
+    pub to: String,
+    /// What it gains and loses, such as `+iscsi-tools`.
+    pub changes: Vec<String>,
+}
+
+impl MachineUpgrade {
+    /// Returns the machine, both versions and the changes. Hidden characters are escaped.
+    pub fn cells(&self) -> [String; 4] {
+        let changes = match self.changes.as_slice() {
+            [] => "unchanged".to_owned(),
+            all => all.join(", "),
+        };
+        [&self.machine, &self.from, &self.to, &changes].map(|it| visible(it))
+    }
 }
 
 impl Preview {
@@ -135,44 +161,84 @@ pub async fn preview(client: &Client, operation: &TalosOperation) -> anyhow::Res
             .warnings
             .push(format!("{} is skipped: {why}", called(machine)));
     }
-    let (mut changing, mut newer) = (Vec::new(), Vec::new());
-    for (machine, upgrade) in &plan.upgrades {
-        let version = machine
-            .status
-            .as_ref()
-            .and_then(|it| it.talos_version.as_deref());
-        let version = version.filter(|it| is_older(&upgrade.version, it));
-        newer.extend(version.map(|it| format!("{} ({it})", called(machine))));
-        let runs = machine
-            .status
-            .as_ref()
-            .and_then(|it| it.running_image.as_deref());
-        let installer = runs.map(|runs| upgrade.installer(runs)).transpose();
-        let installer = installer.map_err(|why| anyhow::anyhow!("{}: {why}", called(machine)))?;
-        let machines = preview.images.entry(installer.or(upgrade.image.clone()));
-        machines.or_default().push(called(machine));
-        let changes = runs.filter(|runs| upgrade.changes_image(runs));
-        changing.extend(changes.map(|runs| match runs.extensions.as_slice() {
-            [] => called(machine),
-            all => format!("{} (now with {})", called(machine), all.join(", ")),
-        }));
-    }
-    if !newer.is_empty() {
-        preview
-            .warnings
-            .push(format!("this is a downgrade for {}", listed(&newer)));
-    }
-    if !changing.is_empty() {
-        let text = "these machines get another schematic, which can add or remove extensions and kernel arguments";
-        preview
-            .warnings
-            .push(format!("{text}: {}", listed(&changing)));
-    }
+    add_talos(&mut preview, &plan, spec)?;
+    preview.warnings.extend(unready(&plan, spec));
     let batches = plan.batches.into_iter();
     preview.batches = batches
         .map(|it| (it.machines.iter().copied().map(called).collect(), it.steps))
         .collect();
     Ok(preview)
+}
+
+/// Adds what each machine gets in an upgrade of Talos.
+fn add_talos(
+    preview: &mut Preview,
+    plan: &Procedure<'_>,
+    spec: &TalosOperationSpec,
+) -> anyhow::Result<()> {
+    let mut warnings: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    let skips_drain = spec
+        .talos_upgrade
+        .iter()
+        .any(|it| it.no_drain == Some(true));
+    for (machine, upgrade) in &plan.upgrades {
+        let (name, status) = (called(machine), machine.status.as_ref());
+        let mut warn = |text: String| warnings.entry(text).or_default().push(name.clone());
+        let version = status.and_then(|it| it.talos_version.as_deref());
+        let version = version.unwrap_or("unknown");
+        if is_older(&upgrade.version, version) {
+            warn(format!("this is a downgrade from {version}"));
+        }
+        if skips_drain && always_drains(version) {
+            warn("Talos before v1.13 drains the Node itself, even with --no-drain".to_owned());
+        }
+        let (mut image, mut changes) = (None, Vec::new());
+        if let Some(runs) = status.and_then(|it| it.running_image.as_deref()) {
+            let choice = upgrade.choose(runs);
+            let choice =
+                choice.map_err(|why| anyhow::anyhow!("{}", visible(&format!("{name}: {why}"))))?;
+            if let Some(why) = &choice.kept {
+                warn(format!("the running image is kept, because {why}"));
+            }
+            changes = upgrade.changes(&choice.image, runs);
+            if changes.iter().any(|it| !it.starts_with('+')) {
+                warn(
+                    "another image can remove extensions, an overlay or kernel arguments"
+                        .to_owned(),
+                );
+            }
+            image = Some(choice.image);
+        }
+        let image = image.or_else(|| spec.talos_upgrade.as_ref()?.image.clone());
+        preview.images.entry(image).or_default().push(name.clone());
+        preview.upgrades.push(MachineUpgrade {
+            machine: name,
+            from: version.to_owned(),
+            to: upgrade.version.clone(),
+            changes,
+        });
+    }
+    let warnings = warnings.into_iter();
+    let warnings =
+        warnings.map(|(text, machines)| visible(&format!("{}: {text}", listed(&machines))));
+    preview.warnings.extend(warnings);
+    Ok(())
+}
+
+/// Names the machines of an upgrade that did not answer at their last check.
+fn unready(plan: &Procedure<'_>, spec: &TalosOperationSpec) -> Option<String> {
+    let is_away = |machine: &&&TalosMachine| {
+        let mut conditions = machine.status.iter().flat_map(|it| &it.conditions);
+        conditions.any(|it| it.type_ == READY && it.reason == CURRENT_CONFIG_UNAVAILABLE)
+    };
+    let machines = plan.batches.iter().flat_map(|it| &it.machines);
+    let away: BTreeSet<_> = machines.filter(is_away).map(|it| called(it)).collect();
+    (spec.is_upgrade_of_machines() && !away.is_empty()).then(|| {
+        format!(
+            "the upgrade would wait for machines that do not answer: {}. To skip one, set spec.upgradeHold of its TalosMachine",
+            listed(&Vec::from_iter(away))
+        )
+    })
 }
 
 /// Describes what a person who asks for the operation may have overlooked.
@@ -414,6 +480,52 @@ mod tests {
             assert!(
                 said.len() == 1 && said[0].contains(words),
                 "{words}: {said:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn the_plan_of_an_upgrade_names_what_is_kept_drained_and_away() {
+        let away = json!({"type": "Ready", "status": "False", "reason": CURRENT_CONFIG_UNAVAILABLE, "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+        let image = json!({"schematic": "a".repeat(64), "platform": "metal", "secureBoot": false});
+        let machines: Vec<TalosMachine> = from_value(json!([{
+            "metadata": {"name": "a"},
+            "spec": {"approval": "Approved", "role": "controlplane", "clusterRef": {"name": "prod"}, "identity": {"uuid": "a"}},
+            "status": {"talosVersion": "v1.12.9", "kubernetesVersion": "v1.35.0", "runningImage": image, "conditions": [away]},
+        }]))
+        .expect("machines");
+        let cluster = json!({
+            "endpoint": "https://prod:6443", "talosVersion": "v1.12.9", "kubernetesVersion": "v1.35.0", "secretsBundleRef": {"name": "prod"},
+            "kubernetesAccess": "self", "installImage": "ghcr.io/siderolabs/installer:v1.12.9",
+        });
+        let cluster = TalosCluster::new("prod", from_value(cluster).expect("a spec"));
+        for (kind, block, want) in [
+            (
+                "talosUpgrade",
+                json!({"version": "v1.13.9", "noDrain": true}),
+                &["even with --no-drain", "image is kept", "upgradeHold"][..],
+            ),
+            (
+                "kubernetesUpgrade",
+                json!({"version": "v1.35.1"}),
+                &["upgradeHold"],
+            ),
+        ] {
+            let spec =
+                from_value(json!({"clusterRef": {"name": "prod"}, "kind": kind, kind: block}))
+                    .expect("a spec");
+            let plan = Procedure::of(&spec, &cluster, &machines, None).expect("a plan");
+            let mut preview = Preview::default();
+            add_talos(&mut preview, &plan, &spec).expect("images");
+            preview.warnings.extend(unready(&plan, &spec));
+            assert_eq!(preview.warnings.len(), want.len(), "{preview:?}");
+            assert!(
+                preview
+                    .warnings
+                    .iter()
+                    .zip(want)
+                    .all(|(text, words)| text.contains(words)),
+                "{preview:?}"
             );
         }
     }

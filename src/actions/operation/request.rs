@@ -13,6 +13,7 @@ use kube::{Client, ResourceExt as _};
 
 /// What a person requests for one machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct NodeRequest<'a> {
     /// The kind of the operation.
     pub kind: OperationKind,
@@ -28,6 +29,8 @@ pub struct NodeRequest<'a> {
     pub unreachable: bool,
     /// Whether the machine stops without a drain.
     pub no_drain: bool,
+    /// Whether the machine reboots through its firmware.
+    pub power_cycle: bool,
 }
 
 impl NodeRequest<'_> {
@@ -40,6 +43,7 @@ impl NodeRequest<'_> {
             machine: Some(self.machine.to_owned()),
             confirm: confirms.then(|| self.name.to_owned()),
             no_drain: self.no_drain.then_some(true),
+            power_cycle: self.power_cycle.then_some(true),
             ..NodeOperation::default()
         };
         if self.force {
@@ -174,6 +178,7 @@ mod tests {
             force,
             unreachable,
             no_drain: false,
+            power_cycle: false,
         };
         for (request, prefix, want) in [
             (

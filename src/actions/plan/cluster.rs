@@ -3,6 +3,7 @@
 use super::{Plan, Question};
 use crate::actions::operation::{new_operation, new_restore};
 use crate::actions::rows::{display_name, visible};
+use crate::actions::versions::Edit;
 use ichor_core::Parsed;
 use ichor_core::version::Minor;
 use ichor_crds::{
@@ -139,8 +140,17 @@ fn talos(cluster: &TalosCluster, block: &TalosUpgrade) -> String {
 }
 
 fn kubernetes(cluster: &TalosCluster, version: &str) -> String {
-    let change =
-        format!(" Afterwards, change spec.kubernetesVersion to {version} in the TalosCluster.");
+    let edit = Edit {
+        kubernetes_version: Some(version.to_owned()),
+        ..Edit::default()
+    };
+    let change = format!(
+        " Afterwards, change spec.kubernetesVersion to {version} in the TalosCluster: in Git, with Update spec on the page, or with this command: \
+         kubectl patch taloscluster {} -n {} --type merge -p '{}'",
+        cluster.name_any(),
+        cluster.namespace().unwrap_or_default(),
+        edit.patch()
+    );
     format!(
         "Ichor upgrades cluster {} to Kubernetes {version} in this order, without a drain or a reboot. A batch starts when the one before it is \
          healthy, {GATE}.{}",
@@ -196,6 +206,9 @@ fn spec_change(spec: &TalosClusterSpec, args: &TalosUpgrade) -> String {
     let version = (spec.talos_version != args.version)
         .then(|| format!("spec.talosVersion to {}", args.version));
     let image = match (&args.image, &spec.install_image) {
+        (Some(_), _) if spec.schematic.is_some() => {
+            Some("spec.schematic to that of the image below".to_owned())
+        }
         (Some(image), own) if own.as_ref() != Some(image) => {
             Some("spec.installImage to the image below".to_owned())
         }

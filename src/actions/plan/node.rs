@@ -104,6 +104,7 @@ mod tests {
             force,
             unreachable,
             no_drain: false,
+            power_cycle: false,
         }
     }
 

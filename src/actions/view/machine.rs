@@ -4,8 +4,9 @@ use super::{State, TRYING, View, WAITING, states, unreported};
 use crate::actions::inspection::role_name;
 use crate::actions::rows::{self, list, row, visible};
 use crate::actions::text::ichor_command;
+use ichor_core::image::Schematic;
 use ichor_crds::conditions::machine as reasons;
-use ichor_crds::{Approval, TalosMachine};
+use ichor_crds::{Approval, BootImage, TalosMachine};
 use kube::ResourceExt as _;
 
 /// Creates the view of a machine.
@@ -37,6 +38,7 @@ pub fn machine_view(machine: &TalosMachine) -> View {
         .as_deref()
         .filter(|_| spec.approval == Approval::Approved);
     rows.extend(version.map(|it| row("talos", visible(it))));
+    rows.extend(status.running_image.as_deref().into_iter().flat_map(image));
     rows.extend(
         spec.upgrade_hold
             .as_deref()
@@ -50,6 +52,33 @@ pub fn machine_view(machine: &TalosMachine) -> View {
     rows.extend(states(&status.conditions));
     let next = next(machine, State::of(&status.conditions));
     View { rows, next }
+}
+
+/// Describes what an image adds to Talos. Only its schematic names an overlay and kernel arguments.
+fn image(runs: &BootImage) -> Vec<rows::Row> {
+    let schematic = runs
+        .definition
+        .as_deref()
+        .and_then(|it| Schematic::parse(it).ok());
+    let schematic = schematic.unwrap_or_default();
+    // Talos lists the index of kernel modules as an extension.
+    let extensions = runs.extensions.iter().filter(|it| *it != "modules.dep");
+    let all: [(_, Vec<_>); 3] = [
+        ("extensions", extensions.map(String::as_str).collect()),
+        ("overlay", schematic.overlay().into_iter().collect()),
+        (
+            "kernel",
+            schematic
+                .kernel_arguments()
+                .iter()
+                .map(String::as_str)
+                .collect(),
+        ),
+    ];
+    let present = all.into_iter().filter(|(_, names)| !names.is_empty());
+    present
+        .map(|(label, names)| list(label, names.into_iter().map(visible)))
+        .collect()
 }
 
 fn next(machine: &TalosMachine, state: State<'_>) -> String {

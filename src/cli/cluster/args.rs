@@ -240,6 +240,8 @@ impl SettingsArgs {
             kubernetes_version: version(&self.kubernetes_version),
             secrets_bundle_ref: LocalReference::new(secret),
             install_image: self.install_image.clone(),
+            schematic: None,
+            image_factory: None,
             cert_sans: self.cert_sans.clone(),
             network: (network != Network::default()).then_some(network),
             allow_scheduling_on_control_planes: self

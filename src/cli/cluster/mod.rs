@@ -1,13 +1,15 @@
-//! `ichor cluster create|accept|reboot|shutdown`.
+//! `ichor cluster create|accept|media|reboot|shutdown`.
 
 mod accept;
 mod args;
 mod create;
+mod media;
 mod reboot;
 mod shutdown;
 
 pub use accept::{AcceptArgs, accept};
 pub use args::{Access, CreateArgs, LONG_ABOUT, SettingsArgs};
 pub use create::create;
+pub use media::{MediaArgs, media};
 pub use reboot::{RebootArgs, reboot};
 pub use shutdown::{ShutdownArgs, shutdown};

@@ -29,13 +29,15 @@ pub struct RebootArgs {
 /// Reboots the machines of a cluster.
 pub async fn reboot(args: &RebootArgs) -> anyhow::Result<Outcome> {
     let (name, kube) = (&args.name, &args.start.watch.end.kube);
+    let client = kube.client().await?;
     let mut operation = new_operation(OperationKind::Reboot, name, kube.namespace(), None);
     operation.spec.rolling_reboot = Some(RollingReboot {
-        target: args.rollout.target(),
+        target: args.rollout.target(&client, kube.namespace(), name).await?,
+        power_cycle: args.rollout.power_cycle.then_some(true),
         only_required: args.required.then_some(true),
         max_unavailable: args.rollout.max_unavailable,
         no_drain: args.rollout.no_drain.then_some(true),
     });
     let plan = Plan::reboot(operation).unless(args.yes);
-    Box::pin(start(&kube.client().await?, &plan, &args.start)).await
+    Box::pin(start(&client, &plan, &args.start)).await
 }

@@ -16,7 +16,10 @@ pub async fn pause(args: &PauseArgs) -> anyhow::Result<Outcome> {
     let found = find_operation(&client, args.kube.namespace(), &args.name).await?;
     refuse_completed(&found)?;
     let paused = operation::pause(&client, &found).await?;
-    let text = format!("{} pauses before its next machine", resource_name(&paused));
+    let text = format!(
+        "{} pauses before its next request to a machine, which may leave one drained",
+        resource_name(&paused)
+    );
     Screen::new(false).print(&[Line::step(Label::Done, text)])?;
     Ok(Outcome::Done)
 }

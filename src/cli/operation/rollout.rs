@@ -1,10 +1,16 @@
 //! The flags that select the machines of a rollout.
 
+use crate::cli::objects::{find_machine, machine_name};
 use ichor_crds::{LabelOperator, LabelRequirement, MachineRole, MachineSelector, MachineTarget};
+use kube::{Client, ResourceExt as _};
+use std::collections::BTreeSet;
 
 /// Flags of commands that roll through many machines.
 #[derive(Debug, clap::Args)]
 pub struct RolloutArgs {
+    /// Only this machine: its UUID, its host name, or the name or address of its Kubernetes Node. May be repeated.
+    #[arg(long, value_name = "NAME", value_parser = machine_name)]
+    machine: Vec<String>,
     /// Only the machines with this role.
     #[arg(long, value_name = "controlplane|worker", value_parser = crate::cli::machine::role)]
     role: Option<MachineRole>,
@@ -17,21 +23,34 @@ pub struct RolloutArgs {
     /// Do not evict Pods first, for example while the Kubernetes API is down.
     #[arg(long)]
     pub no_drain: bool,
+    /// Reboot through the firmware instead of with kexec, which hangs some boards.
+    #[arg(long)]
+    pub power_cycle: bool,
 }
 
 impl RolloutArgs {
-    /// Returns the selected machines; `None` for all.
-    pub fn target(&self) -> Option<MachineTarget> {
+    /// Returns the selected machines of a cluster; `None` for all.
+    pub async fn target(
+        &self,
+        client: &Client,
+        namespace: &str,
+        cluster: &str,
+    ) -> anyhow::Result<Option<MachineTarget>> {
+        let mut machines = BTreeSet::new();
+        for name in &self.machine {
+            let machine = find_machine(client, namespace, Some(cluster), name).await?;
+            machines.insert(machine.name_any());
+        }
         let selector = MachineSelector {
             match_expressions: self.selector.clone(),
             ..MachineSelector::default()
         };
         let target = MachineTarget {
             role: self.role,
-            machines: Vec::new(),
+            machines: machines.into_iter().collect(),
             selector: (!self.selector.is_empty()).then_some(selector),
         };
-        (target != MachineTarget::default()).then_some(target)
+        Ok((target != MachineTarget::default()).then_some(target))
     }
 }
 

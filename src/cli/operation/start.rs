@@ -3,11 +3,12 @@
 use super::args::StartArgs;
 use super::follow::go_on;
 use crate::actions::object;
-use crate::actions::operation::{Preview, preview, refusal};
+use crate::actions::operation::{MachineUpgrade, Preview, preview, refusal};
 use crate::actions::plan::{Plan, Question};
 use crate::actions::rows::{self, Row, visible};
 use crate::actions::text::{WIDTH, ichor_command, lay_out};
 use crate::cli::answers::Answers;
+use crate::cli::objects::Table;
 use crate::cli::outcome::Outcome;
 use crate::cli::output::{self, resource_name};
 use crate::cli::screen::{Label, Line, Screen};
@@ -112,6 +113,13 @@ fn described(preview: &Preview, is_dry_run: bool) -> Vec<Line> {
         let steps: Vec<_> = steps.iter().map(|step| step.name()).collect();
         let (machines, steps) = (visible(&machines.join(", ")), steps.join(", "));
         lines.push(Line::Plain(format!("  {number}. {machines}: {steps}")));
+    }
+    if !preview.upgrades.is_empty() {
+        let rows = preview.upgrades.iter().map(MachineUpgrade::cells);
+        let table = Table::new(["machine", "from", "to", "extensions"], rows).lines(false);
+        lines.push(Line::Plain(String::new()));
+        lines.extend(table.iter().map(|it| Line::Plain(format!("  {it}"))));
+        lines.push(Line::Plain(String::new()));
     }
     lines.extend(
         preview

@@ -199,7 +199,7 @@ impl ClusterReconciler {
             if let Err(refusal) = self.start(decision.start.as_ref()).await? {
                 (note, next) = (
                     Some(format!(
-                        "the upgrade policy cannot start its operation ({refusal})"
+                        "the upgrade policy could not start its operation ({refusal})"
                     )),
                     Next::After(self.services.recheck),
                 );

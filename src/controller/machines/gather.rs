@@ -4,7 +4,7 @@ use super::compare::add_upkeep;
 use super::context::{Context, uid};
 use super::memory::Timer;
 use super::sources::Sources;
-use crate::access::{Machine, Maintenance, Managed, Probe, ReadError};
+use crate::access::{Factory, Machine, Maintenance, Managed, Probe, ReadError};
 use crate::kit::{Key, Kind, live};
 use crate::runtime::clock;
 use futures::future::join_all;
@@ -85,6 +85,9 @@ pub async fn facts(context: &Context, machine: &TalosMachine) -> anyhow::Result<
                 facts.configuration = Box::pin(sources.first(machine, &facts)).await;
             }
             Err(error) => facts.cluster = Err(failure(error)?),
+        }
+        if let Err(why) = Box::pin(register_schematic(context, &facts)).await {
+            facts.configuration = Some(Err(why));
         }
     }
     if let Connection::Running(read) = &connection
@@ -293,7 +296,8 @@ async fn running(
     let on_this_boot = machine
         .status
         .as_ref()
-        .filter(|it| it.boot_id == seen.boot_id);
+        // A release that kept no record of images did not read the text of the schematic either.
+        .filter(|it| it.boot_id == seen.boot_id && it.image_record.is_some());
     let image = match on_this_boot.and_then(|it| it.running_image.clone()) {
         // A machine that boots may not list its extensions yet.
         None if seen.stage.as_deref() == Some("running") => {
@@ -325,6 +329,27 @@ async fn running(
         Reading::Running(Box::new(reading)),
         Connection::Running(read),
     ))
+}
+
+/// Sends the schematic of a new machine to its Image Factory. The machine could not pull its installer otherwise.
+async fn register_schematic(context: &Context, facts: &Facts) -> Result<(), String> {
+    let Some((registration, version)) = facts.schematic_to_register() else {
+        return Ok(());
+    };
+    // A machine may wait for its turn for a long time.
+    let (memory, uid) = (&context.memory, uid(&facts.machine));
+    let key = format!(
+        "{} {} {version}",
+        registration.factory,
+        registration.schematic.id()
+    );
+    if memory.known(uid, |it| it.registered.as_ref() == Some(&key)) != Some(true) {
+        let allow_local = context.services.allow_local_addresses;
+        let prepared = Factory::prepare(&registration, &version, allow_local).await;
+        prepared.map_err(|error| error.to_string())?;
+        memory.note(uid, |it| it.registered = Some(key));
+    }
+    Ok(())
 }
 
 /// Reads a machine in maintenance mode. Only a connection to the approved certificate may carry the configuration

@@ -23,6 +23,8 @@ pub struct Remembered {
     pub waits: Option<Box<Waits>>,
     /// When its Kubernetes Node was read last.
     pub node: Option<Look>,
+    /// The schematic that was registered for its first installation, with the factory and the version.
+    pub registered: Option<String>,
     /// The timers that run, by [`Timer`].
     pub timers: [Option<Box<Seen>>; Timer::Unwell as usize + 1],
 }

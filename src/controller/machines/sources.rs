@@ -100,7 +100,8 @@ impl Sources {
         let version = facts.kubernetes_version(&self.cluster).ok()?;
         let mut new = machine.clone();
         new.status.get_or_insert_default().kubernetes_version = Some(version.to_owned());
-        let image = facts.install_image(&self.cluster);
+        // A rule reports why there is no image.
+        let image = facts.install_image(&self.cluster).ok().flatten();
         if let (Some(install), Some(image)) = (&mut new.spec.install, image) {
             install.image = Some(image);
         }

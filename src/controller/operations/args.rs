@@ -23,7 +23,7 @@ pub struct OperationArgs {
     #[arg(long, value_name = "DURATION", default_value = "15m", value_parser = duration::parse)]
     pub operation_workers_timeout: Duration,
     /// Time after which an operation pauses if its machine has not come back.
-    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", default_value = "30m", value_parser = duration::parse)]
     pub operation_return_timeout: Duration,
     /// Time for which a completed TalosOperation with a generated name is kept as a record. One with a fixed name is always kept.
     #[arg(long, value_name = "DURATION", default_value = "90d", value_parser = duration::parse)]

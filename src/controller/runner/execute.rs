@@ -1,9 +1,13 @@
-//! Changes Kubernetes objects: drains, uncordons or deletes the Node of a machine, deletes its TalosMachine, and applies its manifests.
+//! Changes Kubernetes objects: drains, uncordons or deletes the Node of a machine, deletes its TalosMachine, and applies its manifests. Also
+//! registers its schematic.
 
 use super::Runner;
-use crate::access::{AccessRefused, Fresh, ManifestMode, drain_settings, node_of};
+use crate::access::{
+    AccessRefused, Factory, FactoryError, Fresh, ManifestMode, drain_settings, node_of,
+};
 use crate::runtime::fence::Fence;
 use ichor_core::drain::Drain;
+use ichor_core::image::Registration;
 use ichor_core::manifests;
 use ichor_core::procedure::{Change, Halt, Job, Progress, Step, drained};
 use ichor_core::text::listed;
@@ -44,6 +48,25 @@ impl Runner<'_> {
                 drained(job, None, Ok(Drain::Blocked(refused.to_string())))
             }
             Err(refused) => drained(job, None, Err(refused.to_string())),
+        }
+    }
+
+    /// Sends a schematic to its Image Factory, and checks that its extensions exist for the version of the upgrade.
+    pub(super) async fn register(
+        &self,
+        job: &Job,
+        registration: Option<&Registration>,
+    ) -> Result<(), Halt> {
+        let Some((registration, upgrade)) = registration.zip(job.upgrade.as_ref()) else {
+            return Ok(());
+        };
+        let allow_local = self.services.allow_local_addresses;
+        match Factory::prepare(registration, &upgrade.version, allow_local).await {
+            Ok(()) => Ok(()),
+            Err(error @ FactoryError::Unavailable { .. }) => {
+                Err(Halt::wait(NOT_READY, error.to_string()))
+            }
+            Err(error) => Err(Halt::Fail(error.to_string())),
         }
     }
 

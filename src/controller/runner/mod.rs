@@ -156,7 +156,11 @@ impl<'a> Runner<'a> {
                 fresh,
                 image,
                 has_lifecycle,
+                registration,
             } => {
+                if let Err(halt) = Box::pin(self.register(job, registration.as_deref())).await {
+                    return Ok(job.halted(halt));
+                }
                 let result = Box::pin(fresh.pull(&image, has_lifecycle)).await;
                 job.now = clock::now();
                 pulled(job, result)

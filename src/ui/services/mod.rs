@@ -15,12 +15,13 @@ mod operations;
 mod patches;
 mod reclaims;
 mod session;
+mod versions;
 
 use super::state::Ui;
 use connectrpc::Router;
 use ichor_api::{
     AccessServiceExt, BackupServiceExt, MachineServiceExt, ObjectServiceExt, OperationServiceExt,
-    PatchServiceExt, ReclaimServiceExt, SessionServiceExt,
+    PatchServiceExt, ReclaimServiceExt, SessionServiceExt, VersionServiceExt,
 };
 use std::sync::Arc;
 
@@ -33,6 +34,7 @@ pub fn router(ui: Arc<Ui>) -> Router {
         OperationServiceExt::register,
         PatchServiceExt::register,
         ReclaimServiceExt::register,
+        VersionServiceExt::register,
     ];
     let router = services
         .iter()

@@ -142,6 +142,7 @@ async fn of_machine(
         force: request.force,
         unreachable: request.unreachable,
         no_drain: request.no_drain,
+        power_cycle: request.power_cycle,
     };
     let operation = if kind == OperationKind::ReplaceControlPlane {
         let new = fields::machine(&request.replacement)?;
@@ -201,6 +202,7 @@ async fn of_cluster(
             spec.rolling_reboot = Some(RollingReboot {
                 target,
                 only_required,
+                power_cycle: request.power_cycle.then_some(true),
                 max_unavailable,
                 no_drain,
             });
@@ -211,6 +213,7 @@ async fn of_cluster(
             spec.talos_upgrade = Some(TalosUpgrade {
                 version: version()?,
                 image,
+                power_cycle: request.power_cycle.then_some(true),
                 max_unavailable,
                 target,
                 no_drain,
@@ -275,7 +278,11 @@ async fn describe(client: &Client, plan: &Plan) -> Result<Dialog, ConnectError> 
     }
     dialog.show(&plan.rows);
     dialog.writes(&plan.operation);
-    dialog.review.paragraphs = [plan.texts.clone(), preview.changes()].concat();
+    let upgrades = preview.upgrades.iter().map(|it| {
+        let [machine, from, to, changes] = it.cells();
+        format!("{machine}: {from} to {to}, extensions: {changes}")
+    });
+    dialog.review.paragraphs = [plan.texts.clone(), upgrades.collect(), preview.changes()].concat();
     dialog.review.batches = batches;
     dialog
         .review

@@ -14,7 +14,7 @@ use kube::Api;
 use kube::api::PostParams;
 
 /// The verb and the resource that buttons need, with the least role that has them.
-const RIGHTS: [(&str, &str, &str); 14] = [
+const RIGHTS: [(&str, &str, &str); 15] = [
     ("create", "talosoperations", "operator"),
     ("patch", "talosoperations", "operator"),
     ("delete", "talosoperations", "operator"),
@@ -27,6 +27,7 @@ const RIGHTS: [(&str, &str, &str); 14] = [
     ("approve", "talosaccessrequests", "approver"),
     ("wipe", "talosmachines", "admin"),
     ("approve", "talosclusters", "admin"),
+    ("update", "talosclusters", "admin"),
     ("update", "talosconfigpatches", "admin"),
     ("delete", "talosconfigpatches", "admin"),
 ];

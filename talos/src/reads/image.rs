@@ -18,10 +18,21 @@ const SECURITY: Type = Type {
     namespace: "runtime",
     name: "SecurityStates.talos.dev",
 };
+const INSTALLATION: Type = Type {
+    namespace: "runtime",
+    name: "UnattendedInstallStatuses.runtime.talos.dev",
+};
 /// The Image Factory adds an extension with this name, whose version is the ID of the schematic.
 const SCHEMATIC: &str = "schematic";
 
 impl Connection {
+    /// Why the first installation has failed, in the words of the machine. Talos reports this from 1.14 on.
+    pub async fn installation_error(&self) -> Result<Option<String>, TalosError> {
+        let status: Option<specs::UnattendedInstallStatus> =
+            self.get(INSTALLATION, "unattended-install").await?;
+        Ok(status.map(|it| it.error).filter(|it| !it.is_empty()))
+    }
+
     /// The image that the machine has booted.
     pub async fn boot_image(&self) -> Result<BootImage, TalosError> {
         let metadata = |_, status: specs::ExtensionStatus| status.metadata.unwrap_or_default();
@@ -35,6 +46,8 @@ impl Connection {
         let schematic = schematics.into_iter().next().unwrap_or_default();
         Ok(BootImage {
             factory: factory(&schematic.author).unwrap_or_default().to_owned(),
+            factory_url: url(&schematic.author).unwrap_or_default().to_owned(),
+            definition: schematic.extra_info,
             schematic: schematic.version,
             platform: platform.unwrap_or_default().platform,
             secure_boot: security.map(|it| it.secure_boot),
@@ -43,10 +56,14 @@ impl Connection {
     }
 }
 
-/// The host in an author such as `Image Factory (https://factory.talos.dev/)`.
+/// The URL in an author such as `Image Factory (https://factory.talos.dev/)`.
+fn url(author: &str) -> Option<&str> {
+    Some(author.strip_suffix(')')?.rsplit_once(" (")?.1)
+}
+
+/// The host in that URL.
 fn factory(author: &str) -> Option<&str> {
-    let (_, url) = author.strip_suffix(')')?.rsplit_once(" (")?;
-    url.split_once("://")?.1.split('/').next()
+    url(author)?.split_once("://")?.1.split('/').next()
 }
 
 #[cfg(test)]

@@ -271,6 +271,13 @@ pub fn clusters() -> Vec<Row> {
         ),
         row(
             kind,
+            "a schematic has the format of the Image Factory, and nothing that may be secret",
+            create(json!({"schematic": "customization: {extraKernelArgs: [noapic]}"})),
+            create(json!({"schematic": "customization: {meta: [{key: 10, value: x}]}"})),
+            "spec.schematic: Forbidden: the schematic has META values, which may be secret",
+        ),
+        row(
+            kind,
             "the endpoint may not contain a password, and the message does not repeat it",
             as_is(),
             create(json!({"endpoint": "https://user:password@10.50.0.2:6443"})),

@@ -167,6 +167,13 @@ fn machines() -> Vec<Row> {
         ),
         row(
             kind,
+            "changing the schematic of a machine requires verb update on its cluster",
+            Attempt::Patch(NEW, schematic()),
+            Attempt::As(DAVE, Box::new(Attempt::Patch(NEW, schematic()))),
+            "user \"dave\" cannot change spec.install.image of machines in namespace ichor-system: requires verb \"update\" on talosclusters.ichor.maesh.dev (granted by role ichor-admin)",
+        ),
+        row(
+            kind,
             "an approved machine requires a cluster, a role, an install disk and a fingerprint",
             as_is(),
             create(json!({"install": null})),
@@ -423,6 +430,10 @@ fn abandoned_with(approval: &str) -> Value {
 
 fn revoked() -> Value {
     abandoned_with("Rejected")
+}
+
+fn schematic() -> Value {
+    spec(json!({"install": {"schematic": "customization: {}"}}))
 }
 
 fn installer() -> Value {

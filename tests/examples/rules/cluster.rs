@@ -62,6 +62,18 @@ fn shape() -> Vec<Case> {
         ),
         rule(
             "prod",
+            "installImage and schematic exclude each other; remove one of them",
+            json!({"installImage": "example.com/installer", "schematic": "customization: {}"}),
+            json!({"installImage": null, "schematic": "customization: {}"}),
+        ),
+        rule(
+            "prod",
+            "must be a URL without a path, such as https://factory.example.com",
+            json!({"imageFactory": "https://user:password@factory.example.com"}),
+            json!({"imageFactory": "http://[fd00::5]:8080/"}),
+        ),
+        rule(
+            "prod",
             "must be DNS names or IP addresses, such as api.prod.example.com",
             json!({"certSANs": ["https://api.example.com"]}),
             json!({"certSANs": ["*.prod.example.com", "fd00:5::10", "API"]}),

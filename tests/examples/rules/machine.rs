@@ -49,6 +49,12 @@ fn shape() -> Vec<Case> {
             json!({"install": {"image": "[fd00::5]:5000/installer@sha256:0a1b"}}),
         ),
         rule(
+            WORKER,
+            "image and schematic exclude each other; remove one of them",
+            json!({"install": {"image": "example.com/installer", "schematic": "customization: {}"}}),
+            json!({"install": {"schematic": "customization: {}"}}),
+        ),
+        rule(
             PENDING,
             "must be MAC addresses in lower case with colons, such as 02:00:0a:05:00:07",
             json!({"identity": {"macs": ["02-00-0A-05-00-07"]}}),

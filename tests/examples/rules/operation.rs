@@ -302,6 +302,12 @@ fn rollouts() -> Vec<Case> {
         ),
         rule(
             "reset-worker-7",
+            "node.powerCycle is only for reboot; remove the field",
+            json!({"node": {"powerCycle": true}}),
+            json!({}),
+        ),
+        rule(
+            "reset-worker-7",
             "node.noDrain is only for reboot and powerOff; remove the field",
             json!({"node": {"noDrain": true}}),
             json!({}),

@@ -6,7 +6,9 @@ use crate::{ControlPlane, oracle, recorded};
 use anyhow::{Context as _, Result};
 use ichor_machineconfig::{Config, Patch};
 use ichor_simulator::pki::{Algorithm, Authority, Bundle};
-use ichor_simulator::{ClusterSpec, Fleet, FleetSpec, NodeSpec, Role, StartMode, Subnet, Timings};
+use ichor_simulator::{
+    ClusterSpec, Fleet, FleetSpec, ImageSpec, NodeSpec, Role, StartMode, Subnet, Timings,
+};
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -30,6 +32,8 @@ pub struct ExistingMachine {
     pub talos: &'static str,
     /// The patches of its configuration. `ADDRESS` in them stands for its address.
     pub patches: Vec<String>,
+    /// The image that it runs. Its configuration names the stock installer.
+    pub image: ImageSpec,
 }
 
 impl ExistingMachine {
@@ -46,6 +50,7 @@ impl ExistingMachine {
             contract,
             talos,
             patches: std::iter::once(hostname).chain(patches).collect(),
+            image: ImageSpec::default(),
         }
     }
 }
@@ -280,6 +285,7 @@ fn node(
         cluster: Some(cluster.to_owned()),
         config: Some(config.to_yaml()),
         talos_version: machine.talos.to_owned(),
+        image: machine.image.clone(),
         ..NodeSpec::default()
     })
 }

@@ -188,6 +188,12 @@ pub struct ImageSpec {
     pub extensions: Vec<String>,
     /// Whether it was started with Secure Boot.
     pub secure_boot: bool,
+    /// The platform, such as `nocloud`.
+    pub platform: String,
+    /// The text of the schematic.
+    pub definition: String,
+    /// URL of the factory that has built it.
+    pub factory: String,
 }
 
 impl Default for ImageSpec {
@@ -197,6 +203,9 @@ impl Default for ImageSpec {
             schematic: Some(empty.to_owned()),
             extensions: Vec::new(),
             secure_boot: false,
+            platform: "metal".to_owned(),
+            definition: "customization: {}\n".to_owned(),
+            factory: "https://factory.talos.dev/".to_owned(),
         }
     }
 }

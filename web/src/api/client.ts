@@ -8,6 +8,7 @@ import { OperationService } from "./generated/ichor/v1alpha1/operations_pb";
 import { PatchService } from "./generated/ichor/v1alpha1/patches_pb";
 import { ReclaimService } from "./generated/ichor/v1alpha1/reclaims_pb";
 import { SessionService } from "./generated/ichor/v1alpha1/session_pb";
+import { VersionService } from "./generated/ichor/v1alpha1/versions_pb";
 
 export * from "./generated/ichor/v1alpha1/objects_pb";
 export * from "./generated/ichor/v1alpha1/review_pb";
@@ -52,6 +53,7 @@ export const api = {
   patches: createClient(PatchService, transport),
   reclaims: createClient(ReclaimService, transport),
   session: createClient(SessionService, transport),
+  versions: createClient(VersionService, transport),
 };
 
 /** Returns the text of an error for a person. */

@@ -7,9 +7,11 @@ import { Action } from "../components/Action";
 import { Confirm } from "../components/Confirm";
 import { ROLES, useForm, type Form } from "../components/form";
 import { nameOf } from "../text";
+import { OfferedVersions, SaveVersions } from "./versions";
 
 const CREATE = "create talosoperations";
 const DRAIN = "Do not evict Pods first, for example while the Kubernetes API is down";
+const POWER_CYCLE = "Reboot through the firmware instead of with kexec";
 type Request = Omit<Parameters<typeof api.operations.createOperation>[0], "$typeName">;
 
 export function Start({ request, verb, children }: { request: Request; verb: string; children?: ReactNode }): JSX.Element {
@@ -33,6 +35,7 @@ export function ClusterActions({ cluster }: { cluster: Cluster }): JSX.Element {
       <Action label="Upgrade" title={`Upgrade ${name}`} needs={[CREATE]}>
         <Upgrade cluster={cluster} />
       </Action>
+      <SaveVersions cluster={cluster} />
       <Action label="Reboot" title={`Reboot ${name}`} needs={[CREATE]}>
         <Reboot cluster={name} />
       </Action>
@@ -43,7 +46,17 @@ export function ClusterActions({ cluster }: { cluster: Cluster }): JSX.Element {
   );
 }
 
-const ROLLOUT = { kind: "talosUpgrade", version: "", image: "", role: "", batch: "1", noDrain: false, onlyRequired: false, prune: false };
+const ROLLOUT = {
+  kind: "talosUpgrade",
+  version: "",
+  image: "",
+  role: "",
+  batch: "1",
+  noDrain: false,
+  powerCycle: false,
+  onlyRequired: false,
+  prune: false,
+};
 
 function Rollout({ form, batchOnly }: { form: Form<typeof ROLLOUT>; batchOnly?: boolean }): JSX.Element {
   return (
@@ -51,6 +64,7 @@ function Rollout({ form, batchOnly }: { form: Form<typeof ROLLOUT>; batchOnly?: 
       {!batchOnly && <NativeSelect label="Machines" data={[{ value: "", label: "All" }, ...ROLES]} {...form.text("role")} />}
       <TextInput label="Workers at the same time" type="number" min={1} max={100} {...form.text("batch")} />
       {!batchOnly && <Checkbox label={DRAIN} {...form.flag("noDrain")} />}
+      {!batchOnly && <Checkbox label={POWER_CYCLE} {...form.flag("powerCycle")} />}
     </>
   );
 }
@@ -81,6 +95,7 @@ function Upgrade({ cluster }: { cluster: Cluster }): JSX.Element {
             description={isCilium ? "The running version applies changed values." : inSpec}
             {...form.text("version")}
           />
+          {isTalos && <OfferedVersions cluster={cluster.name} choose={(version) => form.set("version", version)} />}
           {isTalos && (
             <TextInput
               label="Installer image"
@@ -132,13 +147,14 @@ export function NodeActions({ machine }: { machine: Machine }): ReactNode {
 }
 
 function NodeAction({ machine, kind, verb }: { machine: Machine; kind: string; verb: string }): JSX.Element {
-  const form = useForm({ replacement: "", noDrain: false, force: false, unreachable: false });
+  const form = useForm({ replacement: "", noDrain: false, powerCycle: false, force: false, unreachable: false });
   const all = useLive().machines.filter((it) => it.cluster === machine.cluster);
   const others = all.filter((it) => it !== machine && it.role === "controlplane" && it.approval === "Approved");
   // The name that is sent is the one to type.
   const name = all.filter((it) => it.hostname === machine.hostname).length === 1 && machine.hostname ? machine.hostname : machine.name;
   return (
     <Start verb={verb} request={{ ...form.values, kind, cluster: machine.cluster, machine: name }}>
+      {kind === "reboot" && <Checkbox label={POWER_CYCLE} {...form.flag("powerCycle")} />}
       {kind === "replaceControlPlane" && (
         <NativeSelect
           label="New control plane"

@@ -22,7 +22,12 @@ fn a_new_machine_gets_the_installer_image_with_the_version_of_the_control_planes
             Some("a/b:v1.13.5"),
         ),
         ("a digest", "a/b:v1.13.4@sha256:0", vec!["v1.13.2"], None),
-        ("no tag", "a:5000/b", vec!["v1.13.2"], None),
+        (
+            "no tag",
+            "a:5000/b",
+            vec!["v1.13.2"],
+            Some("a:5000/b:v1.13.2"),
+        ),
         ("another tag", "a/b:stable", vec!["v1.13.2"], None),
         (
             "too old for the contract",
@@ -45,13 +50,17 @@ fn a_new_machine_gets_the_installer_image_with_the_version_of_the_control_planes
 
         let (mut own, mut cluster) = (machine(1, "worker"), cluster());
         cluster.spec.install_image = Some(image.to_owned());
-        let found = install_image(&own, &cluster, machines.iter());
-        assert_eq!(found.as_deref(), want, "{what}");
+        let found = install_image(&own, &cluster, machines.iter()).expect(what);
+        assert_eq!(found.as_deref(), want.or(Some(image)), "{what}");
         cluster.spec.install_image = Some("other:v1.13.0".to_owned());
         let install = own.spec.install.as_mut().expect("a disk");
         install.image = Some(image.to_owned());
-        let found = install_image(&own, &cluster, machines.iter());
-        assert_eq!(found.as_deref(), want, "{what}, for this machine");
+        let found = install_image(&own, &cluster, machines.iter()).expect(what);
+        assert_eq!(
+            found.as_deref(),
+            want.or(Some(image)),
+            "{what}, for this machine"
+        );
     }
 }
 
@@ -64,44 +73,34 @@ fn report_versions(machine: &mut TalosMachine, talos: &str) {
 #[test]
 fn a_machine_without_the_installer_image_of_its_specs_reports_it() {
     let mut machine = joined("worker");
-    for (what, wanted, own, version, want) in [
-        ("the same", "a:v1.13.0", Some("a:v1.13.0"), "v1.13.0", false),
+    let image = |letter: &str| format!("f.example/metal-installer/{}", letter.repeat(64));
+    for (what, wanted, schematic, want) in [
+        ("never asked for", "a", "b", Some("upgrades keep the image")),
+        ("corrected", "b", "b", None),
         (
-            "another tag",
-            "a:v1.13.4",
-            Some("a:v1.13.0"),
-            "v1.13.0",
-            true,
+            "asked for",
+            "a",
+            "b",
+            Some("ichor upgrade talos installs it"),
         ),
-        ("upgraded", "a:v1.13.4", Some("a:v1.13.0"), "v1.13.4", false),
-        (
-            "another name",
-            "b:v1.13.4",
-            Some("a:v1.13.0"),
-            "v1.13.4",
-            true,
-        ),
-        (
-            "corrected",
-            "b:v1.13.4",
-            Some("b:v1.13.4"),
-            "v1.13.4",
-            false,
-        ),
-        ("none", "b:v1.13.4", None, "v1.13.4", true),
+        ("upgraded", "a", "a", None),
     ] {
         let mut facts = facts(machine.clone(), runs(1, Etcd::NotRead));
-        spec(&mut facts).install_image = Some(wanted.to_owned());
+        spec(&mut facts).install_image = Some(format!("{}:v1.13.0", image(wanted)));
         let seen = running(&mut facts);
-        seen.talos_version = Some(version.to_owned());
-        let configuration = seen.configuration.as_mut().expect("a configuration");
-        configuration.install_image = own.map(str::to_owned);
+        seen.talos_version = Some("v1.13.4".to_owned());
+        let runs = serde_json::json!({"schematic": schematic.repeat(64), "platform": "metal", "secureBoot": false});
+        seen.image = serde_json::from_value(runs).expect("an image");
         let status = reported(&facts).status;
         let mut conditions = status.conditions.iter();
         let differs = conditions.find(|one| one.type_ == VERSIONS_DIFFER);
-        assert_eq!(differs.is_some(), want, "{what}");
-        let command = format!("should be {wanted} (ichor upgrade talos");
-        assert!(differs.is_none_or(|one| one.message.contains(&command)));
+        assert_eq!(differs.is_some(), want.is_some(), "{what}");
+        assert!(
+            differs
+                .zip(want)
+                .is_none_or(|(one, words)| one.message.contains(words)),
+            "{differs:?}"
+        );
 
         // While the machine cannot be read, nothing new is known.
         machine.status = Some(status.clone());
@@ -109,7 +108,7 @@ fn a_machine_without_the_installer_image_of_its_specs_reports_it() {
         facts.reading = Reading::Failed(failure(Cause::Unreachable));
         let unread = reported(&facts).status.conditions;
         let still_differs = unread.iter().any(|one| one.type_ == VERSIONS_DIFFER);
-        assert_eq!(still_differs, want, "{what}");
+        assert_eq!(still_differs, want.is_some(), "{what}");
     }
 }
 

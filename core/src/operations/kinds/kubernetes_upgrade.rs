@@ -3,6 +3,7 @@
 use super::rollout::{self, is_control_plane};
 use super::{Cluster, Planner};
 use crate::procedure::{Step, Terms};
+use crate::skew::{Product, Running};
 use crate::version::Minor;
 use ichor_crds::{KubernetesUpgrade, MachineOperationPhase, MachineOperationStatus, TalosMachine};
 use ichor_machineconfig::Component;
@@ -51,11 +52,16 @@ impl Planner for Stage<'_> {
     }
 
     fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
-        let all = || rollout::batches(cluster, self.0.max_unavailable, |_| true);
+        // While a kubelet catches up, the machines with a newer minor release are left alone.
+        let is_due =
+            |it: &TalosMachine| !Running::of(it).is_beyond(Product::Kubernetes, &self.0.version);
+        let all = || rollout::batches(cluster, self.0.max_unavailable, is_due);
         match self.1 {
             Step::Prepare => all().concat().chunks(PULLS).map(<[_]>::to_vec).collect(),
             Step::Update(Component::Kubelet) => all(),
-            Step::Update(_) => rollout::batches(cluster, None, is_control_plane),
+            Step::Update(_) => {
+                rollout::batches(cluster, None, |it| is_control_plane(it) && is_due(it))
+            }
             _ => rollout::one_control_plane(cluster),
         }
     }

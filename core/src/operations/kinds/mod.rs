@@ -11,9 +11,9 @@ mod rollout;
 mod talos_upgrade;
 
 pub(super) use rollout::hold;
-pub(super) use talos_upgrade::goal as talos_goal;
 
-use crate::procedure::{Step, Terms, Upgrade};
+use crate::image::Upgrade;
+use crate::procedure::{Step, Terms};
 use crate::target::includes;
 use ichor_crds::{
     MachineOperationStatus, OperationKind, TalosCluster, TalosMachine, TalosOperationSpec,

@@ -155,12 +155,12 @@ fn an_upgrade_selects_the_machines_that_run_another_version_or_schematic() {
     let [old, new] = ["a", "b"].map(|it| it.repeat(64));
     let mut machines = machines("cp-1 worker-1 worker-3 worker-4");
     for (machine, version) in machines.iter_mut().zip(["v1.14.3", "v1.13.9", "v1.13.9"]) {
-        let status = json!({"talosVersion": version, "runningImage": {"schematic": old, "platform": "nocloud", "secureBoot": true}});
+        let status = json!({"talosVersion": version, "imageRecord": {}, "runningImage": {"schematic": old, "platform": "nocloud", "secureBoot": true}});
         machine.status = serde_json::from_value(status).expect("a status");
     }
     machines[2].spec.upgrade_hold = Some("a disk fails".to_owned());
     let running = format!("factory.talos.dev/nocloud-installer-secureboot/{old}:v1.14.3");
-    let other = format!("factory.talos.dev/metal-installer-secureboot/{new}");
+    let other = format!("factory.talos.dev/nocloud-installer-secureboot/{new}");
     for (in_request, in_machine, in_cluster, selected, want) in [
         (None, None, None, "worker-1 worker-4", running),
         (
@@ -201,10 +201,44 @@ fn an_upgrade_selects_the_machines_that_run_another_version_or_schematic() {
             .as_ref()
             .and_then(|it| it.running_image.as_ref())
             .expect("an image");
-        assert_eq!(upgrade.installer(runs), Ok(want));
+        assert_eq!(upgrade.choose(runs).map(|it| it.image), Ok(want));
         assert_eq!(
             plan.held,
             [(&machines[2], "upgradeHold: a disk fails".to_owned())]
+        );
+    }
+}
+
+#[test]
+fn an_upgrade_leaves_machines_with_a_newer_minor_release_alone() {
+    let mut machines = machines("cp-1 worker-1");
+    for (machine, [talos, kubernetes]) in machines
+        .iter_mut()
+        .zip([["v1.14.3", "v1.36.1"], ["v1.11.6", "v1.34.0"]])
+    {
+        let status = json!({"talosVersion": talos, "kubernetesVersion": kubernetes});
+        machine.status = serde_json::from_value(status).expect("a status");
+    }
+    for (kind, version) in [
+        ("talosUpgrade", "v1.12.11"),
+        ("kubernetesUpgrade", "v1.35.0"),
+    ] {
+        let spec = spec(json!({"kind": kind, kind: {"version": version}}));
+        let plan = Procedure::of(&spec, &CLUSTER, &machines, None).expect("a plan");
+        let is_disruptive = |it: &&Batch| {
+            it.steps
+                .iter()
+                .any(|it| matches!(it, Step::Install | Step::Update(_)))
+        };
+        let changed = plan
+            .batches
+            .iter()
+            .filter(is_disruptive)
+            .flat_map(|it| &it.machines);
+        assert_eq!(
+            changed.map(|it| it.name_any()).collect::<Vec<_>>(),
+            ["worker-1"],
+            "{kind}"
         );
     }
 }

@@ -172,10 +172,20 @@ spec:
                         must be an image reference such as
                         factory.talos.dev/metal-installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba:v1.14.3
                       rule: self.matches('^[A-Za-z0-9\\[][A-Za-z0-9._:/@+\\[\\]-]*$')
+                  schematic:
+                    description: >-
+                      Schematic for this machine instead of the cluster's schematic or installImage,
+                      as a text in the format of the Image Factory.
+                    maxLength: 8192
+                    minLength: 1
+                    type: string
                 type: object
                 x-kubernetes-validations:
                 - message: exactly one of disk and diskSelector is required
                   rule: has(self.disk) != has(self.diskSelector)
+                - fieldPath: .schematic
+                  message: image and schematic exclude each other; remove one of them
+                  rule: "!has(self.image) || !has(self.schematic)"
               labels:
                 additionalProperties:
                   maxLength: 63
@@ -264,6 +274,11 @@ spec:
                     && size(self.addresses) > 0)
               paused:
                 description: "Pauses the work on this machine (default false): Ichor starts no change of it, but still reads and reports its state. It completes what it has begun, such as a reboot. Reclaims continue."
+                type: boolean
+              powerCycle:
+                description: >-
+                  Whether Ichor reboots this machine through its firmware instead of with kexec,
+                  also in upgrades (default false). Some boards hang after kexec.
                 type: boolean
               role:
                 description: "Role of the machine in its cluster: controlplane or worker. Required for approval."
@@ -468,6 +483,12 @@ spec:
                       Image that the machine has booted. It determines the installer unless the specs
                       name one.
                     properties:
+                      definition:
+                        description: >-
+                          Its schematic, in the format of the Image Factory. Absent if it may contain
+                          secrets.
+                        maxLength: 8192
+                        type: string
                       extensions:
                         description: Names of its system extensions.
                         items:
@@ -614,6 +635,34 @@ spec:
                   Whether the Talos API of the machine gives every role all rights. Talos before
                   v1.12 does this unless machine.features.rbac is true.
                 type: boolean
+              imageRecord:
+                description: What Ichor remembers to decide whether a person has asked for another image.
+                properties:
+                  configured:
+                    description: >-
+                      Installer image in the configuration of the machine. Talos reads it only for
+                      the first installation.
+                    maxLength: 512
+                    type: string
+                  installed:
+                    description: >-
+                      Installer image from which Ichor has last installed a version that the machine
+                      then ran.
+                    maxLength: 640
+                    type: string
+                  installedSchematic:
+                    description: ID of the schematic that the machine reported after that installation.
+                    maxLength: 256
+                    type: string
+                  settled:
+                    default: ""
+                    description: >-
+                      Image or schematic of the specs, without its tag, when Ichor first saw the
+                      machine or when the machine last ran it. Empty if they had none. Only other specs are
+                      a request that may remove an extension.
+                    maxLength: 640
+                    type: string
+                type: object
               installation:
                 description: >-
                   Last installation by an upgrade. It is never repeated on the same boot, because
@@ -641,6 +690,12 @@ spec:
                 required:
                 - image
                 type: object
+              joinedAt:
+                description: >-
+                  Time when Ichor first saw the machine run in its cluster. Absent if that was
+                  before Ichor 0.3.0.
+                format: date-time
+                type: string
               keysHash:
                 description: Hash of the cluster's keys in the configuration of a control plane.
                 maxLength: 128
@@ -751,6 +806,12 @@ spec:
               runningImage:
                 description: Image that the configured machine runs.
                 properties:
+                  definition:
+                    description: >-
+                      Its schematic, in the format of the Image Factory. Absent if it may contain
+                      secrets.
+                    maxLength: 8192
+                    type: string
                   extensions:
                     description: Names of its system extensions.
                     items:

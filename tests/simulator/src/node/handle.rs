@@ -105,6 +105,12 @@ impl NodeHandle {
         self.node.change(|state| state.slots.fails_next_boot = true);
     }
 
+    /// Lets the first installation of Talos 1.14 fail with this error, until it is `None` again.
+    pub fn fail_first_install(&self, error: Option<&str>) {
+        let error = error.map(str::to_owned);
+        self.node.change(|state| state.install_error = error);
+    }
+
     /// Lets the next installer of an upgrade fail, without a change of the disk.
     pub fn fail_next_install(&self) {
         self.node.change(|state| state.fails_next_install = true);

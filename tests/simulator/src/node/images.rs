@@ -4,6 +4,7 @@ use sha2::{Digest, Sha256};
 use tonic::Status;
 
 use super::slots::Release;
+use crate::factory;
 use crate::proto::machine::{ContainerDriver, ContainerdInstance};
 
 /// An installer image.
@@ -33,10 +34,30 @@ impl Image {
         let (repository, tag) = name.rsplit_once(':').unwrap_or((name, ""));
         let is_schematic =
             |part: &&str| part.len() == 64 && part.bytes().all(|byte| byte.is_ascii_hexdigit());
-        let release = Release {
+        let mut release = Release {
             version: tag.to_owned(),
             schematic: repository.split('/').find(is_schematic).map(str::to_owned),
+            platform: None,
+            built: None,
         };
+        // From 1.10 on, the kernel arguments are a part of the image.
+        if release.minor() >= 10 {
+            let mut parts = repository.split('/');
+            let named = parts.find_map(|it| it.split_once("-installer"));
+            let platform = named.filter(|_| release.schematic.is_some());
+            release.platform = Some(platform.map_or("metal", |it| it.0).to_owned());
+        }
+        let host = repository.split('/').next().unwrap_or_default();
+        if let Some(built) = release
+            .schematic
+            .as_ref()
+            .and_then(|id| factory::build(host, id))
+        {
+            let built = built.map_err(|status| {
+                Status::unknown(format!("failed to pull image {reference:?}: {status}"))
+            })?;
+            release.built = Some((built, format!("http://{host}/")));
+        }
         if release.numbers().is_none() || name.contains("missing") {
             return Err(Status::not_found(format!(
                 "failed to pull image {reference:?}: failed to resolve reference {reference:?}: {reference}: not found"

@@ -68,6 +68,12 @@ impl Node {
                 ) if !has_schematic => {
                     tokio::time::sleep(POLL).await;
                 }
+                // Talos repeats the installer, and reports its error meanwhile.
+                (Some(_), Some(Install::Expression { .. }))
+                    if self.read(|state| state.install_error.is_some()) =>
+                {
+                    tokio::time::sleep(POLL).await;
+                }
                 (Some(disk), Some(Install::Expression { reboots: false, .. })) => {
                     break (disk, Next::Boot);
                 }

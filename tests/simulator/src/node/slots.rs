@@ -1,5 +1,6 @@
 //! The two boot slots of a machine, and the Talos that it runs (read in Talos's `bootloader/` and `revert.go`).
 
+use crate::factory::Built;
 use crate::spec::NodeSpec;
 
 /// A build of Talos.
@@ -9,6 +10,10 @@ pub struct Release {
     pub version: String,
     /// ID of the schematic, if the Image Factory has built it.
     pub schematic: Option<String>,
+    /// The platform in its kernel arguments. `None` for an installer that keeps that of the machine.
+    pub platform: Option<String>,
+    /// What a simulated factory has put into it, and the URL of that factory.
+    pub built: Option<(Built, String)>,
 }
 
 impl Release {
@@ -44,6 +49,8 @@ impl Slots {
         let running = Release {
             version: spec.talos_version.clone(),
             schematic: spec.image.schematic.clone(),
+            platform: Some(spec.image.platform.clone()),
+            built: None,
         };
         Self {
             default: running.clone(),
@@ -54,7 +61,8 @@ impl Slots {
     }
 
     /// Writes the slot that is not the default, and makes it the default. So the second installation of a boot replaces the running version.
-    pub(super) fn install(&mut self, release: Release) {
+    pub(super) fn install(&mut self, mut release: Release) {
+        release.platform = release.platform.or_else(|| self.running.platform.clone());
         self.fallback = Some(std::mem::replace(&mut self.default, release));
     }
 

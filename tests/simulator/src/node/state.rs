@@ -209,6 +209,8 @@ pub struct State {
     pub installing: bool,
     /// Whether the next installer fails.
     pub fails_next_install: bool,
+    /// The error with which the first installation fails, from Talos 1.14.
+    pub install_error: Option<String>,
     /// The images of the finished upgrades, for tests.
     pub installs: Vec<String>,
 }
@@ -275,6 +277,7 @@ impl State {
             images: Images::default(),
             installing: false,
             fails_next_install: false,
+            install_error: None,
             installs: Vec::new(),
         }
     }

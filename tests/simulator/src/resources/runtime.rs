@@ -27,6 +27,7 @@ pub fn drafts(node: &Node, kind: &str) -> Vec<Draft> {
             )]
         }
         "ExtensionStatuses.runtime.talos.dev" => extensions(node),
+        "UnattendedInstallStatuses.runtime.talos.dev" => failed_install(node).into_iter().collect(),
         "PlatformMetadatas.talos.dev" => vec![platform(node)],
         "Versions.runtime.talos.dev" => {
             let version = node.release().version;
@@ -117,21 +118,35 @@ fn boot_id(node: &Node) -> Draft {
 /// The Image Factory adds its schematic as the last extension.
 fn extensions(node: &Node) -> Vec<Draft> {
     let spec = &node.machine.spec;
-    let schematic = node.release().schematic;
-    // The extensions of other schematics are unknown.
-    let own = spec.image.extensions.iter();
-    let own = own.filter(|_| schematic == spec.image.schematic);
-    let own = own.map(|name| (name.as_str(), "1.0.0", "Sidero Labs"));
-    let factory = "Image Factory (https://factory.talos.dev/)";
-    let schematic = schematic.as_deref().filter(|_| !spec.container);
-    let all = own.chain(schematic.map(|id| ("schematic", id, factory)));
-    let drafts = all.enumerate().map(|(number, (name, version, author))| {
+    let release = node.release();
+    let (names, definition, url) = match &release.built {
+        Some((built, url)) => (built.extensions.as_slice(), built.text.as_str(), url),
+        None if release.schematic == spec.image.schematic => {
+            let image = &spec.image;
+            (
+                image.extensions.as_slice(),
+                image.definition.as_str(),
+                &image.factory,
+            )
+        }
+        // The content of other schematics is unknown.
+        None => (&[][..], "", &spec.image.factory),
+    };
+    let own = names
+        .iter()
+        .map(|name| name.trim_start_matches("siderolabs/"));
+    let own = own.map(|name| (name, "1.0.0", "Sidero Labs", ""));
+    let factory = format!("Image Factory ({url})");
+    let schematic = release.schematic.as_deref().filter(|_| !spec.container);
+    let all = own.chain(schematic.map(|id| ("schematic", id, factory.as_str(), definition)));
+    let drafts = all.enumerate().map(|(number, (name, version, author, extra_info))| {
         let status = specs::ExtensionStatus {
             image: format!("{number}.sqsh"),
             metadata: Some(specs::ExtensionMetadata {
                 name: name.to_owned(),
                 version: version.to_owned(),
                 author: author.to_owned(),
+                extra_info: extra_info.to_owned(),
             }),
         };
         let yaml = format!(
@@ -149,13 +164,26 @@ fn extensions(node: &Node) -> Vec<Draft> {
     drafts.collect()
 }
 
+/// The other phases are not simulated.
+fn failed_install(node: &Node) -> Option<Draft> {
+    let error = node.read(|state| state.config.as_ref().and(state.install_error.clone()))?;
+    let yaml = format!("phase: failed\nerror: {error:?}\n");
+    Some(Draft::new(
+        "runtime",
+        "UnattendedInstallStatuses.runtime.talos.dev",
+        "unattended-install",
+        "runtime.UnattendedInstallController",
+        &specs::UnattendedInstallStatus { error },
+        yaml,
+    ))
+}
+
 fn platform(node: &Node) -> Draft {
     let platform = if node.machine.spec.container {
-        "container"
+        "container".to_owned()
     } else {
-        "metal"
-    }
-    .to_owned();
+        node.release().platform.unwrap_or_default()
+    };
     let hostname = node.machine.hostname.clone();
     let yaml = format!("platform: {platform}\nhostname: {hostname}\ninstanceType: 2CPU-2048RAM\n");
     let spec = specs::PlatformMetadata {

@@ -65,6 +65,7 @@ impl AdmissionKind for TalosCluster {
         endpoint::endpoint,
         shape::versions,
         shape::contract,
+        shape::schematic,
         discovery::addresses,
         discovery::networks,
         networks::networks,

@@ -4,6 +4,7 @@ use super::deletion::called;
 use super::{Facts, Snapshot};
 use crate::field::FieldError;
 use crate::object_names::validate_reference;
+use crate::schematic::validate_schematic;
 use crate::versions::{Minor, NEWEST_TALOS, OLDEST_TALOS};
 use ichor_crds::TalosClusterSpec;
 
@@ -12,6 +13,11 @@ pub(super) fn secret_name(facts: &Facts) -> Vec<FieldError> {
     validate_reference("spec.secretsBundleRef.name", reference)
         .into_iter()
         .collect()
+}
+
+pub(super) fn schematic(facts: &Facts) -> Vec<FieldError> {
+    let [new, old] = [facts.spec(), facts.old()].map(|spec| spec?.schematic.as_deref());
+    validate_schematic("spec.schematic", new, old)
 }
 
 /// Requires supported, compatible versions.

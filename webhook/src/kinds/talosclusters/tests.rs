@@ -371,6 +371,68 @@ async fn version_edits_follow_the_rules_of_upgrades() {
 }
 
 #[tokio::test]
+async fn a_version_can_be_reverted_and_raised_while_machines_differ() {
+    for (policy, runs, [from, to], refusal, warning) in [
+        (
+            "manual",
+            ["v1.13.5", "v1.14.0"],
+            ["v1.14.0", "v1.13.5"],
+            "",
+            "nothing is downgraded",
+        ),
+        (
+            "automatic",
+            ["v1.14.0", "v1.14.0"],
+            ["v1.14.0", "v1.13.5"],
+            "",
+            "nothing is downgraded",
+        ),
+        (
+            "manual",
+            ["v1.14.0", "v1.14.0"],
+            ["v1.14.0", "v1.13.5"],
+            "is older than the running Talos v1.14",
+            "",
+        ),
+        // The status of a machine may be late, too.
+        (
+            "automatic",
+            ["v1.12.5", "v1.13.5"],
+            ["v1.13.5", "v1.14.0"],
+            "",
+            "",
+        ),
+    ] {
+        let machine = |(name, talos): (&str, &str)| {
+            let spec = json!({"approval": "Approved", "clusterRef": {"name": "lab"}, "identity": {"uuid": name}});
+            let mut machine = object("TalosMachine", name, spec);
+            machine["status"] = json!({"appliedHash": "abc", "talosVersion": talos, "kubernetesVersion": "v1.35.4"});
+            machine
+        };
+        let mut stub = empty();
+        stub.objects.insert(
+            "talosmachines",
+            ["a", "b"].into_iter().zip(runs).map(machine).collect(),
+        );
+        let old = stored(&lab(&[
+            ("/spec/upgradePolicy", json!(policy)),
+            ("/spec/talosVersion", json!(from)),
+            ("/spec/versionContract", json!("v1.12")),
+        ]));
+        let answer = update(
+            stub,
+            &old,
+            &with(old.clone(), &[("/spec/talosVersion", json!(to))]),
+        )
+        .await;
+        match refusal {
+            "" => answer.check_warning(warning),
+            refusal => answer.check(refusal),
+        }
+    }
+}
+
+#[tokio::test]
 #[rustfmt::skip]
 async fn what_the_job_of_cilium_runs_is_checked_and_needs_the_right_to_write_patches() {
     let cluster = |field: &str, value: &str| lab(&[("/spec/cni", json!({"provider": "cilium", "cilium": {"version": "v1.18.2", field: value}}))]);

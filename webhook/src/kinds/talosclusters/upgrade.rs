@@ -1,22 +1,32 @@
-//! Validates new versions of a cluster with approved machines. They follow the rules of upgrade operations: no
-//! downgrade below the running minor release, and no skipped minor release [no-skipped-minors]. The running versions
-//! decide, not the stored spec: an upgrade does not change the spec, which is edited afterwards.
+//! Validates new versions of a cluster with approved machines [no-skipped-minors]. The running versions decide, not the
+//! stored spec: an upgrade does not change the spec, which is edited afterwards.
+//!
+//! Machines may differ. The oldest ones can catch up with a newer spec, and an older spec downgrades nothing.
 
 use super::{Facts, Snapshot};
 use crate::common::short;
 use crate::field::FieldError;
-use crate::versions::{Minor, RunningVersions, may_run};
+use crate::versions::{Minor, may_run, running};
+use ichor_core::skew::{self, Product};
 use ichor_crds::UpgradePolicy;
 
 /// A new version.
 struct Edit<'a> {
     path: &'static str,
-    what: &'static str,
-    /// The command that upgrades machines.
-    command: &'static str,
+    product: Product,
     version: &'a str,
     target: Minor,
-    running: RunningVersions,
+    /// The oldest minor release that runs.
+    oldest: Minor,
+    /// The newest one.
+    newest: Minor,
+}
+
+impl Edit<'_> {
+    /// Returns the command that upgrades machines.
+    fn command(&self) -> String {
+        format!("ichor upgrade {}", self.product.name().to_lowercase())
+    }
 }
 
 /// Whether the rules require the machines: the versions or the networks are new.
@@ -31,71 +41,80 @@ pub(super) fn needs_machines(facts: &Facts) -> bool {
 }
 
 pub(super) fn one_minor_at_a_time(snapshot: &Snapshot) -> Vec<FieldError> {
+    let old = snapshot.facts.old();
+    let was_automatic = old.is_some_and(|it| it.upgrade_policy == Some(UpgradePolicy::Automatic));
     let errors = edits(snapshot).into_iter().filter_map(|edit| {
-        let why = edit.running.upgrade_error(edit.what, edit.target)?;
-        let why = format!("{why}; to upgrade machines, use {}", edit.command);
+        let name = edit.product.name();
+        // The policy may have upgraded the last machine before the revert arrives.
+        let is_revert = was_automatic && edit.target.next() == edit.oldest;
+        let why = if edit.target < edit.oldest && !is_revert {
+            skew::downgrade(name, edit.oldest)
+        } else if edit.newest.skips_minor(edit.target) {
+            skew::skip(name, edit.newest)
+        } else {
+            return None;
+        };
+        let why = format!("{why}; to upgrade machines, use {}", edit.command());
         Some(FieldError::invalid(edit.path, edit.version, why))
     });
     errors.collect()
 }
 
-/// Warns that an edit does not upgrade machines.
+/// Warns that an edit does not upgrade or downgrade machines.
 pub(super) fn not_upgraded(snapshot: &Snapshot) -> Option<String> {
-    if snapshot.facts.spec()?.upgrade_policy == Some(UpgradePolicy::Automatic) {
-        return None;
-    }
-    let edits = edits(snapshot);
-    let edit = edits
-        .iter()
-        .find(|edit| edit.target > edit.running.oldest)?;
-    Some(format!(
-        "{} is now {}, but machines run {}; to upgrade them, use {}",
-        edit.path,
-        short(edit.version),
-        edit.running.oldest,
-        edit.command
-    ))
+    let is_automatic = snapshot.facts.spec()?.upgrade_policy == Some(UpgradePolicy::Automatic);
+    edits(snapshot).iter().find_map(|edit| {
+        let (path, version) = (edit.path, short(edit.version));
+        if edit.target < edit.newest {
+            let newest = edit.newest;
+            return Some(format!(
+                "{path} is now {version}, but machines that run {newest} keep it, because nothing is downgraded"
+            ));
+        }
+        (edit.target > edit.oldest && !is_automatic).then(|| {
+            format!(
+                "{path} is now {version}, but machines run {}; to upgrade them, use {}",
+                edit.oldest,
+                edit.command()
+            )
+        })
+    })
 }
 
 fn edits(snapshot: &Snapshot) -> Vec<Edit<'_>> {
-    let machines = &snapshot.findings.machines;
-    let Some(spec) = snapshot.facts.spec() else {
+    let (machines, old) = (&snapshot.findings.machines, snapshot.facts.old());
+    let has_machines = machines.iter().any(|machine| may_run(machine));
+    let Some(spec) = snapshot.facts.spec().filter(|_| has_machines) else {
         return Vec::new();
     };
-    let old = snapshot.facts.old();
-    let old_talos = old.map(|old| old.talos_version.as_str());
-    let old_kubernetes = old.map(|old| old.kubernetes_version.as_str());
-    if !machines.iter().any(|machine| may_run(machine)) {
-        return Vec::new();
-    }
+    let running = running(machines.iter(), old);
     [
         (
             "spec.talosVersion",
-            "Talos",
-            "ichor upgrade talos",
+            Product::Talos,
             &spec.talos_version,
-            old_talos,
-            RunningVersions::talos(machines, old_talos),
+            old.map(|it| &it.talos_version),
         ),
         (
             "spec.kubernetesVersion",
-            "Kubernetes",
-            "ichor upgrade kubernetes",
+            Product::Kubernetes,
             &spec.kubernetes_version,
-            old_kubernetes,
-            RunningVersions::kubernetes(machines, old_kubernetes),
+            old.map(|it| &it.kubernetes_version),
         ),
     ]
     .into_iter()
-    .filter(|(_, _, _, version, was, _)| *was != Some(version.as_str()))
-    .filter_map(|(path, what, command, version, _, running)| {
+    .filter(|(_, _, version, was)| *was != Some(version))
+    .filter_map(|(path, product, version, _)| {
+        let minors = running
+            .iter()
+            .filter_map(|it| Minor::of(it.version(product)?));
         Some(Edit {
             path,
-            what,
-            command,
+            product,
             version,
             target: Minor::of(version)?,
-            running: running?,
+            oldest: minors.clone().min()?,
+            newest: minors.max()?,
         })
     })
     .collect()

@@ -1,4 +1,4 @@
-//! The installer image of a machine. It gives root access to the machine, like the install image of the cluster, so it
+//! The installer image or the schematic of a machine. It gives root access to the machine, like the install image of the cluster, so it
 //! requires the same right, also before the machine is approved. The policy `ichor-machine-images` enforces the same rule
 //! when the webhook is not running.
 
@@ -7,6 +7,7 @@ use crate::denial::{Denial, FailedLookup};
 use crate::field::FieldError;
 use crate::lookups::{Lookups, Permission};
 use crate::request::AdmissionKind;
+use crate::schematic::validate_schematic;
 use ichor_crds::{TalosCluster, TalosMachine, TalosMachineSpec};
 
 /// Whether the request changes the image, or the cluster of a machine with an image.
@@ -19,8 +20,16 @@ pub(super) fn changes(facts: &Facts) -> bool {
     image(spec) != old.and_then(image) || (moves && image(spec).is_some())
 }
 
-fn image(spec: &TalosMachineSpec) -> Option<&str> {
-    spec.install.as_ref()?.image.as_deref()
+fn image(spec: &TalosMachineSpec) -> Option<[Option<&str>; 2]> {
+    let install = spec.install.as_ref()?;
+    let both = [install.image.as_deref(), install.schematic.as_deref()];
+    (both != [None, None]).then_some(both)
+}
+
+pub(super) fn schematic(facts: &Facts) -> Vec<FieldError> {
+    let [new, old] =
+        [facts.spec(), facts.old()].map(|spec| spec?.install.as_ref()?.schematic.as_deref());
+    validate_schematic("spec.install.schematic", new, old)
 }
 
 /// Why the caller may not change the image, if they may not.
@@ -47,6 +56,10 @@ pub(super) fn needs_update_of_cluster(snapshot: &Snapshot) -> Vec<FieldError> {
     let name = &snapshot.facts.name;
     let denial = snapshot.findings.image.iter();
     let why = denial.map(|denial| denial.message(TalosMachine::KIND, name));
-    why.map(|why| FieldError::forbidden("spec.install.image", why))
-        .collect()
+    let install = snapshot.facts.spec().and_then(|it| it.install.as_ref());
+    let path = match install.and_then(|it| it.schematic.as_ref()) {
+        Some(_) => "spec.install.schematic",
+        None => "spec.install.image",
+    };
+    why.map(|why| FieldError::forbidden(path, why)).collect()
 }

@@ -64,6 +64,7 @@ impl AdmissionKind for TalosMachine {
         shape::addresses,
         shape::labels_and_taints,
         shape::upgrade_hold,
+        image::schematic,
         shape::cluster_name,
         shape::complete_when_approved,
         shape::immutable_fields,

@@ -5,7 +5,9 @@ use super::Snapshot;
 use crate::field::FieldError;
 use crate::installer_image::unpublished_image_warning;
 use crate::lookups::ClusterLookup;
-use crate::versions::{Minor, NEWEST_TALOS, OLDEST_TALOS, RunningVersions};
+use crate::versions::{Minor, NEWEST_TALOS, OLDEST_TALOS, running};
+use ichor_core::skew::{self, Product};
+use ichor_core::target::includes;
 use ichor_crds::{CniProvider, TalosCluster, TalosOperationSpec};
 
 pub(super) fn talos(snapshot: &Snapshot) -> Vec<FieldError> {
@@ -21,35 +23,23 @@ pub(super) fn talos(snapshot: &Snapshot) -> Vec<FieldError> {
     let Some(target) = Minor::of(version) else {
         return vec![refuse("must be a version such as v1.14.3".to_owned())];
     };
-    let mut errors = Vec::new();
     if !target.is_known_talos() {
-        errors.push(refuse(format!(
+        return vec![refuse(format!(
             "Ichor supports Talos {OLDEST_TALOS} to {NEWEST_TALOS}"
-        )));
-        return errors;
+        ))];
     }
-    if let Some(running) = running_talos(snapshot, cluster) {
-        errors.extend(running.upgrade_error("Talos", target).map(refuse));
-    }
-    let kubernetes = running_kubernetes(snapshot, cluster);
-    let unfit = kubernetes
+    let machines = &snapshot.findings.machines;
+    let mut selected: Vec<_> = machines
         .iter()
-        .flat_map(|running| [running.oldest, running.newest]);
-    if let Some(kubernetes) = unfit
-        .into_iter()
-        .find(|kubernetes| !target.runs(*kubernetes))
-    {
-        let (oldest, newest) = target.kubernetes();
-        let first = if kubernetes < oldest {
-            "upgrade Kubernetes first"
-        } else {
-            "choose a newer Talos"
-        };
-        errors.push(refuse(format!(
-            "Talos {target} supports Kubernetes {oldest} to {newest}, but the cluster runs {kubernetes}: {first}"
-        )));
+        .filter(|it| includes(spec.target(), it))
+        .collect();
+    // The plan says that nothing matches.
+    if selected.is_empty() {
+        selected = machines.iter().collect();
     }
-    errors
+    let running = running(selected, cluster.map(|it| &it.spec));
+    let refusals = skew::refusals(Product::Talos, &running, target);
+    refusals.into_iter().map(refuse).collect()
 }
 
 /// Warns about an unpublished installer image, of the operation or of the cluster.
@@ -78,31 +68,17 @@ pub(super) fn kubernetes(snapshot: &Snapshot) -> Vec<FieldError> {
     let Some(target) = Minor::of(version) else {
         return vec![refuse("must be a version such as v1.36.1".to_owned())];
     };
-    let mut errors = Vec::new();
-    if let Some(running) = running_kubernetes(snapshot, cluster) {
-        errors.extend(running.upgrade_error("Kubernetes", target).map(refuse));
-    }
-    let talos = running_talos(snapshot, cluster);
     if target.is_known_talos() {
         return vec![refuse(
             "is a version of Talos; one of Kubernetes looks like v1.36.1".to_owned(),
         )];
     }
-    let all = talos
-        .iter()
-        .flat_map(|running| [running.oldest, running.newest]);
-    if let Some(talos) = all.into_iter().find(|talos| !talos.runs(target)) {
-        let (oldest, newest) = talos.kubernetes();
-        let first = if target > newest {
-            "upgrade Talos first"
-        } else {
-            "choose a newer Kubernetes"
-        };
-        errors.push(refuse(format!(
-            "the cluster runs Talos {talos}, which supports Kubernetes {oldest} to {newest}: {first}"
-        )));
-    }
-    errors
+    let running = running(
+        snapshot.findings.machines.iter(),
+        cluster.map(|it| &it.spec),
+    );
+    let refusals = skew::refusals(Product::Kubernetes, &running, target);
+    refusals.into_iter().map(refuse).collect()
 }
 
 pub(super) fn cilium(snapshot: &Snapshot) -> Vec<FieldError> {
@@ -139,17 +115,4 @@ fn created(snapshot: &Snapshot) -> Option<(&TalosOperationSpec, Option<&TalosClu
     let cluster = snapshot.findings.cluster.as_ref();
     let cluster = cluster.and_then(ClusterLookup::found);
     Some((snapshot.facts.created()?, cluster))
-}
-
-fn running_talos(snapshot: &Snapshot, cluster: Option<&TalosCluster>) -> Option<RunningVersions> {
-    let specified = cluster.map(|cluster| cluster.spec.talos_version.as_str());
-    RunningVersions::talos(&snapshot.findings.machines, specified)
-}
-
-fn running_kubernetes(
-    snapshot: &Snapshot,
-    cluster: Option<&TalosCluster>,
-) -> Option<RunningVersions> {
-    let specified = cluster.map(|cluster| cluster.spec.kubernetes_version.as_str());
-    RunningVersions::kubernetes(&snapshot.findings.machines, specified)
 }

@@ -1,0 +1,21 @@
+//! The image of a machine: a version of Talos with a schematic, a platform and a Secure Boot variant.
+//!
+//! A machine reports what it runs. The specs name what it should get ([`Source`]). [`Upgrade`] compares both for an upgrade
+//! [keep-what-runs], and [`first_installer`] for a first installation [install-what-was-booted].
+
+mod first;
+mod installed;
+mod installer;
+mod record;
+mod schematic;
+mod source;
+#[cfg(test)]
+mod tests;
+mod upgrade;
+
+pub use first::{check_first, first_installer, schematic_to_register};
+pub use installer::{Installer, Origin, PUBLIC_FACTORY, running_schematic, same_image};
+pub use record::update_record;
+pub use schematic::{EMPTY_SCHEMATIC, Schematic};
+pub use source::{Registration, Source, factory_url};
+pub use upgrade::{Choice, Upgrade};

@@ -1,0 +1,166 @@
+//! Writes a schematic byte for byte as the Image Factory does, because its ID is the hash of that text: fields in a fixed order, four spaces of
+//! indentation, no empty fields, and the quotes of Go's YAML library. Ichor compares the ID with the factory's answer before it uses it.
+
+use super::Schematic;
+use regex::Regex;
+use serde_json::Value;
+use std::fmt::Write as _;
+use std::sync::LazyLock;
+
+const INDENT: usize = 4;
+
+/// Texts that YAML would read as another type without quotes: null, booleans, numbers and dates.
+static OTHER_TYPE: LazyLock<Option<Regex>> = LazyLock::new(|| {
+    Regex::new(concat!(
+        r"^(|~|null|Null|NULL|true|True|TRUE|false|False|FALSE|y|Y|yes|Yes|YES|n|N|no|No|NO|on|On|ON|off|Off|OFF",
+        r"|[-+]?(0x[0-9a-fA-F_]+|0o[0-7_]+|0b[01_]+|\.(inf|Inf|INF))|\.(nan|NaN|NAN)",
+        r"|[-+]?(\.[0-9]+|[0-9][0-9_]*(\.[0-9_]*)?)([eE][-+]?[0-9]+)?",
+        r"|[-+]?[0-9][0-9_]*(:[0-5]?[0-9])+(\.[0-9_]*)?|[0-9]{4}-[0-9]{1,2}-[0-9]{1,2})$"
+    ))
+    .ok()
+});
+
+enum Node {
+    Value(Value),
+    Map(Vec<(String, Node)>),
+}
+
+pub(super) fn text(schematic: &Schematic) -> String {
+    let overlay = schematic.overlay.clone().unwrap_or_default();
+    let own = schematic.customization.clone().unwrap_or_default();
+    let secure_boot = own.secureboot.unwrap_or_default();
+    let mut root = without_empty([("owner", value(schematic.owner.clone()))]);
+    let options = Value::from_iter(overlay.options.unwrap_or_default());
+    let options = without_empty([("options", value(options))]);
+    if !(overlay.image.is_empty() && overlay.name.is_empty() && options.is_empty()) {
+        let mut fields = vec![
+            ("image".to_owned(), value(overlay.image)),
+            ("name".to_owned(), value(overlay.name)),
+        ];
+        fields.extend(options);
+        root.push(("overlay".to_owned(), Node::Map(fields)));
+    }
+    let extensions = without_empty([("officialExtensions", value(schematic.extensions()))]);
+    let secure_boot = without_empty([
+        ("enrollKeys", value(secure_boot.enroll_keys)),
+        (
+            "includeWellKnownCertificates",
+            value(secure_boot.include_well_known_certificates),
+        ),
+    ]);
+    let sector_size = own.disk_image.unwrap_or_default().sector_size;
+    let disk_image = without_empty([("sectorSize", value(sector_size))]);
+    let customization = without_empty([
+        ("extraKernelArgs", value(schematic.kernel_arguments())),
+        ("systemExtensions", Node::Map(extensions)),
+        (
+            "bootloader",
+            value(own.bootloader.filter(|it| it != "none")),
+        ),
+        ("secureboot", Node::Map(secure_boot)),
+        ("diskImage", Node::Map(disk_image)),
+    ]);
+    root.push(("customization".to_owned(), Node::Map(customization)));
+    let mut text = String::new();
+    write_map(&mut text, &root, 0);
+    text
+}
+
+fn value(value: impl Into<Value>) -> Node {
+    match value.into() {
+        Value::Object(fields) => {
+            let mut fields: Vec<_> = fields.into_iter().collect();
+            fields.sort_by(|one, other| one.0.cmp(&other.0));
+            let fields = fields.into_iter().map(|(key, it)| (key, self::value(it)));
+            Node::Map(fields.collect())
+        }
+        other => Node::Value(other),
+    }
+}
+
+fn without_empty<const N: usize>(fields: [(&str, Node); N]) -> Vec<(String, Node)> {
+    let is_empty = |node: &Node| match node {
+        Node::Map(fields) => fields.is_empty(),
+        Node::Value(Value::Array(items)) => items.is_empty(),
+        Node::Value(it) => it.is_null() || *it == false || *it == 0 || *it == "",
+    };
+    let fields = fields.into_iter().filter(|(_, node)| !is_empty(node));
+    fields.map(|(key, node)| (key.to_owned(), node)).collect()
+}
+
+fn write_map(out: &mut String, fields: &[(String, Node)], indent: usize) {
+    let (margin, inner) = (" ".repeat(indent), indent + INDENT);
+    for (key, node) in fields {
+        let _ = write!(out, "{margin}{}:", string(key, inner));
+        match node {
+            Node::Map(fields) if fields.is_empty() => out.push_str(" {}\n"),
+            Node::Map(fields) => {
+                out.push('\n');
+                write_map(out, fields, inner);
+            }
+            Node::Value(Value::Array(items)) if !items.is_empty() => {
+                out.push('\n');
+                for item in items {
+                    let _ = writeln!(out, "{:inner$}- {}", "", scalar(item, inner + 2));
+                }
+            }
+            Node::Value(it) => {
+                let _ = writeln!(out, " {}", scalar(it, inner));
+            }
+        }
+    }
+}
+
+fn scalar(value: &Value, indent: usize) -> String {
+    match value {
+        Value::String(text) => string(text, indent),
+        other => other.to_string(),
+    }
+}
+
+fn string(text: &str, indent: usize) -> String {
+    let has_control = text.chars().any(|it| it.is_control() && it != '\n');
+    let has_space_at_line_end =
+        text.contains('\n') && (text.contains(" \n") || text.ends_with(' '));
+    let is_other_type = OTHER_TYPE.as_ref().is_some_and(|it| it.is_match(text));
+    if has_control || has_space_at_line_end || is_other_type {
+        Value::from(text).to_string()
+    } else if text.contains('\n') {
+        literal(text, indent)
+    } else if needs_quotes(text) {
+        format!("'{}'", text.replace('\'', "''"))
+    } else {
+        text.to_owned()
+    }
+}
+
+fn literal(text: &str, indent: usize) -> String {
+    let (chomping, body) = match text.strip_suffix('\n') {
+        None => ("-", text),
+        Some(body) if body.is_empty() || body.ends_with('\n') => ("+", body),
+        Some(body) => ("", body),
+    };
+    let mut out = if text.starts_with([' ', '\n']) {
+        format!("|{INDENT}{chomping}")
+    } else {
+        format!("|{chomping}")
+    };
+    for line in body.split('\n') {
+        let margin = if line.is_empty() { 0 } else { indent };
+        let _ = write!(out, "\n{:margin$}{line}", "");
+    }
+    out
+}
+
+/// Whether YAML would read a part of the text as its own syntax.
+fn needs_quotes(text: &str) -> bool {
+    let starts_with_indicator = text.starts_with(|it| " #,[]{}&*!|>'\"%@`".contains(it))
+        || ["-", "?"].contains(&text)
+        || ["- ", "? ", "---", "..."]
+            .iter()
+            .any(|it| text.starts_with(it));
+    starts_with_indicator
+        || text.ends_with([' ', ':'])
+        || text.contains(": ")
+        || text.contains(" #")
+}

@@ -1,0 +1,56 @@
+//! Ends an automatic upgrade that the spec of its cluster no longer asks for.
+
+use super::Snapshot;
+use super::policy::{CATCH_UP, is_automatic};
+use crate::procedure::Step;
+use crate::version::Minor;
+use ichor_crds::{MachineOperationPhase, MachineOperationStatus, UpgradePolicy};
+
+/// Whether the operation ends now: it is unwanted, and no machine is left in the middle of its steps.
+pub(super) fn is_withdrawn(snapshot: &Snapshot, entries: &[MachineOperationStatus]) -> bool {
+    let is_idle = entries
+        .iter()
+        .all(|it| it.phase != MachineOperationPhase::InProgress || is_unchanged(it));
+    // The statuses have only the versions of the kubelets, so nothing would report a control plane that is upgraded in part.
+    let has_changed = entries
+        .iter()
+        .any(|it| it.phase == MachineOperationPhase::Completed);
+    let status = snapshot.operation.status.as_ref();
+    let may_stop = match status.and_then(|it| it.stage.as_deref()) {
+        None | Some("APIs" | "images" | "manifests") => true,
+        Some("kube-apiserver") => !has_changed,
+        Some(stage) => stage == "kubelet" && has_changed,
+    };
+    is_idle && may_stop && is_unwanted(snapshot)
+}
+
+/// Whether the policy has started this upgrade of Talos or Kubernetes, and would not start it now.
+pub(super) fn is_unwanted(snapshot: &Snapshot) -> bool {
+    let operation = &snapshot.operation;
+    let Some(cluster) = snapshot
+        .cluster
+        .as_ref()
+        .filter(|_| is_automatic(operation))
+    else {
+        return false;
+    };
+    let (spec, wanted) = (&operation.spec, &cluster.spec);
+    let (version, goal) = match (&spec.talos_upgrade, &spec.kubernetes_upgrade) {
+        (Some(block), _) => (&block.version, &wanted.talos_version),
+        (_, Some(block)) => (&block.version, &wanted.kubernetes_version),
+        (None, None) => return false,
+    };
+    let prefix = operation.metadata.generate_name.as_deref();
+    let is_on_the_way =
+        prefix.is_some_and(|it| it.ends_with(CATCH_UP)) && Minor::of(version) < Minor::of(goal);
+    wanted.upgrade_policy != Some(UpgradePolicy::Automatic) || (version != goal && !is_on_the_way)
+}
+
+/// Whether a machine has at most pulled images.
+fn is_unchanged(entry: &MachineOperationStatus) -> bool {
+    let steps = [Step::PullImage, Step::CheckApis, Step::Prepare];
+    let only_prepares = steps
+        .iter()
+        .any(|it| entry.step.as_deref() == Some(it.name()));
+    only_prepares && entry.cordoned != Some(true)
+}

@@ -1,0 +1,250 @@
+//! The client for an Image Factory. Machines pull their installers from it themselves, but it builds only schematics that it has been sent.
+
+use super::http;
+use super::kubernetes::endpoint;
+use ichor_core::image::Registration;
+use ichor_core::text::{host_of, listed};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use std::error::Error;
+use std::time::Duration;
+
+/// Time limit for a request.
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// Maximum size of an answer. The list of extensions has about 40 KiB.
+const ANSWER_MAX: usize = 1 << 20;
+
+/// An Image Factory.
+#[derive(Debug)]
+pub struct Factory {
+    url: String,
+    client: reqwest::Client,
+}
+
+/// Why a factory did not help. The texts repeat nothing of its answer [never-show-secrets].
+#[derive(Debug, thiserror::Error)]
+pub enum FactoryError {
+    /// It may answer later.
+    #[error("the Image Factory {url} is not available: {why}")]
+    Unavailable {
+        /// Its URL.
+        url: String,
+        /// The cause.
+        why: String,
+    },
+    /// A person must change something.
+    #[error("the Image Factory {url} {why}")]
+    Refused {
+        /// Its URL.
+        url: String,
+        /// The cause and the remedy.
+        why: String,
+    },
+}
+
+#[derive(Deserialize)]
+struct Named {
+    name: String,
+}
+
+#[derive(Deserialize)]
+struct Registered {
+    id: String,
+}
+
+impl Factory {
+    /// Creates the client for a URL without a slash at its end.
+    pub fn new(url: &str, allow_local_addresses: bool) -> Result<Self, FactoryError> {
+        let url = url.to_owned();
+        let client = if endpoint::may_dial(host_of(&url), allow_local_addresses) {
+            let client = http::client(http::public_roots(), allow_local_addresses, TIMEOUT);
+            client.map_err(|why| format!("cannot be dialled: {why}"))
+        } else {
+            Err("has a local address, which requires --allow-local-addresses".to_owned())
+        };
+        match client {
+            Ok(client) => Ok(Self { url, client }),
+            Err(why) => Err(FactoryError::Refused { url, why }),
+        }
+    }
+
+    /// Makes sure that machines can pull the installer of a schematic for a version. Repeating it changes nothing.
+    pub async fn prepare(
+        registration: &Registration,
+        version: &str,
+        allow_local_addresses: bool,
+    ) -> Result<(), FactoryError> {
+        let factory = Self::new(&registration.factory, allow_local_addresses)?;
+        factory.check_parts(registration, version).await?;
+        factory.register(registration).await
+    }
+
+    /// Returns the versions of Talos that it builds.
+    pub async fn versions(&self) -> Result<Vec<String>, FactoryError> {
+        self.get("/versions", "list its versions").await
+    }
+
+    async fn check_parts(
+        &self,
+        registration: &Registration,
+        version: &str,
+    ) -> Result<(), FactoryError> {
+        let names = async |kind: &str| {
+            let path = format!("/version/{version}/{kind}/official");
+            let what = format!("list the {kind} of Talos {version}");
+            let all: Option<Vec<Named>> = self.get(&path, &what).await?;
+            Ok(all.into_iter().flatten().map(|it| it.name).collect())
+        };
+        let schematic = &registration.schematic;
+        let extensions: Vec<String> = names("extensions").await?;
+        let overlays: Vec<String> = match schematic.overlay() {
+            Some(_) => names("overlays").await?,
+            None => Vec::new(),
+        };
+        match schematic.missing(&extensions, &overlays).as_slice() {
+            [] => Ok(()),
+            missing => Err(self.refused(format!(
+                "has no {} for Talos {version}. Correct the schematic, or choose another version",
+                listed(missing)
+            ))),
+        }
+    }
+
+    async fn register(&self, registration: &Registration) -> Result<(), FactoryError> {
+        let request = self.client.post(format!("{}/schematics", self.url));
+        let request = request.body(registration.schematic.text());
+        let answer: Registered = self.send(request, "register the schematic").await?;
+        let id = registration.schematic.id();
+        if answer.id != id {
+            return Err(self.refused(format!(
+                "does not give the schematic the ID {id}. Register it yourself, and name its installer image instead"
+            )));
+        }
+        Ok(())
+    }
+
+    async fn get<T: DeserializeOwned>(&self, path: &str, what: &str) -> Result<T, FactoryError> {
+        let request = self.client.get(format!("{}{path}", self.url));
+        self.send(request, what).await
+    }
+
+    async fn send<T: DeserializeOwned>(
+        &self,
+        request: reqwest::RequestBuilder,
+        what: &str,
+    ) -> Result<T, FactoryError> {
+        let failed = |error: reqwest::Error| self.unavailable(cause(&error));
+        let mut answer = request.timeout(TIMEOUT).send().await.map_err(failed)?;
+        let status = answer.status();
+        if status.is_server_error() || status == reqwest::StatusCode::TOO_MANY_REQUESTS {
+            return Err(self.unavailable(format!("it answers with {status}")));
+        }
+        if !status.is_success() {
+            return Err(self.refused(format!("did not {what}: {status}")));
+        }
+        let mut body = Vec::new();
+        while body.len() <= ANSWER_MAX
+            && let Some(chunk) = answer.chunk().await.map_err(failed)?
+        {
+            body.extend(chunk);
+        }
+        serde_json::from_slice(&body).map_err(|_| {
+            self.refused(format!(
+                "did not {what}: its answer is not that of an Image Factory. Check spec.imageFactory"
+            ))
+        })
+    }
+
+    fn unavailable(&self, why: String) -> FactoryError {
+        let url = self.url.clone();
+        FactoryError::Unavailable { url, why }
+    }
+
+    fn refused(&self, why: String) -> FactoryError {
+        let url = self.url.clone();
+        FactoryError::Refused { url, why }
+    }
+}
+
+fn cause(error: &reqwest::Error) -> String {
+    if error.is_timeout() {
+        return "it did not answer in time".to_owned();
+    }
+    let first: &dyn Error = error;
+    let root = std::iter::successors(Some(first), |it| (*it).source()).last();
+    ichor_core::text::remote(&root.unwrap_or(first).to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ichor_core::image::Schematic;
+    use ichor_simulator::ImageFactory;
+
+    fn registration(factory: &ImageFactory, extension: &str) -> Registration {
+        let text =
+            format!("customization: {{systemExtensions: {{officialExtensions: [{extension}]}}}}");
+        Registration {
+            factory: factory.url(),
+            schematic: Schematic::parse(&text).expect("a schematic"),
+        }
+    }
+
+    #[tokio::test]
+    async fn only_a_schematic_whose_extensions_exist_is_registered() {
+        let factory = ImageFactory::start().await.expect("a factory");
+        for (extension, version, allow_local, want) in [
+            (
+                "siderolabs/iscsi-tools",
+                "v1.13.9",
+                false,
+                "a local address",
+            ),
+            (
+                "siderolabs/iscsi-tool",
+                "v1.13.9",
+                true,
+                "has no siderolabs/iscsi-tool for Talos v1.13.9",
+            ),
+            (
+                "siderolabs/iscsi-tools",
+                "v1.13.77",
+                true,
+                "did not list the extensions of Talos v1.13.77: 404",
+            ),
+            ("siderolabs/iscsi-tools", "v1.13.9", true, ""),
+            // The factory knows its new name.
+            ("siderolabs/i915-ucode", "v1.13.9", true, ""),
+        ] {
+            let wanted = registration(&factory, extension);
+            let result = Factory::prepare(&wanted, version, allow_local).await;
+            let is_registered = factory.schematics().contains(&wanted.schematic.id());
+            assert_eq!(is_registered, want.is_empty(), "{extension}: {result:?}");
+            let is_right = match &result {
+                Err(error @ FactoryError::Refused { .. }) => error.to_string().contains(want),
+                other => other.is_ok(),
+            };
+            assert!(is_right && result.is_ok() == want.is_empty(), "{result:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_silent_factory_is_unavailable() {
+        let factory = ImageFactory::start().await.expect("a factory");
+        factory.set_silent(true);
+        let client = Factory::new(&factory.url(), true).expect("a client");
+        let pass_time = async {
+            while factory.requests() == 0 {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+            tokio::time::pause();
+            tokio::time::advance(TIMEOUT).await;
+        };
+        let (result, ()) = tokio::join!(client.versions(), pass_time);
+        let error = result.expect_err("no answer").to_string();
+        assert!(
+            error.ends_with("is not available: it did not answer in time"),
+            "{error}"
+        );
+    }
+}

@@ -1,0 +1,39 @@
+//! `ichor cluster media`.
+
+use crate::actions::cluster::find_cluster;
+use crate::actions::images::{self, Hardware};
+use crate::actions::rows::visible;
+use crate::cli::connect::KubeArgs;
+use crate::cli::outcome::Outcome;
+use crate::cli::output;
+use crate::runtime::names;
+
+/// Arguments of `ichor cluster media`.
+#[derive(Debug, clap::Args)]
+pub struct MediaArgs {
+    /// Name of the cluster, if there are several.
+    #[arg(value_name = "NAME", value_parser = names::object)]
+    name: Option<String>,
+    /// Architecture of the machine.
+    #[arg(long, value_name = "ARCH", default_value = "amd64", value_parser = ["amd64", "arm64"])]
+    arch: String,
+    /// Print the media for a machine with Secure Boot.
+    #[arg(long)]
+    secure_boot: bool,
+    #[command(flatten)]
+    kube: KubeArgs,
+}
+
+/// Prints the links of the media from which a new machine of a cluster boots.
+pub async fn media(args: &MediaArgs) -> anyhow::Result<Outcome> {
+    let client = args.kube.client().await?;
+    let cluster = find_cluster(&client, args.kube.namespace(), args.name.as_deref()).await?;
+    let hardware = Hardware {
+        architecture: &args.arch,
+        secure_boot: args.secure_boot,
+    };
+    let media = Box::pin(images::media(&client, &cluster, hardware)).await?;
+    let [iso, disk, pxe] = [media.iso, media.disk, media.pxe].map(|it| visible(&it));
+    output::write(&format!("ISO   {iso}\ndisk  {disk}\nPXE   {pxe}\n"))?;
+    Ok(Outcome::Done)
+}

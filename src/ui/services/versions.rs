@@ -1,0 +1,65 @@
+//! Offers versions for an upgrade, and writes those that run into the spec afterwards.
+
+use super::fields;
+use crate::actions::cluster::find_cluster;
+use crate::actions::images::talos_versions;
+use crate::actions::object;
+use crate::actions::versions::{Edit, running_versions};
+use crate::ui::dialog::Dialog;
+use crate::ui::error::failed;
+use crate::ui::login::Login;
+use crate::ui::state::Ui;
+use connectrpc::{ConnectError, RequestContext, Response, ServiceRequest, ServiceResult};
+use ichor_api as api;
+
+impl api::VersionService for Ui {
+    async fn list_talos_versions(
+        &self,
+        context: RequestContext,
+        request: ServiceRequest<'_, api::ListTalosVersionsRequest>,
+    ) -> ServiceResult<api::ListTalosVersionsResponse> {
+        let (user, name) = (
+            self.user(&context)?,
+            fields::name("cluster", request.cluster)?,
+        );
+        let cluster = find_cluster(&user.client, &self.namespace, Some(&name)).await;
+        let cluster = cluster.map_err(failed)?;
+        // A server for other people must not dial its own machine for them [no-local-addresses].
+        let is_personal = matches!(self.login, Login::Link(_));
+        let versions = Box::pin(talos_versions(&user.client, &cluster, is_personal)).await;
+        Response::ok(api::ListTalosVersionsResponse {
+            versions: versions.map_err(failed)?,
+            ..Default::default()
+        })
+    }
+
+    async fn save_running_versions(
+        &self,
+        context: RequestContext,
+        request: ServiceRequest<'_, api::SaveRunningVersionsRequest>,
+    ) -> ServiceResult<api::SaveRunningVersionsResponse> {
+        let (user, request) = (self.user(&context)?, request.to_owned_message());
+        let (client, name) = (&user.client, fields::name("cluster", &request.cluster)?);
+        let cluster = find_cluster(client, &self.namespace, Some(&name)).await;
+        let mut cluster = cluster.map_err(failed)?;
+        let edit = running_versions(client, &cluster).await.map_err(failed)?;
+        if edit == Edit::default() {
+            return Err(ConnectError::failed_precondition(
+                "The spec has the versions that run, or the machines run several versions.",
+            ));
+        }
+        let mut dialog = Dialog::new(&edit);
+        dialog.say("The spec of the cluster gets the versions that all its machines run. No machine changes.");
+        edit.apply(&mut cluster.spec);
+        dialog.writes(&cluster);
+        let review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
+        if review.is_none() {
+            let saved = object::merge(client, &cluster, edit.patch(), "changing the versions");
+            saved.await.map_err(failed)?;
+        }
+        Response::ok(api::SaveRunningVersionsResponse {
+            review: review.into(),
+            ..Default::default()
+        })
+    }
+}

@@ -1,0 +1,271 @@
+//! Tests that upgrades keep the image of a machine, and that a schematic in a spec changes it [keep-what-runs].
+
+use super::ground;
+use crate::cli::terminal::{check_order, check_output, run};
+use anyhow::{Result, ensure};
+use ichor_crds::conditions::VERSIONS_DIFFER;
+use ichor_crds::{OperationPhase, TalosCluster, TalosOperation};
+use ichor_ground::controller::NAMESPACE;
+use ichor_ground::kubectl::CommandOutput;
+use ichor_ground::{ExistingCluster, ExistingMachine, ensure_eq, eventually};
+use ichor_simulator::{ImageFactory, ImageSpec};
+use kube::Api;
+use serde_json::{Value, json};
+
+const BOARD: &str = "ee21ef4a5ef808a9b7484cc0dda0f25075021691c8c09a276591eedb638ea1f9";
+const BOARD_TEXT: &str =
+    "overlay:\n    image: siderolabs/sbc-raspberrypi\n    name: rpi_generic\ncustomization: {}\n";
+const LONGHORN: &str = "613e1592b2da41ae5e265e8789429f22e121aab91cb4deb6bc3c0b6262961245";
+
+/// An adopted cluster with a board's overlay on its control plane and its worker. Their configurations name the stock installer.
+struct Adopted {
+    cluster: ExistingCluster,
+    clusters: Api<TalosCluster>,
+    operations: Api<TalosOperation>,
+}
+
+impl Adopted {
+    async fn start(name: &str, factory: &str) -> Result<Self> {
+        let machine = |role: &str, platform: &str| ExistingMachine {
+            image: ImageSpec {
+                schematic: Some(BOARD.to_owned()),
+                definition: BOARD_TEXT.to_owned(),
+                platform: platform.to_owned(),
+                factory: factory.to_owned(),
+                ..ImageSpec::default()
+            },
+            ..ExistingMachine::new(&format!("{name}-{role}"), "v1.13", "v1.13.9", &[])
+        };
+        let plane = &ground().await?.plane;
+        let machines = [machine("cp", "metal"), machine("worker", "nocloud")];
+        let client = plane.client().await?;
+        let adopted = Self {
+            cluster: ExistingCluster::start(plane, name, &machines).await?,
+            clusters: Api::namespaced(client.clone(), NAMESPACE),
+            operations: Api::namespaced(client, NAMESPACE),
+        };
+        let talosconfig = adopted.cluster.talosconfig();
+        let line = format!(
+            "adopt --cluster {name} --talosconfig={}",
+            talosconfig.display()
+        );
+        check_output(&adopted.ichor(&line).await?, 0, &[])?;
+        Ok(adopted)
+    }
+
+    async fn ichor(&self, line: &str) -> Result<CommandOutput> {
+        let (kubectl, answer) = (
+            ground().await?.plane.kubectl(),
+            format!("{}\n", self.cluster.name),
+        );
+        run(&kubectl, &line.split(' ').collect::<Vec<_>>(), &answer).await
+    }
+
+    async fn set(&self, kind: &str, name: &str, spec: Value) -> Result<()> {
+        let kubectl = ground().await?.plane.kubectl();
+        let merged = kubectl
+            .merge(kind, name, &json!({"spec": spec}), &[])
+            .await?;
+        ensure!(merged.ok, "{merged:?}");
+        Ok(())
+    }
+
+    /// Waits until an operation of the cluster has this text in its status.
+    async fn operation_says(&self, text: &str) -> Result<()> {
+        eventually(text, async || {
+            let mut all = self
+                .operations
+                .list(&kube::api::ListParams::default())
+                .await?
+                .items;
+            all.retain(|it| it.spec.cluster_ref.name == self.cluster.name);
+            ensure!(format!("{all:?}").contains(text), "{all:?}");
+            Ok(Some(()))
+        })
+        .await
+    }
+
+    /// Waits until the worker has installed this image, and the cluster has no difference and no unfinished operation.
+    async fn worker_gets(&self, image: &str) -> Result<()> {
+        eventually(image, async || {
+            let all = self
+                .operations
+                .list(&kube::api::ListParams::default())
+                .await?;
+            let own = all
+                .iter()
+                .filter(|it| it.spec.cluster_ref.name == self.cluster.name);
+            let statuses: Vec<_> = own
+                .map(|it| it.status.clone().unwrap_or_default())
+                .collect();
+            let installs = self.cluster.fleet.nodes()[1].installs();
+            ensure!(
+                installs.last().is_some_and(|it| it == image),
+                "{installs:?} {statuses:?}"
+            );
+            ensure!(
+                statuses
+                    .iter()
+                    .all(|it| it.phase == OperationPhase::Completed),
+                "{statuses:?}"
+            );
+            Ok(Some(()))
+        })
+        .await
+    }
+
+    async fn cluster_says(&self, text: &str) -> Result<()> {
+        eventually(text, async || {
+            let status = self.clusters.get(&self.cluster.name).await?.status;
+            let conditions = status.unwrap_or_default().conditions;
+            let differs = conditions.iter().find(|it| it.type_ == VERSIONS_DIFFER);
+            ensure!(
+                differs.is_some_and(|it| it.message.contains(text)),
+                "{conditions:?}"
+            );
+            Ok(Some(()))
+        })
+        .await
+    }
+}
+
+#[tokio::test]
+async fn adopted_machines_keep_their_schematic_until_the_spec_has_another() -> Result<()> {
+    let factory = ImageFactory::start().await?;
+    factory.add(BOARD, BOARD_TEXT);
+    let (url, host) = (factory.url(), factory.url().replace("http://", ""));
+    let adopted = Adopted::start("boards", &url).await?;
+    let spec = adopted.clusters.get("boards").await?.spec;
+    ensure!(spec.schematic.is_some_and(|it| it.contains("rpi_generic")));
+    ensure_eq!(
+        (spec.install_image, spec.image_factory),
+        (None, Some(url.clone()))
+    );
+
+    let set = async |spec: Value| adopted.set("taloscluster", "boards", spec).await;
+    set(json!({"upgradePolicy": "automatic", "talosVersion": "v1.13.10"})).await?;
+    adopted
+        .worker_gets(&format!("{host}/nocloud-installer/{BOARD}:v1.13.10"))
+        .await?;
+    ensure_eq!(factory.requests(), 0);
+
+    let schematic = |names: &str| json!({"schematic": format!("customization: {{systemExtensions: {{officialExtensions: [{names}]}}}}")});
+    set(json!({"upgradePolicy": "manual"})).await?;
+    set(schematic("siderolabs/iscsi")).await?;
+    let line = "upgrade talos v1.13.10 --cluster boards --machine boards-worker --power-cycle --watch -o name";
+    let failed = adopted.ichor(line).await?;
+    check_output(&failed, 3, &["has no siderolabs/iscsi for Talos v1.13.10"])?;
+    set(schematic(
+        "siderolabs/iscsi-tools, siderolabs/util-linux-tools",
+    ))
+    .await?;
+    let plan = adopted
+        .ichor("upgrade talos v1.13.10 --cluster boards --dry-run")
+        .await?;
+    check_order(
+        &plan,
+        &[
+            "MACHINE",
+            "+iscsi-tools, +util-linux-tools, -overlay rpi_generic",
+        ],
+    )?;
+    let name = failed.out.trim().rsplit('/').next().unwrap_or_default();
+    check_output(
+        &adopted
+            .ichor(&format!("operation resume {name} --watch"))
+            .await?,
+        0,
+        &[],
+    )?;
+    adopted
+        .worker_gets(&format!("{host}/nocloud-installer/{LONGHORN}:v1.13.10"))
+        .await?;
+    let nodes = adopted.cluster.fleet.nodes();
+    ensure_eq!(nodes[0].schematic(), Some(BOARD.to_owned()));
+    let reboot = nodes[1].calls_of("Reboot").pop();
+    ensure_eq!(
+        reboot.map(|it| it.request["mode"].clone()),
+        Some(json!("POWERCYCLE"))
+    );
+
+    eventually("the extensions", async || {
+        let shown = adopted.ichor("machine show boards-worker").await?;
+        check_output(&shown, 0, &["iscsi-tools"]).map(Some)
+    })
+    .await?;
+    let media = adopted.ichor("cluster media boards").await?;
+    check_output(
+        &media,
+        0,
+        &[&format!("{url}/image/{LONGHORN}/v1.13.10/metal-amd64.iso")],
+    )?;
+    let versions = adopted.ichor("upgrade talos --cluster boards").await?;
+    ensure_eq!(versions.out.trim(), "v1.14.3");
+    Ok(())
+}
+
+/// Ichor 0.2.0 has copied the stock installer from the configuration into the spec, and has kept no record of images.
+#[tokio::test]
+async fn an_earlier_adoption_keeps_the_schematic_and_a_corrected_version_ends_a_failed_pull()
+-> Result<()> {
+    let adopted = Adopted::start("earlier", "https://factory.invalid/").await?;
+    let set = async |spec: Value| adopted.set("taloscluster", "earlier", spec).await;
+    set(json!({"schematic": null, "imageFactory": null, "installImage": "ghcr.io/siderolabs/installer:v1.13.9"})).await?;
+    let machines: Api<ichor_crds::TalosMachine> =
+        Api::namespaced(adopted.clusters.clone().into_client(), NAMESPACE);
+    for node in adopted.cluster.fleet.nodes() {
+        let name = node.uuid().to_lowercase();
+        eventually("a record with the stock installer", async || {
+            let status = machines.get(&name).await?.status.unwrap_or_default();
+            let settled = status.image_record.map(|it| it.settled);
+            if settled.is_some_and(|it| it != "ghcr.io/siderolabs/installer") {
+                forget_images(&name).await?;
+                return Ok(None);
+            }
+            Ok(format!("{:?}", status.conditions)
+                .contains("upgrades keep")
+                .then_some(()))
+        })
+        .await?;
+    }
+    set(json!({"upgradePolicy": "automatic"})).await?;
+    adopted.cluster_says("upgrades keep the image").await?;
+
+    set(
+        json!({"talosVersion": "v1.13.40", "installImage": "r.invalid/missing/installer:v1.13.40"}),
+    )
+    .await?;
+    adopted
+        .operation_says("could not pull r.invalid/missing/installer:v1.13.40")
+        .await?;
+    set(json!({"talosVersion": "v1.13.10", "installImage": "ghcr.io/siderolabs/installer:v1.13.10"})).await?;
+    adopted
+        .worker_gets(&format!(
+            "factory.invalid/nocloud-installer/{BOARD}:v1.13.10"
+        ))
+        .await?;
+    for node in adopted.cluster.fleet.nodes() {
+        ensure_eq!(
+            (node.installs().len(), node.schematic()),
+            (1, Some(BOARD.to_owned()))
+        );
+    }
+    Ok(())
+}
+
+/// Removes the record of images from a status, and lets the controller read the machine.
+async fn forget_images(name: &str) -> Result<()> {
+    let flags = [
+        "--subresource=status",
+        "--as=system:serviceaccount:ichor-system:ichor-controller",
+        "--as-group=system:masters",
+    ];
+    let kubectl = ground().await?.plane.kubectl();
+    let status = json!({"status": {"imageRecord": null, "joinedAt": null}});
+    let label = json!({"metadata": {"labels": {"read": rand::random::<u32>().to_string()}}});
+    for (change, flags) in [(status, &flags[..]), (label, &[])] {
+        let merged = kubectl.merge("talosmachine", name, &change, flags).await?;
+        ensure!(merged.ok, "{merged:?}");
+    }
+    Ok(())
+}
