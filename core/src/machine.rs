@@ -172,6 +172,8 @@ pub enum Order<F> {
         fresh: F,
         /// Whether the machine drains itself and leaves etcd first.
         graceful: bool,
+        /// Whether it must first give up the leadership of etcd, if it has it [talos-etcd].
+        forfeits: bool,
         /// A list that has the labels of its separate partitions [name-what-is-wiped].
         wiped: Vec<String>,
     },

@@ -12,6 +12,9 @@ use std::time::Duration;
 /// Talos retries leaving etcd for up to five minutes [talos-etcd].
 const LEAVE_TIMEOUT: Duration = Duration::from_mins(5);
 
+/// A healthy etcd changes its leader in much less than a second. Without quorum, the call hangs [talos-etcd].
+const FORFEIT_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// Maximum size of the answer to a configuration, in bytes. It quotes all changes.
 const REPORT_LIMIT: usize = 256 << 10;
 
@@ -240,6 +243,16 @@ impl Connection {
         let mut machine = self.machine();
         self.call("EtcdRemoveMemberByID", self.usual(), async {
             machine.etcd_remove_member_by_id(request).await
+        })
+        .await
+        .map(|_| ())
+    }
+
+    /// Makes another member the leader of etcd, if the node on this connection is the leader.
+    pub async fn etcd_forfeit_leadership(&self) -> Result<(), TalosError> {
+        let mut machine = self.machine();
+        self.call("EtcdForfeitLeadership", FORFEIT_TIMEOUT, async {
+            machine.etcd_forfeit_leadership(()).await
         })
         .await
         .map(|_| ())

@@ -48,6 +48,10 @@ async fn a_healthy_control_plane_leaves_etcd_by_itself_and_its_reset_waits_for_t
         resets.len() == 1 && resets[0].request["graceful"] == true,
         "{resets:?}"
     );
+    let calls = machine.calls();
+    let position = |method| calls.iter().position(|it| it.method == method);
+    let forfeit = position("EtcdForfeitLeadership");
+    ensure!(forfeit.is_some() && forfeit < position("Reset"));
     ensure_eq!(target.cluster.fleet.etcd_members("leaves")?.len(), 2);
     let mut nodes = target.cluster.fleet.nodes().iter();
     ensure!(nodes.all(|node| node.calls_of("EtcdRemoveMemberByID").is_empty()));

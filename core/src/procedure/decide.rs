@@ -199,6 +199,7 @@ fn running<F>(job: &Job, step: Step, seen: &Running, fresh: F) -> Decided<F> {
         (Step::Reset, _) => Order::Reset {
             fresh,
             graceful,
+            forfeits: graceful,
             wiped: seen.partitions.clone(),
         },
         // It has no Node to drain, reports that it is a worker, leaves etcd in its reset, or installs in its reboot.

@@ -36,6 +36,7 @@ impl<F> ResetPlan<F> {
             Order::Reset {
                 fresh,
                 graceful,
+                forfeits: false,
                 wiped,
             },
         )

@@ -77,8 +77,24 @@ impl Fresh {
         pulled.map(drop).map_err(|error| error.describe(remote))
     }
 
-    /// Returns the connection for a request, unless a lease has expired or the reading is too old.
+    /// Lets another member lead etcd. A failure only costs an election, so it does not stop the order.
+    async fn forfeit_leadership(&self, leader: &Fence) -> Result<(), Answer> {
+        self.check(leader)?;
+        if let Err(error) = self.connection.etcd_forfeit_leadership().await {
+            let error = error.describe(remote);
+            tracing::warn!(error, "the leadership of etcd was not handed over");
+        }
+        Ok(())
+    }
+
+    /// Returns the connection for a request.
     fn into_connection(self, leader: &Fence) -> Result<Connection, Answer> {
+        self.check(leader)?;
+        Ok(self.connection)
+    }
+
+    /// Fails if a lease has expired or the reading is too old.
+    fn check(&self, leader: &Fence) -> Result<(), Answer> {
         let mut fences = std::iter::once(leader).chain(&self.lock);
         if fences.any(|fence| fence.deadline().is_err()) {
             return Err(Answer::not_sent("the lease of this controller has expired"));
@@ -89,7 +105,7 @@ impl Fresh {
                 "the API server was slow, and the last reading of the machine is too old",
             ));
         }
-        Ok(self.connection)
+        Ok(())
     }
 }
 
@@ -119,8 +135,12 @@ impl Machines {
             Order::Reset {
                 fresh,
                 graceful,
+                forfeits,
                 wiped,
             } => {
+                if forfeits {
+                    fresh.forfeit_leadership(&self.leader).await?;
+                }
                 let connection = fresh.into_connection(&self.leader)?;
                 tracing::info!(address = %connection.address(), graceful, "sending the reset");
                 self.metrics.reset_sent();
