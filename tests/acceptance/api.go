@@ -83,9 +83,23 @@ func (a *api) request(ctx context.Context, method, path, body string) ([]byte, e
 	case response.StatusCode == http.StatusNotFound:
 		return nil, fmt.Errorf("%s: %w", target, errNotFound)
 	case response.StatusCode >= http.StatusMultipleChoices:
-		var status struct{ Message string }
-		_ = json.Unmarshal(answer, &status) // /readyz answers with plain text.
-		return nil, fmt.Errorf("%s answers %s %s", target, response.Status, status.Message)
+		return nil, fmt.Errorf("%s answers %s %s", target, response.Status, cause(answer))
 	}
 	return answer, err
+}
+
+// cause returns the message of a Status, or the failed checks in an answer of /readyz.
+func cause(answer []byte) string {
+	var status struct{ Message string }
+	if json.Unmarshal(answer, &status) == nil {
+		return status.Message
+	}
+	var failed []string
+	for line := range strings.Lines(string(answer)) {
+		if check, isFailed := strings.CutPrefix(line, "[-]"); isFailed {
+			name, _, _ := strings.Cut(check, " ")
+			failed = append(failed, name)
+		}
+	}
+	return strings.Join(failed, ", ")
 }

@@ -101,6 +101,7 @@ pub fn roles(ichor: &Release<'_>) -> Result<()> {
     let events = ground.plane.audit_events()?;
     let own: Vec<&Value> = events
         .iter()
+        .skip(ichor.earlier_events)
         .filter(|event| event["user"]["username"] == ACCOUNT)
         .collect();
     ensure!(own.len() > 50, "only {} requests of {ACCOUNT}", own.len());

@@ -20,6 +20,8 @@ const ROLLOUT: &str = "--timeout=3m";
 /// An installed release.
 pub struct Release<'a> {
     pub cluster: &'a Cluster,
+    /// The number of audit events from before the installation. Helm removes the roles of an earlier release before its Pods have ended.
+    pub earlier_events: usize,
     pods: Option<Pods>,
 }
 
@@ -41,11 +43,15 @@ impl<'a> Release<'a> {
 
     /// Installs a chart. On a control plane of the tests, no replica runs before [`Self::wait_until_settled`].
     pub async fn without_pods(cluster: &'a Cluster, chart: &Path) -> Result<Self> {
-        let pods = match cluster.ground {
-            Some(_) => Some(Pods::new()?),
-            None => None,
+        let (pods, earlier_events) = match &cluster.ground {
+            Some(ground) => (Some(Pods::new()?), ground.plane.audit_events()?.len()),
+            None => (None, 0),
         };
-        let ichor = Self { cluster, pods };
+        let ichor = Self {
+            cluster,
+            earlier_events,
+            pods,
+        };
         let namespace = paths::workspace().join("manifests/base/namespace.yaml");
         let namespace = namespace.to_str().context("a path that is UTF-8")?;
         ichor.kubectl().run(&["apply", "-f", namespace]).await?;

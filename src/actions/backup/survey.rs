@@ -4,6 +4,7 @@ use super::Saved;
 use super::newcomer::{self, Succession, retargeted};
 use super::request::Request;
 use crate::access::{Maintenance, Probe, credential, machine_identity};
+use crate::actions::config::ClusterObjects;
 use crate::actions::init::{Candidate, patiently};
 use anyhow::{Context as _, Result, bail, ensure};
 use futures::future::join_all;
@@ -177,21 +178,8 @@ pub(super) async fn survey(dialer: &Dialer, saved: &Saved, request: &Request) ->
             let (rendered, _) = planned.objects(machine).first(&saved.secrets)?;
             note_vips(machine, Some(rendered.text()));
         }
-        if let Some(why) = vip::missing_in_restore(&cluster, &objects.patches, &machines) {
-            bail!(why);
-        }
+        check_endpoint(objects, &machines)?;
     }
-    let host = host_of(&cluster.spec.endpoint);
-    let has_host = |it: &TalosMachine| addresses(it).any(|it| it.to_string() == host);
-    let was_a_machine = saved
-        .objects
-        .iter()
-        .flat_map(|it| &it.machines)
-        .any(has_host);
-    ensure!(
-        !was_a_machine || machines.iter().any(has_host),
-        "the endpoint of the cluster is {host}, so one of the control planes must have this address"
-    );
     for address in &request.workers {
         let member = member(dialer, saved, *address)
             .await
@@ -217,6 +205,21 @@ pub(super) async fn survey(dialer: &Dialer, saved: &Saved, request: &Request) ->
         newcomers,
         gone: old.iter().map(TalosMachine::name_any).collect(),
     })
+}
+
+/// Fails if none of the control planes of the restore can answer at the endpoint [endpoint-survives].
+fn check_endpoint(objects: &ClusterObjects, control_planes: &[TalosMachine]) -> Result<()> {
+    let cluster = &objects.cluster;
+    if let Some(why) = vip::missing_in_restore(cluster, &objects.patches, control_planes) {
+        bail!(why);
+    }
+    let host = host_of(&cluster.spec.endpoint);
+    let has_host = |it: &TalosMachine| addresses(it).any(|it| it.to_string() == host);
+    ensure!(
+        !objects.machines.iter().any(has_host) || control_planes.iter().any(has_host),
+        "the endpoint of the cluster is {host}, so one of the control planes must have this address"
+    );
+    Ok(())
 }
 
 /// Writes the virtual addresses of a configuration into the status, as the controller does [endpoint-survives].
