@@ -11,6 +11,8 @@ use std::time::Duration;
 
 /// Time limit for a request.
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// Time for which an upgrade waits for a check that it can do without.
+const LOOK_AHEAD: Duration = Duration::from_secs(5);
 /// Maximum size of an answer. The list of extensions has about 40 KiB.
 const ANSWER_MAX: usize = 1 << 20;
 
@@ -75,8 +77,23 @@ impl Factory {
         allow_local_addresses: bool,
     ) -> Result<(), FactoryError> {
         let factory = Self::new(&registration.factory, allow_local_addresses)?;
-        factory.check_parts(registration, version).await?;
+        factory.refuse_missing(&factory.missing(registration, version).await?, version)?;
         factory.register(registration).await
+    }
+
+    /// Fails only if the factory says that a part of a schematic does not exist for a version. Machines may pull from a mirror while it is away.
+    pub async fn look_ahead(
+        registration: &Registration,
+        version: &str,
+        allow_local_addresses: bool,
+    ) -> Result<(), FactoryError> {
+        let Ok(factory) = Self::new(&registration.factory, allow_local_addresses) else {
+            return Ok(());
+        };
+        match tokio::time::timeout(LOOK_AHEAD, factory.missing(registration, version)).await {
+            Ok(Ok(missing)) => factory.refuse_missing(&missing, version),
+            _ => Ok(()),
+        }
     }
 
     /// Returns the versions of Talos that it builds.
@@ -84,11 +101,12 @@ impl Factory {
         self.get("/versions", "list its versions").await
     }
 
-    async fn check_parts(
+    /// Names the parts of a schematic that the factory does not have for a version.
+    async fn missing(
         &self,
         registration: &Registration,
         version: &str,
-    ) -> Result<(), FactoryError> {
+    ) -> Result<Vec<String>, FactoryError> {
         let names = async |kind: &str| {
             let path = format!("/version/{version}/{kind}/official");
             let what = format!("list the {kind} of Talos {version}");
@@ -101,7 +119,11 @@ impl Factory {
             Some(_) => names("overlays").await?,
             None => Vec::new(),
         };
-        match schematic.missing(&extensions, &overlays).as_slice() {
+        Ok(schematic.missing(&extensions, &overlays))
+    }
+
+    fn refuse_missing(&self, missing: &[String], version: &str) -> Result<(), FactoryError> {
+        match missing {
             [] => Ok(()),
             missing => Err(self.refused(format!(
                 "has no {} for Talos {version}. Correct the schematic, or choose another version",

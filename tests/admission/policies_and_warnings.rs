@@ -170,7 +170,7 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
         "TalosMachine",
         "installer",
         "an installer image that is not published for the version",
-        "…: … is not published for Talos … and later; use the image factory, such as …:…",
+        "…: … is not published for Talos … and later; remove it, so that each machine gets its own image from the Image Factory",
     ),
     (
         "TalosMachine",
@@ -224,7 +224,7 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
         "TalosOperation",
         "installer",
         "an installer image that is not published for the version",
-        "…: … is not published for Talos … and later; use the image factory, such as …:…",
+        "…: … is not published for Talos … and later; remove it, so that each machine gets its own image from the Image Factory",
     ),
     (
         "TalosCluster",
@@ -284,7 +284,7 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
         "TalosCluster",
         "installer",
         "an installer image that is not published for the version",
-        "…: … is not published for Talos … and later; use the image factory, such as …:…",
+        "…: … is not published for Talos … and later; remove it, so that each machine gets its own image from the Image Factory",
     ),
     (
         "TalosCluster",
@@ -332,7 +332,7 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
         "TalosConfigPatch",
         "installer",
         "an installer image that is not published for the version",
-        "…: … is not published for Talos … and later; use the image factory, such as …:…",
+        "…: … is not published for Talos … and later; remove it, so that each machine gets its own image from the Image Factory",
     ),
     (
         "TalosConfigPatch",

@@ -17,7 +17,8 @@ const BOARD_TEXT: &str =
     "overlay:\n    image: siderolabs/sbc-raspberrypi\n    name: rpi_generic\ncustomization: {}\n";
 const LONGHORN: &str = "613e1592b2da41ae5e265e8789429f22e121aab91cb4deb6bc3c0b6262961245";
 
-/// An adopted cluster with a board's overlay on its control plane and its worker. Their configurations name the stock installer.
+/// An adopted cluster with a board's overlay on its control plane and its worker. The control plane uses Secure Boot. Their configurations name
+/// the stock installer.
 struct Adopted {
     cluster: ExistingCluster,
     clusters: Api<TalosCluster>,
@@ -26,18 +27,22 @@ struct Adopted {
 
 impl Adopted {
     async fn start(name: &str, factory: &str) -> Result<Self> {
-        let machine = |role: &str, platform: &str| ExistingMachine {
+        let machine = |role: &str, platform: &str, secure_boot| ExistingMachine {
             image: ImageSpec {
                 schematic: Some(BOARD.to_owned()),
                 definition: BOARD_TEXT.to_owned(),
                 platform: platform.to_owned(),
                 factory: factory.to_owned(),
+                secure_boot,
                 ..ImageSpec::default()
             },
             ..ExistingMachine::new(&format!("{name}-{role}"), "v1.13", "v1.13.9", &[])
         };
         let plane = &ground().await?.plane;
-        let machines = [machine("cp", "metal"), machine("worker", "nocloud")];
+        let machines = [
+            machine("cp", "metal", true),
+            machine("worker", "nocloud", false),
+        ];
         let client = plane.client().await?;
         let adopted = Self {
             cluster: ExistingCluster::start(plane, name, &machines).await?,
@@ -68,6 +73,22 @@ impl Adopted {
             .await?;
         ensure!(merged.ok, "{merged:?}");
         Ok(())
+    }
+
+    /// Starts an upgrade with these arguments, checks that it pauses with this text, and deletes it.
+    async fn fails(&self, arguments: &str, text: &str) -> Result<()> {
+        let name = &self.cluster.name;
+        let line = format!("upgrade talos {arguments} --cluster {name} --watch -o name");
+        let failed = self.ichor(&line).await?;
+        check_output(&failed, 3, &[text])?;
+        let name = failed.out.trim().rsplit('/').next().unwrap_or_default();
+        self.operations
+            .delete(name, &kube::api::DeleteParams::default())
+            .await?;
+        eventually("the deletion", async || {
+            Ok(self.operations.get_opt(name).await?.is_none().then_some(()))
+        })
+        .await
     }
 
     /// Waits until an operation of the cluster has this text in its status.
@@ -143,14 +164,43 @@ async fn adopted_machines_keep_their_schematic_until_the_spec_has_another() -> R
     );
 
     let set = async |spec: Value| adopted.set("taloscluster", "boards", spec).await;
-    set(json!({"upgradePolicy": "automatic", "talosVersion": "v1.13.10"})).await?;
+    // Machines that keep their schematic need only the registry.
+    factory.set_silent(true);
+    set(json!({"upgradePolicy": "automatic"})).await?;
+    eventually("goals that need no operation", async || {
+        let status = adopted.clusters.get("boards").await?.status;
+        let goals = status.unwrap_or_default().automatic_upgrades;
+        Ok((goals.len() == 2 && goals.iter().all(|it| it.operation.is_none())).then_some(()))
+    })
+    .await?;
+    set(json!({"talosVersion": "v1.13.10"})).await?;
     adopted
         .worker_gets(&format!("{host}/nocloud-installer/{BOARD}:v1.13.10"))
         .await?;
-    ensure_eq!(factory.requests(), 0);
+    factory.set_silent(false);
+
+    let unknown = format!("{host}/metal-installer-secureboot/{}", "0".repeat(64));
+    adopted
+        .fails(&format!("v1.13.10 --image {unknown}"), "could not pull")
+        .await?;
 
     let schematic = |names: &str| json!({"schematic": format!("customization: {{systemExtensions: {{officialExtensions: [{names}]}}}}")});
     set(json!({"upgradePolicy": "manual"})).await?;
+
+    // The schematic of the last machine is checked before the first one is drained.
+    let worker = adopted.cluster.fleet.nodes()[1].uuid().to_lowercase();
+    let own = async |install: Value| {
+        adopted
+            .set("talosmachine", &worker, json!({"install": install}))
+            .await
+    };
+    own(schematic("siderolabs/zfs")).await?;
+    adopted
+        .fails("v1.14.3", "has no siderolabs/zfs for Talos v1.14.3")
+        .await?;
+    ensure_eq!(adopted.cluster.fleet.nodes()[0].installs().len(), 1);
+    own(json!({"schematic": null})).await?;
+
     set(schematic("siderolabs/iscsi")).await?;
     let line = "upgrade talos v1.13.10 --cluster boards --machine boards-worker --power-cycle --watch -o name";
     let failed = adopted.ichor(line).await?;
@@ -250,6 +300,11 @@ async fn an_earlier_adoption_keeps_the_schematic_and_a_corrected_version_ends_a_
             (1, Some(BOARD.to_owned()))
         );
     }
+    let signed = format!("factory.invalid/metal-installer-secureboot/{BOARD}:v1.13.10");
+    ensure_eq!(adopted.cluster.fleet.nodes()[0].installs(), [signed]);
+    let line =
+        "upgrade talos v1.13.10 --cluster earlier --image ghcr.io/siderolabs/installer --dry-run";
+    check_output(&adopted.ichor(line).await?, 1, &["uses Secure Boot"])?;
     Ok(())
 }
 

@@ -7,10 +7,8 @@ use crate::versions::Minor;
 const RETIRED: &str = "ghcr.io/siderolabs/installer";
 const RETIRED_SINCE: Minor = Minor::new(1, 14);
 
-/// An installer of the image factory, without extensions.
-const EXAMPLE: &str = "factory.talos.dev/metal-installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba";
-
-/// Warns if no registry has `image` for Talos `version`. Images with a digest are assumed to exist.
+/// Warns if no registry has `image` for Talos `version`. Images with a digest are assumed to exist. The remedy names no other image, which
+/// would be a request to drop what the machines run [keep-what-runs].
 pub(crate) fn unpublished_image_warning(path: &str, image: &str, version: &str) -> Option<String> {
     let tag = image.strip_prefix(RETIRED)?;
     let tagged = tag.strip_prefix(':').filter(|tag| !tag.contains('@'));
@@ -20,7 +18,7 @@ pub(crate) fn unpublished_image_warning(path: &str, image: &str, version: &str) 
     let wanted = [Some(version), tagged].into_iter().flatten();
     let newest = wanted.filter_map(Minor::of).max()?;
     (newest >= RETIRED_SINCE).then(|| {
-        format!("{path}: {RETIRED} is not published for Talos {RETIRED_SINCE} and later; use the image factory, such as {EXAMPLE}:{version}")
+        format!("{path}: {RETIRED} is not published for Talos {RETIRED_SINCE} and later; remove it, so that each machine gets its own image from the Image Factory")
     })
 }
 
@@ -54,7 +52,7 @@ mod tests {
                 "v1.14.3",
                 false,
             ),
-            (EXAMPLE, "v1.14.3", false),
+            ("factory.talos.dev/metal-installer/ab", "v1.14.3", false),
         ] {
             let warning = unpublished_image_warning("spec.talosUpgrade.image", image, version);
             assert_eq!(warning.is_some(), warned, "{image} {version}");

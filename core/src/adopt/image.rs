@@ -36,7 +36,6 @@ pub(super) fn describe_cluster(spec: &mut TalosClusterSpec, model: &Member, memb
 
 /// Gives a machine its own image, unless the cluster describes it.
 pub(super) fn describe_machine(install: &mut Install, member: &Member, cluster: &TalosClusterSpec) {
-    let runs = running_schematic(&member.image);
     let is_described = match (
         Source::of_cluster(cluster).ok().flatten(),
         configured_image(member),
@@ -47,7 +46,7 @@ pub(super) fn describe_machine(install: &mut Install, member: &Member, cluster: 
         }
         (Some(Source::Image(shared)), None) => is_installer_of(&shared, member),
         (Some(Source::Schematic(shared)), own) => {
-            own.is_none() && runs == Some(&shared.schematic.id())
+            own.is_none() && mirror(member).is_none() && shared.has_built(&member.image)
         }
     };
     match name(member, cluster).filter(|_| !is_described) {
@@ -81,7 +80,8 @@ fn is_default(member: &Member) -> bool {
         && mirror(member).is_none()
 }
 
-/// Names the image of a machine. A schematic that may contain secrets has no text, so only the ID in an image names it.
+/// Names the image of a machine. A schematic that may contain secrets has no text. Its ID stays out of the specs too, because the factory gives the
+/// text to anyone who has the ID.
 fn name(member: &Member, cluster: &TalosClusterSpec) -> Option<Name> {
     if let Some(configured) = configured_image(member) {
         let image = configured.at_version(&member.talos_version);
@@ -93,6 +93,7 @@ fn name(member: &Member, cluster: &TalosClusterSpec) -> Option<Name> {
     let has_same_factory = factory_url(cluster).ends_with(&format!("//{host}"));
     match &runs.definition {
         Some(text) if has_same_factory && mirror.is_none() => Some(Name::Schematic(text.clone())),
+        None if running_schematic(runs) != Some(EMPTY_SCHEMATIC) => None,
         _ => same_image(runs, mirror, &member.talos_version)
             .ok()
             .map(Name::Image),

@@ -470,32 +470,32 @@ fn the_specs_describe_the_images_that_run() {
         "customization: {extraKernelArgs: [noapic]}",
         "customization: {extraKernelArgs: [quiet]}",
     );
-    let members = [
+    let names = |members: &[Member]| {
+        let plan = adopted(members);
+        let installs = plan.machines.iter();
+        let installs = installs.filter_map(|it| it.object.spec.install.clone());
+        let spec = plan.cluster.spec.clone();
+        let mut all = vec![spec.schematic.or(spec.install_image)];
+        all.extend(installs.map(|it| it.schematic.or(it.image)));
+        all
+    };
+    let mut members = [
         runs(1, CP, noapic, false),
         runs(2, WORKER, noapic, false),
         runs(3, WORKER, "{}", false),
-        runs(4, WORKER, quiet, true),
+        runs(4, WORKER, noapic, false),
     ];
-    let plan = adopted(&members);
-    let spec = &plan.cluster.spec;
-    assert_eq!(
-        (&spec.schematic, &spec.install_image),
-        (&members[0].image.definition, &None)
-    );
-    let installs = plan
-        .machines
-        .iter()
-        .filter_map(|it| it.object.spec.install.clone());
-    let own: Vec<_> = installs.map(|it| it.schematic.or(it.image)).collect();
+    members[3].image.factory = Some("f.example".to_owned());
+    let text = members[0].image.definition.clone();
+    let empty = Some("customization: {}\n".to_owned());
     let id = members[3].image.schematic.as_deref().unwrap_or_default();
-    let by_id = format!("factory.talos.dev/metal-installer/{id}:v1.14.1");
+    let elsewhere = Some(format!("f.example/metal-installer/{id}:v1.14.1"));
     assert_eq!(
-        own,
-        [
-            None,
-            None,
-            Some("customization: {}\n".to_owned()),
-            Some(by_id)
-        ]
+        names(&members),
+        [text.clone(), None, None, empty, elsewhere]
     );
+
+    // No spec names a secret schematic, and its machine inherits no other.
+    members[3] = runs(4, WORKER, quiet, true);
+    assert_eq!(names(&members), [None, text.clone(), text, None, None]);
 }

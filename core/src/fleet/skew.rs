@@ -2,7 +2,7 @@
 
 use crate::image::Installer;
 use crate::version::Minor;
-use ichor_machineconfig::{Component, Config};
+use ichor_machineconfig::{Component, Config, image_version};
 
 /// What is wrong with an image.
 #[derive(Debug, PartialEq, Eq)]
@@ -30,8 +30,8 @@ pub(super) fn problems(before: &Config, after: &Config, runs: Minor) -> Vec<Prob
             Component::Kubelet => runs,
             _ => own_api_server.unwrap_or(runs).max(runs),
         };
-        // An older tag alone gets the version that runs.
-        let is_pinned = Installer::parse(image).has_digest();
+        // An older tag gets the version that runs, unless it has a digest or no `v`.
+        let is_pinned = image_version(image).is_none();
         let from = old
             .filter(|_| component == Component::Kubelet)
             .unwrap_or(runs);
@@ -96,6 +96,8 @@ mod tests {
                 "would go back",
                 true,
             ),
+            ([same; 2], [":1.29.0", same], "would go back", true),
+            ([same; 2], [":v1.29.0", same], "", false),
             ([same; 2], [":latest", same], "no version in its tag", false),
             (
                 [same; 2],

@@ -5,7 +5,7 @@ use super::installer::{
     Installer, Origin, check_signed, on_platform, other_platform, running_schematic, same_image,
     with_schematic,
 };
-use super::schematic::EMPTY_SCHEMATIC;
+use super::schematic::{EMPTY_SCHEMATIC, Schematic};
 use super::source::{Registration, Source};
 use crate::version::{Minor, is_older, too_old};
 use ichor_crds::{BootImage, Hardware, TalosClusterSpec};
@@ -29,6 +29,7 @@ pub fn first_installer(
     match (source, image) {
         (Some(Source::Image(named)), _) => named_image(named, image, supported, version).map(Some),
         (Some(Source::Schematic(it)), Some(image)) => {
+            check_overlay(&it.schematic, image)?;
             with_schematic(image, it.registry(), &it.schematic.id(), version).map(Some)
         }
         (None, Some(image)) => as_booted(image, booted, cluster, runs),
@@ -36,17 +37,45 @@ pub fn first_installer(
     }
 }
 
-/// Refuses the installer in a first configuration, which a patch may have set, if the machine would not start or would get an unknown version.
+/// Refuses the installer in a first configuration, which a patch may have set, if the machine would not start, would get an unknown version, or
+/// would lose what it has booted.
 pub fn check_first(image: &str, hardware: &Hardware) -> Result<(), String> {
     let Some(booted) = to_install(hardware) else {
         return Ok(());
     };
-    if Installer::parse(image).is_untagged() {
+    let installer = Installer::parse(image);
+    if installer.is_untagged() {
         return Err(format!(
             "the installer image {image} has no tag, so Talos would install the latest version. Add the tag to the patch"
         ));
     }
-    check_signed(image, booted)
+    check_signed(image, booted)?;
+    let loss = if other_platform(image, booted, installer.tag.unwrap_or_default()).is_some() {
+        "is for another platform than the machine has booted"
+    } else if installer.origin() == Origin::Stock
+        && running_schematic(booted) != Some(EMPTY_SCHEMATIC)
+    {
+        "lacks the extensions or the schematic that the machine has booted"
+    } else {
+        return Ok(());
+    };
+    Err(format!(
+        "the installer image {image} {loss}. Remove it from the patch"
+    ))
+}
+
+/// Refuses a schematic without the overlay of a board, which would not boot from its disk.
+fn check_overlay(schematic: &Schematic, booted: &BootImage) -> Result<(), String> {
+    let booted = booted
+        .definition
+        .as_deref()
+        .and_then(|it| Schematic::parse(it).ok());
+    match booted.as_ref().and_then(Schematic::overlay) {
+        Some(overlay) if schematic.overlay().is_none() => Err(format!(
+            "it has booted with the overlay {overlay}, which the schematic in the specs lacks"
+        )),
+        _ => Ok(()),
+    }
 }
 
 /// Returns the schematic that the factory must learn before a machine gets its first configuration.

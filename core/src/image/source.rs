@@ -64,11 +64,19 @@ impl Source {
             Self::Schematic(it) => format!("{}/{}", it.registry(), it.schematic.id()),
         }
     }
+
+    /// Whether it asks for another image than an earlier identity. The same schematic in another factory does not.
+    pub(super) fn differs_from(&self, identity: &str) -> bool {
+        match self {
+            Self::Image(_) => self.identity() != identity,
+            Self::Schematic(it) => !identity.ends_with(&it.schematic.id()),
+        }
+    }
 }
 
 impl Registration {
     /// Whether an image shows that the factory knows the schematic.
-    pub(super) fn has_built(&self, image: &BootImage) -> bool {
+    pub(crate) fn has_built(&self, image: &BootImage) -> bool {
         image.schematic == Some(self.schematic.id())
             && image.factory.as_deref().unwrap_or(PUBLIC_FACTORY) == self.registry()
     }

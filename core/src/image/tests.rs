@@ -293,6 +293,26 @@ fn another_schematic_in_a_spec_is_no_request_for_its_platform() {
 }
 
 #[test]
+fn another_factory_is_no_request_and_signs_with_another_key() {
+    for (runs, want) in [
+        ("iscsi", "f.example/metal-installer/ISCSI"),
+        ("board", "F/metal-installer/BOARD"),
+        ("iscsi signed", "F/metal-installer-secureboot/ISCSI"),
+    ] {
+        let mut case = Case::new(runs, ISCSI, STOCK);
+        case.cluster.image_factory = Some("https://f.example".to_owned());
+        case.observe(STOCK);
+        assert!(!case.upgrade(None).is_requested(), "{runs}");
+        case.check(None, want);
+    }
+
+    let mut case = Case::new("iscsi signed", "F/metal-installer-secureboot/ISCSI", STOCK);
+    let status = case.machine.status.get_or_insert_default();
+    status.running_image.get_or_insert_default().factory = Some("f.example".to_owned());
+    case.check(None, "f.example/metal-installer-secureboot/ISCSI");
+}
+
+#[test]
 fn an_image_in_a_patch_gives_only_its_registry() {
     for (runs, configured, want, is_reported) in [
         (
@@ -387,6 +407,8 @@ fn a_first_installation_keeps_platform_and_signature_and_has_a_version() {
             ISCSI,
             Ok("F/metal-installer-secureboot/ISCSI:v1.13.9"),
         ),
+        ("board", ISCSI, Err("overlay rpi_generic")),
+        ("board", BOARD, Ok("F/metal-installer/BOARD:v1.13.9")),
         ("empty signed", STOCK, Err("Secure Boot")),
         (
             "empty signed",
@@ -407,9 +429,11 @@ fn a_first_installation_keeps_platform_and_signature_and_has_a_version() {
             ),
         }
         // A patch is used as it is, or refused.
+        assert_eq!(check_first(STOCK, &hardware).is_ok(), booted == "empty");
+        let signed = expand("F/metal-installer-secureboot/ISCSI:v1.13.9");
         assert_eq!(
-            check_first(STOCK, &hardware).is_err(),
-            booted.contains("signed")
+            check_first(&signed, &hardware).is_err(),
+            booted.contains("nocloud")
         );
         assert!(check_first("r.example/own", &hardware).is_err_and(|why| why.contains("no tag")));
     }

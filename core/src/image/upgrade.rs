@@ -2,8 +2,8 @@
 
 use super::installed::installed_from;
 use super::installer::{
-    Installer, Origin, check_signed, on_platform, other_platform, running_schematic, same_image,
-    with_schematic,
+    Installer, Origin, PUBLIC_FACTORY, check_signed, on_platform, other_platform,
+    running_schematic, same_image, with_schematic,
 };
 use super::schematic::{EMPTY_SCHEMATIC, Schematic};
 use super::source::{Registration, Source};
@@ -63,7 +63,7 @@ impl Upgrade {
         } else {
             let source = Source::of(&machine.spec, cluster)?;
             let request = match source.as_ref().zip(record) {
-                Some((source, record)) if source.identity() != record.settled => {
+                Some((source, record)) if source.differs_from(&record.settled) => {
                     Request::Edit(record.settled.clone())
                 }
                 _ => Request::None,
@@ -127,6 +127,11 @@ impl Upgrade {
     pub fn registration(&self, image: &str, runs: &BootImage) -> Option<&Registration> {
         let registration = self.schematic_of(image)?;
         (!registration.has_built(runs)).then_some(registration)
+    }
+
+    /// Returns the schematic of the specs, if a machine that runs this image gets it.
+    pub fn schematic_for(&self, runs: &BootImage) -> Option<&Registration> {
+        self.schematic_of(&self.choose(runs).ok()?.image)
     }
 
     /// Describes what a machine gains (`+`) and loses (`-`) with an installer, as far as that is known.
@@ -257,9 +262,16 @@ impl Upgrade {
         }
     }
 
-    /// Nobody knows which key has signed a private image, unless the machine runs it.
+    /// Each factory signs with its own key. Nobody knows the key of a private image, unless the machine runs it.
     fn may_change_keys(&self, image: &str, runs: &BootImage) -> bool {
-        Installer::parse(image).origin() == Origin::Private && !self.is_same_private(image, runs)
+        match Installer::parse(image).origin() {
+            Origin::Factory { registry, .. } => {
+                // Any other registry may be a mirror.
+                let is_factory = registry == PUBLIC_FACTORY || self.schematic_of(image).is_some();
+                is_factory && registry != runs.factory.as_deref().unwrap_or(PUBLIC_FACTORY)
+            }
+            Origin::Stock | Origin::Private => !self.is_same_private(image, runs),
+        }
     }
 
     /// Whether a machine runs this private image. Its configuration counts only if its image is from no factory.

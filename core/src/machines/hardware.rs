@@ -19,8 +19,8 @@ pub(super) fn installer(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let named = named.or(cluster.spec.install_image.as_deref());
     let text = match facts.install_image(cluster) {
         Err(why) if rendered.is_none() || rendered == named => format!(
-            "Ichor cannot choose an installer image for the machine: {why}. Set spec.install.image of the TalosMachine or spec.installImage of \
-             its TalosCluster"
+            "Ichor cannot choose an installer image for the machine: {why}. Set spec.install.image or spec.install.schematic of the \
+             TalosMachine, or spec.installImage of its TalosCluster"
         ),
         _ => image::check_first(rendered?, &seen.hardware).err()?,
     };

@@ -7,12 +7,14 @@ use super::rules::{missing_cluster, obstacle};
 use super::withdrawal::{is_unwanted, is_withdrawn};
 use super::{Halt, Report, Settings, Snapshot};
 use crate::Next;
+use crate::image::Registration;
 use crate::procedure::{Job, Step, Terms};
 use crate::text::listed;
 use ichor_crds::MachineOperationPhase::{Completed, Held, InProgress, Pending};
 use ichor_crds::{MachineOperationStatus, OperationKind, TalosCluster, TalosOperation};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// What an operation does next.
@@ -32,8 +34,24 @@ impl From<Report> for Turn {
     }
 }
 
-/// Returns the names of the machines that the next step needs; `None` for all machines of the cluster.
+/// Returns the names of the machines that the next step must read; `None` for all machines of the cluster.
 pub fn needed(operation: &TalosOperation) -> Option<Vec<String>> {
+    worked_on(operation).filter(|_| !looks_ahead(operation))
+}
+
+/// Returns whether this is an upgrade of Talos in which no machine is past its pull. It then checks the schematics of all its machines.
+fn looks_ahead(operation: &TalosOperation) -> bool {
+    let mut entries = operation.status.iter().flat_map(|it| &it.machines);
+    let is_early = |it: &MachineOperationStatus| match it.phase {
+        Pending | Held => true,
+        InProgress => (it.step.as_deref()).is_none_or(|step| step == Step::PullImage.name()),
+        _ => false,
+    };
+    operation.spec.talos_upgrade.is_some() && entries.all(is_early)
+}
+
+/// Returns the names of the machines that the next step works on; `None` for all machines of the cluster.
+pub fn worked_on(operation: &TalosOperation) -> Option<Vec<String>> {
     if let Some(node) = &operation.spec.node {
         return Some(node.machine.iter().cloned().collect());
     }
@@ -186,7 +204,7 @@ fn end_departed(snapshot: &Snapshot, entries: &mut [MachineOperationStatus]) -> 
     let spec = &snapshot.operation.spec;
     let members = snapshot.machines.iter().filter(|it| is_member(spec, it));
     let members: Vec<String> = members.map(ResourceExt::name_any).collect();
-    let mut names = needed(&snapshot.operation).unwrap_or_default();
+    let mut names = worked_on(&snapshot.operation).unwrap_or_default();
     names.retain(|name| !members.contains(name));
     let mut has_ended = false;
     for entry in entries.iter_mut().filter(|it| names.contains(&it.name)) {
@@ -239,12 +257,46 @@ fn job(
             is_rollout: snapshot.operation.spec.is_rollout(),
             cycles_power: snapshot.operation.spec.cycles_power(),
             is_unasked: is_automatic(&snapshot.operation),
+            schematics: schematics(snapshot, planner, cluster),
             ..planner.terms()
         },
         limits: settings.limits(),
         now: snapshot.now,
         waited: since.map_or(Duration::ZERO, |at| snapshot.since(at.0)),
     }))
+}
+
+/// Returns the schematics that the machines of an upgrade get from the specs, while it looks ahead.
+fn schematics(
+    snapshot: &Snapshot,
+    planner: &dyn Planner,
+    cluster: &TalosCluster,
+) -> Vec<Registration> {
+    if !looks_ahead(&snapshot.operation) {
+        return Vec::new();
+    }
+    let entries = snapshot.operation.status.iter().flat_map(|it| &it.machines);
+    let names: BTreeSet<_> = entries
+        .filter(|it| it.phase != Held)
+        .map(|it| &it.name)
+        .collect();
+    let mut all = Vec::new();
+    for machine in snapshot
+        .machines
+        .iter()
+        .filter(|it| names.contains(&it.name_any()))
+    {
+        let upgrade = planner.upgrade(cluster, machine).ok().flatten();
+        let runs = machine
+            .status
+            .as_ref()
+            .and_then(|it| it.running_image.as_deref());
+        let own = upgrade
+            .zip(runs)
+            .and_then(|(it, runs)| it.schematic_for(runs).cloned());
+        all.extend(own.filter(|it| !all.contains(it)));
+    }
+    all
 }
 
 fn awaits_bootstrap(cluster: &TalosCluster) -> bool {

@@ -29,7 +29,7 @@ mod vip_tests;
 mod withdrawal;
 
 pub use crate::procedure::{Halt, Presence, Wait};
-pub use batch::{Turn, needed, next};
+pub use batch::{Turn, needed, next, worked_on};
 pub use conclude::{Plan, RequestPlan, conclude, halted};
 pub(crate) use entry::interrupted;
 pub use entry::{Entry, entry, has_ended, is_old};

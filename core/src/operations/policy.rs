@@ -24,6 +24,12 @@ const HELD_MAX: usize = 64;
 /// Ends the prefix in the name of an operation to a version on the way to that of the spec.
 pub(super) const CATCH_UP: &str = "catch-up-";
 
+/// Notes that only Ichor 0.2.0 has written.
+const EARLIER_REFUSALS: [&str; 2] = [
+    "the upgrade policy cannot start its operation",
+    "the upgrade policy waits, because Talos and Kubernetes would not be compatible",
+];
+
 /// What the policy does now.
 #[derive(Debug, Default)]
 pub struct Decision {
@@ -117,6 +123,19 @@ impl<'a> Wish<'a> {
         }
     }
 
+    /// Whether an operation is done with a machine that needs this wish, because the schematic has changed since.
+    fn is_passed_by(&self, operation: &TalosOperation) -> bool {
+        let entries = operation.status.iter().flat_map(|it| &it.machines);
+        let mut done = entries.filter(|it| it.phase == MachineOperationPhase::Completed);
+        let is_left = |name: &String| {
+            self.goals
+                .values()
+                .flatten()
+                .any(|it| it.name_any() == *name)
+        };
+        self.step.is_none() && done.any(|it| is_left(&it.name))
+    }
+
     fn records(&self) -> impl Iterator<Item = AutomaticUpgrade> {
         self.goals.iter().map(|(goal, left)| record(goal, left))
     }
@@ -184,7 +203,7 @@ pub fn decide(
             let why = if wish.is_downgrade {
                 "never downgrades"
             } else {
-                "waits, because Talos and Kubernetes would not be compatible"
+                "waits, because Talos and Kubernetes would be incompatible"
             };
             format!("the upgrade policy {why}")
         }),
@@ -244,16 +263,16 @@ fn joined_at(machine: &TalosMachine) -> Option<&Time> {
     machine.status.as_ref()?.joined_at.as_ref()
 }
 
-/// Whether admission has refused the operation that Ichor 0.2.0 wanted for this spec, because that release could not let a machine catch up.
-/// An upgrade of Ichor starts no operation, so the difference waits for a person.
+/// Whether Ichor 0.2.0 has found no operation for this spec, because that release could not let a machine catch up. An upgrade of Ichor starts
+/// no operation, so the difference waits for a person.
 fn was_refused_before(cluster: &TalosCluster) -> bool {
     let mut conditions = cluster.status.iter().flat_map(|it| &it.conditions);
     conditions.any(|it| {
         it.type_ == VERSIONS_DIFFER
             && it.observed_generation == cluster.metadata.generation
-            && it
-                .message
-                .starts_with("the upgrade policy cannot start its operation")
+            && EARLIER_REFUSALS
+                .iter()
+                .any(|text| it.message.contains(text))
     })
 }
 
@@ -267,7 +286,9 @@ fn remember(
     for operation in operations.iter().filter(|it| is_automatic(it)) {
         let name = &operation.metadata.name;
         if !is_over(operation) && handled.iter().all(|it| it.operation != *name) {
-            let is_started = |it: &&Wish<'_>| asks_for(&it.spec(cluster), &operation.spec);
+            let is_started = |it: &&Wish<'_>| {
+                asks_for(&it.spec(cluster), &operation.spec) && !it.is_passed_by(operation)
+            };
             for wish in wishes.iter().filter(is_started) {
                 wish.note_start(handled, &operation.name_any());
             }

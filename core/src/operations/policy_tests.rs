@@ -306,21 +306,60 @@ fn an_upgrade_of_ichor_starts_nothing() {
     }
     assert_eq!(world.reconcile(), "");
 
-    let mut world = World::new(NEW, NEW);
-    world.run(1, ["v1.12.4", NEW[1]]);
-    let refused = json!({"conditions": [{
-        "type": "VersionsDiffer", "status": "True", "reason": "VersionsDiffer", "lastTransitionTime": "2026-01-01T00:00:00Z",
-        "observedGeneration": world.cluster.metadata.generation, "message": "the upgrade policy cannot start its operation (skips a minor release)",
-    }]});
-    world.cluster.status = serde_json::from_value(refused).expect("a status");
+    // Ichor 0.2.0 has stored this goal, and a person has deleted its operation.
+    let mut world = World::new(OLD, NEW);
+    world.cluster.spec.install_image = Some("ghcr.io/siderolabs/installer:v1.13.9".to_owned());
+    let stored = json!({"automaticUpgrades": [{"goal": "Talos v1.14.3 8b6a3137", "operation": "talos-upgrade-0"}]});
+    world.cluster.status = serde_json::from_value(stored).expect("a status");
     assert!(world.reconcile().contains("does not start again"));
-    world
-        .cluster
-        .status
-        .get_or_insert_default()
-        .conditions
-        .clear();
-    assert!(world.reconcile().contains("does not start again"));
+
+    for (runs, note) in [
+        (
+            ["v1.12.4", NEW[1]],
+            "cannot start its operation (skips a minor release)",
+        ),
+        (
+            ["v1.11.6", "v1.31.4"],
+            "waits, because Talos and Kubernetes would not be compatible",
+        ),
+    ] {
+        let mut world = World::new(NEW, NEW);
+        world.run(1, runs);
+        let refused = json!({"conditions": [{
+            "type": "VersionsDiffer", "status": "True", "reason": "VersionsDiffer", "lastTransitionTime": "2026-01-01T00:00:00Z",
+            "observedGeneration": world.cluster.metadata.generation, "message": format!("the upgrade policy {note}"),
+        }]});
+        world.cluster.status = serde_json::from_value(refused).expect("a status");
+        assert!(world.reconcile().contains("does not start again"), "{note}");
+        world
+            .cluster
+            .status
+            .get_or_insert_default()
+            .conditions
+            .clear();
+        assert!(world.reconcile().contains("does not start again"), "{note}");
+    }
+}
+
+#[test]
+fn a_schematic_that_is_reverted_in_a_rollout_reaches_the_machines_that_are_done() {
+    let image = |letter: &str| Some(format!("f.example/installer/{}", letter.repeat(64)));
+    let mut world = World::new(OLD, OLD);
+    world.cluster.spec.install_image = image("b");
+    assert_eq!(world.reconcile(), "TalosUpgrade");
+    let mut entry = begun("rebooting");
+    (entry.name, entry.phase) = (
+        world.machines[0].name_any(),
+        MachineOperationPhase::Completed,
+    );
+    world.operations[0].status.get_or_insert_default().machines = vec![entry];
+    let status = world.machines[0].status.get_or_insert_default();
+    status.running_image.get_or_insert_default().schematic = Some("b".repeat(64));
+
+    world.cluster.spec.install_image = image("a");
+    assert!(world.reconcile().contains("not finished"));
+    world.operations[0].status.get_or_insert_default().phase = OperationPhase::Completed;
+    assert_eq!(world.reconcile(), "TalosUpgrade");
 }
 
 #[test]

@@ -120,6 +120,21 @@ fn a_reboot_is_recorded_with_its_boot_before_it_is_ordered() {
 }
 
 #[test]
+fn a_machine_that_hangs_after_kexec_always_gets_a_power_cycle() {
+    let mut snapshot = reached(OperationKind::Reboot, Step::Reboot);
+    for machine in &mut snapshot.machines {
+        machine.spec.power_cycle = Some(true);
+    }
+    let Plan::Request(plan) = decide(&snapshot, running("boot-1"), &SETTINGS) else {
+        panic!("no request");
+    };
+    snapshot.operation.status = Some(plan.status().clone());
+    let mut orders = plan.recorded(&snapshot.operation).expect("an order");
+    let order = orders.remove(0).1.into_order();
+    assert!(matches!(order, Order::Power(_, Power::Cycle)), "{order:?}");
+}
+
+#[test]
 fn a_reboot_ends_when_the_machine_is_as_healthy_as_before() {
     let (soon, late) = (Duration::ZERO, SETTINGS.overdue);
     for (was_healthy, problem, waited, step, is_paused) in [

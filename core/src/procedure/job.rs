@@ -2,7 +2,7 @@
 
 use super::halt::Halt;
 use super::step::{OLD_UPGRADE, Step};
-use crate::image::Upgrade;
+use crate::image::{Registration, Upgrade};
 use crate::machine::Order;
 use crate::membership::is_running;
 use crate::text::{LINE_MAX, shorten};
@@ -54,6 +54,8 @@ pub struct Terms {
     pub kubernetes: Option<String>,
     /// The obsolete objects to delete when the manifests are applied.
     pub prune: Vec<String>,
+    /// The schematics of all machines of an upgrade, while none is done. Their extensions are checked before the first drain.
+    pub schematics: Vec<Registration>,
 }
 
 /// The time limits of steps.

@@ -64,7 +64,13 @@ pub fn client(config: &Config, allow_local: bool, idle: usize) -> Result<Client,
 /// Whether a host may be dialled, if it is an address. Names are checked when they are resolved.
 pub fn may_dial(host: &str, allow_local: bool) -> bool {
     let bare = host.trim_start_matches('[').trim_end_matches(']');
-    allow_local || bare.parse::<IpAddr>().map_or(true, is_remote)
+    // In a URL, `127.1` and `2130706433` are addresses, too.
+    let in_url = || {
+        let url = reqwest::Url::parse(&format!("http://{bare}")).ok()?;
+        url.host_str()?.parse().ok()
+    };
+    let address = bare.parse::<IpAddr>().ok().or_else(in_url);
+    allow_local || address.is_none_or(is_remote)
 }
 
 /// Whether the cause of an error is [`LocalHost`].
@@ -170,6 +176,10 @@ mod tests {
             ("[fc00:22::2]", true),
             ("api.example.com", true),
             ("127.0.0.1", false),
+            ("127.1", false),
+            ("2130706433", false),
+            ("0x7f000001", false),
+            ("127.0.0.1.", false),
             ("[::1]", false),
             ("[::ffff:127.0.0.1]", false),
             ("169.254.169.254", false),

@@ -1,17 +1,19 @@
 //! A machine in maintenance mode takes the place of a lost control plane: it gets its host name, static addresses, labels and patches.
 
 use super::request::Request;
-use crate::access::Maintenance;
+use crate::access::{Factory, Maintenance};
 use crate::actions::adopt::documents;
 use crate::actions::approval::{ApprovalRequest, Installation};
 use crate::actions::config::ClusterObjects;
-use crate::actions::init::{Candidate, sighted};
+use crate::actions::init::{Candidate, check_installer, sighted};
 use anyhow::{Context as _, Result, bail};
+use ichor_core::image::{Source, schematic_to_register};
 use ichor_core::init::{install_image, moves_to};
 use ichor_core::machines::{addresses, is_same};
 use ichor_core::version::too_old;
 use ichor_crds::{
-    MachineRole, MachineTarget, NodeAddress, TalosMachine, TalosMachineSpec, TalosMachineStatus,
+    Hardware, MachineRole, MachineTarget, NodeAddress, TalosClusterSpec, TalosMachine,
+    TalosMachineSpec, TalosMachineStatus,
 };
 use ichor_machineconfig::Secrets;
 use kube::ResourceExt as _;
@@ -131,7 +133,9 @@ fn successor(
         is_sent: false,
     };
     let objects = retargeted(objects, std::slice::from_ref(&succession)).objects(&machine);
-    if let Some(moved) = moves_to(address.ip(), &objects.first(secrets)?.1) {
+    let (rendered, claims) = objects.first(secrets)?;
+    check_installer(&machine, &rendered)?;
+    if let Some(moved) = moves_to(address.ip(), &claims) {
         machine.spec.endpoint = Some(moved.to_string());
     }
     let installation = Installation::of(&objects, &approval.disk, Vec::new())?;
@@ -201,4 +205,16 @@ pub(super) fn changes(
         let metadata = json!({"name": metadata["name"], "namespace": metadata["namespace"], "labels": metadata["labels"].as_object().cloned().unwrap_or_default()});
         json!({"apiVersion": it["apiVersion"], "kind": it["kind"], "metadata": metadata, "spec": it["spec"]})
     }))
+}
+
+/// Sends the schematic of a cluster to its Image Factory, unless a new machine has booted it.
+pub(super) async fn register_schematic(
+    cluster: &TalosClusterSpec,
+    hardware: &Hardware,
+) -> Result<()> {
+    let source = Source::of_cluster(cluster).map_err(anyhow::Error::msg)?;
+    if let Some(registration) = source.and_then(|it| schematic_to_register(it, hardware)) {
+        Factory::prepare(&registration, &cluster.talos_version, true).await?;
+    }
+    Ok(())
 }

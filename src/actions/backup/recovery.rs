@@ -334,6 +334,7 @@ impl Recovery {
             let seen = Box::pin(pinned(&self.dialer, address.parse()?, pin)).await;
             let again = self.state.again(&self.folder)?;
             let seen = seen.map_err(|it| anyhow!("machine {address}: {}. {again}", it.message))?;
+            super::newcomer::register_schematic(&objects.cluster.spec, &seen.hardware).await?;
             self.state.successions[at].is_sent = true;
             self.save()?;
             if let Answer::NotCarriedOut { why, .. } = seen.apply(&rendered).await.answer {

@@ -15,7 +15,7 @@ mod progress;
 pub use error::InitError;
 pub use manifests::NAMESPACE;
 pub use plan::Candidate;
-pub(super) use plan::{patiently, sighted};
+pub(super) use plan::{check_installer, patiently, sighted};
 pub use progress::Event;
 pub(super) use progress::Progress;
 

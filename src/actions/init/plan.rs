@@ -6,13 +6,15 @@ use crate::actions::approval::{Approval, ApprovalRequest, Installation};
 use crate::actions::config::replace_patches;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use futures::future::join_all;
-use ichor_core::configuration::Objects;
+use ichor_core::configuration::{self, Objects, Rendered};
 use ichor_core::discovery::{self, Decision, Incumbent, Place, Sighting};
 use ichor_core::fleet::Fleet;
+use ichor_core::image::check_first;
 use ichor_core::init::{Member, install_image, moves_to};
 use ichor_core::machines::is_same;
 use ichor_core::version::{Minor, too_old};
 use ichor_crds::{NodeAddress, TalosMachine};
+use ichor_machineconfig::Config;
 use kube::ResourceExt as _;
 
 /// Number of attempts to reach a machine.
@@ -185,6 +187,7 @@ impl Init {
         let machines = all.iter().map(|it| &it.machine);
         let fleet = Fleet::new(&objects.cluster, machines, &self.request.patches, []);
         fleet.check_first(&objects.machine, &claims)?;
+        check_installer(&objects.machine, &rendered)?;
         if let Some(other) = moves_to(address.ip(), &claims) {
             bail!("a patch moves it to {other}. Boot it with that address, and list it there");
         }
@@ -233,6 +236,16 @@ pub fn sighted(cluster: &str, address: NodeAddress, seen: &Maintenance) -> Resul
         Decision::Register(machine) | Decision::Update(machine) => Ok(*machine),
         Decision::Report(finding) => Err(anyhow!(finding.note)),
         Decision::Nothing => Err(anyhow!("it cannot be identified")),
+    }
+}
+
+/// Refuses a first configuration whose installer does not fit what a sighted machine has booted [keep-what-runs].
+pub(crate) fn check_installer(machine: &TalosMachine, rendered: &Rendered) -> Result<()> {
+    let config = Config::parse(rendered.text())?;
+    let hardware = machine.status.as_ref().and_then(|it| it.hardware.as_ref());
+    match configuration::install_image(&config).zip(hardware) {
+        Some((image, hardware)) => check_first(image, hardware).map_err(anyhow::Error::msg),
+        None => Ok(()),
     }
 }
 

@@ -203,6 +203,10 @@ fn manifests(cluster: &TalosCluster, prunes: bool) -> String {
 
 /// Says what to change in the TalosCluster, which may come from Git. An operation never changes a spec.
 fn spec_change(spec: &TalosClusterSpec, args: &TalosUpgrade) -> String {
+    // In the TalosCluster, the image would be a request for all other machines [keep-what-runs].
+    if args.image.is_some() && args.target.is_some() {
+        return " Afterwards, name the image in spec.install of these TalosMachines.".to_owned();
+    }
     let version = (spec.talos_version != args.version)
         .then(|| format!("spec.talosVersion to {}", args.version));
     let image = match (&args.image, &spec.install_image) {
@@ -235,6 +239,20 @@ fn spec_change(spec: &TalosClusterSpec, args: &TalosUpgrade) -> String {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn the_image_of_some_machines_is_not_advised_for_the_cluster() {
+        let spec = json!({"endpoint": "https://a:6443", "talosVersion": "v1.13.9", "kubernetesVersion": "v1.35.1", "secretsBundleRef": {"name": "a"}});
+        let spec = serde_json::from_value(spec).expect("a spec");
+        for (target, want) in [
+            (json!(null), "TalosCluster"),
+            (json!({"machines": ["pi"]}), "TalosMachines"),
+        ] {
+            let args = json!({"version": "v1.13.9", "image": "r.example/board", "target": target});
+            let text = spec_change(&spec, &serde_json::from_value(args).expect("an upgrade"));
+            assert!(text.ends_with(&format!("{want}.")), "{text}");
+        }
+    }
 
     #[test]
     fn record_0067_the_stages_are_listed_with_their_machines() {

@@ -11,9 +11,9 @@ use crate::runtime::names;
 /// Arguments of `ichor cluster media`.
 #[derive(Debug, clap::Args)]
 pub struct MediaArgs {
-    /// Name of the cluster, if there are several.
+    /// Name of the cluster.
     #[arg(value_name = "NAME", value_parser = names::object)]
-    name: Option<String>,
+    name: String,
     /// Architecture of the machine.
     #[arg(long, value_name = "ARCH", default_value = "amd64", value_parser = ["amd64", "arm64"])]
     arch: String,
@@ -27,7 +27,7 @@ pub struct MediaArgs {
 /// Prints the links of the media from which a new machine of a cluster boots.
 pub async fn media(args: &MediaArgs) -> anyhow::Result<Outcome> {
     let client = args.kube.client().await?;
-    let cluster = find_cluster(&client, args.kube.namespace(), args.name.as_deref()).await?;
+    let cluster = find_cluster(&client, args.kube.namespace(), Some(&args.name)).await?;
     let hardware = Hardware {
         architecture: &args.arch,
         secure_boot: args.secure_boot,

@@ -14,7 +14,7 @@ use ichor_core::disruption::Transition as _;
 use ichor_core::machine::ReadFailure;
 use ichor_core::operation::may_act_on;
 use ichor_core::operations::{
-    Halt, Plan, Report, Snapshot, Turn, conclude, halted, moved, needed, next, without_removal,
+    Halt, Plan, Report, Snapshot, Turn, conclude, halted, moved, next, without_removal, worked_on,
 };
 use ichor_core::procedure::{Job, Progress, State, Step, Visit, visit};
 use ichor_crds::{MachineOperationPhase, TalosOperation};
@@ -135,7 +135,7 @@ async fn steps(
 
 /// Cleans up after a deleted operation: removes the condition `Removal`, and takes back the cordons of machines that are not away.
 pub async fn forget(context: &Context, operation: &TalosOperation) {
-    for name in needed(operation).unwrap_or_default() {
+    for name in worked_on(operation).unwrap_or_default() {
         let found = context.machines_live.get_opt(&name).await.ok().flatten();
         let Some(machine) = found.and_then(Parsed::into_complete) else {
             continue;

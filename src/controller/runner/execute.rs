@@ -6,6 +6,7 @@ use crate::access::{
     AccessRefused, Factory, FactoryError, Fresh, ManifestMode, drain_settings, node_of,
 };
 use crate::runtime::fence::Fence;
+use futures::future::try_join_all;
 use ichor_core::drain::Drain;
 use ichor_core::image::Registration;
 use ichor_core::manifests;
@@ -51,16 +52,24 @@ impl Runner<'_> {
         }
     }
 
-    /// Sends a schematic to its Image Factory, and checks that its extensions exist for the version of the upgrade.
+    /// Checks that the extensions of an upgrade exist for its version, and sends a new schematic to its Image Factory.
     pub(super) async fn register(
         &self,
         job: &Job,
         registration: Option<&Registration>,
     ) -> Result<(), Halt> {
-        let Some((registration, upgrade)) = registration.zip(job.upgrade.as_ref()) else {
+        let Some(upgrade) = &job.upgrade else {
             return Ok(());
         };
         let allow_local = self.services.allow_local_addresses;
+        let all = job.terms.schematics.iter();
+        let checks = all.map(|it| Factory::look_ahead(it, &upgrade.version, allow_local));
+        try_join_all(checks)
+            .await
+            .map_err(|it| Halt::Fail(it.to_string()))?;
+        let Some(registration) = registration else {
+            return Ok(());
+        };
         match Factory::prepare(registration, &upgrade.version, allow_local).await {
             Ok(()) => Ok(()),
             Err(error @ FactoryError::Unavailable { .. }) => {
