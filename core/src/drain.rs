@@ -110,12 +110,14 @@ pub fn plan<'a>(
     for pod in pods {
         // Ichor must keep running to finish the drain. So its own budget never blocks it either.
         let is_own = pod.is_ichor && settings.own_namespace.as_ref() == Some(&pod.namespace);
+        // Ichor's other replicas have only temporary files in their emptyDir.
+        let loses_data = pod.has_empty_dir && !pod.is_ichor;
         match pod.controller {
             PodController::DaemonSet | PodController::Kubelet => plan.keeps_claims |= pod.has_claim,
             _ if pod.is_terminating && is_unreachable => {}
             _ if pod.is_terminating => plan.terminating.push(pod),
             _ if pod.is_newcomer || is_own => plan.keeps_claims |= pod.has_claim,
-            _ if pod.has_empty_dir && !settings.delete_empty_dir_data => plan.with_data.push(pod),
+            _ if loses_data && !settings.delete_empty_dir_data => plan.with_data.push(pod),
             PodController::None if !settings.force => plan.bare.push(pod),
             _ => plan.evict.push(pod),
         }

@@ -217,6 +217,17 @@ fn ichor_and_pods_that_came_in_spite_of_the_cordon_stay() {
 }
 
 #[test]
+fn another_replica_of_ichor_is_evicted_in_spite_of_its_empty_dir() {
+    let pods = [PodFacts {
+        is_ichor: true,
+        ..with_data(web())
+    }];
+    let plan = plan(&pods, &DrainSettings::default(), false);
+    assert_eq!(plan.evict, [&pods[0]]);
+    assert_eq!(plan.missing_settings(), None);
+}
+
+#[test]
 fn a_drain_waits_for_the_volumes_of_pods_that_leave() {
     let agent = PodFacts {
         has_claim: true,
