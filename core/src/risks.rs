@@ -88,6 +88,7 @@ impl Risks {
         });
         let guarded = replaced.chain(removed);
         let guarded = guarded.chain(renaming(machine, current, rendered));
+        let guarded = guarded.chain(kube_prism(current, rendered, concealed));
         let network = network_hash(rendered);
         let mut network_changes = network_changes(rendered, differences, concealed);
         if differences.len() >= DIFFERENCES_MAX && network != network_hash(current) {
@@ -258,6 +259,23 @@ fn cni(config: &Config) -> Option<String> {
         Some("custom") => format!("custom ({:.8})", hash(&cni["urls"].to_string())),
         name => name.unwrap_or("flannel").to_owned(),
     })
+}
+
+/// Cilium, Flannel and kube-proxy keep the port of KubePrism with which they were installed. Without it they cannot reach the Kubernetes API,
+/// but the Node stays ready, so no health check stops the rollout.
+fn kube_prism(current: &Config, rendered: &Config, concealed: &Concealed) -> Option<RiskyChange> {
+    let old = network::kube_prism_port(current)?.to_string();
+    let new = network::kube_prism_port(rendered);
+    let new = new.map_or_else(|| "off".to_owned(), |port| port.to_string());
+    if new == old {
+        return None;
+    }
+    let setting = Acceptance::KUBE_PRISM;
+    if concealed.contains(&new) {
+        return Some(change(setting, &concealed.mask(setting, &new), None));
+    }
+    let old = Some(old.as_str()).filter(|old| !concealed.contains(old));
+    Some(change(setting, &new, old))
 }
 
 /// A kubelet with another name registers another Node, and the Pods and volumes of the old one stay behind.

@@ -8,7 +8,7 @@ use std::fmt;
 /// A setting with the new value that Ichor may send to machines.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, KubeSchema)]
 pub struct Acceptance {
-    /// "endpoint", "removeAddress", "sharedAddress", "cni", "diskEncryption", "hostname", "closedPort", "withoutVIP", "tryAgain", "nextBoot", "otherSettings", or a path as "ichor config diff" prints it.
+    /// "endpoint", "removeAddress", "sharedAddress", "cni", "kubePrism", "diskEncryption", "hostname", "closedPort", "withoutVIP", "tryAgain", "nextBoot", "otherSettings", or a path as "ichor config diff" prints it.
     #[schemars(length(min = 1, max = 512))]
     pub setting: String,
     /// Its new value, such as https://10.5.0.3:6443.
@@ -25,6 +25,8 @@ impl Acceptance {
     pub const SHARED_ADDRESS: &str = "sharedAddress";
     /// The pod network that Talos installs changes to `flannel`, `custom` or `none`.
     pub const CNI: &str = "cni";
+    /// KubePrism moves to this port, or is switched `off`.
+    pub const KUBE_PRISM: &str = "kubePrism";
     /// The encryption of a volume changes. The value names the volume and its kinds of keys, such as `STATE=nodeID,tpm`.
     pub const DISK_ENCRYPTION: &str = "diskEncryption";
     /// A Kubernetes Node gets this name.

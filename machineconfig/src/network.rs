@@ -105,6 +105,19 @@ pub fn virtual_links(config: &Config) -> Vec<(IpAddr, String)> {
     parsed.collect()
 }
 
+/// The port of KubePrism, the proxy for the Kubernetes API on each machine; `None` if it is off (`K8sKubePrismConfig` in
+/// `pkg/machinery/config/types/v1alpha1`).
+pub fn kube_prism_port(config: &Config) -> Option<u64> {
+    config.documents().iter().find_map(|document| {
+        if document.kind() == "KubePrismConfig" {
+            return document.value()["port"].as_u64();
+        }
+        let feature = document.value().pointer("/machine/features/kubePrism")?;
+        let port = feature["port"].as_u64().filter(|port| *port != 0);
+        (feature["enabled"] == true).then_some(port.unwrap_or(7445))
+    })
+}
+
 /// Returns the URL of the Kubernetes API.
 pub fn endpoint(config: &Config) -> Option<&str> {
     setting(config, "KubeClusterConfig", "/endpoint")

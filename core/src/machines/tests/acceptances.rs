@@ -331,3 +331,27 @@ fn a_corrected_render_waits_unless_the_patch_is_new() {
     let elsewhere = "machine: {certSANs: {$patch: delete}, sysctls: {vm.x: \"1\"}}";
     assert_eq!(outcome(&member(joined("worker"), "", elsewhere)).0, "apply");
 }
+
+#[test]
+fn kube_prism_stays_at_its_port_until_a_person_accepts_another() {
+    const OFF: Edit = |it| patch(it, "machine: {features: {kubePrism: {enabled: false}}}");
+    #[rustfmt::skip]
+    let cases: [(&str, Edit, Edit, &[&str]); 7] = [
+        ("v1.13", NOTHING, OFF, &["kubePrism=off"]),
+        ("v1.13", NOTHING, |it| patch(it, "machine: {features: {kubePrism: {$patch: delete}}}"), &["kubePrism=off"]),
+        ("v1.13", NOTHING, |it| patch(it, "machine: {features: {kubePrism: {port: 7446}}}"), &["kubePrism=7446"]),
+        ("v1.14", NOTHING, |it| patch(it, "{apiVersion: v1alpha1, kind: KubePrismConfig, port: 7446}"), &["kubePrism=7446"]),
+        ("v1.14", NOTHING, |it| patch(it, "{apiVersion: v1alpha1, kind: KubePrismConfig, $patch: delete}"), &["kubePrism=off"]),
+        // Talos has a default for the port.
+        ("v1.13", NOTHING, |it| patch(it, "machine: {features: {kubePrism: {port: {$patch: delete}}}}"), &[]),
+        ("v1.13", OFF, NOTHING, &[]),
+    ];
+    for (number, (contract, before, after, want)) in cases.into_iter().enumerate() {
+        let mut facts = edited(contract, before, after);
+        assert_eq!(awaited(&facts), want, "case {number}");
+        if !want.is_empty() {
+            accept_all(&mut facts);
+        }
+        assert_eq!(outcome(&facts).0, "apply", "case {number}");
+    }
+}
