@@ -132,6 +132,14 @@ impl LiveCluster {
     }
 }
 
+/// The controller checks repeatedly whether the CA is valid now.
+fn validate_bundle(text: &[u8]) -> BundleLookup {
+    match SecretsBundle::validate(text) {
+        Ok(cluster_id) => BundleLookup::Sound { cluster_id },
+        Err(defect) => BundleLookup::Defect(defect),
+    }
+}
+
 #[async_trait]
 impl References for LiveCluster {
     async fn list(
@@ -176,12 +184,7 @@ impl References for LiveCluster {
 
     async fn bundle(&self, namespace: &str, name: &str) -> Result<BundleLookup, LookupError> {
         let text = self.bundle_text(namespace, name).await?;
-        // The controller checks repeatedly whether the CA is valid now.
-        Ok(match text.map(|text| SecretsBundle::validate(&text)) {
-            Ok(Ok(cluster_id)) => BundleLookup::Sound { cluster_id },
-            Ok(Err(defect)) => BundleLookup::Defect(defect),
-            Err(missing) => missing,
-        })
+        Ok(text.map_or_else(|missing| missing, |text| validate_bundle(&text)))
     }
 
     async fn bundle_defect(
@@ -189,8 +192,18 @@ impl References for LiveCluster {
         namespace: &str,
         name: &str,
     ) -> Result<Option<ValueError>, LookupError> {
-        let text = self.bundle_text(namespace, name).await?.ok();
-        Ok(text.and_then(|text| bundle::check_values(&text).err()))
+        Ok(self.bundle_with_defect(namespace, name).await?.1)
+    }
+
+    async fn bundle_with_defect(
+        &self,
+        namespace: &str,
+        name: &str,
+    ) -> Result<(BundleLookup, Option<ValueError>), LookupError> {
+        Ok(match self.bundle_text(namespace, name).await? {
+            Ok(text) => (validate_bundle(&text), bundle::check_values(&text).err()),
+            Err(missing) => (missing, None),
+        })
     }
 
     async fn secret(&self, namespace: &str, name: &str) -> Result<Option<Secret>, LookupError> {

@@ -117,6 +117,7 @@ pub(crate) struct Lookups<'a> {
     access: Results<Access>,
     secret_types: Results<Option<String>>,
     bundles: Results<BundleLookup>,
+    bundles_with_defects: Results<(BundleLookup, Option<ValueError>)>,
     whole_secrets: Results<Option<Arc<core::Secret>>>,
 }
 
@@ -137,6 +138,7 @@ impl<'a> Lookups<'a> {
             access: Results::default(),
             secret_types: Results::default(),
             bundles: Results::default(),
+            bundles_with_defects: Results::default(),
             whole_secrets: Results::default(),
         }
     }
@@ -260,14 +262,14 @@ impl<'a> Lookups<'a> {
         .await
     }
 
-    /// Reads the secrets bundle in the Secret of a reference.
+    /// Reads the secrets bundle in the Secret of a reference, with the reason why no machine may be installed with it.
     pub(crate) async fn bundle(
         &self,
         reference: Option<&LocalReference>,
-    ) -> Result<Option<Secret<BundleLookup>>, FailedLookup> {
+    ) -> Result<Option<Secret<(BundleLookup, Option<ValueError>)>>, FailedLookup> {
         let references = &self.state.references;
-        self.secret(reference, &self.bundles, |name| {
-            references.bundle(self.namespace, name)
+        self.secret(reference, &self.bundles_with_defects, |name| {
+            references.bundle_with_defect(self.namespace, name)
         })
         .await
     }
@@ -485,15 +487,6 @@ impl<'a> Lookups<'a> {
         let read = self.state.references.bundle(self.namespace, name);
         self.request_once(&self.bundles, name.to_owned(), read)
             .await
-    }
-
-    /// Why no machine may be installed with a secrets bundle. The caller must be allowed to `get` it.
-    pub(crate) async fn bundle_defect(
-        &self,
-        name: &str,
-    ) -> Result<Option<ValueError>, LookupError> {
-        let request = self.state.references.bundle_defect(self.namespace, name);
-        self.request(request).await
     }
 
     /// The system UUID of a Node in Ichor's own cluster.

@@ -187,6 +187,22 @@ pub trait References: Send + Sync {
         Ok(None)
     }
 
+    /// Returns the results of [`Self::bundle`] and [`Self::bundle_defect`]. Implement it to read the Secret only once.
+    async fn bundle_with_defect(
+        &self,
+        namespace: &str,
+        name: &str,
+    ) -> Result<(BundleLookup, Option<ValueError>), LookupError> {
+        let bundle = self.bundle(namespace, name).await?;
+        let defect = match bundle {
+            BundleLookup::Sound { .. } | BundleLookup::Defect(_) => {
+                self.bundle_defect(namespace, name).await?
+            }
+            BundleLookup::NoSecret | BundleLookup::NoKey => None,
+        };
+        Ok((bundle, defect))
+    }
+
     /// Reads the Secret `name`, for the text of a patch; `None` if it does not exist, which is the default.
     async fn secret(&self, _namespace: &str, _name: &str) -> Result<Option<Secret>, LookupError> {
         Ok(None)

@@ -106,5 +106,7 @@ async fn missing_objects_are_not_errors() {
     assert_eq!(live.node_system_uuid("nothing").await, Ok(None));
     let sound = live.bundle(NAMESPACE, "prod-bundle").await;
     assert!(matches!(sound, Ok(BundleLookup::Sound { .. })), "{sound:?}");
+    let both = live.bundle_with_defect(NAMESPACE, "prod-bundle").await;
+    assert_eq!(both.map(|(bundle, _)| bundle), sound);
     assert_eq!(live.is_terminating(NAMESPACE).await, Ok(false));
 }

@@ -34,20 +34,19 @@ pub(super) async fn gather(
             vec![Selector::All]
         )
     )?;
+    let (bundle, bundle_defect) = match bundle {
+        Some(Secret { name, content }) => {
+            let (content, defect) = content.unzip();
+            (Some(Secret { name, content }), defect.flatten())
+        }
+        None => (None, None),
+    };
     let content = bundle.as_ref().and_then(|bundle| bundle.content.as_ref());
     let cluster_ids = match content {
         Some(BundleLookup::Sound { .. }) => ids(lookups, &clusters)
             .await
             .map_err(|error| error.about("whether another TalosCluster has the same cluster ID"))?,
         _ => HashMap::new(),
-    };
-    let bundle_defect = match content {
-        Some(BundleLookup::Sound { .. } | BundleLookup::Defect(_)) => {
-            let name = &spec.secrets_bundle_ref.name;
-            let defect = lookups.bundle_defect(name).await;
-            defect.map_err(|error| error.about(format!("Secret {name:?}")))?
-        }
-        _ => None,
     };
     Ok(Findings {
         bundle,
