@@ -51,8 +51,8 @@ Exit codes, as for kubectl diff:
     Diff(DiffArgs),
     /// Store a plain Talos patch file as a TalosConfigPatch, after showing what it changes.
     ///
-    /// If the TalosConfigPatch exists, its text is replaced. It keeps its target and its priority, unless flags set them. Everybody who may view
-    /// Ichor's objects can read the text, so keep passwords in a Secret, with spec.secretRef.
+    /// If the TalosConfigPatch exists, its text is replaced. It keeps its target and its priority, unless flags set them. Operators, approvers
+    /// and admins can read the text, but viewers cannot. So keep passwords in a Secret, with spec.secretRef.
     #[command(after_long_help = "Examples:
   ichor config patch time-servers time.yaml
   ichor config patch hugepages hugepages.yaml --cluster prod --role worker
