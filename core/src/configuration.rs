@@ -9,7 +9,7 @@ use crate::risks::Risks;
 use ichor_crds::{MachineRole, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
 use ichor_machineconfig::{
     Circumstances, Concealed, Config, Difference, Input, Patch, RankedPatch, RenderError, Running,
-    Secrets, Weight, diff, findings,
+    Secrets, Weight, findings,
 };
 use kube::ResourceExt;
 use serde_json::Value;
@@ -145,7 +145,7 @@ impl Objects {
         config.map_err(|error| self.conceal(error.into()))
     }
 
-    /// Returns the values of the patches that come from Secrets.
+    /// Returns the parts of the patches that no message may contain.
     pub fn concealed(&self) -> Concealed {
         patch_text::concealed(self.patches.iter().map(|it| &it.spec))
     }
@@ -238,7 +238,9 @@ impl Objects {
             }
         }
         let earlier = is_reordered.then(|| self.render_with(Some(current), secrets, &patches));
-        let corrected = earlier.and_then(Result::ok).map(|it| diff(&it, config));
+        let corrected = earlier
+            .and_then(Result::ok)
+            .map(|it| self.concealed().diff(&it, config));
         let is_corrected = |it: &&Difference| {
             corrected.iter().flatten().any(|same| same.path == it.path)
                 || (it.path == "document KubeSpanEndpointsConfig" && it.rendered.is_none())

@@ -2,7 +2,7 @@
 //! or printed. Without this, the patch cannot be parsed, so an unread Secret never counts as "no patch".
 
 use ichor_crds::TalosConfigPatchSpec;
-use ichor_machineconfig::{Concealed, Patch};
+use ichor_machineconfig::{Concealed, Patch, Typos};
 
 /// Whether the text of the patch is in a Secret that was not read.
 pub fn is_unread(spec: &TalosConfigPatchSpec) -> bool {
@@ -18,9 +18,20 @@ pub fn parse(spec: &TalosConfigPatchSpec) -> Result<Patch, String> {
     })
 }
 
-/// Returns the values of those patches that come from Secrets.
+/// Describes the first typo of a patch that is in use. The patch keeps its meaning [refuse-likely-typos].
+pub fn typo_warning(spec: &TalosConfigPatchSpec) -> Option<String> {
+    let typo = Typos::of(&spec.patch).first()?;
+    Some(format!("probably has a typo: {typo}"))
+}
+
+/// Returns the values of those patches that come from Secrets, and the keys that typos have split from values in any patch.
 pub fn concealed<'a>(specs: impl IntoIterator<Item = &'a TalosConfigPatchSpec>) -> Concealed {
-    let secret = specs.into_iter().filter(|spec| spec.secret_ref.is_some());
+    let specs: Vec<_> = specs.into_iter().collect();
+    let secret = specs.iter().filter(|spec| spec.secret_ref.is_some());
     let patches: Vec<_> = secret.filter_map(|spec| parse(spec).ok()).collect();
-    Concealed::of(&patches)
+    let mut concealed = Concealed::of(&patches);
+    for spec in specs {
+        concealed.add_typos(Typos::of(&spec.patch));
+    }
+    concealed
 }

@@ -1,5 +1,7 @@
 //! Decides whether an object, such as a TalosConfigPatch, applies to a machine.
 
+pub mod blank;
+
 use ichor_crds::{LabelOperator, LocalReference, MachineSelector, MachineTarget, TalosMachine};
 use kube::ResourceExt;
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
 //! Hides the values of patches that come from Secrets, also in fields that are normally shown [never-show-secrets].
 
 use crate::network::address;
-use crate::{Error, Patch, Secrets};
+use crate::{Error, Patch, Secrets, Typos};
 use ichor_crds::text::{bounded, quoted};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
@@ -11,10 +11,11 @@ use std::fmt;
 pub(crate) const HIDDEN: &str = "(hidden)";
 
 /// The texts and numbers of some patches, in each spelling that Ichor prints. The names of fields and documents are not
-/// among them.
+/// among them, except for keys that a typo has split from a value.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Concealed {
     values: BTreeSet<String>,
+    stray_keys: BTreeSet<String>,
     /// The key of the digests that distinguish hidden values.
     key: Option<[u8; 32]>,
 }
@@ -30,6 +31,16 @@ impl Concealed {
             all.add(value);
         }
         all
+    }
+
+    /// Also hides the keys that these typos have split from values, such as `tiger` in `{password: green,tiger}`.
+    pub fn add_typos(&mut self, typos: Typos) {
+        self.stray_keys.extend(typos.stray_keys());
+    }
+
+    /// Whether a key of a map is a part of a value.
+    pub fn is_stray_key(&self, key: &str) -> bool {
+        self.stray_keys.contains(key)
     }
 
     fn add(&mut self, value: &Value) {
@@ -78,14 +89,31 @@ impl Concealed {
     pub fn message(&self, message: &str) -> String {
         let mut values: Vec<_> = self.values.iter().collect();
         values.sort_by_key(|it| std::cmp::Reverse(it.len()));
-        values.into_iter().fold(message.to_owned(), |text, value| {
+        let message = values.into_iter().fold(message.to_owned(), |text, value| {
             let text = text.replace(&quoted(value, 256), HIDDEN);
             if value.len() < 4 || value.bytes().all(|it| it.is_ascii_lowercase()) {
                 text
             } else {
                 text.replace(value, HIDDEN)
             }
-        })
+        });
+        self.hide_stray_keys(&message)
+    }
+
+    /// Hides single words, because a message may shorten or escape a key.
+    fn hide_stray_keys(&self, message: &str) -> String {
+        let is_separator = |letter: char| !letter.is_alphanumeric();
+        let words = self.stray_keys.iter().flat_map(|it| it.split(is_separator));
+        let words: BTreeSet<&str> = words.filter(|it| !it.is_empty()).collect();
+        let parts = message.split_inclusive(is_separator).map(|part| {
+            let word = part.trim_end_matches(is_separator);
+            if words.contains(word) {
+                part.replacen(word, HIDDEN, 1)
+            } else {
+                part.to_owned()
+            }
+        });
+        parts.collect()
     }
 }
 

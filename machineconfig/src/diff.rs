@@ -4,7 +4,7 @@ use crate::conceal::{Concealed, HIDDEN};
 use crate::config::{Config, Document, Id};
 use crate::decode::below;
 use crate::effects::{self, Effect};
-use crate::normalize;
+use crate::{normalize, schema};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use ichor_crds::text::bounded;
@@ -233,6 +233,8 @@ struct Place {
     shown: bool,
     /// The effect of a parent that is added or removed as a whole.
     effect: Option<Effect>,
+    /// The path to show instead, if the key may be secret.
+    hidden_path: Option<String>,
 }
 
 impl Place {
@@ -241,6 +243,7 @@ impl Place {
             path: String::new(),
             shown: is_shown(document.kind()),
             effect: None,
+            hidden_path: None,
         }
     }
 
@@ -249,6 +252,7 @@ impl Place {
             path: below(&self.path, key),
             shown: self.shown || (is_shown(key) && !self.is_free_form()),
             effect: self.effect,
+            hidden_path: None,
         }
     }
 
@@ -260,6 +264,7 @@ impl Place {
     fn item(&self, index: usize) -> Self {
         Self {
             path: format!("{}[{index}]", self.path),
+            hidden_path: None,
             ..*self
         }
     }
@@ -298,7 +303,8 @@ impl<'a> Comparison<'a> {
             }
             (old, new) => {
                 let setting = || effects::of_setting(self.kind, &place.path);
-                let path = bounded(&format!("{}{}", self.prefix, place.path), 512);
+                let path = place.hidden_path.as_ref().unwrap_or(&place.path);
+                let path = bounded(&format!("{}{path}", self.prefix), 512);
                 let is_concealed = |it: &Value| self.concealed.contains(&text(it));
                 let shown = |it: &Value| {
                     let is_public = place.shown || !(it.is_string() || has_parts(it));
@@ -323,7 +329,15 @@ impl<'a> Comparison<'a> {
     fn fields(&mut self, old: &Map<String, Value>, new: &Map<String, Value>, place: &Place) {
         let added = new.keys().filter(|key| !old.contains_key(*key));
         for key in old.keys().chain(added) {
-            self.compare(old.get(key), new.get(key), place.field(key));
+            let (old, new) = (old.get(key), new.get(key));
+            let mut field = place.field(key);
+            // After a typo was corrected, only the machine has the stray key. Its value is empty.
+            let is_removed = new.is_none() && old.is_some_and(is_blank);
+            let was_stray = is_removed && !field.shown && !schema::is_field(key);
+            if was_stray || self.concealed.is_stray_key(key) {
+                field.hidden_path = Some(below(&place.path, HIDDEN));
+            }
+            self.compare(old, new, field);
         }
     }
 
@@ -341,6 +355,10 @@ impl<'a> Comparison<'a> {
             self.compare(old, new, place.item(at));
         }
     }
+}
+
+fn is_blank(value: &Value) -> bool {
+    value.is_null() || value == ""
 }
 
 fn has_parts(value: &Value) -> bool {

@@ -56,6 +56,20 @@ pub enum Error {
         /// Line of the second key.
         line: usize,
     },
+    /// A map in braces has a key without a value. The key is probably a part of a value, so it is not named.
+    #[error(
+        "line {line}: a key in braces has no value; quote values that contain a comma, and put a space after each colon"
+    )]
+    KeyWithoutValue {
+        /// Line of the key.
+        line: usize,
+    },
+    /// A key or value without quotes contains a character that only looks like a space.
+    #[error("line {line} has a no-break space; replace it with a space, or quote the value")]
+    NoBreakSpace {
+        /// Line where the key or value starts.
+        line: usize,
+    },
     /// The text contains a YAML tag.
     #[error("line {line}: YAML tags (such as !!binary) are not supported; write the plain value")]
     Tag {

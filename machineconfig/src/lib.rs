@@ -27,6 +27,7 @@ mod render;
 mod sample;
 mod schema;
 mod secrets;
+mod typos;
 mod yaml;
 
 pub use component::{Component, at_version, image_version, without_variant};
@@ -48,3 +49,4 @@ pub use render::{
 };
 pub use sample::{CONTRACTS, sample};
 pub use secrets::{Secrets, SecretsError};
+pub use typos::Typos;

@@ -2,13 +2,13 @@
 
 mod operations;
 
-use crate::Error;
 use crate::config::{Config, Document, Id};
 use crate::delete::{self, Delete, Missing};
 use crate::limits::{MAX_DELETES, MAX_PATCH_NODES};
 use crate::merge::merge;
 use crate::schema::{self, Type};
 use crate::yaml::{self, Data, Node};
+use crate::{Error, Typos};
 use operations::Operations;
 use serde_json::Value;
 
@@ -43,9 +43,15 @@ impl Step {
 }
 
 impl Patch {
-    /// Parses a patch in YAML or JSON; a list is a JSON patch. Checks fields and types.
+    /// Parses a patch in YAML or JSON; a list is a JSON patch. Checks fields and types. [`Typos`] are accepted if Talos
+    /// accepts them.
     pub fn parse(text: &str) -> Result<Self, Error> {
-        let mut nodes = yaml::parse(text, MAX_PATCH_NODES)?;
+        let nodes = yaml::parse(text, MAX_PATCH_NODES)?;
+        // After a typo, the name of an unknown field may be a part of a password.
+        Self::read(nodes).map_err(|error| Typos::of(text).first().unwrap_or(error))
+    }
+
+    fn read(mut nodes: Vec<Node>) -> Result<Self, Error> {
         nodes.retain(|node| !node.is_null());
         if let [
             Node {

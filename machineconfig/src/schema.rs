@@ -104,6 +104,11 @@ pub(crate) fn fields(name: &str) -> &'static BTreeMap<String, Field> {
     SCHEMA.structs.get(name).unwrap_or(&NONE)
 }
 
+/// Whether any struct has a field with this name.
+pub(crate) fn is_field(name: &str) -> bool {
+    SCHEMA.structs.values().any(|it| it.contains_key(name))
+}
+
 pub(crate) fn keyed(name: &str) -> Option<&'static Keyed> {
     SCHEMA.lists.get(name)
 }

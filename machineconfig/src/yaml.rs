@@ -4,7 +4,7 @@
 mod build;
 mod write;
 
-pub(crate) use build::parse;
+pub(crate) use build::{events, parse};
 pub(crate) use write::write;
 
 use crate::limits::MAP;

@@ -247,3 +247,45 @@ async fn a_collection_with_protected_objects_cannot_be_deleted() -> Result<()> {
     }
     Ok(())
 }
+
+/// [refuse-likely-typos]: the API server removes the null of a list that is commented out, so each kind of write shows admission something else.
+#[tokio::test]
+async fn a_commented_list_of_machines_does_not_silently_select_all() -> Result<()> {
+    let admin = webhook_only().await?.plane.kubectl();
+    let file = |machines: Value| {
+        let mut patch = fixtures::example("TalosConfigPatch");
+        patch["metadata"]["name"] = json!("commented");
+        patch["spec"]["target"] = json!({"machines": machines});
+        patch.to_string()
+    };
+    let commented = file(Value::Null);
+    let blank = "spec.target.machines: Required value: is empty";
+    refused(&admin.pipe(&["apply", "-f", "-"], &commented).await?, blank)?;
+    let server_side = ["apply", "--server-side", "--dry-run=server", "-f", "-"];
+    refused(
+        &admin.pipe(&server_side, &commented).await?,
+        "spec.target.machines",
+    )?;
+    let create = ["create", "--dry-run=server", "-f", "-"];
+    let created = admin.pipe(&create, &commented).await?;
+    accepted(&created)?;
+    ensure!(
+        created.err.contains("the target is empty"),
+        "{}",
+        created.err
+    );
+
+    admin
+        .apply(&file(json!(["9f0c0000-0042-3510-8052-b4c04f4632ff"])))
+        .await?;
+    refused(&admin.pipe(&["apply", "-f", "-"], &commented).await?, blank)?;
+    let emptied = spec(json!({"target": {"machines": null}}));
+    let output = admin
+        .merge("talosconfigpatch", "commented", &emptied, &[])
+        .await?;
+    refused(&output, "the update empties the target")?;
+    admin
+        .run(&["delete", "talosconfigpatch", "commented", "-n", NAMESPACE])
+        .await?;
+    Ok(())
+}

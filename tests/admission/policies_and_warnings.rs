@@ -104,6 +104,10 @@ const POLICIES: &[Policy] = &[
 /// The warning about copies of requests.
 const COPIED: &str = "this is a copy from a backup or an export, so Ichor does not carry it out. To start it: kubectl annotate … NAME -n … …-";
 
+/// The warnings about fields without content.
+const WIDE_TARGET: &str = "…, so it matches every machine…";
+const BLANK: &str = "… is empty, so …; fill it in, or remove it if you mean that";
+
 /// Kind, function of the warning, condition, and message, where … marks variable parts.
 pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     (
@@ -180,6 +184,12 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     ),
     (
         "TalosOperation",
+        "wide_target",
+        "`target: {}`, or a blank field in the target of a copy",
+        WIDE_TARGET,
+    ),
+    (
+        "TalosOperation",
         "waits",
         "another operation on the cluster",
         "operation \"…\" (…) on this cluster is not finished (phase \"…\")",
@@ -252,6 +262,12 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     ),
     (
         "TalosCluster",
+        "blank_protection",
+        "`maintenanceWindows` or `healthChecks` without items",
+        BLANK,
+    ),
+    (
+        "TalosCluster",
         "abandoned",
         "the annotation abandon",
         "…=true: after this cluster is deleted, its machines keep running unmanaged",
@@ -297,6 +313,12 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
         "existing_cluster",
         "on create, and on every change of the spec, unless the cluster has bootstrap: true or manage: true",
         "a TalosConfigPatch has no effect in an existing cluster: it changes machines only if their TalosCluster has bootstrap: true or manage: true",
+    ),
+    (
+        "TalosConfigPatch",
+        "wide_target",
+        "`target: {}`, a blank field in a stored or restored target, or an update that drops its list of machines",
+        WIDE_TARGET,
     ),
     (
         "TalosConfigPatch",
@@ -387,6 +409,18 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
         "existing_cluster",
         "on create, and on every change of the spec, unless the cluster has bootstrap: true or manage: true",
         "a TalosStorage has no effect in an existing cluster: machines get volumes only if their TalosCluster has bootstrap: true or manage: true",
+    ),
+    (
+        "TalosStorage",
+        "wide_target",
+        "`target: {}`, a blank field in a stored or restored target, or an update that drops its list of machines",
+        WIDE_TARGET,
+    ),
+    (
+        "TalosStorage",
+        "blank_protection",
+        "`encryption:` without a value",
+        BLANK,
     ),
     (
         "TalosStorage",
@@ -555,6 +589,7 @@ fn the_document_lists_every_warning() -> Result<()> {
         let mut found = Vec::new();
         files(&folder, &mut found)?;
         // Several kinds share some messages.
+        found.push(sources.join("blank.rs"));
         found.push(sources.join("common.rs"));
         found.push(sources.join("copies.rs"));
         found.push(sources.join("installer_image.rs"));

@@ -369,6 +369,9 @@ fn collect_facts<K: AdmissionKind>(
         object.is_exported() || (is_patch && object.labels().contains_key(ichor_crds::ADOPTED))
     };
     let created = object.filter(|_| K::IS_ACTION && old.is_none());
+    let changed = object.filter(|_| !matches!(change, Change::Metadata));
+    let blank_fields = changed.map(Stored::blank_fields).unwrap_or_default();
+    let compared = old.filter(|_| !blank_fields.is_empty());
     Ok(Facts {
         caller: request.user_info.username.clone().unwrap_or_default(),
         review: request.uid.clone(),
@@ -387,6 +390,8 @@ fn collect_facts<K: AdmissionKind>(
         old_annotations,
         is_started,
         applied_annotations: applied_annotations.unwrap_or_default(),
+        blank_fields,
+        old_blank_fields: compared.map(Stored::blank_fields).unwrap_or_default(),
         is_restored: old.is_none() && object.is_some_and(is_in_use),
         labels: object.map(Stored::labels).unwrap_or_default(),
         relabels: object

@@ -18,6 +18,7 @@
 
 mod admit;
 mod answer;
+mod blank;
 mod body;
 mod bounds;
 mod cache;

@@ -27,6 +27,8 @@ pub fn check_new_cluster(
         old_annotations: BTreeMap::new(),
         is_started: false,
         applied_annotations: BTreeSet::new(),
+        blank_fields: Vec::new(),
+        old_blank_fields: Vec::new(),
         is_restored: false,
         labels: BTreeMap::new(),
         relabels: false,

@@ -478,6 +478,8 @@ where
         is_started: false,
         applied_annotations: facts.applied_annotations,
         labels: std::collections::BTreeMap::new(),
+        blank_fields: Vec::new(),
+        old_blank_fields: Vec::new(),
         is_restored: false,
         relabels: false,
         adds_owner: false,

@@ -4,7 +4,7 @@ use crate::denial::FailedLookup;
 use crate::field::FieldError;
 use crate::lookups::{ClusterLookup, Lookups, Permission};
 use crate::paths::Paths;
-use ichor_crds::{ABANDON, Selectable};
+use ichor_crds::{ABANDON, MachineTarget, Selectable};
 use kube::core::object::{HasSpec, HasStatus};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -66,6 +66,11 @@ pub(crate) trait AdmissionKind:
 
     /// The cluster that the object refers to, if it was looked up.
     fn cluster(_: &Self::Findings) -> Option<&ClusterLookup> {
+        None
+    }
+
+    /// The target in a spec, if it has one.
+    fn target(_: &Self::Spec) -> Option<&MachineTarget> {
         None
     }
 
@@ -156,6 +161,10 @@ pub(crate) struct Facts<K: AdmissionKind> {
     pub(crate) is_started: bool,
     /// New annotations of Ichor that come from an applied file.
     pub(crate) applied_annotations: BTreeSet<String>,
+    /// The paths of the fields that a new or changed spec has without content, as far as admission can see them.
+    pub(crate) blank_fields: Vec<String>,
+    /// The same for the stored spec, if there are any new ones to compare with.
+    pub(crate) old_blank_fields: Vec<String>,
     /// Whether the request creates an object from a backup or an export, or a patch from an adoption.
     pub(crate) is_restored: bool,
     /// The new labels of the object.

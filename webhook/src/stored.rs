@@ -1,5 +1,6 @@
 //! An object in a review, of which only the required parts are decoded.
 
+use ichor_core::target::blank;
 use jiff::Timestamp;
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -10,6 +11,8 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 /// The annotation in which kubectl apply stores the applied file.
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+/// The limit of the API server for all annotations of an object.
+const ANNOTATIONS_MAX: usize = 256 << 10;
 /// The prefix of Ichor's annotations.
 const ICHOR_PREFIX: &str = "ichor.maesh.dev/";
 
@@ -135,6 +138,30 @@ impl<'a> Stored<'a> {
         let fields = fields.filter_map(|(key, _)| Some(key.strip_prefix("f:")?.to_owned()));
         let keys = file.metadata.annotations.into_keys().chain(fields);
         keys.filter(|key| key.starts_with(ICHOR_PREFIX)).collect()
+    }
+
+    /// The paths of the fields without content, in the spec and in the applied file.
+    pub(crate) fn blank_fields(&self) -> Vec<String> {
+        let spec = self.spec.map_or("{}", RawValue::get);
+        let file = self.annotation(LAST_APPLIED);
+        let file = file
+            .filter(|it| it.len() <= ANNOTATIONS_MAX)
+            .unwrap_or_default();
+        // Few objects have any, and searching is much faster than decoding.
+        let may_have_blanks = |text: &str| ["null", "[]", "{}"].iter().any(|it| text.contains(it));
+        if !may_have_blanks(spec) && !file.contains("null") {
+            return Vec::new();
+        }
+        let spec: Value = serde_json::from_str(spec).unwrap_or_default();
+        let file: Value = serde_json::from_str(file).unwrap_or_default();
+        let mut applied = file.get("spec").map(blank::fields).unwrap_or_default();
+        // The file is outdated if somebody has filled the field in another way.
+        applied.retain(|path| blank::is_absent(&spec, path));
+        // The file names the field itself, and the spec only its emptied parent.
+        let mut stored = blank::fields(&spec);
+        stored.retain(|path| !applied.iter().any(|it| it.starts_with(path)));
+        applied.extend(stored);
+        applied
     }
 
     /// The time of the last change. For a new object, it is the time of the request: the API server writes it before it

@@ -15,7 +15,7 @@ pub use report::{Facts, is_polled, report};
 use crate::manifests::is_of_git;
 use crate::text::hash;
 use ichor_crds::{CiliumSettings, CniHandover, CniProvider, TalosCluster};
-use ichor_machineconfig::Config;
+use ichor_machineconfig::{Config, Typos, network};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -61,6 +61,13 @@ pub fn values_hash(settings: &CiliumSettings) -> Result<String, String> {
     Ok(format!("{:.16}", hash(&Value::from(documents).to_string())))
 }
 
+/// Says why new values are refused. Stored ones may have typos, and stay in use [refuse-likely-typos].
+pub fn values_error(new: &CiliumSettings, stored: &CiliumSettings) -> Option<String> {
+    let typo = Typos::of(values(new)).first_added(&Typos::of(values(stored)));
+    let typo = typo.map(|it| format!("has a typo: {it}"));
+    typo.or_else(|| values_hash(new).err())
+}
+
 fn values(settings: &CiliumSettings) -> &str {
     settings
         .values
@@ -88,17 +95,7 @@ impl ControlPlane {
             .filter_map(|it| Some(it["metadata"]["name"].as_str()?.to_owned()))
             .collect();
         let config = Config::parse(configuration).ok();
-        let prism = config
-            .iter()
-            .flat_map(Config::documents)
-            .find_map(|it| match it.kind() {
-                "KubePrismConfig" => it.value()["port"].as_u64(),
-                _ => it
-                    .value()
-                    .pointer("/machine/features/kubePrism")
-                    .filter(|it| it["enabled"] == true)
-                    .map(|it| it["port"].as_u64().unwrap_or(7445)),
-            });
+        let prism = config.as_ref().and_then(network::kube_prism_port);
         Self {
             node,
             daemon_sets,

@@ -1,7 +1,7 @@
 //! What a person is told about a change before it is made. Only problems that it adds are refused [old-defects-may-stay].
 
 use super::{Fleet, called, claims, is_control_plane, kubernetes_version, skew};
-use crate::patch_text::{concealed, is_unread};
+use crate::patch_text::{concealed, is_unread, typo_warning};
 use crate::version::Minor;
 use ichor_crds::TalosMachine;
 use ichor_crds::text::bounded;
@@ -88,6 +88,12 @@ impl Fleet<'_> {
             let is_known = known.contains(&finding.text);
             let text = concealed.message(&finding.text);
             verdict.note(text, is_known, finding.weight >= refused);
+        }
+        for patch in self.patches_of(machine) {
+            if let Some(typo) = typo_warning(&patch.object.spec) {
+                let text = format!("TalosConfigPatch {} {typo}", patch.name());
+                add(&mut verdict.known, text);
+            }
         }
         let runs = self.kubernetes_release();
         for problem in runs

@@ -5,6 +5,7 @@ pub mod hostnames;
 mod tests;
 
 use crate::machines::{Stored, configures_machines};
+use crate::patch_text::typo_warning;
 use crate::target::applies;
 use crate::text::listed;
 use ichor_crds::conditions::{READY, WAITING, machine as reason};
@@ -119,6 +120,10 @@ pub fn report(
             let text = "machines are not ready, or not known to have the patch";
             (WAITING, format!("{text}: {}", listed(&pending)))
         }
+    };
+    let text = match typo_warning(&patch.spec) {
+        Some(typo) => format!("{text}. The patch {typo}"),
+        None => text,
     };
     status.observed_generation = generation;
     status.machines = machines;

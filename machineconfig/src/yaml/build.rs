@@ -3,7 +3,7 @@
 use super::{Data, Node};
 use crate::Error;
 use crate::limits::{MAP, MAX_BYTES, MAX_DEPTH, MAX_DOCUMENTS};
-use granit_parser::{Event, Parser, ScalarStyle, Tag};
+use granit_parser::{Event, Parser, ScalarStyle, ScanError, Span, Tag};
 use std::collections::{HashMap, HashSet};
 
 /// Parses the documents of a text with at most `most` nodes.
@@ -19,18 +19,11 @@ pub(crate) fn parse(text: &str, most: usize) -> Result<Vec<Node>, Error> {
         let line = 1 + marked[..at].matches('\n').count();
         return Err(Error::ControlCharacter { line });
     }
-    let mut options = granit_parser::options! {
-        // Talos's parser rejects %YAML 1.2, and no configuration requires %TAG.
-        disallow_directives: true,
-        flow_nesting_limit: MAX_DEPTH,
-        block_nesting_limit: MAX_DEPTH,
-    };
-    options.set_emit_comments(false);
     let mut builder = Builder {
         most,
         ..Builder::default()
     };
-    for next in Parser::new_from_str_with_options(text, options) {
+    for next in events(text) {
         // The error of the parser may quote secrets.
         let (event, span) = next.map_err(|fault| Error::NotYaml {
             line: fault.marker().line(),
@@ -38,6 +31,18 @@ pub(crate) fn parse(text: &str, most: usize) -> Result<Vec<Node>, Error> {
         builder.take(event, span.start.line())?;
     }
     Ok(builder.documents)
+}
+
+/// Returns the events of a text, without comments.
+pub(crate) fn events(text: &str) -> impl Iterator<Item = Result<(Event<'_>, Span), ScanError>> {
+    let mut options = granit_parser::options! {
+        // Talos's parser rejects %YAML 1.2, and no configuration requires %TAG.
+        disallow_directives: true,
+        flow_nesting_limit: MAX_DEPTH,
+        block_nesting_limit: MAX_DEPTH,
+    };
+    options.set_emit_comments(false);
+    Parser::new_from_str_with_options(text, options)
 }
 
 /// Whether YAML allows the character.

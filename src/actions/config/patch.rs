@@ -5,10 +5,12 @@ use crate::actions::object;
 use crate::runtime::names;
 use ichor_core::configuration::Objects;
 use ichor_core::target::applies;
+use ichor_core::target::blank;
 use ichor_crds::text::quoted;
 use ichor_crds::{
     LocalReference, MachineTarget, TalosConfigPatch, TalosConfigPatchSpec, TalosMachine,
 };
+use ichor_machineconfig::{Error, Typos};
 use kube::api::{ObjectMeta, PostParams};
 use kube::{Client, Resource as _, ResourceExt};
 use serde_ignored::Path;
@@ -26,6 +28,9 @@ pub enum PatchError {
     /// The file has no content.
     #[error("it contains no patch")]
     Empty,
+    /// The text of the patch probably does not say what its author means.
+    #[error("{0}")]
+    Typo(Error),
     /// The file has other objects, whose effect would be missing from the result.
     #[error("object {0} is not a TalosConfigPatch of {version}; give only such objects, or only the text of one spec.patch", version = TalosConfigPatch::api_version(&()))]
     OtherKind(usize),
@@ -56,6 +61,7 @@ pub fn parse_patches(
     let objects = match objects {
         Ok(objects) if objects.is_empty() => return Err(PatchError::Empty),
         Ok(objects) if objects.iter().any(is_patch) => objects,
+        _ if let Some(typo) = Typos::of(&text).first() => return Err(PatchError::Typo(typo)),
         _ => return Ok(vec![unnamed(text, name, cluster, machines)]),
     };
     let mut patches: Vec<TalosConfigPatch> = Vec::new();
@@ -128,6 +134,11 @@ fn decode(mut object: Value, default_name: &str) -> Result<TalosConfigPatch, Pat
     if let Some(fields) = object.as_object_mut() {
         fields.retain(|field, _| !["apiVersion", "kind", "status"].contains(&field.as_str()));
     }
+    let mut blanks = blank::fields(&object["spec"]).into_iter();
+    if let Some(path) = blanks.find(|path| blank::widens_target(path)) {
+        let defect = format!("{} {}", quoted(&path, SHOWN), blank::WIDENS_TARGET);
+        return Err(PatchError::Invalid(quoted(&name, SHOWN), defect));
+    }
     let mut unknown = Vec::new();
     let mut note =
         |path: Path<'_>| unknown.push(format!("unknown field {}", quoted(&field(&path), SHOWN)));
@@ -141,6 +152,10 @@ fn decode(mut object: Value, default_name: &str) -> Result<TalosConfigPatch, Pat
         decoded.map_err(|error| PatchError::Invalid(quoted(&name, SHOWN), error.to_string()))?;
     if patch.spec.patch.is_empty() == patch.spec.secret_ref.is_none() {
         let defect = "exactly one of spec.patch and spec.secretRef is required".to_owned();
+        return Err(PatchError::Invalid(quoted(&name, SHOWN), defect));
+    }
+    if let Some(typo) = Typos::of(&patch.spec.patch).first() {
+        let defect = format!("spec.patch: {typo}");
         return Err(PatchError::Invalid(quoted(&name, SHOWN), defect));
     }
     patch.metadata = ObjectMeta {

@@ -133,3 +133,25 @@ fn what_the_api_server_added_is_dropped() {
     assert_eq!(json!(patches[0].metadata), json!({"name": "a"}));
     assert_eq!(patches[0].status, None);
 }
+
+/// `ichor init` installs machines before admission sees their patches [refuse-likely-typos].
+#[test]
+fn likely_typos_are_refused() {
+    let with = |field: &str, value: Value| {
+        let mut patch = object("a", "prod");
+        patch["spec"][field] = value;
+        patch.to_string()
+    };
+    let comma = "machine: {env: {PROXY_PASSWORD: green,tiger77}}";
+    #[rustfmt::skip]
+    let cases = [
+        (comma.to_owned(), "line 1: a key in braces has no value; quote values that contain a comma"),
+        (with("patch", json!(comma)), "spec.patch: line 1: a key in braces has no value"),
+        (with("target", json!({"machines": []})), "\"spec.target.machines\" is empty"),
+        (with("target", json!({"selector": null})), "\"spec.target.selector\" is empty"),
+    ];
+    for (text, want) in cases {
+        let error = read(&text);
+        assert!(error.contains(want) && !error.contains("tiger"), "{error}");
+    }
+}

@@ -9,7 +9,7 @@ const IDENTITY: [&str; 3] = ["apiVersion", "kind", "name"];
 const HIDDEN: &str = "(hidden)";
 
 /// Writes a configuration as YAML. It shows only the texts that the configuration `public` has in the same places, and no
-/// `concealed` numbers.
+/// `concealed` numbers or keys.
 pub fn write(config: &Config, public: &Config, concealed: &Concealed) -> String {
     let texts = config.documents().iter().map(|document| {
         let mut others = public.documents().iter();
@@ -39,6 +39,11 @@ fn hide(value: &mut Value, public: Option<&Value>, concealed: &Concealed) {
             }
         }
         Value::Object(fields) => {
+            let count = fields.len();
+            fields.retain(|key, _| !concealed.is_stray_key(key));
+            if fields.len() < count {
+                fields.insert(HIDDEN.to_owned(), Value::Null);
+            }
             for (key, value) in fields {
                 hide(value, public.and_then(|it| it.get(key)), concealed);
             }

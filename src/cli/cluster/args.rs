@@ -143,9 +143,10 @@ fn values(path: &str) -> Result<String, String> {
         values: Some(text.clone()),
         ..CiliumSettings::default()
     };
-    ichor_core::cilium::values_hash(&settings)
-        .map(|_| text)
-        .map_err(|why| format!("it {why}"))
+    match ichor_core::cilium::values_error(&settings, &CiliumSettings::default()) {
+        Some(why) => Err(format!("it {why}")),
+        None => Ok(text),
+    }
 }
 
 /// The value of `--kubernetes-access`.

@@ -75,11 +75,18 @@ impl Reconciler for PatchReconciler {
             return Ok(Next::OnEvent);
         };
         let patch: &TalosConfigPatch = &stored;
-        let secret = self.secret(patch).await?;
+        let mut with_text = patch.clone();
+        let secret = self.secret(&mut with_text).await?;
         let cluster = self.clusters.get(&patch.spec.cluster_ref.name);
         let cluster = cluster.as_deref().filter(|it| it.is_complete());
         let cluster = cluster.map(|it| &**it);
-        let status = report_with_secret(patch, &secret, cluster, &self.seen(patch), clock::now());
+        let status = report_with_secret(
+            &with_text,
+            &secret,
+            cluster,
+            &self.seen(patch),
+            clock::now(),
+        );
         let next = Next::After(self.services.recheck);
         // A patch without effect is shown as stalled, so that no tool waits for it.
         let is_stalled = status
@@ -93,10 +100,10 @@ impl Reconciler for PatchReconciler {
 }
 
 impl PatchReconciler {
-    /// Returns the resource version of the Secret of a patch, if it has one, or why the Secret cannot be used.
+    /// Puts the text from its Secret into a patch, if it has one. Returns the resource version of the Secret, or why it cannot be used.
     async fn secret(
         &self,
-        patch: &TalosConfigPatch,
+        patch: &mut TalosConfigPatch,
     ) -> Result<Result<Option<String>, String>, kube::Error> {
         if patch.spec.secret_ref.is_none() {
             return Ok(Ok(None));
@@ -104,6 +111,7 @@ impl PatchReconciler {
         let mut copy = patch.clone();
         let read = read_secret(&self.secrets, &mut copy).await?;
         let version = read.map(|()| secret_version(&copy).map(str::to_owned));
+        patch.spec = copy.spec;
         Ok(version.map_err(|error| error.to_string()))
     }
 

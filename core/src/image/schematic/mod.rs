@@ -2,6 +2,7 @@
 
 mod canonical;
 
+use ichor_machineconfig::Typos;
 use serde::Deserialize;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
@@ -97,6 +98,8 @@ impl Schematic {
             return Err("must be one document of YAML, such as \"customization: {}\"".to_owned());
         };
         let schematic = Self::deserialize(document).map_err(|error| match error.to_string() {
+            // After a typo, the name of an unknown field may be a part of a value.
+            _ if let Some(typo) = Typos::of(text).first() => format!("has a typo: {typo}"),
             text if text.starts_with("unknown field") => {
                 format!("has an {}", crate::text::shorten(&text, 256))
             }

@@ -2,7 +2,7 @@
 
 use super::{Facts, Snapshot};
 use crate::field::FieldError;
-use ichor_core::cilium::values_hash;
+use ichor_core::cilium::{values_error, values_hash};
 use ichor_crds::{CiliumSettings, GROUP, TalosClusterSpec};
 
 fn settings(spec: Option<&TalosClusterSpec>) -> Option<&CiliumSettings> {
@@ -26,11 +26,14 @@ pub(super) fn fields(facts: &Facts) -> Vec<FieldError> {
             && (is_reference || text.starts_with("https://") || text.starts_with("http://"))
     };
     let chart = "must be the URL of a Helm repository without a password, or a reference without a tag such as oci://registry.example.com/charts/cilium";
+    // A restored cluster may run with the typos in its values.
+    let values = if facts.is_restored {
+        values_hash(new).err()
+    } else {
+        values_error(new, &old)
+    };
     let errors = [
-        (
-            "values",
-            values_hash(new).err().filter(|_| new.values != old.values),
-        ),
+        ("values", values.filter(|_| new.values != old.values)),
         (
             "chart",
             new.chart

@@ -16,6 +16,7 @@ mod warning;
 
 pub use shared_secrets::{ClusterSecrets, SharedSecrets};
 
+use crate::blank;
 use crate::denial::FailedLookup;
 use crate::lookups::{Found, Lookups, Permission, Secret};
 use crate::paths::{Paths, paths};
@@ -91,6 +92,7 @@ impl AdmissionKind for TalosCluster {
         warning::contract,
         warning::unaccepted_endpoint,
         warning::patches,
+        blank::blank_protection,
         warning::abandoned,
         warning::retry,
         warning::discover_now,

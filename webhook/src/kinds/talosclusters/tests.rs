@@ -444,6 +444,8 @@ async fn what_the_job_of_cilium_runs_is_checked_and_needs_the_right_to_write_pat
         ("helmImage", "example.com/helm:4", Access::Denied, right),
         ("values", "\u{feff}# none\r\n---\r\na: 1\r\n", Access::Allowed, ""),
         ("values", "a: 1\n b: 2", Access::Allowed, "is not valid YAML at line 2"),
+        ("values", "hubble:\n  enabled:\u{a0}false", Access::Allowed, "has a typo: line 2 has a no-break space"),
+        ("values", "ipam: {operator: {a: b,c}}", Access::Allowed, "quote values that contain a comma"),
         ("values", "hubble.enabled=false", Access::Allowed, "must be a YAML mapping"),
         ("chart", "oci://registry.example.com/charts/cilium", Access::Allowed, ""),
         ("chart", "oci://registry.example.com/charts/cilium:1.18.2", Access::Allowed, chart),
@@ -453,6 +455,8 @@ async fn what_the_job_of_cilium_runs_is_checked_and_needs_the_right_to_write_pat
     ] {
         create(Stub { verb: Ok(verb), ..empty() }, &cluster(field, value)).await.check(want);
     }
+    let typo = |more: &str| stored(&cluster("values", &format!("a:\n  b:\u{a0}1\n{more}")));
+    update(empty(), &typo(""), &typo("c: 2")).await.check("");
     let old = stored(&cluster("values", "- stored before there was a rule"));
     let new = with(old.clone(), &[("/spec/cni/cilium/version", json!("v1.18.3"))]);
     update(Stub { verb: Ok(Access::Denied), ..empty() }, &old, &new).await.check("");

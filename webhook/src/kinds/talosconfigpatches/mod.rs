@@ -8,6 +8,7 @@ mod secret;
 mod tests;
 pub(crate) mod trial;
 
+use crate::blank;
 use crate::common::{self, cluster_missing, immutable_cluster};
 use crate::denial::FailedLookup;
 use crate::field::FieldError;
@@ -20,7 +21,7 @@ use crate::request::{AdmissionKind, FieldRule, Rule, Warning};
 use crate::target::labels;
 use ichor_core::fleet::{Verdict, may_delete};
 use ichor_core::patches::hostnames;
-use ichor_crds::{LocalReference, TalosConfigPatch, TalosConfigPatchSpec};
+use ichor_crds::{LocalReference, MachineTarget, TalosConfigPatch, TalosConfigPatchSpec};
 use std::sync::OnceLock;
 use tokio::try_join;
 
@@ -47,10 +48,11 @@ impl AdmissionKind for TalosConfigPatch {
     const IS_SLOW: bool = true;
     type Findings = Findings;
 
-    const FIELDS: &'static [FieldRule<Self>] = &[references, target];
+    const FIELDS: &'static [FieldRule<Self>] = &[references, target, blank::target];
     const RULES: &'static [Rule<Self>] = &[secret::readable, render::patch];
     const WARNINGS: &'static [Warning<Self>] = &[
         existing_cluster,
+        blank::wide_target,
         secret::missing,
         trial::still_broken,
         trial::api_access,
@@ -97,6 +99,10 @@ impl AdmissionKind for TalosConfigPatch {
             verdict: OnceLock::new(),
             notes: OnceLock::new(),
         })
+    }
+
+    fn target(spec: &TalosConfigPatchSpec) -> Option<&MachineTarget> {
+        spec.target.as_ref()
     }
 
     fn cluster(findings: &Findings) -> Option<&ClusterLookup> {

@@ -11,6 +11,7 @@ use ichor_core::patches::hostnames;
 use ichor_crds::{
     MachineRole, MachineTarget, TalosConfigPatch, TalosConfigPatchSpec, TalosMachine,
 };
+use ichor_machineconfig::Typos;
 use serde_json::json;
 
 /// The patch must pass its trial, and then the rules for rendered configurations.
@@ -18,6 +19,9 @@ pub(super) fn patch(snapshot: &Snapshot) -> Vec<FieldError> {
     let Some(spec) = snapshot.findings.source.spec(&snapshot.facts) else {
         return Vec::new();
     };
+    if let Some(typo) = new_typo(snapshot, spec) {
+        return vec![FieldError::forbidden(text_field(spec), typo)];
+    }
     let mut verdict = match trial::patch(snapshot, spec) {
         Ok(contract) => contract.and_then(|contract| judge(snapshot, spec, contract)),
         Err(errors) => return errors,
@@ -30,6 +34,20 @@ pub(super) fn patch(snapshot: &Snapshot) -> Vec<FieldError> {
         .verdict
         .get_or_init(|| rendered::excused(verdict, snapshot.facts.is_restored));
     rendered::errors(text_field(spec), verdict)
+}
+
+/// Machines may run the typos of a stored or restored patch, so those cause only a warning [refuse-likely-typos].
+fn new_typo(snapshot: &Snapshot, spec: &TalosConfigPatchSpec) -> Option<String> {
+    if snapshot.facts.is_restored {
+        return None;
+    }
+    let stored = snapshot.findings.source.old(&snapshot.facts);
+    let known = stored.map(|it| Typos::of(&it.patch)).unwrap_or_default();
+    let typo = Typos::of(&spec.patch).first_added(&known)?;
+    Some(match &spec.secret_ref {
+        Some(secret) => format!("Secret {}: {typo}", secret.name),
+        None => typo.to_string(),
+    })
 }
 
 /// A new host name must be unique, as in the spec of a machine [unique-approved-machines].

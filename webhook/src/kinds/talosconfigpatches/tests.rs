@@ -323,7 +323,8 @@ async fn a_patch_from_a_secret_is_judged_like_any_other() {
     let cases = [
         ("\u{feff}machine:\r\n  env: {A: hunter2}\r\n", ""),
         ("machine: {token: hunter2}", "spec.secretRef: Forbidden: may not change certificates"),
-        ("machine: {token:hunter2}", "Secret s: line 1 is not a field of Talos"),
+        ("machine: {token:hunter2}", "Secret s: line 1: a key in braces has no value"),
+        ("machine: {hunter2: a}", "Secret s: line 1 is not a field of Talos"),
         ("machine: {files: [{op: create, path: /opt/hunter2}]}", "because (hidden) is outside /var"),
         ("machine: {features: {kubernetesTalosAPIAccess: {enabled: true}}}", "move it from the Secret"),
         ("machine:\n  env:\n    A: hunter2\0", "Secret s: the file is not text"),

@@ -177,9 +177,10 @@ pub(super) fn api_access(snapshot: &Snapshot) -> Option<String> {
 /// (NodeRestriction). Since v1.14, the kubelet registers its Node with them (`kubelet_config.go`).
 pub(super) fn worker_taint(snapshot: &Snapshot) -> Option<String> {
     let key = snapshot.findings.notes.get()?.worker_taint.as_ref()?;
+    let key = concealed(snapshot.findings.source.spec(&snapshot.facts)).message(key);
     Some(format!(
         "a worker gets the taint {} only if it joins with Talos v1.14 or later. On other workers, set it with kubectl taint node or spec.taints of the TalosMachine: until then, Talos cannot update their labels",
-        bounded_bytes(key, 50)
+        bounded_bytes(&key, 50)
     ))
 }
 
@@ -292,14 +293,15 @@ pub(crate) fn broken_by(
     if is_unread(patch) {
         return None;
     }
-    let mut patch = Candidate::read(patch, Some(new));
-    let (mut defects, _) = trial(contract_of(new), &patch);
+    let mut candidate = Candidate::read(patch, Some(new));
+    let (mut defects, _) = trial(contract_of(new), &candidate);
     if let Some(old) = old.filter(|_| !defects.is_empty()) {
-        patch.circumstances.cluster = Some(old);
-        let (before, _) = trial(contract_of(old), &patch);
+        candidate.circumstances.cluster = Some(old);
+        let (before, _) = trial(contract_of(old), &candidate);
         defects.retain(|defect| !before.iter().any(|old| defect.is_no_worse_than(old)));
     }
-    messages(&defects).into_iter().next()
+    let first = messages(&defects).into_iter().next()?;
+    Some(concealed([patch]).message(&first))
 }
 
 impl Defect {

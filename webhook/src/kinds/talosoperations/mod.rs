@@ -11,6 +11,7 @@ mod tests;
 mod upgrade;
 mod warning;
 
+use crate::blank;
 use crate::common::{self, cluster_exists};
 use crate::copies;
 use crate::denial::FailedLookup;
@@ -21,8 +22,8 @@ use crate::ports::Selector;
 use crate::request::{AdmissionKind, DefaultValue, FieldRule, Rule, Warning};
 use candidates::Candidates;
 use ichor_crds::{
-    OperationKind, TalosEtcdBackup, TalosMachine, TalosOperation, TalosOperationSpec,
-    is_object_name,
+    MachineTarget, OperationKind, TalosEtcdBackup, TalosMachine, TalosOperation,
+    TalosOperationSpec, is_object_name,
 };
 use serde_json::Value;
 use tokio::try_join;
@@ -55,6 +56,7 @@ impl AdmissionKind for TalosOperation {
     const FIELDS: &'static [FieldRule<Self>] = &[
         shape::reference_names,
         shape::block_of_the_kind,
+        blank::target,
         consent::confirmation,
         immutable::only_paused_changes,
         immutable::started_restore_cannot_pause,
@@ -70,6 +72,7 @@ impl AdmissionKind for TalosOperation {
         reference::identity,
     ];
     const WARNINGS: &'static [Warning<Self>] = &[
+        blank::wide_target,
         warning::waits,
         warning::unreachable,
         warning::quorum,
@@ -117,6 +120,10 @@ impl AdmissionKind for TalosOperation {
             backup,
             identity,
         })
+    }
+
+    fn target(spec: &TalosOperationSpec) -> Option<&MachineTarget> {
+        spec.target()
     }
 
     fn cluster(findings: &Findings) -> Option<&ClusterLookup> {

@@ -6,6 +6,7 @@ mod selector;
 #[cfg(test)]
 mod tests;
 
+use crate::blank;
 use crate::common::{cluster_missing, immutable_cluster};
 use crate::denial::FailedLookup;
 use crate::field::FieldError;
@@ -16,7 +17,7 @@ use crate::rendered::{self, RENDERS, Sources};
 use crate::request::{AdmissionKind, FieldRule, Rule, Warning};
 use crate::target::labels;
 use ichor_core::fleet::Verdict;
-use ichor_crds::{TalosMachine, TalosStorage, TalosStorageSpec, UserVolume};
+use ichor_crds::{MachineTarget, TalosMachine, TalosStorage, TalosStorageSpec, UserVolume};
 use ichor_machineconfig::{size_in_bytes, size_problem};
 use std::collections::HashSet;
 use std::sync::OnceLock;
@@ -39,10 +40,13 @@ impl AdmissionKind for TalosStorage {
     const PATHS: Paths = paths!("talosstorages");
     type Findings = Findings;
 
-    const FIELDS: &'static [FieldRule<Self>] = &[references, target, selectors, sizes];
+    const FIELDS: &'static [FieldRule<Self>] =
+        &[references, target, blank::target, selectors, sizes];
     const RULES: &'static [Rule<Self>] = &[render::volumes];
     const WARNINGS: &'static [Warning<Self>] = &[
         existing_cluster,
+        blank::wide_target,
+        blank::blank_protection,
         system_disk,
         removed_volume,
         moved_volume,
@@ -96,6 +100,10 @@ impl AdmissionKind for TalosStorage {
         volumes
             .map(|volume| ("volume", volume.name.clone()))
             .collect()
+    }
+
+    fn target(spec: &TalosStorageSpec) -> Option<&MachineTarget> {
+        spec.target.as_ref()
     }
 
     fn cluster(findings: &Findings) -> Option<&ClusterLookup> {

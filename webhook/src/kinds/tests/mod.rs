@@ -1,7 +1,9 @@
 //! Tests for every kind.
 
+mod blank;
 mod caches;
 mod copies;
 mod lookups;
 mod manifest;
 mod rendered;
+mod secrets;

@@ -102,6 +102,8 @@ pub(super) fn snapshot(change: Change) -> Snapshot {
         is_started: false,
         applied_annotations: std::collections::BTreeSet::new(),
         labels: std::collections::BTreeMap::new(),
+        blank_fields: Vec::new(),
+        old_blank_fields: Vec::new(),
         is_restored: false,
         relabels: false,
         adds_owner: false,

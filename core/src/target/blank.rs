@@ -1,0 +1,102 @@
+//! Finds the fields of a spec that are written, but have no content. YAML gives this result if the items below a key are commented out, and
+//! Kubernetes then treats the field as absent [refuse-likely-typos].
+
+use serde_json::Value;
+
+/// The paths of the targets in the specs of all kinds.
+pub const TARGETS: [&str; 3] = [
+    "spec.target",
+    "spec.rollingReboot.target",
+    "spec.talosUpgrade.target",
+];
+
+/// Maximum number of fields that are listed.
+const FIELDS_MAX: usize = 64;
+/// Maximum length of a key that is followed. The key of a label is the longest valid one.
+const KEY_MAX: usize = 317;
+
+/// Returns the paths of the fields that are null, an empty list or an empty map, such as `spec.target.machines`. An empty map as the whole
+/// target is not among them, because it is a way to name all machines.
+pub fn fields(spec: &Value) -> Vec<String> {
+    let mut found = Vec::new();
+    collect(spec, &mut "spec".to_owned(), &mut found);
+    found
+}
+
+fn collect(value: &Value, path: &mut String, found: &mut Vec<String>) {
+    if found.len() >= FIELDS_MAX {
+        return;
+    }
+    let length = path.len();
+    match value {
+        Value::Object(fields) if !fields.is_empty() => {
+            for (key, field) in fields.iter().filter(|(key, _)| key.len() <= KEY_MAX) {
+                path.extend([".", key]);
+                collect(field, path, found);
+                path.truncate(length);
+            }
+        }
+        Value::Array(items) if !items.is_empty() => {
+            for (index, item) in items.iter().enumerate() {
+                path.extend(["[", &index.to_string(), "]"]);
+                collect(item, path, found);
+                path.truncate(length);
+            }
+        }
+        Value::Object(_) if TARGETS.contains(&path.as_str()) => {}
+        Value::Null | Value::Object(_) | Value::Array(_) => found.push(path.clone()),
+        Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+    }
+}
+
+/// Whether a spec lacks the field at one of these paths.
+pub fn is_absent(spec: &Value, path: &str) -> bool {
+    let mut keys = path
+        .split(['.', '[', ']'])
+        .filter(|it| !it.is_empty())
+        .skip(1);
+    let found = keys.try_fold(spec, |value, key| match value {
+        Value::Array(items) => items.get(key.parse::<usize>().ok()?),
+        _ => value.get(key),
+    });
+    found.is_none()
+}
+
+/// Whether a target selects more machines because this field is blank. The operator of a requirement decides whether it has `values`.
+pub fn widens_target(path: &str) -> bool {
+    let mut rests = TARGETS.iter().filter_map(|it| path.strip_prefix(it));
+    rests.any(|rest| !rest.contains('['))
+}
+
+/// The problem of a field that [`widens_target`], and the remedy.
+pub const WIDENS_TARGET: &str =
+    "is empty, so it would match every machine; fill it in, or remove it if you mean that";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn blank_fields_widen_a_target() {
+        #[rustfmt::skip]
+        let cases = [
+            ("target:", "spec.target"),
+            ("target: {machines: null}", "spec.target.machines"),
+            ("target: {role: worker, machines: []}", "spec.target.machines"),
+            ("target: {role: null}", "spec.target.role"),
+            ("target: {selector: {}}", "spec.target.selector"),
+            ("target: {selector: {matchLabels: {a: b, c: null}}}", "spec.target.selector.matchLabels.c"),
+            ("rollingReboot: {target: {selector: {matchExpressions: []}}}", "spec.rollingReboot.target.selector.matchExpressions"),
+            ("talosUpgrade: {target: {machines: []}}", "spec.talosUpgrade.target.machines"),
+            ("target: {}", ""),
+            ("rollingReboot: {}", ""),
+            ("target: {selector: {matchLabels: {a: ''}}}", ""),
+            ("target: {selector: {matchExpressions: [{key: a, operator: Exists, values: []}]}}", ""),
+        ];
+        for (spec, want) in cases {
+            let mut found = fields(&serde_saphyr::from_str(spec).expect("YAML"));
+            found.retain(|path| widens_target(path));
+            assert_eq!(found.concat(), want, "{spec}");
+        }
+    }
+}

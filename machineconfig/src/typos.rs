@@ -1,0 +1,174 @@
+//! Finds typing mistakes that leave a text valid YAML, but change its structure. Talos and Helm accept them without a
+//! warning, and so do stored objects. Admission and the command line refuse them in new texts [refuse-likely-typos].
+
+use crate::Error;
+use crate::yaml;
+use granit_parser::{Event, ScalarStyle, StructureStyle};
+use std::collections::HashSet;
+
+/// The typing mistakes of a text. There is no `Debug`, because they may be parts of passwords.
+#[derive(Default)]
+pub struct Typos(Vec<Typo>);
+
+struct Typo {
+    cause: Cause,
+    line: usize,
+    /// The key or the value with the mistake.
+    text: String,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Cause {
+    /// `{password: green,tiger}` has the password `green`, and the key `tiger`.
+    KeyWithoutValue,
+    /// YAML reads a no-break space as a letter, so it neither indents a line nor ends a key.
+    NoBreakSpace,
+}
+
+/// A list or map that is not closed yet.
+#[derive(Default)]
+struct Open {
+    is_flow_map: bool,
+    /// The key whose value follows, with its line.
+    key: Option<(usize, String)>,
+}
+
+impl Typos {
+    /// Reads all documents of a text. One that is not valid YAML has no typos, because its parser rejects it.
+    pub fn of(text: &str) -> Self {
+        // Most texts have neither, and this is much faster than parsing.
+        if !text.contains(|letter| letter == '{' || is_odd_space(letter)) {
+            return Self::default();
+        }
+        Self(find(text).unwrap_or_default())
+    }
+
+    /// Describes the first mistake by its line, without any part of the text.
+    pub fn first(&self) -> Option<Error> {
+        self.0.first().map(Typo::error)
+    }
+
+    /// Like [`Self::first`], without the mistakes that an earlier version of the text has in any line.
+    pub fn first_added(&self, earlier: &Self) -> Option<Error> {
+        let known: HashSet<&str> = earlier.0.iter().map(|it| it.text.as_str()).collect();
+        let added = self.0.iter().find(|it| !known.contains(it.text.as_str()));
+        added.map(Typo::error)
+    }
+
+    /// The keys that are probably parts of values.
+    pub(crate) fn stray_keys(self) -> impl Iterator<Item = String> {
+        let typos = self.0.into_iter();
+        let keys = typos.filter(|it| it.cause == Cause::KeyWithoutValue);
+        keys.map(|it| it.text)
+    }
+}
+
+impl Typo {
+    fn error(&self) -> Error {
+        let line = self.line;
+        match self.cause {
+            Cause::KeyWithoutValue => Error::KeyWithoutValue { line },
+            Cause::NoBreakSpace => Error::NoBreakSpace { line },
+        }
+    }
+}
+
+/// Returns `None` if the text is not valid YAML.
+fn find(text: &str) -> Option<Vec<Typo>> {
+    let mut found = Vec::new();
+    let mut open: Vec<Open> = Vec::new();
+    for next in yaml::events(text) {
+        let (event, span) = next.ok()?;
+        let line = span.start.line();
+        let mut scalar = "";
+        let mut is_omitted = false;
+        match &event {
+            Event::SequenceStart(..) => {
+                open.push(Open::default());
+                continue;
+            }
+            Event::MappingStart(style, ..) => {
+                let is_flow_map = *style == StructureStyle::Flow;
+                open.push(Open {
+                    is_flow_map,
+                    key: None,
+                });
+                continue;
+            }
+            Event::SequenceEnd | Event::MappingEnd => drop(open.pop()),
+            Event::Scalar(value, style, ..) => {
+                let is_plain = *style == ScalarStyle::Plain;
+                scalar = value;
+                // The parser reports a value that was left out as "~".
+                is_omitted = is_plain && scalar == "~" && span.slice(text) != Some("~");
+                if is_plain && scalar.contains(is_odd_space) {
+                    found.push(Typo {
+                        cause: Cause::NoBreakSpace,
+                        line,
+                        text: scalar.to_owned(),
+                    });
+                }
+            }
+            Event::Alias(_) => {}
+            _ => continue,
+        }
+        // The event has completed a key, a value or an item.
+        let Some(map) = open.last_mut().filter(|it| it.is_flow_map) else {
+            continue;
+        };
+        match map.key.take() {
+            None => map.key = Some((line, scalar.to_owned())),
+            Some((line, text)) if is_omitted => found.push(Typo {
+                cause: Cause::KeyWithoutValue,
+                line,
+                text,
+            }),
+            Some(_) => {}
+        }
+    }
+    Some(found)
+}
+
+/// Whether a character looks like a space, but is none for YAML.
+fn is_odd_space(letter: char) -> bool {
+    letter.is_whitespace() && !letter.is_ascii()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mistakes_that_change_the_structure_are_found() {
+        let key = |line| Some(Error::KeyWithoutValue { line });
+        let space = |line| Some(Error::NoBreakSpace { line });
+        for (text, want) in [
+            ("a: {b: green,tiger77}", key(1)),
+            ("a: 1\n---\né: {b: [c], d: {e: f},\n  g}", key(4)),
+            ("a: {b:green}", key(1)),
+            ("a: {b: , c: d}", key(1)),
+            ("a: {green}", key(1)),
+            ("- {op: add, path: /a, value: green,tiger77}", key(1)),
+            ("a:\n  b:\u{a0}1", space(2)),
+            ("a:\n\u{a0}\u{a0}b: 1", space(2)),
+            ("a: false\u{202f}", space(1)),
+            ("a: {b: 'green,tiger77', c: \"\"}", None),
+            ("é: {b: ~, c: null, d: {}, e: [f,g]}", None),
+            ("a: &x {b: c}\nd: {e: *x, f: g}", None),
+            ("a:\n  b:\n  c: green,tiger77 # {d}", None),
+            ("a: |\n  {b}\u{a0}\nc: \"\u{a0}\"", None),
+            ("a: {b", None),
+        ] {
+            assert_eq!(Typos::of(text).first(), want, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_mistake_that_moves_to_another_line_is_not_new() {
+        let earlier = Typos::of("a: {b: c,d}");
+        let added = |text| Typos::of(text).first_added(&earlier);
+        assert_eq!(added("# why\na: {b: c,d}"), None);
+        let want = Error::KeyWithoutValue { line: 2 };
+        assert_eq!(added("a: {b: c,d}\ne: {f: g,h}"), Some(want));
+    }
+}

@@ -1,0 +1,75 @@
+//! Rules about fields that are written without content, and so mean "all" or "none" [refuse-likely-typos].
+//!
+//! The API server removes a null before admission, so CEL cannot see it. The annotation of `kubectl apply` still has it.
+
+use crate::field::FieldError;
+use crate::request::{AdmissionKind, Facts, Snapshot};
+use ichor_core::target::blank::{WIDENS_TARGET, widens_target};
+use ichor_crds::MachineTarget;
+use ichor_crds::text::bounded_bytes;
+
+/// Other fields whose absence removes a protection, by the end of their path, with the result.
+const PROTECTIONS: [(&str, &str); 3] = [
+    (
+        ".maintenanceWindows",
+        "rollouts may take machines down at any time",
+    ),
+    (".healthChecks", "rollouts wait for no check of yours"),
+    ("].encryption", "the volume is not encrypted"),
+];
+
+/// Refuses a blank field in a target, and an update that leaves a target without fields. A stored or restored object keeps its blank fields
+/// [old-defects-may-stay].
+pub(crate) fn target<K: AdmissionKind>(facts: &Facts<K>) -> Vec<FieldError> {
+    if facts.is_restored {
+        return Vec::new();
+    }
+    let blanks = facts.blank_fields.iter();
+    let added = blanks.filter(|path| widens_target(path) && !facts.old_blank_fields.contains(path));
+    let errors: Vec<_> = added
+        .map(|path| FieldError::required(path.clone(), WIDENS_TARGET))
+        .collect();
+    let is_emptied = facts.change_of_spec().is_some_and(|(new, old)| {
+        K::target(new).is_some_and(is_empty) && K::target(old).is_some_and(|it| !is_empty(it))
+    });
+    if errors.is_empty() && is_emptied {
+        let why = "the update empties the target, so it would match every machine; remove spec.target if you mean that";
+        return vec![FieldError::required("spec.target", why)];
+    }
+    errors
+}
+
+/// Warns about a target that may match more machines than its author thinks. Only a client-side apply shows whether it had a blank field.
+pub(crate) fn wide_target<K: AdmissionKind>(snapshot: &Snapshot<K>) -> Option<String> {
+    let facts = &snapshot.facts;
+    let new = K::target(facts.spec()?);
+    if let Some(path) = facts.blank_fields.iter().find(|it| widens_target(it)) {
+        return Some(format!(
+            "{} is empty, so it matches every machine",
+            bounded_bytes(path, 128)
+        ));
+    }
+    if new.is_some_and(is_empty) {
+        return Some("the target is empty, so it matches every machine of the cluster; remove it if you mean that".to_owned());
+    }
+    let (new, old) = (new?, K::target(facts.old()?)?);
+    let loses_list = new.machines.is_empty() && !old.machines.is_empty();
+    (loses_list && new.selector.is_none()).then(|| {
+        "spec.target no longer lists machines, so it matches every machine of its role".to_owned()
+    })
+}
+
+/// Warns about a blank field that switches a protection off.
+pub(crate) fn blank_protection<K: AdmissionKind>(snapshot: &Snapshot<K>) -> Option<String> {
+    snapshot.facts.blank_fields.iter().find_map(|path| {
+        let (_, result) = PROTECTIONS.iter().find(|(end, _)| path.ends_with(end))?;
+        Some(format!(
+            "{} is empty, so {result}; fill it in, or remove it if you mean that",
+            bounded_bytes(path, 128)
+        ))
+    })
+}
+
+fn is_empty(target: &MachineTarget) -> bool {
+    *target == MachineTarget::default()
+}
