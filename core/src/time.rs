@@ -1,7 +1,35 @@
-//! Calculates with times of the wall clock.
+//! Calculates with times of the wall clock, and reads and writes durations.
 
-use k8s_openapi::jiff::Timestamp;
+pub mod cron;
+
+use jiff::{Span, SpanRelativeTo, Timestamp, Unit};
 use std::time::Duration;
+
+/// Maximum duration: ten years. Longer ones are mistakes, and would overflow later calculations.
+const MAX: Duration = Duration::from_hours(10 * 366 * 24);
+
+/// Parses a duration in a spec or a flag. A day has 24 hours. Empty and negative durations, and those of more than ten years, are rejected.
+pub fn parse_duration(text: &str) -> Result<Duration, String> {
+    let invalid = || format!("{text:?} is not a duration such as 15s, 1m30s or 90d");
+    let span: Span = text.trim().parse().map_err(|_| invalid())?;
+    let seconds = span
+        .total((Unit::Second, SpanRelativeTo::days_are_24_hours()))
+        .map_err(|_| invalid())?;
+    let duration = Duration::try_from_secs_f64(seconds).map_err(|_| invalid())?;
+    if duration > MAX {
+        return Err(format!("{text:?} is longer than ten years"));
+    }
+    Ok(duration)
+}
+
+/// Formats the whole seconds of a duration for a spec, such as `1h30m`.
+pub fn format_duration(duration: Duration) -> String {
+    let all = duration.as_secs();
+    let parts = [(all / 3600, "h"), (all / 60 % 60, "m"), (all % 60, "s")];
+    let parts = parts.into_iter().filter(|(number, _)| *number > 0);
+    let parts: Vec<_> = parts.map(|(n, unit)| format!("{n}{unit}")).collect();
+    parts.concat()
+}
 
 /// Returns the time between `since` and `now`; zero if `since` is later, because a clock was set.
 pub fn elapsed(since: Timestamp, now: Timestamp) -> Duration {

@@ -56,9 +56,8 @@ use serde::{Deserialize, Serialize};
 pub struct TalosEtcdBackupSpec {
     /// Cluster to back up. Immutable.
     pub cluster_ref: LocalReference,
-    /// Schedule of snapshots in the five fields of cron: minute, hour, day of month, month, day of week, such as "0 3 * * *".
+    /// Schedule of snapshots in the five fields of cron: minute, hour, day of month, month, day of week, such as "0 3 * * *". The other forms of a CronJob work too, such as @daily.
     #[schemars(length(max = 128))]
-    #[x_kube(validation = crate::rules::cron())]
     pub schedule: String,
     /// Time zone of the schedule, such as Europe/Berlin (default Etc/UTC).
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -87,10 +86,10 @@ pub struct BackupRetention {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 500))]
     pub count: Option<i32>,
-    /// Age up to which snapshots are always kept, such as 720h for thirty days.
+    /// Age up to which snapshots are always kept, such as 30d.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]
-    #[x_kube(validation = crate::rules::duration("1h", "87600h", "720h"))]
+    #[x_kube(validation = crate::rules::duration("1h", "87600h", "30d"))]
     pub max_age: Option<String>,
 }
 

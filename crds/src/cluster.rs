@@ -60,6 +60,7 @@ pub struct TalosClusterSpec {
     #[x_kube(validation = Rule::new("isURL(self) && url(self).getScheme() == 'https'").message("must be an https URL such as https://10.5.0.2:6443"))]
     pub endpoint: String,
     /// Talos version that the machines should run, such as v1.14.3. It does not select the installer image.
+    #[serde(deserialize_with = "crate::rules::version::required")]
     #[schemars(length(max = 64))]
     #[x_kube(validation = crate::rules::version("v1.14.3"))]
     pub talos_version: String,
@@ -69,6 +70,7 @@ pub struct TalosClusterSpec {
     #[x_kube(validation = Rule::new("self.matches('^v[0-9]+[.][0-9]+$')").message("must be a contract such as v1.14"))]
     pub version_contract: Option<String>,
     /// Kubernetes version of the cluster, such as v1.36.1.
+    #[serde(deserialize_with = "crate::rules::version::required")]
     #[schemars(length(max = 64))]
     #[x_kube(validation = crate::rules::version("v1.36.1"))]
     pub kubernetes_version: String,

@@ -35,6 +35,7 @@ pub struct CniSettings {
 pub struct CiliumSettings {
     /// Cilium version to install, such as v1.18.2. Later changes require a ciliumUpgrade.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "crate::rules::version::optional")]
     #[schemars(length(max = 64))]
     #[x_kube(validation = crate::rules::version("v1.18.2"))]
     pub version: Option<String>,

@@ -10,7 +10,7 @@ pub struct MaintenanceWindow {
     /// Start of the window in cron format, such as "0 2 * * sat" for Saturdays at 2:00.
     #[schemars(length(max = 128))]
     pub schedule: String,
-    /// Length of the window, such as 4h.
+    /// Length of the window, such as 4h or 2d. A day has 24 hours.
     #[schemars(length(max = 32))]
     #[x_kube(validation = crate::rules::duration("1m", "168h", "4h"))]
     pub duration: String,

@@ -1,5 +1,7 @@
 //! CEL rules that several kinds share.
 
+pub(crate) mod version;
+
 use kube::core::Rule;
 
 /// Pattern of a lower-case UUID.
@@ -52,9 +54,9 @@ pub(crate) fn immutable_block(block: &str) -> Rule {
     immutable(block, "create another TalosOperation")
 }
 
-/// Requires a version such as v1.14.3.
+/// Requires a version such as v1.14.3 or 1.14.3. Its field must be read with [`mod@version`].
 pub(crate) fn version(example: &str) -> Rule {
-    Rule::new("self.matches('^v[0-9]+[.][0-9]+[.][0-9]+(-[0-9A-Za-z.-]+)?$')")
+    Rule::new("self.matches('^v?[0-9]+[.][0-9]+[.][0-9]+(-[0-9A-Za-z.-]+)?$')")
         .message(&*format!("must be a version such as {example}"))
 }
 
@@ -65,30 +67,10 @@ pub(crate) fn machine_name() -> Rule {
     )
 }
 
-/// Requires five fields of cron, each a list of values, ranges and steps.
-pub(crate) fn cron() -> Rule {
-    let months = "0?[1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec";
-    let days = "[0-7]|sun|mon|tue|wed|thu|fri|sat";
-    let fields = [
-        "[0-5]?[0-9]",
-        "[01]?[0-9]|2[0-3]",
-        "0?[1-9]|[12][0-9]|3[01]",
-        months,
-        days,
-    ]
-    .map(|value| {
-        let part = format!("([*]|({value})(-({value}))?)(/[1-9][0-9]?)?");
-        format!("{part}(,{part})*")
-    });
-    Rule::new(format!("self.matches('(?i)^{}$')", fields.join(" "))).message(
-        "must have the five fields of cron (minute, hour, day of month, month, day of week), such as \"0 3 * * *\" for every day at 3:00",
-    )
-}
-
-/// Requires a size in the format of Talos.
+/// Requires a size that Talos reads, such as 100GiB, 100Gi or 100 GB. Kubernetes reads `100m` differently, and `Gb` may mean bits.
 pub(crate) fn size(relative: &str, example: &str) -> Rule {
     Rule::new(format!(
-        "self.matches('^[0-9]+([.][0-9]+)?([kKMGTP]i?B|B{relative})$')"
+        "self.matches('^[0-9]+([.][0-9]+)?( ?[kKMGTP]i?B?| ?B{relative})$')"
     ))
     .message(&*format!("must be a size such as {example}"))
 }
@@ -107,13 +89,19 @@ pub(crate) fn identity_uuid() -> Rule {
         .field_path(".uuid")
 }
 
-/// Requires a duration of hours, minutes and seconds within limits.
+/// Requires a duration such as 30d, 1h30m or 1.5h within limits. CEL's own durations have no days.
 pub(crate) fn duration(least: &str, most: &str, example: &str) -> Rule {
+    let pattern = "^(([0-9]{1,4}d)?([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?|[0-9]{1,6}[.][0-9]{1,2}h|[0-9]{1,6}[.][0-9]m)$";
+    let days = "(self.contains('d') ? int(self.substring(0, self.indexOf('d'))) * 86400 : 0)";
+    let rest =
+        "(self.endsWith('d') ? 0 : duration(self.substring(self.indexOf('d') + 1)).getSeconds())";
+    let is_within =
+        format!("s >= duration('{least}').getSeconds() && s <= duration('{most}').getSeconds()");
     Rule::new(format!(
-        "self.matches('^([0-9]{{1,6}}h)?([0-9]{{1,6}}m)?([0-9]{{1,6}}s)?$') && self != '' && duration(self) >= duration('{least}') && duration(self) <= duration('{most}')"
+        "self.matches('{pattern}') && self != '' && [{days} + {rest}].all(s, {is_within})"
     ))
     .message(&*format!(
-        "must be a duration from {least} to {most} in hours, minutes and seconds, such as {example}"
+        "must be a duration from {least} to {most} in days, hours, minutes and seconds, such as {example}"
     ))
 }
 

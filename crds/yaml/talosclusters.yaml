@@ -55,7 +55,7 @@ spec:
                   description: A setting with the new value that Ichor may send to machines.
                   properties:
                     setting:
-                      description: "\"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"diskEncryption\", \"hostname\", \"closedPort\", \"withoutVIP\", \"tryAgain\", \"nextBoot\", \"otherSettings\", or a path as \"ichor config diff\" prints it."
+                      description: "\"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"kubePrism\", \"diskEncryption\", \"hostname\", \"closedPort\", \"withoutVIP\", \"tryAgain\", \"nextBoot\", \"otherSettings\", or a path as \"ichor config diff\" prints it."
                       maxLength: 512
                       minLength: 1
                       type: string
@@ -124,7 +124,7 @@ spec:
                         type: string
                         x-kubernetes-validations:
                         - message: must be a version such as v1.18.2
-                          rule: self.matches('^v[0-9]+[.][0-9]+[.][0-9]+(-[0-9A-Za-z.-]+)?$')
+                          rule: self.matches('^v?[0-9]+[.][0-9]+[.][0-9]+(-[0-9A-Za-z.-]+)?$')
                     type: object
                   handover:
                     description: "Handover of a Cilium that somebody else has installed to Ichor, with its version and settings: disabled (default), manual (only shows the plan) or automatic. It does not replace Flannel."
@@ -188,10 +188,10 @@ spec:
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: must be a duration from 30s to 24h in hours, minutes and seconds, such as 5m
-                      rule: >-
-                        self.matches('^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?$') && self != '' &&
-                        duration(self) >= duration('30s') && duration(self) <= duration('24h')
+                    - message: >-
+                        must be a duration from 30s to 24h in days, hours, minutes and seconds, such as
+                        5m
+                      rule: "self.matches('^(([0-9]{1,4}d)?([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?|[0-9]{1,6}[.][0-9]{1,2}h|[0-9]{1,6}[.][0-9]m)$') && self != '' && [(self.contains('d') ? int(self.substring(0, self.indexOf('d'))) * 86400 : 0) + (self.endsWith('d') ? 0 : duration(self.substring(self.indexOf('d') + 1)).getSeconds())].all(s, s >= duration('30s').getSeconds() && s <= duration('24h').getSeconds())"
                 type: object
               drain:
                 description: Eviction of the pods of a machine before Ichor reboots it.
@@ -213,10 +213,10 @@ spec:
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: must be a duration from 10s to 24h in hours, minutes and seconds, such as 10m
-                      rule: >-
-                        self.matches('^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?$') && self != '' &&
-                        duration(self) >= duration('10s') && duration(self) <= duration('24h')
+                    - message: >-
+                        must be a duration from 10s to 24h in days, hours, minutes and seconds, such as
+                        10m
+                      rule: "self.matches('^(([0-9]{1,4}d)?([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?|[0-9]{1,6}[.][0-9]{1,2}h|[0-9]{1,6}[.][0-9]m)$') && self != '' && [(self.contains('d') ? int(self.substring(0, self.indexOf('d'))) * 86400 : 0) + (self.endsWith('d') ? 0 : duration(self.substring(self.indexOf('d') + 1)).getSeconds())].all(s, s >= duration('10s').getSeconds() && s <= duration('24h').getSeconds())"
                 type: object
               driftPolicy:
                 description: "Reaction to a machine whose configuration differs from the rendered one: \"correct\" (default) or \"warnOnly\"."
@@ -305,7 +305,7 @@ spec:
                 type: string
                 x-kubernetes-validations:
                 - message: must be a version such as v1.36.1
-                  rule: self.matches('^v[0-9]+[.][0-9]+[.][0-9]+(-[0-9A-Za-z.-]+)?$')
+                  rule: self.matches('^v?[0-9]+[.][0-9]+[.][0-9]+(-[0-9A-Za-z.-]+)?$')
               maintenanceWindows:
                 description: >-
                   Times in which rollouts may take machines down (default always). A machine in
@@ -315,14 +315,14 @@ spec:
                   description: Recurring time in which rollouts may take machines down.
                   properties:
                     duration:
-                      description: Length of the window, such as 4h.
+                      description: Length of the window, such as 4h or 2d. A day has 24 hours.
                       maxLength: 32
                       type: string
                       x-kubernetes-validations:
-                      - message: must be a duration from 1m to 168h in hours, minutes and seconds, such as 4h
-                        rule: >-
-                          self.matches('^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?$') && self != '' &&
-                          duration(self) >= duration('1m') && duration(self) <= duration('168h')
+                      - message: >-
+                          must be a duration from 1m to 168h in days, hours, minutes and seconds, such as
+                          4h
+                        rule: "self.matches('^(([0-9]{1,4}d)?([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?|[0-9]{1,6}[.][0-9]{1,2}h|[0-9]{1,6}[.][0-9]m)$') && self != '' && [(self.contains('d') ? int(self.substring(0, self.indexOf('d'))) * 86400 : 0) + (self.endsWith('d') ? 0 : duration(self.substring(self.indexOf('d') + 1)).getSeconds())].all(s, s >= duration('1m').getSeconds() && s <= duration('168h').getSeconds())"
                     schedule:
                       description: Start of the window in cron format, such as "0 2 * * sat" for Saturdays at 2:00.
                       maxLength: 128
@@ -423,7 +423,7 @@ spec:
                 type: string
                 x-kubernetes-validations:
                 - message: must be a version such as v1.14.3
-                  rule: self.matches('^v[0-9]+[.][0-9]+[.][0-9]+(-[0-9A-Za-z.-]+)?$')
+                  rule: self.matches('^v?[0-9]+[.][0-9]+[.][0-9]+(-[0-9A-Za-z.-]+)?$')
               upgradePolicy:
                 description: "Upgrades after a change of talosVersion, kubernetesVersion, a schematic or an installer image: \"manual\" (default, started by a person) or \"automatic\" (started by Ichor, which never downgrades)."
                 enum:

@@ -200,28 +200,22 @@ spec:
                     minimum: 1.0
                     type: integer
                   maxAge:
-                    description: Age up to which snapshots are always kept, such as 720h for thirty days.
+                    description: Age up to which snapshots are always kept, such as 30d.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: must be a duration from 1h to 87600h in hours, minutes and seconds, such as 720h
-                      rule: >-
-                        self.matches('^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?$') && self != '' &&
-                        duration(self) >= duration('1h') && duration(self) <= duration('87600h')
+                    - message: >-
+                        must be a duration from 1h to 87600h in days, hours, minutes and seconds, such
+                        as 30d
+                      rule: "self.matches('^(([0-9]{1,4}d)?([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?|[0-9]{1,6}[.][0-9]{1,2}h|[0-9]{1,6}[.][0-9]m)$') && self != '' && [(self.contains('d') ? int(self.substring(0, self.indexOf('d'))) * 86400 : 0) + (self.endsWith('d') ? 0 : duration(self.substring(self.indexOf('d') + 1)).getSeconds())].all(s, s >= duration('1h').getSeconds() && s <= duration('87600h').getSeconds())"
                 type: object
                 x-kubernetes-validations:
                 - message: retention requires count, maxAge or both; remove it to keep every snapshot
                   rule: has(self.count) || has(self.maxAge)
               schedule:
-                description: "Schedule of snapshots in the five fields of cron: minute, hour, day of month, month, day of week, such as \"0 3 * * *\"."
+                description: "Schedule of snapshots in the five fields of cron: minute, hour, day of month, month, day of week, such as \"0 3 * * *\". The other forms of a CronJob work too, such as @daily."
                 maxLength: 128
                 type: string
-                x-kubernetes-validations:
-                - message: >-
-                    must have the five fields of cron (minute, hour, day of month, month, day of
-                    week), such as "0 3 * * *" for every day at 3:00
-                  rule: >-
-                    self.matches('(?i)^([*]|([0-5]?[0-9])(-([0-5]?[0-9]))?)(/[1-9][0-9]?)?(,([*]|([0-5]?[0-9])(-([0-5]?[0-9]))?)(/[1-9][0-9]?)?)* ([*]|([01]?[0-9]|2[0-3])(-([01]?[0-9]|2[0-3]))?)(/[1-9][0-9]?)?(,([*]|([01]?[0-9]|2[0-3])(-([01]?[0-9]|2[0-3]))?)(/[1-9][0-9]?)?)* ([*]|(0?[1-9]|[12][0-9]|3[01])(-(0?[1-9]|[12][0-9]|3[01]))?)(/[1-9][0-9]?)?(,([*]|(0?[1-9]|[12][0-9]|3[01])(-(0?[1-9]|[12][0-9]|3[01]))?)(/[1-9][0-9]?)?)* ([*]|(0?[1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(-(0?[1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec))?)(/[1-9][0-9]?)?(,([*]|(0?[1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(-(0?[1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec))?)(/[1-9][0-9]?)?)* ([*]|([0-7]|sun|mon|tue|wed|thu|fri|sat)(-([0-7]|sun|mon|tue|wed|thu|fri|sat))?)(/[1-9][0-9]?)?(,([*]|([0-7]|sun|mon|tue|wed|thu|fri|sat)(-([0-7]|sun|mon|tue|wed|thu|fri|sat))?)(/[1-9][0-9]?)?)*$')
               suspend:
                 description: Suspends scheduled snapshots.
                 type: boolean

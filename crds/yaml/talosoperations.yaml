@@ -72,7 +72,7 @@ spec:
                     type: string
                     x-kubernetes-validations:
                     - message: must be a version such as v1.18.2
-                      rule: self.matches('^v[0-9]+[.][0-9]+[.][0-9]+(-[0-9A-Za-z.-]+)?$')
+                      rule: self.matches('^v?[0-9]+[.][0-9]+[.][0-9]+(-[0-9A-Za-z.-]+)?$')
                 required:
                 - version
                 type: object
@@ -173,7 +173,7 @@ spec:
                     type: string
                     x-kubernetes-validations:
                     - message: must be a version such as v1.36.1
-                      rule: self.matches('^v[0-9]+[.][0-9]+[.][0-9]+(-[0-9A-Za-z.-]+)?$')
+                      rule: self.matches('^v?[0-9]+[.][0-9]+[.][0-9]+(-[0-9A-Za-z.-]+)?$')
                 required:
                 - version
                 type: object
@@ -468,7 +468,7 @@ spec:
                     type: string
                     x-kubernetes-validations:
                     - message: must be a version such as v1.14.3
-                      rule: self.matches('^v[0-9]+[.][0-9]+[.][0-9]+(-[0-9A-Za-z.-]+)?$')
+                      rule: self.matches('^v?[0-9]+[.][0-9]+[.][0-9]+(-[0-9A-Za-z.-]+)?$')
                 required:
                 - version
                 type: object

@@ -10,6 +10,7 @@ use crate::runtime::clock;
 use anyhow::{Context as _, ensure};
 use ichor_certs::access::{PrivateKey, Signed, Summary};
 use ichor_core::access::{State, requester, state};
+use ichor_core::time::format_duration;
 use ichor_crds::{
     AccessApproval, LocalReference, TalosAccessRequest, TalosAccessRequestSpec, TalosCluster,
     TalosRole,
@@ -50,7 +51,7 @@ pub async fn create(
         },
         role,
         reason: reason.to_owned(),
-        duration: written(life),
+        duration: format_duration(life),
         csr: key.signing_request()?,
         approval: AccessApproval::Pending,
     };
@@ -65,15 +66,6 @@ pub async fn create(
         forget_key(&request);
     }
     Ok(created?)
-}
-
-/// Formats a duration as the API requires, such as `1h30m`.
-fn written(life: Duration) -> String {
-    let all = life.as_secs();
-    let parts = [(all / 3600, "h"), (all / 60 % 60, "m"), (all % 60, "s")];
-    let parts = parts.into_iter().filter(|(number, _)| *number > 0);
-    let parts: Vec<_> = parts.map(|(n, unit)| format!("{n}{unit}")).collect();
-    parts.concat()
 }
 
 fn key_file(request: &str) -> anyhow::Result<PathBuf> {
@@ -188,7 +180,7 @@ mod tests {
     #[test]
     fn durations_are_written_in_hours_minutes_and_seconds() {
         for (seconds, want) in [(600, "10m"), (5401, "1h30m1s"), (604_800, "168h")] {
-            assert_eq!(written(Duration::from_secs(seconds)), want);
+            assert_eq!(format_duration(Duration::from_secs(seconds)), want);
         }
     }
 }

@@ -206,18 +206,6 @@ pub(crate) fn node_address<K: AdmissionKind>(
     Some(FieldError::invalid(path, text, why))
 }
 
-/// The seconds of a duration such as 8h30m; `None` if it is not a duration.
-pub(crate) fn seconds(text: &str) -> Option<u64> {
-    let (mut total, mut rest) = (0_u64, text);
-    for (unit, factor) in [('h', 3600), ('m', 60), ('s', 1)] {
-        if let Some((number, after)) = rest.split_once(unit) {
-            total = total.checked_add(number.parse::<u64>().ok()?.checked_mul(factor)?)?;
-            rest = after;
-        }
-    }
-    (rest.is_empty() && !text.is_empty()).then_some(total)
-}
-
 /// Validates `spec.clusterRef` of a declared object, which cannot change after creation.
 pub(crate) fn immutable_cluster<K: AdmissionKind>(
     facts: &Facts<K>,
@@ -291,24 +279,6 @@ mod tests {
                 readable,
                 "{text:?}"
             );
-        }
-    }
-
-    #[test]
-    fn durations_are_hours_minutes_and_seconds_in_this_order() {
-        for (text, want) in [
-            ("8h", Some(28_800)),
-            ("1h30m", Some(5_400)),
-            ("10m5s", Some(605)),
-            ("0s", Some(0)),
-            ("", None),
-            ("5", None),
-            ("5s1h", None),
-            ("5d", None),
-            ("-5m", None),
-            ("99999999999999999999h", None),
-        ] {
-            assert_eq!(seconds(text), want, "{text}");
         }
     }
 }

@@ -4,7 +4,7 @@
 mod tests;
 
 use crate::membership::is_in_maintenance;
-use crate::time::elapsed;
+use crate::time::{elapsed, parse_duration};
 use crate::{Next, Notice};
 use ichor_crds::conditions::{READY, access as reason};
 use ichor_crds::{
@@ -57,7 +57,8 @@ pub fn state(request: &TalosAccessRequest, now: Timestamp) -> State {
     }
     let created = request.creation_timestamp().map(|time| time.0);
     let closes = created.and_then(|created| created.checked_add(OPEN).ok());
-    let life = request.spec.duration.parse::<SignedDuration>().ok();
+    let life = parse_duration(&request.spec.duration).ok();
+    let life = life.and_then(|life| SignedDuration::try_from(life).ok());
     let life = life.filter(|life| life.is_positive() && *life <= LONGEST);
     match (request.spec.approval, closes.filter(|end| now < *end), life) {
         (AccessApproval::Denied, ..) => {

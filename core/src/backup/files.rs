@@ -1,8 +1,9 @@
 //! The files of a snapshot: the snapshot itself, the objects of its cluster if it is encrypted, and its record, which is written last.
 
 use crate::text::listed;
+use crate::time::{elapsed, parse_duration};
 use ichor_crds::{Snapshot, TalosEtcdBackup};
-use k8s_openapi::jiff::{SignedDuration, Timestamp, civil::DateTime, tz::TimeZone};
+use k8s_openapi::jiff::{Timestamp, civil::DateTime, tz::TimeZone};
 use kube::ResourceExt as _;
 use std::collections::HashSet;
 
@@ -140,9 +141,9 @@ pub fn expired<'a>(
     older.sort_by_key(|it| std::cmp::Reverse((it.stored_at, &it.name)));
     let count = retention.count.and_then(|it| usize::try_from(it).ok());
     let is_old = |file: &&File| match &retention.max_age {
-        Some(age) => age
-            .parse()
-            .is_ok_and(|age: SignedDuration| new.stored_at.duration_since(file.stored_at) > age),
+        Some(age) => {
+            parse_duration(age).is_ok_and(|age| elapsed(file.stored_at, new.stored_at) > age)
+        }
         None => count.is_some(),
     };
     older

@@ -1,8 +1,8 @@
 //! Decides when a snapshot is taken: on schedule, on request, and before an upgrade.
 
 use crate::procedure::Wait;
+use crate::time::cron::Schedule;
 use crate::time::elapsed;
-use croner::Cron;
 use ichor_crds::conditions::backup::SNAPSHOT_FAILED;
 use ichor_crds::conditions::{READY, operation::AWAITING_SNAPSHOT};
 use ichor_crds::{
@@ -18,17 +18,12 @@ const RECENT: Duration = Duration::from_mins(10);
 
 /// Returns the first scheduled time after `time`; `None` if the schedule is not valid.
 pub(super) fn after(backup: &TalosEtcdBackup, time: Timestamp) -> Option<Timestamp> {
-    let schedule: Cron = backup.spec.schedule.parse().ok()?;
+    let schedule = Schedule::parse(&backup.spec.schedule)?;
     let zone = TimeZone::get(backup.spec.time_zone.as_deref().unwrap_or("UTC")).ok()?;
     let time = Timestamp::from_second(time.as_second())
         .ok()?
         .to_zoned(zone);
-    Some(
-        schedule
-            .find_next_occurrence(&time, false)
-            .ok()?
-            .timestamp(),
-    )
+    Some(schedule.after(&time)?.timestamp())
 }
 
 /// Returns the time at which a backup is stale if its last snapshot is from `last`: after twice the interval, and not before two scheduled times.

@@ -1,11 +1,12 @@
 //! Decides whether a rollout may take its next machines down at this time.
 
 use super::halt::Wait;
-use croner::Cron;
+use crate::time::cron::Schedule;
+use crate::time::parse_duration;
 use ichor_crds::MaintenanceWindow;
 use ichor_crds::conditions::machine::OUTSIDE_WINDOW;
 use jiff::tz::TimeZone;
-use jiff::{SignedDuration, Timestamp, Zoned};
+use jiff::{Timestamp, Zoned};
 
 /// Returns what a rollout waits for if the cluster has maintenance windows and none is open. A window that is not valid never opens.
 pub fn closed(windows: &[MaintenanceWindow], now: Timestamp) -> Option<Wait> {
@@ -28,12 +29,12 @@ pub fn closed(windows: &[MaintenanceWindow], now: Timestamp) -> Option<Wait> {
 
 /// Returns the start of the first occurrence of a window that ends after `now`.
 fn start(window: &MaintenanceWindow, now: Timestamp) -> Option<Zoned> {
-    let schedule: Cron = window.schedule.parse().ok()?;
-    let duration: SignedDuration = window.duration.parse().ok()?;
+    let schedule = Schedule::parse(&window.schedule)?;
+    let duration = parse_duration(&window.duration).ok()?;
     let zone = TimeZone::get(window.time_zone.as_deref().unwrap_or("UTC")).ok()?;
     let whole = Timestamp::from_second(now.as_second()).ok()?;
     let since = whole.checked_sub(duration).ok()?.to_zoned(zone);
-    schedule.find_next_occurrence(&since, false).ok()
+    schedule.after(&since)
 }
 
 #[cfg(test)]
@@ -55,6 +56,7 @@ mod tests {
         // On this Sunday, the clocks of Berlin skip from 2:00 to 3:00.
         let skipped = [window("30 2 * * sun", "1h", Some("Europe/Berlin"))];
         let wrong = [window("0 22 * * sat", "4h", Some("Berlin"))];
+        let sunday = [window("@weekly", "1d", None)];
         for (windows, now, want) in [
             (&[][..], "2026-12-26T20:59:59Z", None),
             (
@@ -77,6 +79,12 @@ mod tests {
             ),
             (&two, "2026-12-27T12:30:00Z", None),
             (&skipped, "2027-03-28T01:15:00Z", None),
+            (&sunday, "2026-12-27T23:59:59Z", None),
+            (
+                &sunday,
+                "2026-12-28T00:00:00Z",
+                Some("Sun 2027-01-03 00:00 UTC"),
+            ),
             (&wrong, "2026-12-26T22:30:00Z", Some("of the TalosCluster")),
         ] {
             let wait = closed(windows, now.parse().expect("a time")).map(|it| it.message);

@@ -81,6 +81,7 @@ fn add_functions(context: &mut Context<'_, '_>) -> Result<(), DeclarationError> 
     context.add_function("url", |it: Text| it)?;
     context.add_function("getScheme", part(|it| it.scheme_str().unwrap_or_default()))?;
     context.add_function("getEscapedPath", part(Uri::path))?;
+    context.add_function("getSeconds", |This(seconds): This<i64>| seconds)?;
     context.add_function("duration", |it: Text| {
         it.parse().map_or(0, |it: SignedDuration| it.as_secs())
     })

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase")]
 pub struct TalosUpgrade {
     /// Target version, such as v1.14.3.
+    #[serde(deserialize_with = "crate::rules::version::required")]
     #[schemars(length(max = 64))]
     #[x_kube(validation = crate::rules::version("v1.14.3"))]
     pub version: String,
@@ -37,6 +38,7 @@ pub struct TalosUpgrade {
 #[serde(rename_all = "camelCase")]
 pub struct KubernetesUpgrade {
     /// Target version, such as v1.36.1.
+    #[serde(deserialize_with = "crate::rules::version::required")]
     #[schemars(length(max = 64))]
     #[x_kube(validation = crate::rules::version("v1.36.1"))]
     pub version: String,
@@ -61,6 +63,7 @@ pub struct ApplyManifests {
 #[serde(rename_all = "camelCase")]
 pub struct CiliumUpgrade {
     /// Target version, such as v1.18.2.
+    #[serde(deserialize_with = "crate::rules::version::required")]
     #[schemars(length(max = 64))]
     #[x_kube(validation = crate::rules::version("v1.18.2"))]
     pub version: String,

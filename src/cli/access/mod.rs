@@ -32,7 +32,7 @@ struct IssueArgs {
 }
 
 fn validity(text: &str) -> Result<Duration, String> {
-    let life = duration::parse(text)?;
+    let life = duration::parse_seconds(text)?;
     let allowed = Duration::from_mins(10)..=Duration::from_hours(365 * 24);
     let why = || "must be from 10m to 365d".to_owned();
     allowed.contains(&life).then_some(life).ok_or_else(why)

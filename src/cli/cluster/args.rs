@@ -264,7 +264,7 @@ impl SettingsArgs {
     }
 }
 
-/// Adds the "v" that objects require, and that talosctl does not.
+/// Adds the "v" that talosctl does not require.
 fn version(typed: &str) -> String {
     let number = typed.trim().trim_start_matches(['v', 'V']);
     if number.starts_with(|first: char| first.is_ascii_digit()) {

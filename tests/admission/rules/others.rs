@@ -146,7 +146,7 @@ fn requests() -> Vec<Row> {
             "the duration has a minimum and a maximum",
             as_is(),
             create(json!({"duration": "200h"})),
-            "spec.duration: Invalid value: \"200h\": must be a duration from 10m to 168h in hours, minutes and seconds, such as 8h",
+            "spec.duration: Invalid value: \"200h\": must be a duration from 10m to 168h in days, hours, minutes and seconds, such as 8h",
         ),
         row(
             kind,

@@ -31,9 +31,9 @@ pub fn cases() -> Vec<Case> {
         ),
         rule(
             REQUEST,
-            "must be a duration from 10m to 168h in hours, minutes and seconds, such as 8h",
+            "must be a duration from 10m to 168h in days, hours, minutes and seconds, such as 8h",
             json!({"duration": "8760h"}),
-            json!({"duration": "168h"}),
+            json!({"duration": "7d"}),
         ),
         rule(REQUEST, PEM, json!({"csr": "ssh-ed25519 AAAA"}), json!({})),
         rule(

@@ -3,7 +3,8 @@
 use super::case::{Case, rule};
 use serde_json::{Value, json};
 
-const CRON: &str = "must have the five fields of cron (minute, hour, day of month, month, day of week), such as \"0 3 * * *\" for every day at 3:00";
+const AGE: &str =
+    "must be a duration from 1h to 87600h in days, hours, minutes and seconds, such as 30d";
 const ONE_OF: &str = "exactly one of s3 and volume is required";
 const PATH: &str = "must be a relative path of letters, digits, dots, dashes and underscores, such as clusters/prod";
 const PEM: &str = "must be certificates in PEM (-----BEGIN CERTIFICATE-----), not a private key";
@@ -31,18 +32,7 @@ pub fn cases() -> Vec<Case> {
 }
 
 fn schedules() -> Vec<Case> {
-    let schedule = |text: &str| json!({"schedule": text});
-    let mut cases: Vec<Case> = [
-        ("60 * * * *", "59 23 31 12 7"),
-        ("* * * * 8", "*/5 * * * *"),
-        ("0 3 * *", "0,30 1-5/2 * JAN-mar sun,2"),
-        ("@daily", "0 0 1 * *"),
-        ("TZ=UTC 0 3 * * *", "05 03 01 01 0"),
-    ]
-    .into_iter()
-    .map(|(refused, accepted)| rule("nightly", CRON, schedule(refused), schedule(accepted)))
-    .collect();
-    cases.extend([
+    let mut cases = vec![
         rule(
             "nightly",
             "must be a time zone such as Europe/Berlin or Etc/UTC",
@@ -55,13 +45,18 @@ fn schedules() -> Vec<Case> {
             json!({"retention": {"count": null, "maxAge": null}}),
             json!({"retention": {"count": null}}),
         ),
-        rule(
-            "nightly",
-            "must be a duration from 1h to 87600h in hours, minutes and seconds, such as 720h",
-            json!({"retention": {"maxAge": "30d"}}),
-            json!({"retention": {"maxAge": "90m"}}),
-        ),
-    ]);
+    ];
+    let age = |text: &str| json!({"retention": {"maxAge": text}});
+    let ages = [
+        ("59m", "90m"),
+        ("3651d", "3650d"),
+        ("0d", "30d"),
+        ("3650d1s", "1d12h"),
+        ("0.99h", "1.5h"),
+        ("1.5d", "0d1h"),
+        ("30", "720h"),
+    ];
+    cases.extend(ages.map(|(refused, accepted)| rule("nightly", AGE, age(refused), age(accepted))));
     cases
 }
 

@@ -33,14 +33,14 @@ fn shape() -> Vec<Case> {
         rule(
             "prod",
             "must be a version such as v1.14.3",
-            json!({"talosVersion": "1.14.3"}),
+            json!({"talosVersion": "1.14"}),
             json!({"talosVersion": "v1.15.0-alpha.1"}),
         ),
         rule(
             "prod",
             "must be a version such as v1.36.1",
             json!({"kubernetesVersion": "v1.36"}),
-            json!({"kubernetesVersion": "v1.36.0"}),
+            json!({"kubernetesVersion": "1.36.0"}),
         ),
         rule(
             "prod",
@@ -115,21 +115,21 @@ fn discovery_drain_and_cni() -> Vec<Case> {
         ),
         rule(
             "prod",
-            "must be a duration from 30s to 24h in hours, minutes and seconds, such as 5m",
+            "must be a duration from 30s to 24h in days, hours, minutes and seconds, such as 5m",
             json!({"discovery": {"interval": "often"}}),
             json!({"discovery": {"interval": "1h30m"}}),
         ),
         rule(
             "prod",
-            "must be a duration from 10s to 24h in hours, minutes and seconds, such as 10m",
+            "must be a duration from 10s to 24h in days, hours, minutes and seconds, such as 10m",
             json!({"drain": {"timeout": "5s"}}),
             json!({"drain": {"timeout": "1h"}}),
         ),
         rule(
             "prod",
-            "must be a duration from 1m to 168h in hours, minutes and seconds, such as 4h",
+            "must be a duration from 1m to 168h in days, hours, minutes and seconds, such as 4h",
+            json!({"maintenanceWindows": [{"schedule": "0 2 * * *", "duration": "8d"}]}),
             json!({"maintenanceWindows": [{"schedule": "0 2 * * *", "duration": "2d"}]}),
-            json!({"maintenanceWindows": [{"schedule": "0 2 * * *", "duration": "48h"}]}),
         ),
         rule(
             "prod",

@@ -74,8 +74,8 @@ fn shape() -> Vec<Case> {
         rule(
             "shutdown-prod",
             "must be a version such as v1.18.2",
+            json!({"kind": "ciliumUpgrade", "ciliumUpgrade": {"version": "1.18"}}),
             json!({"kind": "ciliumUpgrade", "ciliumUpgrade": {"version": "1.18.4"}}),
-            json!({"kind": "ciliumUpgrade", "ciliumUpgrade": {"version": "v1.18.4"}}),
         ),
         rule(
             "reboot-worker-7",
@@ -123,7 +123,7 @@ fn blocks() -> Vec<Case> {
             "shutdown-prod",
             "ciliumUpgrade is required for kind ciliumUpgrade, and may not be set for other kinds",
             json!({"kind": "ciliumUpgrade"}),
-            json!({"kind": "ciliumUpgrade", "ciliumUpgrade": {"version": "v1.18.4"}}),
+            json!({"kind": "ciliumUpgrade", "ciliumUpgrade": {"version": "1.18.4"}}),
         ),
         rule(
             "restore-etcd",

@@ -53,6 +53,18 @@ pub fn cases() -> Vec<Case> {
         ),
         rule(
             "data",
+            "must be a size such as 100GiB",
+            volume(&json!({"minSize": "100m"})),
+            volume(&json!({"minSize": "100Gi"})),
+        ),
+        rule(
+            "data",
+            "must be a size such as 100GiB",
+            volume(&json!({"minSize": "100Gb"})),
+            volume(&json!({"minSize": "100 GB"})),
+        ),
+        rule(
+            "data",
             "must be a size such as 500GiB or 80%",
             volume(&json!({"maxSize": "half"})),
             volume(&json!({"maxSize": "500GiB"})),

@@ -91,10 +91,10 @@ spec:
                 maxLength: 32
                 type: string
                 x-kubernetes-validations:
-                - message: must be a duration from 10m to 168h in hours, minutes and seconds, such as 8h
-                  rule: >-
-                    self.matches('^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?$') && self != '' &&
-                    duration(self) >= duration('10m') && duration(self) <= duration('168h')
+                - message: >-
+                    must be a duration from 10m to 168h in days, hours, minutes and seconds, such
+                    as 8h
+                  rule: "self.matches('^(([0-9]{1,4}d)?([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?|[0-9]{1,6}[.][0-9]{1,2}h|[0-9]{1,6}[.][0-9]m)$') && self != '' && [(self.contains('d') ? int(self.substring(0, self.indexOf('d'))) * 86400 : 0) + (self.endsWith('d') ? 0 : duration(self.substring(self.indexOf('d') + 1)).getSeconds())].all(s, s >= duration('10m').getSeconds() && s <= duration('168h').getSeconds())"
               reason:
                 description: Reason for the access, for the approver. Immutable.
                 maxLength: 1024

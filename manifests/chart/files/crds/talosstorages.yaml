@@ -181,14 +181,14 @@ spec:
                       type: string
                       x-kubernetes-validations:
                       - message: must be a size such as 500GiB or 80%
-                        rule: self.matches('^[0-9]+([.][0-9]+)?([kKMGTP]i?B|B|%)$')
+                        rule: self.matches('^[0-9]+([.][0-9]+)?( ?[kKMGTP]i?B?| ?B|%)$')
                     minSize:
                       description: Minimum size, such as 100GiB. Disks with less free space are ignored.
                       maxLength: 32
                       type: string
                       x-kubernetes-validations:
                       - message: must be a size such as 100GiB
-                        rule: self.matches('^[0-9]+([.][0-9]+)?([kKMGTP]i?B|B)$')
+                        rule: self.matches('^[0-9]+([.][0-9]+)?( ?[kKMGTP]i?B?| ?B)$')
                     name:
                       description: >-
                         Name of the volume, which is mounted at /var/mnt/NAME. It may contain letters,

@@ -1,8 +1,9 @@
 //! Validates the fields of a request on create. They are immutable afterwards.
 
-use crate::common::{readable_text, seconds};
+use crate::common::readable_text;
 use crate::field::FieldError;
 use crate::object_names::validate_reference;
+use ichor_core::time::parse_duration;
 use ichor_crds::text::is_hidden;
 use ichor_crds::{TalosAccessRequest, TalosRole};
 use x509_parser::asn1_rs::Any;
@@ -44,10 +45,10 @@ pub(super) fn duration(facts: &Facts) -> Vec<FieldError> {
     let Some(text) = facts.created().map(|spec| &spec.duration) else {
         return Vec::new();
     };
-    if seconds(text).is_some_and(|seconds| (SHORTEST..=LONGEST).contains(&seconds)) {
+    if parse_duration(text).is_ok_and(|it| (SHORTEST..=LONGEST).contains(&it.as_secs())) {
         return Vec::new();
     }
-    let why = "must be a duration from 10m to 168h in hours, minutes and seconds, such as 8h";
+    let why = "must be a duration from 10m to 168h in days, hours, minutes and seconds, such as 8h";
     vec![FieldError::invalid("spec.duration", text, why)]
 }
 

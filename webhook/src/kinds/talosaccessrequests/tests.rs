@@ -144,6 +144,7 @@ async fn a_request_can_be_signed() {
     for (field, value, want) in [
         ("/spec/duration", json!("10m"), ""),
         ("/spec/duration", json!("168h"), ""),
+        ("/spec/duration", json!("7d"), ""),
         (
             "/spec/duration",
             json!("9m59s"),
@@ -151,7 +152,7 @@ async fn a_request_can_be_signed() {
         ),
         (
             "/spec/duration",
-            json!("7d"),
+            json!("7d1s"),
             "spec.duration: Invalid value",
         ),
         ("/spec/reason", json!(" "), "spec.reason: Required value"),

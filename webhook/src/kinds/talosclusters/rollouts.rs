@@ -4,6 +4,7 @@ use super::Facts;
 use crate::cron::{schedule_error, zone_error};
 use crate::field::FieldError;
 use ichor_core::procedure::check::Check;
+use ichor_core::time::cron::Schedule;
 
 pub(super) fn windows(facts: &Facts) -> Vec<FieldError> {
     let all = facts
@@ -12,8 +13,15 @@ pub(super) fn windows(facts: &Facts) -> Vec<FieldError> {
         .flat_map(|it| &it.maintenance_windows);
     let errors = all.enumerate().flat_map(|(index, window)| {
         let path = |field: &str| format!("spec.maintenanceWindows[{index}].{field}");
+        let mut stored = facts
+            .old()
+            .into_iter()
+            .flat_map(|it| &it.maintenance_windows);
+        // Earlier releases accepted the name of a day or a month in any field.
+        let is_kept = facts.is_restored || stored.any(|it| it.schedule == window.schedule);
+        let is_excused = is_kept && Schedule::parse(&window.schedule).is_some();
         [
-            schedule_error(path("schedule"), &window.schedule),
+            schedule_error(path("schedule"), &window.schedule).filter(|_| !is_excused),
             zone_error(path("timeZone"), window.time_zone.as_ref()),
         ]
     });

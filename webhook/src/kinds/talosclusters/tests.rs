@@ -1124,3 +1124,28 @@ async fn the_endpoint_is_a_host_that_machines_reach() {
     let later = with(old.clone(), &[("/spec/certSANs", json!(["a.example"]))]);
     update(empty(), &old, &later).await.check("");
 }
+
+#[tokio::test]
+async fn a_stored_window_stays_although_a_new_one_would_be_refused() {
+    let windows = json!([{"schedule": "0 3 mon * *", "duration": "4h"}]);
+    let cluster = lab(&[("/spec/maintenanceWindows", windows)]);
+    create(empty(), &cluster)
+        .await
+        .check("the day of month (field 3)");
+    let old = stored(&cluster);
+    let paused = with(old.clone(), &[("/spec/paused", json!(true))]);
+    update(empty(), &old, &paused).await.check("");
+}
+
+#[tokio::test]
+async fn a_version_without_its_prefix_is_the_same_version() {
+    let old = stored(&lab(&[]));
+    let versions = [
+        ("/spec/talosVersion", json!("1.13.5")),
+        ("/spec/kubernetesVersion", json!("1.35.4")),
+    ];
+    create(empty(), &lab(&versions)).await.check("");
+    update(empty(), &old, &with(old.clone(), &versions))
+        .await
+        .check("");
+}

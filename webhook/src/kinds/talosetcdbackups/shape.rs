@@ -2,11 +2,11 @@
 
 use crate::common::{
     caller_may_read_secret, immutable_cluster, missing_secret_warning, no_credentials_in_url,
-    seconds,
 };
 use crate::endpoint::dial_error;
 use crate::field::FieldError;
 use crate::object_names::validate_reference;
+use ichor_core::time::parse_duration;
 use ichor_crds::{BACKUP_NOW, S3_KEYS, TalosEtcdBackup};
 
 type Facts = crate::request::Facts<TalosEtcdBackup>;
@@ -42,9 +42,10 @@ pub(super) fn retention(facts: &Facts) -> Vec<FieldError> {
         ));
     }
     if let Some(age) = &retention.max_age
-        && seconds(age).is_none_or(|seconds| seconds < 3600)
+        && !parse_duration(age).is_ok_and(|age| age.as_secs() >= 3600)
     {
-        let why = "must be a duration of at least 1h in hours, minutes and seconds, such as 720h";
+        let why =
+            "must be a duration from 1h to 87600h in days, hours, minutes and seconds, such as 30d";
         errors.push(FieldError::invalid("spec.retention.maxAge", age, why));
     }
     errors

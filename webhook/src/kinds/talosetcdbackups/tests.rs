@@ -56,6 +56,8 @@ async fn invalid_fields_are_rejected() {
     let recipients = |text: &str| json!({"recipients": [text]});
     for (field, value, want) in [
         ("/spec/schedule", json!("*/15 2-4 * * mon,fri"), ""),
+        ("/spec/schedule", json!("@daily"), ""),
+        ("/spec/retention", json!({"maxAge": "30d"}), ""),
         (
             "/spec/schedule",
             json!("0 3 * *"),
@@ -69,7 +71,7 @@ async fn invalid_fields_are_rejected() {
         (
             "/spec/schedule",
             json!("61 3 * * *"),
-            "spec.schedule: Invalid value: \"61 3 * * *\": is not a valid cron schedule",
+            "spec.schedule: Invalid value: \"61 3 * * *\": the minute (field 1)",
         ),
         (
             "/spec/schedule",

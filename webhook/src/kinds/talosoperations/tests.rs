@@ -348,8 +348,8 @@ async fn an_upgrade_goes_to_the_next_compatible_minor() {
         ),
         (
             two(),
-            talos("1.14.3"),
-            "spec.talosUpgrade.version: Invalid value: \"1.14.3\": must be a version such as v1.14.3",
+            talos("1.14"),
+            "spec.talosUpgrade.version: Invalid value: \"1.14\": must be a version such as v1.14.3",
         ),
         (
             mixed("v1.13.5", "v1.31.0"),
