@@ -1,10 +1,12 @@
 //! `-o json|yaml|name`: prints objects on standard output, like kubectl.
 
+use crate::runtime::encode;
 use anyhow::Context as _;
 use ichor_crds::text::escape_lines;
 use kube::Resource;
 use serde::Serialize;
 use serde_json::{Value, json};
+use serde_saphyr::SerializerOptions;
 use std::io::Write as _;
 
 /// The output formats.
@@ -40,11 +42,12 @@ pub fn list(items: impl IntoIterator<Item = Value>) -> Value {
 pub fn format(object: &impl Serialize, format: OutputFormat) -> anyhow::Result<String> {
     let mut object = serde_json::to_value(object).context("writing the object")?;
     omit_field_managers(&mut object);
-    escape_texts(&mut object);
     let text = match format {
-        OutputFormat::Json => serde_json::to_string_pretty(&object).context("writing JSON")?,
-        OutputFormat::Yaml => serde_saphyr::to_string(&object).context("writing YAML")?,
-        OutputFormat::Name => names(&object),
+        OutputFormat::Json => encode::json(&object).context("writing JSON")?,
+        OutputFormat::Yaml => {
+            encode::yaml(&object, SerializerOptions::default()).context("writing YAML")?
+        }
+        OutputFormat::Name => escape_lines(&names(&object)).into_owned(),
     };
     // A List without items has no names.
     let end = if text.is_empty() { "" } else { "\n" };
@@ -69,16 +72,6 @@ fn names(object: &Value) -> String {
     let group = text("apiVersion").split_once('/');
     let name = object["metadata"]["name"].as_str();
     kubectl_name(text("kind"), group.map_or("", |(group, _)| group), name)
-}
-
-/// Escapes hidden characters, which JSON and YAML allow.
-fn escape_texts(value: &mut Value) {
-    match value {
-        Value::String(text) => *text = escape_lines(text).into_owned(),
-        Value::Array(values) => values.iter_mut().for_each(escape_texts),
-        Value::Object(fields) => fields.values_mut().for_each(escape_texts),
-        Value::Null | Value::Bool(_) | Value::Number(_) => {}
-    }
 }
 
 /// Prints the object or List on standard output.
@@ -123,6 +116,14 @@ mod tests {
             format(&request(), OutputFormat::Name).expect("name"),
             "machinereclaim.ichor.maesh.dev/reclaim-x7k2p\n"
         );
+    }
+
+    #[test]
+    fn a_hidden_character_has_the_escape_of_the_format() {
+        for output in [OutputFormat::Json, OutputFormat::Yaml] {
+            let text = format(&json!({"reason": "a\u{200d}b"}), output).expect("text");
+            assert!(text.contains(r#""a\u200db""#), "{text}");
+        }
     }
 
     #[test]

@@ -7,6 +7,7 @@ pub mod clock;
 pub mod dedicated;
 pub mod duration;
 pub mod elector;
+pub mod encode;
 pub mod fence;
 pub mod file;
 pub mod lease;

@@ -3,6 +3,7 @@
 use super::Adoption;
 use super::write::patch_secret;
 use crate::actions::credentials::write_private;
+use crate::runtime::encode;
 use anyhow::{Context as _, ensure};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
@@ -61,7 +62,7 @@ pub fn documents(objects: impl IntoIterator<Item = impl Serialize>) -> anyhow::R
     for object in objects {
         let options = serde_saphyr::ser_options! { folded_wrap_chars: usize::MAX };
         text.push_str("---\n");
-        text.push_str(&serde_saphyr::to_string_with_options(&object, options)?);
+        text.push_str(&encode::yaml(&object, options)?);
     }
     Ok(text)
 }

@@ -91,7 +91,7 @@ fn unchanged(args: &AdoptArgs, plan: &Plan, screen: &mut Screen) -> anyhow::Resu
         {
             let text = "\nThis patch has the settings. To create it, pipe it to kubectl apply -f -";
             screen.print(&[Line::Plain(text.to_owned())])?;
-            output::write(&ichor_crds::text::escape_lines(&adopt::documents([patch])?))?;
+            output::write(&adopt::documents([patch])?)?;
         }
     }
     Ok(outcome(plan))

@@ -7,10 +7,11 @@ use crate::actions::error::bounded;
 use crate::cli::answers::Answers;
 use crate::cli::outcome::Outcome;
 use crate::cli::screen::{Label, Line, Screen};
-use crate::runtime::file;
+use crate::runtime::{encode, file};
 use anyhow::Context as _;
 use ichor_crds::TalosConfigPatch;
 use kube::{Api, ResourceExt as _};
+use serde_saphyr::SerializerOptions;
 
 /// Runs the command.
 pub async fn patch(args: &PatchArgs) -> anyhow::Result<Outcome> {
@@ -46,7 +47,8 @@ pub async fn patch(args: &PatchArgs) -> anyhow::Result<Outcome> {
         return Ok(Outcome::Failed);
     }
     if args.print {
-        let yaml = serde_saphyr::to_string(&patch).context("writing the object")?;
+        let yaml =
+            encode::yaml(&patch, SerializerOptions::default()).context("writing the object")?;
         return super::print(&yaml).map(|()| Outcome::Done);
     }
     let result = match &stored {
