@@ -10,6 +10,7 @@ use crate::actions::creation::Caller as _;
 use crate::actions::error::ActionError;
 use crate::actions::object;
 use crate::actions::reclaim::ReclaimRequest;
+use crate::actions::validate::check_object;
 use crate::runtime::names;
 use anyhow::Context as _;
 use clap::Parser;
@@ -93,6 +94,7 @@ pub fn main(args: &CreateCli) -> ExitCode {
 fn create(args: &CreateCli) -> anyhow::Result<Outcome> {
     let wanted = args.request();
     if args.dry_run == DryRun::Client {
+        super::block_on(check_object(&wanted))?;
         return report(args, &wanted);
     }
     super::block_on(async {

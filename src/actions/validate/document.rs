@@ -1,9 +1,13 @@
-//! Reads the YAML documents of a file, with the line of each field.
+//! Reads the YAML and JSON documents of a file, with the line of each field.
 
 use ichor_certs::file::{self, FileError};
+use serde::de::IgnoredAny;
 use serde_json::Value;
 use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle};
 use std::collections::HashMap;
+
+/// The advice for a mistake near a variable or a template.
+pub(super) const RENDER_FIRST: &str = "If ${…} or {{…}} is to be replaced, render the file first, for example with envsubst or helm template";
 
 /// A document, or an item of a List.
 #[derive(Debug)]
@@ -18,6 +22,8 @@ struct Position {
     line: usize,
     /// Whether the value is a text whose lines follow this one unchanged.
     is_literal: bool,
+    /// Whether the value is a text with a variable or a template.
+    is_template: bool,
 }
 
 /// A document that cannot be read.
@@ -25,6 +31,18 @@ struct Position {
 pub(super) struct Unreadable {
     pub(super) line: usize,
     pub(super) why: String,
+    /// Whether it only exceeds the limits of the parser.
+    pub(super) is_too_large: bool,
+}
+
+impl Unreadable {
+    fn new(line: usize, why: impl Into<String>) -> Self {
+        Self {
+            line,
+            why: why.into(),
+            is_too_large: false,
+        }
+    }
 }
 
 impl Document {
@@ -38,6 +56,13 @@ impl Document {
                 (None, None) => return 1,
             }
         }
+    }
+
+    /// Whether a field, or one inside it, has a variable or a template.
+    pub(super) fn has_template(&self, path: &str) -> bool {
+        let start = format!("{}.", dotted(path));
+        let mut templates = self.positions.iter().filter(|(_, it)| it.is_template);
+        templates.any(|(path, _)| format!("{path}.").starts_with(&start))
     }
 
     /// Returns the line of the file for a line of `spec.patch`.
@@ -86,33 +111,65 @@ fn dotted(path: &str) -> String {
     format!(".{}", path.replace('[', ".").replace(']', ""))
 }
 
-/// Reads each document by itself, so that one mistake hides no other.
+/// Reads each document by itself, so that one mistake hides no other. As in kubectl (`YAMLOrJSONDecoder`), a file that starts with `{` may
+/// have several JSON values in a row, or one that YAML follows.
 pub(super) fn read(text: &str) -> impl Iterator<Item = Result<Document, Unreadable>> {
-    split(text).flat_map(|(before, text)| match serde_saphyr::from_str(text) {
-        Ok(_) if has_text_after_marker(text) => {
-            let why = "kubectl allows only a comment after ---; move the rest to the next line"
-                .to_owned();
-            vec![Err(Unreadable {
-                line: before + 1,
-                why,
-            })]
+    let (mut parts, lines, rest) = split_json(text);
+    let mut after_json = None;
+    if parts.len() < 2 {
+        parts.extend(split(rest).map(|(before, text)| (lines + before, text)));
+    } else if !rest.trim().is_empty() {
+        let line = lines + 1 + rest.lines().take_while(|it| it.trim().is_empty()).count();
+        let why = "after two JSON objects in a row, kubectl reads only JSON; correct this one, or put --- between all objects";
+        after_json = Some(Err(Unreadable::new(line, why)));
+    }
+    let documents = parts
+        .into_iter()
+        .flat_map(|(before, text)| match parse(text, before) {
+            Ok(document) => document.items().into_iter().map(Ok).collect(),
+            Err(unreadable) => vec![Err(unreadable)],
+        });
+    documents.chain(after_json)
+}
+
+fn parse(text: &str, before: usize) -> Result<Document, Unreadable> {
+    let value = serde_saphyr::from_str(text).map_err(|error| {
+        let (line, mut why) = explain(text, &error);
+        let is_too_large = matches!(error.without_snippet(), serde_saphyr::Error::Budget { .. });
+        if !is_too_large && is_template(text) {
+            why = format!("{why}. {RENDER_FIRST}");
         }
-        Ok(value) => {
-            let positions = positions(text, before);
-            Document { value, positions }
-                .items()
-                .into_iter()
-                .map(Ok)
-                .collect()
+        let line = before + line;
+        Unreadable {
+            line,
+            why,
+            is_too_large,
         }
-        Err(error) => {
-            let (line, why) = explain(text, &error);
-            vec![Err(Unreadable {
-                line: before + line,
-                why,
-            })]
-        }
-    })
+    })?;
+    if has_text_after_marker(text) {
+        let why = "kubectl allows only a comment after ---; move the rest to the next line";
+        return Err(Unreadable::new(before + 1, why));
+    }
+    let positions = positions(text, before);
+    Ok(Document { value, positions })
+}
+
+fn is_template(text: &str) -> bool {
+    text.contains("${") || text.contains("{{")
+}
+
+/// Returns the JSON values at the start of a file like [`split`], then the number of lines before the rest, and the rest.
+fn split_json(text: &str) -> (Vec<(usize, &str)>, usize, &str) {
+    let (mut parts, mut lines, mut start) = (Vec::new(), 0, 0);
+    let mut values = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
+    let is_json = text.trim_start().starts_with('{');
+    while is_json && matches!(values.next(), Some(Ok(_))) {
+        let part = &text[start..values.byte_offset()];
+        let value = part.trim_start();
+        (start, lines) = (start + part.len(), lines + part.matches('\n').count());
+        parts.push((lines - value.matches('\n').count(), value));
+    }
+    (parts, lines, &text[start..])
 }
 
 fn has_text_after_marker(document: &str) -> bool {
@@ -208,8 +265,10 @@ fn positions(text: &str, before: usize) -> HashMap<String, Position> {
         let position = positions.entry(path.clone()).or_insert(Position {
             line,
             is_literal: false,
+            is_template: false,
         });
         position.is_literal = matches!(event, Event::Scalar(_, ScalarStyle::Literal, ..));
+        position.is_template = matches!(&event, Event::Scalar(text, ..) if is_template(text));
         open.extend(inner.map(|next| (path, next)));
     }
     positions

@@ -1,61 +1,160 @@
 //! Finds and reads the files to check.
 
-use crate::runtime::file::{input_bytes, name};
+use super::report::{Problem, Severity};
+use super::skipped;
+use crate::runtime::file::{input_bytes, is_standard_input, name};
 use anyhow::{Context as _, Result, ensure};
 use ichor_certs::file::{self, FileError};
+use ichor_crds::GROUP;
 use std::collections::HashSet;
+use std::fs::{self, File};
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use walkdir::{DirEntry, WalkDir};
 
-/// Maximum number of files.
+/// Maximum number of YAML and JSON files.
 const FILES_MAX: usize = 20_000;
+/// Maximum size of another file that is searched for secrets and objects, in bytes.
+const OTHER_BYTES_MAX: u64 = 1 << 20;
 
 /// A file to check.
 #[derive(Debug)]
 pub struct Source {
     /// Its path, as the user would type it.
     pub name: String,
-    /// Its text, or why it has none.
-    pub text: Result<String, FileError>,
+    /// Its text, or what to report instead of checking it.
+    pub text: Result<String, Problem>,
 }
 
-/// Reads these files, and the YAML and JSON files in these folders. Hidden folders and links to folders are skipped.
+/// Reads these files, and the YAML and JSON files in these folders. Other entries of the folders are returned if they need a warning. Hidden
+/// folders are skipped.
 pub fn read(paths: &[PathBuf]) -> Result<Vec<Source>> {
-    let (mut files, mut seen) = (Vec::new(), HashSet::new());
+    let (mut files, mut others) = (Vec::new(), Vec::new());
     for path in paths {
         if !path.is_dir() {
             files.push(path.clone());
             continue;
         }
-        let is_visible =
-            |it: &DirEntry| it.depth() == 0 || !it.file_name().as_encoded_bytes().starts_with(b".");
-        for entry in WalkDir::new(path)
-            .sort_by_file_name()
-            .into_iter()
-            .filter_entry(is_visible)
-        {
-            files.extend(Some(entry?.into_path()).filter(|it| has_objects(it)));
+        for entry in walk(WalkDir::new(path)) {
+            let path = entry?.into_path();
+            if has_objects(&path) {
+                files.push(path);
+            } else {
+                others.push(path);
+            }
             ensure!(
                 files.len() <= FILES_MAX,
                 "there are more than {FILES_MAX} files; name the folder with Ichor's objects"
             );
         }
     }
-    files.retain(|it| seen.insert(it.canonicalize().unwrap_or_else(|_| it.clone())));
-    let sources = files.iter().map(|path| {
-        let bytes = input_bytes(path).with_context(|| format!("reading {}", name(path)))?;
-        // Unlike a single file, a folder may have files that SOPS has encrypted.
-        let text = file::decode(&bytes).map(|mut it| std::mem::take(&mut *it));
-        let name = name(path.strip_prefix(".").unwrap_or(path));
-        Ok(Source { name, text })
-    });
-    sources.collect()
+    let mut seen = HashSet::new();
+    files.retain(|it| seen.insert(canonical(it)));
+    let mut sources = Vec::new();
+    for path in &files {
+        let text = read_text(path).with_context(|| format!("reading {}", name(path)))?;
+        sources.push(source(path, text));
+    }
+    sources.extend(others.iter().filter_map(|it| inspect_other(it, &seen)));
+    Ok(sources)
+}
+
+fn walk(folder: WalkDir) -> impl Iterator<Item = walkdir::Result<DirEntry>> {
+    let is_entered =
+        |it: &DirEntry| it.depth() == 0 || !is_hidden(it.path()) || !it.path().is_dir();
+    folder
+        .sort_by_file_name()
+        .into_iter()
+        .filter_entry(is_entered)
+}
+
+fn source(path: &Path, text: Result<String, Problem>) -> Source {
+    let name = name(path.strip_prefix(".").unwrap_or(path));
+    Source { name, text }
+}
+
+/// A file that cannot be decoded is an error only if it may have objects of Ichor.
+fn read_text(path: &Path) -> io::Result<Result<String, Problem>> {
+    let bytes = input_bytes(path)?;
+    // Unlike a single file, a folder may have files that SOPS has encrypted.
+    let error = match file::decode(&bytes) {
+        Ok(mut text) => return Ok(Ok(std::mem::take(&mut *text))),
+        Err(error) => error,
+    };
+    let line = match error {
+        FileError::NotText { line } => line,
+        _ => 1,
+    };
+    let is_own = match error {
+        FileError::TooLarge => is_standard_input(path) || mentions_group(File::open(path)?)?,
+        _ => mentions_group(bytes.as_slice())?,
+    };
+    if is_own {
+        return Ok(Err(Problem::new(Severity::Error, line, error.to_string())));
+    }
+    let is_small = bytes.len() as u64 <= OTHER_BYTES_MAX;
+    let secret = is_small.then(|| skipped::find_secret(&String::from_utf8_lossy(&bytes)));
+    Ok(secret.flatten().map_or(Ok(String::new()), Err))
+}
+
+/// Searches a file of any size for Ichor's API group. Without its zeros, ASCII is the same in every encoding.
+fn mentions_group(mut file: impl Read) -> io::Result<bool> {
+    let mut window = Vec::new();
+    while file.by_ref().take(1 << 20).read_to_end(&mut window)? > 0 {
+        window.retain(|byte| *byte != 0);
+        if String::from_utf8_lossy(&window).contains(GROUP) {
+            return Ok(true);
+        }
+        window.drain(..window.len().saturating_sub(GROUP.len()));
+    }
+    Ok(false)
+}
+
+/// Returns a warning about an entry of a folder that is not checked, unless it is one of the files in `checked`.
+fn inspect_other(path: &Path, checked: &HashSet<PathBuf>) -> Option<Source> {
+    let warn =
+        |path: &Path, text: &str| source(path, Err(Problem::new(Severity::Warning, 1, text)));
+    let Ok(metadata) = fs::metadata(path) else {
+        let text = "this link leads nowhere, so nothing is checked; correct or remove it";
+        return (has_extension(path) && !is_hidden(path)).then(|| warn(path, text));
+    };
+    if metadata.is_dir() && path.is_symlink() {
+        let behind = walk(WalkDir::new(path).follow_links(true)).flatten();
+        let mut behind = behind.map(DirEntry::into_path);
+        let first = behind.find(|it| has_objects(it) && !checked.contains(&canonical(it)))?;
+        let text = format!(
+            "this file is not checked, because kubectl does not follow the link {}; add that folder to the paths",
+            name(path)
+        );
+        return Some(warn(&first, &text));
+    }
+    if !metadata.is_file() || metadata.len() > OTHER_BYTES_MAX || checked.contains(&canonical(path))
+    {
+        return None;
+    }
+    let text = file::decode(&fs::read(path).ok()?).ok()?;
+    let is_documentation = path.extension().is_some_and(|it| it == "md");
+    let object = || skipped::find_object(&text).filter(|_| !is_documentation);
+    let problem = skipped::find_secret(&text).or_else(object)?;
+    Some(source(path, Err(problem)))
+}
+
+fn canonical(path: &Path) -> PathBuf {
+    path.canonicalize().unwrap_or_else(|_| path.to_owned())
 }
 
 fn has_objects(path: &Path) -> bool {
+    has_extension(path) && !is_hidden(path) && path.is_file()
+}
+
+fn has_extension(path: &Path) -> bool {
     let extension = path.extension().unwrap_or_default();
     ["yaml", "yml", "json"]
         .iter()
         .any(|it| extension.eq_ignore_ascii_case(it))
-        && path.is_file()
+}
+
+fn is_hidden(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default();
+    name.as_encoded_bytes().starts_with(b".")
 }

@@ -5,15 +5,16 @@ mod document;
 mod files;
 mod machines;
 mod report;
+mod single;
+mod skipped;
 #[cfg(test)]
 mod tests;
 
 pub use files::{Source, read};
-pub use report::{Finding, Report, Severity};
+pub use report::{Finding, Problem, Report, Severity};
+pub use single::check_object;
 
 use anyhow::{Result, ensure};
-use document::Document;
-use ichor_certs::file::FileError;
 use ichor_core::discovery::DISCOVER_NOW;
 use ichor_core::schema::{Mistake, Schemas};
 use ichor_crds::{ABANDON, ADOPTED, BACKUP_NOW, GROUP, RETRY, VERSION};
@@ -77,83 +78,40 @@ pub async fn validate(sources: &[Source], settings: Settings) -> Result<Report> 
     Ok(report)
 }
 
-/// Returns Ichor's objects in a file, and warns about secrets among its other documents.
+/// Returns Ichor's objects in a file, and warns about its other documents.
 fn find_objects<'a>(source: &'a Source, report: &mut Report) -> Vec<Object<'a>> {
     let file = source.name.as_str();
     let text = match &source.text {
         Ok(text) => text,
-        Err(error) => {
-            let line = if let FileError::NotText { line } = error {
-                *line
-            } else {
-                1
-            };
-            report.add(Severity::Error, file, line, error.to_string());
+        Err(problem) => {
+            report.add(problem.severity, file, problem.line, &problem.text);
             return Vec::new();
         }
     };
+    if let Some(key) = skipped::find_private_key(text) {
+        report.add(key.severity, file, key.line, key.text);
+    }
     // A folder may also have templates and other files that are not YAML.
-    let unreadable = if text.contains(GROUP) {
-        Severity::Error
-    } else {
-        Severity::Warning
-    };
+    let is_own = text.contains(GROUP);
     let mut objects = Vec::new();
     for document in document::read(text) {
         match document {
-            Err(it) => report.add(unreadable, file, it.line, it.why),
-            Ok(document) => match skipped(&document) {
-                None => objects.push(Object {
-                    file,
-                    document,
-                    has_errors: false,
-                }),
-                Some("") => {}
-                Some(why) => report.add(Severity::Warning, file, document.line(""), why),
-            },
+            Err(it) if is_own => report.add(Severity::Error, file, it.line, it.why),
+            Err(it) if it.is_too_large => {}
+            Err(it) => report.add(Severity::Warning, file, it.line, it.why),
+            Ok(document) if skipped::is_checked(&document.value) => objects.push(Object {
+                file,
+                document,
+                has_errors: false,
+            }),
+            Ok(document) => {
+                if let Some(why) = skipped::warning(&document.value) {
+                    report.add(Severity::Warning, file, document.line(""), why);
+                }
+            }
         }
     }
     objects
-}
-
-/// Returns what to say about a document that is not checked, which is often nothing.
-fn skipped(document: &Document) -> Option<&'static str> {
-    let value = &document.value;
-    let version = value["apiVersion"].as_str().unwrap_or_default();
-    let group = version.split('/').next().filter(|it| it.contains('.'));
-    // Other projects have kinds with the same names.
-    let is_own = match group {
-        Some(group) => group
-            .split('.')
-            .any(|part| ["ichor", "maesh"].contains(&part)),
-        None => value["kind"]
-            .as_str()
-            .is_some_and(|it| it.starts_with("Talos") || it == "MachineReclaim"),
-    };
-    let mut contexts = value["contexts"]
-        .as_object()
-        .into_iter()
-        .flat_map(|it| it.values());
-    let has_keys = value["certs"]["os"]["key"].is_string()
-        || value["machine"]["token"].is_string()
-        || contexts.any(|it| it["key"].is_string());
-    let is_patch =
-        value["kind"].is_null() && (value["machine"].is_object() || value["cluster"].is_object());
-    let is_secret =
-        value["kind"] == "Secret" && (value["data"].is_object() || value["stringData"].is_object());
-    match (is_own, value.get("sops")) {
-        (true, None) => None,
-        (true, Some(_)) => {
-            Some("this object is encrypted, so it is not checked; encrypt only Secrets")
-        }
-        (false, None) if has_keys || is_secret => {
-            Some("these secrets are not encrypted; do not commit them like this")
-        }
-        (false, None) if is_patch => Some(
-            "this is a plain Talos patch, which has no effect and is not checked; make an object of it with ichor config patch --print",
-        ),
-        (false, _) => Some(""),
-    }
 }
 
 /// Applies the rules that need no other object. Returns the fields with errors.
@@ -248,7 +206,8 @@ async fn admit(
             report.about(Severity::Error, object, path, text);
         }
     }
-    answer.ok()
+    // The object has lost its wrong fields, so a warning may be about something that the file does not say.
+    answer.ok().filter(|_| wrong.is_empty())
 }
 
 async fn warn(

@@ -1,6 +1,6 @@
 //! The result of a validation.
 
-use super::document::Document;
+use super::document::{Document, RENDER_FIRST};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -24,6 +24,25 @@ pub struct Finding {
     pub severity: Severity,
     /// The object, the field, the cause and the remedy. It may have control characters.
     pub text: String,
+}
+
+/// A finding about a whole file or document.
+#[derive(Clone, Debug)]
+pub struct Problem {
+    pub(super) severity: Severity,
+    pub(super) line: usize,
+    pub(super) text: String,
+}
+
+impl Problem {
+    pub(super) fn new(severity: Severity, line: usize, text: impl Into<String>) -> Self {
+        let text = text.into();
+        Self {
+            severity,
+            line,
+            text,
+        }
+    }
 }
 
 /// What was checked and found.
@@ -102,6 +121,11 @@ impl Report {
         let (line, text) = within
             .flatten()
             .unwrap_or_else(|| (document.line(path), text.to_owned()));
+        let text = if severity == Severity::Error && document.has_template(path) {
+            format!("{text}. {RENDER_FIRST}")
+        } else {
+            text
+        };
         // kubectl's word for most errors of admission would read like a lack of rights.
         let text = text.strip_prefix("Forbidden: ").unwrap_or(&text);
         let called = object.value()["spec"]["hostname"]

@@ -87,9 +87,15 @@ async fn each_mistake_is_reported_at_its_line() {
     #[rustfmt::skip]
     let cases = [
         ("bootstrap", "bootstrap", &[][..]),
+        ("v1.13.5", "1.13.5", &[]),
+        ("v1.35.4", "1.35.4", &[]),
+        ("v1.13.5", "${TALOS}", &[("cluster:6 Error", "render the file first")]),
+        ("  bootstrap", "  certSANs:\n  - ${NAME}\n  bootstrap", &[("cluster:10 Error", "render the file first")]),
+        ("v1.13.5", "{{ .Values.talos }}", &[("cluster:6 Error", "render the file first")]),
+        ("  bootstrap: true", "{{- if .Values.new }}\n  bootstrap: true\n{{- end }}", &[("cluster:1", "render the file first")]),
         ("  patch", "  target:\n    machines:\n  patch", &[("patch:9 Error", "has no value")]),
         ("  role", "<<<<<<< HEAD\n  role", &[("machine:9 Error", "conflict marker")]),
-        ("servers: [time.example.com]", "{servers:hunter2}", &[("patch:11 Error", "time.servers:… (line 11)")]),
+        ("servers: [time.example.com]", "{servers:hunter2}", &[("patch:11 Error", "line 11: a key in braces has no value")]),
         ("---", "--- !!map", &[("patch:2 Error", "only a comment after ---")]),
         ("time:", "line 18446744073709551615:", &[("patch:8 Error", "not a field")]),
         ("ichor.maesh.dev/v1alpha1\nkind: TalosConfigPatch", "v1alpha1\nkind: TalosConfigPach", &[("patch:3 Error", "apiVersion"), ("patch:4 Error", "did you mean")]),
@@ -205,6 +211,246 @@ async fn other_files_are_skipped_and_secrets_are_named_but_not_shown() {
         let found = findings(&files(CLUSTER, MACHINE, other)).await;
         assert_found(&found, want);
         assert!(!found.concat().contains("hunter2"));
+    }
+}
+
+fn patch_as_json(name: &str) -> String {
+    let patch: Value =
+        serde_saphyr::from_str(&PATCH.replace("name: time", &format!("name: {name}")))
+            .expect("YAML");
+    patch.to_string()
+}
+
+#[tokio::test]
+async fn a_document_that_is_not_checked_gets_a_warning() {
+    let encrypted = "apiVersion: ENC[AES256_GCM,data:a,type:str]\nkind: ENC[AES256_GCM,data:b,type:str]\nsops: {mac: x}\n";
+    let patch = patch_as_json("a");
+    for (text, want) in [
+        (format!("{encrypted}spec: {{clusterRef: {{name: x}}}}"), Some("encrypt only Secrets")),
+        (format!("{encrypted}spec: {{secretsBundleRef: {{name: x}}}}"), Some("encrypt only Secrets")),
+        (r#"{"data": "ENC[AES256_GCM,data:a]", "sops": {}}"#.to_owned(), Some("encrypt only Secrets")),
+        (format!("{encrypted}stringData: {{bundle: x}}"), None),
+        (format!("[{patch}]"), Some("kubectl refuses objects in an array")),
+        (format!("- {patch}"), Some("kubectl refuses objects in an array")),
+        (format!("items: [{patch}]"), Some("is nested")),
+        ("healthChecks: [{apiVersion: ichor.maesh.dev/v1alpha1, kind: TalosCluster, name: prod}]".to_owned(), None),
+        ("Kind: TalosStorage\nspec: {clusterRef: {name: prod}}".to_owned(), Some("has no apiVersion")),
+        ("AGE-SECRET-KEY-1HUNTER2".to_owned(), Some("private key")),
+        ("users: [{user: {client-key-data: HUNTER2}}]".to_owned(), Some("not encrypted")),
+    ] {
+        let found = findings(&files(CLUSTER, MACHINE, &text)).await;
+        let want: Vec<_> = want.map(|it| ("patch:1 Warning", it)).into_iter().collect();
+        assert_found(&found, &want);
+        assert!(!found.concat().contains("HUNTER2"));
+    }
+}
+
+#[tokio::test]
+async fn json_objects_in_a_row_are_read_as_in_kubectl() {
+    let [one, two] = ["one", "two"].map(patch_as_json);
+    let wrong = two.replace("servers", "server");
+    for (text, objects, want) in [
+        (format!("{one}{two}"), 2, &[][..]),
+        (
+            format!("\n{one}\n\n\t{wrong}\n"),
+            2,
+            &[("patch:4 Error", "server")],
+        ),
+        (
+            format!("{one}\n---\n{wrong}\n"),
+            2,
+            &[("patch:3 Error", "server")],
+        ),
+        (
+            format!("{one}\n{two}\n---\n{PATCH}"),
+            2,
+            &[("patch:3 Error", "reads only JSON")],
+        ),
+        (
+            format!("{one}\n{two}\n{{\"kind\": "),
+            2,
+            &[("patch:3 Error", "reads only JSON")],
+        ),
+        (one.replace("machine:", r"# \ud83d\udc69\nmachine:"), 1, &[]),
+    ] {
+        let sources = files(CLUSTER, "", &text);
+        assert_found(&findings(&sources).await, want);
+        let report = validate(&sources, Settings::new("ichor-system")).await;
+        assert_eq!(report.expect("a report").objects, 1 + objects, "{text}");
+    }
+}
+
+#[tokio::test]
+async fn a_file_in_a_folder_is_named_only_if_it_matters() {
+    let latin1 = |text: &str| [b"# caf\xe9\n", text.as_bytes()].concat();
+    let huge = |end: &str| format!("{}{end}", " ".repeat(17 << 20)).into_bytes();
+    let talosconfig = "context: prod\ncontexts: {prod: {key: HUNTER2}}";
+    for (name, content, want) in [
+        (
+            "key.txt",
+            b"# created\nAGE-SECRET-KEY-1HUNTER2\n".to_vec(),
+            Some(("2 Warning", "private key")),
+        ),
+        (
+            "tls.key",
+            b"-----BEGIN PRIVATE KEY-----\nHUNTER2".to_vec(),
+            Some(("1 Warning", "private key")),
+        ),
+        (
+            "talosconfig",
+            talosconfig.into(),
+            Some(("1 Warning", "not encrypted")),
+        ),
+        (
+            ".talosconfig",
+            talosconfig.into(),
+            Some(("1 Warning", "not encrypted")),
+        ),
+        (
+            "time.yaml.tmpl",
+            PATCH.into(),
+            Some(("3 Warning", "is not checked")),
+        ),
+        (
+            ".time.yaml",
+            PATCH.into(),
+            Some(("3 Warning", "is not checked")),
+        ),
+        (
+            "README.md",
+            format!("AGE-SECRET-KEY-...\n{PATCH}").into(),
+            None,
+        ),
+        ("logo.png", b"\x89PNG\0\0".to_vec(), None),
+        ("other.yaml", latin1("a: b"), None),
+        (
+            "other.yaml",
+            latin1(talosconfig),
+            Some(("2 Warning", "not encrypted")),
+        ),
+        (
+            "time.yaml",
+            latin1(PATCH),
+            Some(("1 Error", "save it as UTF-8")),
+        ),
+        (
+            "long.json",
+            format!("[{}1]", "1,".repeat(300_000)).into(),
+            None,
+        ),
+        ("huge.json", huge("{}"), None),
+        (
+            "huge.json",
+            huge(&patch_as_json("a")),
+            Some(("1 Error", "larger than")),
+        ),
+    ] {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join(name);
+        std::fs::write(&path, content).expect("a file");
+        let found = findings(&read(&[folder.path().to_owned()]).expect("files")).await;
+        let want = want.map(|(start, part)| (format!("{}:{start}", path.display()), part));
+        let want: Vec<_> = want
+            .iter()
+            .map(|(start, part)| (start.as_str(), *part))
+            .collect();
+        assert_found(&found, &want);
+        assert!(!found.concat().contains("HUNTER2"));
+    }
+}
+
+#[cfg(unix)]
+#[tokio::test]
+async fn a_file_behind_a_link_is_checked_or_named() {
+    use std::os::unix::fs::symlink;
+    let root = tempfile::tempdir().expect("a folder");
+    let at = |path: &str| root.path().join(path);
+    for folder in ["prod", "common"] {
+        std::fs::create_dir(at(folder)).expect("a folder");
+    }
+    std::fs::write(at("prod/cluster.yaml"), CLUSTER).expect("a file");
+    std::fs::write(at("common/time.yaml"), PATCH.replace("servers", "server")).expect("a file");
+    symlink("../common", at("prod/shared")).expect("a link");
+    symlink(".", at("prod/loop")).expect("a link");
+    symlink("nowhere", at("prod/lost.yaml")).expect("a link");
+    let lost = ("", "prod/lost.yaml:1 Warning this link leads nowhere");
+
+    let found = findings(&read(&[at("prod"), at("prod/shared")]).expect("files")).await;
+    assert_found(&found, &[lost, ("", "prod/shared/time.yaml:11 Error")]);
+
+    std::fs::remove_file(at("prod/loop")).expect("the link");
+    let found = findings(&read(&[at("prod")]).expect("files")).await;
+    assert_found(
+        &found,
+        &[
+            lost,
+            (
+                "",
+                "prod/shared/time.yaml:1 Warning this file is not checked",
+            ),
+        ],
+    );
+}
+
+#[tokio::test]
+async fn new_spellings_are_accepted_in_every_kind() {
+    let window =
+        "  maintenanceWindows: [{schedule: '@weekly', duration: 1d}]\n  drain: {timeout: 1.5h}\n";
+    let objects = "apiVersion: ichor.maesh.dev/v1alpha1
+kind: TalosStorage
+metadata: {name: data}
+spec:
+  clusterRef: {name: prod}
+  volumes: [{name: data, diskSelector: {match: '!system_disk'}, minSize: 100Gi, maxSize: 1T}]
+";
+    let cluster = format!("{CLUSTER}{window}").replace(": v1.", ": 1.");
+    let report = validate(
+        &files(&cluster, MACHINE, objects),
+        Settings::new("ichor-system"),
+    )
+    .await;
+    let report = report.expect("a report");
+    assert!(
+        report.findings.is_empty() && report.rendered == 1,
+        "{report:#?}"
+    );
+}
+
+#[tokio::test]
+async fn a_client_side_dry_run_is_checked() {
+    let backup = "kind: TalosEtcdBackup
+metadata: {name: nightly}
+spec: {clusterRef: {name: prod}, schedule: '0 3 ? * 6#1', timeZone: UTC, retention: {maxAge: 30d}, destination: {volume: {claimName: nfs}}}";
+    let reclaim = "kind: MachineReclaim
+metadata: {generateName: reclaim-}
+spec: {address: 10.5.0.7, clusterRef: {name: prod}, clusterCredentials: true}";
+    for (text, want) in [
+        (backup.to_owned(), ""),
+        (
+            backup.replace("0 3 ? * 6#1", "2am"),
+            "spec.schedule: Invalid value: \"2am\": must have the five fields",
+        ),
+        (backup.replace("UTC", "Berlin"), "spec.timeZone"),
+        (backup.replace("30d", "30m"), "spec.retention.maxAge"),
+        (CLUSTER.to_owned(), ""),
+        (CLUSTER.replace("10.5.0.2", "127.0.0.2"), ""),
+        (CLUSTER.replace("https://", ""), "spec.endpoint"),
+        (
+            CLUSTER.replace("v1.35.4", "v1.29.0"),
+            "spec.kubernetesVersion",
+        ),
+        (reclaim.to_owned(), ""),
+        (reclaim.replace("10.5.0.7", "seven"), "spec.address"),
+    ] {
+        let mut object: Value = serde_saphyr::from_str(&text).expect("YAML");
+        object["apiVersion"] = json!("ichor.maesh.dev/v1alpha1");
+        object["metadata"]["namespace"] = json!("talos");
+        let error = check_object(&object).await.err().map(|it| it.to_string());
+        let error = error.unwrap_or_default();
+        assert!(
+            error.contains(want) && error.is_empty() == want.is_empty(),
+            "{text}: {error}"
+        );
     }
 }
 

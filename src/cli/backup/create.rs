@@ -4,6 +4,7 @@ use crate::actions::backup::{Url, find_backup, request_snapshot, requested_snaps
 use crate::actions::cluster::find_cluster;
 use crate::actions::object;
 use crate::actions::text::ichor_command;
+use crate::actions::validate::check_object;
 use crate::cli::connect::KubeArgs;
 use crate::cli::dry_run::DryRun;
 use crate::cli::outcome::Outcome;
@@ -11,6 +12,7 @@ use crate::cli::output::{self, OutputFormat, resource_name};
 use crate::cli::screen::{Label, Line, Screen};
 use crate::runtime::{duration, file, names};
 use anyhow::{Context as _, Result, ensure};
+use ichor_core::time::format_duration;
 use ichor_crds::{
     BackupDestination, BackupEncryption, BackupRetention, LocalReference, S3Destination,
     TalosEtcdBackup, TalosEtcdBackupSpec, VolumeDestination,
@@ -56,7 +58,7 @@ pub struct CreateArgs {
     /// Store the snapshots unencrypted, and without the secrets bundle.
     #[arg(long, conflicts_with = "recipient")]
     no_encryption: bool,
-    /// Schedule in the five fields of cron.
+    /// Schedule in the five fields of cron, or another form of a CronJob, such as @daily.
     #[arg(long, value_name = "CRON", default_value = "0 3 * * *")]
     schedule: String,
     /// Time zone of the schedule, such as Europe/Berlin [default: UTC].
@@ -66,9 +68,9 @@ pub struct CreateArgs {
     #[arg(long, value_name = "NUMBER", default_value_t = 30, value_parser = clap::value_parser!(i32).range(1..=500))]
     keep: i32,
     /// Also keep all snapshots up to this age, such as 90d.
-    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse_seconds)]
     max_age: Option<Duration>,
-    /// Only print the backup (client), or let the API server check it (server).
+    /// Only check and print the backup (client), or let the API server check it (server).
     #[arg(long, value_enum, value_name = "none|client|server", hide_possible_values = true, default_value_t = DryRun::None)]
     dry_run: DryRun,
     /// Print the backup as an object, for example for Git; all other output goes to standard error.
@@ -143,9 +145,7 @@ impl CreateArgs {
             .iter()
             .map(|it| it.trim().to_owned())
             .collect();
-        let max_age = self
-            .max_age
-            .map(|it| format!("{}h", it.as_secs().div_ceil(3600)));
+        let max_age = self.max_age.map(format_duration);
         let spec = TalosEtcdBackupSpec {
             cluster_ref: LocalReference::new(cluster),
             schedule: self.schedule.clone(),
@@ -175,7 +175,9 @@ pub async fn create(args: &CreateArgs) -> Result<Outcome> {
         )])?),
     };
     if args.dry_run == DryRun::Client {
-        report(&args.backup(args.cluster.as_deref().unwrap_or_default())?)?;
+        let backup = args.backup(args.cluster.as_deref().unwrap_or_default())?;
+        check_object(&backup).await?;
+        report(&backup)?;
         return Ok(Outcome::Done);
     }
     let client = kube.client().await?;
@@ -229,4 +231,41 @@ async fn snapshot(
     };
     screen.print(&[Line::step(Label::Done, format!("stored {}", taken?.name))])?;
     Ok(Outcome::Done)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::Parser;
+
+    #[derive(Parser)]
+    struct Command {
+        #[command(flatten)]
+        args: CreateArgs,
+    }
+
+    fn parse(flags: &str) -> CreateArgs {
+        let line = format!(
+            "create nightly --cluster prod --claim nfs --no-encryption --dry-run=client {flags}"
+        );
+        Command::parse_from(line.split(' ')).args
+    }
+
+    #[test]
+    fn the_maximum_age_is_not_rounded() {
+        let backup = parse("--max-age 90m").backup("prod").expect("a backup");
+        let age = backup.spec.retention.and_then(|it| it.max_age);
+        assert_eq!(age.as_deref(), Some("1h30m"));
+    }
+
+    #[tokio::test]
+    async fn a_client_side_dry_run_refuses_wrong_flags() {
+        for (flags, field) in [
+            ("--schedule 2am", "spec.schedule"),
+            ("--max-age 30m", "spec.retention.maxAge"),
+        ] {
+            let error = create(&parse(flags)).await.expect_err(flags);
+            assert!(error.to_string().contains(field), "{error}");
+        }
+    }
 }

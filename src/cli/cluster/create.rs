@@ -5,6 +5,7 @@ use crate::actions::bundle::{CONTENT, bundle_secret};
 use crate::actions::cluster::{create_cluster, refuse_existing};
 use crate::actions::object;
 use crate::actions::text::ichor_command;
+use crate::actions::validate::check_object;
 use crate::cli::creation::not_created;
 use crate::cli::dry_run::DryRun;
 use crate::cli::interrupt::Interrupts;
@@ -24,7 +25,9 @@ pub async fn create(args: &CreateArgs) -> anyhow::Result<Outcome> {
     args.settings.check()?;
     if args.dry_run == DryRun::Client {
         let secret = new_secret(args)?;
-        return report(args, &secret, &args.cluster(&secret));
+        let cluster = args.cluster(&secret);
+        check_object(&cluster).await?;
+        return report(args, &secret, &cluster);
     }
     let (client, namespace) = (args.kube.client().await?, args.kube.namespace());
     refuse_existing(&client, namespace, &args.name).await?;

@@ -1,0 +1,135 @@
+//! Decides which documents are checked, and what to say about the other documents and files.
+
+use super::document;
+use super::report::{Problem, Severity};
+use ichor_crds::GROUP;
+use serde_json::Value;
+
+const NOT_ENCRYPTED: &str = "these secrets are not encrypted; do not commit them like this";
+
+/// Whether a document is an object of Ichor that can be checked.
+pub(super) fn is_checked(value: &Value) -> bool {
+    is_own(value) && value.get("sops").is_none()
+}
+
+/// Returns the warning about a document that is not checked.
+pub(super) fn warning(value: &Value) -> Option<&'static str> {
+    if value.get("sops").is_some() {
+        // SOPS encrypts only values. A file that it treats as binary becomes one value.
+        let is_opaque = value["kind"].is_null() && value["data"].is_string();
+        let is_object =
+            |it: &Value| is_own(it) || (is_encrypted(&it["apiVersion"]) && has_own_spec(it));
+        return (is_opaque || contains(value, &is_object))
+            .then_some("this object is encrypted, so it is not checked; encrypt only Secrets");
+    }
+    if has_secrets(value) {
+        return Some(NOT_ENCRYPTED);
+    }
+    if contains(value, &|it| is_own(it) && it["spec"].is_object()) {
+        return Some(if value.is_array() {
+            "kubectl refuses objects in an array, and they are not checked; separate them with ---, or make them the items of a List"
+        } else {
+            "an object of Ichor is nested in this document, so it is not checked; make it a document, or check the rendered output"
+        });
+    }
+    if value["apiVersion"].is_null() && has_own_spec(value) {
+        return Some(
+            "this object has no apiVersion, so it is not checked; add apiVersion and kind",
+        );
+    }
+    let is_patch =
+        value["kind"].is_null() && (value["machine"].is_object() || value["cluster"].is_object());
+    is_patch.then_some(
+        "this is a plain Talos patch, which has no effect and is not checked; make an object of it with ichor config patch --print",
+    )
+}
+
+/// Finds a secret in a file that is not checked.
+pub(super) fn find_secret(text: &str) -> Option<Problem> {
+    let in_document = || {
+        let document = document::read(text)
+            .flatten()
+            .find(|it| has_secrets(&it.value))?;
+        Some(Problem::new(
+            Severity::Warning,
+            document.line(""),
+            NOT_ENCRYPTED,
+        ))
+    };
+    find_private_key(text).or_else(in_document)
+}
+
+/// Finds an identity of age, or a file of PEM with a private key.
+pub(super) fn find_private_key(text: &str) -> Option<Problem> {
+    let index = text.lines().position(|line| {
+        let mut identities = line.split("AGE-SECRET-KEY-").skip(1);
+        identities.any(|rest| rest.starts_with(|it: char| it.is_ascii_alphanumeric()))
+            || (line.starts_with("-----BEGIN ")
+                && line.contains("PRIVATE KEY")
+                && !line.contains("ENCRYPTED"))
+    })?;
+    let text = "this private key is not encrypted; keep it outside the repository";
+    Some(Problem::new(Severity::Warning, index + 1, text))
+}
+
+/// Finds an object of Ichor in a file that is not checked because of its name.
+pub(super) fn find_object(text: &str) -> Option<Problem> {
+    let index = text.lines().position(|line| {
+        let is_version = line
+            .trim_start_matches([' ', '\t', '{', '"'])
+            .starts_with("apiVersion");
+        is_version && line.contains(GROUP)
+    })?;
+    let text = "this file is not checked, because it is hidden, or its name does not end with .yaml, .yml or .json; rename it, or add it to the paths";
+    Some(Problem::new(Severity::Warning, index + 1, text))
+}
+
+fn is_own(value: &Value) -> bool {
+    let version = value["apiVersion"].as_str().unwrap_or_default();
+    let group = version.split('/').next().filter(|it| it.contains('.'));
+    // Other projects have kinds with the same names.
+    match group {
+        Some(group) => group
+            .split('.')
+            .any(|part| ["ichor", "maesh"].contains(&part)),
+        None => value["kind"]
+            .as_str()
+            .is_some_and(|it| it.starts_with("Talos") || it == "MachineReclaim"),
+    }
+}
+
+/// Whether the spec has a field by which one of Ichor's kinds names its cluster or its secrets.
+fn has_own_spec(value: &Value) -> bool {
+    let fields = ["clusterRef", "secretsBundleRef", "credentialSecretRef"];
+    fields.iter().any(|it| value["spec"].get(it).is_some())
+}
+
+fn is_encrypted(value: &Value) -> bool {
+    value.as_str().is_some_and(|it| it.starts_with("ENC["))
+}
+
+/// Recognises a Secret, a secrets bundle, a machine configuration, a talosconfig and a kubeconfig, unless SOPS has encrypted them.
+fn has_secrets(value: &Value) -> bool {
+    let mut contexts = value["contexts"]
+        .as_object()
+        .into_iter()
+        .flat_map(|it| it.values());
+    let mut users = value["users"].as_array().into_iter().flatten();
+    let is_secret =
+        value["kind"] == "Secret" && (value["data"].is_object() || value["stringData"].is_object());
+    let has_keys = value["certs"]["os"]["key"].is_string()
+        || value["machine"]["token"].is_string()
+        || contexts.any(|it| it["key"].is_string())
+        || users
+            .any(|it| it["user"]["client-key-data"].is_string() || it["user"]["token"].is_string());
+    (is_secret || has_keys) && value.get("sops").is_none()
+}
+
+/// Whether the value, or one inside it, passes the test. The parser has limited the depth.
+fn contains(value: &Value, test: &impl Fn(&Value) -> bool) -> bool {
+    match value {
+        Value::Array(items) => items.iter().any(|it| contains(it, test)),
+        Value::Object(fields) => test(value) || fields.values().any(|it| contains(it, test)),
+        _ => false,
+    }
+}
