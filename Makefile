@@ -153,11 +153,13 @@ acceptance-simulated:
 
 MUSL := $(shell uname -m)-unknown-linux-musl
 PLATFORM := linux-$(subst x86_64,amd64,$(subst aarch64,arm64,$(shell uname -m)))
-.PHONY: dist
-dist: page ## Build the release for this machine's architecture in target/dist: archive, image, chart, install.yaml (IMAGE=REGISTRY/ichor)
-	@scripts/tools cargo go musl-gcc readelf
+.PHONY: dist static
+static: page
+	@scripts/tools cargo musl-gcc
 	@rustup target list --installed | grep -x $(MUSL) >/dev/null || rustup target add $(MUSL)
 	@cargo build --locked --release -p ichor --target $(MUSL)
+dist: static ## Build the release for this machine's architecture in target/dist: archive, image, chart, install.yaml (IMAGE=REGISTRY/ichor)
+	@scripts/tools go readelf
 	@$(GO) scripts/kubernetes target/go kubectl
 	@$(GO) scripts/go-build helm
 	@scripts/dist $(PLATFORM)="$${CARGO_TARGET_DIR:-target}/$(MUSL)/release/ichor"
