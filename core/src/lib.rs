@@ -32,6 +32,7 @@ pub mod node_settings;
 mod notice;
 pub mod operation;
 pub mod operations;
+pub mod overview;
 mod parsed;
 pub mod patch_text;
 pub mod patches;

@@ -67,6 +67,16 @@ pub fn is_running(machine: &TalosMachine) -> bool {
     is_ready(machine) || (has_joined(machine) && stage == Some("running") && is_outdated())
 }
 
+/// Whether the machine does not answer, although Ichor is neither installing nor rebooting it.
+pub(crate) fn is_silent(machine: &TalosMachine) -> bool {
+    let reasons = [
+        reason::CURRENT_CONFIG_UNAVAILABLE,
+        reason::TALOS_CONNECT_FAILED,
+        reason::IDENTITY_MISMATCH,
+    ];
+    ready(machine).is_some_and(|it| reasons.contains(&it.reason.as_str()))
+}
+
 /// Returns the condition `Ready`. A machine without one was never reconciled, or its status was lost.
 pub(crate) fn ready(machine: &TalosMachine) -> Option<&Condition> {
     let mut conditions = machine.status.as_ref()?.conditions.iter();

@@ -124,6 +124,8 @@ pub const ADOPTED: &str = "ichor.maesh.dev/adopted";
 pub const AUTOMATIC: &str = "ichor.maesh.dev/automatic";
 /// Annotation that requests a snapshot.
 pub const BACKUP_NOW: &str = "ichor.maesh.dev/backup-now";
+/// Annotation of a TalosCluster whose etcd another tool backs up. With the value `true`, `ichor status` and the page ask for no backup.
+pub const EXTERNAL_BACKUP: &str = "ichor.maesh.dev/external-backup";
 /// The only valid value of [`ABANDON`], [`RETRY`], [`BACKUP_NOW`] and [`COPIED`].
 pub const YES: &str = "true";
 /// Type of a Secret with a talosconfig [caller-must-read-secret].

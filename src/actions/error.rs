@@ -90,6 +90,15 @@ impl ActionError {
     }
 }
 
+/// Explains the error of an API server that cannot reach Ichor's webhook; `None` for other errors.
+pub fn explain_silent_webhook(message: &str) -> Option<String> {
+    let (_, cause) = message.split_once("failed calling webhook \"")?;
+    let (name, cause) = cause.split_once("\": ")?;
+    name.ends_with("ichor.maesh.dev").then(|| {
+        format!("Ichor's webhook does not answer, so this request was not stored ({cause}). To see whether the controller runs: ichor status")
+    })
+}
+
 /// Runs one request with a time limit, because an API server may accept connections and never answer.
 pub async fn bounded<T>(
     action: &'static str,

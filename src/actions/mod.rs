@@ -26,6 +26,7 @@ pub mod init;
 pub mod inspection;
 pub mod object;
 pub mod operation;
+pub mod overview;
 pub mod plan;
 pub mod reclaim;
 pub mod register;

@@ -1,6 +1,6 @@
 //! Formats errors like kubectl, because people and scripts know its format.
 
-use crate::actions::error::ActionError;
+use crate::actions::error::{ActionError, explain_silent_webhook};
 use crate::runtime::api_server::{describe_auth, describe_proxy};
 use ichor_crds::text::escape_lines;
 use kube::client::AuthError;
@@ -46,6 +46,9 @@ fn as_kubectl(error: &anyhow::Error) -> String {
 
 /// Formats an error response of the API server.
 fn render_status(status: &Status) -> String {
+    if let Some(text) = explain_silent_webhook(&status.message) {
+        return format!("error: {text}");
+    }
     match status.reason.as_str() {
         // Only the answer about a missing object has this reason. Here, the API server does not know the kind.
         reason if status.code == 404 && reason != "NotFound" => {
@@ -104,6 +107,11 @@ mod tests {
     #[test]
     fn errors_are_formatted_like_in_kubectl() {
         for (status, want) in [
+            (
+                json!({"status": "Failure", "code": 500, "reason": "InternalError",
+                    "message": "Internal error occurred: failed calling webhook \"m.ichor.maesh.dev\": no endpoints available"}),
+                "error: Ichor's webhook does not answer, so this request was not stored (no endpoints available). To see whether the controller runs: ichor status",
+            ),
             (
                 json!({"status": "Failure", "code": 403, "reason": "Forbidden", "message": "admission webhook \"w\" denied the request: no"}),
                 "Error from server (Forbidden): admission webhook \"w\" denied the request: no",

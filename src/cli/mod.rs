@@ -26,6 +26,7 @@ mod reclaim;
 pub mod reference;
 mod screen;
 mod secret;
+mod status;
 mod ui;
 mod upgrade;
 mod warnings;
@@ -61,6 +62,9 @@ pub enum Command {
     /// Let Ichor manage a cluster that already runs.
     #[command(long_about = adopt::LONG_ABOUT)]
     Adopt(Box<adopt::AdoptArgs>),
+    /// Show what is broken, what waits for a person, and what is in progress.
+    #[command(long_about = status::LONG_ABOUT)]
+    Status(status::StatusArgs),
     /// Create clusters, show their state, reboot them, and shut them down.
     #[command(subcommand)]
     Cluster(Box<ClusterCommand>),
@@ -188,6 +192,7 @@ fn execute(command: Command) -> ExitCode {
         Command::Webhook(args) => controller::webhook(&args),
         Command::Completion(args) => completion::main(&args),
         Command::Adopt(args) => exit_code(block_on(adopt::run(&args))),
+        Command::Status(args) => exit_code(block_on(status::run(&args))),
         Command::Cluster(command) => exit_code(match *command {
             ClusterCommand::Create(args) => block_on(cluster::create(&args)),
             ClusterCommand::List(args) => block_on(objects::list_clusters(&args)),

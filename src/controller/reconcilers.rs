@@ -8,6 +8,7 @@ use crate::kit::events::Events;
 use crate::kit::{Manager, Stores};
 use crate::runtime::metrics::Metrics;
 use crate::runtime::supervisor::Supervisor;
+use ichor_core::overview::LEADER_LEASE;
 use kube::Client;
 use prometheus_client::registry::Registry;
 use std::sync::Arc;
@@ -15,8 +16,6 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-/// Name of the leader's Lease.
-pub(super) const LEADER_LEASE: &str = "ichor-controller";
 /// Time that tasks have to finish; less than the grace period of the Deployment.
 pub(super) const GRACE: Duration = Duration::from_secs(45);
 

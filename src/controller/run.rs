@@ -1,6 +1,6 @@
 //! Starts the tasks that every replica runs. `reconcilers` starts those that only the leader runs.
 
-use crate::controller::reconcilers::{GRACE, LEADER_LEASE, ReconcilerMetrics, Reconcilers};
+use crate::controller::reconcilers::{GRACE, ReconcilerMetrics, Reconcilers};
 use crate::controller::services::Settings;
 use crate::controller::serving::{self, Certificates, Webhook};
 use crate::controller::{ControllerArgs, WebhookArgs};
@@ -16,6 +16,7 @@ use crate::runtime::{api_server, lease, shutdown};
 use anyhow::Context as _;
 use http::HeaderValue;
 use http::header::USER_AGENT;
+use ichor_core::overview::LEADER_LEASE;
 use kube::{Api, Client, Config};
 use prometheus_client::registry::Registry;
 use std::net::SocketAddr;

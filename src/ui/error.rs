@@ -2,7 +2,7 @@
 
 use crate::actions::config::StoreError;
 use crate::actions::creation::{Fate, NotCreated};
-use crate::actions::error::ActionError;
+use crate::actions::error::{ActionError, explain_silent_webhook};
 use crate::runtime::api_server::describe_auth;
 use connectrpc::{ConnectError, ErrorCode};
 use ichor_crds::text::escape_lines;
@@ -67,6 +67,9 @@ fn of_request(error: &kube::Error) -> (ErrorCode, String) {
             format!("The Kubernetes API server does not answer: {cause}"),
         );
     };
+    if let Some(text) = explain_silent_webhook(&status.message) {
+        return (ErrorCode::Unavailable, text);
+    }
     let code = match status.code {
         401 => {
             let text = "The Kubernetes API server does not accept your credentials. They may have expired.";

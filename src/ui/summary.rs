@@ -1,20 +1,23 @@
 //! The little that lists show of each object. Hidden characters are escaped, because texts come from machines and other users.
 
 use super::dialog::facts;
-use crate::actions::conditions::{find, if_true};
 use crate::actions::inspection::{InspectionView, role_name};
+use crate::actions::overview::{
+    assess_access, assess_backup, assess_operation, assess_patch, assess_reclaim,
+};
 use crate::actions::rows::visible;
-use crate::actions::{backup, operation, reclaim, view};
+use crate::actions::{backup, operation};
 use crate::runtime::clock;
 use ichor_api::{self as api, Health, Objects};
 use ichor_core::access;
-use ichor_crds::conditions::{BOOTSTRAP_LOST, READY, STALE};
+use ichor_core::overview::{Assessment, Inventory, Item, Level, awaits_approval};
 use ichor_crds::text::escape_lines;
 use ichor_crds::{
-    Approval, MachineReclaim, REQUESTED_BY, ReclaimPhase, TalosAccessRequest, TalosCluster,
-    TalosConfigPatch, TalosMachine, TalosOperation,
+    MachineReclaim, REQUESTED_BY, TalosAccessRequest, TalosCluster, TalosConfigPatch, TalosMachine,
+    TalosOperation,
 };
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 
 /// The summary of one object.
@@ -27,6 +30,7 @@ pub enum Summary {
     Patch(api::Patch),
     AccessRequest(api::AccessRequest),
     Backup(api::Backup),
+    Overview(api::Overview),
     /// The user may not read this kind.
     Forbidden(String),
 }
@@ -41,6 +45,7 @@ impl Summary {
             Self::Patch(it) => all.patches.push(it),
             Self::AccessRequest(it) => all.access_requests.push(it),
             Self::Backup(it) => all.backups.push(it),
+            Self::Overview(it) => all.overview = it.into(),
             Self::Forbidden(kind) => all.forbidden.push(kind),
         }
     }
@@ -63,33 +68,53 @@ fn named(value: impl serde::Serialize) -> String {
         .to_owned()
 }
 
-fn state(health: Health, reason: &str, message: &str) -> api::State {
+pub fn state(assessment: &Assessment) -> api::State {
+    let health = match assessment.level {
+        Level::Broken => Health::Failed,
+        Level::NotKnown => Health::NotKnown,
+        Level::Waiting => Health::Waiting,
+        Level::PoweredOff => Health::PoweredOff,
+        Level::InProgress => Health::Working,
+        Level::Working => Health::Good,
+        Level::Inactive => Health::Inactive,
+    };
+    // The page shows a message as a note, and offers a button in place of the command for an approval.
+    let is_plain = ["Ready", "AwaitsApproval"].contains(&assessment.reason.as_str());
     api::State {
         health: health.into(),
-        reason: visible(reason),
-        message: escape_lines(message).into_owned(),
+        reason: visible(&assessment.reason),
+        message: if is_plain {
+            String::new()
+        } else {
+            escape_lines(&assessment.message).into_owned()
+        },
         ..api::State::default()
     }
 }
 
-fn readiness(conditions: &[Condition]) -> api::State {
-    let message =
-        find(conditions, READY).map_or("Ichor has not reported anything yet", |it| &it.message);
-    match view::State::of(conditions) {
-        view::State::Ready => state(Health::Good, READY, ""),
-        view::State::Unknown => state(Health::Working, "Unknown", message),
-        view::State::Trying(reason) => state(Health::Working, reason, message),
-        view::State::Waiting(reason) => state(Health::Failed, reason, message),
-    }
+pub fn overview(inventory: &Inventory, now: Timestamp) -> Summary {
+    let item = |item: Item| api::Item {
+        kind: item.kind.to_owned(),
+        name: match item.names.as_slice() {
+            [name] => name.clone(),
+            _ => String::new(),
+        },
+        cluster: visible(&item.cluster),
+        subject: visible(&item.subject),
+        state: state(&item.assessment).into(),
+        ..api::Item::default()
+    };
+    Summary::Overview(api::Overview {
+        controller: state(&inventory.controller).into(),
+        items: inventory.items(now).into_iter().map(item).collect(),
+        ..api::Overview::default()
+    })
 }
 
+/// Its state depends on other objects, so the mirror adds it.
 pub fn cluster(cluster: &TalosCluster) -> Summary {
-    let conditions = cluster.status.as_ref().map_or(&[][..], |it| &it.conditions);
-    let lost = if_true(conditions, BOOTSTRAP_LOST)
-        .map(|it| state(Health::Failed, BOOTSTRAP_LOST, &it.message));
     Summary::Cluster(api::Cluster {
         name: cluster.name_any(),
-        state: lost.unwrap_or_else(|| readiness(conditions)).into(),
         endpoint: visible(&cluster.spec.endpoint),
         talos_version: visible(&cluster.spec.talos_version),
         kubernetes_version: visible(&cluster.spec.kubernetes_version),
@@ -98,20 +123,12 @@ pub fn cluster(cluster: &TalosCluster) -> Summary {
     })
 }
 
+/// Its state depends on other objects, so the mirror adds it.
 pub fn machine(machine: &TalosMachine) -> Summary {
     let (spec, none) = (&machine.spec, ichor_crds::TalosMachineStatus::default());
     let status = machine.status.as_ref().unwrap_or(&none);
-    let is_new = status.maintenance_fingerprint.is_some()
-        && status.maintenance_fingerprint != spec.maintenance_fingerprint;
-    let awaits_approval = spec.approval == Approval::Pending || machine.is_approved() && is_new;
-    let state = match spec.approval {
-        Approval::Rejected => state(Health::Inactive, "Rejected", ""),
-        _ if awaits_approval => state(Health::Waiting, "AwaitsApproval", ""),
-        _ => readiness(&status.conditions),
-    };
     Summary::Machine(api::Machine {
         name: machine.name_any(),
-        state: state.into(),
         hostname: text(spec.hostname.as_ref().or(status.node_name.as_ref())),
         cluster: text(spec.cluster_ref.as_ref().map(|it| &it.name)),
         role: spec.role.map(role_name).unwrap_or_default().to_owned(),
@@ -119,27 +136,21 @@ pub fn machine(machine: &TalosMachine) -> Summary {
         address: visible(machine.dial_endpoint().unwrap_or_default()),
         talos_version: text(status.talos_version.as_ref()),
         kubernetes_version: text(status.kubernetes_version.as_ref()),
-        awaits_approval,
+        awaits_approval: awaits_approval(machine),
         awaits_acceptance: !status.awaiting_acceptance.is_empty(),
         ..api::Machine::default()
     })
 }
 
 pub fn operation(operation: &TalosOperation) -> Summary {
-    use operation::State;
     let status = operation.status.clone().unwrap_or_default();
-    let (phase, message) = (
-        named(status.phase),
-        operation::message(operation).unwrap_or_default(),
-    );
-    let state = match State::of(operation) {
-        State::Working if phase == "Paused" => state(Health::Working, "Waiting", message),
-        State::Working => state(Health::Working, &phase, message),
-        State::ShutDown | State::Paused => state(Health::Waiting, &phase, message),
-        State::Failed(why) => state(Health::Failed, "Failed", why),
-        other @ State::Copied => state(Health::Inactive, "NotCarriedOut", &other.next(operation)),
-        State::Completed => state(Health::Good, &phase, message),
-    };
+    let stages = operation::stages(operation)
+        .into_iter()
+        .map(|it| api::Stage {
+            title: it.title,
+            phase: named(it.phase),
+            ..api::Stage::default()
+        });
     let machines = status.machines.iter().map(|it| api::OperationMachine {
         name: it.name.clone(),
         hostname: text(it.hostname.as_ref()),
@@ -153,11 +164,14 @@ pub fn operation(operation: &TalosOperation) -> Summary {
     });
     Summary::Operation(api::Operation {
         name: operation.name_any(),
-        state: state.into(),
+        state: state(&assess_operation(operation)).into(),
         cluster: operation.spec.cluster_ref.name.clone(),
         kind: named(operation.spec.kind),
         subject: text(operation::about(operation)),
-        phase,
+        phase: named(status.phase),
+        stages: stages.collect(),
+        start_time: time(status.started_at.as_ref()),
+        end_time: time(status.completed_at.as_ref()),
         stage: text(status.stage.as_ref()),
         paused: operation.spec.paused == Some(true),
         failure_reason: visible(operation::failure(operation).unwrap_or_default()),
@@ -170,19 +184,6 @@ pub fn operation(operation: &TalosOperation) -> Summary {
 
 pub fn backup(object: &ichor_crds::TalosEtcdBackup) -> Summary {
     let (spec, status) = (&object.spec, object.status.clone().unwrap_or_default());
-    let state = match (
-        find(&status.conditions, READY),
-        if_true(&status.conditions, STALE),
-    ) {
-        (Some(ready), _) if ready.status != "True" => {
-            state(Health::Failed, &ready.reason, &ready.message)
-        }
-        (_, Some(stale)) => state(Health::Failed, STALE, &stale.message),
-        (Some(ready), _) if spec.suspend == Some(true) => {
-            state(Health::Inactive, &ready.reason, "")
-        }
-        _ => readiness(&status.conditions),
-    };
     let bucket = spec
         .destination
         .s3
@@ -206,7 +207,7 @@ pub fn backup(object: &ichor_crds::TalosEtcdBackup) -> Summary {
     });
     Summary::Backup(api::Backup {
         name: object.name_any(),
-        state: state.into(),
+        state: state(&assess_backup(object)).into(),
         cluster: spec.cluster_ref.name.clone(),
         schedule: visible(&format!(
             "{} ({})",
@@ -228,19 +229,6 @@ pub fn backup(object: &ichor_crds::TalosEtcdBackup) -> Summary {
 
 pub fn reclaim(request: &MachineReclaim) -> Summary {
     let status = request.status.clone().unwrap_or_default();
-    let health = match reclaim::next(request) {
-        reclaim::Next::Wait => Health::Working,
-        reclaim::Next::Ask => Health::Waiting,
-        reclaim::Next::End(ReclaimPhase::Done) => Health::Good,
-        reclaim::Next::End(_) => Health::Failed,
-    };
-    let waits = if_true(&status.conditions, ichor_crds::conditions::WAITING)
-        .filter(|_| health == Health::Working);
-    let message = status
-        .result
-        .as_deref()
-        .or(reclaim::objection(request))
-        .or(waits.map(|it| it.message.as_str()));
     let inspection = status.inspection.as_ref().map(|it| {
         let view = InspectionView::of(it, status.phase);
         api::ReclaimInspection {
@@ -254,7 +242,7 @@ pub fn reclaim(request: &MachineReclaim) -> Summary {
     });
     Summary::Reclaim(api::Reclaim {
         name: request.name_any(),
-        state: state(health, &named(status.phase), message.unwrap_or_default()).into(),
+        state: state(&assess_reclaim(request)).into(),
         address: visible(&request.spec.address),
         cluster: text(request.spec.cluster_ref.as_ref().map(|it| &it.name)),
         phase: named(status.phase),
@@ -275,7 +263,7 @@ pub fn patch(patch: &TalosConfigPatch) -> api::Patch {
         .collect();
     api::Patch {
         name: patch.name_any(),
-        state: readiness(&status.conditions).into(),
+        state: state(&assess_patch(patch)).into(),
         cluster: spec.cluster_ref.name.clone(),
         target: visible(&ichor_core::text::listed(&target)),
         priority: spec.priority,
@@ -287,16 +275,9 @@ pub fn patch(patch: &TalosConfigPatch) -> api::Patch {
 }
 
 pub fn access_request(request: &TalosAccessRequest) -> Summary {
-    let state = match access::state(request, clock::now()) {
-        access::State::Pending(_) => state(Health::Waiting, "Pending", ""),
-        access::State::Approved(_) => state(Health::Working, "Approved", ""),
-        access::State::Blocked(reason, why) => state(Health::Working, reason, &why),
-        access::State::Issued(end) => state(Health::Good, "Issued", &format!("valid until {end}")),
-        access::State::Ended(reason, why) => state(Health::Inactive, reason, &why),
-    };
     Summary::AccessRequest(api::AccessRequest {
         name: request.name_any(),
-        state: state.into(),
+        state: state(&assess_access(request, clock::now())).into(),
         cluster: request.spec.cluster_ref.name.clone(),
         requester: visible(access::requester(request)),
         role: request.spec.role.as_str().to_owned(),

@@ -17,6 +17,7 @@ mod operations;
 mod plugins;
 mod running;
 mod saved;
+mod status;
 mod stopped;
 mod story;
 mod talosconfig;

@@ -97,7 +97,8 @@ async fn check_outputs(cluster: &NewCluster, machine: &str) -> Result<()> {
     let (_, metrics) = ground.controller.get("/metrics").await?;
     let machine = cluster.machines.get(machine).await?;
     let admin = ground.plane.client().await?;
-    let shown = machine_view_with_change(&admin, &machine).await;
+    let state = ichor::actions::overview::assess_alone(&machine);
+    let shown = machine_view_with_change(&admin, &machine, &state).await;
     let shown = shown.lines().join("\n");
     for (place, text) in [
         ("statuses and Events", &objects),
@@ -114,7 +115,7 @@ async fn check_outputs(cluster: &NewCluster, machine: &str) -> Result<()> {
     ensure!(shown.contains(setting), "{shown}");
     let nobody = ground.plane.kubectl_as("nobody", &[])?;
     let nobody = control_plane::client(nobody.kubeconfig()).await?;
-    let shown = machine_view_with_change(&nobody, &machine).await;
+    let shown = machine_view_with_change(&nobody, &machine, &state).await;
     let shown = shown.lines().join("\n");
     ensure!(!shown.contains(setting), "{shown}");
     Ok(())

@@ -66,6 +66,15 @@ test("a viewer can change nothing, and signs in again when the token has ended",
   server.stop();
 });
 
+test("a namespace without a controller is not shown as working", async ({ page }) => {
+  kubectl("create namespace unserved");
+  const server = await serve(ADMIN, "--namespace=unserved");
+  await page.goto(await server.link());
+  await expect(page.getByText("Ichor's controller has not run in namespace unserved")).toBeVisible();
+  await inspect(page, "no-controller");
+  server.stop();
+});
+
 test("a link works once, and another site gets nothing", async ({ page, browser, request, local }) => {
   const link = await local.link();
   await page.goto(link);
@@ -110,9 +119,11 @@ test("the last state stays while the API server is away", async ({ page }, info)
   });
   writeFileSync(info.outputPath("kubeconfig"), text.replace(real.host, `127.0.0.1:${await listen(relay)}`));
   const server = await serve(info.outputPath("kubeconfig"));
+  kubectl("annotate taloscluster prod ichor.maesh.dev/external-backup=true");
   await page.goto(await server.link());
   await expect(page.getByRole("link", { name: "prod-cp-1" })).toBeVisible();
   await expect(page.getByText("Nothing waits for you")).toBeVisible();
+  kubectl("annotate taloscluster prod ichor.maesh.dev/external-backup-");
   isAway = true;
   for (const it of open) it.destroy();
   await expect(page.getByRole("status")).toContainText("This is the last known state. The Kubernetes API server does not answer");

@@ -27,7 +27,7 @@ test("a failed upgrade is resumed behind a confirmation", async ({ alice: page }
   await inspect(page, "operation");
   await follow(page, "Overview");
   await inspect(page, "overview");
-  await follow(page, "Talos upgrade v1.14.9 of prod: failed");
+  await follow(page, "Talos upgrade v1.14.9 in prod: failed");
   await press(page, "Resume");
   await expect(dialog(page)).toContainText("re-runs the step that failed");
   expect(operations()[0].metadata.annotations).not.toHaveProperty(["ichor.maesh.dev/retry"]);
@@ -54,14 +54,18 @@ test("a cluster is shut down by keyboard, and powered on", async ({ alice: page 
   await expect(page.getByText("Shut down", { exact: true }).first()).toBeVisible();
   await expect(page.getByRole("row", { name: "prod-cp-1" })).toContainText("Stopped");
   for (const name of ["cp-1", "worker-1"]) await expect.poll(async () => (await machine(name)).on).toBe(false);
+  await follow(page, "Overview");
+  await expect(page.getByText("Powered off by alice").first()).toBeVisible();
+  await follow(page, "Shutdown in prod");
   for (const name of ["cp-1", "worker-1"]) await machine(name, "power-on");
   await expect(page.getByText("Completed").first()).toBeVisible();
 });
 
 test("a failing backup waits for a person, and takes a snapshot on request", async ({ alice: page }) => {
+  await expect(page.getByRole("link", { name: "Cluster prod: no backup" })).toBeVisible();
   const destination = (claimName) => ({ destination: { volume: { claimName } } });
   create("TalosEtcdBackup", "nightly", { spec: { clusterRef: { name: "prod" }, schedule: "0 0 29 2 *", ...destination("typo") } });
-  await follow(page, "Backup nightly: claim not mounted");
+  await follow(page, "Backup nightly in prod: claim not mounted");
   await expect(page.getByText("backups.claims")).toBeVisible();
   kubectl("patch talosetcdbackup nightly --type=merge -p", { spec: destination("nfs") });
   await press(page, "Back up now");
@@ -123,7 +127,7 @@ test("an access request is approved with its role", async ({ alice: page }) => {
   create("TalosAccessRequest", "debug", {
     spec: { clusterRef: { name: "prod" }, role: "os:reader", duration: "1h", reason: "a full disk", csr: process.env.CSR },
   });
-  await follow(page, "asks for os:reader on prod");
+  await follow(page, "for os:reader in prod: pending");
   await inspect(page, "access");
   await press(page, "Approve");
   await page.getByLabel("Type os:reader").fill("os:reader");
@@ -173,7 +177,7 @@ test("HTML from a machine or an Event stays text, also on a phone", async ({ ali
 test("an orphan is reclaimed and approved again", async ({ alice: page }) => {
   const orphan = await machine("orphan-1");
   kubectl("patch taloscluster prod --type=merge -p", { spec: { discovery: { addresses: [orphan.address] } } });
-  await follow(page, "1 orphan in prod");
+  await follow(page, "Cluster prod: orphans");
   await inspect(page, "add");
   await press(page, "Reset and add");
   await expect(page.getByLabel("Talosconfig")).toBeHidden();

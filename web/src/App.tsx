@@ -13,9 +13,9 @@ import {
 } from "@tabler/icons-react";
 import type { JSX } from "react";
 import { Link, Route, Switch, useLocation } from "wouter";
-import { token } from "./api/client";
+import { Health, token } from "./api/client";
 import { useLive } from "./api/live";
-import { Empty, Loading, Note, Page } from "./components/Page";
+import { Empty, Loading, Note, Page, toneOf } from "./components/Page";
 import logo from "./logo.svg";
 import { AccessRequests } from "./views/AccessRequests";
 import { AddNode } from "./views/AddNode";
@@ -44,6 +44,7 @@ const SECTIONS = [
 
 export function App(): JSX.Element {
   const live = useLive();
+  const controller = live.overview?.controller;
   if (live.signIn && !live.session)
     return (
       <main>
@@ -61,6 +62,7 @@ export function App(): JSX.Element {
               reconnects by itself.
             </Note>
           )}
+          {!live.outage && controller && controller.health !== Health.GOOD && <Note tone={toneOf(controller)}>{controller.message}</Note>}
           {live.signIn && <SignIn />}
           {/* A form keeps its content while its user signs in again. */}
           <div hidden={Boolean(live.signIn)}>{live.synced || live.machines.length > 0 ? <Views /> : <Loading />}</div>

@@ -47,10 +47,10 @@ pub use plan::{Connection, Plan, decide};
 pub use readiness::{NO_POD_NETWORK, needs_node};
 pub use reboot::reboot_since;
 pub use record::{BootstrapPlan, ConfigurationOrder, ConfigurationPlan, bootstrapped, configured};
-pub use report::Report;
+pub use report::{ALSO_UNHEALTHY, Report};
 pub use rivals::{addresses, node_of};
 pub use rules::{is_unwell, needs_edit};
-pub use status::{first_status, notices};
+pub use status::{ONLY_WATCHED, first_status, notices};
 pub use trial::Trial;
 pub use tries::{has_failed_try, is_trying, may_miss_try, tried_address, try_record};
 pub use upkeep::{

@@ -5,7 +5,7 @@ use super::hold::Hold;
 use super::trial::Trial;
 use super::{Settings, api_server, bootstrap, readiness, reboot, status};
 use crate::Next;
-use ichor_crds::conditions::STALLED;
+use ichor_crds::conditions::{STALLED, machine as reason};
 use ichor_crds::{TalosClusterStatus, TalosMachineStatus};
 use std::time::Duration;
 
@@ -41,6 +41,18 @@ impl Report {
     }
 }
 
+/// Begins the message of an unhealthy machine whose reason is about a change that waits.
+pub const ALSO_UNHEALTHY: &str = "the machine is not healthy";
+const LONG_WAITS: [&str; 7] = [
+    reason::AWAITING_ACCEPTANCE,
+    reason::HEALTH_CHECK_FAILED,
+    reason::INSTALL_TIME_ONLY_CHANGE,
+    reason::NODE_DRIFTED,
+    reason::OUTSIDE_WINDOW,
+    reason::PAUSED,
+    reason::REBOOT_REQUIRED,
+];
+
 /// Builds the report for a machine. Without a `hold`, it is ready if it is healthy. `runs` says whether it runs as part of its cluster.
 pub(super) fn report(
     facts: &Facts,
@@ -49,7 +61,17 @@ pub(super) fn report(
     settings: &Settings,
 ) -> Report {
     let unhealthy = readiness::unhealthy(facts, settings);
-    let hold = hold.cloned().or(unhealthy);
+    let hold = match (hold.cloned(), unhealthy) {
+        // A change may wait for days, and must not hide a fault meanwhile.
+        (Some(hold), Some(fault)) if runs && LONG_WAITS.contains(&hold.reason) => Some(Hold {
+            message: format!(
+                "{ALSO_UNHEALTHY}: {}. Besides, {}",
+                fault.message, hold.message
+            ),
+            ..hold
+        }),
+        (hold, unhealthy) => hold.or(unhealthy),
+    };
     let hold = hold.map(|hold| api_server::offer_acceptance(hold, facts, settings));
     let hold = hold.as_ref();
     let mut status = status::report(facts, hold, runs);

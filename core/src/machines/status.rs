@@ -22,6 +22,9 @@ use ichor_crds::{TalosCluster, TalosMachine, TalosMachineStatus, condition};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 
+/// The message of a ready machine in a cluster that Ichor has neither created nor adopted.
+pub const ONLY_WATCHED: &str = "the machine runs its own configuration, which Ichor does not change";
+
 /// Builds the status of a machine from its reading and its `hold`. Without a hold, it is ready. `runs` says whether it is running as part of its
 /// cluster.
 pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMachineStatus {
@@ -62,10 +65,11 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
             let text = "the machine runs the rendered configuration";
             (reason::CONVERGED, with_unchecked(text, facts))
         }
-        (None, None, None) => {
-            let text = "the machine runs its own configuration, which Ichor does not change";
+        (None, None, None) if facts.cluster.as_ref().is_ok_and(configures_machines) => {
+            let text = "the machine runs, and its configuration is compared next";
             (reason::APPLIED, with_unchecked(text, facts))
         }
+        (None, None, None) => (reason::APPLIED, with_unchecked(ONLY_WATCHED, facts)),
     };
     let is_ready = hold.is_none();
     let text = if is_ready && awaits_pod_network(facts) {

@@ -4,7 +4,7 @@
 use super::facts::{Facts, configures_machines};
 use super::order::is_new;
 use crate::image::{Installer, Registration, Source, first_installer, schematic_to_register};
-use crate::membership::{is_in_maintenance, is_running, ready};
+use crate::membership::{is_in_maintenance, is_running, is_silent, ready};
 use ichor_crds::{Hardware, MachineRole, TalosCluster, TalosMachine};
 
 /// Returns the lowest Kubernetes version that the other approved control planes of the cluster run. If none of them runs, this is the version in
@@ -23,10 +23,15 @@ pub fn kubernetes_version<'a>(
     {
         let name = unread.metadata.name.as_deref().unwrap_or_default();
         let namespace = unread.metadata.namespace.as_deref().unwrap_or_default();
-        return Err(format!(
-            "control plane {name} must be read first, because the machine gets the Kubernetes version that the cluster runs. If {name} is gone: \
-             ichor node remove {name} --unreachable -n {namespace}"
-        ));
+        let mut text = format!(
+            "control plane {name} must be read first, because the machine gets the Kubernetes version that the cluster runs"
+        );
+        if is_silent(unread) {
+            text = format!(
+                "{text}. If {name} is gone: ichor node remove {name} --unreachable -n {namespace}"
+            );
+        }
+        return Err(text);
     }
     Ok(lowest.unwrap_or(&cluster.spec.kubernetes_version))
 }

@@ -33,7 +33,7 @@ pub use batch::{Turn, needed, next, worked_on};
 pub use conclude::{Plan, RequestPlan, conclude, halted};
 pub(crate) use entry::interrupted;
 pub use entry::{Entry, entry, has_ended, is_old};
-pub use kinds::{Batch, Procedure};
+pub use kinds::{Batch, Procedure, stage_titles};
 pub use notices::{deletion, notices};
 pub use record::answered;
 pub use removal::{moved, removal, without_removal};

@@ -5,12 +5,25 @@ use super::state::phase;
 use crate::actions::rows::visible;
 use crate::actions::text::{clock, columns};
 use crate::runtime::clock::elapsed;
+use ichor_core::operations::stage_titles;
 use ichor_crds::{MachineOperationPhase, MachineOperationStatus, OperationPhase, TalosOperation};
 use k8s_openapi::jiff::Timestamp;
+use std::cmp::Ordering;
 
 /// `talosUpgrade v1.14.2 → v1.14.3   cluster prod   InProgress   2 of 6`
 pub fn headline(operation: &TalosOperation) -> String {
     let (phase, cluster) = (phase(operation), &operation.spec.cluster_ref.name);
+    let line = format!(
+        "{}   cluster {cluster}   {phase:?}   {}",
+        subject(operation),
+        progress(operation)
+    );
+    visible(line.trim_end())
+}
+
+/// Returns the progress of the whole operation: `2 of 6`, or `stage 3 of 8, upgrade kube-apiserver: 1 of 3`. It is empty before the start.
+pub fn progress(operation: &TalosOperation) -> String {
+    let phase = phase(operation);
     let machines = operation.status.iter().flat_map(|status| &status.machines);
     let machines: Vec<_> = machines.map(|machine| machine.phase).collect();
     // While the cluster is shut down, its machines are done when they are back.
@@ -18,21 +31,95 @@ pub fn headline(operation: &TalosOperation) -> String {
         MachineOperationPhase::Stopped => phase != OperationPhase::ShutDown,
         other => other == MachineOperationPhase::Completed,
     };
-    let done = machines.iter().filter(is_done).count();
-    let stage = operation.status.as_ref().and_then(|it| it.stage.as_ref());
-    let stage = stage
-        .filter(|_| phase != OperationPhase::Completed)
-        .map(|it| format!("{it}: "));
     let count = format!(
-        "   {}{done} of {}",
-        stage.unwrap_or_default(),
+        "{} of {}",
+        machines.iter().filter(is_done).count(),
         machines.len()
     );
-    let count = if machines.is_empty() { "" } else { &count };
-    visible(&format!(
-        "{}   cluster {cluster}   {phase:?}{count}",
-        subject(operation)
-    ))
+    let all = stages(operation);
+    match all
+        .iter()
+        .position(|it| it.phase == MachineOperationPhase::InProgress)
+    {
+        Some(at) => {
+            let stage = format!("stage {} of {}, {}", at + 1, all.len(), all[at].title);
+            // Other kinds keep the entries of earlier stages.
+            if operation.spec.is_rollout() {
+                format!("{stage}: {count}")
+            } else {
+                stage
+            }
+        }
+        None if machines.is_empty() => String::new(),
+        None if all.is_empty() => count,
+        None => {
+            let done = all
+                .iter()
+                .filter(|it| it.phase == MachineOperationPhase::Completed);
+            format!(
+                "{} of {} stages{}",
+                done.count(),
+                all.len(),
+                duration(operation).unwrap_or_default()
+            )
+        }
+    }
+}
+
+/// ` in 16:02`, for a completed operation.
+fn duration(operation: &TalosOperation) -> Option<String> {
+    let status = operation.status.as_ref()?;
+    let (start, end) = (status.started_at.as_ref()?, status.completed_at.as_ref()?);
+    Some(format!(" in {}", clock(elapsed(start.0, end.0))))
+}
+
+/// One stage of an operation that has several.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Stage {
+    /// What it does.
+    pub title: String,
+    /// `Pending`, `InProgress` or `Completed`.
+    pub phase: MachineOperationPhase,
+}
+
+/// Returns the stages of an operation. The status has only the machines of the current one.
+pub fn stages(operation: &TalosOperation) -> Vec<Stage> {
+    let titles = stage_titles(&operation.spec);
+    let name = operation.status.as_ref().and_then(|it| it.stage.as_deref());
+    let current = titles.iter().position(|it| Some(it.0) == name);
+    let is_completed = phase(operation) == OperationPhase::Completed;
+    let last = titles.len().saturating_sub(1);
+    let stage = |(at, (_, title))| {
+        let phase = match Some(at).cmp(&current) {
+            Ordering::Equal if !is_completed => MachineOperationPhase::InProgress,
+            Ordering::Less => MachineOperationPhase::Completed,
+            Ordering::Equal if at == last => MachineOperationPhase::Completed,
+            // An automatic upgrade may have ended early.
+            Ordering::Equal | Ordering::Greater => MachineOperationPhase::Pending,
+        };
+        Stage { title, phase }
+    };
+    titles.into_iter().enumerate().map(stage).collect()
+}
+
+/// `Talos upgrade v1.14.3`, or `Power off worker-7`
+pub fn title(operation: &TalosOperation) -> String {
+    let mut title = String::new();
+    for letter in format!("{:?}", operation.spec.kind).chars() {
+        if letter.is_uppercase() && !title.is_empty() {
+            title.extend([' ', letter.to_ascii_lowercase()]);
+        } else {
+            title.push(letter);
+        }
+    }
+    let Some(about) = about(operation) else {
+        return title;
+    };
+    let mut machines = operation.status.iter().flat_map(|it| &it.machines);
+    let hostname = machines
+        .find(|it| it.name == *about)
+        .and_then(|it| it.hostname.as_ref());
+    format!("{title} {}", hostname.unwrap_or(about))
 }
 
 /// Returns the kind of an operation, and what it is about: a version, a machine or a snapshot.
@@ -154,6 +241,17 @@ mod tests {
                 json!({"kind": "kubernetesUpgrade", "kubernetesUpgrade": {"version": "v1.37.2"}}),
                 json!({}),
                 "kubernetesUpgrade v1.37.2   cluster prod   Pending",
+            ),
+            (
+                json!({"kind": "kubernetesUpgrade", "kubernetesUpgrade": {"version": "v1.37.2"}}),
+                json!({"phase": "InProgress", "stage": "kube-apiserver", "machines": machines(&["Completed", "InProgress", "Pending"])}),
+                "kubernetesUpgrade v1.37.2   cluster prod   InProgress   stage 3 of 8, upgrade kube-apiserver: 1 of 3",
+            ),
+            (
+                json!({"kind": "kubernetesUpgrade", "kubernetesUpgrade": {"version": "v1.37.2"}}),
+                json!({"phase": "Completed", "stage": "manifests", "machines": machines(&["Completed"]),
+                    "startedAt": "2026-12-01T12:00:00Z", "completedAt": "2026-12-01T12:16:02Z"}),
+                "kubernetesUpgrade v1.37.2   cluster prod   Completed   8 of 8 stages in 16:02",
             ),
             (
                 json!({"kind": "powerOff", "node": {"name": "10.5.0.7"}}),

@@ -242,7 +242,7 @@ mod tests {
 
     #[test]
     fn the_image_of_some_machines_is_not_advised_for_the_cluster() {
-        let spec = json!({"endpoint": "https://a:6443", "talosVersion": "v1.13.9", "kubernetesVersion": "v1.35.1", "secretsBundleRef": {"name": "a"}});
+        let spec = json!({"endpoint": "https://a:6443", "talosVersion": "v1.13.9", "kubernetesVersion": "v1.35.1", "secretsBundleRef": {"name": "a"}, "kubernetesAccess": "bundle"});
         let spec = serde_json::from_value(spec).expect("a spec");
         for (target, want) in [
             (json!(null), "TalosCluster"),

@@ -2,6 +2,7 @@
 
 use super::{Plan, Question};
 use crate::actions::operation::NodeRequest;
+use crate::actions::overview::assess_alone;
 use crate::actions::view::machine_view;
 use ichor_crds::{OperationKind, TalosMachine, TalosOperation};
 
@@ -14,7 +15,7 @@ impl Plan {
     ) -> Self {
         Self {
             operation,
-            rows: machine_view(machine).rows,
+            rows: machine_view(machine, &assess_alone(machine)).rows,
             texts: about(request),
             stages: Vec::new(),
             questions: questions(request),

@@ -3,11 +3,14 @@
 use super::{View, machine_view};
 use crate::actions::conditions::find;
 use crate::actions::error::bounded;
-use crate::actions::rows::{Row, paragraph};
+use crate::actions::rows::{Row, paragraph, row};
+use ichor_core::machines::ONLY_WATCHED;
+use ichor_core::overview::{Assessment, minute};
 use ichor_crds::conditions::READY;
 use ichor_crds::conditions::machine::{APPLIED, DRIFT_CORRECTED};
 use ichor_crds::{TalosMachine, text};
 use k8s_openapi::api::core::v1::Event;
+use k8s_openapi::jiff::Timestamp;
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt as _};
 
@@ -16,9 +19,13 @@ const EVENTS_MAX: u32 = 500;
 /// Maximum length of the text in characters. Ichor's own Events are shorter.
 const TEXT_MAX: usize = 1024;
 
-/// Creates the view of a machine with the last change of its configuration. The change is left out if the Events cannot be read, for example
-/// because the user may not list them.
-pub async fn machine_view_with_change(client: &Client, machine: &TalosMachine) -> View {
+/// Creates the view of a machine with the last change of its configuration. Only its time is shown if the Events have expired, or the user
+/// may not list them.
+pub async fn machine_view_with_change(
+    client: &Client,
+    machine: &TalosMachine,
+    assessment: &Assessment,
+) -> View {
     let about = format!("involvedObject.uid={}", machine.uid().unwrap_or_default());
     let about = ListParams::default().fields(&about).limit(EVENTS_MAX);
     let namespace = machine.namespace().unwrap_or_default();
@@ -29,19 +36,32 @@ pub async fn machine_view_with_change(client: &Client, machine: &TalosMachine) -
     let status = machine.status.as_ref();
     let ready = status.and_then(|status| find(&status.conditions, READY));
     let ready = ready.map_or("", |ready| ready.message.as_str());
-    let mut view = machine_view(machine);
-    view.rows.extend(last_change(&events, ready));
+    let mut view = machine_view(machine, assessment);
+    let applied = status.and_then(|it| it.applied_at.as_ref());
+    view.rows
+        .extend(last_change(&events, ready, applied.map(|it| it.0)));
     view
 }
 
-/// Returns the last change, unless `Ready` still has its text. A repeated Event keeps its first text, so its first time is shown, too.
-fn last_change(events: &[Event], ready: &str) -> Option<Row> {
+/// Returns the last change, with the text of its Event unless `Ready` still has that. A change with a reboot has no such Event, and a repeated
+/// Event keeps its first text and time. So an Event from before the time of the last change describes another one.
+fn last_change(events: &[Event], ready: &str, applied: Option<Timestamp>) -> Option<Row> {
     let changes = events.iter().filter(|event| {
-        let reason = event.reason.as_deref();
-        matches!(reason, Some(APPLIED | DRIFT_CORRECTED))
+        let is_change = matches!(event.reason.as_deref(), Some(APPLIED | DRIFT_CORRECTED));
+        // Before an adoption, a ready machine has the reason Applied, too.
+        is_change
+            && !event
+                .message
+                .as_deref()
+                .is_some_and(|it| it.starts_with(ONLY_WATCHED))
     });
     let timed = changes.filter_map(|event| Some((event.event_time.as_ref()?.0, event)));
-    let (time, last) = timed.max_by_key(|(time, _)| *time)?;
+    let Some((time, last)) = timed
+        .filter(|it| Some(it.0) >= applied)
+        .max_by_key(|it| it.0)
+    else {
+        return applied.map(|time| row("changed", minute(time)));
+    };
     let change = last.message.as_deref().filter(|text| *text != ready)?;
     let (time, change) = (time.strftime("%H:%M"), text::bounded(change, TEXT_MAX));
     Some(paragraph("changed", &format!("{time} UTC: {change}")))
@@ -57,6 +77,7 @@ mod tests {
         let converged = "the machine runs the rendered configuration";
         let corrected = "settings were corrected: machine.sysctls.vm.x";
         let events = [
+            ("Applied", "12:11", ONLY_WATCHED),
             ("Converged", "12:10", converged),
             ("DriftCorrected", "12:09", corrected),
             ("Applied", "12:04", "changed settings were applied: debug"),
@@ -69,12 +90,19 @@ mod tests {
             serde_json::from_value::<Event>(event).expect("an Event")
         });
         let want = "  changed     12:09 UTC: settings were corrected: machine.sysctls.vm.x";
-        for (events, ready, want) in [
-            (&events[..], converged, Some(want)),
-            (&events, corrected, None),
-            (&events[..1], "", None),
+        let later = "2026-12-01T12:30:00Z".parse().ok();
+        for (events, ready, applied, want) in [
+            (&events[..], converged, None, Some(want)),
+            (&events, corrected, None, None),
+            (&events[..2], "", None, None),
+            (
+                &events,
+                converged,
+                later,
+                Some("  changed     2026-12-01 12:30 UTC"),
+            ),
         ] {
-            let lines = last_change(events, ready).map(|row| row.lines().concat());
+            let lines = last_change(events, ready, applied).map(|row| row.lines().concat());
             assert_eq!(lines.as_deref(), want, "{ready}");
         }
     }

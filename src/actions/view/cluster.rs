@@ -1,37 +1,45 @@
 //! The view of a TalosCluster.
 
-use super::{State, TRYING, View, WAITING, name_and_creator, states, unreported};
+use super::{
+    State, TRYING, View, WAITING, name_and_creator, other_conditions, state_rows, stopped,
+    unreported,
+};
 use crate::actions::conditions::if_true;
-use crate::actions::rows::{Row, display_name, paragraph, row, visible};
+use crate::actions::rows::{Row, paragraph, row, visible};
 use crate::actions::text::ichor_command;
-use ichor_core::access::is_control_plane;
-use ichor_core::health::NO_LEADER;
-use ichor_core::machines::is_running;
-use ichor_core::text::listed;
+use ichor_core::overview::{Assessment, Inventory, Level, QUORUM_LOST};
 use ichor_core::{Parsed, discovery};
-use ichor_crds::conditions::{BOOTSTRAP_LOST, READY, cluster as reasons};
+use ichor_crds::conditions::{BOOTSTRAP_LOST, cluster as reasons};
 use ichor_crds::{
     Approval, BUNDLE_KEY, MachineRole, RETRY, TalosCluster, TalosMachine, UpgradePolicy, YES,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 
-/// Creates the view of a cluster with these machines.
-pub fn cluster_view(cluster: &TalosCluster, machines: &[Parsed<TalosMachine>]) -> View {
+/// Creates the view of a cluster with these machines. The inventory must have both.
+pub fn cluster_view(
+    cluster: &TalosCluster,
+    machines: &[Parsed<TalosMachine>],
+    inventory: &Inventory,
+    now: Timestamp,
+) -> View {
     let spec = &cluster.spec;
     let status = cluster.status.clone().unwrap_or_default();
     let id = status
         .cluster_id
         .map(|id| format!(", cluster ID {}", visible(&id)));
     let secret = format!("Secret {}", spec.secrets_bundle_ref.name);
-    let versions = [&spec.talos_version, &spec.kubernetes_version].map(|text| visible(text));
+    let [talos, kubernetes] = inventory.versions(&cluster.name_any());
+    let talos = versions(&talos, &spec.talos_version);
+    let kubernetes = versions(&kubernetes, &spec.kubernetes_version);
     let counts = Counts::of(machines);
     let mut rows = vec![
         row("cluster", name_and_creator(cluster)),
         row("endpoint", visible(&spec.endpoint)),
         row(
             "versions",
-            format!("Talos {}, Kubernetes {}", versions[0], versions[1]),
+            visible(&format!("Talos {talos}, Kubernetes {kubernetes}")),
         ),
         row("secrets", secret + &id.unwrap_or_default()),
         row("machines", counts.text()),
@@ -57,14 +65,39 @@ pub fn cluster_view(cluster: &TalosCluster, machines: &[Parsed<TalosMachine>]) -
         values: all.into_iter().collect(),
     }));
     rows.extend(super::authorities::expiry(&status.ca_expiry));
-    let mut conditions = states(&status.conditions);
-    // The condition `Ready` is only about the secrets.
-    if let (State::Ready, Some(ready)) = (State::of(&status.conditions), conditions.first_mut()) {
-        *ready = paragraph("ready", &counts.readiness());
-    }
-    rows.extend(conditions);
-    let next = next(cluster, &status.conditions, &counts);
+    let assessment = inventory.cluster(&cluster.name_any(), now);
+    rows.extend(state_rows(&assessment));
+    rows.extend(other_conditions(&status.conditions));
+    let is_shown = |advice: &Assessment| {
+        status
+            .conditions
+            .iter()
+            .any(|it| it.reason == advice.reason)
+    };
+    let advice = inventory.advice(&cluster.name_any(), now).into_iter();
+    rows.extend(
+        advice
+            .filter(|it| !is_shown(it))
+            .map(|it| paragraph("warning", &it.message)),
+    );
+    let next = next(cluster, &status.conditions, &counts, &assessment);
     View { rows, next }
+}
+
+/// Returns the versions that machines run, and that of the spec if it differs.
+fn versions(running: &[String], wanted: &str) -> String {
+    match running {
+        [] => format!("{wanted} (spec)"),
+        [one] if one == wanted => one.clone(),
+        _ => format!("{} (spec: {wanted})", running.join(" and ")),
+    }
+}
+
+/// Does the same without spaces, for a table: `v1.13.5,v1.13.9(spec:v1.13.9)`
+pub fn versions_cell(running: &[String], wanted: &str) -> String {
+    versions(running, wanted)
+        .replace(" and ", ",")
+        .replace(' ', "")
 }
 
 /// The machines of a cluster by role and approval.
@@ -74,10 +107,6 @@ struct Counts {
     pending: usize,
     /// Those whose change needs an acceptance.
     unaccepted: usize,
-    /// The names of the approved ones that are not ready.
-    unready: Vec<String>,
-    /// Whether no control plane runs, and one says that etcd has no leader.
-    has_lost_quorum: bool,
 }
 
 impl Counts {
@@ -91,13 +120,7 @@ impl Counts {
             .filter(|machine| machine.spec.approval == Approval::Pending);
         let statuses = machines.iter().flat_map(|machine| &machine.status);
         let unaccepted = statuses.filter(|it| !it.awaiting_acceptance.is_empty());
-        let unready = machines.iter().filter(|machine| {
-            let mut statuses = machine.status.iter();
-            machine.is_approved() && !statuses.any(|it| if_true(&it.conditions, READY).is_some())
-        });
         Self {
-            has_lost_quorum: has_lost_quorum(machines),
-            unready: unready.map(|it| display_name(it)).collect(),
             unaccepted: unaccepted.count(),
             control_planes: approved(MachineRole::ControlPlane),
             workers: approved(MachineRole::Worker),
@@ -107,22 +130,6 @@ impl Counts {
 
     fn approved(&self) -> usize {
         self.control_planes + self.workers
-    }
-
-    fn readiness(&self) -> String {
-        match (self.approved(), self.unready.len()) {
-            (0, _) => "no: it has no approved machine yet".to_owned(),
-            (_, 0) => "yes: every machine is ready".to_owned(),
-            _ if self.has_lost_quorum => format!(
-                "no: etcd has lost its quorum. Not ready: {}",
-                listed(&self.unready)
-            ),
-            (all, unready) => format!(
-                "no: {} of {all} machines ready. Not ready: {}",
-                all.saturating_sub(unready),
-                listed(&self.unready)
-            ),
-        }
     }
 
     /// `3 control planes, 1 worker, 2 waiting for approval`
@@ -146,23 +153,20 @@ impl Counts {
     }
 }
 
-fn has_lost_quorum(machines: &[Parsed<TalosMachine>]) -> bool {
-    let mut control_planes = machines.iter().filter(|it| is_control_plane(it));
-    let statuses = control_planes.clone().flat_map(|it| &it.status);
-    let conditions = statuses.flat_map(|it| &it.conditions);
-    let says = |words: &str| conditions.clone().any(|it| it.message.contains(words));
-    // Only a voting member reports on its API server.
-    says(NO_LEADER) && !says("the API server") && !control_planes.any(|it| is_running(it))
-}
-
 /// Returns the next step for a cluster. Ichor configures machines only in a cluster that it created.
-fn next(cluster: &TalosCluster, conditions: &[Condition], counts: &Counts) -> String {
+fn next(
+    cluster: &TalosCluster,
+    conditions: &[Condition],
+    counts: &Counts,
+    assessment: &Assessment,
+) -> String {
     let name = cluster.name_any();
     let namespace = cluster.namespace().unwrap_or_default();
     let command = |arguments: &str| {
         ichor_command(&format!("machine {arguments} --cluster {name}"), &namespace)
     };
     match State::of(conditions) {
+        _ if assessment.level == Level::NotKnown => stopped(&namespace),
         State::Unknown => unreported(&namespace),
         State::Trying(reasons::SECRETS_BUNDLE_UNAVAILABLE | reasons::BUNDLE_DIFFERS)
         | State::Waiting(reasons::SECRETS_BUNDLE_UNAVAILABLE | reasons::BUNDLE_DIFFERS) => format!(
@@ -179,7 +183,7 @@ fn next(cluster: &TalosCluster, conditions: &[Condition], counts: &Counts) -> St
             "Start all approved control planes, then request another bootstrap: \
              kubectl annotate taloscluster {name} -n {namespace} {RETRY}={YES}"
         ),
-        State::Ready if counts.has_lost_quorum => format!(
+        State::Ready if assessment.reason == QUORUM_LOST => format!(
             "Start the control planes that are down. If they are gone, restore etcd from a snapshot: {}",
             ichor_command("backup restore --help", &namespace)
         ),
@@ -210,8 +214,37 @@ fn next(cluster: &TalosCluster, conditions: &[Condition], counts: &Counts) -> St
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::actions::overview::Assessed as _;
+    use ichor_core::health::NO_LEADER;
     use ichor_crds::REQUESTED_BY;
     use serde_json::{Value, json};
+
+    fn view(cluster: &TalosCluster, machines: &[Parsed<TalosMachine>]) -> View {
+        let now = "2026-12-01T12:00:00Z".parse().expect("a time");
+        let mut inventory = Inventory::new(Assessment::new(Level::Working, "Running", ""));
+        inventory.set_forbidden("TalosEtcdBackup", true);
+        inventory.insert("prod", cluster.digest(now));
+        for (at, machine) in machines.iter().enumerate() {
+            let mut machine = TalosMachine::clone(machine);
+            machine.spec.cluster_ref = Some(ichor_crds::LocalReference::new("prod"));
+            inventory.insert(&at.to_string(), machine.digest(now));
+        }
+        cluster_view(cluster, machines, &inventory, now)
+    }
+
+    #[test]
+    fn the_versions_that_run_are_shown_with_the_difference() {
+        for (running, text, cell) in [
+            (&[][..], "v2 (spec)", "v2(spec)"),
+            (&["v2"], "v2", "v2"),
+            (&["v1"], "v1 (spec: v2)", "v1(spec:v2)"),
+            (&["v1", "v2"], "v1 and v2 (spec: v2)", "v1,v2(spec:v2)"),
+        ] {
+            let running: Vec<_> = running.iter().map(ToString::to_string).collect();
+            assert_eq!(versions(&running, "v2"), text);
+            assert_eq!(versions_cell(&running, "v2"), cell);
+        }
+    }
 
     fn cluster(conditions: &Value) -> TalosCluster {
         changed(conditions, &json!({}))
@@ -258,13 +291,14 @@ mod tests {
             machine("d", "Pending", "worker"),
             machine("e", "Rejected", "worker"),
         ];
-        let view = cluster_view(&cluster(&json!([ready, other])), &machines);
+        let view = self::view(&cluster(&json!([ready, other])), &machines);
         let want = [
             "  cluster     prod, created by alice",
             "  endpoint    https://10.5.0.10:6443",
-            "  versions    Talos v1.14.0, Kubernetes v1.37.0",
+            "  versions    Talos v1.14.0 (spec), Kubernetes v1.37.0 (spec)",
             "  secrets     Secret prod-bundle-x7k2p9qd, cluster ID R59LxzvB1go+qenA5oxGZUHE3SYNo9mrLbaHfND3EkI=",
             "  machines    1 control plane, 2 workers, 1 waiting for approval",
+            "  state       in progress",
             "  ready       no: 0 of 3 machines ready. Not ready: a, b, c",
             r"  also        Other: etcd did not \u{1b}start",
             "",
@@ -294,7 +328,7 @@ mod tests {
                 });
                 Parsed::read(&machine).expect("a machine")
             });
-            let text = cluster_view(&usable, &machines).lines().join("\n");
+            let text = view(&usable, &machines).lines().join("\n");
             assert_eq!(text.contains("lost its quorum"), is_lost, "{text}");
             assert_eq!(text.contains("ichor backup restore"), is_lost, "{text}");
         }
@@ -317,7 +351,7 @@ mod tests {
                 machine.status = serde_json::from_value(status).expect("a status");
                 Parsed::from(machine)
             });
-            let lines = cluster_view(&usable, &machines.collect::<Vec<_>>()).lines();
+            let lines = view(&usable, &machines.collect::<Vec<_>>()).lines();
             assert!(
                 lines.contains(&format!("  ready       {want}")),
                 "{lines:?}"
@@ -401,7 +435,7 @@ mod tests {
             let machines = Some(approved).filter(|role| !role.is_empty());
             let machines = machines.map(|role| machine("a", "Approved", role));
             let machines: Vec<_> = machines.into_iter().collect();
-            let view = cluster_view(&changed(&conditions, fields), &machines);
+            let view = self::view(&changed(&conditions, fields), &machines);
             assert!(view.next.contains(want), "{conditions}: {}", view.next);
         }
     }

@@ -1,16 +1,31 @@
 //! The view of a TalosMachine.
 
-use super::{State, TRYING, View, WAITING, states, unreported};
+use super::{State, TRYING, View, WAITING, other_conditions, state_rows, stopped, unreported};
 use crate::actions::inspection::role_name;
 use crate::actions::rows::{self, list, row, visible};
 use crate::actions::text::ichor_command;
 use ichor_core::image::Schematic;
+use ichor_core::overview::{Assessment, Level};
 use ichor_crds::conditions::machine as reasons;
 use ichor_crds::{Approval, BootImage, TalosMachine};
 use kube::ResourceExt as _;
 
-/// Creates the view of a machine.
-pub fn machine_view(machine: &TalosMachine) -> View {
+/// Creates the view of a machine in this state.
+pub fn machine_view(machine: &TalosMachine, assessment: &Assessment) -> View {
+    let conditions = machine.status.as_ref().map_or(&[][..], |it| &it.conditions);
+    let mut rows = machine_rows(machine);
+    rows.extend(state_rows(assessment));
+    rows.extend(other_conditions(conditions));
+    let next = match assessment.level {
+        Level::NotKnown => stopped(&machine.namespace().unwrap_or_default()),
+        Level::PoweredOff => "To use it again, power it on.".to_owned(),
+        _ => next(machine, State::of(conditions)),
+    };
+    View { rows, next }
+}
+
+/// Says which machine this is, and what it runs.
+fn machine_rows(machine: &TalosMachine) -> Vec<rows::Row> {
     let spec = &machine.spec;
     let status = machine.status.clone().unwrap_or_default();
     let hardware = status.hardware.unwrap_or_default();
@@ -49,9 +64,7 @@ pub fn machine_view(machine: &TalosMachine) -> View {
         let disks = disks.map(|disk| rows::volume(&disk.path, disk.size, disk.model.as_deref()));
         rows.push(list("disks", disks));
     }
-    rows.extend(states(&status.conditions));
-    let next = next(machine, State::of(&status.conditions));
-    View { rows, next }
+    rows
 }
 
 /// Describes what an image adds to Talos. Only its schematic names an overlay and kernel arguments.
@@ -148,6 +161,10 @@ mod tests {
         .expect("a machine")
     }
 
+    fn view(machine: &TalosMachine) -> View {
+        machine_view(machine, &crate::actions::overview::assess_alone(machine))
+    }
+
     #[test]
     fn a_pending_machine_is_described_for_its_approval() {
         let status = json!({"hardware": {
@@ -161,13 +178,14 @@ mod tests {
             "  address     10.5.0.7",
             "  approval    waiting",
             "  disks       /dev/sda (1.9 TB, PM1643a), /dev/sdb",
-            "  ready       unknown: Ichor has not reported anything yet",
+            "  state       waiting for a person",
+            "  ready       no",
             "",
             "  next        Open the console of the machine to compare its fingerprint, and approve the",
             "              machine as worker or controlplane:",
             "                ichor machine approve 4c4c4544-0042-3510-8052-b4c04f463133 --role worker",
         ];
-        assert_eq!(machine_view(&machine("Pending", &status)).lines(), want);
+        assert_eq!(view(&machine("Pending", &status)).lines(), want);
     }
 
     #[test]
@@ -217,7 +235,7 @@ mod tests {
         ] {
             let mut machine = machine(approval, &json!({"conditions": conditions}));
             machine.spec.cluster_ref = Some(LocalReference::new("prod"));
-            let view = machine_view(&machine);
+            let view = view(&machine);
             assert!(view.next.contains(want), "{conditions}: {}", view.next);
         }
     }

@@ -7,12 +7,14 @@ mod machine;
 mod operation;
 
 pub use change::machine_view_with_change;
-pub use cluster::cluster_view;
+pub use cluster::{cluster_view, versions_cell};
 pub use machine::machine_view;
 pub use operation::operation_view;
 
 use super::conditions::{find, if_true};
-use super::rows::{Row, paragraph, visible};
+use super::rows::{Row, paragraph, row, visible};
+use super::text::ichor_command;
+use ichor_core::overview::{Assessment, Level};
 use ichor_crds::REQUESTED_BY;
 use ichor_crds::conditions::{READY, RECONCILING, STALLED};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -36,6 +38,14 @@ fn name_and_creator(object: &impl ResourceExt) -> String {
 fn unreported(namespace: &str) -> String {
     format!(
         "Ichor checks a new object within seconds. If nothing changes, see whether the controller runs: kubectl get pods -n {namespace}"
+    )
+}
+
+/// The next step while the state of an object is not known.
+fn stopped(namespace: &str) -> String {
+    format!(
+        "To see why its state is not known: {}",
+        ichor_command("status", namespace)
     )
 }
 
@@ -73,21 +83,27 @@ impl<'a> State<'a> {
     }
 }
 
-/// Returns a row for `Ready`, and one for each other condition that is true, or is about Cilium.
-fn states(conditions: &[Condition]) -> Vec<Row> {
-    let ready = match find(conditions, READY) {
-        None => "unknown: Ichor has not reported anything yet".to_owned(),
-        Some(ready) if ready.status == "True" => format!("yes: {}", ready.message),
-        Some(ready) => format!("no: {}", ready.message),
+/// Returns the rows that say how an object is.
+fn state_rows(assessment: &Assessment) -> [Row; 2] {
+    let answer = match assessment.level {
+        Level::Working => "yes",
+        Level::NotKnown => "unknown",
+        _ => "no",
     };
-    // These two say the same as `Ready`, for tools that do not know Ichor.
+    let ready = format!("{answer}: {}", assessment.message);
+    [
+        row("state", assessment.in_words().to_owned()),
+        paragraph("ready", ready.trim_end_matches(": ")),
+    ]
+}
+
+/// Returns a row for each condition besides `Ready` that is true, or is about Cilium.
+fn other_conditions(conditions: &[Condition]) -> impl Iterator<Item = Row> {
+    // The other two say the same as `Ready`, for tools that do not know Ichor.
     let known = [READY, RECONCILING, STALLED];
-    let others = conditions.iter().filter(|condition| {
+    let others = conditions.iter().filter(move |condition| {
         (condition.status == "True" || condition.type_ == ichor_crds::conditions::CILIUM)
             && !known.contains(&condition.type_.as_str())
     });
-    let others = others.map(|one| paragraph("also", &format!("{}: {}", one.type_, one.message)));
-    std::iter::once(paragraph("ready", &ready))
-        .chain(others)
-        .collect()
+    others.map(|one| paragraph("also", &format!("{}: {}", one.type_, one.message)))
 }

@@ -1,9 +1,9 @@
 //! The view of a TalosOperation.
 
 use super::{View, name_and_creator, unreported};
-use crate::actions::operation::{State, failure, headline, message, steps};
+use crate::actions::operation::{State, failure, headline, message, stages, steps};
 use crate::actions::rows::{Row, paragraph, row};
-use ichor_crds::TalosOperation;
+use ichor_crds::{MachineOperationPhase, TalosOperation};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 
@@ -13,12 +13,29 @@ pub fn operation_view(operation: &TalosOperation, now: Timestamp) -> View {
         row("operation", name_and_creator(operation)),
         row("progress", headline(operation)),
     ];
-    let machines = steps(operation, now).into_iter().map(|step| step.line);
-    let machines = Row {
-        label: "machines",
-        values: machines.collect(),
-    };
-    rows.push(machines);
+    let stages = stages(operation);
+    let is_past = State::of(operation) == State::Completed && !stages.is_empty();
+    let stages = stages.into_iter().map(|stage| {
+        let state = match stage.phase {
+            MachineOperationPhase::Completed => "done",
+            MachineOperationPhase::InProgress => "now",
+            _ if is_past => "not run",
+            _ => "later",
+        };
+        format!("{state:7}   {}", stage.title)
+    });
+    rows.push(Row {
+        label: "stages",
+        values: stages.collect(),
+    });
+    // Those of the last stage would look like all that it has done.
+    if !is_past {
+        let machines = steps(operation, now).into_iter().map(|step| step.line);
+        rows.push(Row {
+            label: "machines",
+            values: machines.collect(),
+        });
+    }
     rows.extend(failure(operation).map(|reason| paragraph("failed", reason)));
     rows.extend(message(operation).map(|message| paragraph("message", message)));
     let next = match (State::of(operation), &operation.status) {

@@ -1,5 +1,6 @@
-//! The commands `list` and `show`. They read objects with the rights of the user, so they show what kubectl shows.
+//! The commands `list` and `show`. They read objects with the rights of the user, and add the states of the overview to what kubectl shows.
 
+mod states;
 mod table;
 
 pub use crate::actions::find::{find_machine, find_operation};
@@ -9,10 +10,13 @@ use super::outcome::Outcome;
 use super::output::{self, OutputFormat};
 use crate::actions::find::{check_cluster, find, machines_of, named, stored_machine};
 use crate::actions::object::{self, Namespaced, of_cluster};
+use crate::actions::overview::{self, Assessed};
 use crate::actions::text::ichor_command;
 use crate::actions::view::{View, cluster_view, machine_view_with_change, operation_view};
 use crate::runtime::{clock, names};
-use ichor_core::{InPart, Parsed};
+use ichor_core::Parsed;
+use ichor_core::overview::{Assessment, Level};
+use ichor_crds::text::escape_lines;
 use ichor_crds::{NodeAddress, TalosCluster, TalosMachine, TalosOperation};
 use kube::api::{DynamicObject, ListParams};
 use kube::{Client, Resource as _, ResourceExt};
@@ -162,7 +166,11 @@ pub async fn show_cluster(args: &ShowArgs) -> anyhow::Result<Outcome> {
         return Ok(Outcome::Done);
     };
     let machines = machines_of(&client, namespace, &cluster.name_any()).await?;
-    describe(&cluster_view(&cluster, &machines))
+    let inventory = overview::of_one_cluster(&client, &cluster, &machines).await?;
+    describe(
+        &cluster_view(&cluster, &machines, &inventory, clock::now()),
+        &inventory.controller,
+    )
 }
 
 /// Shows a machine.
@@ -170,10 +178,16 @@ pub async fn show_machine(args: &ShowMachineArgs) -> anyhow::Result<Outcome> {
     let (cluster, args) = (args.cluster.as_deref(), &args.show);
     let client = args.kube.client().await?;
     let found = stored_machine(&client, args.kube.namespace(), cluster, &args.name).await?;
-    match describable::<TalosMachine>(&client, args, &found).await? {
-        Some(machine) => describe(&machine_view_with_change(&client, &machine).await),
-        None => Ok(Outcome::Done),
-    }
+    let Some(machine) = describable::<TalosMachine>(&client, args, &found).await? else {
+        return Ok(Outcome::Done);
+    };
+    let name = machine.name_any();
+    let inventory = overview::of_machine(&client, &machine).await?;
+    let assessment = inventory.machine(&name, clock::now());
+    describe(
+        &machine_view_with_change(&client, &machine, &assessment).await,
+        &inventory.controller,
+    )
 }
 
 /// Shows an operation with the progress of its machines.
@@ -181,14 +195,15 @@ pub async fn show_operation(args: &ShowArgs) -> anyhow::Result<Outcome> {
     let client = args.kube.client().await?;
     let (name, namespace) = (&args.name, args.kube.namespace());
     let found = find::<TalosOperation>(&client, namespace, name).await?;
-    match describable::<TalosOperation>(&client, args, &found).await? {
-        Some(operation) => describe(&operation_view(&operation, clock::now())),
-        None => Ok(Outcome::Done),
-    }
+    let Some(operation) = describable::<TalosOperation>(&client, args, &found).await? else {
+        return Ok(Outcome::Done);
+    };
+    let controller = overview::read_controller(&client, namespace).await;
+    describe(&operation_view(&operation, clock::now()), &controller)
 }
 
 /// Lists objects, or only those of a cluster. If there are none, it prints the next step.
-async fn list<K: Namespaced>(
+async fn list<K: Assessed + Namespaced>(
     args: &ListArgs,
     cluster: Option<&str>,
     next: &str,
@@ -213,7 +228,7 @@ async fn list<K: Namespaced>(
 }
 
 /// Prints a table of objects. Returns whether there are any.
-async fn print_table<K: Namespaced>(
+async fn print_table<K: Assessed + Namespaced>(
     client: &Client,
     namespace: &str,
     selector: &ListParams,
@@ -223,6 +238,7 @@ async fn print_table<K: Namespaced>(
     if table.is_empty() {
         return Ok(false);
     }
+    let controller = states::add::<K>(&mut table, client, namespace, selector).await?;
     // The names of machines mean nothing to people.
     if K::kind(&()) == TalosMachine::kind(&()) {
         table.sort_by(&["Cluster", "Hostname", "Address"]);
@@ -230,11 +246,12 @@ async fn print_table<K: Namespaced>(
     }
     let lines = table.lines(format == Format::Wide);
     output::write(&(lines.join("\n") + "\n"))?;
+    warn_if_old(&controller);
     Ok(true)
 }
 
 /// Prints the object if `-o` is set. Otherwise, returns it for its description.
-async fn describable<K: Namespaced + InPart>(
+async fn describable<K: Assessed + Namespaced>(
     client: &Client,
     args: &ShowArgs,
     found: &DynamicObject,
@@ -263,7 +280,15 @@ pub(super) fn remark(text: &str) {
     writeln!(std::io::stderr(), "{text}").ok();
 }
 
-fn describe(view: &View) -> anyhow::Result<Outcome> {
+fn describe(view: &View, controller: &Assessment) -> anyhow::Result<Outcome> {
     output::write(&(view.lines().join("\n") + "\n"))?;
+    warn_if_old(controller);
     Ok(Outcome::Done)
+}
+
+/// Warns unless the controller is known to run.
+fn warn_if_old(controller: &Assessment) {
+    if controller.level != Level::Working {
+        remark(&format!("Warning: {}", escape_lines(&controller.message)));
+    }
 }

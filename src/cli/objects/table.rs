@@ -96,6 +96,23 @@ impl Table {
         }
     }
 
+    /// Sets the cells of a column from the name of each object and its present cell. A new column comes last.
+    pub fn set(&mut self, name: &str, cell: impl Fn(&str, &str) -> String) {
+        let at = self.position(name).unwrap_or_else(|| {
+            self.column_definitions.push(Column {
+                name: name.to_owned(),
+                priority: 0,
+            });
+            self.column_definitions.len() - 1
+        });
+        for row in self.rows.iter_mut().flatten() {
+            row.cells.resize(self.column_definitions.len(), Value::Null);
+            let [name, present] = [0, at].map(|it| row.cells[it].as_str().unwrap_or_default());
+            let value = cell(name, present);
+            row.cells[at] = value.into();
+        }
+    }
+
     fn position(&self, name: &str) -> Option<usize> {
         let mut columns = self.column_definitions.iter();
         columns.position(|column| column.name == name)

@@ -2,7 +2,7 @@
 //! round of all addresses.
 
 use crate::runtime::clock;
-use ichor_core::discovery::{LastRound, Reason};
+use ichor_core::discovery::{LastRound, Reason, targets};
 use ichor_crds::Discovery;
 use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
@@ -93,6 +93,14 @@ impl History {
     pub fn fail(&self, cluster: &str, address: IpAddr) {
         if let Some(entry) = self.lock().get_mut(cluster) {
             entry.failed.insert(address);
+        }
+    }
+
+    /// Lets the next round probe an address, if the cluster looks for machines there.
+    pub fn revisit(&self, cluster: &str, address: IpAddr, allow_local: bool) {
+        let last = self.last_round(cluster);
+        if last.is_some_and(|it| targets(&it.settings, allow_local).contains(&address)) {
+            self.fail(cluster, address);
         }
     }
 

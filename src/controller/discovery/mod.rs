@@ -25,7 +25,7 @@ use events::AddressEvents;
 use history::History;
 use ichor_core::Parsed;
 use ichor_core::discovery::{self, DISCOVER_NOW, IN_PROGRESS, covers_all, next_round, targets};
-use ichor_crds::{Discovery, TalosCluster, TalosMachine, YES};
+use ichor_crds::{Discovery, MachineReclaim, ReclaimPhase, TalosCluster, TalosMachine, YES};
 use kube::api::{Patch, PatchParams};
 use kube::{Api, ResourceExt};
 use round::Round;
@@ -69,7 +69,37 @@ pub fn add(args: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc
         let context = Arc::clone(&context);
         move || context.metrics.count(&context.history)
     });
-    manager.add(Arc::new(DiscoveryReconciler(context)), WORKERS);
+    let waker = manager.add(Arc::new(DiscoveryReconciler(Arc::clone(&context))), WORKERS);
+    // A reclaimed machine waits for its approval at once, and is no longer shown as an orphan.
+    let has_returned =
+        |before: &MachineReclaim, now: &MachineReclaim| is_done(now) && !is_done(before);
+    manager.wake_on::<MachineReclaim>(&waker, has_returned, move |request| {
+        let Some(cluster) = request
+            .spec
+            .cluster_ref
+            .as_ref()
+            .filter(|_| is_done(request))
+        else {
+            return Vec::new();
+        };
+        let progress = request.status.as_ref().and_then(|it| it.progress.as_ref());
+        let returned = progress.and_then(|it| it.returned_address.as_ref());
+        if let Ok(address) = returned.unwrap_or(&request.spec.address).parse() {
+            context.history.revisit(
+                &cluster.name,
+                address,
+                context.services.allow_local_addresses,
+            );
+        }
+        vec![cluster.name.clone()]
+    });
+}
+
+fn is_done(request: &MachineReclaim) -> bool {
+    request
+        .status
+        .as_ref()
+        .is_some_and(|it| it.phase == ReclaimPhase::Done)
 }
 
 /// Clients, stores and limits of discovery.
@@ -170,9 +200,9 @@ async fn steps(
         context.history.forget(name);
         Ok(())
     };
-    let is_done = !is_accepted || remove_request(context, name).await?;
+    let is_removed = !is_accepted || remove_request(context, name).await?;
     ended?;
-    if !is_done {
+    if !is_removed {
         return Ok(Next::After(AGAIN));
     }
     let last = settings.zip(context.history.last_round(name));

@@ -3,15 +3,19 @@
 use super::table::{Key, Table};
 use crate::actions::discovery;
 use crate::actions::error::ActionError;
+use crate::actions::overview::{Assessed, read_controller};
+use crate::runtime::clock;
 use crate::ui::error::failed;
 use crate::ui::summary::{self, Summary};
 use connectrpc::{ConnectError, ErrorCode};
 use futures::stream::{BoxStream, StreamExt as _, select_all};
+use ichor_core::Parsed;
 use ichor_core::discovery::{ENDPOINT, Reason};
-use ichor_core::{InPart, Parsed};
+use ichor_core::overview::{Assessment, Digest, Inventory, controller_not_known};
 use ichor_crds::NodeAddress;
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::Event;
+use k8s_openapi::jiff::Timestamp;
 use kube::runtime::watcher::{self, watcher};
 use kube::{Api, Client, Resource, ResourceExt as _};
 use serde::de::DeserializeOwned;
@@ -21,10 +25,14 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
+use tokio::time::MissedTickBehavior;
 
 const CLUSTER: &str = "TalosCluster";
 const MACHINE: &str = "TalosMachine";
 const EVENT: &str = "Event";
+const LEASE: &str = "Lease";
+/// The kind of the one entry with the overview.
+const OVERVIEW: &str = "Overview";
 /// The kind of the entries for forbidden kinds.
 const FORBIDDEN: &str = "Forbidden";
 
@@ -32,8 +40,13 @@ const FORBIDDEN: &str = "Forbidden";
 const PAUSE_FIRST: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 
+/// Time between two readings of the controller's Lease. Users may get it, but not watch it.
+const LEASE_INTERVAL: Duration = Duration::from_secs(10);
+/// Minimum time between two assessments of everything, which take some milliseconds with thousands of machines.
+const ASSESS_INTERVAL: Duration = Duration::from_millis(200);
+
 enum Content {
-    Summary(Box<Summary>),
+    Summary(Box<(Summary, Digest)>),
     /// What discovery has found at an address.
     Finding(Box<Event>),
 }
@@ -42,6 +55,7 @@ enum Change {
     ListBegan,
     Set(Arc<str>, Option<Content>),
     ListEnded,
+    Controller(Assessment),
     Failed(ConnectError),
 }
 
@@ -56,20 +70,14 @@ pub async fn run(client: &Client, namespace: &str, table: &watch::Sender<Table>)
             .then_some(Content::Finding(Box::new(it)))
     };
     let all = [
-        summaries(CLUSTER, client, namespace, summary::cluster),
-        summaries(MACHINE, client, namespace, summary::machine),
-        summaries("TalosOperation", client, namespace, summary::operation),
-        summaries("TalosEtcdBackup", client, namespace, summary::backup),
-        summaries("MachineReclaim", client, namespace, summary::reclaim),
-        summaries("TalosConfigPatch", client, namespace, |it| {
-            Summary::Patch(summary::patch(it))
-        }),
-        summaries(
-            "TalosAccessRequest",
-            client,
-            namespace,
-            summary::access_request,
-        ),
+        summaries(client, namespace, summary::cluster),
+        summaries(client, namespace, summary::machine),
+        summaries(client, namespace, summary::operation),
+        summaries(client, namespace, summary::backup),
+        summaries(client, namespace, summary::reclaim),
+        summaries(client, namespace, |it| Summary::Patch(summary::patch(it))),
+        summaries(client, namespace, summary::access_request),
+        controller(client, namespace),
         changes(
             EVENT,
             Api::namespaced(client.clone(), namespace),
@@ -77,35 +85,52 @@ pub async fn run(client: &Client, namespace: &str, table: &watch::Sender<Table>)
             finding,
         ),
     ];
-    let mut progress = Progress {
-        kinds: all.len(),
-        ..Progress::default()
-    };
+    let mut progress = Progress::new(all.len());
     let mut batches = select_all(all).ready_chunks(500);
-    while let Some(batch) = batches.next().await {
-        table.send_if_modified(|table| progress.apply(table, batch));
+    let mut assessments = tokio::time::interval(ASSESS_INTERVAL);
+    assessments.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        tokio::select! {
+            batch = batches.next() => {
+                let Some(batch) = batch else {
+                    return ConnectError::unavailable("The watch has ended.");
+                };
+                table.send_if_modified(|table| progress.apply(table, batch));
+            }
+            _ = assessments.tick(), if progress.is_outdated => {
+                table.send_if_modified(|table| progress.assess(table));
+            }
+        }
         if let Some(error) = progress.rejected.take() {
             return error;
         }
     }
-    ConnectError::unavailable("The watch has ended.")
 }
 
-fn summaries<K>(
-    kind: &'static str,
-    client: &Client,
-    namespace: &str,
-    summary: fn(&K) -> Summary,
-) -> Changes
+fn summaries<K>(client: &Client, namespace: &str, summary: fn(&K) -> Summary) -> Changes
 where
-    K: InPart + Resource<Scope = NamespaceResourceScope> + Debug,
+    K: Assessed + Resource<Scope = NamespaceResourceScope> + Debug,
 {
     let objects = Api::<Parsed<K>>::namespaced(client.clone(), namespace);
     // A page of whole objects is in memory at once.
     let config = watcher::Config::default().page_size(250);
-    changes(kind, objects, config, move |it| {
-        Some(Content::Summary(Box::new(summary(&it))))
+    changes(K::KIND, objects, config, move |it| {
+        Some(Content::Summary(Box::new((
+            summary(&it),
+            it.digest(clock::now()),
+        ))))
     })
+}
+
+/// Reads the state of the controller again and again. Each reading also renews the states that depend on the time.
+fn controller(client: &Client, namespace: &str) -> Changes {
+    let start = (client.clone(), namespace.to_owned(), Duration::ZERO);
+    let readings = futures::stream::unfold(start, |(client, namespace, pause)| async move {
+        tokio::time::sleep(pause).await;
+        let change = Change::Controller(read_controller(&client, &namespace).await);
+        Some(((LEASE, change), (client, namespace, LEASE_INTERVAL)))
+    });
+    readings.boxed()
 }
 
 fn changes<K>(
@@ -159,8 +184,10 @@ where
 }
 
 /// What is known besides the table.
-#[derive(Default)]
 struct Progress {
+    inventory: Inventory,
+    /// Whether something has changed since the last assessment.
+    is_outdated: bool,
     kinds: usize,
     listed: HashSet<&'static str>,
     /// The objects that a list in progress has not returned yet.
@@ -172,6 +199,20 @@ struct Progress {
 }
 
 impl Progress {
+    fn new(kinds: usize) -> Self {
+        Self {
+            inventory: Inventory::new(controller_not_known("it has not been read yet")),
+            is_outdated: false,
+            kinds,
+            listed: HashSet::new(),
+            unseen: HashMap::new(),
+            outages: BTreeMap::new(),
+            clusters: BTreeMap::new(),
+            findings: HashMap::new(),
+            rejected: None,
+        }
+    }
+
     /// Returns whether the table has changed.
     fn apply(&mut self, table: &mut Table, batch: Vec<(&'static str, Change)>) -> bool {
         let mut changed = false;
@@ -182,6 +223,11 @@ impl Progress {
                     false
                 }
                 Change::Set(name, content) => self.set(table, (kind, name), content),
+                Change::Controller(controller) => {
+                    self.listed.insert(kind);
+                    self.inventory.controller = controller;
+                    false
+                }
                 Change::ListEnded => self.end_list(table, kind, None),
                 Change::Failed(error) if error.code == ErrorCode::PermissionDenied => {
                     self.unseen.insert(kind, self.names(table, kind));
@@ -198,8 +244,9 @@ impl Progress {
                 }
             };
         }
-        changed |= self.set_clusters(table);
+        self.is_outdated = true;
         if !table.synced && self.listed.len() == self.kinds {
+            self.assess(table);
             table.sync();
             changed = true;
         }
@@ -210,6 +257,7 @@ impl Progress {
     fn names(&self, table: &Table, kind: &'static str) -> HashSet<Arc<str>> {
         match kind {
             EVENT => self.findings.keys().cloned().collect(),
+            CLUSTER => self.clusters.keys().cloned().collect(),
             _ => table
                 .of_kind(kind)
                 .map(|(key, _)| Arc::clone(&key.1))
@@ -225,6 +273,7 @@ impl Progress {
     ) -> bool {
         self.listed.insert(kind);
         self.outages.remove(kind);
+        self.inventory.set_forbidden(kind, forbidden.is_some());
         let gone = self.unseen.remove(kind).unwrap_or_default();
         let mut changed = false;
         for name in gone {
@@ -239,11 +288,21 @@ impl Progress {
         }
         match content {
             Some(Content::Finding(event)) => drop(self.findings.insert(key.1, *event)),
-            Some(Content::Summary(summary)) => match *summary {
-                Summary::Cluster(cluster) => drop(self.clusters.insert(key.1, cluster)),
-                other => return table.set(key, Some(other)),
-            },
+            Some(Content::Summary(content)) => {
+                let (summary, digest) = *content;
+                self.inventory.insert(&key.1, digest);
+                match summary {
+                    Summary::Cluster(cluster) => drop(self.clusters.insert(key.1, cluster)),
+                    Summary::Machine(mut machine) => {
+                        machine.state =
+                            summary::state(&self.inventory.machine(&key.1, clock::now())).into();
+                        return table.set(key, Some(Summary::Machine(machine)));
+                    }
+                    other => return table.set(key, Some(other)),
+                }
+            }
             None => {
+                self.inventory.remove(key.0, &key.1);
                 match key.0 {
                     EVENT => drop(self.findings.remove(&key.1)),
                     CLUSTER => drop(self.clusters.remove(&key.1)),
@@ -255,9 +314,41 @@ impl Progress {
         false
     }
 
+    /// Sets everything that depends on several objects. Returns whether the table has changed.
+    fn assess(&mut self, table: &mut Table) -> bool {
+        self.is_outdated = false;
+        // With a part of the objects, a cluster could look better or worse than it is.
+        if self.listed.len() < self.kinds {
+            return false;
+        }
+        let now = clock::now();
+        let mut changed = self.set_clusters(table, now);
+        let outdated = table.of_kind(MACHINE).filter_map(|(key, summary)| {
+            let Summary::Machine(machine) = summary else {
+                return None;
+            };
+            let state = summary::state(&self.inventory.machine(&key.1, now));
+            let is_outdated = machine.state.as_option() != Some(&state);
+            is_outdated.then(|| {
+                (
+                    key.clone(),
+                    ichor_api::Machine {
+                        state: state.into(),
+                        ..machine.clone()
+                    },
+                )
+            })
+        });
+        for (key, machine) in outdated.collect::<Vec<_>>() {
+            changed |= table.set(key, Some(Summary::Machine(machine)));
+        }
+        let overview = summary::overview(&self.inventory, now);
+        table.set((OVERVIEW, "".into()), Some(overview)) || changed
+    }
+
     /// "Both are derived from the latest Event per address and drop an address that a non-rejected TalosMachine of the cluster now has"
     /// (record 0136).
-    fn set_clusters(&self, table: &mut Table) -> bool {
+    fn set_clusters(&mut self, table: &mut Table, now: Timestamp) -> bool {
         let mut changed = false;
         for (name, cluster) in &self.clusters {
             let events = self
@@ -273,7 +364,7 @@ impl Progress {
                     _ => None,
                 });
             let taken: LazyCell<HashSet<NodeAddress>, _> = LazyCell::new(|| addresses.collect());
-            let [orphan_addresses, already_configured_addresses] =
+            let [orphan_addresses, already_configured_addresses]: [Vec<String>; 2] =
                 [Reason::Orphan, Reason::AlreadyConfigured].map(|reason| {
                     let found = discovery::addresses(events.clone(), reason).into_iter();
                     found
@@ -282,7 +373,9 @@ impl Progress {
                         .collect()
                 });
             drop(taken);
+            self.inventory.set_orphans(name, orphan_addresses.clone());
             let cluster = ichor_api::Cluster {
+                state: summary::state(&self.inventory.cluster(name, now)).into(),
                 already_configured_addresses,
                 orphan_addresses,
                 ..cluster.clone()

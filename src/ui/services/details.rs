@@ -7,7 +7,8 @@ use crate::actions::find::{find, find_machine, machines_of};
 use crate::actions::object::Namespaced;
 use crate::actions::rows::{self, visible};
 use crate::actions::view::{View, cluster_view, machine_view};
-use crate::actions::{discovery, gitops};
+use crate::actions::{discovery, gitops, overview};
+use crate::runtime::clock;
 use crate::ui::dialog::{digest, facts};
 use crate::ui::error::{failed, invalid};
 use crate::ui::summary::{self, time};
@@ -44,7 +45,13 @@ pub async fn read(
         let found = find_machine(client, namespace, None, &fields::machine(&object.name)?)
             .await
             .map_err(failed)?;
-        return Ok(machine(&found, common(client, &found).await));
+        let name = found.name_any();
+        let inventory = overview::of_machine(client, &found).await;
+        let view = machine_view(
+            &found,
+            &inventory.map_err(failed)?.machine(&name, clock::now()),
+        );
+        return Ok(machine(&found, view, common(client, &found).await));
     }
     let name = fields::name("name", &object.name)?;
     Ok(match object.kind.as_str() {
@@ -53,8 +60,9 @@ pub async fn read(
             let machines = machines_of(client, namespace, &name)
                 .await
                 .map_err(failed)?;
+            let inventory = overview::of_one_cluster(client, &found, &machines).await;
             with_view(
-                &cluster_view(&found, &machines),
+                &cluster_view(&found, &machines, &inventory.map_err(failed)?, clock::now()),
                 common(client, &found).await,
             )
         }
@@ -98,10 +106,13 @@ fn with_view(view: &View, details: GetObjectResponse) -> GetObjectResponse {
     }
 }
 
-fn machine(machine: &TalosMachine, details: GetObjectResponse) -> GetObjectResponse {
-    let mut view = machine_view(machine);
+fn machine(
+    machine: &TalosMachine,
+    mut view: View,
+    details: GetObjectResponse,
+) -> GetObjectResponse {
     view.rows
-        .retain(|it| !["disks", "ready", "also"].contains(&it.label));
+        .retain(|it| !["disks", "state", "ready", "also"].contains(&it.label));
     view.rows.extend(
         hardware_rows(machine)
             .into_iter()

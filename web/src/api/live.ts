@@ -1,5 +1,14 @@
 import { useSyncExternalStore } from "react";
-import { api, explain, isSignedOut, token, type GetSessionResponse, type Objects, type WatchObjectsResponse } from "./client";
+import {
+  api,
+  explain,
+  isSignedOut,
+  token,
+  type GetSessionResponse,
+  type Objects,
+  type Overview,
+  type WatchObjectsResponse,
+} from "./client";
 
 const KINDS = {
   TalosCluster: "clusters",
@@ -17,6 +26,8 @@ type Named = { name: string; hostname?: string };
 /** Everything that the page knows. */
 export interface Live extends Lists {
   session?: GetSessionResponse;
+  /** Absent until every kind has been read. */
+  overview?: Overview;
   forbidden: string[];
   /** Whether the lists have been complete. */
   synced: boolean;
@@ -80,6 +91,7 @@ class Mirror {
     if (restart) this.forbidden.clear();
     for (const kind of objects?.forbidden ?? []) this.forbidden.add(kind);
     for (const { kind, name } of removed) if (kind === "Forbidden") this.forbidden.delete(name);
+    if (objects?.overview) set({ overview: objects.overview });
     if (outage !== live.outage) set({ outage });
     // A long first list appears in parts.
     if (synced || (!live.synced && Date.now() - this.shown > 300)) this.show(synced);

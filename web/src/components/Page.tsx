@@ -14,6 +14,7 @@ const TONES: Partial<Record<Health, Tone>> = {
   [Health.WORKING]: "working",
   [Health.WAITING]: "waiting",
   [Health.FAILED]: "failed",
+  [Health.NOT_KNOWN]: "waiting",
 };
 
 export function toneOf(state?: State): Tone {

@@ -1,7 +1,7 @@
 import { Checkbox, NativeSelect, TextInput } from "@mantine/core";
 import type { JSX, ReactNode } from "react";
 import { useLocation } from "wouter";
-import { api, type Cluster, type Machine } from "../api/client";
+import { api, Health, type Cluster, type Machine } from "../api/client";
 import { useLive } from "../api/live";
 import { Action } from "../components/Action";
 import { Confirm } from "../components/Confirm";
@@ -139,6 +139,7 @@ export function NodeActions({ machine }: { machine: Machine }): ReactNode {
         title={`${verb} ${nameOf(machine)}`}
         needs={wipes ? ["wipe talosmachines", CREATE] : [CREATE]}
         look={wipes ? "danger" : undefined}
+        unless={kind === "powerOff" && machine.state?.health === Health.POWERED_OFF && "The machine is powered off."}
       >
         <NodeAction machine={machine} kind={kind} verb={verb} />
       </Action>

@@ -1,5 +1,4 @@
 import type { JSX } from "react";
-import { Health } from "../api/client";
 import { useDetails } from "../api/hooks";
 import { useLive } from "../api/live";
 import { Events, Facts } from "../components/Details";
@@ -9,11 +8,11 @@ import { ClusterCard } from "./Overview";
 
 export function ClusterPage({ name }: { name: string }): JSX.Element {
   const cluster = useLive().clusters.find((it) => it.name === name);
-  const { details, error } = useDetails("TalosCluster", name, cluster);
-  // A cluster is ready as soon as its secrets are, which would look like a statement about its machines.
-  const state = cluster?.state?.health === Health.GOOD ? undefined : cluster?.state;
+  // Its message changes with every machine of a rollout, and each reading lists all machines.
+  const version = [cluster?.state?.reason, cluster?.talosVersion, cluster?.kubernetesVersion].join();
+  const { details, error } = useDetails("TalosCluster", name, version);
   return (
-    <Page title={name} about={cluster?.endpoint} state={state} actions={cluster && <ClusterActions cluster={cluster} />}>
+    <Page title={name} about={cluster?.endpoint} state={cluster?.state} actions={cluster && <ClusterActions cluster={cluster} />}>
       {cluster && <ClusterCard cluster={cluster} title="Machines" />}
       {details ? (
         <div className="columns">

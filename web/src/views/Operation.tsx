@@ -1,4 +1,4 @@
-import { Text } from "@mantine/core";
+import { Group, Text } from "@mantine/core";
 import type { JSX } from "react";
 import { api, Health, type Operation, type OperationMachine } from "../api/client";
 import { useCall, useDetails, useNow } from "../api/hooks";
@@ -6,7 +6,7 @@ import { useLive } from "../api/live";
 import { Action, Guarded } from "../components/Action";
 import { Confirm } from "../components/Confirm";
 import { Ago, Events, List } from "../components/Details";
-import { Badge, Failure, Loading, Page, Section, To, type Tone } from "../components/Page";
+import { Badge, Failure, Loading, Page, Section, To, toneOf, type Tone } from "../components/Page";
 import { Delete } from "../dialogs/Delete";
 import { duration, titleOf, words } from "../text";
 import { Done } from "./Operations";
@@ -25,6 +25,7 @@ export function OperationPage({ name }: { name: string }): JSX.Element {
       </Page>
     );
   const { cluster, requester, createTime, state, paused, failureReason } = operation;
+  const stage = operation.stages.find((it) => it.phase === "InProgress");
   const needs = ["patch talosoperations"];
   const toggle = (): void =>
     pausing.run(async () => {
@@ -69,20 +70,37 @@ export function OperationPage({ name }: { name: string }): JSX.Element {
       }
     >
       <Failure error={pausing.error} />
-      <Section
-        title={operation.stage && operation.phase !== "Completed" ? `Stage: ${operation.stage}` : "Timeline"}
-        side={<Done operation={operation} />}
-      >
-        {operation.machines.length > 0 ? (
-          <Timeline operation={operation} />
-        ) : (
-          <Text size="sm" c="dimmed">
-            It has not begun with any machine.
-          </Text>
-        )}
-      </Section>
+      {operation.stages.length > 0 && <Stages operation={operation} />}
+      {(operation.stages.length === 0 || stage) && (
+        <Section title={stage ? words(stage.title) : "Timeline"} side={!stage && <Done operation={operation} />}>
+          {operation.machines.length > 0 ? (
+            <Timeline operation={operation} />
+          ) : (
+            <Text size="sm" c="dimmed">
+              It has not begun with any machine.
+            </Text>
+          )}
+        </Section>
+      )}
       <Events details={details} />
     </Page>
+  );
+}
+
+function Stages({ operation }: { operation: Operation }): JSX.Element {
+  const { stages, startTime, endTime, state } = operation;
+  const tones: Record<string, Tone> = { Completed: "good", InProgress: toneOf(state) };
+  const took = startTime && endTime ? `, in ${duration(Date.parse(endTime) - Date.parse(startTime))}` : "";
+  return (
+    <Section title={`Stages${took}`} side={<Done operation={operation} />}>
+      <Group gap="xs">
+        {stages.map((it) => (
+          <Badge key={it.title} tone={tones[it.phase] ?? "inactive"}>
+            {words(it.title)}
+          </Badge>
+        ))}
+      </Group>
+    </Section>
   );
 }
 

@@ -12,12 +12,17 @@ export function Done({ operation }: { operation: Operation }): ReactNode {
   const done = operation.machines.filter(
     (it) => it.phase === "Completed" || (it.phase === "Stopped" && operation.phase !== "ShutDown"),
   ).length;
+  const { stages } = operation;
+  const stagesDone = stages.filter((it) => it.phase === "Completed").length;
+  const isInStage = stages.some((it) => it.phase === "InProgress");
+  // The machines are only those of the current stage.
+  const share = stages.length > 0 ? (stagesDone + (isInStage ? done / all : 0)) / stages.length : done / all;
   return (
     all > 0 && (
       <Group gap="xs" wrap="nowrap">
-        <Progress value={(100 * done) / all} w={90} color={`var(--${toneOf(operation.state)})`} aria-label="Machines that are done" />
+        <Progress value={100 * share} w={90} color={`var(--${toneOf(operation.state)})`} aria-label="Progress" />
         <Text size="xs" c="dimmed" style={{ whiteSpace: "nowrap" }}>
-          {done} of {all}
+          {stages.length > 0 ? `${stagesDone} of ${stages.length} stages` : `${done} of ${all}`}
         </Text>
       </Group>
     )
@@ -40,7 +45,7 @@ export function Operations(): JSX.Element {
               ["Operation", (it) => <To href={`/operations/${it.name}`}>{titleOf(it, machines)}</To>],
               ["State", (it) => <Status state={it.state} />],
               ["Cluster", (it) => it.cluster],
-              ["Machines", (it) => <Done operation={it} />, "wide"],
+              ["Progress", (it) => <Done operation={it} />, "wide"],
               ["By", (it) => it.requester, "wide"],
               ["Created", (it) => <Ago time={it.createTime} />, "wide"],
             ]}

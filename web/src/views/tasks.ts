@@ -1,70 +1,35 @@
-import { Health, type State } from "../api/client";
+import { Health, type Item } from "../api/client";
 import type { Live } from "../api/live";
-import { toneOf, type Tone } from "../components/Page";
-import { count, nameOf, titleOf, words } from "../text";
+import { words } from "../text";
 
-/** Something that waits for a person. */
-export interface Task {
-  tone: Tone;
-  title: string;
-  about: string;
-  href: string;
+/** Returns the items that need a person, the most urgent first. The controller has its own note on every page. */
+export function tasks({ overview }: Live): Item[] {
+  const urgent = [Health.FAILED, Health.NOT_KNOWN, Health.WAITING];
+  return overview?.items.filter((it) => it.kind !== "Controller" && it.state && urgent.includes(it.state.health)) ?? [];
 }
 
-function needsPerson({ state }: { state?: State }): boolean {
-  return state?.health === Health.WAITING || state?.health === Health.FAILED;
+/** `Backup nightly in prod: claim not mounted` */
+export function headline({ kind, subject, cluster, state }: Item): string {
+  const where = cluster && kind !== "TalosCluster" ? ` in ${cluster}` : "";
+  return `${subject}${where}: ${words(state?.reason ?? "").replace(/^./, (it) => it.toLowerCase())}`;
 }
 
-function problem({ state }: { state?: State }, name: string, href: string, advice = ""): Task {
-  return {
-    tone: toneOf(state),
-    title: `${name}: ${words(state?.reason ?? "").replace(/^./, (it) => it.toLowerCase())}`,
-    about: state?.message || advice,
-    href,
+/** Returns the page on which a person acts on an item. */
+export function pageOf({ kind, name, cluster, state }: Item): string {
+  const byReason: Record<string, string> = {
+    AwaitsApproval: "/add",
+    Orphans: "/add",
+    AwaitingAcceptance: "/patches",
+    NoBackup: "/backups",
   };
-}
-
-function waiting(title: string, about: string, href: string): Task {
-  return { tone: "waiting", title, about, href };
-}
-
-/** Returns what waits for a person, failures first. */
-export function tasks({ clusters, machines, operations, reclaims, patches, accessRequests, backups }: Live): Task[] {
-  const pending = machines.filter((it) => it.awaitsApproval);
-  const unaccepted = new Set(machines.filter((it) => it.awaitsAcceptance).map((it) => it.cluster));
-  const all = [
-    ...clusters.filter(needsPerson).map((it) => problem(it, `Cluster ${it.name}`, `/clusters/${it.name}`)),
-    ...operations
-      .filter(needsPerson)
-      .map((it) =>
-        problem(it, `${titleOf(it, machines)} of ${it.cluster}`, `/operations/${it.name}`, "It continues when somebody resumes it."),
-      ),
-    ...[...unaccepted].map((it) => waiting(`A change of ${it} waits for an acceptance`, "It could cut off machines.", "/patches")),
-    ...(pending.length > 0
-      ? [waiting(`${count(pending.length, "machine")} to approve`, pending.slice(0, 8).map(nameOf).join(", "), "/add")]
-      : []),
-    ...clusters
-      .filter((it) => it.orphanAddresses.length > 0)
-      .map((it) =>
-        waiting(
-          `${count(it.orphanAddresses.length, "orphan")} in ${it.name}`,
-          `Running without a TalosMachine: ${it.orphanAddresses.join(", ")}`,
-          "/add",
-        ),
-      ),
-    ...reclaims
-      .filter((it) => it.state?.health === Health.WAITING)
-      .map((it) => waiting(`The reset of ${it.address} waits for its UUID`, "Nothing is wiped before that.", `/add/${it.name}`)),
-    ...backups.filter(needsPerson).map((it) => problem(it, `Backup ${it.name}`, "/backups")),
-    ...accessRequests
-      .filter(needsPerson)
-      .map((it) => waiting(`${it.requester} asks for ${it.role} on ${it.cluster}`, it.reason, "/access")),
-    ...patches
-      .filter((it) => needsPerson(it) && !unaccepted.has(it.cluster))
-      .map((it) => problem(it, `Patch ${it.name}`, `/patches/${it.name}`)),
-    ...machines
-      .filter((it) => needsPerson(it) && !it.awaitsApproval && !it.awaitsAcceptance)
-      .map((it) => problem(it, nameOf(it), `/nodes/${it.name}`)),
-  ];
-  return all.sort((a, b) => Number(b.tone === "failed") - Number(a.tone === "failed"));
+  const byKind: Record<string, string> = {
+    TalosCluster: name ? `/clusters/${name}` : "/",
+    TalosMachine: name ? `/nodes/${name}` : `/nodes?state=problem&cluster=${encodeURIComponent(cluster)}`,
+    TalosOperation: `/operations/${name}`,
+    MachineReclaim: `/add/${name}`,
+    TalosConfigPatch: `/patches/${name}`,
+    TalosEtcdBackup: "/backups",
+    TalosAccessRequest: "/access",
+  };
+  return byReason[state?.reason ?? ""] ?? byKind[kind] ?? "/";
 }

@@ -8,7 +8,7 @@ use crate::machines::{
     Comparison, Facts, Outcome, Settings, Stored, Trial, Upkeep, configures_machines, rules,
 };
 use crate::machines::{acceptance, tries};
-use crate::membership::{has_joined, is_configured, is_running, ready};
+use crate::membership::{has_joined, is_configured, is_running, is_silent, ready};
 use crate::text::{LINE_MAX, listed, shorten};
 use crate::version::{Minor, too_old};
 use ichor_crds::conditions::machine as reason;
@@ -320,10 +320,11 @@ fn lost_machine(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<H
 fn control_planes(facts: &Facts, _: &Upkeep, settings: &Settings) -> Option<Hold> {
     let stopped = stopped_control_plane(facts).filter(|_| !needs_repair(facts, settings))?;
     let name = stopped.name_any();
-    let text = format!(
-        "control plane {name} must be running first. {}",
-        if_gone(facts, &name)
-    );
+    let mut text = format!("control plane {name} must be running first");
+    // One that answers, or is being installed, must not be removed.
+    if is_silent(stopped) {
+        text = format!("{text}. {}", if_gone(facts, &name));
+    }
     let hold = Hold::time(reason::CLUSTER_TRANSITIONING, text, settings.recheck);
     Some(hold)
 }

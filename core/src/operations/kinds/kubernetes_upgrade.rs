@@ -32,6 +32,15 @@ impl Planner for Stage<'_> {
         })
     }
 
+    fn title(&self) -> String {
+        match self.1 {
+            Step::Update(component) => format!("upgrade {}", component.name()),
+            Step::CheckApis => "look for removed APIs".to_owned(),
+            Step::Prepare => "pull the images".to_owned(),
+            _ => "apply the bootstrap manifests".to_owned(),
+        }
+    }
+
     /// No component may be newer than an API server, and a kubelet may be three minor releases older.
     fn refusal(&self, cluster: &Cluster<'_>) -> Option<String> {
         let target = Minor::of(&self.0.version)?;

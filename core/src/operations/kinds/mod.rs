@@ -30,6 +30,11 @@ pub(super) trait Planner {
         None
     }
 
+    /// Says what the stage does, for people. The name is stored, so it cannot change.
+    fn title(&self) -> String {
+        self.stage().unwrap_or_default().to_owned()
+    }
+
     /// Says why the request is refused.
     fn refusal(&self, _cluster: &Cluster<'_>) -> Option<String> {
         None
@@ -85,6 +90,13 @@ pub(super) fn stages(spec: &TalosOperationSpec) -> Vec<Box<dyn Planner + '_>> {
     } else {
         Vec::new()
     }
+}
+
+/// Returns the name and the title of each stage of a request, in order; none if it has no stages.
+pub fn stage_titles(spec: &TalosOperationSpec) -> Vec<(&'static str, String)> {
+    let all = stages(spec).into_iter();
+    all.filter_map(|it| Some((it.stage()?, it.title())))
+        .collect()
 }
 
 /// Returns the planner of a stage.

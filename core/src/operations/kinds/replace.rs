@@ -25,6 +25,15 @@ impl Planner for Stage<'_> {
         Some(if self.joins { "join" } else { "leave" })
     }
 
+    fn title(&self) -> String {
+        let title = if self.joins {
+            "add the new control plane"
+        } else {
+            "remove the old control plane"
+        };
+        title.to_owned()
+    }
+
     fn refusal(&self, cluster: &Cluster<'_>) -> Option<String> {
         let old = named(cluster, &self.block.machine)?;
         let (name, flag) = (

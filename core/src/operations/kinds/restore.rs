@@ -39,6 +39,19 @@ impl Planner for Stage<'_> {
         Some(self.1.0)
     }
 
+    fn title(&self) -> String {
+        let title = match self.1.1.first() {
+            Some(Restore::Check) => "check the machines and the snapshot",
+            Some(Restore::Wipe) => "wipe etcd",
+            Some(Restore::WipeAgain) => "wipe members that have joined again",
+            Some(Restore::Join) => "add the other control planes",
+            Some(Restore::RestartKubelet) => "restart the kubelets",
+            Some(Restore::RestartNetwork) => "restart the pod network",
+            _ => "start etcd from the snapshot",
+        };
+        title.to_owned()
+    }
+
     fn refusal(&self, cluster: &Cluster<'_>) -> Option<String> {
         let object = cluster.object;
         if object.spec.kubernetes_access == AccessMode::OwnCluster

@@ -1,0 +1,84 @@
+//! Reads from an operation why its machines may be off, silent or not healthy.
+
+use super::minute;
+use crate::operation::is_over;
+use ichor_crds::MachineOperationPhase::{Completed, InProgress, Stopped};
+use ichor_crds::{MachineOperationStatus, OperationKind, REQUESTED_BY, TalosOperation};
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use kube::ResourceExt as _;
+use std::collections::BTreeMap;
+
+/// Time that a member gets to start its services. An API server may need minutes.
+pub(super) const RESTART: SignedDuration = SignedDuration::from_mins(5);
+
+/// What an operation does or has done to machines, by their names.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Activities(BTreeMap<String, Activity>);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Activity {
+    /// The operation has ended this boot of the machine.
+    PoweredOff { boot_id: String, message: String },
+    /// The operation has sent a request to the machine, and waits for its effect.
+    InProgress { message: String },
+    /// The machine has just returned, and may start its services until this time.
+    Returned { until: Timestamp },
+}
+
+impl Activities {
+    /// Reads an operation at this time.
+    pub fn of(operation: &TalosOperation, now: Timestamp) -> Self {
+        let entries = operation.status.iter().flat_map(|it| &it.machines);
+        let all = entries.filter_map(|it| Some((it.name.clone(), read(operation, it, now)?)));
+        Self(all.collect())
+    }
+
+    pub(super) fn get(&self, machine: &str) -> Option<&Activity> {
+        self.0.get(machine)
+    }
+}
+
+fn read(
+    operation: &TalosOperation,
+    entry: &MachineOperationStatus,
+    now: Timestamp,
+) -> Option<Activity> {
+    let (name, kind) = (operation.metadata.name.as_deref()?, operation.spec.kind);
+    let stopped_at = match entry.phase {
+        Stopped => entry.stopped_at.as_ref(),
+        Completed if kind == OperationKind::PowerOff => entry.completed_at.as_ref(),
+        _ => None,
+    };
+    if let Some(time) = stopped_at {
+        let user = operation.annotations().get(REQUESTED_BY);
+        let user = user.map(|it| format!(" by {it}")).unwrap_or_default();
+        let message = format!(
+            "Powered off{user} at {}, with operation {name}",
+            minute(time.0)
+        );
+        return Some(Activity::PoweredOff {
+            boot_id: entry.boot_id.clone()?,
+            message,
+        });
+    }
+    let has_failed =
+        operation.status.as_ref()?.failure_reason.is_some() || entry.failed == Some(true);
+    // A drain stops no machine, so it must not hide one that has died.
+    let was_asked =
+        entry.phase == InProgress && (entry.recorded_at.is_some() || entry.boot_id.is_some());
+    if !is_over(operation) && !has_failed && (was_asked || kind == OperationKind::EtcdRestore) {
+        let step = entry
+            .step
+            .as_ref()
+            .map(|it| format!(": {it}"))
+            .unwrap_or_default();
+        let message = format!("Operation {name} is in progress{step}");
+        return Some(Activity::InProgress { message });
+    }
+    let returned = entry
+        .completed_at
+        .as_ref()
+        .filter(|_| entry.phase == Completed)?;
+    let until = returned.0.checked_add(RESTART).ok()?;
+    (now < until).then_some(Activity::Returned { until })
+}

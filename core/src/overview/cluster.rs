@@ -1,0 +1,230 @@
+//! Assesses a cluster by its conditions and its machines, and finds what a person should do about it.
+
+use super::machine::{Etcd, MachineDigest};
+use super::{Assessment, Level};
+use crate::text::{listed, namespace_flag};
+use ichor_crds::conditions::{
+    BOOTSTRAP_LOST, CILIUM, MANIFESTS_DIFFER, PAUSED, READY, VERSIONS_DIFFER, cluster as reason,
+};
+use ichor_crds::{EXTERNAL_BACKUP, TalosCluster, YES};
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use kube::ResourceExt as _;
+
+/// The reason of a cluster whose etcd has no leader.
+pub const QUORUM_LOST: &str = "QuorumLost";
+/// The reason of a cluster in which only some machines are powered off.
+pub(super) const PARTLY_POWERED_OFF: &str = "PartlyPoweredOff";
+
+/// A CA is reported this long before its end, as by the alert.
+const CA_WARNING: SignedDuration = SignedDuration::from_hours(90 * 24);
+/// The reasons of the condition `Cilium` that ask for a decision.
+const CILIUM_DECISIONS: [&str; 3] = [
+    reason::CILIUM_DIFFERS,
+    reason::HANDOVER_PLANNED,
+    reason::HANDOVER_UNCONFIRMED,
+];
+
+/// The little of a cluster that its state depends on.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClusterDigest {
+    /// The state, if it does not depend on the machines.
+    own: Option<Assessment>,
+    is_managed: bool,
+    has_external_backup: bool,
+    /// The CA that ends first.
+    first_end: Option<(Timestamp, String)>,
+    /// Its conditions that only an operation or an edit ends.
+    differences: Vec<Assessment>,
+    /// The flag of commands for its namespace.
+    flag: String,
+}
+
+/// What other objects say about a cluster.
+pub(super) struct Surroundings<'a> {
+    pub(super) name: &'a str,
+    /// Its approved machines.
+    pub(super) machines: Vec<&'a MachineDigest>,
+    /// `None` if the backups cannot be read.
+    pub(super) has_backup: Option<bool>,
+    pub(super) has_unfinished_operation: bool,
+}
+
+impl ClusterDigest {
+    /// Reads a cluster.
+    pub fn of(cluster: &TalosCluster) -> Self {
+        let conditions = cluster.status.iter().flat_map(|it| &it.conditions);
+        let find = |kind: &str| conditions.clone().find(|it| it.type_ == kind);
+        let lost = find(BOOTSTRAP_LOST).filter(|it| it.status == "True");
+        let own = match find(READY) {
+            None => {
+                let text = "Ichor has not reported anything yet";
+                Some(Assessment::new(Level::InProgress, "Unknown", text))
+            }
+            Some(ready) => {
+                let fault = lost.or(Some(ready).filter(|it| it.status != "True"));
+                fault.map(|it| Assessment::new(Level::Broken, &it.reason, &it.message))
+            }
+        };
+        let differences = conditions.clone().filter(|it| match it.type_.as_str() {
+            PAUSED | VERSIONS_DIFFER | MANIFESTS_DIFFER => it.status == "True",
+            CILIUM => CILIUM_DECISIONS.contains(&it.reason.as_str()),
+            _ => false,
+        });
+        let ends = cluster.status.iter().flat_map(|it| &it.ca_expiry);
+        let external = cluster.annotations().get(EXTERNAL_BACKUP);
+        Self {
+            own,
+            is_managed: cluster.is_managed(),
+            has_external_backup: external.is_some_and(|it| it == YES),
+            first_end: ends.map(|(name, end)| (end.0, name.clone())).min(),
+            differences: differences
+                .map(|it| Assessment::new(Level::Waiting, &it.reason, &it.message))
+                .collect(),
+            flag: namespace_flag(cluster.metadata.namespace.as_deref()),
+        }
+    }
+
+    /// Returns the state of the cluster if it has a cause that no single machine shows.
+    pub(super) fn assess_whole(
+        &self,
+        machines: &[(&MachineDigest, Level)],
+        now: Timestamp,
+    ) -> Option<Assessment> {
+        if self.own.is_some() {
+            return self.own.clone();
+        }
+        if let Some((end, name)) = self.first_end.as_ref().filter(|it| it.0 <= now) {
+            let text = format!("its {name} CA expired on {}", end.strftime("%F"));
+            return Some(Assessment::new(
+                Level::Broken,
+                "CertificateAuthorityExpired",
+                text,
+            ));
+        }
+        if machines.is_empty() {
+            let level = if self.is_managed {
+                Level::Waiting
+            } else {
+                Level::Inactive
+            };
+            return Some(Assessment::new(
+                level,
+                "NoMachines",
+                "it has no approved machine yet",
+            ));
+        }
+        if self.is_managed && machines.iter().all(|it| !it.0.is_control_plane) {
+            return Some(Assessment::new(
+                Level::Waiting,
+                "NoControlPlane",
+                "it has no approved control plane yet",
+            ));
+        }
+        // A restore and a shutdown stop etcd on purpose.
+        let lacks_leader =
+            |it: &(&MachineDigest, Level)| it.0.etcd == Etcd::HasNoLeader && it.1 == Level::Broken;
+        let has_leader = machines.iter().any(|it| it.0.etcd == Etcd::HasLeader);
+        (machines.iter().any(lacks_leader) && !has_leader).then(|| {
+            let names = listed(&not_ready(machines));
+            let text = format!("etcd has lost its quorum. Not ready: {names}");
+            Assessment::new(Level::Broken, QUORUM_LOST, text)
+        })
+    }
+
+    /// Returns what a person should do, even if every machine is ready.
+    pub(super) fn advise(&self, around: &Surroundings<'_>, now: Timestamp) -> Vec<Assessment> {
+        let (name, flag) = (around.name, &self.flag);
+        let waiting = |reason, text| Assessment::new(Level::Waiting, reason, text);
+        let mut all = Vec::new();
+        if let Some((end, authority)) = &self.first_end
+            && now < *end
+            && now.duration_until(*end) < CA_WARNING
+        {
+            let text = format!(
+                "its {authority} CA expires on {}, and the cluster then stops working. Ichor does not renew it",
+                end.strftime("%F")
+            );
+            all.push(waiting("CertificateAuthorityExpires", text));
+        }
+        let needs_backup = !around.machines.is_empty() && !self.has_external_backup;
+        if needs_backup && around.has_backup == Some(false) {
+            let text = format!(
+                "no TalosEtcdBackup takes snapshots of its etcd. If another tool does, set the annotation {EXTERNAL_BACKUP}=true on the \
+                 cluster. To create one: ichor backup create --help"
+            );
+            all.push(waiting("NoBackup", text));
+        }
+        let labels = |applies: fn(&MachineDigest) -> bool| -> Vec<String> {
+            let machines = around.machines.iter().filter(|it| applies(it));
+            machines.map(|it| it.label.clone()).collect()
+        };
+        let paused = labels(|it| it.is_paused);
+        if !paused.is_empty() {
+            all.push(waiting(
+                "MachinesPaused",
+                format!(
+                    "Ichor changes nothing on {} while spec.paused is set",
+                    listed(&paused)
+                ),
+            ));
+        }
+        // An operation is listed by itself, and may end everything but a pause.
+        let remains =
+            |it: &&Assessment| !around.has_unfinished_operation || it.reason == reason::PAUSED;
+        all.extend(self.differences.iter().filter(remains).cloned());
+        if around.has_unfinished_operation {
+            return all;
+        }
+        if around.machines.iter().any(|it| it.lacks_pod_network) {
+            all.push(waiting(
+                "NoPodNetwork",
+                "its Nodes are not ready until you install a CNI".to_owned(),
+            ));
+        }
+        let outdated = labels(|it| it.has_other_image);
+        if !outdated.is_empty() && all.iter().all(|it| it.reason != reason::VERSIONS_DIFFER) {
+            let text = format!(
+                "the specs have another image for {}. To see the difference: ichor machine show {} --cluster {name}{flag}",
+                listed(&outdated),
+                outdated[0]
+            );
+            all.push(waiting("ImagesDiffer", text));
+        }
+        all
+    }
+}
+
+/// Gives a cluster the most urgent state of its machines.
+pub(super) fn assess_by_machines(machines: &[(&MachineDigest, Level)]) -> Assessment {
+    let levels = machines.iter().map(|it| it.1);
+    let level = levels.clone().min().unwrap_or(Level::Working);
+    let reason = match level {
+        Level::Working | Level::Inactive => {
+            return Assessment::new(Level::Working, READY, "every machine is ready");
+        }
+        Level::PoweredOff if levels.max() == Some(level) => {
+            return Assessment::new(level, "PoweredOff", "every machine is powered off");
+        }
+        Level::PoweredOff => PARTLY_POWERED_OFF,
+        Level::Broken => "Degraded",
+        Level::NotKnown => "NotKnown",
+        Level::Waiting => "AwaitsDecision",
+        Level::InProgress => "InProgress",
+    };
+    let (all, names) = (machines.len(), not_ready(machines));
+    let text = format!(
+        "{} of {all} machines ready. Not ready: {}",
+        all - names.len(),
+        listed(&names)
+    );
+    Assessment::new(level, reason, text)
+}
+
+fn not_ready(machines: &[(&MachineDigest, Level)]) -> Vec<String> {
+    let mut others: Vec<_> = machines
+        .iter()
+        .filter(|it| it.1 != Level::Working)
+        .collect();
+    others.sort_by_key(|(machine, level)| (*level, &machine.label));
+    others.iter().map(|it| it.0.label.clone()).collect()
+}

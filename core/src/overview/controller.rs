@@ -1,0 +1,41 @@
+//! Tells from the Lease of the leader whether the controller runs. No status has a heartbeat, because an idle cluster causes no writes.
+
+use super::{Assessment, Level, minute};
+use crate::time::elapsed;
+use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::jiff::Timestamp;
+use std::time::Duration;
+
+/// Name of the Lease of the leader.
+pub const LEADER_LEASE: &str = "ichor-controller";
+
+/// Time that another replica or a new Pod gets to take an expired Lease.
+const TAKEOVER: Duration = Duration::from_secs(45);
+
+/// Assesses the controller by its Lease. `now` should be the time of the API server, because the clock of a laptop may be wrong.
+pub fn controller(lease: Option<&Lease>, namespace: &str, now: Timestamp) -> Assessment {
+    let spec = lease.and_then(|it| it.spec.as_ref());
+    let pods = format!("To see why: kubectl get pods -n {namespace}");
+    let Some(renewed) = spec.and_then(|it| it.renew_time.as_ref()) else {
+        let text = format!("Ichor's controller has not run in namespace {namespace}. {pods}");
+        return Assessment::new(Level::Broken, "NotRunning", text);
+    };
+    let seconds = spec.and_then(|it| it.lease_duration_seconds);
+    let lasts = Duration::from_secs(seconds.unwrap_or_default().unsigned_abs().into());
+    if elapsed(renewed.0, now) < lasts + TAKEOVER {
+        return Assessment::new(Level::Working, "Running", "");
+    }
+    let text = format!(
+        "Ichor's controller has not run since {}; this state is old. {pods}",
+        minute(renewed.0)
+    );
+    Assessment::new(Level::Broken, "NotRunning", text)
+}
+
+/// Assesses a controller whose Lease cannot be read.
+pub fn controller_not_known(why: &str) -> Assessment {
+    let text = format!(
+        "It is not known whether Ichor's controller runs, because Lease {LEADER_LEASE} cannot be read: {why}"
+    );
+    Assessment::new(Level::NotKnown, "NotKnown", text)
+}

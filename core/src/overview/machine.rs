@@ -1,0 +1,254 @@
+//! Assesses a machine by its condition `Ready`, and by what operations do to it.
+
+use super::activities::{Activities, Activity, RESTART};
+use super::{Assessment, Level, minute};
+use crate::access::is_control_plane;
+use crate::health::NO_LEADER;
+use crate::machines::{ALSO_UNHEALTHY, NO_POD_NETWORK};
+use crate::membership::{has_joined, is_in_maintenance, is_running, ready};
+use crate::skew::Running;
+use ichor_crds::conditions::{READY, STALLED, VERSIONS_DIFFER, machine as reason};
+use ichor_crds::{Approval, TalosMachine};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use kube::ResourceExt as _;
+
+/// The reason of a machine that waits for an approval.
+const AWAITS_APPROVAL: &str = "AwaitsApproval";
+/// The reason of a machine that does not answer.
+const UNREACHABLE: &str = "Unreachable";
+
+/// Ichor is changing the machine, or the machine waits for its turn.
+const IN_PROGRESS: [&str; 9] = [
+    reason::AWAITING_CONTROL_PLANE,
+    reason::CLUSTER_LOCK_HELD,
+    reason::CLUSTER_SHUTTING_DOWN,
+    reason::CLUSTER_TRANSITIONING,
+    reason::DRAINING,
+    reason::OPERATION_IN_PROGRESS,
+    reason::OUTSIDE_WINDOW,
+    reason::REBOOTING,
+    reason::TRYING_NETWORK,
+];
+/// A person must decide. Any other reason for which a machine is stalled is a fault.
+const DECISIONS: [&str; 9] = [
+    reason::AWAITING_ACCEPTANCE,
+    reason::EXISTING_CLUSTER,
+    reason::HEALTH_CHECK_FAILED,
+    reason::INSTALL_TIME_ONLY_CHANGE,
+    reason::MAINTENANCE_CERTIFICATE_CHANGED,
+    reason::NODE_DRIFTED,
+    reason::PAUSED,
+    reason::REBOOT_REQUIRED,
+    reason::UNSUPPORTED_TALOS_VERSION,
+];
+/// These are normal for a while after a change or a boot.
+const STARTING: [&str; 3] = [
+    reason::CONFIG_DIFF_FAILED,
+    reason::NOT_RUNNING,
+    reason::UNHEALTHY,
+];
+/// These are progress for a while, but nothing ends them if they do not end by themselves.
+const SLOW: [&str; 5] = [
+    reason::AWAITING_BOOTSTRAP,
+    reason::BOOTSTRAPPING,
+    reason::HEALTH_CHECK_FAILED,
+    reason::INSTALLING,
+    reason::JOINING,
+];
+/// Time for those, and for the boot of a slow server.
+const PATIENCE: SignedDuration = SignedDuration::from_mins(30);
+
+/// The little of a machine that its state, and that of its cluster, depend on.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent")]
+pub struct MachineDigest {
+    pub(super) cluster: String,
+    /// The host name, or else the address or the name of the object.
+    pub(super) label: String,
+    pub(super) is_approved: bool,
+    /// Whether the specs have another image than it runs.
+    pub(super) has_other_image: bool,
+    pub(super) is_control_plane: bool,
+    pub(super) is_paused: bool,
+    pub(super) lacks_pod_network: bool,
+    /// The versions of Talos and Kubernetes that it runs as a member.
+    pub(super) versions: [Option<String>; 2],
+    pub(super) etcd: Etcd,
+    /// Its state without operations, once its time is over.
+    own: Assessment,
+    /// Until this time, it counts as in progress.
+    deadline: Option<Timestamp>,
+    boot_id: Option<String>,
+}
+
+/// What a machine says about the quorum of etcd.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Etcd {
+    Nothing,
+    HasLeader,
+    HasNoLeader,
+}
+
+impl MachineDigest {
+    /// Reads a machine.
+    pub fn of(machine: &TalosMachine) -> Self {
+        let (spec, status) = (&machine.spec, machine.status.as_ref());
+        let node = status.and_then(|it| it.node_name.as_deref());
+        let label = spec.hostname.as_deref().or(node);
+        let label = label.or(machine.dial_endpoint());
+        let cluster = spec.cluster_ref.as_ref();
+        let versions = Running::joined(machine)
+            .map(|it| [it.talos, it.kubernetes])
+            .unwrap_or_default();
+        let own = assess_alone(machine);
+        Self {
+            cluster: cluster.map(|it| it.name.clone()).unwrap_or_default(),
+            label: label.map_or_else(|| machine.name_any(), str::to_owned),
+            is_approved: machine.is_approved(),
+            has_other_image: is_true(machine, VERSIONS_DIFFER),
+            is_control_plane: is_control_plane(machine),
+            is_paused: spec.paused == Some(true),
+            lacks_pod_network: ready(machine).is_some_and(|it| it.message == NO_POD_NETWORK),
+            versions: versions.map(|it| it.map(str::to_owned)),
+            etcd: read_etcd(machine),
+            deadline: deadline(machine, &own.reason),
+            own,
+            boot_id: status.and_then(|it| it.boot_id.clone()),
+        }
+    }
+
+    /// Assesses the machine with this name.
+    pub(super) fn assess<'a>(
+        &self,
+        name: &str,
+        operations: impl Iterator<Item = &'a Activities>,
+        now: Timestamp,
+    ) -> Assessment {
+        let own = self.own.clone();
+        let is_silent = own.reason == UNREACHABLE;
+        let is_down = is_silent || own.reason == reason::TALOS_CONNECT_FAILED;
+        let is_slow = SLOW.contains(&own.reason.as_str());
+        if !is_down && !is_slow && !STARTING.contains(&own.reason.as_str()) {
+            return own;
+        }
+        let (mut explanation, mut deadline) = (None, self.deadline);
+        for activity in operations.filter_map(|it| it.get(name)) {
+            match activity {
+                Activity::PoweredOff { boot_id, message } => {
+                    // With another boot ID, the machine has run since.
+                    if is_silent && self.boot_id.as_ref() == Some(boot_id) {
+                        return Assessment::new(Level::PoweredOff, "PoweredOff", message);
+                    }
+                }
+                Activity::InProgress { message } => explanation = Some(message),
+                Activity::Returned { until } => deadline = deadline.max(Some(*until)),
+            }
+        }
+        if let Some(message) = explanation {
+            return Assessment::new(Level::InProgress, reason::OPERATION_IN_PROGRESS, message);
+        }
+        if deadline.is_none_or(|end| end <= now) {
+            return own;
+        }
+        let reason = if is_slow { &own.reason } else { "Starting" };
+        Assessment::new(Level::InProgress, reason, &own.message)
+    }
+}
+
+/// Whether the machine is new, or is in maintenance mode with a certificate that nobody has approved.
+pub fn awaits_approval(machine: &TalosMachine) -> bool {
+    let status = machine.status.as_ref();
+    let seen = status.and_then(|it| it.maintenance_fingerprint.as_ref());
+    // An adopted machine may still have the fingerprint from before its configuration.
+    let seen = seen.filter(|_| is_in_maintenance(machine));
+    let is_new = seen.is_some() && seen != machine.spec.maintenance_fingerprint.as_ref();
+    machine.spec.approval == Approval::Pending || (machine.is_approved() && is_new)
+}
+
+fn assess_alone(machine: &TalosMachine) -> Assessment {
+    if machine.spec.approval == Approval::Rejected {
+        return Assessment::new(Level::Inactive, reason::REJECTED, "");
+    }
+    let ready = ready(machine);
+    if awaits_approval(machine) {
+        let message = ready.map_or("", |it| it.message.as_str());
+        return Assessment::new(Level::Waiting, AWAITS_APPROVAL, message);
+    }
+    // Just after an approval, the condition is still from before.
+    let Some(ready) = ready.filter(|it| it.reason != reason::AWAITING_APPROVAL) else {
+        let text = "Ichor has not reported anything yet";
+        return Assessment::new(Level::InProgress, "Unknown", text);
+    };
+    if ready.status == "True" {
+        return Assessment::new(Level::Working, READY, &ready.message);
+    }
+    if ready.message.starts_with(ALSO_UNHEALTHY) {
+        return Assessment::new(Level::Broken, reason::UNHEALTHY, &ready.message);
+    }
+    let level = match ready.reason.as_str() {
+        reason::CURRENT_CONFIG_UNAVAILABLE => return unreachable(ready),
+        why if DECISIONS.contains(&why) => Level::Waiting,
+        why if IN_PROGRESS.contains(&why) && !is_true(machine, STALLED) => Level::InProgress,
+        _ => Level::Broken,
+    };
+    Assessment::new(level, &ready.reason, &ready.message)
+}
+
+/// The condition has only the time at which the machine stopped being ready. It may have answered for longer.
+fn unreachable(ready: &Condition) -> Assessment {
+    let since = minute(ready.last_transition_time.0);
+    let text = format!(
+        "Unreachable, and not ready since {since}: {}",
+        ready.message
+    );
+    Assessment::new(Level::Broken, UNREACHABLE, text)
+}
+
+/// Returns until when a machine with this reason counts as in progress, from the last thing that Ichor did to it.
+fn deadline(machine: &TalosMachine, why: &str) -> Option<Timestamp> {
+    let is_slow = SLOW.contains(&why);
+    if (!is_slow && !STARTING.contains(&why)) || is_true(machine, STALLED) {
+        return None;
+    }
+    let status = machine.status.as_ref()?;
+    let reboot = status.reboot.as_deref();
+    let rebooted = reboot.and_then(|it| it.recorded_at.as_ref());
+    let unready = ready(machine)
+        .filter(|_| is_slow)
+        .map(|it| &it.last_transition_time);
+    let times = [
+        status.applied_at.as_ref(),
+        status.joined_at.as_ref(),
+        rebooted,
+        unready,
+    ];
+    let last = times.into_iter().flatten().max()?;
+    let is_booting = !has_joined(machine) || reboot.is_some_and(|it| it.drain_started_at.is_some());
+    let limit = if is_slow || is_booting {
+        PATIENCE
+    } else {
+        RESTART
+    };
+    last.0.checked_add(limit).ok()
+}
+
+fn read_etcd(machine: &TalosMachine) -> Etcd {
+    let says = |words: &str| ready(machine).is_some_and(|it| it.message.contains(words));
+    if !is_control_plane(machine) {
+        return Etcd::Nothing;
+    }
+    // Only a voting member reports on its API server.
+    if is_running(machine) || says("the API server") {
+        Etcd::HasLeader
+    } else if says(NO_LEADER) {
+        Etcd::HasNoLeader
+    } else {
+        Etcd::Nothing
+    }
+}
+
+fn is_true(machine: &TalosMachine, kind: &str) -> bool {
+    let mut conditions = machine.status.iter().flat_map(|it| &it.conditions);
+    conditions.any(|it| it.type_ == kind && it.status == "True")
+}

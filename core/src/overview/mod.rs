@@ -1,0 +1,108 @@
+//! Says how machines, clusters and Ichor itself are, for a person [one-state]. Lists, `show`, `ichor status` and the page all ask an
+//! [`Inventory`], so they agree.
+//!
+//! The conditions of an object are not enough for that: they stay as they are when the controller stops, and they do not say that a machine
+//! was switched off on purpose.
+
+mod activities;
+mod cluster;
+mod controller;
+mod inventory;
+mod machine;
+#[cfg(test)]
+mod tests;
+
+pub use activities::Activities;
+pub use cluster::{ClusterDigest, QUORUM_LOST};
+pub use controller::{LEADER_LEASE, controller, controller_not_known};
+pub use inventory::{Digest, Inventory};
+pub use machine::{MachineDigest, awaits_approval};
+
+use k8s_openapi::jiff::Timestamp;
+use serde::Serialize;
+
+/// How something is. The most urgent state comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub enum Level {
+    /// It has a fault. Ichor may still try again.
+    Broken,
+    /// It cannot be read, or its status is old.
+    NotKnown,
+    /// It waits for a person.
+    Waiting,
+    /// An operation has switched it off.
+    PoweredOff,
+    /// Ichor is changing it, or waits for its turn.
+    InProgress,
+    /// It is ready, or completed.
+    Working,
+    /// Ichor does nothing with it.
+    Inactive,
+}
+
+impl Level {
+    /// Returns the state as a part of a sentence.
+    pub fn in_words(self) -> &'static str {
+        match self {
+            Self::Broken => "broken",
+            Self::NotKnown => "not known",
+            Self::Waiting => "waiting for a person",
+            Self::PoweredOff => "powered off",
+            Self::InProgress => "in progress",
+            Self::Working => "working",
+            Self::Inactive => "inactive",
+        }
+    }
+}
+
+/// A state with its cause. The texts may come from machines, and are not escaped.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Assessment {
+    /// The state.
+    #[serde(rename = "state")]
+    pub level: Level,
+    /// One word for programs, such as the reason of the condition `Ready`.
+    pub reason: String,
+    /// The cause and the remedy. It may be empty.
+    pub message: String,
+}
+
+impl Assessment {
+    /// Creates an assessment.
+    pub fn new(level: Level, reason: &str, message: impl Into<String>) -> Self {
+        Self {
+            level,
+            reason: reason.to_owned(),
+            message: message.into(),
+        }
+    }
+
+    /// Returns the state as a part of a sentence.
+    pub fn in_words(&self) -> &'static str {
+        if self.reason == cluster::PARTLY_POWERED_OFF {
+            return "partly powered off";
+        }
+        self.level.in_words()
+    }
+}
+
+/// An entry in the list of everything that is not simply working.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Item {
+    /// The kind of the objects, or `Controller`.
+    pub kind: &'static str,
+    /// The names of the objects. The machines of a cluster share an item if they have the same state and reason.
+    pub names: Vec<String>,
+    /// The cluster to which the objects belong. It may be empty.
+    pub cluster: String,
+    /// What the item is about, such as `Backup nightly`.
+    pub subject: String,
+    /// How it is.
+    #[serde(flatten)]
+    pub assessment: Assessment,
+}
+
+/// Formats a time to the minute: `2026-12-01 12:04 UTC`
+pub fn minute(time: Timestamp) -> String {
+    time.strftime("%F %H:%M UTC").to_string()
+}

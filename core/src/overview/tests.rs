@@ -1,0 +1,357 @@
+use super::*;
+use crate::health::NO_LEADER;
+use Level::{Broken, InProgress, Inactive, NotKnown, PoweredOff, Waiting, Working};
+use ichor_crds::{EXTERNAL_BACKUP, REQUESTED_BY};
+use serde_json::{Value, json};
+
+const EARLIER: &str = "2026-12-01T10:00:00Z";
+
+fn now() -> Timestamp {
+    "2026-12-01T12:00:00Z".parse().expect("a time")
+}
+
+fn condition(kind: &str, status: &str, reason: &str, message: &str) -> Value {
+    json!({"type": kind, "status": status, "reason": reason, "message": message, "lastTransitionTime": EARLIER})
+}
+
+/// An approved control plane that has joined. `Converged` means ready.
+fn machine(name: &str, reason: &str) -> Value {
+    let status = if reason == "Converged" {
+        "True"
+    } else {
+        "False"
+    };
+    json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosMachine", "metadata": {"name": name},
+        "spec": {"approval": "Approved", "role": "controlplane", "identity": {"uuid": name}, "clusterRef": {"name": "prod"}},
+        "status": {"nodeName": name, "bootID": "boot-1", "conditions": [condition("Ready", status, reason, "why")]},
+    })
+}
+
+fn cluster() -> Value {
+    json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosCluster", "metadata": {"name": "prod"},
+        "spec": {
+            "endpoint": "https://10.5.0.10:6443", "talosVersion": "v1.14.0", "kubernetesVersion": "v1.37.0",
+            "secretsBundleRef": {"name": "bundle"}, "kubernetesAccess": "bundle", "bootstrap": true,
+        },
+        "status": {"caExpiry": {"talos": "2036-01-01T00:00:00Z"}, "conditions": [condition("Ready", "True", "Ready", "")]},
+    })
+}
+
+fn other(kind: &'static str, level: Level) -> Item {
+    Item {
+        kind,
+        names: vec!["x".to_owned()],
+        cluster: "prod".to_owned(),
+        subject: kind.to_owned(),
+        assessment: Assessment::new(level, kind, ""),
+    }
+}
+
+fn operation(kind: &str, status: &Value) -> Digest {
+    let operation = json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation",
+        "metadata": {"name": "x", "annotations": {REQUESTED_BY: "alice"}},
+        "spec": {"clusterRef": {"name": "prod"}, "kind": kind}, "status": status,
+    });
+    let activities = Activities::of(
+        &serde_json::from_value(operation).expect("an operation"),
+        now(),
+    );
+    Digest::Operation(other("TalosOperation", Working), activities)
+}
+
+/// An inventory with a running controller and a working backup.
+fn inventory(cluster: Value, machines: &[Value]) -> Inventory {
+    let mut all = Inventory::new(Assessment::new(Working, "Running", ""));
+    let cluster = serde_json::from_value(cluster).expect("a cluster");
+    all.insert("prod", Digest::Cluster(ClusterDigest::of(&cluster)));
+    all.insert("x", Digest::Other(other("TalosEtcdBackup", Working)));
+    for machine in machines {
+        let name = machine["metadata"]["name"].as_str().expect("a name");
+        let machine = serde_json::from_value(machine.clone()).expect("a machine");
+        all.insert(name, Digest::Machine(MachineDigest::of(&machine)));
+    }
+    all
+}
+
+fn reasons(inventory: &Inventory) -> Vec<String> {
+    let items = inventory.items(now()).into_iter();
+    items.map(|it| it.assessment.reason).collect()
+}
+
+#[test]
+fn a_fault_is_never_shown_as_progress() {
+    for (reason, want) in [
+        ("Converged", Working),
+        // These have lasted for two hours.
+        ("Installing", Broken),
+        ("Joining", Broken),
+        ("HealthCheckFailed", Waiting),
+        ("ClusterTransitioning", InProgress),
+        ("OutsideMaintenanceWindow", InProgress),
+        ("RebootRequired", Waiting),
+        ("AwaitingAcceptance", Waiting),
+        ("Paused", Waiting),
+        ("CurrentConfigUnavailable", Broken),
+        ("TalosConnectFailed", Broken),
+        ("NotRunning", Broken),
+        ("Unhealthy", Broken),
+        ("RenderFailed", Broken),
+        ("DryRunFailed", Broken),
+        ("DrainBlocked", Broken),
+        ("IdentityMismatch", Broken),
+        ("OfALaterRelease", Broken),
+    ] {
+        let all = inventory(
+            cluster(),
+            &[machine("a", reason), machine("b", "Converged")],
+        );
+        assert_eq!(all.machine("a", now()).level, want, "{reason}");
+        assert_eq!(all.cluster("prod", now()).level, want, "{reason}");
+        assert_eq!(
+            all.items(now()).len(),
+            usize::from(want != Working),
+            "{reason}"
+        );
+    }
+}
+
+#[test]
+fn an_approval_waits_for_a_person_and_is_no_fault_of_the_cluster() {
+    for (approval, want) in [("Pending", Waiting), ("Rejected", Inactive)] {
+        let mut new = machine("a", "AwaitingApproval");
+        new["spec"]["approval"] = approval.into();
+        let all = inventory(cluster(), &[new, machine("b", "Converged")]);
+        assert_eq!(all.machine("a", now()).level, want);
+        assert_eq!(all.cluster("prod", now()).level, Working);
+    }
+}
+
+#[test]
+fn a_machine_has_a_limited_time_to_start() {
+    for (applied, has_joined, want) in [
+        ("11:56", true, InProgress),
+        ("11:54", true, Broken),
+        ("11:31", false, InProgress),
+        ("11:29", false, Broken),
+    ] {
+        let mut starting = machine("a", "NotRunning");
+        starting["status"]["appliedAt"] = format!("2026-12-01T{applied}:00Z").into();
+        starting["status"]["nodeName"] = json!(has_joined.then_some("a"));
+        assert_eq!(
+            inventory(cluster(), &[starting]).machine("a", now()).level,
+            want,
+            "{applied}"
+        );
+    }
+}
+
+#[test]
+fn the_reason_is_not_all_that_a_status_says() {
+    let (mut adopted, mut waiting) = (
+        machine("a", "Converged"),
+        machine("a", "OutsideMaintenanceWindow"),
+    );
+    let (mut installing, mut without_cni) = (machine("a", "Installing"), adopted.clone());
+    adopted["status"]["maintenanceFingerprint"] = "from before its configuration".into();
+    waiting["status"]["conditions"][0]["message"] = crate::machines::ALSO_UNHEALTHY.into();
+    installing["status"]["appliedAt"] = "2026-12-01T11:40:00Z".into();
+    without_cni["status"]["conditions"][0]["message"] = crate::machines::NO_POD_NETWORK.into();
+    for (machine, level, want) in [
+        (adopted, Working, &[][..]),
+        (waiting, Broken, &["Unhealthy"]),
+        (installing, InProgress, &["Installing"]),
+        (without_cni, Working, &["NoPodNetwork"]),
+    ] {
+        let all = inventory(cluster(), &[machine]);
+        assert_eq!(all.machine("a", now()).level, level, "{want:?}");
+        assert_eq!(reasons(&all), want);
+    }
+}
+
+#[test]
+fn only_an_operation_explains_a_silent_machine() {
+    let status = |phase: &str, entry: &str, boot: &str| {
+        json!({"phase": phase, "machines": [{
+            "name": "a", "phase": entry, "step": "rebooting", "bootID": boot, "stoppedAt": EARLIER, "completedAt": EARLIER,
+        }]})
+    };
+    let mut failed = status("Paused", "InProgress", "boot-1");
+    failed["failureReason"] = "it did not return".into();
+    let mut draining = status("InProgress", "InProgress", "");
+    draining["machines"][0]["bootID"] = Value::Null;
+    let mut returned = status("Completed", "Completed", "boot-1");
+    returned["machines"][0]["completedAt"] = "2026-12-01T11:58:00Z".into();
+    let off = "Powered off by alice at 2026-12-01 10:00 UTC, with operation x";
+    let gone = "Unreachable, and not ready since 2026-12-01 10:00 UTC: why";
+    let busy = "Operation x is in progress: rebooting";
+    for (kind, status, level, message) in [
+        (
+            "powerOff",
+            status("Completed", "Completed", "boot-1"),
+            PoweredOff,
+            off,
+        ),
+        (
+            "shutdown",
+            status("ShutDown", "Stopped", "boot-1"),
+            PoweredOff,
+            off,
+        ),
+        // It was switched on since, and has failed later.
+        (
+            "powerOff",
+            status("Completed", "Completed", "boot-0"),
+            Broken,
+            gone,
+        ),
+        (
+            "reboot",
+            status("InProgress", "InProgress", "boot-1"),
+            InProgress,
+            busy,
+        ),
+        (
+            "reboot",
+            status("InProgress", "Pending", "boot-1"),
+            Broken,
+            gone,
+        ),
+        (
+            "reboot",
+            status("Completed", "Completed", "boot-1"),
+            Broken,
+            gone,
+        ),
+        ("reboot", failed, Broken, gone),
+        ("reboot", draining, Broken, gone),
+        ("shutdown", returned, InProgress, gone),
+    ] {
+        let mut all = inventory(cluster(), &[machine("a", "CurrentConfigUnavailable")]);
+        all.insert("x", operation(kind, &status));
+        let found = all.machine("a", now());
+        assert_eq!(
+            (found.level, found.message.as_str()),
+            (level, message),
+            "{kind} {status}"
+        );
+        assert_eq!(all.cluster("prod", now()).level, level, "{kind} {status}");
+        all.remove("TalosOperation", "x");
+        assert_eq!(all.machine("a", now()).level, Broken);
+    }
+}
+
+#[test]
+fn the_lease_says_whether_the_controller_runs() {
+    for (renewed, seconds, want) in [
+        ("11:59:58", 15, Working),
+        ("11:59:01", 15, Working),
+        ("11:59:00", 15, Broken),
+        // It was released, and a new Pod starts.
+        ("11:59:30", 1, Working),
+        ("11:56:00", 300, Working),
+        ("12:30:00", 15, Working),
+    ] {
+        let spec = json!({"renewTime": format!("2026-12-01T{renewed}.000000Z"), "leaseDurationSeconds": seconds});
+        let lease = serde_json::from_value(json!({"metadata": {}, "spec": spec})).expect("a Lease");
+        let found = controller(Some(&lease), "lab", now());
+        assert_eq!(found.level, want, "{renewed}");
+        let says_since = found
+            .message
+            .contains("has not run since 2026-12-01 11:59 UTC; this state is old");
+        assert_eq!(says_since, want == Broken, "{found:?}");
+    }
+    assert_eq!(controller(None, "lab", now()).level, Broken);
+}
+
+#[test]
+fn nothing_is_working_without_the_controller() {
+    let mut all = inventory(cluster(), &[machine("a", "Converged")]);
+    assert_eq!(reasons(&all), [""; 0]);
+    all.controller = controller(None, "lab", now());
+    assert_eq!(all.machine("a", now()).level, NotKnown);
+    assert_eq!(all.cluster("prod", now()).level, NotKnown);
+    assert_eq!(reasons(&all), ["NotRunning"]);
+    all.controller = controller_not_known("forbidden");
+    assert_eq!(all.machine("a", now()).level, Working);
+    assert_eq!(reasons(&all), ["NotKnown"]);
+}
+
+#[test]
+fn a_working_cluster_may_still_need_a_person() {
+    let ready = [machine("a", "Converged")];
+    for (end, level, want) in [
+        ("2027-06-01", Working, &[][..]),
+        ("2026-12-31", Working, &["CertificateAuthorityExpires"]),
+        ("2026-11-30", Broken, &["CertificateAuthorityExpired"]),
+    ] {
+        let mut cluster = cluster();
+        cluster["status"]["caExpiry"]["etcd"] = format!("{end}T00:00:00Z").into();
+        let all = inventory(cluster, &ready);
+        assert_eq!(reasons(&all), want, "{end}");
+        assert_eq!(all.cluster("prod", now()).level, level, "{end}");
+    }
+
+    let mut all = inventory(cluster(), &ready);
+    all.insert("x", Digest::Other(other("TalosEtcdBackup", Inactive)));
+    assert_eq!(reasons(&all), ["NoBackup"], "it is suspended");
+    all.remove("TalosEtcdBackup", "x");
+    assert_eq!(reasons(&all), ["NoBackup"]);
+    all.set_forbidden("TalosEtcdBackup", true);
+    assert_eq!(reasons(&all), ["NotKnown"]);
+    let mut external = cluster();
+    external["metadata"]["annotations"] = json!({EXTERNAL_BACKUP: "true"});
+    let mut all = inventory(external, &ready);
+    all.remove("TalosEtcdBackup", "x");
+    assert_eq!(reasons(&all), [""; 0]);
+}
+
+#[test]
+fn a_difference_is_listed_unless_an_operation_is() {
+    let differs = condition("VersionsDiffer", "True", "VersionsDiffer", "");
+    let (mut behind, mut outdated) = (cluster(), machine("a", "Converged"));
+    for object in [&mut behind, &mut outdated] {
+        let conditions = object["status"]["conditions"].as_array_mut();
+        conditions.expect("conditions").push(differs.clone());
+    }
+    let machines = [outdated];
+    assert_eq!(reasons(&inventory(cluster(), &machines)), ["ImagesDiffer"]);
+    let mut all = inventory(behind, &machines);
+    assert_eq!(reasons(&all), ["VersionsDiffer"]);
+    all.insert(
+        "x",
+        Digest::Operation(other("TalosOperation", InProgress), Activities::default()),
+    );
+    assert_eq!(reasons(&all), ["TalosOperation"]);
+}
+
+#[test]
+fn machines_with_one_reason_share_an_item_and_faults_come_first() {
+    let mut machines = ["RebootRequired", "NotRunning", "NotRunning", "Draining"]
+        .into_iter()
+        .zip(["a", "b", "c", "d"])
+        .map(|(reason, name)| machine(name, reason))
+        .collect::<Vec<_>>();
+    let items = inventory(cluster(), &machines).items(now());
+    let found: Vec<_> = items
+        .iter()
+        .map(|it| (it.subject.as_str(), it.assessment.level))
+        .collect();
+    assert_eq!(
+        found,
+        [("2 machines", Broken), ("a", Waiting), ("d", InProgress)]
+    );
+    let want = json!({
+        "kind": "TalosMachine", "names": ["b", "c"], "cluster": "prod", "subject": "2 machines",
+        "state": "Broken", "reason": "NotRunning", "message": "b, c. For b: why",
+    });
+    assert_eq!(json!(items[0]), want);
+
+    machines[1]["status"]["conditions"][0]["message"] = NO_LEADER.into();
+    assert_eq!(
+        reasons(&inventory(cluster(), &machines[1..3])),
+        [QUORUM_LOST, "NotRunning"]
+    );
+}

@@ -1,0 +1,244 @@
+//! Reduces each kind of object to what the overview needs. These functions are pure.
+
+use crate::actions::conditions::{find, if_true};
+use crate::actions::{operation, reclaim};
+use ichor_core::overview::{
+    Activities, Assessment, ClusterDigest, Digest, Inventory, Item, Level, MachineDigest,
+    controller_not_known,
+};
+use ichor_core::{InPart, access};
+use ichor_crds::conditions::{READY, STALE, WAITING, machine as reason};
+use ichor_crds::{
+    MachineReclaim, OperationPhase, ReclaimPhase, TalosAccessRequest, TalosCluster,
+    TalosConfigPatch, TalosEtcdBackup, TalosMachine, TalosOperation,
+};
+use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt as _;
+
+/// A kind whose objects are a part of the overview.
+pub trait Assessed: InPart {
+    /// The name of the kind.
+    const KIND: &'static str;
+
+    /// Returns what the overview keeps of the object.
+    fn digest(&self, now: Timestamp) -> Digest;
+}
+
+impl Assessed for TalosCluster {
+    const KIND: &'static str = "TalosCluster";
+
+    fn digest(&self, _: Timestamp) -> Digest {
+        Digest::Cluster(ClusterDigest::of(self))
+    }
+}
+
+impl Assessed for TalosMachine {
+    const KIND: &'static str = "TalosMachine";
+
+    fn digest(&self, _: Timestamp) -> Digest {
+        Digest::Machine(MachineDigest::of(self))
+    }
+}
+
+impl Assessed for TalosOperation {
+    const KIND: &'static str = "TalosOperation";
+
+    fn digest(&self, now: Timestamp) -> Digest {
+        let mut assessment = assess_operation(self);
+        let state = operation::State::of(self);
+        // The list says how to go on, and how far the operation is.
+        let more = match state {
+            operation::State::Working => operation::progress(self),
+            other => other.next(self),
+        };
+        let parts = [assessment.message.trim_end_matches('.'), &more];
+        let parts: Vec<_> = parts.into_iter().filter(|it| !it.is_empty()).collect();
+        assessment.message = parts.join(". ");
+        let item = item(
+            self,
+            &self.spec.cluster_ref.name,
+            operation::title(self),
+            assessment,
+        );
+        Digest::Operation(item, Activities::of(self, now))
+    }
+}
+
+impl Assessed for TalosEtcdBackup {
+    const KIND: &'static str = "TalosEtcdBackup";
+
+    fn digest(&self, _: Timestamp) -> Digest {
+        let subject = format!("Backup {}", self.name_any());
+        Digest::Other(item(
+            self,
+            &self.spec.cluster_ref.name,
+            subject,
+            assess_backup(self),
+        ))
+    }
+}
+
+impl Assessed for MachineReclaim {
+    const KIND: &'static str = "MachineReclaim";
+
+    fn digest(&self, _: Timestamp) -> Digest {
+        let mut assessment = assess_reclaim(self);
+        // An ended request cannot be continued, and is kept only as a record.
+        if matches!(reclaim::next(self), reclaim::Next::End(_)) {
+            assessment.level = Level::Inactive;
+        }
+        let cluster = self.spec.cluster_ref.as_ref().map_or("", |it| &it.name);
+        let subject = format!("Reset of {}", self.spec.address);
+        Digest::Other(item(self, cluster, subject, assessment))
+    }
+}
+
+impl Assessed for TalosConfigPatch {
+    const KIND: &'static str = "TalosConfigPatch";
+
+    fn digest(&self, _: Timestamp) -> Digest {
+        let subject = format!("Patch {}", self.name_any());
+        Digest::Other(item(
+            self,
+            &self.spec.cluster_ref.name,
+            subject,
+            assess_patch(self),
+        ))
+    }
+}
+
+impl Assessed for TalosAccessRequest {
+    const KIND: &'static str = "TalosAccessRequest";
+
+    fn digest(&self, now: Timestamp) -> Digest {
+        let mut assessment = assess_access(self, now);
+        if assessment.message.is_empty() {
+            self.spec.reason.trim().clone_into(&mut assessment.message);
+        }
+        let (user, role) = (access::requester(self), self.spec.role.as_str());
+        let subject = format!("Request of {user} for {role}");
+        Digest::Other(item(self, &self.spec.cluster_ref.name, subject, assessment))
+    }
+}
+
+fn item<K: Assessed>(object: &K, cluster: &str, subject: String, assessment: Assessment) -> Item {
+    Item {
+        kind: K::KIND,
+        names: vec![object.name_any()],
+        cluster: cluster.to_owned(),
+        subject,
+        assessment,
+    }
+}
+
+/// Says how a machine is, if neither the operations nor the controller were read.
+pub fn assess_alone(machine: &TalosMachine) -> Assessment {
+    let mut inventory = Inventory::new(controller_not_known("it was not read"));
+    inventory.insert("", Digest::Machine(MachineDigest::of(machine)));
+    inventory.machine("", Timestamp::MAX)
+}
+
+/// Says how an operation is.
+pub fn assess_operation(object: &TalosOperation) -> Assessment {
+    use operation::State;
+    let phase = object
+        .status
+        .as_ref()
+        .map(|it| it.phase)
+        .unwrap_or_default();
+    let (name, message) = (
+        format!("{phase:?}"),
+        operation::message(object).unwrap_or_default(),
+    );
+    match State::of(object) {
+        State::Working if phase == OperationPhase::Paused => {
+            Assessment::new(Level::InProgress, "Waiting", message)
+        }
+        State::Working => Assessment::new(Level::InProgress, &name, message),
+        State::ShutDown | State::Paused => Assessment::new(Level::Waiting, &name, message),
+        State::Failed(why) => Assessment::new(Level::Broken, "Failed", why),
+        State::Copied => {
+            Assessment::new(Level::Inactive, "NotCarriedOut", State::Copied.next(object))
+        }
+        State::Completed => Assessment::new(Level::Working, &name, message),
+    }
+}
+
+/// Says how a backup is.
+pub fn assess_backup(backup: &TalosEtcdBackup) -> Assessment {
+    let conditions = backup.status.as_ref().map_or(&[][..], |it| &it.conditions);
+    let Some(ready) = find(conditions, READY) else {
+        return unreported();
+    };
+    if ready.status != "True" {
+        let waits = ready.reason == reason::OPERATION_IN_PROGRESS;
+        let level = if waits {
+            Level::InProgress
+        } else {
+            Level::Broken
+        };
+        return Assessment::new(level, &ready.reason, &ready.message);
+    }
+    if let Some(stale) = if_true(conditions, STALE) {
+        return Assessment::new(Level::Broken, STALE, &stale.message);
+    }
+    if backup.spec.suspend == Some(true) {
+        return Assessment::new(Level::Inactive, &ready.reason, "");
+    }
+    Assessment::new(Level::Working, READY, "")
+}
+
+/// Says how a reclaim is.
+pub fn assess_reclaim(request: &MachineReclaim) -> Assessment {
+    let status = request.status.clone().unwrap_or_default();
+    let level = match reclaim::next(request) {
+        reclaim::Next::Wait => Level::InProgress,
+        reclaim::Next::Ask => Level::Waiting,
+        reclaim::Next::End(ReclaimPhase::Done) => Level::Working,
+        reclaim::Next::End(_) => Level::Broken,
+    };
+    let waits = if_true(&status.conditions, WAITING).filter(|_| level == Level::InProgress);
+    let message = status.result.as_deref().or(reclaim::objection(request));
+    let message = message.or(waits.map(|it| it.message.as_str()));
+    Assessment::new(
+        level,
+        &format!("{:?}", status.phase),
+        message.unwrap_or_default(),
+    )
+}
+
+/// Says how a patch is.
+pub fn assess_patch(patch: &TalosConfigPatch) -> Assessment {
+    let conditions = patch.status.as_ref().map_or(&[][..], |it| &it.conditions);
+    let Some(ready) = find(conditions, READY) else {
+        return unreported();
+    };
+    let level = match ready.reason.as_str() {
+        _ if ready.status == "True" => return Assessment::new(Level::Working, READY, ""),
+        reason::RENDER_FAILED | reason::CLUSTER_NOT_FOUND => Level::Broken,
+        reason::EXISTING_CLUSTER => Level::Waiting,
+        _ => Level::InProgress,
+    };
+    Assessment::new(level, &ready.reason, &ready.message)
+}
+
+/// Says how a request for access is.
+pub fn assess_access(request: &TalosAccessRequest, now: Timestamp) -> Assessment {
+    match access::state(request, now) {
+        access::State::Pending(_) => Assessment::new(Level::Waiting, "Pending", ""),
+        access::State::Approved(_) => Assessment::new(Level::InProgress, "Approved", ""),
+        access::State::Blocked(reason, why) => Assessment::new(Level::Broken, reason, why),
+        access::State::Issued(end) => {
+            Assessment::new(Level::Working, "Issued", format!("valid until {end}"))
+        }
+        access::State::Ended(reason, why) => Assessment::new(Level::Inactive, reason, why),
+    }
+}
+
+fn unreported() -> Assessment {
+    Assessment::new(
+        Level::InProgress,
+        "Unknown",
+        "Ichor has not reported anything yet",
+    )
+}

@@ -1,0 +1,10 @@
+//! Reads how clusters, machines and Ichor itself are, with the rights of the user [one-state].
+
+mod digest;
+mod read;
+
+pub use digest::{
+    Assessed, assess_access, assess_alone, assess_backup, assess_operation, assess_patch,
+    assess_reclaim,
+};
+pub use read::{of_kind, of_machine, of_namespace, of_one_cluster, read_controller};

@@ -1,0 +1,52 @@
+//! Puts the states of the overview into the tables of the API server, which has only the conditions and the spec of each object.
+
+use super::Table;
+use crate::actions::error::ActionError;
+use crate::actions::object::Namespaced;
+use crate::actions::overview::{self, Assessed};
+use crate::actions::view::versions_cell;
+use crate::runtime::clock;
+use ichor_core::overview::{Assessment, Level};
+use ichor_crds::{TalosCluster, TalosMachine};
+use kube::Client;
+use kube::api::ListParams;
+
+/// Completes a table of this kind. Returns how the controller is.
+pub(super) async fn add<K: Assessed + Namespaced>(
+    table: &mut Table,
+    client: &Client,
+    namespace: &str,
+    selector: &ListParams,
+) -> Result<Assessment, ActionError> {
+    let inventory = overview::of_kind::<K>(client, namespace, selector).await?;
+    let now = clock::now();
+    if K::KIND == TalosMachine::KIND {
+        add_state(table, |name| inventory.machine(name, now));
+    } else if K::KIND == TalosCluster::KIND {
+        for (product, column) in ["Talos", "Kubernetes"].into_iter().enumerate() {
+            table.set(column, |name, wanted| {
+                versions_cell(&inventory.versions(name)[product], wanted)
+            });
+        }
+        table.set("Reason", |name, _| inventory.cluster(name, now).reason);
+        add_state(table, |name| inventory.cluster(name, now));
+    } else {
+        table.set("State", |name, _| {
+            format!("{:?}", inventory.other(K::KIND, name).level)
+        });
+    }
+    Ok(inventory.controller)
+}
+
+/// Sets the column `Ready`, and adds `State`. Each cell is one word, for scripts that split lines.
+fn add_state(table: &mut Table, assess: impl Fn(&str) -> Assessment) {
+    table.set("Ready", |name, _| {
+        let ready = match assess(name).level {
+            Level::Working => "True",
+            Level::NotKnown => "Unknown",
+            _ => "False",
+        };
+        ready.to_owned()
+    });
+    table.set("State", |name, _| format!("{:?}", assess(name).level));
+}

@@ -1,0 +1,148 @@
+//! `ichor status`: what is broken, what waits for a person, and what is in progress, in all clusters.
+
+use super::connect::KubeArgs;
+use super::outcome::Outcome;
+use super::output::{self, OutputFormat};
+use crate::actions::overview;
+use crate::actions::rows::visible;
+use crate::actions::text::{WIDTH, lay_out};
+use crate::runtime::clock;
+use ichor_core::overview::{Item, Level};
+use serde_json::json;
+
+/// The long description of the command.
+pub const LONG_ABOUT: &str = "\
+Show what is broken, what waits for a person, and what is in progress, in all clusters.
+
+Exit codes: 0 nothing needs a person, 1 something is broken or not known, 2 wrong usage, 3 something waits for a person.";
+
+/// Arguments of `ichor status`.
+#[derive(Debug, clap::Args)]
+pub struct StatusArgs {
+    /// Print the list in this format.
+    #[arg(
+        short,
+        long,
+        value_enum,
+        value_name = "json|yaml",
+        hide_possible_values = true
+    )]
+    output: Option<Format>,
+    #[command(flatten)]
+    kube: KubeArgs,
+}
+
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+enum Format {
+    Json,
+    Yaml,
+}
+
+/// Prints the list.
+pub async fn run(args: &StatusArgs) -> anyhow::Result<Outcome> {
+    let client = args.kube.client().await?;
+    let inventory = overview::of_namespace(&client, args.kube.namespace()).await?;
+    let now = clock::now();
+    let (items, clusters) = (inventory.items(now), inventory.clusters(now));
+    let level = items
+        .first()
+        .map_or(Level::Working, |it| it.assessment.level);
+    if let Some(format) = args.output {
+        let clusters: std::collections::BTreeMap<_, _> = clusters.into_iter().collect();
+        let all = json!({"state": level, "controller": inventory.controller, "clusters": clusters, "items": items});
+        let format = match format {
+            Format::Json => OutputFormat::Json,
+            Format::Yaml => OutputFormat::Yaml,
+        };
+        output::print(&all, format)?;
+    } else {
+        let mut lines = lines(&items);
+        lines.extend(clusters.iter().map(|(name, it)| {
+            visible(&format!(
+                "Cluster {name} is {}: {}",
+                it.in_words(),
+                it.message
+            ))
+        }));
+        if clusters.is_empty() {
+            lines.push(format!(
+                "No cluster was found in namespace {}.",
+                args.kube.namespace()
+            ));
+        }
+        output::write(&(lines.join("\n") + "\n"))?;
+    }
+    Ok(match level {
+        Level::Broken | Level::NotKnown => Outcome::Failed,
+        Level::Waiting => Outcome::Waiting,
+        Level::PoweredOff | Level::InProgress | Level::Working | Level::Inactive => Outcome::Done,
+    })
+}
+
+/// Returns a section for each state, with an empty line after it.
+fn lines(items: &[Item]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for section in items.chunk_by(|one, other| one.assessment.level == other.assessment.level) {
+        lines.push(section[0].assessment.level.in_words().to_uppercase());
+        for item in section {
+            let is_named = item.cluster.is_empty() || item.kind == "TalosCluster";
+            let cluster = if is_named {
+                String::new()
+            } else {
+                format!(" in cluster {}", item.cluster)
+            };
+            lines.push(visible(&format!(
+                "  {}{cluster}: {}",
+                item.subject, item.assessment.reason
+            )));
+            let message = lay_out(&item.assessment.message, WIDTH - 4);
+            lines.extend(message.iter().map(|line| format!("    {line}")));
+        }
+        lines.push(String::new());
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ichor_core::overview::Assessment;
+
+    #[test]
+    fn items_are_grouped_by_state_and_stay_text() {
+        let item = |kind, subject: &str, level, message: &str| Item {
+            kind,
+            names: Vec::new(),
+            cluster: "prod".to_owned(),
+            subject: subject.to_owned(),
+            assessment: Assessment::new(level, "Why", message),
+        };
+        let items = [
+            item(
+                "TalosMachine",
+                "cp-\u{1b}1",
+                Level::Broken,
+                "no \u{1b}route",
+            ),
+            item("TalosEtcdBackup", "Backup nightly", Level::Broken, ""),
+            item(
+                "TalosCluster",
+                "Cluster prod",
+                Level::Waiting,
+                "it has no backup",
+            ),
+        ];
+        let want = [
+            "BROKEN",
+            r"  cp-\u{1b}1 in cluster prod: Why",
+            r"    no \u{1b}route",
+            "  Backup nightly in cluster prod: Why",
+            "",
+            "WAITING FOR A PERSON",
+            "  Cluster prod: Why",
+            "    it has no backup",
+            "",
+        ];
+        assert_eq!(lines(&items), want);
+    }
+}

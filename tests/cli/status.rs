@@ -1,0 +1,135 @@
+//! Tests that `ichor status`, the lists and `show` agree. The test has its own control plane, because the command reads a whole namespace.
+
+use crate::cli::terminal::{check_order, check_output, one_line, run};
+use crate::common::ichor;
+use anyhow::{Result, ensure};
+use ichor_ground::controller::NAMESPACE;
+use ichor_ground::kubectl::CommandOutput;
+use ichor_ground::{ClusterSetup, Kubectl, World, eventually};
+use serde_json::{Value, json};
+
+async fn ichor_as(person: &Kubectl, line: &str) -> Result<CommandOutput> {
+    run(person, &line.split(' ').collect::<Vec<_>>(), "").await
+}
+
+/// Waits until `ichor status` prints these words, and returns its output.
+async fn status_with(person: &Kubectl, words: &str) -> Result<CommandOutput> {
+    eventually(words, async || {
+        let output = ichor_as(person, "status").await?;
+        Ok(one_line(&output).contains(words).then_some(output))
+    })
+    .await
+}
+
+#[tokio::test]
+async fn a_viewer_sees_one_state_of_machines_clusters_and_the_controller() -> Result<()> {
+    let flags = [
+        ("--machine-probe-interval", "1s"),
+        ("--operation-watch-interval", "200ms"),
+        ("--operation-silence", "1s"),
+    ];
+    let mut world = World::start_with(ichor(), &flags).await?;
+    let setup = ClusterSetup {
+        workers: 1,
+        ..ClusterSetup::new("prod")
+    };
+    let cluster = world.cluster(&setup).await?;
+    cluster.settled().await?;
+    let (admin, worker) = (world.plane.kubectl(), cluster.node("worker-1")?);
+    let viewer = world.plane.kubectl_as("viewer", &[])?;
+    let unknown = [
+        "NOT KNOWN",
+        "Lease ichor-controller cannot be read",
+        "TalosCluster objects cannot be read",
+    ];
+    check_output(&ichor_as(&viewer, "status").await?, 1, &unknown)?;
+    let binding = [
+        "create",
+        "rolebinding",
+        "viewer",
+        "--clusterrole=ichor-viewer",
+        "--user=viewer",
+        "-n",
+        NAMESPACE,
+    ];
+    admin.run(&binding).await?;
+    admin
+        .granted("viewer", &[], "list", "talosclusters")
+        .await?;
+
+    let output = status_with(&viewer, "Cluster prod is working").await?;
+    check_output(&output, 3, &["WAITING FOR A PERSON Cluster prod: NoBackup"])?;
+    let external =
+        json!({"metadata": {"annotations": {"ichor.maesh.dev/external-backup": "true"}}});
+    ensure!(
+        admin
+            .merge("taloscluster", "prod", &external, &[])
+            .await?
+            .ok
+    );
+    let output = ichor_as(&viewer, "status -o json").await?;
+    let status: Value = serde_json::from_str(&output.out)?;
+    ensure!(
+        output.ok && status["state"] == "Working" && status["items"] == json!([]),
+        "{output:?}"
+    );
+    ensure!(status["clusters"]["prod"]["state"] == "Working", "{status}");
+
+    let name = worker.hostname();
+    check_output(
+        &ichor_as(&admin, &format!("node power-off {name} --yes")).await?,
+        0,
+        &[],
+    )?;
+    let output = status_with(&viewer, &format!("POWERED OFF {name}")).await?;
+    check_order(
+        &output,
+        &[
+            "Powered off by",
+            "Cluster prod is partly powered off: 1 of 2 machines ready",
+        ],
+    )?;
+    let output = ichor_as(&viewer, "cluster list").await?;
+    check_order(&output, &["READY", "STATE", "prod", "False", "PoweredOff"])?;
+    check_output(
+        &ichor_as(&viewer, "cluster show prod").await?,
+        0,
+        &["ready no: 1 of 2"],
+    )?;
+    let output = ichor_as(&viewer, &format!("machine show {name}")).await?;
+    check_output(&output, 0, &["state powered off", "power it on"])?;
+
+    worker.power_on();
+    status_with(&viewer, "Cluster prod is working").await?;
+    worker.power_off();
+    let output = status_with(&viewer, &format!("BROKEN {name}")).await?;
+    check_output(&output, 1, &["Unreachable, and not ready since"])?;
+
+    // The Lease is made older, so that the test does not wait for a minute.
+    world.controller.kill().await?;
+    let old = json!({"spec": {"renewTime": "2026-01-02T03:04:05.000000Z"}});
+    ensure!(
+        admin
+            .merge("lease", "ichor-controller", &old, &[])
+            .await?
+            .ok
+    );
+    let stopped = "Ichor's controller has not run since 2026-01-02 03:04 UTC; this state is old";
+    check_output(&ichor_as(&viewer, "status").await?, 1, &[stopped])?;
+    for line in ["cluster list", "machine list"] {
+        check_output(
+            &ichor_as(&viewer, line).await?,
+            0,
+            &["Unknown", "NotKnown", stopped],
+        )?;
+    }
+    check_output(
+        &ichor_as(&viewer, "cluster show prod").await?,
+        0,
+        &["state not known", stopped],
+    )?;
+    let output = ichor_as(&admin, "cluster reboot prod --yes").await?;
+    check_output(&output, 1, &["Ichor's webhook does not answer"])?;
+    drop(cluster);
+    world.plane.stop().await
+}
