@@ -19,6 +19,11 @@ rules:
 - apiGroups: ["", events.k8s.io]
   resources: [events]
   verbs: [get, list, watch]
+# The Lease of the leader shows whether the controller runs.
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  resourceNames: [ichor-controller]
+  verbs: [get]
 ---
 # Daily tasks: reclaim machines that no cluster uses (which wipes them), upgrade, reboot, pause, back up.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -32,6 +37,10 @@ rules:
 - apiGroups: ["", events.k8s.io]
   resources: [events]
   verbs: [get, list, watch]
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  resourceNames: [ichor-controller]
+  verbs: [get]
 # The webhook and the policy ichor-reclaim check the verb "reclaim".
 - apiGroups: [ichor.maesh.dev]
   resources: [machinereclaims]
@@ -78,6 +87,10 @@ rules:
 - apiGroups: ["", events.k8s.io]
   resources: [events]
   verbs: [get, list, watch]
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  resourceNames: [ichor-controller]
+  verbs: [get]
 - apiGroups: [ichor.maesh.dev]
   resources: [talosmachines, talosaccessrequests]
   verbs: [update, patch, approve]
@@ -115,3 +128,7 @@ rules:
 - apiGroups: ["", events.k8s.io]
   resources: [events]
   verbs: [get, list, watch]
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  resourceNames: [ichor-controller]
+  verbs: [get]
