@@ -134,11 +134,7 @@ fn decode(mut object: Value, default_name: &str) -> Result<TalosConfigPatch, Pat
     if let Some(fields) = object.as_object_mut() {
         fields.retain(|field, _| !["apiVersion", "kind", "status"].contains(&field.as_str()));
     }
-    let mut blanks = blank::fields(&object["spec"]).into_iter();
-    if let Some(path) = blanks.find(|path| blank::widens_target(path)) {
-        let defect = format!("{} {}", quoted(&path, SHOWN), blank::WIDENS_TARGET);
-        return Err(PatchError::Invalid(quoted(&name, SHOWN), defect));
-    }
+    let blanks = blank::fields(&object["spec"]);
     let mut unknown = Vec::new();
     let mut note =
         |path: Path<'_>| unknown.push(format!("unknown field {}", quoted(&field(&path), SHOWN)));
@@ -147,6 +143,10 @@ fn decode(mut object: Value, default_name: &str) -> Result<TalosConfigPatch, Pat
     // A misspelled field is also a missing one, and its name says more.
     if !unknown.is_empty() {
         return Err(PatchError::UnknownFields(quoted(&name, SHOWN), unknown));
+    }
+    if let Some(path) = blanks.iter().find(|path| blank::widens_target(path)) {
+        let defect = format!("{} {}", quoted(path, SHOWN), blank::WIDENS_TARGET);
+        return Err(PatchError::Invalid(quoted(&name, SHOWN), defect));
     }
     let mut patch: TalosConfigPatch =
         decoded.map_err(|error| PatchError::Invalid(quoted(&name, SHOWN), error.to_string()))?;

@@ -80,6 +80,18 @@ fn secrets_and_texts_of_patches_are_hidden() {
 }
 
 #[test]
+fn a_render_hides_the_rest_of_a_password_with_a_comma() {
+    let mut objects = objects("v1.13", "worker");
+    let mut stored = patch_of("machine: {}");
+    stored.spec.patch = "machine: {env: {PASSWORD: green,tiger77}}".to_owned();
+    objects.set_patch(stored);
+    let config = render(&objects, None, None).expect("rendered");
+    assert!(config.to_yaml().contains("tiger77"));
+    let shown = redacted(&config, &objects, None).expect("redacted");
+    assert!(!shown.contains("tiger77"), "{shown}");
+}
+
+#[test]
 fn without_the_bundle_only_secrets_are_not_compared() {
     let [own, other] = [(); 2].map(|()| secrets(&Bundle::generate().expect("a bundle")));
     for contract in CONTRACTS {

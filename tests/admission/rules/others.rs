@@ -27,6 +27,20 @@ fn patches() -> Vec<Row> {
         ),
         row(
             kind,
+            "a new text may not have a key without a value in braces, or a no-break space outside of quotes",
+            text("machine: {env: {PASSWORD: \"green,tiger\"}}"),
+            text("machine: {env: {PASSWORD: green,tiger}}"),
+            "spec.patch: Forbidden: line 1: a key in braces has no value; quote values that contain a comma",
+        ),
+        row(
+            kind,
+            "no field of a target may be empty, also in storages and operations",
+            create(json!({"target": {"role": "worker"}})),
+            create(json!({"target": {"machines": []}})),
+            "spec.target.machines: Required value: is empty, so it would match every machine",
+        ),
+        row(
+            kind,
             "the patch may contain only fields of Talos",
             as_is(),
             text("machine:\n  sysctl: {}\n"),
