@@ -102,7 +102,7 @@ async fn record_0095_a_failed_operation_is_shown_and_resumed() -> Result<()> {
     ensure!(output.out == "talosoperation.ichor.maesh.dev/upgrade-1\n");
 
     let output = try_line(&alice, "operation pause upgrade-1", "").await?;
-    check_output(&output, 0, &["pauses before its next machine"])?;
+    check_output(&output, 0, &["pauses before its next request"])?;
     ensure!(operation("upgrade-1").await?["spec"]["paused"] == true);
     let output = try_line(&alice, "operation resume upgrade-1", "").await?;
     let words = [

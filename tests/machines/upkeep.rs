@@ -99,11 +99,14 @@ impl NewCluster {
     }
 
     async fn patch_target(&self, target: &Value, patch: &str) -> Result<()> {
-        let object = json!({
+        let mut object = json!({
             "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosConfigPatch",
             "metadata": {"name": self.name, "namespace": NAMESPACE},
-            "spec": {"clusterRef": {"name": self.name}, "target": target, "patch": patch},
+            "spec": {"clusterRef": {"name": self.name}, "patch": patch},
         });
+        if !target.is_null() {
+            object["spec"]["target"] = target.clone();
+        }
         let kubectl = ground().await?.plane.kubectl();
         kubectl.apply(&object.to_string()).await.map(drop)
     }

@@ -49,7 +49,7 @@ async fn a_healthy_control_plane_leaves_etcd_by_itself_and_its_reset_waits_for_t
         "{resets:?}"
     );
     let calls = machine.calls();
-    let position = |method| calls.iter().position(|it| it.method == method);
+    let position = |method| calls.iter().position(|it| it.name() == method);
     let forfeit = position("EtcdForfeitLeadership");
     ensure!(forfeit.is_some() && forfeit < position("Reset"));
     ensure_eq!(target.cluster.fleet.etcd_members("leaves")?.len(), 2);

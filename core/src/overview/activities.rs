@@ -17,8 +17,12 @@ pub struct Activities(BTreeMap<String, Activity>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Activity {
-    /// The operation has ended this boot of the machine.
-    PoweredOff { boot_id: String, message: String },
+    /// The operation has ended this boot of the machine. Until `unnoticed_until`, the status of the machine may be from before.
+    PoweredOff {
+        boot_id: String,
+        message: String,
+        unnoticed_until: Timestamp,
+    },
     /// The operation has sent a request to the machine, and waits for its effect.
     InProgress { message: String },
     /// The machine has just returned, and may start its services until this time.
@@ -58,6 +62,7 @@ fn read(
         );
         return Some(Activity::PoweredOff {
             boot_id: entry.boot_id.clone()?,
+            unnoticed_until: time.0.checked_add(RESTART).ok()?,
             message,
         });
     }

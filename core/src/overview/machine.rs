@@ -129,21 +129,27 @@ impl MachineDigest {
         let is_silent = own.reason == UNREACHABLE;
         let is_down = is_silent || own.reason == reason::TALOS_CONNECT_FAILED;
         let is_slow = SLOW.contains(&own.reason.as_str());
-        if !is_down && !is_slow && !STARTING.contains(&own.reason.as_str()) {
-            return own;
-        }
         let (mut explanation, mut deadline) = (None, self.deadline);
         for activity in operations.filter_map(|it| it.get(name)) {
             match activity {
-                Activity::PoweredOff { boot_id, message } => {
+                Activity::PoweredOff {
+                    boot_id,
+                    message,
+                    unnoticed_until,
+                } => {
                     // With another boot ID, the machine has run since.
-                    if is_silent && self.boot_id.as_ref() == Some(boot_id) {
+                    if (is_silent || now < *unnoticed_until)
+                        && self.boot_id.as_ref() == Some(boot_id)
+                    {
                         return Assessment::new(Level::PoweredOff, "PoweredOff", message);
                     }
                 }
                 Activity::InProgress { message } => explanation = Some(message),
                 Activity::Returned { until } => deadline = deadline.max(Some(*until)),
             }
+        }
+        if !is_down && !is_slow && !STARTING.contains(&own.reason.as_str()) {
+            return own;
         }
         if let Some(message) = explanation {
             return Assessment::new(Level::InProgress, reason::OPERATION_IN_PROGRESS, message);

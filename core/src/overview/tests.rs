@@ -244,6 +244,24 @@ fn only_an_operation_explains_a_silent_machine() {
 }
 
 #[test]
+fn a_machine_is_off_before_its_next_check() {
+    for (stopped, want) in [("11:59", PoweredOff), ("11:50", Working)] {
+        let time = format!("2026-12-01T{stopped}:00Z");
+        let entry =
+            json!({"name": "a", "phase": "Completed", "bootID": "boot-1", "completedAt": time});
+        let mut all = inventory(cluster(), &[machine("a", "Converged")]);
+        all.insert(
+            "x",
+            operation(
+                "powerOff",
+                &json!({"phase": "Completed", "machines": [entry]}),
+            ),
+        );
+        assert_eq!(all.machine("a", now()).level, want, "{stopped}");
+    }
+}
+
+#[test]
 fn the_lease_says_whether_the_controller_runs() {
     for (renewed, seconds, want) in [
         ("11:59:58", 15, Working),

@@ -101,6 +101,6 @@ fn name(common: Option<&str>, organisations: &[&str]) -> DistinguishedName {
 fn validity(mut params: CertificateParams) -> CertificateParams {
     let now = OffsetDateTime::now_utc();
     params.not_before = now - Duration::hours(1);
-    params.not_after = now + Duration::days(30);
+    params.not_after = now + Duration::days(3650);
     params
 }

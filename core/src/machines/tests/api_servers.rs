@@ -231,7 +231,15 @@ fn without_a_quorum_the_remedy_is_a_restore() {
     ] {
         let mut facts = member(joined("controlplane"), "", SYSCTL);
         running(&mut facts).health.etcd = etcd;
-        facts.control_planes = vec![stopped(2), stopped(3)];
+        let silent = |number| {
+            let mut other = TalosMachine::clone(&stopped(number));
+            let mut status = other.status.take().expect("a status");
+            let why = reason::CURRENT_CONFIG_UNAVAILABLE;
+            crate::machines::status::set_ready(&mut status, &other, false, why, "", now());
+            other.status = Some(status);
+            stored(other)
+        };
+        facts.control_planes = vec![silent(2), silent(3)];
         let status = reported(&facts).status;
         assert!(ready(&status).2.contains(want), "{status:?}");
     }
