@@ -23,7 +23,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 
 /// The message of a ready machine in a cluster that Ichor has neither created nor adopted.
-pub const ONLY_WATCHED: &str = "the machine runs its own configuration, which Ichor does not change";
+pub const ONLY_WATCHED: &str =
+    "the machine runs its own configuration, which Ichor does not change";
 
 /// Builds the status of a machine from its reading and its `hold`. Without a hold, it is ready. `runs` says whether it is running as part of its
 /// cluster.
