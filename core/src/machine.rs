@@ -214,9 +214,12 @@ pub enum InstallCall {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Power {
     /// Reboot it.
-    Reboot,
-    /// Reboot it through its firmware, without kexec.
-    Cycle,
+    Reboot {
+        /// Whether it goes through its firmware, without kexec.
+        cycle: bool,
+        /// Whether it must first give up the leadership of etcd, if it has it [talos-etcd].
+        forfeits: bool,
+    },
     /// Switch it off.
     Shutdown {
         /// Whether Talos does not cordon and drain it first.

@@ -107,7 +107,10 @@ fn a_reboot_is_recorded_with_its_boot_before_it_is_ordered() {
     let mut orders = plan.recorded(&snapshot.operation).expect("an order");
     let order = orders.remove(0).1.into_order();
     assert!(
-        matches!(order, Order::Power("fresh", Power::Reboot)),
+        matches!(
+            order,
+            Order::Power("fresh", Power::Reboot { cycle: false, .. })
+        ),
         "{order:?}"
     );
 
@@ -131,7 +134,10 @@ fn a_machine_that_hangs_after_kexec_always_gets_a_power_cycle() {
     snapshot.operation.status = Some(plan.status().clone());
     let mut orders = plan.recorded(&snapshot.operation).expect("an order");
     let order = orders.remove(0).1.into_order();
-    assert!(matches!(order, Order::Power(_, Power::Cycle)), "{order:?}");
+    assert!(
+        matches!(order, Order::Power(_, Power::Reboot { cycle: true, .. })),
+        "{order:?}"
+    );
 }
 
 #[test]

@@ -428,7 +428,7 @@ impl World {
                 configuration = Some(*new);
                 (index, None, false)
             }
-            Order::Power(index, Power::Reboot | Power::Cycle) => (index, Some(Life::Up), false),
+            Order::Power(index, Power::Reboot { .. }) => (index, Some(Life::Up), false),
             Order::Power(index, Power::Shutdown { .. }) => (index, Some(Life::Dead), false),
             Order::Reset {
                 fresh, graceful, ..

@@ -192,8 +192,11 @@ fn running<F>(job: &Job, step: Step, seen: &Running, fresh: F) -> Decided<F> {
                 call,
             }
         }
-        (Step::Reboot, _) if job.cycles_power() => Order::Power(fresh, Power::Cycle),
-        (Step::Reboot, _) => Order::Power(fresh, Power::Reboot),
+        (Step::Reboot, _) => {
+            let cycle = job.cycles_power();
+            let forfeits = seen.etcd.as_ref().is_some_and(may_lead_others);
+            Order::Power(fresh, Power::Reboot { cycle, forfeits })
+        }
         // Its pods were evicted before.
         (Step::PowerOff, _) => Order::Power(fresh, Power::Shutdown { force: true }),
         (Step::Reset, _) => Order::Reset {
@@ -231,6 +234,11 @@ fn may_continue(job: &Job, etcd: &Etcd) -> Result<(), Halt> {
     } else {
         may_power_off(etcd, namespace)
     }
+}
+
+/// Whether the machine could be the leader of other members.
+fn may_lead_others(etcd: &Etcd) -> bool {
+    etcd.answer == EtcdAnswer::Answers && etcd.members.len() > 1
 }
 
 /// Whether a control plane boots while etcd runs nowhere, as the first one of a cluster does. No Kubernetes API could drain it. Only `force`

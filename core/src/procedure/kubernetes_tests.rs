@@ -148,7 +148,16 @@ fn an_image_is_sent_once_and_the_step_ends_when_it_runs() {
         let (mut job, mut seen) = (job(step), seen(settings, Some(ready)));
         if is_recorded {
             job.entry = job
-                .request::<()>(step, Order::Power((), crate::machine::Power::Reboot))
+                .request::<()>(
+                    step,
+                    Order::Power(
+                        (),
+                        crate::machine::Power::Reboot {
+                            cycle: false,
+                            forfeits: false,
+                        },
+                    ),
+                )
                 .entry;
             job.entry.was_healthy = Some(true);
         }

@@ -122,11 +122,16 @@ impl Machines {
     async fn call(&self, order: Order<Fresh>, lock: Option<&Fence>) -> Result<Answer, Answer> {
         Ok(match order {
             Order::Power(fresh, request) => {
+                if let Power::Reboot { forfeits: true, .. } = request {
+                    fresh.forfeit_leadership(&self.leader).await?;
+                }
                 let connection = fresh.into_connection(&self.leader)?;
                 tracing::info!(address = %connection.address(), ?request, "stopping the machine");
                 match request {
-                    Power::Reboot => answer(connection.reboot().await, "the reboot"),
-                    Power::Cycle => answer(connection.power_cycle().await, "the reboot"),
+                    Power::Reboot { cycle: true, .. } => {
+                        answer(connection.power_cycle().await, "the reboot")
+                    }
+                    Power::Reboot { .. } => answer(connection.reboot().await, "the reboot"),
                     Power::Shutdown { force } => {
                         answer(connection.shutdown(force).await, "the shutdown")
                     }

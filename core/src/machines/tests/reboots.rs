@@ -33,7 +33,15 @@ fn a_reboot_is_requested_once_for_each_boot() {
         Plan::Reboot(plan) => *plan,
         other => panic!("{other:?}"),
     };
-    let order = || Order::Power((), Power::Reboot);
+    let order = || {
+        Order::Power(
+            (),
+            Power::Reboot {
+                cycle: false,
+                forfeits: false,
+            },
+        )
+    };
     let begins = decided(&facts).begin(&facts, &SETTINGS).expect("a drain");
     assert_eq!(ready(&begins.status).1, reason::DRAINING);
     facts.machine.status = Some(begins.status);

@@ -81,7 +81,10 @@ fn ask(snapshot: &mut Snapshot, looks: Vec<FirstLook<Proof>>) -> (Vec<String>, V
     };
     snapshot.operation.status = Some(plan.status().clone());
     let Burst { first, last } = plan.recorded(&snapshot.operation).expect("orders");
-    let mut power = Power::Reboot;
+    let mut power = Power::Reboot {
+        cycle: false,
+        forfeits: false,
+    };
     let mut names = |orders: Vec<(String, crate::Recorded<Order<Proof>>)>| {
         let names = orders.into_iter().map(|(name, order)| {
             if let Order::Power(_, request) = order.into_order() {
