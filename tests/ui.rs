@@ -8,7 +8,7 @@ use ichor_certs::access::PrivateKey;
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::paths::workspace;
 use ichor_ground::{ClusterSetup, World};
-use ichor_simulator::NodeHandle;
+use ichor_simulator::{ImageFactory, NodeHandle};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::process::Command;
@@ -40,6 +40,10 @@ async fn the_page_works_in_a_browser() -> Result<()> {
         .await?;
     cluster.settled().await?;
     let admin = world.plane.kubectl();
+    let factory = ImageFactory::start().await?;
+    let change = json!({"spec": {"imageFactory": factory.url()}});
+    let merged = admin.merge("taloscluster", "prod", &change, &[]).await?;
+    ensure!(merged.ok, "{merged:?}");
     admin
         .run(&[
             "create",

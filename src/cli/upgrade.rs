@@ -6,7 +6,7 @@ use crate::actions::operation::new_operation;
 use crate::actions::plan::{Plan, obsolete, version};
 use crate::cli::operation::{EXIT_CODES, RolloutArgs, StartArgs, start};
 use crate::cli::outcome::Outcome;
-use crate::cli::output;
+use crate::cli::output::{self, OutputFormat};
 use crate::runtime::names;
 use ichor_crds::{
     ApplyManifests, CiliumUpgrade, KubernetesUpgrade, OperationKind, TalosCluster, TalosUpgrade,
@@ -156,7 +156,9 @@ async fn list_versions(
         );
     }
     let versions = talos_versions(client, cluster, true).await?;
-    if versions.is_empty() {
+    if let Some(format @ (OutputFormat::Json | OutputFormat::Yaml)) = args.start.watch.end.output {
+        output::print(&versions, format)?;
+    } else if versions.is_empty() {
         output::write("The Image Factory has no newer release of Talos that fits this cluster.\n")?;
     } else {
         output::write(&format!("{}\n", versions.join("\n")))?;

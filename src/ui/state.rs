@@ -25,6 +25,11 @@ impl Ui {
         }
     }
 
+    /// Whether an Image Factory may be on this machine. A server for other people must not dial its own machine for them [no-local-addresses].
+    pub fn may_dial_local_addresses(&self) -> bool {
+        matches!(self.login, Login::Link(_))
+    }
+
     /// Returns the user of a call. The API server checks their token with each request.
     pub fn user(&self, context: &RequestContext) -> Result<User, ConnectError> {
         let authorization = self.login.authorization(context.headers())?;

@@ -6,7 +6,7 @@ use ichor_crds::conditions::machine::{MAINTENANCE_CERTIFICATE_CHANGED, RENDER_FA
 use ichor_crds::{OperationPhase, TalosOperation};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{ensure_eq, eventually};
-use ichor_simulator::{DiskSpec, ImageSpec, NodeHandle, NodeSpec, Subnet};
+use ichor_simulator::{DiskSpec, ImageFactory, ImageSpec, NodeHandle, NodeSpec, Subnet};
 use kube::Api;
 use serde_json::{Value, json};
 
@@ -142,5 +142,29 @@ async fn a_first_control_plane_needs_its_own_installer_and_is_reset_in_its_first
     })
     .await?;
     ensure!(node.in_maintenance());
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_schematic_is_checked_and_registered_before_the_first_installation() -> Result<()> {
+    let factory = ImageFactory::start().await?;
+    let cluster = NewCluster::start("extended", &["extended-cp"]).await?;
+    let with = |name: &str| {
+        let schematic =
+            format!("customization: {{systemExtensions: {{officialExtensions: [{name}]}}}}");
+        json!({"bootstrap": true, "talosVersion": "v1.14.3", "imageFactory": factory.url(), "schematic": schematic})
+    };
+    let node = &cluster.fleet.nodes()[0];
+    cluster.approve_in(&with("siderolabs/iscsi")).await?;
+    cluster
+        .wait_for_message(node, "has no siderolabs/iscsi")
+        .await?;
+    ensure_eq!(cluster.calls("ApplyConfiguration"), [0]);
+
+    cluster.approve_in(&with("siderolabs/iscsi-tools")).await?;
+    cluster.joined().await?;
+    let id = factory.schematics().pop().context("a schematic")?;
+    let config = node.config().context("a configuration")?;
+    ensure!(config.contains(&format!("/metal-installer/{id}:v1.14.3")));
     Ok(())
 }

@@ -204,7 +204,15 @@ async fn adopted_machines_keep_their_schematic_until_the_spec_has_another() -> R
     set(schematic("siderolabs/iscsi")).await?;
     let line = "upgrade talos v1.13.10 --cluster boards --machine boards-worker --power-cycle --watch -o name";
     let failed = adopted.ichor(line).await?;
-    check_output(&failed, 3, &["has no siderolabs/iscsi for Talos v1.13.10"])?;
+    check_output(
+        &failed,
+        3,
+        &[
+            "the upgrade would pause",
+            "power cycle instead of kexec: boards-worker",
+            "has no siderolabs/iscsi for Talos v1.13.10",
+        ],
+    )?;
     set(schematic(
         "siderolabs/iscsi-tools, siderolabs/util-linux-tools",
     ))
@@ -251,6 +259,13 @@ async fn adopted_machines_keep_their_schematic_until_the_spec_has_another() -> R
     )?;
     let versions = adopted.ichor("upgrade talos --cluster boards").await?;
     ensure_eq!(versions.out.trim(), "v1.14.3");
+    let versions = adopted
+        .ichor("upgrade talos --cluster boards -o json")
+        .await?;
+    ensure_eq!(
+        serde_json::from_str::<Value>(&versions.out)?,
+        json!(["v1.14.3"])
+    );
     Ok(())
 }
 

@@ -137,13 +137,12 @@ async fn an_older_talos_installs_and_reboots_in_one_call_and_a_wrong_image_costs
 
     worker.forget_calls();
     let schematic = "ab".repeat(32);
-    target
-        .request(
-            "older",
-            upgrade("v1.13.9", Some(&format!("r.example/installer/{schematic}"))),
-        )
-        .await?;
+    let mut request = upgrade("v1.13.9", Some(&format!("r.example/installer/{schematic}")));
+    request["talosUpgrade"]["powerCycle"] = json!(true);
+    target.request("older", request).await?;
     target.completed("older").await?;
+    let sent = &worker.calls_of("Upgrade")[0].request;
+    ensure!(sent.to_string().contains("POWERCYCLE"), "{sent}");
     ensure_eq!(calls(&worker), ["ImagePull", "Upgrade"]);
     ensure_eq!(worker.talos_version(), "v1.13.9");
     ensure_eq!(worker.schematic(), Some(schematic));

@@ -9,6 +9,9 @@ test("a failed upgrade is resumed behind a confirmation", async ({ alice: page }
   await expect(page.getByText("Secrets", { exact: true })).toBeVisible();
   await inspect(page, "cluster");
   await press(page, "Upgrade");
+  await press(page, "List the releases that fit");
+  await press(dialog(page), "v1.14.3");
+  await expect(page.getByLabel("Version")).toHaveValue("v1.14.3");
   await page.getByLabel("Version").fill("1.14");
   await press(page, "Review");
   await expect(page.getByRole("alert")).toContainText("three numbers");

@@ -2,9 +2,8 @@
 
 use super::conclude::{halted, reported, said};
 use super::kinds::{Planner, Procedure, is_member, next_stage, planner};
-use super::policy::is_automatic;
 use super::rules::{missing_cluster, obstacle};
-use super::withdrawal::{is_unwanted, is_withdrawn};
+use super::withdrawal::{is_automatic, is_unwanted, is_withdrawn};
 use super::{Halt, Report, Settings, Snapshot};
 use crate::Next;
 use crate::image::Registration;

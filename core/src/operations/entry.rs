@@ -1,7 +1,6 @@
 //! Decides whether an operation may continue (record 0095): a failed step runs again once for each request of a person.
 
-use super::policy::is_automatic;
-use super::withdrawal::is_withdrawn;
+use super::withdrawal::{is_automatic, is_withdrawn};
 use super::{CONSENT, Halt, Report, Snapshot, in_progress};
 use crate::Next;
 use crate::time::{elapsed, in_words};

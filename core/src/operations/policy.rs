@@ -4,6 +4,7 @@
 //! none, for as long as the specs have it. So only a change of the specs starts an operation, or a machine that joins late or whose hold ends.
 
 use super::kinds::hold;
+use super::withdrawal::{CATCH_UP, is_automatic, is_corrected};
 use crate::image::{Installer, Source, Upgrade};
 use crate::operation::is_over;
 use crate::skew::{self, Product, Running};
@@ -21,8 +22,6 @@ use std::collections::BTreeMap;
 
 /// Maximum number of skipped machines in a record.
 const HELD_MAX: usize = 64;
-/// Ends the prefix in the name of an operation to a version on the way to that of the spec.
-pub(super) const CATCH_UP: &str = "catch-up-";
 
 /// Notes that only Ichor 0.2.0 has written.
 const EARLIER_REFUSALS: [&str; 2] = [
@@ -183,7 +182,7 @@ pub fn decide(
             handled.push(record(goal, &[]));
         }
     }
-    remember(cluster, &mut handled, &wishes, operations);
+    remember(cluster, &joined, &mut handled, &wishes, operations);
     let mut outdated = wishes.iter().flat_map(|it| it.goals.values()).flatten();
     let on_hold = outdated.find(|it| hold(it).is_some()).map(|it| {
         let name = it.spec.hostname.clone().unwrap_or_else(|| it.name_any());
@@ -279,13 +278,15 @@ fn was_refused_before(cluster: &TalosCluster) -> bool {
 /// Updates the records from the operations. The process that has created one may not have written the status.
 fn remember(
     cluster: &TalosCluster,
+    machines: &[&TalosMachine],
     handled: &mut Vec<AutomaticUpgrade>,
     wishes: &[Wish<'_>],
     operations: &[&TalosOperation],
 ) {
     for operation in operations.iter().filter(|it| is_automatic(it)) {
         let name = &operation.metadata.name;
-        if !is_over(operation) && handled.iter().all(|it| it.operation != *name) {
+        let goes_on = !is_over(operation) && !is_corrected(operation, cluster, machines);
+        if goes_on && handled.iter().all(|it| it.operation != *name) {
             let is_started = |it: &&Wish<'_>| {
                 asks_for(&it.spec(cluster), &operation.spec) && !it.is_passed_by(operation)
             };
@@ -406,11 +407,6 @@ fn short_hash(text: &str) -> String {
 fn asks_for(wish: &TalosOperationSpec, started: &TalosOperationSpec) -> bool {
     wish.talos_upgrade == started.talos_upgrade
         && wish.kubernetes_upgrade == started.kubernetes_upgrade
-}
-
-/// Whether Ichor has started the operation by itself.
-pub(super) fn is_automatic(operation: &TalosOperation) -> bool {
-    operation.spec.is_rollout() && operation.labels().contains_key(AUTOMATIC)
 }
 
 #[cfg(test)]

@@ -396,3 +396,31 @@ fn a_failed_upgrade_ends_after_a_correction_unless_its_machine_has_changed() {
         }
     }
 }
+
+#[test]
+fn a_corrected_image_ends_the_failed_upgrade_and_starts_another() {
+    let image = |letter: &str| format!("f.example/metal-installer/{}", letter.repeat(64));
+    let mut world = World::new(OLD, OLD);
+    world.cluster.spec.install_image = Some(image("b"));
+    assert_eq!(world.reconcile(), "TalosUpgrade");
+    let tried = format!("{}:{}", image("b"), OLD[0]);
+    let machine = json!({"name": "a", "phase": "InProgress", "step": "pulling the image", "image": tried, "failed": true});
+    let status = json!({"phase": "Paused", "failureReason": "it failed", "machines": [machine]});
+    world.operations[0].status = serde_json::from_value(status).expect("a status");
+    let ends = |world: &World| {
+        let snapshot = crate::operations::Snapshot {
+            operation: world.operations[0].clone(),
+            cluster: Some(world.cluster.clone()),
+            machines: world.machines.clone(),
+            ..snapshot(OperationKind::Reboot)
+        };
+        is_withdrawn(&snapshot, &snapshot.status().machines)
+    };
+    assert!(!ends(&world));
+
+    world.cluster.spec.install_image = Some(image("c"));
+    assert!(ends(&world));
+    assert!(world.reconcile().contains("not finished"));
+    world.operations[0].status.get_or_insert_default().phase = OperationPhase::Completed;
+    assert_eq!(world.reconcile(), "TalosUpgrade");
+}

@@ -128,15 +128,10 @@ fn a_machine_that_hangs_after_kexec_always_gets_a_power_cycle() {
     for machine in &mut snapshot.machines {
         machine.spec.power_cycle = Some(true);
     }
-    let Plan::Request(plan) = decide(&snapshot, running("boot-1"), &SETTINGS) else {
-        panic!("no request");
-    };
-    snapshot.operation.status = Some(plan.status().clone());
-    let mut orders = plan.recorded(&snapshot.operation).expect("an order");
-    let order = orders.remove(0).1.into_order();
+    let power = reboot_order(snapshot, running("boot-1"));
     assert!(
-        matches!(order, Order::Power(_, Power::Reboot { cycle: true, .. })),
-        "{order:?}"
+        matches!(power, Power::Reboot { cycle: true, .. }),
+        "{power:?}"
     );
 }
 
@@ -715,4 +710,85 @@ fn a_resumed_rollout_drains_again_or_waits_for_the_health_of_its_machine() {
         };
         assert_eq!(step.as_deref(), want.map(Step::name), "{boot} {stage}");
     }
+}
+
+/// Returns the order for a machine that has reached its reboot.
+fn reboot_order(mut snapshot: Snapshot, reading: Reading<Proof>) -> Power {
+    let Plan::Request(plan) = decide(&snapshot, reading, &SETTINGS) else {
+        panic!("no request");
+    };
+    snapshot.operation.status = Some(plan.status().clone());
+    let mut orders = plan.recorded(&snapshot.operation).expect("an order");
+    match orders.remove(0).1.into_order() {
+        Order::Power(_, power) => power,
+        order => panic!("{order:?}"),
+    }
+}
+
+#[test]
+fn a_reboot_may_ask_for_a_power_cycle() {
+    let mut one = reached(OperationKind::Reboot, Step::Reboot);
+    one.operation
+        .spec
+        .node
+        .as_mut()
+        .expect("a node")
+        .power_cycle = Some(true);
+    let mut all = reached(OperationKind::RollingReboot, Step::Reboot);
+    all.operation
+        .spec
+        .rolling_reboot
+        .get_or_insert_default()
+        .power_cycle = Some(true);
+    for snapshot in [one, all] {
+        let power = reboot_order(snapshot, running("boot-1"));
+        assert!(
+            matches!(power, Power::Reboot { cycle: true, .. }),
+            "{power:?}"
+        );
+    }
+}
+
+#[test]
+fn a_member_of_etcd_hands_over_to_another_one_before_its_reboot() {
+    for (members, want) in [(&["a"][..], false), (&["a", "b", "c"], true)] {
+        let member = |id: &&str| EtcdMemberView {
+            id: (*id).to_owned(),
+            healthy: true,
+            ..EtcdMemberView::default()
+        };
+        let Reading::Running(mut seen, fresh) = running("boot-1") else {
+            panic!("it runs");
+        };
+        seen.etcd = Some(Etcd {
+            answer: EtcdAnswer::Answers,
+            own: Some("a".to_owned()),
+            members: members.iter().map(member).collect(),
+            ..Etcd::default()
+        });
+        let snapshot = reached(OperationKind::Reboot, Step::Reboot);
+        let power = reboot_order(snapshot, Reading::Running(seen, fresh));
+        assert_eq!(
+            power,
+            Power::Reboot {
+                cycle: false,
+                forfeits: want
+            }
+        );
+    }
+}
+
+#[test]
+fn an_upgrade_that_waits_for_a_machine_names_the_hold() {
+    let mut snapshot = reached(OperationKind::TalosUpgrade, Step::PullImage);
+    snapshot
+        .operation
+        .spec
+        .talos_upgrade
+        .get_or_insert_default()
+        .version = "v1.14.4".to_owned();
+    let failure = ReadFailure::new(Cause::Unreachable, "the connection timed out");
+    let status = reported(decide(&snapshot, Reading::Failed(failure), &SETTINGS));
+    let said = format!("{:?}", status.conditions);
+    assert!(said.contains("set spec.upgradeHold"), "{said}");
 }

@@ -1,10 +1,22 @@
-//! Ends an automatic upgrade that the spec of its cluster no longer asks for.
+//! Recognises automatic operations, and ends an upgrade that the spec of its cluster no longer asks for.
 
 use super::Snapshot;
-use super::policy::{CATCH_UP, is_automatic};
+use crate::image::Upgrade;
 use crate::procedure::Step;
 use crate::version::Minor;
-use ichor_crds::{MachineOperationPhase, MachineOperationStatus, UpgradePolicy};
+use ichor_crds::{
+    AUTOMATIC, MachineOperationPhase, MachineOperationStatus, TalosCluster, TalosMachine,
+    TalosOperation, UpgradePolicy,
+};
+use kube::ResourceExt as _;
+
+/// Ends the prefix in the name of an operation to a version on the way to that of the spec.
+pub(super) const CATCH_UP: &str = "catch-up-";
+
+/// Whether Ichor has started the operation by itself.
+pub(super) fn is_automatic(operation: &TalosOperation) -> bool {
+    operation.spec.is_rollout() && operation.labels().contains_key(AUTOMATIC)
+}
 
 /// Whether the operation ends now: it is unwanted, and no machine is left in the middle of its steps.
 pub(super) fn is_withdrawn(snapshot: &Snapshot, entries: &[MachineOperationStatus]) -> bool {
@@ -21,7 +33,41 @@ pub(super) fn is_withdrawn(snapshot: &Snapshot, entries: &[MachineOperationStatu
         Some("kube-apiserver") => !has_changed,
         Some(stage) => stage == "kubelet" && has_changed,
     };
-    is_idle && may_stop && is_unwanted(snapshot)
+    let machines: Vec<_> = snapshot.machines.iter().collect();
+    let cluster = snapshot.cluster.as_ref();
+    let is_corrected = cluster.is_some_and(|it| is_corrected(&snapshot.operation, it, &machines));
+    is_idle && may_stop && (is_corrected || is_unwanted(snapshot))
+}
+
+/// Whether an automatic upgrade has failed to get an image, and the specs name another one now. The policy starts a new operation for that,
+/// which waits for a maintenance window again.
+pub(super) fn is_corrected(
+    operation: &TalosOperation,
+    cluster: &TalosCluster,
+    machines: &[&TalosMachine],
+) -> bool {
+    let Some(block) = operation
+        .spec
+        .talos_upgrade
+        .as_ref()
+        .filter(|_| is_automatic(operation))
+    else {
+        return false;
+    };
+    let chosen_now = |name: &String| {
+        let machine = machines
+            .iter()
+            .find(|it| it.metadata.name.as_ref() == Some(name))?;
+        let runs = machine.status.as_ref()?.running_image.as_deref()?;
+        let upgrade = Upgrade::new(&block.version, None, machine, &cluster.spec).ok()?;
+        Some(upgrade.choose(runs).ok()?.image)
+    };
+    let entries = operation.status.iter().flat_map(|it| &it.machines);
+    let mut failed = entries.filter(|it| it.failed == Some(true) && is_unchanged(it));
+    failed.any(|entry| match (&entry.image, chosen_now(&entry.name)) {
+        (Some(tried), Some(chosen)) => *tried != chosen,
+        _ => false,
+    })
 }
 
 /// Whether the policy has started this upgrade of Talos or Kubernetes, and would not start it now.

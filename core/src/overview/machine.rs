@@ -101,7 +101,7 @@ impl MachineDigest {
         let versions = Running::joined(machine)
             .map(|it| [it.talos, it.kubernetes])
             .unwrap_or_default();
-        let own = assess_alone(machine);
+        let own = assess_by_status(machine);
         Self {
             cluster: cluster.map(|it| it.name.clone()).unwrap_or_default(),
             label: label.map_or_else(|| machine.name_any(), str::to_owned),
@@ -172,7 +172,7 @@ pub fn awaits_approval(machine: &TalosMachine) -> bool {
     machine.spec.approval == Approval::Pending || (machine.is_approved() && is_new)
 }
 
-fn assess_alone(machine: &TalosMachine) -> Assessment {
+fn assess_by_status(machine: &TalosMachine) -> Assessment {
     if machine.spec.approval == Approval::Rejected {
         return Assessment::new(Level::Inactive, reason::REJECTED, "");
     }

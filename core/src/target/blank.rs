@@ -19,6 +19,13 @@ const KEY_MAX: usize = 317;
 /// target is not among them, because it is a way to name all machines.
 pub fn fields(spec: &Value) -> Vec<String> {
     let mut found = Vec::new();
+    // Targets come first, so that no number of other fields hides one.
+    for target in TARGETS {
+        let mut keys = target.split('.').skip(1);
+        if let Some(value) = keys.try_fold(spec, |value, key| value.get(key)) {
+            collect(value, &mut target.to_owned(), &mut found);
+        }
+    }
     collect(spec, &mut "spec".to_owned(), &mut found);
     found
 }
@@ -44,8 +51,10 @@ fn collect(value: &Value, path: &mut String, found: &mut Vec<String>) {
             }
         }
         Value::Object(_) if TARGETS.contains(&path.as_str()) => {}
-        Value::Null | Value::Object(_) | Value::Array(_) => found.push(path.clone()),
-        Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+        Value::Null | Value::Object(_) | Value::Array(_) if !found.contains(path) => {
+            found.push(path.clone())
+        }
+        _ => {}
     }
 }
 
@@ -75,6 +84,12 @@ pub const WIDENS_TARGET: &str =
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn many_other_blank_fields_do_not_hide_a_target() {
+        let spec = serde_json::json!({"a": vec![Value::Null; 100], "target": {"machines": null}});
+        assert_eq!(fields(&spec)[0], "spec.target.machines");
+    }
 
     #[test]
     fn blank_fields_widen_a_target() {

@@ -303,3 +303,12 @@ fn the_approval_of_a_virtual_machine_stores_how_its_disk_and_link_are_found() {
         assert!(shown.contains(want), "{shown}");
     }
 }
+
+#[test]
+fn an_approval_shows_the_version_that_the_machine_has_booted() {
+    let status =
+        json!({"talosVersion": "v1.12.4", "hardware": {"bootImage": {"platform": "metal"}}});
+    let rows = hardware_rows(&machine(&json!({"status": status})));
+    let booted = rows.last().expect("a row").lines().concat();
+    assert!(booted.contains("Talos v1.12.4, metal"), "{booted}");
+}

@@ -1,6 +1,6 @@
 //! Shows what an operation would do, with the planner of the controller and the rights of the user.
 
-use crate::access::{KubernetesAccess, Managed, Nodes, drain_settings};
+use crate::access::{Factory, KubernetesAccess, Managed, Nodes, drain_settings};
 use crate::actions::cluster::find_cluster;
 use crate::actions::conditions::if_true;
 use crate::actions::config::{read_cluster, render};
@@ -9,6 +9,7 @@ use crate::actions::object::{self, of_cluster};
 use crate::actions::rows::visible;
 use crate::runtime::clock;
 use anyhow::Context as _;
+use futures::future::join_all;
 use ichor_core::cluster::versions;
 use ichor_core::machines::node_of;
 use ichor_core::operations::Procedure;
@@ -40,6 +41,8 @@ pub struct Preview {
     pub images: BTreeMap<Option<String>, Vec<String>>,
     /// What each machine gets in an upgrade of Talos.
     pub upgrades: Vec<MachineUpgrade>,
+    /// The names of the machines that reboot through their firmware.
+    pub power_cycled: Vec<String>,
     /// What would stop the operation or delay it, and what it risks.
     pub warnings: Vec<String>,
     /// Why the Pods that would block a drain are not known.
@@ -71,7 +74,7 @@ impl MachineUpgrade {
 }
 
 impl Preview {
-    /// Describes the images and the objects. Hidden characters are escaped.
+    /// Describes the images, the power cycles and the objects. Hidden characters are escaped.
     pub fn changes(&self) -> Vec<String> {
         let images = self.images.iter().map(|(image, machines)| {
             let image = image.as_deref().unwrap_or("the schematic that they run");
@@ -86,12 +89,26 @@ impl Preview {
             };
             format!("{state}: {}", object.name)
         });
-        images.chain(objects).map(|it| visible(&it)).collect()
+        let cycles = (!self.power_cycled.is_empty()).then(|| {
+            format!(
+                "power cycle instead of kexec: {}",
+                listed(&self.power_cycled)
+            )
+        });
+        images
+            .chain(cycles)
+            .chain(objects)
+            .map(|it| visible(&it))
+            .collect()
     }
 }
 
-/// Plans an operation. Fails if the controller would refuse it.
-pub async fn preview(client: &Client, operation: &TalosOperation) -> anyhow::Result<Preview> {
+/// Plans an operation. Fails if the controller would refuse it. `allow_local_addresses` is for the Image Factory.
+pub async fn preview(
+    client: &Client,
+    operation: &TalosOperation,
+    allow_local_addresses: bool,
+) -> anyhow::Result<Preview> {
     let (spec, namespace) = (&operation.spec, operation.namespace().unwrap_or_default());
     let name = &spec.cluster_ref.name;
     let cluster = find_cluster(client, &namespace, Some(name)).await?;
@@ -162,7 +179,11 @@ pub async fn preview(client: &Client, operation: &TalosOperation) -> anyhow::Res
             .push(format!("{} is skipped: {why}", called(machine)));
     }
     add_talos(&mut preview, &plan, spec)?;
+    preview
+        .warnings
+        .extend(Box::pin(missing_extensions(&plan, allow_local_addresses)).await);
     preview.warnings.extend(unready(&plan, spec));
+    preview.power_cycled = power_cycled(&plan, spec);
     let batches = plan.batches.into_iter();
     preview.batches = batches
         .map(|it| (it.machines.iter().copied().map(called).collect(), it.steps))
@@ -223,6 +244,39 @@ fn add_talos(
         warnings.map(|(text, machines)| visible(&format!("{}: {text}", listed(&machines))));
     preview.warnings.extend(warnings);
     Ok(())
+}
+
+/// Asks the Image Factory whether it has the parts of each schematic that machines get. One that does not answer causes no warning.
+async fn missing_extensions(plan: &Procedure<'_>, allow_local_addresses: bool) -> Vec<String> {
+    let mut schematics = Vec::new();
+    for (machine, upgrade) in &plan.upgrades {
+        let runs = machine
+            .status
+            .as_ref()
+            .and_then(|it| it.running_image.as_deref());
+        let own = runs
+            .and_then(|it| upgrade.schematic_for(it))
+            .map(|it| (it, &upgrade.version));
+        schematics.extend(own.filter(|it| !schematics.contains(it)));
+    }
+    let checks = schematics
+        .into_iter()
+        .map(|(it, version)| Factory::look_ahead(it, version, allow_local_addresses));
+    let errors = join_all(checks).await.into_iter().filter_map(Result::err);
+    errors
+        .map(|it| visible(&format!("the upgrade would pause: {it}")))
+        .collect()
+}
+
+/// Returns the names of the machines that reboot without kexec.
+fn power_cycled(plan: &Procedure<'_>, spec: &TalosOperationSpec) -> Vec<String> {
+    let reboots = plan
+        .batches
+        .iter()
+        .filter(|it| it.steps.contains(&Step::Reboot));
+    let machines = reboots.flat_map(|it| &it.machines);
+    let cycled = machines.filter(|it| spec.cycles_power() || it.spec.power_cycle == Some(true));
+    cycled.map(|it| called(it)).collect()
 }
 
 /// Names the machines of an upgrade that did not answer at their last check.

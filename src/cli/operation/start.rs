@@ -47,7 +47,7 @@ pub async fn confirm(
     object::create(client, &plan.operation, true).await?;
     let (spec, mut lines) = (&plan.operation.spec, about(plan));
     if spec.kind != OperationKind::Shutdown {
-        let preview = preview(client, &plan.operation).await?;
+        let preview = Box::pin(preview(client, &plan.operation, true)).await?;
         if spec.is_rollout() && preview.batches.is_empty() {
             let what = if spec.talos_upgrade.is_some() {
                 "an upgrade"

@@ -35,3 +35,22 @@ pub struct OperationArgs {
     #[arg(long, value_name = "NUMBER", default_value_t = 32, value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub operation_concurrency: u16,
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::Parser;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        args: OperationArgs,
+    }
+
+    /// With the older call, this time covers a download, a drain, the installation and the boot.
+    #[test]
+    fn a_machine_has_as_long_to_return_as_with_talosctl() {
+        let args = Line::parse_from(["controller"]).args;
+        assert_eq!(args.operation_return_timeout, Duration::from_mins(30));
+    }
+}

@@ -61,7 +61,7 @@ impl api::OperationService for Ui {
         object::create(client, &plan.operation, true)
             .await
             .map_err(failed)?;
-        let dialog = Box::pin(describe(client, &plan)).await?;
+        let dialog = Box::pin(describe(client, &plan, self.may_dial_local_addresses())).await?;
         let review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
         if review.is_some() {
             return Response::ok(api::CreateOperationResponse {
@@ -248,11 +248,15 @@ async fn of_cluster(
     Ok(Plan::upgrade(operation, &cluster))
 }
 
-async fn describe(client: &Client, plan: &Plan) -> Result<Dialog, ConnectError> {
+async fn describe(
+    client: &Client,
+    plan: &Plan,
+    allow_local_addresses: bool,
+) -> Result<Dialog, ConnectError> {
     let spec = &plan.operation.spec;
     let preview = match spec.kind {
         OperationKind::Shutdown => operation::Preview::default(),
-        _ => operation::preview(client, &plan.operation)
+        _ => operation::preview(client, &plan.operation, allow_local_addresses)
             .await
             .map_err(failed)?,
     };

@@ -7,7 +7,6 @@ use crate::actions::object;
 use crate::actions::versions::{Edit, running_versions};
 use crate::ui::dialog::Dialog;
 use crate::ui::error::failed;
-use crate::ui::login::Login;
 use crate::ui::state::Ui;
 use connectrpc::{ConnectError, RequestContext, Response, ServiceRequest, ServiceResult};
 use ichor_api as api;
@@ -24,9 +23,8 @@ impl api::VersionService for Ui {
         );
         let cluster = find_cluster(&user.client, &self.namespace, Some(&name)).await;
         let cluster = cluster.map_err(failed)?;
-        // A server for other people must not dial its own machine for them [no-local-addresses].
-        let is_personal = matches!(self.login, Login::Link(_));
-        let versions = Box::pin(talos_versions(&user.client, &cluster, is_personal)).await;
+        let allow_local = self.may_dial_local_addresses();
+        let versions = Box::pin(talos_versions(&user.client, &cluster, allow_local)).await;
         Response::ok(api::ListTalosVersionsResponse {
             versions: versions.map_err(failed)?,
             ..Default::default()
