@@ -286,7 +286,7 @@ impl InitArgs {
         for (number, path) in (1..).zip(&self.patch) {
             // Plain patches are applied in the order of their names.
             let name = format!("{number:02}-{}", file::name(path));
-            let parsed = parse_patches(file::input(path, "patch")?, &name, &self.name, &[]);
+            let parsed = parse_patches(file::input(path, "patch")?, &name, &self.name, &[], &[]);
             patches.extend(parsed.with_context(|| format!("{} cannot be used", file::name(path)))?);
         }
         Ok(patches)

@@ -393,6 +393,7 @@ fn collect_facts<K: AdmissionKind>(
         blank_fields,
         old_blank_fields: compared.map(Stored::blank_fields).unwrap_or_default(),
         is_restored: old.is_none() && object.is_some_and(is_in_use),
+        is_exported: old.is_none() && object.is_some_and(Stored::is_exported),
         labels: object.map(Stored::labels).unwrap_or_default(),
         relabels: object
             .zip(old)

@@ -21,7 +21,7 @@ const PROTECTIONS: [(&str, &str); 3] = [
 /// Refuses a blank field in a target, and an update that leaves a target without fields. A stored or restored object keeps its blank fields
 /// [old-defects-may-stay].
 pub(crate) fn target<K: AdmissionKind>(facts: &Facts<K>) -> Vec<FieldError> {
-    if facts.is_restored {
+    if facts.is_exported {
         return Vec::new();
     }
     let blanks = facts.blank_fields.iter();
@@ -52,11 +52,26 @@ pub(crate) fn wide_target<K: AdmissionKind>(snapshot: &Snapshot<K>) -> Option<St
     if new.is_some_and(is_empty) {
         return Some("the target is empty, so it matches every machine of the cluster; remove it if you mean that".to_owned());
     }
-    let (new, old) = (new?, K::target(facts.old()?)?);
-    let loses_list = new.machines.is_empty() && !old.machines.is_empty();
-    (loses_list && new.selector.is_none()).then(|| {
-        "spec.target no longer lists machines, so it matches every machine of its role".to_owned()
-    })
+    let old = K::target(facts.old()?).filter(|it| !is_empty(it))?;
+    let Some(new) = new else {
+        return Some("spec.target was removed, so every machine of the cluster matches".to_owned());
+    };
+    let (before, now) = (limits(old), limits(new));
+    let lost = before.iter().find(|it| !now.contains(it))?;
+    // A list that takes the place of a selector is a new choice, and no leftover of a comment.
+    let has_other = now.iter().any(|it| *it != "role" && !before.contains(it));
+    (!has_other).then(|| format!("spec.target no longer has {lost}, so it may match more machines"))
+}
+
+/// Returns the fields of a target that are set.
+fn limits(target: &MachineTarget) -> Vec<&'static str> {
+    let fields = [
+        ("machines", !target.machines.is_empty()),
+        ("selector", target.selector.is_some()),
+        ("role", target.role.is_some()),
+    ];
+    let set = fields.into_iter().filter(|(_, is_set)| *is_set);
+    set.map(|(name, _)| name).collect()
 }
 
 /// Warns about a blank field that switches a protection off.

@@ -30,6 +30,7 @@ pub fn check_new_cluster(
         blank_fields: Vec::new(),
         old_blank_fields: Vec::new(),
         is_restored: false,
+        is_exported: false,
         labels: BTreeMap::new(),
         relabels: false,
         adds_owner: false,

@@ -481,6 +481,7 @@ where
         blank_fields: Vec::new(),
         old_blank_fields: Vec::new(),
         is_restored: false,
+        is_exported: false,
         relabels: false,
         adds_owner: false,
         ichor_namespace: facts.ichor_namespace,

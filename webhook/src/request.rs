@@ -167,6 +167,8 @@ pub(crate) struct Facts<K: AdmissionKind> {
     pub(crate) old_blank_fields: Vec<String>,
     /// Whether the request creates an object from a backup or an export, or a patch from an adoption.
     pub(crate) is_restored: bool,
+    /// The same without adoptions. People copy their files, with the label, to write a new patch.
+    pub(crate) is_exported: bool,
     /// The new labels of the object.
     pub(crate) labels: BTreeMap<String, String>,
     /// Whether the request changes the labels of the object.

@@ -3,7 +3,7 @@
 use ichor_core::configuration::Objects;
 use ichor_core::text::listed;
 use ichor_crds::TalosConfigPatch;
-use ichor_machineconfig::{Secrets, diff};
+use ichor_machineconfig::Secrets;
 use kube::ResourceExt as _;
 
 /// Returns a warning for each patch of a machine that overrides settings of one of `patches`.
@@ -58,7 +58,7 @@ fn missing(objects: &Objects, count: usize, patch: &TalosConfigPatch) -> Vec<Str
     let (Ok(once), Ok(twice)) = (once, objects.render(None, &secrets)) else {
         return Vec::new();
     };
-    let found = diff(&once, &twice).into_iter();
+    let found = objects.concealed().diff(&once, &twice).into_iter();
     // Talos appends the items of most lists again.
     let found = found.filter(|it| it.current.is_some() || !it.path.contains('['));
     found.map(|it| it.path).collect()

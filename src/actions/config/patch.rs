@@ -49,12 +49,13 @@ pub enum PatchError {
 }
 
 /// Reads patches for these machines of a cluster: TalosConfigPatches, in documents or in a List, or only the text of a `spec.patch`, which
-/// gets this name. At least one of them is for the cluster.
+/// gets this name. At least one of them is for the cluster. A typo that the `stored` patch of the same name has is accepted [old-defects-may-stay].
 pub fn parse_patches(
     text: String,
     name: &str,
     cluster: &str,
     machines: &[TalosMachine],
+    stored: &[TalosConfigPatch],
 ) -> Result<Vec<TalosConfigPatch>, PatchError> {
     // If the text is not YAML, the error about the patch names the line.
     let objects = serde_saphyr::from_multiple(&text).map(items);
@@ -71,7 +72,7 @@ pub fn parse_patches(
         {
             return Err(PatchError::OtherKind(number));
         }
-        let patch = decode(object, name)?;
+        let patch = decode(object, name, stored)?;
         if patches.iter().any(|it| it.name_any() == patch.name_any()) {
             return Err(PatchError::Twice(quoted(&patch.name_any(), SHOWN)));
         }
@@ -121,7 +122,11 @@ fn is_patch(object: &Value) -> bool {
 }
 
 /// Decodes an object as strictly as `kubectl apply` does. What the API server has added to it is dropped.
-fn decode(mut object: Value, default_name: &str) -> Result<TalosConfigPatch, PatchError> {
+fn decode(
+    mut object: Value,
+    default_name: &str,
+    stored: &[TalosConfigPatch],
+) -> Result<TalosConfigPatch, PatchError> {
     let name = object["metadata"]["name"]
         .as_str()
         .unwrap_or(default_name)
@@ -144,7 +149,15 @@ fn decode(mut object: Value, default_name: &str) -> Result<TalosConfigPatch, Pat
     if !unknown.is_empty() {
         return Err(PatchError::UnknownFields(quoted(&name, SHOWN), unknown));
     }
-    if let Some(path) = blanks.iter().find(|path| blank::widens_target(path)) {
+    let stored = stored
+        .iter()
+        .find(|it| it.name_any() == name)
+        .map(|it| &it.spec);
+    let keeps_target =
+        |patch: &TalosConfigPatch| stored.is_some_and(|it| it.target == patch.spec.target);
+    if let Some(path) = blanks.iter().find(|path| blank::widens_target(path))
+        && !decoded.as_ref().is_ok_and(keeps_target)
+    {
         let defect = format!("{} {}", quoted(path, SHOWN), blank::WIDENS_TARGET);
         return Err(PatchError::Invalid(quoted(&name, SHOWN), defect));
     }
@@ -154,7 +167,8 @@ fn decode(mut object: Value, default_name: &str) -> Result<TalosConfigPatch, Pat
         let defect = "exactly one of spec.patch and spec.secretRef is required".to_owned();
         return Err(PatchError::Invalid(quoted(&name, SHOWN), defect));
     }
-    if let Some(typo) = Typos::of(&patch.spec.patch).first() {
+    let known = Typos::of(stored.map_or("", |it| &it.patch));
+    if let Some(typo) = Typos::of(&patch.spec.patch).first_added(&known) {
         let defect = format!("spec.patch: {typo}");
         return Err(PatchError::Invalid(quoted(&name, SHOWN), defect));
     }

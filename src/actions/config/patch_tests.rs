@@ -10,7 +10,7 @@ fn object(name: &str, cluster: &str) -> Value {
 
 /// The names of the patches, or the error.
 fn read(text: &str) -> String {
-    match parse_patches(text.to_owned(), "unnamed", "prod", &[]) {
+    match parse_patches(text.to_owned(), "unnamed", "prod", &[], &[]) {
         Ok(patches) => patches
             .iter()
             .map(ResourceExt::name_any)
@@ -129,7 +129,7 @@ fn what_the_api_server_added_is_dropped() {
     stored["metadata"] =
         json!({"name": "a", "resourceVersion": "7", "uid": "u", "creationTimestamp": null});
     stored["status"] = json!({"machines": 3, "ofALaterRelease": true});
-    let patches = parse_patches(stored.to_string(), "unnamed", "prod", &[]).expect("a patch");
+    let patches = parse_patches(stored.to_string(), "unnamed", "prod", &[], &[]).expect("a patch");
     assert_eq!(json!(patches[0].metadata), json!({"name": "a"}));
     assert_eq!(patches[0].status, None);
 }
@@ -154,4 +154,15 @@ fn likely_typos_are_refused() {
         let error = read(&text);
         assert!(error.contains(want) && !error.contains("tiger"), "{error}");
     }
+}
+
+#[test]
+fn the_file_of_a_stored_patch_may_keep_its_typos() {
+    let mut file = object("a", "prod");
+    file["spec"]["patch"] = json!("machine: {nodeLabels: {a: b,c}}");
+    file["spec"]["target"] = json!({"role": "worker", "machines": []});
+    let stored: TalosConfigPatch = serde_json::from_value(file.clone()).expect("a patch");
+    let read = |stored: &[_]| parse_patches(file.to_string(), "unnamed", "prod", &[], stored);
+    assert!(read(&[]).is_err());
+    assert!(read(&[stored]).is_ok());
 }

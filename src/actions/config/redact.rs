@@ -1,7 +1,9 @@
 //! Hides the texts of a configuration that may be secret [never-show-secrets].
 
+use crate::runtime::encode;
 use ichor_machineconfig::{Concealed, Config};
 use serde_json::Value;
+use serde_saphyr::SerializerOptions;
 
 /// The fields that identify a document.
 const IDENTITY: [&str; 3] = ["apiVersion", "kind", "name"];
@@ -21,7 +23,7 @@ pub fn write(config: &Config, public: &Config, concealed: &Concealed) -> String 
             }
         }
         // Serializing plain values into memory cannot fail.
-        serde_saphyr::to_string(&value).unwrap_or_default()
+        encode::yaml(&value, SerializerOptions::default()).unwrap_or_default()
     });
     texts.collect::<Vec<_>>().join("---\n")
 }

@@ -33,7 +33,7 @@ fn objects(contract: &str, role: &str) -> Objects {
 }
 
 fn patch_of(text: &str) -> TalosConfigPatch {
-    let patches = parse_patches(text.to_owned(), "p", "prod", &[]);
+    let patches = parse_patches(text.to_owned(), "p", "prod", &[], &[]);
     patches.expect("a patch").remove(0)
 }
 
@@ -193,14 +193,14 @@ fn a_file_has_a_patch_or_an_object() {
         (documents, &both, ("p", 1000, None)),
         ("- {op: remove, path: /machine/a}", &both, ("p", 1000, None)),
     ] {
-        let patches = parse_patches(text.to_owned(), "p", "prod", machines);
+        let patches = parse_patches(text.to_owned(), "p", "prod", machines, &[]);
         let patch = patches.expect("a patch").remove(0);
         let spec = json!(patch.spec);
         let role = spec["target"]["role"].as_str();
         assert_eq!((patch.name_any().as_str(), patch.spec.priority, role), want);
         assert_eq!(patch.spec.patch == text, patch.name_any() == "p", "{text}");
     }
-    let other = parse_patches(object.to_owned(), "p", "stage", &workers);
+    let other = parse_patches(object.to_owned(), "p", "stage", &workers, &[]);
     let error = other.err().map(|error| error.to_string());
     let want = "the TalosConfigPatch is for cluster prod, so it does not apply";
     assert_eq!(error.as_deref(), Some(want));
@@ -386,5 +386,21 @@ fn a_preview_offers_no_entry_for_a_hidden_value() {
     assert!(
         !shown.contains("value: \"(hidden") && !shown.contains("10.77"),
         "{shown}"
+    );
+}
+
+#[test]
+fn a_warning_about_an_override_quotes_no_part_of_a_password() {
+    let mut objects = objects("v1.13", "worker");
+    let mut stored = patch_of("machine: {}");
+    stored.spec.priority = 10;
+    "machine: {env: {PROXY_PASSWORD: green,tiger77}}".clone_into(&mut stored.spec.patch);
+    let mut later = patch_of("machine: {env: {$patch: delete}}");
+    later.metadata.name = Some("later".to_owned());
+    objects.patches = vec![stored.clone(), later];
+    let warnings = overrides(&objects, &[stored]);
+    assert!(
+        warnings.len() == 1 && !warnings[0].contains("tiger77"),
+        "{warnings:?}"
     );
 }

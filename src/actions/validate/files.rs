@@ -116,7 +116,8 @@ fn inspect_other(path: &Path, checked: &HashSet<PathBuf>) -> Option<Source> {
         |path: &Path, text: &str| source(path, Err(Problem::new(Severity::Warning, 1, text)));
     let Ok(metadata) = fs::metadata(path) else {
         let text = "this link leads nowhere, so nothing is checked; correct or remove it";
-        return (has_extension(path) && !is_hidden(path)).then(|| warn(path, text));
+        // It may stand for a folder.
+        return (!is_hidden(path)).then(|| warn(path, text));
     };
     if metadata.is_dir() && path.is_symlink() {
         let behind = walk(WalkDir::new(path).follow_links(true)).flatten();

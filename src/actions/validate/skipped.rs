@@ -98,10 +98,11 @@ fn is_own(value: &Value) -> bool {
     }
 }
 
-/// Whether the spec has a field by which one of Ichor's kinds names its cluster or its secrets.
+/// Whether the spec has a field by which one of Ichor's kinds names its cluster, its secrets or its machine.
 fn has_own_spec(value: &Value) -> bool {
     let fields = ["clusterRef", "secretsBundleRef", "credentialSecretRef"];
-    fields.iter().any(|it| value["spec"].get(it).is_some())
+    let spec = &value["spec"];
+    fields.iter().any(|it| spec.get(it).is_some()) || spec["identity"].get("uuid").is_some()
 }
 
 fn is_encrypted(value: &Value) -> bool {

@@ -67,8 +67,8 @@ pub struct CreateArgs {
     /// Number of snapshots that are always kept.
     #[arg(long, value_name = "NUMBER", default_value_t = 30, value_parser = clap::value_parser!(i32).range(1..=500))]
     keep: i32,
-    /// Also keep all snapshots up to this age, such as 90d.
-    #[arg(long, value_name = "DURATION", value_parser = duration::parse_seconds)]
+    /// Also keep all snapshots up to this age, such as 90d. Less than 1h counts as 1h.
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     max_age: Option<Duration>,
     /// Only check and print the backup (client), or let the API server check it (server).
     #[arg(long, value_enum, value_name = "none|client|server", hide_possible_values = true, default_value_t = DryRun::None)]
@@ -145,7 +145,7 @@ impl CreateArgs {
             .iter()
             .map(|it| it.trim().to_owned())
             .collect();
-        let max_age = self.max_age.map(format_duration);
+        let max_age = self.max_age.map(at_least).map(format_duration);
         let spec = TalosEtcdBackupSpec {
             cluster_ref: LocalReference::new(cluster),
             schedule: self.schedule.clone(),
@@ -233,6 +233,12 @@ async fn snapshot(
     Ok(Outcome::Done)
 }
 
+/// Returns the shortest age that a spec can have, and that keeps all snapshots up to `age`.
+fn at_least(age: Duration) -> Duration {
+    let seconds = age.as_secs() + u64::from(age.subsec_nanos() > 0);
+    Duration::from_secs(seconds).max(Duration::from_hours(1))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -252,20 +258,21 @@ mod tests {
     }
 
     #[test]
-    fn the_maximum_age_is_not_rounded() {
-        let backup = parse("--max-age 90m").backup("prod").expect("a backup");
-        let age = backup.spec.retention.and_then(|it| it.max_age);
-        assert_eq!(age.as_deref(), Some("1h30m"));
+    fn the_maximum_age_is_raised_only_to_what_a_spec_can_have() {
+        for (flag, want) in [("90m", "1h30m"), ("30m", "1h"), ("2h0.5s", "2h1s")] {
+            let backup = parse(&format!("--max-age {flag}"))
+                .backup("prod")
+                .expect("a backup");
+            let age = backup.spec.retention.and_then(|it| it.max_age);
+            assert_eq!(age.as_deref(), Some(want));
+        }
     }
 
     #[tokio::test]
     async fn a_client_side_dry_run_refuses_wrong_flags() {
-        for (flags, field) in [
-            ("--schedule 2am", "spec.schedule"),
-            ("--max-age 30m", "spec.retention.maxAge"),
-        ] {
-            let error = create(&parse(flags)).await.expect_err(flags);
-            assert!(error.to_string().contains(field), "{error}");
-        }
+        let error = create(&parse("--schedule 2am"))
+            .await
+            .expect_err("no schedule");
+        assert!(error.to_string().contains("spec.schedule"), "{error}");
     }
 }

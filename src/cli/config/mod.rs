@@ -69,10 +69,7 @@ async fn render(args: &RenderArgs) -> anyhow::Result<ExitCode> {
     }
     let text = match args.output {
         Format::Yaml if args.show_secrets => config.to_yaml(),
-        Format::Yaml => {
-            let text = config::redacted(&config, &objects, current.as_ref())?;
-            escape_lines(&text).into_owned()
-        }
+        Format::Yaml => config::redacted(&config, &objects, current.as_ref())?,
     };
     print(&text)?;
     Ok(ExitCode::SUCCESS)
@@ -157,7 +154,7 @@ async fn preview(args: &DiffArgs, cluster: &str, patch: &Path) -> anyhow::Result
     let objects = read_cluster(&client, &connect.namespace, Some(cluster)).await?;
     let machines = objects.select(&args.machines)?;
     let name = random_name("diff-");
-    let patches = config::parse_patches(text, &name, cluster, &machines);
+    let patches = config::parse_patches(text, &name, cluster, &machines, &objects.patches);
     let mut patches = of_cluster(patches, patch, cluster)?;
     for (earlier, patch) in patches.iter_mut().enumerate() {
         patch.metadata.namespace = Some(connect.namespace.clone());
@@ -246,7 +243,8 @@ async fn read(
 fn add_patches(objects: &mut Objects, path: &Path) -> anyhow::Result<()> {
     let (name, cluster) = (path.display().to_string(), objects.cluster.name_any());
     let machines = std::slice::from_ref(&objects.machine);
-    let patches = config::parse_patches(file::input(path, "patch")?, &name, &cluster, machines);
+    let text = file::input(path, "patch")?;
+    let patches = config::parse_patches(text, &name, &cluster, machines, &objects.patches);
     let patches = of_cluster(patches, path, &cluster)?;
     anyhow::ensure!(
         config::replace_patches(objects, &patches),

@@ -32,7 +32,7 @@ spec:
   - name: onlyAddresses # admission may add a missing versionContract from talosVersion
     expression: >-
       variables.new.all(k, k == 'discovery' || (k in variables.old ? variables.new[k] == variables.old[k] :
-      k == 'versionContract' && variables.old.talosVersion.startsWith(string(variables.new[k]) + '.'))) &&
+      k == 'versionContract' && ['', 'v'].exists(v, (v + string(variables.old.talosVersion)).startsWith(string(variables.new[k]) + '.')))) &&
       variables.old.all(k, k == 'discovery' || k in variables.new) &&
       variables.newDiscovery.all(k, k == 'addresses' || (k in variables.oldDiscovery && variables.newDiscovery[k] == variables.oldDiscovery[k])) &&
       variables.oldDiscovery.all(k, k == 'addresses' || k in variables.newDiscovery)

@@ -75,6 +75,14 @@ async fn a_blank_field_of_a_target_is_refused_in_every_kind() {
 }
 
 #[tokio::test]
+async fn a_copy_of_an_adopted_patch_may_not_have_a_blank_target() {
+    let mut file = targeting(&json!({"machines": null}))[0].0.clone();
+    file["metadata"]["labels"] = json!({ichor_crds::ADOPTED: "true"});
+    let response = create(Stub::default(), &applied(&file)).await;
+    response.check("spec.target.machines: Required value");
+}
+
+#[tokio::test]
 async fn an_update_does_not_empty_a_target_but_a_stored_one_stays() {
     let listed = json!({"machines": [UUID]});
     for kind in 0..2 {
@@ -84,11 +92,16 @@ async fn an_update_does_not_empty_a_target_but_a_stored_one_stays() {
 
         let without = with(file(&listed), &[("/spec/target", Value::Null)]);
         let response = update(Stub::default(), &file(&listed), &without).await;
-        response.check_warning("");
+        response.check_warning("spec.target was removed");
 
         let workers = file(&json!({"role": "worker"}));
         let response = update(Stub::default(), &file(&listed), &workers).await;
-        response.check_warning("spec.target no longer lists machines");
+        response.check_warning("spec.target no longer has machines");
+        let gpus = file(&json!({"role": "worker", "selector": {"matchLabels": {"gpu": "true"}}}));
+        let response = update(Stub::default(), &gpus, &workers).await;
+        response.check_warning("spec.target no longer has selector");
+        let response = update(Stub::default(), &workers, &file(&listed)).await;
+        response.check_warning("");
 
         let stored = applied(&file(&json!({"machines": null})));
         let narrowed = applied(&file(&json!({"machines": null, "role": "worker"})));

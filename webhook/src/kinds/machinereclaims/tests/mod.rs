@@ -105,6 +105,7 @@ pub(super) fn snapshot(change: Change) -> Snapshot {
         blank_fields: Vec::new(),
         old_blank_fields: Vec::new(),
         is_restored: false,
+        is_exported: false,
         relabels: false,
         adds_owner: false,
         ichor_namespace: "ichor-system".to_owned(),
