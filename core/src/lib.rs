@@ -4,6 +4,7 @@
 //! The modules at this level are shared. A kind with its own decisions has a folder, such as `reclaim`.
 
 pub mod access;
+mod address;
 pub mod adopt;
 pub mod backup;
 pub mod cilium;
@@ -30,7 +31,6 @@ mod membership;
 mod next;
 pub mod node_settings;
 mod notice;
-pub mod operation;
 pub mod operations;
 pub mod overview;
 mod parsed;

@@ -1,6 +1,6 @@
 //! Compares the objects of a cluster with the bootstrap manifests of Talos, which creates them but never updates or deletes them.
 
-use crate::machines::is_running;
+use crate::membership::is_running;
 use crate::text::{LINE_MAX, listed, namespace_flag, shorten};
 use crate::version::numbers;
 use ichor_crds::conditions::{MANIFESTS_DIFFER, cluster as reason};

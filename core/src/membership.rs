@@ -1,11 +1,18 @@
 //! Reads from the status of a machine whether it is part of its cluster.
 
-use ichor_crds::TalosMachine;
 use ichor_crds::conditions::{READY, machine as reason, reclaim};
+use ichor_crds::{TalosMachine, node_name};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 /// The stage of a machine without a configuration.
 pub(crate) const MAINTENANCE: &str = "maintenance";
+
+/// Returns the name of the machine's Kubernetes Node: the one that the machine last reported, or else the one that Talos makes from its host name.
+pub fn node_of(machine: &TalosMachine) -> Option<String> {
+    let status = machine.status.as_ref();
+    let registered = status.and_then(|status| status.node_name.clone());
+    registered.or_else(|| node_name(machine.spec.hostname.as_deref()?))
+}
 
 /// Whether the machine was last seen without a configuration.
 pub(crate) fn is_in_maintenance(machine: &TalosMachine) -> bool {

@@ -1,6 +1,6 @@
 //! A restore of the cluster in which Ichor runs turns its objects back in time. These statuses keep them from acting [restores-start-nothing].
 
-use crate::operation::is_over;
+use crate::operations::is_over;
 use crate::operations::{interrupted, policy};
 use crate::reclaim::{Draft, Ending};
 use ichor_crds::conditions::reclaim::COPIED;

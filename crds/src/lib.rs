@@ -122,6 +122,8 @@ pub const RETRY: &str = "ichor.maesh.dev/retry";
 pub const ADOPTED: &str = "ichor.maesh.dev/adopted";
 /// Label of the operations that the upgrade policy of a cluster has started.
 pub const AUTOMATIC: &str = "ichor.maesh.dev/automatic";
+/// Annotation of the leader's Lease: when a controller that carries out all kinds of operations has led for the first time.
+pub const FIRST_LED_AT: &str = "ichor.maesh.dev/first-led-at";
 /// Annotation that requests a snapshot.
 pub const BACKUP_NOW: &str = "ichor.maesh.dev/backup-now";
 /// Annotation of a TalosCluster whose etcd another tool backs up. With the value `true`, `ichor status` and the page ask for no backup.

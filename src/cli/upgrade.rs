@@ -2,15 +2,13 @@
 
 use crate::actions::cluster::find_cluster;
 use crate::actions::images::talos_versions;
-use crate::actions::operation::new_operation;
+use crate::actions::operation::ClusterRequest;
 use crate::actions::plan::{Plan, obsolete, version};
 use crate::cli::operation::{EXIT_CODES, RolloutArgs, StartArgs, start};
 use crate::cli::outcome::Outcome;
 use crate::cli::output::{self, OutputFormat};
 use crate::runtime::names;
-use ichor_crds::{
-    ApplyManifests, CiliumUpgrade, KubernetesUpgrade, OperationKind, TalosCluster, TalosUpgrade,
-};
+use ichor_crds::{OperationKind, TalosCluster};
 use kube::{Client, ResourceExt as _};
 
 /// The subcommands for upgrades.
@@ -100,46 +98,37 @@ pub async fn run(command: &UpgradeCommand) -> anyhow::Result<Outcome> {
     let client = kube.client().await?;
     let cluster = find_cluster(&client, kube.namespace(), args.cluster.as_deref()).await?;
     let name = cluster.name_any();
-    let mut operation = new_operation(kind, &name, kube.namespace(), None);
-    let spec = &mut operation.spec;
-    match command {
+    let request = match command {
         UpgradeCommand::Talos(args) => {
             let Some(version) = args.version.clone() else {
                 return Box::pin(list_versions(&client, &cluster, &args.common)).await;
             };
-            spec.talos_upgrade = Some(TalosUpgrade {
+            ClusterRequest {
                 version,
-                power_cycle: args.rollout.power_cycle.then_some(true),
                 image: args.image.clone(),
-                max_unavailable: args.rollout.max_unavailable,
-                target: args
+                ..args
                     .rollout
-                    .target(&client, kube.namespace(), &name)
-                    .await?,
-                no_drain: args.rollout.no_drain.then_some(true),
-            });
+                    .request(&client, kube.namespace(), &name)
+                    .await?
+            }
         }
-        UpgradeCommand::Kubernetes(args) => {
-            spec.kubernetes_upgrade = Some(KubernetesUpgrade {
-                version: args.version.clone(),
-                max_unavailable: args.max_unavailable,
-            });
-        }
-        UpgradeCommand::Cilium(args) => {
-            spec.cilium_upgrade = Some(CiliumUpgrade {
-                version: args.version.clone(),
-            });
-        }
-        UpgradeCommand::Manifests(args) => {
-            let prune = if args.prune {
-                obsolete(&cluster)
-            } else {
-                Vec::new()
-            };
-            spec.apply_manifests = Some(ApplyManifests { prune });
-        }
-    }
-    let plan = Plan::upgrade(operation, &cluster).unless(args.yes);
+        UpgradeCommand::Kubernetes(args) => ClusterRequest {
+            version: args.version.clone(),
+            max_unavailable: args.max_unavailable,
+            ..ClusterRequest::default()
+        },
+        UpgradeCommand::Cilium(args) => ClusterRequest {
+            version: args.version.clone(),
+            ..ClusterRequest::default()
+        },
+        UpgradeCommand::Manifests(args) if args.prune => ClusterRequest {
+            prune: obsolete(&cluster),
+            ..ClusterRequest::default()
+        },
+        UpgradeCommand::Manifests(_) => ClusterRequest::default(),
+    };
+    let operation = request.build(kind, &name, kube.namespace());
+    let plan = Plan::of_cluster(operation, &cluster).unless(args.yes);
     Box::pin(start(&client, &plan, &args.start)).await
 }
 

@@ -105,7 +105,8 @@ pub async fn run(
             self::client(once, &metrics)?
         };
         let leases = Api::namespaced(leases, &args.namespace);
-        let holder = Holder::new(leases, LEADER_LEASE.to_owned(), process.clone(), lease);
+        let holder = Holder::new(leases, LEADER_LEASE.to_owned(), process.clone(), lease)
+            .noting_first_write(ichor_crds::FIRST_LED_AT);
         let leader = holder.fence();
         let (leading, led) = watch::channel(false);
         // The lease is renewed until the reconcilers have finished.

@@ -35,6 +35,8 @@ pub struct Holder {
     /// The Lease as last written by this process, so that a renewal does not have to read it again.
     written: Option<Lease>,
     fence: Fence,
+    /// The annotation for the time at which the first holder has written the Lease.
+    first_write: Option<&'static str>,
 }
 
 impl Holder {
@@ -48,6 +50,7 @@ impl Holder {
             observed: None,
             written: None,
             fence: Fence::new(),
+            first_write: None,
         }
     }
 
@@ -56,6 +59,13 @@ impl Holder {
     #[must_use]
     pub fn with_observed(mut self, observed: Option<Observed>) -> Self {
         self.observed = observed;
+        self
+    }
+
+    /// Adds an annotation with the current time to a Lease that lacks it. Later holders keep it.
+    #[must_use]
+    pub fn noting_first_write(mut self, annotation: &'static str) -> Self {
+        self.first_write = Some(annotation);
         self
     }
 
@@ -96,6 +106,12 @@ impl Holder {
         let exists = seen.is_some();
         let mut lease = seen.unwrap_or_default();
         lease.spec = Some(spec);
+        if let Some(annotation) = self.first_write {
+            let annotations = lease.metadata.annotations.get_or_insert_default();
+            annotations
+                .entry(annotation.to_owned())
+                .or_insert_with(|| clock::now().to_string());
+        }
         let written = if exists {
             self.api
                 .replace(&self.name, &PostParams::default(), &lease)

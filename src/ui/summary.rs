@@ -167,7 +167,7 @@ pub fn operation(operation: &TalosOperation) -> Summary {
         state: state(&assess_operation(operation)).into(),
         cluster: operation.spec.cluster_ref.name.clone(),
         kind: named(operation.spec.kind),
-        subject: text(operation::about(operation)),
+        subject: text(operation::about(operation).map(str::to_owned).as_ref()),
         phase: named(status.phase),
         stages: stages.collect(),
         start_time: time(status.started_at.as_ref()),

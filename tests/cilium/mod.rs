@@ -281,7 +281,7 @@ async fn rewind(lab: &Lab) -> Result<()> {
     let all = api.list(&kube::api::ListParams::default()).await?;
     let open = all
         .into_iter()
-        .find(|it| !ichor_core::operation::is_over(it))
+        .find(|it| !ichor_core::operations::is_over(it))
         .context("an operation")?;
     let mut machines = open.status.context("a status")?.machines;
     machines[0].step = Some("starting Helm".to_owned());

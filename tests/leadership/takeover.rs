@@ -8,6 +8,7 @@ use ichor_ground::controller::NAMESPACE;
 use ichor_ground::wait::within;
 use ichor_ground::{ClusterSetup, Controller, Request, ensure_eq, eventually, promptly};
 use ichor_simulator::{Action, Fault, NodeHandle, Stage, StartMode};
+use serde_json::json;
 use std::time::Duration;
 
 /// [admission-on-every-replica]: one replica is the leader, and all answer admission requests. After the leader is killed, the other
@@ -187,5 +188,40 @@ async fn the_lock_is_held_after_its_request_is_deleted() -> Result<()> {
         );
         ensure!(cluster.resets() == 2, "expected one reset per machine");
     }
+    Ok(())
+}
+
+/// Only an operation from before the first leader may be one that Ichor 0.1.0 has stored without carrying it out.
+#[tokio::test]
+async fn an_upgrade_that_is_created_between_two_leaders_needs_no_resume() -> Result<()> {
+    let replicas = replicas(&[]).await?;
+    let first = replicas.replica().await?;
+    first.leads().await?;
+    let _second = replicas.replica().await?;
+    let cluster = replicas.cluster(&ClusterSetup::new("between")).await?;
+    let kubectl = cluster.kubectl();
+    let upgrade = json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation", "metadata": {"name": "between", "namespace": NAMESPACE},
+        "spec": {"clusterRef": {"name": "between"}, "kind": "talosUpgrade", "talosUpgrade": {"version": "v1.14.3"}},
+    });
+    replicas.kill(first).await?;
+    eventually("the webhook of the second replica", async || {
+        kubectl.apply(&upgrade.to_string()).await.map(Some)
+    })
+    .await?;
+    let get = [
+        "get",
+        "talosoperation",
+        "between",
+        "-n",
+        NAMESPACE,
+        "-o",
+        "jsonpath={.status}",
+    ];
+    let status = eventually("a status", async || {
+        Ok(Some(kubectl.run(&get).await?).filter(|it| it.contains("phase")))
+    })
+    .await?;
+    ensure!(!status.contains("failureReason"), "{status}");
     Ok(())
 }

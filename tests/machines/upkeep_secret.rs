@@ -51,6 +51,10 @@ async fn machines_follow_the_secret_of_a_patch() -> Result<()> {
         all_report(&cluster, CONVERGED, "").await?;
     }
     cluster.patch_is_reported().await?;
+    // The comma makes a key of the value's end.
+    store("machine: {sysctls: {vm.sealed: hunter5,hunter6}}").await?;
+    cluster.all_have("hunter5").await?;
+    all_report(&cluster, CONVERGED, "").await?;
     let applied = cluster.calls("ApplyConfiguration");
 
     store("machine: {token: hunter4}").await?;
@@ -72,5 +76,7 @@ async fn machines_follow_the_secret_of_a_patch() -> Result<()> {
         .run(&["get", kinds, "-n", NAMESPACE, "-o", "json"])
         .await?;
     ensure!(!said.contains("hunter"), "a value of the Secret is shown");
+    let log = ground().await?.controller.log();
+    ensure!(!log.contains("hunter"), "a value of the Secret is logged");
     Ok(())
 }

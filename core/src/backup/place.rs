@@ -1,6 +1,6 @@
 //! Where a backup stores its snapshots.
 
-use crate::machines::addresses;
+use crate::address::addresses;
 use crate::text::host_of;
 use ichor_crds::{TalosCluster, TalosEtcdBackup, TalosMachine};
 use kube::ResourceExt as _;

@@ -1,5 +1,6 @@
 //! Decides when a snapshot is taken: on schedule, on request, and before an upgrade.
 
+use crate::operations::{Kind, SnapshotTime};
 use crate::procedure::Wait;
 use crate::time::cron::Schedule;
 use crate::time::elapsed;
@@ -88,9 +89,11 @@ pub fn before<'a>(
     let (spec, Some(status)) = (&operation.spec, &operation.status) else {
         return Before::Nothing;
     };
-    let changes = spec.talos_upgrade.is_some()
-        || spec.cilium_upgrade.is_some()
-        || status.stage.as_deref() == Some("kube-apiserver");
+    let changes = match Kind::of(spec).snapshot {
+        SnapshotTime::Never => false,
+        SnapshotTime::First => true,
+        SnapshotTime::BeforeStage(stage) => status.stage.as_deref() == Some(stage),
+    };
     let is_untouched = |phase| {
         matches!(
             phase,

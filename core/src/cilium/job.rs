@@ -3,10 +3,8 @@
 use super::plan::Attempt;
 use super::{Found, values};
 use crate::procedure::{Limits, Outcome};
-use crate::text::{hash, listed, remote};
+use crate::text::{listed, remote};
 use crate::time::in_words;
-use ichor_crds::TalosOperation;
-use kube::ResourceExt as _;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -28,17 +26,9 @@ const PER_AGENT: Duration = Duration::from_secs(30);
 /// Maximum length of the end of a log in a message.
 const LOG_MAX: usize = 700;
 
-/// Returns the name of the Job for the current attempt of an operation (record 0095).
-pub fn job_name(operation: &TalosOperation) -> String {
-    let retry = operation
-        .status
-        .as_ref()
-        .and_then(|it| it.last_retry.as_ref());
-    format!(
-        "{SECRET}-{:.8}-{}",
-        hash(&operation.uid().unwrap_or_default()),
-        retry.map_or(0, |it| it.0.as_second())
-    )
+/// Returns the name of the Job for an attempt of an operation.
+pub fn job_name(attempt: &str) -> String {
+    format!("{SECRET}-{attempt}")
 }
 
 /// Returns the arguments of Helm for each container, in order. Only the last one changes the cluster.

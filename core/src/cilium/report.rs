@@ -2,7 +2,7 @@
 
 use super::plan::{REPLACES_PROXY, handover_refusal, other_network};
 use super::{ControlPlane, Found, Owner, handover, settings, values_hash};
-use crate::operation::is_over;
+use crate::operations::{Request, is_over};
 use crate::text::{LINE_MAX, hash, namespace_flag, shorten};
 use ichor_crds::conditions::{CILIUM, cluster as reason};
 use ichor_crds::{
@@ -67,7 +67,7 @@ pub fn report(
     let unfinished = facts
         .operations
         .iter()
-        .find(|it| it.spec.cilium_upgrade.is_some() && !is_over(it));
+        .find(|it| matches!(Request::of(&it.spec), Request::CiliumUpgrade(_)) && !is_over(it));
     let mut start = None;
     let (why, text) = match facts.seen {
         _ if is_inherited && handover(cluster) == CniHandover::Automatic => {

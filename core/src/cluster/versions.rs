@@ -1,6 +1,5 @@
 //! Compares the versions that the machines of a cluster run with those in its spec.
 
-use crate::machines::configures_machines;
 use crate::text::namespace_flag;
 use crate::version::is_older;
 use ichor_crds::conditions::{VERSIONS_DIFFER, cluster as reason};
@@ -38,7 +37,7 @@ pub fn add_versions<'a>(
     policy: Option<&str>,
     now: Timestamp,
 ) {
-    if !configures_machines(cluster) && cluster.spec.upgrade_policy.is_none() {
+    if !cluster.is_managed() && cluster.spec.upgrade_policy.is_none() {
         return;
     }
     let mut talos: BTreeSet<&str> = BTreeSet::new();

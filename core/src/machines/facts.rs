@@ -7,7 +7,8 @@ use crate::configuration::Rendered;
 use crate::disks::Disk;
 use crate::health::Health;
 use crate::machine::ReadFailure;
-use crate::operation::{awaits_endpoint, holds_configurations, is_over, may_act_on};
+use crate::operations::Kind;
+use crate::operations::{awaits_endpoint, holds_configurations, is_over, may_act_on};
 use crate::reclaim::CompetingReclaim;
 use ichor_crds::{
     Acceptance, Hardware, MachineIdentity, MachineReclaim, MachineRole, NodeAddress, TalosCluster,
@@ -288,7 +289,7 @@ pub fn replaces<'a>(
 ) -> bool {
     let name = machine.name_any();
     operations.into_iter().any(|operation| {
-        let block = operation.spec.replace_control_plane.as_ref();
+        let block = Kind::of(&operation.spec).replacement();
         let is_for_it =
             block.is_some_and(|it| it.replacement == name && it.unreachable != Some(true));
         is_for_it && !is_over(operation)

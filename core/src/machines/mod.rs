@@ -29,7 +29,8 @@ mod tries;
 mod upkeep;
 mod versions;
 
-pub use crate::membership::is_running;
+pub use crate::address::{addresses, is_spec_endpoint};
+pub use crate::membership::{is_running, node_of};
 pub use api_server::record_answers;
 pub use bootstrap::needs_evidence;
 pub use comparison::{Comparison, Outcome, Upkeep, change};
@@ -40,15 +41,13 @@ pub use facts::{
 };
 pub use identity::{has_other_parts, is_same};
 pub use keys::{control_plane_keys, keys_differ, keys_hash};
-pub(crate) use moved::record_address;
-pub use moved::{is_spec_endpoint, may_have_moved, other_addresses};
+pub use moved::{may_have_moved, other_addresses};
 pub use order::{affects_others, is_waiting, may_be_joining};
 pub use plan::{Connection, Plan, decide};
 pub use readiness::{NO_POD_NETWORK, needs_node};
 pub use reboot::reboot_since;
 pub use record::{BootstrapPlan, ConfigurationOrder, ConfigurationPlan, bootstrapped, configured};
 pub use report::{ALSO_UNHEALTHY, Report};
-pub use rivals::{addresses, node_of};
 pub use rules::{is_unwell, needs_edit};
 pub use status::{ONLY_WATCHED, first_status, notices};
 pub use trial::Trial;

@@ -2,9 +2,9 @@
 
 use super::facts::{Facts, Reading};
 use super::identity::is_same;
-use super::rivals::addresses;
+use crate::address::addresses;
 use crate::machine::Cause;
-use ichor_crds::{NodeAddress, TalosMachine, TalosMachineStatus};
+use ichor_crds::{NodeAddress, TalosMachine};
 
 /// Whether the machine may have moved: nothing answers at its known address, or another machine does.
 pub fn may_have_moved(facts: &Facts) -> bool {
@@ -31,21 +31,4 @@ pub fn other_addresses(machine: &TalosMachine) -> Vec<NodeAddress> {
     others.sort_unstable();
     others.dedup();
     others
-}
-
-/// Whether an address is the `spec.endpoint` of a machine.
-pub fn is_spec_endpoint(machine: &TalosMachine, address: NodeAddress) -> bool {
-    let endpoint = machine.spec.endpoint.as_deref();
-    endpoint.and_then(|text| text.parse::<NodeAddress>().ok()) == Some(address)
-}
-
-/// Records where a machine was found. A machine that has returned to its `spec.endpoint` needs no observed address.
-pub(crate) fn record_address(
-    status: &mut TalosMachineStatus,
-    machine: &TalosMachine,
-    address: NodeAddress,
-) {
-    let is_away = !is_spec_endpoint(machine, address);
-    status.observed_endpoint = is_away.then(|| address.to_string());
-    status.observed_endpoint_for = machine.spec.endpoint.clone().filter(|_| is_away);
 }

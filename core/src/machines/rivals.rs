@@ -1,6 +1,7 @@
 //! Finds values that must be unique but are shared by two approved machines [unique-approved-machines]. As in admission, each machine's spec is
 //! compared with the other's spec, address and Kubernetes Node.
 
+use crate::address::{declared, found_at};
 use crate::membership::is_configured;
 use ichor_crds::{NodeAddress, TalosMachine, node_name};
 
@@ -40,27 +41,4 @@ fn taken_address(one: &TalosMachine, other: &TalosMachine, observed: bool) -> Op
     let found = found_at(other).filter(|_| observed);
     let theirs: Vec<_> = declared(other).chain(found).collect();
     declared(one).find(|address| theirs.contains(address))
-}
-
-/// Returns the addresses of a machine: its endpoint, those of its link, and the one where it was found.
-pub fn addresses(machine: &TalosMachine) -> impl Iterator<Item = NodeAddress> {
-    declared(machine).chain(found_at(machine))
-}
-
-fn declared(machine: &TalosMachine) -> impl Iterator<Item = NodeAddress> {
-    let spec = &machine.spec;
-    let link = spec.network.iter().flat_map(|network| &network.addresses);
-    let all = spec.endpoint.iter().chain(link);
-    all.filter_map(|text| text.split('/').next()?.parse().ok())
-}
-
-fn found_at(machine: &TalosMachine) -> Option<NodeAddress> {
-    machine.dial_endpoint()?.parse().ok()
-}
-
-/// Returns the name of the machine's Kubernetes Node: the one that the machine last reported, or else the one that Talos makes from its host name.
-pub fn node_of(machine: &TalosMachine) -> Option<String> {
-    let status = machine.status.as_ref();
-    let registered = status.and_then(|status| status.node_name.clone());
-    registered.or_else(|| node_name(machine.spec.hostname.as_deref()?))
 }

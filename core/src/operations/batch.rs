@@ -1,16 +1,16 @@
 //! Selects the machines on which an operation works next.
 
 use super::conclude::{halted, reported, said};
-use super::kinds::{Planner, Procedure, is_member, next_stage, planner};
+use super::kinds::{Kind, Planner, Procedure, Request, Scope, is_member, next_stage, planner};
 use super::rules::{missing_cluster, obstacle};
 use super::withdrawal::{is_automatic, is_unwanted, is_withdrawn};
 use super::{Halt, Report, Settings, Snapshot};
 use crate::Next;
 use crate::image::Registration;
-use crate::procedure::{Job, Step, Terms};
+use crate::procedure::{Input, Job, Step, Terms};
 use crate::text::listed;
 use ichor_crds::MachineOperationPhase::{Completed, Held, InProgress, Pending};
-use ichor_crds::{MachineOperationStatus, OperationKind, TalosCluster, TalosOperation};
+use ichor_crds::{MachineOperationStatus, TalosCluster, TalosOperation};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 use std::collections::BTreeSet;
@@ -43,22 +43,24 @@ fn looks_ahead(operation: &TalosOperation) -> bool {
     let mut entries = operation.status.iter().flat_map(|it| &it.machines);
     let is_early = |it: &MachineOperationStatus| match it.phase {
         Pending | Held => true,
-        InProgress => (it.step.as_deref()).is_none_or(|step| step == Step::PullImage.name()),
+        InProgress => (it.step.as_deref()).is_none_or(|step| step == Step::PullImage.id()),
         _ => false,
     };
-    operation.spec.talos_upgrade.is_some() && entries.all(is_early)
+    matches!(Request::of(&operation.spec), Request::TalosUpgrade(_)) && entries.all(is_early)
 }
 
 /// Returns the names of the machines that the next step works on; `None` for all machines of the cluster.
 pub fn worked_on(operation: &TalosOperation) -> Option<Vec<String>> {
-    if let Some(node) = &operation.spec.node {
-        return Some(node.machine.iter().cloned().collect());
-    }
-    if let Some(block) = &operation.spec.replace_control_plane {
-        return Some(vec![block.machine.clone(), block.replacement.clone()]);
+    let request = Request::of(&operation.spec);
+    match request.kind().scope {
+        Scope::Node(node) => return Some(node.machine.iter().cloned().collect()),
+        Scope::Replacement(block) => {
+            return Some(vec![block.machine.clone(), block.replacement.clone()]);
+        }
+        Scope::Cluster(_) => {}
     }
     let entries = current(&operation.status.as_ref()?.machines);
-    let is_planned = operation.spec.kind != OperationKind::Shutdown && !entries.is_empty();
+    let is_planned = request != Request::Shutdown && !entries.is_empty();
     is_planned.then(|| entries.iter().map(|it| it.name.clone()).collect())
 }
 
@@ -80,25 +82,26 @@ pub fn next(snapshot: &Snapshot, settings: &Settings) -> Turn {
 
 fn turn(snapshot: &Snapshot, settings: &Settings) -> Result<Turn, Halt> {
     let (spec, status) = (&snapshot.operation.spec, snapshot.status());
+    let is_rollout = Kind::of(spec).is_rollout();
     let (stage, mut entries) = (status.stage.as_deref(), status.machines);
     if is_withdrawn(snapshot, &entries) {
         return Ok(withdrawn(snapshot).into());
     }
     if let Some(next) = next_stage(spec, stage).filter(|_| current(&entries).is_empty()) {
         obstacle(snapshot)
-            .filter(|_| !spec.is_rollout())
+            .filter(|_| !is_rollout)
             .map_or(Ok(()), Err)?;
         let mut new = planned(snapshot, &*next)?;
         // The result names the machines that were skipped.
         entries.retain(|it| {
-            (it.phase == Held || !spec.is_rollout()) && new.iter().all(|new| new.name != it.name)
+            (it.phase == Held || !is_rollout) && new.iter().all(|new| new.name != it.name)
         });
         entries.append(&mut new);
         return Ok(stored(snapshot, next.stage(), entries));
     }
     let planner = planner(spec, stage)
         .ok_or_else(|| Halt::Fail("the operation has no such steps".to_owned()))?;
-    if spec.is_rollout() && entries.is_empty() {
+    if is_rollout && entries.is_empty() {
         return Ok(stored(snapshot, stage, planned(snapshot, &*planner)?));
     }
     if end_departed(snapshot, &mut entries) {
@@ -128,7 +131,7 @@ fn turn(snapshot: &Snapshot, settings: &Settings) -> Result<Turn, Halt> {
             &failed.into_iter().map(said).collect::<Vec<_>>(),
         )));
     }
-    let starts = spec.is_rollout() && working.iter().all(|it| it.phase == Pending);
+    let starts = is_rollout && working.iter().all(|it| it.phase == Pending);
     let jobs = working
         .into_iter()
         .filter_map(|it| job(snapshot, &*planner, it, settings).transpose());
@@ -180,7 +183,7 @@ fn planned(
             .map(move |machine| MachineOperationStatus {
                 name: machine.name_any(),
                 hostname: machine.spec.hostname.clone(),
-                batch: (spec.is_rollout() || spec.etcd_restore.is_some()).then_some(number),
+                batch: Kind::of(spec).has_batches().then_some(number),
                 ..MachineOperationStatus::default()
             })
     });
@@ -207,9 +210,9 @@ fn end_departed(snapshot: &Snapshot, entries: &mut [MachineOperationStatus]) -> 
     names.retain(|name| !members.contains(name));
     let mut has_ended = false;
     for entry in entries.iter_mut().filter(|it| names.contains(&it.name)) {
-        if entry.step.as_deref() == Some(Step::DeleteMachine.name()) {
+        if entry.step.as_deref() == Some(Step::DeleteMachine.id()) {
             entry.phase = Completed;
-        } else if spec.is_rollout() || spec.etcd_restore.is_some() {
+        } else if Kind::of(spec).has_batches() {
             (entry.phase, entry.message) = (Held, Some("it has left the cluster".to_owned()));
         } else {
             continue;
@@ -233,10 +236,11 @@ fn job(
     let Some((cluster, machine)) = snapshot.cluster.as_ref().zip(machine) else {
         return Ok(None);
     };
+    let request = Request::of(&snapshot.operation.spec);
     let since = entry.recorded_at.as_ref().or(entry.started_at.as_ref());
     let (mut entry, mut steps) = (entry.clone(), planner.steps());
     // A person has put the machine on hold since the start, or has changed the version. Unless it has got a request, it is only uncordoned.
-    let is_reverted = snapshot.operation.spec.talos_upgrade.is_some() && is_unwanted(snapshot);
+    let is_reverted = matches!(request, Request::TalosUpgrade(_)) && is_unwanted(snapshot);
     let reverted =
         is_reverted.then(|| "the TalosCluster no longer asks for this version".to_owned());
     if let Some(why) = planner
@@ -246,17 +250,23 @@ fn job(
     {
         (entry.step, entry.message, steps) = (None, Some(why), vec![Step::Uncordon]);
     }
+    let input = match planner.upgrade(cluster, machine).map_err(Halt::Fail)? {
+        Some(upgrade) => Input::Talos {
+            upgrade: Box::new(upgrade),
+            schematics: schematics(snapshot, planner, cluster),
+        },
+        None => planner.input(&snapshot.operation),
+    };
     Ok(Some(Job {
         machine: machine.clone(),
-        upgrade: planner.upgrade(cluster, machine).map_err(Halt::Fail)?,
+        input,
         steps,
         entry,
         terms: Terms {
             awaits_bootstrap: awaits_bootstrap(cluster),
-            is_rollout: snapshot.operation.spec.is_rollout(),
-            cycles_power: snapshot.operation.spec.cycles_power(),
+            is_rollout: request.kind().is_rollout(),
+            cycles_power: request.kind().cycles_power,
             is_unasked: is_automatic(&snapshot.operation),
-            schematics: schematics(snapshot, planner, cluster),
             ..planner.terms()
         },
         limits: settings.limits(),

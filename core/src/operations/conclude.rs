@@ -1,6 +1,6 @@
 //! Turns the progress of the machines of an operation into one status.
 
-use super::kinds::{next_stage, planner};
+use super::kinds::{Kind, next_stage, planner};
 use super::record::recorded;
 use super::status::Draft;
 use super::{Halt, Report, Settings, Snapshot};
@@ -50,7 +50,7 @@ pub fn halted(snapshot: &Snapshot, halt: Halt, settings: &Settings) -> Report {
 
 /// Combines the progress of machines. The operation halts only if all of them do, so that a machine in progress is finished.
 pub fn conclude<F>(snapshot: &Snapshot, all: Vec<Progress<F>>, settings: &Settings) -> Plan<F> {
-    let is_rollout = snapshot.operation.spec.is_rollout();
+    let is_rollout = Kind::of(&snapshot.operation.spec).is_rollout();
     let mut draft = snapshot.draft();
     let (mut orders, mut halts, mut again) = (Vec::new(), Vec::new(), Vec::new());
     let mut is_cleaning = false;
@@ -58,7 +58,7 @@ pub fn conclude<F>(snapshot: &Snapshot, all: Vec<Progress<F>>, settings: &Settin
         // A machine that was already stopped needs no more consent, and its clean-up has its own limit.
         is_cleaning |= [Step::Uncordon, Step::DeleteNode, Step::DeleteMachine]
             .iter()
-            .any(|it| entry.step.as_deref() == Some(it.name()));
+            .any(|it| entry.step.as_deref() == Some(it.id()));
         match state {
             State::Halted(halt) if is_rollout => {
                 let halt = with_remedy(&snapshot.operation, &entry, halt);
@@ -98,7 +98,7 @@ pub fn conclude<F>(snapshot: &Snapshot, all: Vec<Progress<F>>, settings: &Settin
 
 /// Says how an upgrade goes on without a machine that does not answer. A hold has no effect after a request.
 fn with_remedy(operation: &TalosOperation, entry: &MachineOperationStatus, halt: Halt) -> Halt {
-    let can_be_held = operation.spec.is_upgrade_of_machines() && entry.recorded_request.is_none();
+    let can_be_held = Kind::of(&operation.spec).skips_held && entry.recorded_request.is_none();
     match halt {
         Halt::Wait(wait) if can_be_held && wait.reason == UNREACHABLE => Halt::wait(
             UNREACHABLE,
@@ -150,7 +150,7 @@ fn brief(entry: MachineOperationStatus) -> MachineOperationStatus {
 pub(super) fn reported(snapshot: &Snapshot, mut draft: Draft, next: Next) -> Report {
     let operation = &snapshot.operation;
     let is_open = |it: &MachineOperationStatus| matches!(it.phase, Pending | InProgress);
-    let has_begun = operation.spec.is_rollout() || !draft.machines().is_empty();
+    let has_begun = Kind::of(&operation.spec).is_rollout() || !draft.machines().is_empty();
     let is_last = next_stage(&operation.spec, draft.stage()).is_none();
     if !has_begun || !is_last || draft.machines().iter().any(is_open) {
         return progress(snapshot, draft).report(next);
@@ -165,6 +165,7 @@ pub(super) fn reported(snapshot: &Snapshot, mut draft: Draft, next: Next) -> Rep
 /// Reports the current step. A rollout has only one reason, because each change of it is an Event.
 fn progress(snapshot: &Snapshot, mut draft: Draft) -> Draft {
     let spec = &snapshot.operation.spec;
+    let kind = Kind::of(spec);
     let steps = planner(spec, draft.stage())
         .map(|it| it.steps())
         .unwrap_or_default();
@@ -175,14 +176,14 @@ fn progress(snapshot: &Snapshot, mut draft: Draft) -> Draft {
     let entries = draft.machines();
     let one = entries
         .iter()
-        .filter(|_| !spec.is_rollout())
+        .filter(|_| !kind.is_rollout())
         .find_map(|entry| {
             let step = steps
                 .iter()
-                .find(|it| entry.step.as_deref() == Some(it.name()))?;
-            let typed = spec.node.as_ref().map_or(&entry.name, |node| &node.name);
+                .find(|it| entry.step.as_deref() == Some(it.id()))?;
+            let typed = kind.node().map_or(&entry.name, |node| &node.name);
             let name = entry.hostname.as_ref().unwrap_or(typed);
-            Some((step.reason(), format!("{name}: {}", step.name())))
+            Some((step.reason(), format!("{name}: {}", step.label())))
         });
     let (reason, text) = one.unwrap_or_else(|| {
         let left = entries

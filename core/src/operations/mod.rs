@@ -6,6 +6,7 @@
 
 mod batch;
 mod conclude;
+mod conflicts;
 mod entry;
 mod kinds;
 mod notices;
@@ -31,9 +32,16 @@ mod withdrawal;
 pub use crate::procedure::{Halt, Presence, Wait};
 pub use batch::{Turn, needed, next, worked_on};
 pub use conclude::{Plan, RequestPlan, conclude, halted};
+pub use conflicts::{
+    awaits_endpoint, holds_configurations, is_over, is_restoring, lets_pass, machines_of,
+    may_act_on,
+};
 pub(crate) use entry::interrupted;
 pub use entry::{Entry, entry, has_ended, is_old};
-pub use kinds::{Batch, Procedure, stage_titles};
+pub use kinds::{
+    Batch, Class, Holds, Kind, NodeAction, Procedure, Request, Scope, SnapshotTime, Verb, blocks,
+    stage_titles,
+};
 pub use notices::{deletion, notices};
 pub use record::answered;
 pub use removal::{moved, removal, without_removal};
@@ -103,7 +111,7 @@ pub struct Snapshot {
     pub is_own_cluster: bool,
     /// For how long this process has known the time that [`known_since`] returns; zero if there is none.
     pub known: Duration,
-    /// When this process became the leader.
+    /// Since when this process, or an earlier one that carries out all kinds, has been the leader.
     pub leads_since: Timestamp,
     /// Another shutdown of the cluster that takes the place of this one.
     pub superseded_by: Option<String>,

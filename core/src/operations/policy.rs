@@ -3,10 +3,10 @@
 //! A goal is a version with its installer image. The status of the cluster keeps each goal for which an operation was started, or that needed
 //! none, for as long as the specs have it. So only a change of the specs starts an operation, or a machine that joins late or whose hold ends.
 
-use super::kinds::hold;
+use super::kinds::{Request, hold};
 use super::withdrawal::{CATCH_UP, is_automatic, is_corrected};
 use crate::image::{Installer, Source, Upgrade};
-use crate::operation::is_over;
+use crate::operations::is_over;
 use crate::skew::{self, Product, Running};
 use crate::text::{hash, namespace_flag};
 use crate::version::{Minor, is_older};
@@ -288,7 +288,8 @@ fn remember(
         let goes_on = !is_over(operation) && !is_corrected(operation, cluster, machines);
         if goes_on && handled.iter().all(|it| it.operation != *name) {
             let is_started = |it: &&Wish<'_>| {
-                asks_for(&it.spec(cluster), &operation.spec) && !it.is_passed_by(operation)
+                Request::of(&it.spec(cluster)) == Request::of(&operation.spec)
+                    && !it.is_passed_by(operation)
             };
             for wish in wishes.iter().filter(is_started) {
                 wish.note_start(handled, &operation.name_any());
@@ -402,11 +403,6 @@ fn talos(machine: &TalosMachine) -> Option<&str> {
 
 fn short_hash(text: &str) -> String {
     hash(text).chars().rev().take(8).collect()
-}
-
-fn asks_for(wish: &TalosOperationSpec, started: &TalosOperationSpec) -> bool {
-    wish.talos_upgrade == started.talos_upgrade
-        && wish.kubernetes_upgrade == started.kubernetes_upgrade
 }
 
 #[cfg(test)]

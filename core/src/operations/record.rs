@@ -1,10 +1,11 @@
 //! The records of requests in the status of an operation, and what the answers of the machines change in them [at-most-once].
 
+use super::kinds::{Kind, Request};
 use super::status::Draft;
 use crate::Recorded;
 use crate::machine::{Answer, NotCarriedOut};
 use crate::text::{LINE_MAX, shorten};
-use ichor_crds::{OperationKind, TalosOperation, TalosOperationStatus};
+use ichor_crds::{TalosOperation, TalosOperationStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 
@@ -56,7 +57,7 @@ pub fn answered(
     if latest.metadata.uid != recorded.metadata.uid || machines(latest) != machines(recorded) {
         return None;
     }
-    let is_shutdown = latest.spec.kind == OperationKind::Shutdown;
+    let is_shutdown = Request::of(&latest.spec) == Request::Shutdown;
     let mut draft = Draft::of(latest, now);
     let mut failure = None;
     let mut is_complete = true;
@@ -79,7 +80,7 @@ pub fn answered(
                 entry.boot_id = None;
                 if is_last || (is_sent && !is_shutdown) {
                     let why = format!("the request was not carried out: {why}");
-                    if latest.spec.is_rollout() {
+                    if Kind::of(&latest.spec).is_rollout() {
                         (entry.failed, entry.message) = (Some(true), Some(shorten(&why, LINE_MAX)));
                     } else {
                         failure = Some(why);
@@ -102,7 +103,7 @@ mod tests {
     use crate::operations::Snapshot;
     use crate::operations::tests::{at, begun, snapshot};
     use crate::procedure::record;
-    use ichor_crds::OperationPhase;
+    use ichor_crds::{OperationKind, OperationPhase};
 
     /// Returns an operation whose request is recorded.
     fn recorded(kind: OperationKind) -> Snapshot {

@@ -1,10 +1,10 @@
 //! The changes that an operation makes in the status of its machine.
 
-use crate::machines::record_address;
+use super::kinds::{NodeAction, Request};
+use crate::address::record_address;
 use ichor_crds::conditions::{COMPLETE, REMOVAL};
 use ichor_crds::{
-    NodeAddress, OperationKind, OperationPhase, TalosMachine, TalosMachineStatus, TalosOperation,
-    condition,
+    NodeAddress, OperationPhase, TalosMachine, TalosMachineStatus, TalosOperation, condition,
 };
 use k8s_openapi::jiff::Timestamp;
 
@@ -19,8 +19,8 @@ pub fn removal(
         status.phase,
         OperationPhase::Pending | OperationPhase::Completed
     );
-    let is_removal = operation.spec.kind == OperationKind::Remove && is_active;
-    let mut conditions = status.conditions.iter().filter(|_| is_removal);
+    let is_reported = is_removal(operation) && is_active;
+    let mut conditions = status.conditions.iter().filter(|_| is_reported);
     let progress = conditions.find(|one| one.type_ == COMPLETE)?;
     let (reason, message) = (&progress.reason, &progress.message);
     let generation = machine.metadata.generation;
@@ -45,11 +45,18 @@ pub fn without_removal(
     // A removal also writes the condition if it waits or fails before its first step.
     let status = operation.status.as_ref()?;
     let has_written = status.phase == OperationPhase::Paused || !status.machines.is_empty();
-    if operation.spec.kind != OperationKind::Remove || !has_written {
+    if !is_removal(operation) || !has_written {
         return None;
     }
     let mut changed = machine.status.clone()?;
     let before = changed.conditions.len();
     changed.conditions.retain(|one| one.type_ != REMOVAL);
     (changed.conditions.len() != before).then_some(changed)
+}
+
+fn is_removal(operation: &TalosOperation) -> bool {
+    matches!(
+        Request::of(&operation.spec),
+        Request::Node(NodeAction::Remove, _)
+    )
 }

@@ -51,7 +51,7 @@ fn a_restore_starts_etcd_at_the_endpoint_and_is_refused_in_ichors_own_cluster() 
     let batches: Vec<_> = plan
         .batches
         .iter()
-        .map(|it| format!("{}: {}", it.steps[0].name(), names(it)))
+        .map(|it| format!("{}: {}", it.steps[0].id(), names(it)))
         .collect();
     let want = [
         "checking the snapshot: cp-2 cp-1",
@@ -114,7 +114,7 @@ fn each_request_of_a_restore_is_sent_once_and_judged_by_its_effect() {
             ..MachineOperationStatus::default()
         };
         let (machine, steps) = (machine("a", "cp-1", "controlplane"), vec![Step::Restore(step)]);
-        let job = Job { machine, steps, entry, upgrade: None, terms: Terms::default(), limits: SETTINGS.limits(), now: at(100), waited };
+        let job = Job { machine, steps, entry, input: crate::procedure::Input::None, terms: Terms::default(), limits: SETTINGS.limits(), now: at(100), waited };
         let got = match decide(&job, step, read.map(|it| (it, ())).map_err(|cause| ReadFailure::new(cause, "no route"))) {
             Action::None(progress) => match progress.state {
                 State::Advanced | State::Done => "next".to_owned(),
@@ -214,7 +214,7 @@ fn a_restore_waits_for_kubelets_and_then_names_the_silent_ones() {
         machine: machine("a", "cp-1", "controlplane"),
         steps: vec![Step::Restore(Restore::RestartNetwork)],
         entry: MachineOperationStatus::default(),
-        upgrade: None,
+        input: crate::procedure::Input::None,
         terms: Terms::default(),
         limits: LIMITS,
         now: at(100),

@@ -1,9 +1,9 @@
 //! The rules that hold before an operation makes a step. They need no reading of a machine.
 
-use super::kinds::is_member;
+use super::kinds::{Kind, is_member};
 use super::{Halt, Snapshot, in_progress};
+use ichor_crds::MachineOperationPhase;
 use ichor_crds::conditions::{machine::PAUSED, reclaim::CLUSTER_NOT_FOUND};
-use ichor_crds::{MachineOperationPhase, OperationKind};
 use kube::ResourceExt;
 
 /// Returns why the operation cannot make its next step; `None` if the rule does not apply.
@@ -38,7 +38,7 @@ pub(super) fn missing_cluster(snapshot: &Snapshot) -> Halt {
 /// "The server resolves the name it is given" (record 0095): admission writes it into `spec.node.machine`.
 fn machine_exists(snapshot: &Snapshot) -> Option<Halt> {
     let spec = &snapshot.operation.spec;
-    let Some(name) = &spec.node.as_ref()?.machine else {
+    let Some(name) = &Kind::of(spec).node()?.machine else {
         let text = "admission has not set spec.node.machine, so it is not known which machine is meant. Delete this operation and create it again";
         return Some(Halt::Fail(text.to_owned()));
     };
@@ -51,7 +51,7 @@ fn machine_exists(snapshot: &Snapshot) -> Option<Halt> {
 /// A replacement needs the new machine until its end, and the old one until it has removed it.
 fn both_exist(snapshot: &Snapshot) -> Option<Halt> {
     let (spec, entries) = (&snapshot.operation.spec, snapshot.status().machines);
-    let block = spec.replace_control_plane.as_ref()?;
+    let block = Kind::of(spec).replacement()?;
     let is_removed = entries
         .iter()
         .any(|it| it.name == block.machine && it.phase == MachineOperationPhase::Completed);
@@ -69,9 +69,8 @@ fn both_exist(snapshot: &Snapshot) -> Option<Halt> {
 /// "the reset and remove confirmations accept the machine's own name or the name the caller used" (record 0095). The API server checks this as
 /// well, but the CRD may be older than the controller.
 fn wipe_is_confirmed(snapshot: &Snapshot) -> Option<Halt> {
-    let spec = &snapshot.operation.spec;
-    let wipes = matches!(spec.kind, OperationKind::Reset | OperationKind::Remove);
-    let node = spec.node.as_ref().filter(|_| wipes)?;
+    let kind = Kind::of(&snapshot.operation.spec);
+    let node = kind.node().filter(|_| kind.wipes())?;
     let confirmed = node.confirm.as_ref();
     let names = [Some(&node.name), node.machine.as_ref()];
     let is_confirmed = confirmed.is_some() && names.contains(&confirmed);
@@ -100,15 +99,14 @@ fn is_paused(snapshot: &Snapshot) -> Option<Halt> {
         .flat_map(in_progress)
         .next()
         .is_some();
-    (!has_begun && !crate::operation::is_restoring(&snapshot.operation))
-        .then(|| Halt::wait(PAUSED, text))
+    (!has_begun && !super::is_restoring(&snapshot.operation)).then(|| Halt::wait(PAUSED, text))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::operations::tests::{begun, snapshot};
-    use ichor_crds::Approval;
+    use ichor_crds::{Approval, OperationKind};
 
     type Change = fn(&mut Snapshot);
 

@@ -65,7 +65,7 @@ fn reached(kind: OperationKind, step: Step) -> Snapshot {
     let mut snapshot = snapshot(kind);
     snapshot.operation.status = Some(TalosOperationStatus {
         phase: OperationPhase::InProgress,
-        machines: vec![begun(step.name())],
+        machines: vec![begun(step.id())],
         ..TalosOperationStatus::default()
     });
     snapshot
@@ -164,7 +164,7 @@ fn a_reboot_ends_when_the_machine_is_as_healthy_as_before() {
         };
         let status = reported(decide(&snapshot, back, &SETTINGS));
         let entry = &status.machines[0];
-        assert_eq!(entry.step.as_deref(), Some(step.name()), "{status:?}");
+        assert_eq!(entry.step.as_deref(), Some(step.id()), "{status:?}");
         assert_eq!(status.phase == OperationPhase::Paused, is_paused);
         let text = status.failure_reason.as_ref().or(entry.message.as_ref());
         assert_eq!(
@@ -209,7 +209,7 @@ fn a_machine_that_came_back_after_the_failure_is_not_rebooted_again() {
     entry.recorded_request = Some("Reboot".to_owned());
     let status = reported(decide(&snapshot, running("boot-2"), &SETTINGS));
     let step = status.machines[0].step.as_deref();
-    assert_eq!(step, Some(Step::Uncordon.name()));
+    assert_eq!(step, Some(Step::Uncordon.id()));
     let again = decide(&snapshot, running("boot-1"), &SETTINGS);
     assert!(matches!(again, Plan::Request(_)), "{again:?}");
 }
@@ -218,9 +218,9 @@ fn a_machine_that_came_back_after_the_failure_is_not_rebooted_again() {
 #[test]
 fn the_first_control_plane_is_wiped_in_its_boot_without_a_drain() {
     for (force, stage, want) in [
-        (true, "booting", Some(Step::Reset.name())),
+        (true, "booting", Some(Step::Reset.id())),
         (true, "running", None),
-        (false, "booting", Some(Step::Drain.name())),
+        (false, "booting", Some(Step::Drain.id())),
     ] {
         let mut snapshot = reached(OperationKind::Reset, Step::Drain);
         let node = snapshot.operation.spec.node.as_mut().expect("a node");
@@ -451,7 +451,7 @@ fn a_control_plane_that_has_left_etcd_is_not_wiped_during_a_pause() {
     assert_eq!(enter(&snapshot), Entry::Continue);
     let gone = Reading::Member { is_gone: true };
     let status = reported(decide(&snapshot, gone, &SETTINGS));
-    assert_eq!(status.machines[0].step.as_deref(), Some(Step::Reset.name()));
+    assert_eq!(status.machines[0].step.as_deref(), Some(Step::Reset.id()));
     snapshot.operation.status = Some(status);
     assert!(matches!(enter(&snapshot), Entry::Stop(_)));
 }
@@ -493,7 +493,7 @@ fn a_control_plane_leaves_etcd_by_itself_if_it_can_and_otherwise_before_its_rese
             panic!("{plan:?}");
         };
         let step = plan.status().machines[0].step.as_deref();
-        assert_eq!(step, Some(want.name()), "{answer:?}");
+        assert_eq!(step, Some(want.id()), "{answer:?}");
         snapshot.operation.status = Some(plan.status().clone());
         let mut orders = plan.recorded(&snapshot.operation).expect("an order");
         let order = orders.remove(0).1.into_order();
@@ -539,7 +539,7 @@ fn a_worker_that_was_approved_as_a_control_plane_has_nothing_to_leave() {
     snapshot.machines[0].spec.role = Some(MachineRole::ControlPlane);
     let status = reported(decide(&snapshot, running("boot-1"), &SETTINGS));
     let step = status.machines[0].step.as_deref();
-    assert_eq!(step, Some(Step::Reset.name()));
+    assert_eq!(step, Some(Step::Reset.id()));
 }
 
 /// [maintenance-is-wiped]
@@ -630,7 +630,7 @@ fn a_node_that_cannot_be_deleted_is_left_to_the_person() {
         };
         let status = report.status.expect("a status");
         assert_eq!(status.failure_reason, None);
-        assert_eq!(status.machines[0].step.as_deref(), Some(want.name()));
+        assert_eq!(status.machines[0].step.as_deref(), Some(want.id()));
         snapshot.operation.status = Some(status);
     }
 }
@@ -645,7 +645,7 @@ fn a_control_plane_that_was_wiped_by_hand_still_leaves_etcd() {
     let status = reported(decide(&snapshot, wiped(EtcdAnswer::NoMember), &SETTINGS));
     assert_eq!(
         status.machines[0].step.as_deref(),
-        Some(Step::DeleteNode.name())
+        Some(Step::DeleteNode.id())
     );
 }
 
@@ -684,7 +684,7 @@ fn a_failed_machine_of_a_rollout_holds_nobody_up() {
     );
     snapshot.operation.status = Some(reported(decide(&snapshot, Reading::Nothing, &SETTINGS)));
     let name = snapshot.status().machines[0].name.clone();
-    assert!(!crate::operation::may_act_on(
+    assert!(!crate::operations::may_act_on(
         &snapshot.operation.into(),
         &name
     ));
@@ -708,7 +708,7 @@ fn a_resumed_rollout_drains_again_or_waits_for_the_health_of_its_machine() {
             Plan::Drain => None,
             plan => reported(plan).machines.remove(0).step,
         };
-        assert_eq!(step.as_deref(), want.map(Step::name), "{boot} {stage}");
+        assert_eq!(step.as_deref(), want.map(Step::id), "{boot} {stage}");
     }
 }
 
@@ -734,7 +734,8 @@ fn a_reboot_may_ask_for_a_power_cycle() {
         .as_mut()
         .expect("a node")
         .power_cycle = Some(true);
-    let mut all = reached(OperationKind::RollingReboot, Step::Reboot);
+    let mut all = reached(OperationKind::Reboot, Step::Reboot);
+    all.operation.spec.node = None;
     all.operation
         .spec
         .rolling_reboot

@@ -1,5 +1,6 @@
 //! Builds the status of a TalosOperation.
 
+use super::kinds::{Kind, Request};
 use super::{Halt, Report, Settings, Wait, has_limit};
 use crate::Next;
 use crate::procedure::Step;
@@ -7,7 +8,7 @@ use crate::text::{LINE_MAX, listed, shorten};
 use ichor_crds::conditions::operation as reason;
 use ichor_crds::conditions::{COMPLETE, FAILED, SHUTDOWN, UNMANAGED_NODES, WAITING};
 use ichor_crds::{
-    MachineOperationPhase, MachineOperationStatus, OperationKind, OperationPhase, TalosOperation,
+    MachineOperationPhase, MachineOperationStatus, OperationPhase, TalosOperation,
     TalosOperationStatus, condition,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -33,8 +34,8 @@ impl Draft {
         status.observed_generation = operation.metadata.generation;
         Self {
             status,
-            is_shutdown: operation.spec.kind == OperationKind::Shutdown,
-            is_rollout: operation.spec.is_rollout(),
+            is_shutdown: Request::of(&operation.spec) == Request::Shutdown,
+            is_rollout: Kind::of(&operation.spec).is_rollout(),
             generation: operation.metadata.generation,
             now,
         }
@@ -111,7 +112,7 @@ impl Draft {
         self.drain_again();
         // A wait for a window or a shutdown has no limit, and does not count towards that of a step.
         for machine in &mut self.status.machines {
-            let restarts = self.is_rollout || machine.step.as_deref() == Some(Step::Join.name());
+            let restarts = self.is_rollout || machine.step.as_deref() == Some(Step::Join.id());
             if restarts
                 && machine.phase == MachineOperationPhase::InProgress
                 && machine.recorded_at.is_none()
@@ -168,13 +169,13 @@ impl Draft {
 
     /// While a rollout is paused, other requests may uncordon its machines. So it drains them again before it stops them.
     fn drain_again(&mut self) {
-        let stops = [Step::Install, Step::Reboot].map(|it| Some(it.name()));
+        let stops = [Step::Install, Step::Reboot].map(|it| Some(it.id()));
         for machine in self.status.machines.iter_mut().filter(|_| self.is_rollout) {
             if stops.contains(&machine.step.as_deref())
                 && machine.cordoned.is_some()
                 && machine.recorded_at.is_none()
             {
-                machine.step = Some(Step::Drain.name().to_owned());
+                machine.step = Some(Step::Drain.id().to_owned());
             }
         }
     }

@@ -52,7 +52,7 @@ pub fn needs_lock(operation: &TalosOperation) -> bool {
 
 /// Returns the machines that may still be carrying out a request. The record of a request stays during later steps that have none.
 pub fn outstanding_calls(operation: &TalosOperation) -> Vec<&MachineOperationStatus> {
-    let follows_effect = |name: &str| AFTER_EFFECT.iter().any(|step| step.name() == name);
+    let follows_effect = |name: &str| AFTER_EFFECT.iter().any(|step| step.id() == name);
     let status = operation.status.iter();
     status
         .filter(|_| operation.cluster().is_some())
@@ -68,7 +68,7 @@ pub fn has_had_effect(entry: &MachineOperationStatus, presence: &Presence, etcd:
     let has_booted = boot.is_some() && presence.is_new_boot(boot);
     let is_known = !etcd.members.is_empty();
     match entry.step.as_deref().unwrap_or_default() {
-        step if step == Step::Reset.name() && Step::Reset.was_requested(entry) => {
+        step if step == Step::Reset.id() && Step::Reset.was_requested(entry) => {
             has_booted || (presence.is_silent() && is_known && etcd.own.is_none())
         }
         _ if Step::LeaveEtcd.was_requested(entry) => {
@@ -76,8 +76,8 @@ pub fn has_had_effect(entry: &MachineOperationStatus, presence: &Presence, etcd:
             is_known && etcd.members.iter().all(|it| Some(&it.id) != removed)
         }
         // A wiped control plane stays at stage booting until it has an etcd.
-        step if step == Step::Restore(Restore::Wipe).name()
-            || step == Step::Restore(Restore::WipeAgain).name() =>
+        step if step == Step::Restore(Restore::Wipe).id()
+            || step == Step::Restore(Restore::WipeAgain).id() =>
         {
             has_booted
         }
@@ -166,7 +166,7 @@ mod tests {
             (wipe, "Reset", Presence::Silence, "x", false),
             (wipe, "Reset", at("b", Stage::Booting), "", true),
         ] {
-            let mut entry = begun(step.name());
+            let mut entry = begun(step.id());
             entry.recorded_request = Some(request.to_owned());
             (entry.boot_id, entry.etcd_member_id) = (Some("a".to_owned()), Some("m".to_owned()));
             let member = |id: &str| EtcdMemberView { id: id.to_owned(), ..EtcdMemberView::default() };

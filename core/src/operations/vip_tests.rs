@@ -2,7 +2,7 @@
 
 use super::Procedure;
 use super::tests::{at, begun, machine, snapshot};
-use crate::operation::{awaits_endpoint, holds_configurations};
+use crate::operations::{awaits_endpoint, holds_configurations};
 use crate::vip;
 use ichor_crds::{AccessMode, OperationKind, TalosMachine, TalosOperationSpec, condition};
 use serde_json::{Value, from_value, json};

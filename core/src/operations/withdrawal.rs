@@ -1,6 +1,7 @@
 //! Recognises automatic operations, and ends an upgrade that the spec of its cluster no longer asks for.
 
 use super::Snapshot;
+use super::kinds::{Kind, Request};
 use crate::image::Upgrade;
 use crate::procedure::Step;
 use crate::version::Minor;
@@ -15,7 +16,7 @@ pub(super) const CATCH_UP: &str = "catch-up-";
 
 /// Whether Ichor has started the operation by itself.
 pub(super) fn is_automatic(operation: &TalosOperation) -> bool {
-    operation.spec.is_rollout() && operation.labels().contains_key(AUTOMATIC)
+    Kind::of(&operation.spec).is_rollout() && operation.labels().contains_key(AUTOMATIC)
 }
 
 /// Whether the operation ends now: it is unwanted, and no machine is left in the middle of its steps.
@@ -46,12 +47,7 @@ pub(super) fn is_corrected(
     cluster: &TalosCluster,
     machines: &[&TalosMachine],
 ) -> bool {
-    let Some(block) = operation
-        .spec
-        .talos_upgrade
-        .as_ref()
-        .filter(|_| is_automatic(operation))
-    else {
+    let Request::TalosUpgrade(block) = Request::of(&operation.spec) else {
         return false;
     };
     let chosen_now = |name: &String| {
@@ -64,10 +60,11 @@ pub(super) fn is_corrected(
     };
     let entries = operation.status.iter().flat_map(|it| &it.machines);
     let mut failed = entries.filter(|it| it.failed == Some(true) && is_unchanged(it));
-    failed.any(|entry| match (&entry.image, chosen_now(&entry.name)) {
-        (Some(tried), Some(chosen)) => *tried != chosen,
-        _ => false,
-    })
+    is_automatic(operation)
+        && failed.any(|entry| match (&entry.image, chosen_now(&entry.name)) {
+            (Some(tried), Some(chosen)) => *tried != chosen,
+            _ => false,
+        })
 }
 
 /// Whether the policy has started this upgrade of Talos or Kubernetes, and would not start it now.
@@ -80,11 +77,11 @@ pub(super) fn is_unwanted(snapshot: &Snapshot) -> bool {
     else {
         return false;
     };
-    let (spec, wanted) = (&operation.spec, &cluster.spec);
-    let (version, goal) = match (&spec.talos_upgrade, &spec.kubernetes_upgrade) {
-        (Some(block), _) => (&block.version, &wanted.talos_version),
-        (_, Some(block)) => (&block.version, &wanted.kubernetes_version),
-        (None, None) => return false,
+    let wanted = &cluster.spec;
+    let (version, goal) = match Request::of(&operation.spec) {
+        Request::TalosUpgrade(block) => (&block.version, &wanted.talos_version),
+        Request::KubernetesUpgrade(block) => (&block.version, &wanted.kubernetes_version),
+        _ => return false,
     };
     let prefix = operation.metadata.generate_name.as_deref();
     let is_on_the_way =
@@ -97,6 +94,6 @@ fn is_unchanged(entry: &MachineOperationStatus) -> bool {
     let steps = [Step::PullImage, Step::CheckApis, Step::Prepare];
     let only_prepares = steps
         .iter()
-        .any(|it| entry.step.as_deref() == Some(it.name()));
+        .any(|it| entry.step.as_deref() == Some(it.id()));
     only_prepares && entry.cordoned != Some(true)
 }

@@ -1,9 +1,10 @@
 //! Reads from an operation why its machines may be off, silent or not healthy.
 
 use super::minute;
-use crate::operation::is_over;
+use crate::operations::{NodeAction, Request, is_over};
+use crate::procedure::Step;
 use ichor_crds::MachineOperationPhase::{Completed, InProgress, Stopped};
-use ichor_crds::{MachineOperationStatus, OperationKind, REQUESTED_BY, TalosOperation};
+use ichor_crds::{MachineOperationStatus, REQUESTED_BY, TalosOperation};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
 use std::collections::BTreeMap;
@@ -47,10 +48,13 @@ fn read(
     entry: &MachineOperationStatus,
     now: Timestamp,
 ) -> Option<Activity> {
-    let (name, kind) = (operation.metadata.name.as_deref()?, operation.spec.kind);
+    let name = operation.metadata.name.as_deref()?;
+    let request = Request::of(&operation.spec);
     let stopped_at = match entry.phase {
         Stopped => entry.stopped_at.as_ref(),
-        Completed if kind == OperationKind::PowerOff => entry.completed_at.as_ref(),
+        Completed if matches!(request, Request::Node(NodeAction::PowerOff, _)) => {
+            entry.completed_at.as_ref()
+        }
         _ => None,
     };
     if let Some(time) = stopped_at {
@@ -71,11 +75,11 @@ fn read(
     // A drain stops no machine, so it must not hide one that has died.
     let was_asked =
         entry.phase == InProgress && (entry.recorded_at.is_some() || entry.boot_id.is_some());
-    if !is_over(operation) && !has_failed && (was_asked || kind == OperationKind::EtcdRestore) {
+    if !is_over(operation) && !has_failed && (was_asked || request.restore().is_some()) {
         let step = entry
             .step
             .as_ref()
-            .map(|it| format!(": {it}"))
+            .map(|it| format!(": {}", Step::label_of(it)))
             .unwrap_or_default();
         let message = format!("Operation {name} is in progress{step}");
         return Some(Activity::InProgress { message });

@@ -4,6 +4,7 @@ use super::absence::check;
 use super::action::{Action, Decided};
 use super::effect::{Effect, judge};
 use super::halt::Halt;
+use super::input::Input;
 use super::job::{Job, Progress, State};
 use super::members::{has_rejoined, leaves_by_itself, may_power_off, may_reboot, member_to_remove};
 use super::presence::Presence;
@@ -31,7 +32,7 @@ fn action<F>(job: &Job, step: Step, reading: Reading<F>) -> Decided<F> {
         Reading::Running(_, fresh) if step == Step::ApplyManifests => {
             Ok(Action::ApplyManifests(fresh))
         }
-        Reading::Running(seen, fresh) if let Some(version) = &job.terms.kubernetes => {
+        Reading::Running(seen, fresh) if let Input::Kubernetes(version) = &job.input => {
             kubernetes::decide(job, step, version, &seen, fresh)
         }
         Reading::Nothing => Ok(Action::CleanUp(step)),
@@ -154,7 +155,7 @@ fn in_maintenance<F>(job: &Job, step: Step, etcd: &Etcd) -> Decided<F> {
 fn running<F>(job: &Job, step: Step, seen: &Running, fresh: F) -> Decided<F> {
     let boots = job.entry.boot_id.as_ref().zip(seen.boot_id.as_ref());
     let is_new_boot = boots.is_some_and(|(last, now)| last != now);
-    let was_asked = Step::Reboot.was_requested(&job.entry) || job.upgrade.is_some();
+    let was_asked = Step::Reboot.was_requested(&job.entry) || job.upgrade().is_some();
     if is_new_boot && was_asked && matches!(step, Step::Drain | Step::Install | Step::Reboot) {
         return returned(job, seen);
     }

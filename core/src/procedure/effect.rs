@@ -103,7 +103,7 @@ mod tests {
 
     /// Returns `done`, `waiting` or `failed` for a request that was recorded on `boot-1`.
     fn effect(step: Step, seen: &Presence, age: Duration, silent_for: Duration) -> &'static str {
-        let mut entry = begun(step.name());
+        let mut entry = begun(step.id());
         entry.boot_id = Some("boot-1".to_owned());
         match judge(step, &entry, seen, age, silent_for, &LIMITS) {
             Effect::Done => "done",

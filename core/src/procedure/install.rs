@@ -21,7 +21,7 @@ const LIFECYCLE: Minor = Minor::new(1, 13);
 
 /// Decides about what a machine has installed or booted. `None` if the step has yet to be made.
 pub(super) fn outcome<F>(job: &Job, step: Step, seen: &Running) -> Option<Decided<F>> {
-    let upgrade = job.upgrade.as_ref()?;
+    let upgrade = job.upgrade()?;
     if lacks_extensions(job, seen) {
         let text = "the machine is starting, and does not list its extensions yet";
         return Some(Err(Halt::wait(NOT_READY, text)));
@@ -138,8 +138,7 @@ fn fallen_back<F>(job: &Job, upgrade: &Upgrade, seen: &Running) -> Progress<F> {
 /// Notes the image in the status, and then pulls it, which may take minutes.
 pub(super) fn pull<F>(job: &Job, seen: &Running, fresh: F) -> Decided<F> {
     let upgrade = job
-        .upgrade
-        .as_ref()
+        .upgrade()
         .ok_or_else(|| Halt::Fail("the operation is no upgrade".to_owned()))?;
     let image = installer(upgrade, seen).map_err(Halt::Fail)?;
     // The machine may have changed since the request was admitted.
@@ -199,9 +198,7 @@ pub fn pulled<F>(job: &Job, result: Result<(), String>) -> Progress<F> {
 
 /// Returns the call that installs the image in this step, if there is one.
 pub(super) fn call(job: &Job, step: Step, seen: &Running) -> Option<InstallCall> {
-    job.upgrade
-        .as_ref()
-        .filter(|_| installed(job, seen).is_none())?;
+    job.upgrade().filter(|_| installed(job, seen).is_none())?;
     let voters = seen
         .etcd
         .iter()

@@ -1,8 +1,9 @@
 //! One machine on its way through its steps.
 
 use super::halt::Halt;
+use super::input::Input;
 use super::step::{OLD_UPGRADE, Step};
-use crate::image::{Registration, Upgrade};
+use crate::image::Upgrade;
 use crate::machine::Order;
 use crate::membership::is_running;
 use crate::text::{LINE_MAX, shorten};
@@ -20,8 +21,8 @@ pub struct Job {
     pub steps: Vec<Step>,
     /// Its progress, as it is stored.
     pub entry: MachineOperationStatus,
-    /// What it must run afterwards, if Talos is upgraded.
-    pub upgrade: Option<Upgrade>,
+    /// The data of its steps.
+    pub input: Input,
     /// What the request allows.
     pub terms: Terms,
     /// The time limits.
@@ -50,12 +51,6 @@ pub struct Terms {
     pub cycles_power: bool,
     /// The cluster is new, and has never had a Kubernetes API to wait for.
     pub awaits_bootstrap: bool,
-    /// The version of Kubernetes that the cluster must run afterwards.
-    pub kubernetes: Option<String>,
-    /// The obsolete objects to delete when the manifests are applied.
-    pub prune: Vec<String>,
-    /// The schematics of all machines of an upgrade, while none is done. Their extensions are checked before the first drain.
-    pub schematics: Vec<Registration>,
 }
 
 /// The time limits of steps.
@@ -102,9 +97,17 @@ impl Job {
     pub fn step(&self) -> Option<Step> {
         let name = self.entry.step.as_deref();
         let steps = self.steps.iter().copied();
-        let mut left = steps.skip_while(|step| name.is_some_and(|name| step.name() != name));
+        let mut left = steps.skip_while(|step| name.is_some_and(|name| step.id() != name));
         // A machine that was approved as a worker may report that it is a control plane, and then leaves etcd, too.
-        left.find(|step| name == Some(step.name()) || step.applies(&self.machine))
+        left.find(|step| name == Some(step.id()) || step.applies(&self.machine))
+    }
+
+    /// Returns what the machine must run afterwards, if Talos is upgraded.
+    pub fn upgrade(&self) -> Option<&Upgrade> {
+        match &self.input {
+            Input::Talos { upgrade, .. } => Some(upgrade),
+            _ => None,
+        }
     }
 
     /// Whether the machine is wiped.
@@ -156,7 +159,7 @@ impl Job {
         let mut entry = self.entry.clone();
         entry.hostname = self.machine.spec.hostname.clone().or(entry.hostname);
         entry.phase = MachineOperationPhase::InProgress;
-        entry.step = Some(step.name().to_owned());
+        entry.step = Some(step.id().to_owned());
         entry.attempt.get_or_insert(1);
         entry.started_at.get_or_insert(Time(self.now));
         entry.message = message.map(|text| shorten(text, LINE_MAX));
@@ -200,7 +203,7 @@ impl Job {
             let state = State::Done;
             return Progress { entry, state };
         };
-        entry.step = Some(next.name().to_owned());
+        entry.step = Some(next.id().to_owned());
         if next.request().is_some() {
             // The last record says nothing about the next request, which a pause or the deletion of the operation still prevents.
             entry.recorded_at = None;

@@ -3,7 +3,7 @@
 use super::*;
 use crate::operations::tests::{LIMITS, at, begun, machine};
 use crate::procedure::Components;
-use crate::procedure::{Reading, Terms, decide};
+use crate::procedure::{Input, Reading, Terms, decide};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use std::time::Duration;
 
@@ -13,12 +13,9 @@ fn job(step: Step) -> Job {
     Job {
         machine: machine("a", "cp-1", "controlplane"),
         steps: vec![step],
-        entry: begun(step.name()),
-        upgrade: None,
-        terms: Terms {
-            kubernetes: Some(NEW.to_owned()),
-            ..Terms::default()
-        },
+        entry: begun(step.id()),
+        input: Input::Kubernetes(NEW.to_owned()),
+        terms: Terms::default(),
         limits: LIMITS,
         now: at(100),
         waited: Duration::ZERO,

@@ -24,11 +24,23 @@ pub enum Restore {
 }
 
 impl Restore {
+    pub(super) const ALL: [Self; 9] = [
+        Self::Check,
+        Self::Wipe,
+        Self::WipeAgain,
+        Self::Upload,
+        Self::Recover,
+        Self::Mark,
+        Self::Join,
+        Self::RestartKubelet,
+        Self::RestartNetwork,
+    ];
+
     /// Why a controller does not restore its own cluster.
     pub const OWN_CLUSTER: &str = "Ichor runs in this cluster, so an operation would be lost with etcd. Restore it from your computer: ichor backup \
                                    restore --from URL";
 
-    pub(super) fn name(self) -> &'static str {
+    pub(super) fn id(self) -> &'static str {
         match self {
             Self::Check => "checking the snapshot",
             Self::Wipe => "wiping etcd",
@@ -55,7 +67,9 @@ pub enum Cilium {
 }
 
 impl Cilium {
-    pub(super) fn name(self) -> &'static str {
+    pub(super) const ALL: [Self; 3] = [Self::Start, Self::Helm, Self::Rollout];
+
+    pub(super) fn id(self) -> &'static str {
         match self {
             Self::Start => "starting Helm",
             Self::Helm => "running Helm",

@@ -184,7 +184,7 @@ fn awaited<F>(job: &Job, step: Step, why: &str) -> Progress<F> {
         step,
         &format!(
             "{} has not ended within {}: {why}",
-            step.name(),
+            step.label(),
             in_words(limit)
         ),
     )

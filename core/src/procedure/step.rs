@@ -50,8 +50,46 @@ pub enum Step {
 }
 
 impl Step {
-    /// Returns the name in `status.machines[].step`.
-    pub fn name(self) -> &'static str {
+    /// Returns all steps.
+    fn all() -> impl Iterator<Item = Self> {
+        let plain = [
+            Self::PullImage,
+            Self::Drain,
+            Self::LeaveEtcd,
+            Self::Install,
+            Self::Reboot,
+            Self::Verify,
+            Self::PowerOff,
+            Self::Reset,
+            Self::Uncordon,
+            Self::DeleteNode,
+            Self::DeleteMachine,
+            Self::Join,
+            Self::Prepare,
+            Self::CheckApis,
+            Self::ApplyManifests,
+        ];
+        plain
+            .into_iter()
+            .chain(Component::ALL.map(Self::Update))
+            .chain(Restore::ALL.map(Self::Restore))
+            .chain(Cilium::ALL.map(Self::Cilium))
+    }
+
+    /// Says what the step does, for people. Better words belong here, because the identifier cannot change.
+    pub fn label(self) -> &'static str {
+        self.id()
+    }
+
+    /// Returns the label for a stored identifier. A step of a newer release is shown as it is stored.
+    pub fn label_of(id: &str) -> &str {
+        Self::all()
+            .find(|it| it.id() == id)
+            .map_or(id, |it| it.label())
+    }
+
+    /// Returns the identifier in `status.machines[].step`, at which an operation continues after an upgrade of Ichor.
+    pub fn id(self) -> &'static str {
         match self {
             Self::PullImage => "pulling the image",
             Self::Install => "installing",
@@ -73,8 +111,8 @@ impl Step {
             Self::Update(Component::Kubelet) => "updating the kubelet",
             Self::CheckApis => "looking for removed APIs",
             Self::ApplyManifests => "applying the manifests",
-            Self::Restore(step) => step.name(),
-            Self::Cilium(step) => step.name(),
+            Self::Restore(step) => step.id(),
+            Self::Cilium(step) => step.id(),
         }
     }
 
@@ -129,5 +167,23 @@ impl Step {
     /// Whether the request of this step is recorded in this attempt, so it is never sent again.
     pub(super) fn is_recorded(self, entry: &MachineOperationStatus) -> bool {
         self.was_requested(entry) && entry.recorded_at.is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Unfinished operations of users have these texts. A new step adds one, and none may change.
+    #[test]
+    fn the_identifiers_are_those_that_releases_have_stored() {
+        let stored = "pulling the image, draining, leaving etcd, installing, rebooting, checking the version, powering off, resetting, \
+            uncordoning, deleting the Node, deleting the TalosMachine, joining etcd, checking and pulling images, looking for removed APIs, \
+            applying the manifests, updating kube-apiserver, updating kube-controller-manager, updating kube-scheduler, updating kube-proxy, \
+            updating the kubelet, checking the snapshot, wiping etcd, checking that etcd is wiped, uploading the snapshot, restoring etcd, \
+            waiting for Kubernetes, joining the restored etcd, restarting the kubelet, restarting the pod network, starting Helm, running Helm, \
+            waiting for Cilium";
+        let ids: Vec<_> = Step::all().map(Step::id).collect();
+        assert_eq!(ids.join(", "), stored);
     }
 }

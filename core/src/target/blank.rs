@@ -52,7 +52,7 @@ fn collect(value: &Value, path: &mut String, found: &mut Vec<String>) {
         }
         Value::Object(_) if TARGETS.contains(&path.as_str()) => {}
         Value::Null | Value::Object(_) | Value::Array(_) if !found.contains(path) => {
-            found.push(path.clone())
+            found.push(path.clone());
         }
         _ => {}
     }

@@ -140,21 +140,6 @@ impl TalosOperationSpec {
             || self.cilium_upgrade.is_some()
     }
 
-    /// Whether the operation upgrades Talos or Kubernetes. It then skips machines with `upgradeHold`.
-    pub fn is_upgrade_of_machines(&self) -> bool {
-        self.talos_upgrade.is_some() || self.kubernetes_upgrade.is_some()
-    }
-
-    /// Whether the operation asks for reboots through the firmware.
-    pub fn cycles_power(&self) -> bool {
-        let flags = [
-            self.node.as_ref().and_then(|it| it.power_cycle),
-            self.rolling_reboot.as_ref().and_then(|it| it.power_cycle),
-            self.talos_upgrade.as_ref().and_then(|it| it.power_cycle),
-        ];
-        flags.contains(&Some(true))
-    }
-
     /// Returns the machines that a rollout selects; `None` for all.
     pub fn target(&self) -> Option<&MachineTarget> {
         let reboot = self

@@ -469,11 +469,9 @@ impl State {
     }
 
     fn snapshot(&self) -> &str {
-        self.operation
-            .spec
-            .etcd_restore
-            .as_ref()
-            .map_or("", |it| &it.snapshot)
+        ichor_core::operations::Request::of(&self.operation.spec)
+            .subject()
+            .unwrap_or_default()
     }
 
     fn is_completed(&self) -> bool {
@@ -495,7 +493,8 @@ fn awaited(status: &TalosOperationStatus) -> Option<String> {
         .machines
         .iter()
         .find(|it| it.phase == MachineOperationPhase::InProgress)?;
-    let text = entry.message.as_ref().or(entry.step.as_ref())?;
+    let step = entry.step.as_deref().map(Step::label_of);
+    let text = entry.message.as_deref().or(step)?;
     Some(format!(
         "{}: {text}",
         entry.hostname.as_ref().unwrap_or(&entry.name)

@@ -1,12 +1,13 @@
 //! Names the patches that only the machine of a removal or a replacement has. They may be in Git, so Ichor does not delete them.
 
 use crate::actions::object::{self, of_cluster};
-use ichor_crds::{OperationKind, TalosConfigPatch, TalosOperation, TalosOperationSpec};
+use ichor_core::operations::Kind;
+use ichor_crds::{TalosConfigPatch, TalosOperation};
 use kube::{Client, ResourceExt as _};
 
 /// Returns a warning for the plan. Somebody who may not read patches gets none.
 pub(super) async fn warning(client: &Client, operation: &TalosOperation) -> Option<String> {
-    let machine = removed(&operation.spec)?;
+    let machine = Kind::of(&operation.spec).removed_machine()?;
     let namespace = operation.namespace().unwrap_or_default();
     let own = of_cluster(&operation.spec.cluster_ref.name);
     let stored = object::list::<TalosConfigPatch>(client, &namespace, &own)
@@ -30,15 +31,4 @@ pub(super) async fn warning(client: &Client, operation: &TalosOperation) -> Opti
             names.join(" ")
         )
     })
-}
-
-fn removed(spec: &TalosOperationSpec) -> Option<&str> {
-    let replaced = spec.replace_control_plane.as_ref().map(|it| &it.machine);
-    let node = spec
-        .node
-        .as_ref()
-        .filter(|_| spec.kind == OperationKind::Remove);
-    replaced
-        .or(node.and_then(|it| it.machine.as_ref()))
-        .map(String::as_str)
 }

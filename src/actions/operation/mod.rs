@@ -10,5 +10,5 @@ mod state;
 pub use change::{pause, resume};
 pub use preview::{MachineUpgrade, Preview, preview};
 pub use progress::{about, headline, progress, stages, steps, title};
-pub use request::{NodeRequest, new_operation, new_restore, refusal};
+pub use request::{ClusterRequest, NodeRequest, new_operation, new_restore, refusal};
 pub use state::{State, failure, message};

@@ -12,7 +12,7 @@ use anyhow::Context as _;
 use futures::future::join_all;
 use ichor_core::cluster::versions;
 use ichor_core::machines::node_of;
-use ichor_core::operations::Procedure;
+use ichor_core::operations::{Kind, Procedure, Request, Scope};
 use ichor_core::procedure::{Step, always_drains, check, removed, window};
 use ichor_core::text::listed;
 use ichor_core::version::{Minor, is_older};
@@ -110,6 +110,7 @@ pub async fn preview(
     allow_local_addresses: bool,
 ) -> anyhow::Result<Preview> {
     let (spec, namespace) = (&operation.spec, operation.namespace().unwrap_or_default());
+    let (request, is_rollout) = (Request::of(spec), Kind::of(spec).is_rollout());
     let name = &spec.cluster_ref.name;
     let cluster = find_cluster(client, &namespace, Some(name)).await?;
     let stored = object::list::<TalosMachine>(client, &namespace, &of_cluster(name)).await?;
@@ -128,10 +129,10 @@ pub async fn preview(
     {
         let all = cluster.status.iter().flat_map(|it| &it.manifests).cloned();
         preview.manifests = all
-            .filter(|it| !spec.is_rollout() || it.state == ManifestState::Outdated)
+            .filter(|it| !is_rollout || it.state == ManifestState::Outdated)
             .collect();
     }
-    if let Some(block) = &spec.kubernetes_upgrade {
+    if let Request::KubernetesUpgrade(block) = request {
         Box::pin(add_kubernetes(
             &mut preview,
             client,
@@ -146,7 +147,7 @@ pub async fn preview(
         .extend(surprises(spec, &cluster, &machines));
     let left = super::left_patches::warning(client, operation).await;
     preview.warnings.extend(left);
-    if spec.is_rollout() {
+    if is_rollout {
         let closed = window::closed(&cluster.spec.maintenance_windows, clock::now());
         preview.warnings.extend(closed.map(|wait| wait.message));
         // Somebody who may not read the bundle learns the result from the operation.
@@ -198,10 +199,10 @@ fn add_talos(
     spec: &TalosOperationSpec,
 ) -> anyhow::Result<()> {
     let mut warnings: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    let skips_drain = spec
-        .talos_upgrade
-        .iter()
-        .any(|it| it.no_drain == Some(true));
+    let Request::TalosUpgrade(block) = Request::of(spec) else {
+        return Ok(());
+    };
+    let skips_drain = block.no_drain == Some(true);
     for (machine, upgrade) in &plan.upgrades {
         let (name, status) = (called(machine), machine.status.as_ref());
         let mut warn = |text: String| warnings.entry(text).or_default().push(name.clone());
@@ -230,7 +231,7 @@ fn add_talos(
             }
             image = Some(choice.image);
         }
-        let image = image.or_else(|| spec.talos_upgrade.as_ref()?.image.clone());
+        let image = image.or_else(|| block.image.clone());
         preview.images.entry(image).or_default().push(name.clone());
         preview.upgrades.push(MachineUpgrade {
             machine: name,
@@ -275,7 +276,8 @@ fn power_cycled(plan: &Procedure<'_>, spec: &TalosOperationSpec) -> Vec<String> 
         .iter()
         .filter(|it| it.steps.contains(&Step::Reboot));
     let machines = reboots.flat_map(|it| &it.machines);
-    let cycled = machines.filter(|it| spec.cycles_power() || it.spec.power_cycle == Some(true));
+    let cycled =
+        machines.filter(|it| Kind::of(spec).cycles_power || it.spec.power_cycle == Some(true));
     cycled.map(|it| called(it)).collect()
 }
 
@@ -287,7 +289,7 @@ fn unready(plan: &Procedure<'_>, spec: &TalosOperationSpec) -> Option<String> {
     };
     let machines = plan.batches.iter().flat_map(|it| &it.machines);
     let away: BTreeSet<_> = machines.filter(is_away).map(|it| called(it)).collect();
-    (spec.is_upgrade_of_machines() && !away.is_empty()).then(|| {
+    (Kind::of(spec).skips_held && !away.is_empty()).then(|| {
         format!(
             "the upgrade would wait for machines that do not answer: {}. To skip one, set spec.upgradeHold of its TalosMachine",
             listed(&Vec::from_iter(away))
@@ -301,9 +303,10 @@ fn surprises(
     cluster: &TalosCluster,
     machines: &[TalosMachine],
 ) -> Vec<String> {
+    let (request, kind) = (Request::of(spec), Kind::of(spec));
     let mut all = Vec::new();
     let named = |name: &String| machines.iter().find(|it| it.name_any() == *name);
-    if let Some(block) = &spec.replace_control_plane {
+    if let Some(block) = kind.replacement() {
         let members = machines
             .iter()
             .filter(|it| it.spec.role == Some(MachineRole::ControlPlane) && has_run(it))
@@ -312,16 +315,12 @@ fn surprises(
             format!("{} has joined already, so this only removes a control plane: {} of {members} will remain", called(new), members - 1)
         }));
     }
-    let replaced = spec
-        .replace_control_plane
-        .iter()
-        .map(|it| (Some(&it.machine), it.unreachable));
-    let mut removed = replaced.chain(
-        spec.node
-            .iter()
-            .map(|it| (it.machine.as_ref(), it.unreachable)),
-    );
-    let gone = removed.find_map(|(name, is_gone)| named(name?).filter(|_| is_gone == Some(true)));
+    let gone = match kind.scope {
+        Scope::Node(node) if node.unreachable == Some(true) => node.machine.as_ref(),
+        Scope::Replacement(block) if block.unreachable == Some(true) => Some(&block.machine),
+        _ => None,
+    };
+    let gone = gone.and_then(named);
     let answers = gone.filter(|it| {
         it.status
             .as_ref()
@@ -333,7 +332,7 @@ fn surprises(
             called(it)
         )
     }));
-    if let Some(KubernetesUpgrade { version, .. }) = &spec.kubernetes_upgrade {
+    if let Request::KubernetesUpgrade(KubernetesUpgrade { version, .. }) = request {
         let running: Vec<_> = machines.iter().filter_map(|it| versions(it)[1]).collect();
         all.extend(
             running
@@ -345,10 +344,10 @@ fn surprises(
         all.extend(is_reached.then(|| format!("all kubelets already run {version}")));
     }
     let differs = cluster.status.iter().any(|it| !it.manifests.is_empty());
-    if spec.apply_manifests.is_some() && cluster.is_managed() && !differs {
+    if matches!(request, Request::ApplyManifests(_)) && cluster.is_managed() && !differs {
         all.push("no object differed at the last comparison".to_owned());
     }
-    if spec.is_rollout() && cluster.spec.paused == Some(true) {
+    if kind.is_rollout() && cluster.spec.paused == Some(true) {
         all.push("the operation waits while the TalosCluster has spec.paused".to_owned());
     }
     all

@@ -5,7 +5,8 @@ use super::state::phase;
 use crate::actions::rows::visible;
 use crate::actions::text::{clock, columns};
 use crate::runtime::clock::elapsed;
-use ichor_core::operations::stage_titles;
+use ichor_core::operations::{Kind, Request, stage_titles};
+use ichor_core::procedure;
 use ichor_crds::{MachineOperationPhase, MachineOperationStatus, OperationPhase, TalosOperation};
 use k8s_openapi::jiff::Timestamp;
 use std::cmp::Ordering;
@@ -44,7 +45,7 @@ pub fn progress(operation: &TalosOperation) -> String {
         Some(at) => {
             let stage = format!("stage {} of {}, {}", at + 1, all.len(), all[at].title);
             // Other kinds keep the entries of earlier stages.
-            if operation.spec.is_rollout() {
+            if Kind::of(&operation.spec).is_rollout() {
                 format!("{stage}: {count}")
             } else {
                 stage
@@ -117,8 +118,8 @@ pub fn title(operation: &TalosOperation) -> String {
     };
     let mut machines = operation.status.iter().flat_map(|it| &it.machines);
     let hostname = machines
-        .find(|it| it.name == *about)
-        .and_then(|it| it.hostname.as_ref());
+        .find(|it| it.name == about)
+        .and_then(|it| it.hostname.as_deref());
     format!("{title} {}", hostname.unwrap_or(about))
 }
 
@@ -136,19 +137,8 @@ fn subject(operation: &TalosOperation) -> String {
 }
 
 /// Returns the version, the machine or the snapshot that an operation is about.
-pub fn about(operation: &TalosOperation) -> Option<&String> {
-    let spec = &operation.spec;
-    let abouts = [
-        spec.talos_upgrade.as_ref().map(|block| &block.version),
-        spec.kubernetes_upgrade.as_ref().map(|block| &block.version),
-        spec.cilium_upgrade.as_ref().map(|block| &block.version),
-        spec.etcd_restore.as_ref().map(|block| &block.snapshot),
-        spec.replace_control_plane
-            .as_ref()
-            .map(|block| &block.machine),
-        spec.node.as_ref().map(|node| &node.name),
-    ];
-    abouts.into_iter().flatten().next()
+pub fn about(operation: &TalosOperation) -> Option<&str> {
+    Request::of(&operation.spec).subject()
 }
 
 /// The progress of one machine.
@@ -170,7 +160,7 @@ pub fn steps(operation: &TalosOperation, now: Timestamp) -> Vec<Step> {
     let width = width.max().unwrap_or_default();
     let stage = operation.status.as_ref().and_then(|it| it.stage.as_ref());
     let stage = stage
-        .filter(|_| operation.spec.is_rollout())
+        .filter(|_| Kind::of(&operation.spec).is_rollout())
         .map(|it| format!("{}: ", visible(it)));
     let prefix = stage.unwrap_or_default();
     let step = |machine: &MachineOperationStatus| {
@@ -189,7 +179,10 @@ pub fn steps(operation: &TalosOperation, now: Timestamp) -> Vec<Step> {
 fn state(machine: &MachineOperationStatus) -> &str {
     match machine.phase {
         MachineOperationPhase::Pending => "waiting",
-        MachineOperationPhase::InProgress => machine.step.as_deref().unwrap_or("started"),
+        MachineOperationPhase::InProgress => machine
+            .step
+            .as_deref()
+            .map_or("started", procedure::Step::label_of),
         MachineOperationPhase::Stopped => "stopped",
         MachineOperationPhase::Held => "held",
         MachineOperationPhase::Completed => "done",

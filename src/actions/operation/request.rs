@@ -5,9 +5,10 @@ use crate::actions::error::ActionError;
 use crate::actions::object::{self, of_cluster, random_name};
 use crate::actions::text::ichor_command;
 use ichor_core::Parsed;
-use ichor_core::operation::lets_pass;
+use ichor_core::operations::lets_pass;
 use ichor_crds::{
-    NodeOperation, OperationKind, ReplaceControlPlane, TalosOperation, TalosOperationSpec,
+    ApplyManifests, CiliumUpgrade, KubernetesUpgrade, MachineTarget, NodeOperation, OperationKind,
+    ReplaceControlPlane, RollingReboot, TalosOperation, TalosOperationSpec, TalosUpgrade,
 };
 use kube::{Client, ResourceExt as _};
 
@@ -65,6 +66,82 @@ impl NodeRequest<'_> {
             confirm: self.machine.to_owned(),
             unreachable: self.unreachable.then_some(true),
         });
+        operation
+    }
+}
+
+/// What a person requests for a whole cluster. Each kind takes the fields that it has.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClusterRequest {
+    /// The version to upgrade to, with its `v`.
+    pub version: String,
+    /// The installer image.
+    pub image: Option<String>,
+    /// The selected machines; `None` for all.
+    pub target: Option<MachineTarget>,
+    /// Maximum number of workers in a batch.
+    pub max_unavailable: Option<i32>,
+    /// The obsolete objects to delete.
+    pub prune: Vec<String>,
+    /// Whether only the machines reboot whose new configuration requires it.
+    pub only_required: bool,
+    /// Whether machines stop without a drain.
+    pub no_drain: bool,
+    /// Whether machines reboot through their firmware.
+    pub power_cycle: bool,
+}
+
+impl ClusterRequest {
+    /// Builds the operation. A kind for one machine, and a restore, stay without their block, so admission refuses them.
+    pub fn build(self, kind: OperationKind, cluster: &str, namespace: &str) -> TalosOperation {
+        let Self {
+            version,
+            image,
+            target,
+            max_unavailable,
+            prune,
+            ..
+        } = self;
+        let no_drain = self.no_drain.then_some(true);
+        let power_cycle = self.power_cycle.then_some(true);
+        let mut operation = new_operation(kind, cluster, namespace, None);
+        let spec = &mut operation.spec;
+        match kind {
+            OperationKind::Reboot => {
+                let only_required = self.only_required.then_some(true);
+                spec.rolling_reboot = Some(RollingReboot {
+                    target,
+                    only_required,
+                    max_unavailable,
+                    power_cycle,
+                    no_drain,
+                });
+            }
+            OperationKind::TalosUpgrade => {
+                spec.talos_upgrade = Some(TalosUpgrade {
+                    version,
+                    image,
+                    max_unavailable,
+                    target,
+                    power_cycle,
+                    no_drain,
+                });
+            }
+            OperationKind::KubernetesUpgrade => {
+                spec.kubernetes_upgrade = Some(KubernetesUpgrade {
+                    version,
+                    max_unavailable,
+                });
+            }
+            OperationKind::CiliumUpgrade => spec.cilium_upgrade = Some(CiliumUpgrade { version }),
+            OperationKind::ApplyManifests => spec.apply_manifests = Some(ApplyManifests { prune }),
+            OperationKind::Shutdown
+            | OperationKind::EtcdRestore
+            | OperationKind::ReplaceControlPlane
+            | OperationKind::Reset
+            | OperationKind::Remove
+            | OperationKind::PowerOff => {}
+        }
         operation
     }
 }

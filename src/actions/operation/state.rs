@@ -1,6 +1,7 @@
 //! What an operation needs from a person.
 
 use crate::actions::text::ichor_command;
+use ichor_core::operations::Kind;
 use ichor_crds::conditions::{COMPLETE, SHUTDOWN, WAITING, reclaim::UNREACHABLE};
 use ichor_crds::{COPIED, OperationPhase, RETRY, TalosOperation, YES, is_copied};
 use kube::ResourceExt as _;
@@ -46,7 +47,7 @@ impl<'a> State<'a> {
         );
         let command = |verb: &str| ichor_command(&format!("operation {verb} {name}"), &namespace);
         // The request of a rollout cannot be edited, and keeps the next one waiting.
-        let cancel = if operation.spec.is_rollout() {
+        let cancel = if Kind::of(&operation.spec).is_rollout() {
             "Deleting the TalosOperation cancels it. "
         } else {
             ""

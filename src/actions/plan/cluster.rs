@@ -5,6 +5,7 @@ use crate::actions::operation::{new_operation, new_restore};
 use crate::actions::rows::{display_name, visible};
 use crate::actions::versions::Edit;
 use ichor_core::Parsed;
+use ichor_core::operations::Request;
 use ichor_core::version::Minor;
 use ichor_crds::{
     MachineRole, ManifestState, OperationKind, TalosCluster, TalosClusterSpec, TalosEtcdBackup,
@@ -91,24 +92,31 @@ impl Plan {
              WIPES the partition EPHEMERAL of every control plane, with etcd and the local data of Pods. The control planes keep their \
              configuration, and workers are not wiped. A restore cannot be paused.",
             spec.cluster_ref.name,
-            visible(spec.etcd_restore.as_ref().map_or("", |it| &it.snapshot)),
+            visible(Request::of(spec).subject().unwrap_or_default()),
             taken_at.map_or_else(unknown, |it| it.strftime("%Y-%m-%d %H:%M UTC").to_string())
         );
         Self::cluster(operation, text, "restore it")
     }
 
-    /// Describes an upgrade of Talos, Kubernetes or Cilium, or of the objects of the bootstrap manifests.
-    pub fn upgrade(operation: TalosOperation, cluster: &TalosCluster) -> Self {
-        let spec = &operation.spec;
-        let (text, action) = if let Some(block) = &spec.talos_upgrade {
-            (talos(cluster, block), "upgrade them")
-        } else if let Some(block) = &spec.kubernetes_upgrade {
-            (kubernetes(cluster, &block.version), "upgrade it")
-        } else if let Some(block) = &spec.cilium_upgrade {
-            (cilium(cluster, &block.version), "upgrade it")
-        } else {
-            let prunes = spec.apply_manifests.iter().any(|it| !it.prune.is_empty());
-            (manifests(cluster, prunes), "change these objects")
+    /// Describes the operation of a [`crate::actions::operation::ClusterRequest`].
+    pub fn of_cluster(operation: TalosOperation, cluster: &TalosCluster) -> Self {
+        let (text, action) = match Request::of(&operation.spec) {
+            Request::TalosUpgrade(block) => (talos(cluster, block), "upgrade them"),
+            Request::KubernetesUpgrade(block) => {
+                (kubernetes(cluster, &block.version), "upgrade it")
+            }
+            Request::CiliumUpgrade(block) => (cilium(cluster, &block.version), "upgrade it"),
+            Request::ApplyManifests(block) => {
+                let prunes = block.is_some_and(|it| !it.prune.is_empty());
+                (manifests(cluster, prunes), "change these objects")
+            }
+            Request::RollingReboot(_) => return Self::reboot(operation),
+            // These have plans of their own, which need more than the cluster.
+            Request::Node(..)
+            | Request::ReplaceControlPlane(_)
+            | Request::EtcdRestore(_)
+            | Request::Shutdown
+            | Request::Incomplete(_) => (String::new(), "start it"),
         };
         Self::cluster(operation, text, action)
     }

@@ -1,11 +1,11 @@
 //! `ichor cluster reboot`.
 
-use crate::actions::operation::new_operation;
+use crate::actions::operation::ClusterRequest;
 use crate::actions::plan::Plan;
 use crate::cli::operation::{EXIT_CODES, RolloutArgs, StartArgs, start};
 use crate::cli::outcome::Outcome;
 use crate::runtime::names;
-use ichor_crds::{OperationKind, RollingReboot};
+use ichor_crds::OperationKind;
 
 /// Arguments of `ichor cluster reboot`.
 #[derive(Debug, clap::Args)]
@@ -30,14 +30,14 @@ pub struct RebootArgs {
 pub async fn reboot(args: &RebootArgs) -> anyhow::Result<Outcome> {
     let (name, kube) = (&args.name, &args.start.watch.end.kube);
     let client = kube.client().await?;
-    let mut operation = new_operation(OperationKind::Reboot, name, kube.namespace(), None);
-    operation.spec.rolling_reboot = Some(RollingReboot {
-        target: args.rollout.target(&client, kube.namespace(), name).await?,
-        power_cycle: args.rollout.power_cycle.then_some(true),
-        only_required: args.required.then_some(true),
-        max_unavailable: args.rollout.max_unavailable,
-        no_drain: args.rollout.no_drain.then_some(true),
-    });
+    let request = ClusterRequest {
+        only_required: args.required,
+        ..args
+            .rollout
+            .request(&client, kube.namespace(), name)
+            .await?
+    };
+    let operation = request.build(OperationKind::Reboot, name, kube.namespace());
     let plan = Plan::reboot(operation).unless(args.yes);
     Box::pin(start(&client, &plan, &args.start)).await
 }

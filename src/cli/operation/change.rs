@@ -8,6 +8,7 @@ use crate::cli::outcome::Outcome;
 use crate::cli::output::resource_name;
 use crate::cli::screen::{Label, Line, Screen};
 use anyhow::ensure;
+use ichor_core::operations::Kind;
 use ichor_crds::TalosOperation;
 
 /// Pauses an operation.
@@ -31,8 +32,8 @@ pub async fn resume(args: &ResumeArgs) -> anyhow::Result<Outcome> {
     let found = find_operation(&client, kube.namespace(), &args.name).await?;
     refuse_completed(&found)?;
     let resumed = operation::resume(&client, &found).await?;
-    let waits =
-        message(&found).filter(|_| State::of(&found) == State::Working && found.spec.is_rollout());
+    let waits = message(&found)
+        .filter(|_| State::of(&found) == State::Working && Kind::of(&found.spec).is_rollout());
     let text = match (failure(&found), waits) {
         (Some(reason), _) => format!("re-running the step that failed: {reason}"),
         (None, Some(why)) => format!(

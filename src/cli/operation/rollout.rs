@@ -1,5 +1,6 @@
 //! The flags that select the machines of a rollout.
 
+use crate::actions::operation::ClusterRequest;
 use crate::cli::objects::{find_machine, machine_name};
 use ichor_crds::{LabelOperator, LabelRequirement, MachineRole, MachineSelector, MachineTarget};
 use kube::{Client, ResourceExt as _};
@@ -19,18 +20,34 @@ pub struct RolloutArgs {
     selector: Vec<LabelRequirement>,
     /// Maximum number of workers that are down at the same time [default: 1].
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(i32).range(1..=100))]
-    pub max_unavailable: Option<i32>,
+    max_unavailable: Option<i32>,
     /// Do not evict Pods first, for example while the Kubernetes API is down.
     #[arg(long)]
-    pub no_drain: bool,
+    no_drain: bool,
     /// Reboot through the firmware instead of with kexec, which hangs some boards.
     #[arg(long)]
-    pub power_cycle: bool,
+    power_cycle: bool,
 }
 
 impl RolloutArgs {
+    /// Returns the request with these flags.
+    pub async fn request(
+        &self,
+        client: &Client,
+        namespace: &str,
+        cluster: &str,
+    ) -> anyhow::Result<ClusterRequest> {
+        Ok(ClusterRequest {
+            target: self.target(client, namespace, cluster).await?,
+            max_unavailable: self.max_unavailable,
+            no_drain: self.no_drain,
+            power_cycle: self.power_cycle,
+            ..ClusterRequest::default()
+        })
+    }
+
     /// Returns the selected machines of a cluster; `None` for all.
-    pub async fn target(
+    async fn target(
         &self,
         client: &Client,
         namespace: &str,

@@ -12,7 +12,8 @@ use crate::cli::objects::Table;
 use crate::cli::outcome::Outcome;
 use crate::cli::output::{self, resource_name};
 use crate::cli::screen::{Label, Line, Screen};
-use ichor_crds::{OperationKind, TalosOperation};
+use ichor_core::operations::Request;
+use ichor_crds::TalosOperation;
 use kube::{Client, ResourceExt as _};
 
 /// Starts the operation, and follows it with `--watch`.
@@ -33,8 +34,10 @@ pub async fn confirm(
     screen: &mut Screen,
 ) -> anyhow::Result<Option<Outcome>> {
     let args = &start.watch;
+    let request = Request::of(&plan.operation.spec);
+    let is_rollout = request.kind().is_rollout();
     match refusal(client, &plan.operation).await? {
-        Some(text) if start.dry_run && plan.operation.spec.is_rollout() => {
+        Some(text) if start.dry_run && is_rollout => {
             screen.print(&[Line::step(Label::Warning, text)])?;
         }
         Some(text) => {
@@ -45,11 +48,11 @@ pub async fn confirm(
     }
     // Nobody should type a name for an operation that admission refuses.
     object::create(client, &plan.operation, true).await?;
-    let (spec, mut lines) = (&plan.operation.spec, about(plan));
-    if spec.kind != OperationKind::Shutdown {
+    let mut lines = about(plan);
+    if request != Request::Shutdown {
         let preview = Box::pin(preview(client, &plan.operation, true)).await?;
-        if spec.is_rollout() && preview.batches.is_empty() {
-            let what = if spec.talos_upgrade.is_some() {
+        if is_rollout && preview.batches.is_empty() {
+            let what = if request.kind().version.is_some() {
                 "an upgrade"
             } else {
                 "a reboot"
@@ -110,7 +113,7 @@ pub fn about(plan: &Plan) -> Vec<Line> {
 fn described(preview: &Preview, is_dry_run: bool) -> Vec<Line> {
     let mut lines = vec![Line::Plain(String::new())];
     for ((machines, steps), number) in preview.batches.iter().zip(1..) {
-        let steps: Vec<_> = steps.iter().map(|step| step.name()).collect();
+        let steps: Vec<_> = steps.iter().map(|step| step.label()).collect();
         let (machines, steps) = (visible(&machines.join(", ")), steps.join(", "));
         lines.push(Line::Plain(format!("  {number}. {machines}: {steps}")));
     }

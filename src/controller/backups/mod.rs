@@ -18,7 +18,7 @@ use ichor_core::Notice;
 use ichor_core::backup::{
     self, File, Problem, SNAPSHOTS_MAX, due, expired, is_inside, is_requested,
 };
-use ichor_core::operation::is_restoring;
+use ichor_core::operations::is_restoring;
 use ichor_core::procedure::Halt;
 use ichor_crds::conditions::{backup as reason, machine::OPERATION_IN_PROGRESS};
 use ichor_crds::{

@@ -18,7 +18,7 @@ use ichor_core::Notice;
 use ichor_core::cilium::{self, ControlPlane, Found};
 use ichor_core::cluster::{Secrets, add_versions, notices, report, versions};
 use ichor_core::machines::{configures_machines, is_running, keys_differ, keys_hash};
-use ichor_core::operation::is_over;
+use ichor_core::operations::is_over;
 use ichor_core::operations::policy;
 use ichor_core::text::remote;
 use ichor_core::vip;

@@ -15,7 +15,7 @@ use ichor_core::machines::{
     node_settings, record_answers, report_obstacle, try_record,
 };
 use ichor_core::node_settings::NodeSettings;
-use ichor_core::operation::holds_configurations;
+use ichor_core::operations::holds_configurations;
 use ichor_crds::conditions::machine::TALOS_WARNING;
 use ichor_crds::{MachineRole, TalosMachineStatus, TalosOperation};
 use kube::{Resource as _, ResourceExt};

@@ -15,7 +15,7 @@ use ichor_core::machines::{
     is_trying, lacks_configuration, may_have_moved, needs_comparison, needs_evidence, needs_node,
     reboot_since, rebooted_on, replaces, request, tried_address,
 };
-use ichor_core::operation::awaits_endpoint;
+use ichor_core::operations::awaits_endpoint;
 use ichor_core::text::field;
 use ichor_crds::{MachineRole, NodeAddress, TalosCluster, TalosMachine, node_name};
 use ichor_webhook::{Cache, Selector};

@@ -27,7 +27,8 @@ use crate::kit::{Key, Kind, Manager, Next, Reconciler, Store, spec_changed};
 use context::{Context, purpose};
 use ichor_core::Notice;
 use ichor_core::machines::{affects_others, decide, is_waiting, notices, reboot_since};
-use ichor_core::operation::{is_over, machines_of};
+use ichor_core::operations::{Holds, Request};
+use ichor_core::operations::{is_over, machines_of};
 use ichor_core::patches::secret_version;
 use ichor_crds::conditions::READY;
 use ichor_crds::{
@@ -82,9 +83,9 @@ pub fn add(args: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc
     let has_ended = |before: &TalosOperation, now: &TalosOperation| is_over(before) != is_over(now);
     let all = machines.clone();
     manager.wake_on::<TalosOperation>(&waker, has_ended, move |operation| {
-        match operation.spec.kubernetes_upgrade {
-            Some(_) => of_cluster(&all, &operation.spec.cluster_ref),
-            None => machines_of(operation),
+        match Request::of(&operation.spec).kind().holds {
+            Holds::Cluster => of_cluster(&all, &operation.spec.cluster_ref),
+            Holds::OwnMachines | Holds::RestoredCluster => machines_of(operation),
         }
     });
     let all = machines.clone();

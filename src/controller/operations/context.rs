@@ -10,9 +10,10 @@ use crate::kit::first_seen::FirstSeen;
 use crate::kit::{Manager, Store};
 use crate::runtime::clock;
 use ichor_core::Parsed;
-use ichor_core::operations::Settings;
+use ichor_core::operations::{Request, Settings};
 use ichor_crds::{TalosMachine, TalosOperation};
 use jiff::Timestamp;
+use k8s_openapi::api::coordination::v1::Lease;
 use kube::{Api, ResourceExt};
 use std::sync::Arc;
 
@@ -34,6 +35,8 @@ pub struct Context {
     pub locked: FirstSeen,
     /// When this process became the leader.
     pub leads_since: Timestamp,
+    /// Reads the Lease of the leader.
+    pub leases: Api<Lease>,
     /// Writes Events.
     pub events: Events,
     /// Metrics.
@@ -57,6 +60,7 @@ impl Context {
             first_seen: FirstSeen::default(),
             locked: FirstSeen::default(),
             leads_since: clock::now(),
+            leases: Api::namespaced(manager.client.clone(), &manager.namespace),
             events: manager.events.clone(),
             metrics,
             settings: Settings {
@@ -90,7 +94,7 @@ impl Context {
         }
         self.first_seen.forget(&uid);
         self.locked.forget(&uid);
-        if operation.spec.etcd_restore.is_some() {
+        if Request::of(&operation.spec).restore().is_some() {
             self.services.snapshots.forget(&uid).await;
         }
     }

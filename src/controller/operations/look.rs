@@ -6,8 +6,10 @@ use crate::runtime::clock;
 use futures::future::try_join_all;
 use ichor_core::Parsed;
 use ichor_core::operations::shutdown::is_superseded;
-use ichor_core::operations::{Snapshot, known_since, needed};
-use ichor_crds::{OperationKind, TalosCluster, TalosMachine, TalosOperation};
+use ichor_core::operations::{Kind, Request, Snapshot, known_since, needed};
+use ichor_core::overview::LEADER_LEASE;
+use ichor_crds::{FIRST_LED_AT, TalosCluster, TalosMachine, TalosOperation, TalosOperationStatus};
+use jiff::Timestamp;
 use kube::ResourceExt;
 
 /// Reads an operation and its objects; `None` if the operation was deleted or cannot be decoded.
@@ -21,7 +23,7 @@ pub async fn objects(context: &Context, name: &str) -> anyhow::Result<Option<Sna
     let uid = purpose(&operation).uid;
     let own_node = context.services.own_node.clone();
     // Only the order of many machines depends on this.
-    let may_be_own = own_node.is_some() && operation.spec.node.is_none();
+    let may_be_own = own_node.is_some() && Kind::of(&operation.spec).node().is_none();
     Ok(Some(Snapshot {
         now: clock::now(),
         cluster: found.map(|cluster| TalosCluster::clone(&cluster)),
@@ -29,10 +31,26 @@ pub async fn objects(context: &Context, name: &str) -> anyhow::Result<Option<Sna
         own_node,
         is_own_cluster: may_be_own && context.services.machines.may_run_in(cluster).await,
         known: context.first_seen.age(&uid, known_since(&operation)),
-        leads_since: context.leads_since,
+        leads_since: first_led_at(context, &operation).await?,
         superseded_by: superseded_by(context, &operation).await?,
         operation,
     }))
+}
+
+/// Returns since when controllers have carried out all kinds. Earlier leaders matter only for an operation that is older than this one, and new to it.
+async fn first_led_at(
+    context: &Context,
+    operation: &TalosOperation,
+) -> Result<Timestamp, kube::Error> {
+    let own = context.leads_since;
+    let created = operation.metadata.creation_timestamp.as_ref();
+    let is_new = operation.status.clone().unwrap_or_default() == TalosOperationStatus::default();
+    if !is_new || created.is_none_or(|it| it.0 >= own) {
+        return Ok(own);
+    }
+    let lease = context.leases.get_opt(LEADER_LEASE).await?;
+    let noted = lease.and_then(|it| it.annotations().get(FIRST_LED_AT)?.parse().ok());
+    Ok(own.min(noted.unwrap_or(own)))
 }
 
 /// Returns the shutdown that takes the place of this operation. It is read from the API server, because it may just have begun.
@@ -44,7 +62,7 @@ async fn superseded_by(
         .status
         .as_ref()
         .is_some_and(|it| !it.machines.is_empty());
-    if operation.spec.kind != OperationKind::Shutdown || has_begun {
+    if Request::of(&operation.spec) != Request::Shutdown || has_begun {
         return Ok(None);
     }
     let of_cluster = format!("spec.clusterRef.name={}", operation.spec.cluster_ref.name);

@@ -7,7 +7,6 @@
 
 mod args;
 mod backup;
-mod cilium;
 mod context;
 mod deleted;
 mod execute;
@@ -24,10 +23,10 @@ use crate::kit::status::Reported;
 use crate::kit::{History, Kind, Manager, Next, Reconciler, spec_changed};
 use context::{Context, purpose};
 use ichor_core::Notice;
+use ichor_core::operations::Request;
 use ichor_core::operations::{self, Entry, Snapshot, entry, has_ended};
 use ichor_crds::{
-    COPIED, OperationKind, RETRY, TalosCluster, TalosEtcdBackup, TalosOperation,
-    TalosOperationStatus,
+    COPIED, RETRY, TalosCluster, TalosEtcdBackup, TalosOperation, TalosOperationStatus,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Resource, ResourceExt};
@@ -151,7 +150,7 @@ async fn steps(context: &Context, snapshot: &mut Snapshot) -> anyhow::Result<Nex
             Entry::RemoveRetry => execute::remove_retry(context, snapshot).await?,
         }
     }
-    let report = if snapshot.operation.spec.kind == OperationKind::Shutdown {
+    let report = if Request::of(&snapshot.operation.spec) == Request::Shutdown {
         Box::pin(shutdown::step(context, snapshot)).await?
     } else {
         Box::pin(run::step(context, snapshot)).await?

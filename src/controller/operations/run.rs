@@ -12,9 +12,9 @@ use futures::stream::FuturesUnordered;
 use ichor_core::Parsed;
 use ichor_core::disruption::Transition as _;
 use ichor_core::machine::ReadFailure;
-use ichor_core::operation::may_act_on;
 use ichor_core::operations::{
-    Halt, Plan, Report, Snapshot, Turn, conclude, halted, moved, next, without_removal, worked_on,
+    Halt, Kind, Plan, Report, Request, Snapshot, Turn, conclude, halted, may_act_on, moved, next,
+    without_removal, worked_on,
 };
 use ichor_core::procedure::{Job, Progress, State, Step, Visit, visit};
 use ichor_crds::{MachineOperationPhase, TalosOperation};
@@ -30,7 +30,7 @@ pub async fn step(context: &Context, snapshot: &mut Snapshot) -> anyhow::Result<
     let jobs = match next(snapshot, settings) {
         Turn::Report(report) => return Ok(*report),
         Turn::Continue(jobs) => jobs,
-        Turn::Start(jobs) if super::cilium::is_installation(snapshot) => jobs,
+        Turn::Start(jobs) if installs_cilium(snapshot) => jobs,
         Turn::Start(jobs) => match runner.gate_for(snapshot.cluster.as_ref(), &jobs).await {
             Some(wait) => return Ok(halted(snapshot, Halt::Wait(wait), settings)),
             None => match super::backup::snapshot_first(context, snapshot).await? {
@@ -56,6 +56,15 @@ pub async fn step(context: &Context, snapshot: &mut Snapshot) -> anyhow::Result<
     Box::pin(request(context, snapshot, record, prove, send)).await
 }
 
+/// Whether an operation installs Cilium. A cluster without a pod network cannot wait for a window, a health check or a snapshot.
+fn installs_cilium(snapshot: &Snapshot) -> bool {
+    let status = snapshot.cluster.as_ref().and_then(|it| it.status.as_ref());
+    matches!(
+        Request::of(&snapshot.operation.spec),
+        Request::CiliumUpgrade(_)
+    ) && status.is_some_and(|it| it.cilium_version.is_none())
+}
+
 /// The disruption lock if a job needs it, or what these jobs wait for.
 type Lock = Result<Option<Fence>, ReadFailure>;
 
@@ -67,10 +76,8 @@ async fn lock(context: &Context, operation: &TalosOperation, jobs: &[Job]) -> an
         }
         return Ok(Ok(None));
     }
-    if let Some(machine) = operation
-        .spec
-        .node
-        .as_ref()
+    if let Some(machine) = Kind::of(&operation.spec)
+        .node()
         .and_then(|it| it.machine.as_ref())
     {
         context
@@ -96,21 +103,7 @@ async fn steps(
             }
             lock => lock.as_ref().ok().and_then(Option::as_ref),
         };
-        let progress = match job.step() {
-            Some(Step::Restore(step)) => {
-                Box::pin(super::backup::restore(
-                    context,
-                    operation,
-                    (&mut job, step),
-                    lock,
-                ))
-                .await?
-            }
-            Some(Step::Cilium(step)) => {
-                super::cilium::step(context, operation, (&mut job, step), lock).await?
-            }
-            _ => Box::pin(context.runner(operation).step(&mut job, lock)).await?,
-        };
+        let progress = Box::pin(context.runner(operation).step(&mut job, lock)).await?;
         if let State::Moved(address) = progress.state {
             write_machine(context, &job.machine, moved(&job.machine, address)).await;
         }

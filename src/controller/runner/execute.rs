@@ -10,7 +10,7 @@ use futures::future::try_join_all;
 use ichor_core::drain::Drain;
 use ichor_core::image::Registration;
 use ichor_core::manifests;
-use ichor_core::procedure::{Change, Halt, Job, Progress, Step, drained};
+use ichor_core::procedure::{Change, Halt, Input, Job, Progress, Step, drained};
 use ichor_core::text::listed;
 use ichor_crds::TalosMachine;
 use ichor_crds::conditions::reclaim::{KUBERNETES_UNAVAILABLE, NOT_READY};
@@ -58,11 +58,15 @@ impl Runner<'_> {
         job: &Job,
         registration: Option<&Registration>,
     ) -> Result<(), Halt> {
-        let Some(upgrade) = &job.upgrade else {
+        let Input::Talos {
+            upgrade,
+            schematics,
+        } = &job.input
+        else {
             return Ok(());
         };
         let allow_local = self.services.allow_local_addresses;
-        let all = job.terms.schematics.iter();
+        let all = schematics.iter();
         let checks = all.map(|it| Factory::look_ahead(it, &upgrade.version, allow_local));
         try_join_all(checks)
             .await
@@ -90,9 +94,9 @@ impl Runner<'_> {
             .manifests()
             .await
             .map_err(|it| Halt::wait(NOT_READY, it.message()))?;
-        let mode = match job.terms.kubernetes {
-            Some(_) => ManifestMode::Update,
-            None => ManifestMode::Apply(&job.terms.prune),
+        let mode = match &job.input {
+            Input::Prune(obsolete) => ManifestMode::Apply(obsolete),
+            _ => ManifestMode::Update,
         };
         let access = self.services.machines.administrator(self.cluster, lock);
         let outcome = async { access.await?.manifests(manifests, mode).await }.await;

@@ -137,7 +137,7 @@ impl Runner<'_> {
         } else {
             Vec::new()
         };
-        let (image, settings) = match job.upgrade {
+        let (image, settings) = match job.upgrade() {
             Some(_) => (
                 Box::pin(seen.image()).await?,
                 Box::pin(seen.install_settings()).await?,

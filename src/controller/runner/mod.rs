@@ -1,9 +1,11 @@
 //! Makes one step of a job (`ichor_core::procedure`): reads the machine, decides, and changes its Kubernetes objects. The owner of the job stores
 //! the progress, and sends an order after its record is stored.
 
+mod cilium;
 mod execute;
 mod gather;
 mod look;
+mod restore;
 mod send;
 
 pub use look::address;
@@ -16,8 +18,8 @@ use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use ichor_core::machine::ReadFailure;
 use ichor_core::procedure::{
-    Action, Halt, Job, Progress, Wait, apis_checked, applied, cleaned, decide, prepared, pulled,
-    window,
+    Action, Halt, Job, Progress, Step, Wait, apis_checked, applied, cleaned, decide, prepared,
+    pulled, window,
 };
 use ichor_crds::TalosCluster;
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
@@ -147,6 +149,11 @@ impl<'a> Runner<'a> {
         job: &mut Job,
         lock: Option<&Fence>,
     ) -> anyhow::Result<Progress<Fresh>> {
+        match job.step() {
+            Some(Step::Restore(step)) => return Box::pin(self.restore(job, step, lock)).await,
+            Some(Step::Cilium(step)) => return Box::pin(self.cilium(job, step, lock)).await,
+            _ => {}
+        }
         Ok(match self.decide(job, lock).await? {
             Action::None(progress) => *progress,
             Action::Drain { node, boot } => {

@@ -4,7 +4,7 @@ use super::fields;
 use crate::actions::backup::find_backup;
 use crate::actions::cluster::find_cluster;
 use crate::actions::find::{find_machine, find_operation, machines_of};
-use crate::actions::operation::{self, NodeRequest, State, new_operation};
+use crate::actions::operation::{self, ClusterRequest, NodeRequest, State};
 use crate::actions::plan::{self, Plan};
 use crate::actions::rows::visible;
 use crate::actions::{creation, object};
@@ -14,10 +14,8 @@ use crate::ui::state::Ui;
 use crate::ui::user::Patient;
 use connectrpc::{ConnectError, RequestContext, Response, ServiceRequest, ServiceResult};
 use ichor_api as api;
-use ichor_crds::{
-    ApplyManifests, CiliumUpgrade, KubernetesUpgrade, MachineTarget, OperationKind, RollingReboot,
-    TalosUpgrade,
-};
+use ichor_core::operations::{Kind, Request};
+use ichor_crds::{MachineTarget, OperationKind};
 use kube::{Client, ResourceExt as _};
 
 impl api::OperationService for Ui {
@@ -166,17 +164,6 @@ async fn of_cluster(
     let cluster = find_cluster(client, namespace, Some(&name))
         .await
         .map_err(failed)?;
-    let mut operation = new_operation(kind, &name, namespace, None);
-    let target = fields::role(&request.role)?.map(|role| MachineTarget {
-        role: Some(role),
-        ..MachineTarget::default()
-    });
-    let (max_unavailable, no_drain) = (
-        Some(request.max_unavailable).filter(|it| *it != 0),
-        request.no_drain.then_some(true),
-    );
-    let version = || plan::version(&request.version).map_err(|why| invalid("version", why));
-    let spec = &mut operation.spec;
     match kind {
         OperationKind::Shutdown => {
             let machines = machines_of(client, namespace, &name)
@@ -197,55 +184,39 @@ async fn of_cluster(
                 Err(invalid("backup", "belongs to another cluster"))
             };
         }
-        OperationKind::Reboot => {
-            let only_required = request.only_required.then_some(true);
-            spec.rolling_reboot = Some(RollingReboot {
-                target,
-                only_required,
-                power_cycle: request.power_cycle.then_some(true),
-                max_unavailable,
-                no_drain,
-            });
-            return Ok(Plan::reboot(operation));
-        }
-        OperationKind::TalosUpgrade => {
-            let image = fields::given(&request.image);
-            spec.talos_upgrade = Some(TalosUpgrade {
-                version: version()?,
-                image,
-                power_cycle: request.power_cycle.then_some(true),
-                max_unavailable,
-                target,
-                no_drain,
-            });
-        }
-        OperationKind::KubernetesUpgrade => {
-            spec.kubernetes_upgrade = Some(KubernetesUpgrade {
-                version: version()?,
-                max_unavailable,
-            });
-        }
-        OperationKind::CiliumUpgrade => {
-            spec.cilium_upgrade = Some(CiliumUpgrade {
-                version: version()?,
-            });
-        }
-        OperationKind::ApplyManifests => {
-            let prune = if request.prune {
-                plan::obsolete(&cluster)
-            } else {
-                Vec::new()
-            };
-            spec.apply_manifests = Some(ApplyManifests { prune });
-        }
-        _ => {
-            return Err(invalid(
-                "kind",
-                "is not one for a whole cluster; name a machine",
-            ));
-        }
+        _ => {}
     }
-    Ok(Plan::upgrade(operation, &cluster))
+    let target = fields::role(&request.role)?.map(|role| MachineTarget {
+        role: Some(role),
+        ..MachineTarget::default()
+    });
+    let version = plan::version(&request.version);
+    let wanted = ClusterRequest {
+        version: version.clone().unwrap_or_default(),
+        image: fields::given(&request.image),
+        target,
+        max_unavailable: Some(request.max_unavailable).filter(|it| *it != 0),
+        prune: if request.prune {
+            plan::obsolete(&cluster)
+        } else {
+            Vec::new()
+        },
+        only_required: request.only_required,
+        no_drain: request.no_drain,
+        power_cycle: request.power_cycle,
+    };
+    let operation = wanted.build(kind, &name, namespace);
+    let built = Request::of(&operation.spec);
+    if let Request::Incomplete(_) = built {
+        return Err(invalid(
+            "kind",
+            "is not one for a whole cluster; name a machine",
+        ));
+    }
+    if built.kind().version.is_some() {
+        version.map_err(|why| invalid("version", why))?;
+    }
+    Ok(Plan::of_cluster(operation, &cluster))
 }
 
 async fn describe(
@@ -254,8 +225,8 @@ async fn describe(
     allow_local_addresses: bool,
 ) -> Result<Dialog, ConnectError> {
     let spec = &plan.operation.spec;
-    let preview = match spec.kind {
-        OperationKind::Shutdown => operation::Preview::default(),
+    let preview = match Request::of(spec) {
+        Request::Shutdown => operation::Preview::default(),
         _ => operation::preview(client, &plan.operation, allow_local_addresses)
             .await
             .map_err(failed)?,
@@ -273,11 +244,11 @@ async fn describe(
     let batches = preview
         .batches
         .iter()
-        .map(|(machines, steps)| batch(machines, steps.iter().map(|it| it.name()).collect()));
+        .map(|(machines, steps)| batch(machines, steps.iter().map(|it| it.label()).collect()));
     let batches: Vec<_> = stages.chain(batches).collect();
     let mut dialog = Dialog::new(&(spec, &batches));
     dialog.review.digest = format!("{}.{}", dialog.review.digest, plan.operation.name_any());
-    if batches.is_empty() && spec.is_rollout() {
+    if batches.is_empty() && Kind::of(spec).is_rollout() {
         "No selected machine needs this.".clone_into(&mut dialog.review.refusal);
     }
     dialog.show(&plan.rows);

@@ -10,6 +10,7 @@ use crate::machines::reboot::{is_active, record};
 use crate::machines::record::{as_stored, is_unchanged_since};
 use crate::machines::status::set_ready;
 use crate::machines::{Facts, Report, Settings};
+use crate::procedure::Input;
 use crate::procedure::{Job, Limits, Step, Terms};
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{MachineOperationStatus, RebootRecord, TalosMachine, TalosMachineStatus};
@@ -51,7 +52,7 @@ impl<C> RebootPlan<C> {
             machine: self.machine.clone(),
             steps: vec![Step::Drain, Step::Reboot],
             entry: MachineOperationStatus::default(),
-            upgrade: None,
+            input: Input::None,
             terms: Terms {
                 is_unasked: true,
                 ..Terms::default()

@@ -1,8 +1,22 @@
-//! Plans the installation, the handover or the upgrade of Cilium.
+//! Declares and plans the installation, the handover or the upgrade of Cilium.
 
+use super::declaration::{Kind, SnapshotTime, Verb};
 use super::{Cluster, Planner, rollout};
-use crate::procedure::{Cilium, Step};
-use ichor_crds::{CiliumUpgrade, MachineOperationPhase, MachineOperationStatus, TalosMachine};
+use crate::procedure::{Cilium, Input, Step};
+use crate::text::hash;
+use ichor_crds::{
+    CiliumUpgrade, MachineOperationPhase, MachineOperationStatus, TalosMachine, TalosOperation,
+};
+
+pub(super) const BLOCK: &str = "ciliumUpgrade";
+
+pub(super) fn kind(block: &CiliumUpgrade) -> Kind<'_> {
+    Kind {
+        snapshot: SnapshotTime::First,
+        version: Some(&block.version),
+        ..Kind::rollout(BLOCK, Verb::Create)
+    }
+}
 
 impl Planner for &CiliumUpgrade {
     fn refusal(&self, cluster: &Cluster<'_>) -> Option<String> {
@@ -18,6 +32,20 @@ impl Planner for &CiliumUpgrade {
         [Cilium::Start, Cilium::Helm, Cilium::Rollout]
             .map(Step::Cilium)
             .into()
+    }
+
+    /// Each attempt has its own Job (record 0095).
+    fn input(&self, operation: &TalosOperation) -> Input {
+        let uid = operation.metadata.uid.as_deref().unwrap_or_default();
+        let retry = operation
+            .status
+            .as_ref()
+            .and_then(|it| it.last_retry.as_ref());
+        let second = retry.map_or(0, |it| it.0.as_second());
+        Input::Cilium {
+            version: self.version.clone(),
+            attempt: format!("{:.8}-{second}", hash(uid)),
+        }
     }
 
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {

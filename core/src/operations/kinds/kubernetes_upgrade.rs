@@ -1,16 +1,32 @@
-//! Plans the upgrade of Kubernetes, with one stage for each component in the order of talosctl.
+//! Declares and plans the upgrade of Kubernetes, with one stage for each component in the order of talosctl.
 
+use super::declaration::{Holds, Kind, SnapshotTime, Verb};
 use super::rollout::{self, is_control_plane};
 use super::{Cluster, Planner};
-use crate::procedure::{Step, Terms};
+use crate::procedure::{Input, Step};
 use crate::skew::{Product, Running};
 use crate::version::Minor;
-use ichor_crds::{KubernetesUpgrade, MachineOperationPhase, MachineOperationStatus, TalosMachine};
+use ichor_crds::{
+    KubernetesUpgrade, MachineOperationPhase, MachineOperationStatus, TalosMachine, TalosOperation,
+};
 use ichor_machineconfig::Component;
 use kube::ResourceExt as _;
 
 /// Number of machines that pull images at the same time. This disturbs nothing.
 const PULLS: usize = 20;
+
+pub(super) const BLOCK: &str = "kubernetesUpgrade";
+
+/// A new configuration would restart components beside those that are upgraded, and a new machine would join with the old version.
+pub(super) fn kind(block: &KubernetesUpgrade) -> Kind<'_> {
+    Kind {
+        holds: Holds::Cluster,
+        snapshot: SnapshotTime::BeforeStage(Component::ApiServer.name()),
+        version: Some(&block.version),
+        skips_held: true,
+        ..Kind::rollout(BLOCK, Verb::Create)
+    }
+}
 
 struct Stage<'a>(&'a KubernetesUpgrade, Step);
 
@@ -83,11 +99,8 @@ impl Planner for Stage<'_> {
         rollout::hold(machine).filter(|_| matches!(self.1, Step::Prepare | Step::Update(_)))
     }
 
-    fn terms(&self) -> Terms {
-        Terms {
-            kubernetes: Some(self.0.version.clone()),
-            ..Terms::default()
-        }
+    fn input(&self, _: &TalosOperation) -> Input {
+        Input::Kubernetes(self.0.version.clone())
     }
 
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {

@@ -1,8 +1,13 @@
-//! Plans the update of the objects from the bootstrap manifests.
+//! Declares and plans the update of the objects from the bootstrap manifests.
 
+use super::declaration::{Kind, Verb};
 use super::{Cluster, Planner, rollout};
-use crate::procedure::{Step, Terms};
-use ichor_crds::{ApplyManifests, MachineOperationStatus, TalosMachine};
+use crate::procedure::{Input, Step};
+use ichor_crds::{ApplyManifests, MachineOperationStatus, TalosMachine, TalosOperation};
+
+pub(super) fn kind() -> Kind<'static> {
+    Kind::direct("applyManifests", Verb::Create)
+}
 
 impl Planner for ApplyManifests {
     fn refusal(&self, cluster: &Cluster<'_>) -> Option<String> {
@@ -19,11 +24,8 @@ impl Planner for ApplyManifests {
         vec![Step::ApplyManifests]
     }
 
-    fn terms(&self) -> Terms {
-        Terms {
-            prune: self.prune.clone(),
-            ..Terms::default()
-        }
+    fn input(&self, _: &TalosOperation) -> Input {
+        Input::Prune(self.prune.clone())
     }
 
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {

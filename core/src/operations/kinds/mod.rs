@@ -1,27 +1,32 @@
-//! The planners. Each turns a request of one kind into batches of machines with steps, which the runner carries out.
+//! The kinds of operations. Each has one file with its declaration ([`Kind`]) and its planner, which turns a request into batches of machines with
+//! steps. [`Request`] lists them all.
 
 mod cilium;
+mod declaration;
 mod kubernetes_upgrade;
 mod manifests;
 mod node;
+mod plan;
 mod reboot;
 mod replace;
+mod request;
 mod restore;
 mod rollout;
+mod shutdown;
 mod talos_upgrade;
 
+pub use declaration::{Class, Holds, Kind, Scope, SnapshotTime, Verb};
+pub use node::NodeAction;
+pub use plan::{Batch, Procedure};
+pub use request::{Request, blocks, stage_titles};
+pub(super) use request::{next_stage, planner};
 pub(super) use rollout::hold;
 
 use crate::image::Upgrade;
-use crate::procedure::{Step, Terms};
-use crate::target::includes;
+use crate::procedure::{Input, Step, Terms};
 use ichor_crds::{
-    MachineOperationStatus, OperationKind, TalosCluster, TalosMachine, TalosOperationSpec,
+    MachineOperationStatus, TalosCluster, TalosMachine, TalosOperation, TalosOperationSpec,
 };
-use rollout::is_control_plane;
-
-/// Maximum number of machines in the status of an operation.
-const MACHINES_MAX: usize = 2048;
 
 /// A kind of operation, or one stage of a kind that has several.
 pub(super) trait Planner {
@@ -60,6 +65,11 @@ pub(super) trait Planner {
         Ok(None)
     }
 
+    /// Returns what its steps need from the request.
+    fn input(&self, _operation: &TalosOperation) -> Input {
+        Input::None
+    }
+
     /// Returns what the request allows.
     fn terms(&self) -> Terms {
         Terms::default()
@@ -69,56 +79,6 @@ pub(super) trait Planner {
     fn result(&self, machines: &[MachineOperationStatus], namespace: Option<&str>) -> String;
 }
 
-/// Returns the planners of a request's stages, in order; none if the runner does not carry out its kind.
-pub(super) fn stages(spec: &TalosOperationSpec) -> Vec<Box<dyn Planner + '_>> {
-    if let Some(block) = &spec.rolling_reboot {
-        vec![Box::new(block)]
-    } else if let Some(block) = &spec.talos_upgrade {
-        vec![Box::new(block)]
-    } else if let Some(block) = &spec.cilium_upgrade {
-        vec![Box::new(block)]
-    } else if let Some(block) = &spec.kubernetes_upgrade {
-        kubernetes_upgrade::stages(block)
-    } else if let Some(block) = &spec.replace_control_plane {
-        replace::stages(block)
-    } else if let Some(block) = &spec.etcd_restore {
-        restore::stages(block)
-    } else if let Some(block) = &spec.node {
-        vec![Box::new(node::OneMachine(spec.kind, block))]
-    } else if spec.kind == OperationKind::ApplyManifests {
-        vec![Box::new(spec.apply_manifests.clone().unwrap_or_default())]
-    } else {
-        Vec::new()
-    }
-}
-
-/// Returns the name and the title of each stage of a request, in order; none if it has no stages.
-pub fn stage_titles(spec: &TalosOperationSpec) -> Vec<(&'static str, String)> {
-    let all = stages(spec).into_iter();
-    all.filter_map(|it| Some((it.stage()?, it.title())))
-        .collect()
-}
-
-/// Returns the planner of a stage.
-pub(super) fn planner<'a>(
-    spec: &'a TalosOperationSpec,
-    stage: Option<&str>,
-) -> Option<Box<dyn Planner + 'a>> {
-    stages(spec).into_iter().find(|it| it.stage() == stage)
-}
-
-/// Returns the planner of the stage after this one, or that of the first.
-pub(super) fn next_stage<'a>(
-    spec: &'a TalosOperationSpec,
-    stage: Option<&str>,
-) -> Option<Box<dyn Planner + 'a>> {
-    let mut all = stages(spec).into_iter().filter(|it| it.stage().is_some());
-    if stage.is_some() {
-        all.find(|it| it.stage() == stage)?;
-    }
-    all.next()
-}
-
 /// What a planner knows about a cluster.
 pub(super) struct Cluster<'a> {
     object: &'a TalosCluster,
@@ -126,124 +86,6 @@ pub(super) struct Cluster<'a> {
     machines: Vec<&'a TalosMachine>,
     /// The Node on which Ichor runs, if it runs in this cluster.
     own_node: Option<&'a str>,
-}
-
-/// The plan of an operation, or of one of its stages.
-#[derive(Debug, Default)]
-pub struct Procedure<'a> {
-    /// The batches, in order.
-    pub batches: Vec<Batch<'a>>,
-    /// The machines that are skipped, and why.
-    pub held: Vec<(&'a TalosMachine, String)>,
-    /// What each machine of an upgrade must run afterwards.
-    pub upgrades: Vec<(&'a TalosMachine, Upgrade)>,
-    /// What the plan means for etcd, if the cluster has too few control planes to spare one.
-    pub etcd: Option<&'static str>,
-}
-
-/// Machines that are processed at the same time.
-#[derive(Debug)]
-pub struct Batch<'a> {
-    /// The machines.
-    pub machines: Vec<&'a TalosMachine>,
-    /// The steps of each.
-    pub steps: Vec<Step>,
-}
-
-impl<'a> Procedure<'a> {
-    /// Plans all stages of a request. `own_node` is the Node on which Ichor runs, if that is in the cluster. The error says why the request is
-    /// refused.
-    pub fn of(
-        spec: &TalosOperationSpec,
-        object: &'a TalosCluster,
-        machines: &'a [TalosMachine],
-        own_node: Option<&'a str>,
-    ) -> Result<Self, String> {
-        let mut all = Self::default();
-        for planner in stages(spec) {
-            let stage = Self::of_stage(&*planner, spec, object, machines, own_node)?;
-            all.batches.extend(stage.batches);
-            all.upgrades.extend(stage.upgrades);
-            all.etcd = all.etcd.or(stage.etcd);
-            let new: Vec<_> = stage
-                .held
-                .into_iter()
-                .filter(|it| !all.held.contains(it))
-                .collect();
-            all.held.extend(new);
-        }
-        Ok(all)
-    }
-
-    pub(super) fn of_stage(
-        planner: &dyn Planner,
-        spec: &TalosOperationSpec,
-        object: &'a TalosCluster,
-        machines: &'a [TalosMachine],
-        own_node: Option<&'a str>,
-    ) -> Result<Self, String> {
-        let mut machines: Vec<_> = machines.iter().filter(|it| is_member(spec, it)).collect();
-        let control_planes = machines.iter().filter(|it| is_control_plane(it)).count();
-        machines.retain(|it| includes(spec.target(), it));
-        if machines.is_empty() {
-            let namespace = object.metadata.namespace.as_deref().unwrap_or_default();
-            return Err(format!(
-                "no approved machine of the cluster matches; kubectl get talosmachines -n {namespace} --show-labels lists them"
-            ));
-        }
-        let mut cluster = Cluster {
-            object,
-            machines,
-            own_node,
-        };
-        planner.refusal(&cluster).map_or(Ok(()), Err)?;
-        let selected: Vec<_> = planner.batches(&cluster).into_iter().flatten().collect();
-        let number = selected.len();
-        if number > MACHINES_MAX {
-            return Err(format!(
-                "the operation selects {number} machines, but its status can hold only {MACHINES_MAX}. Split it with a role or a label selector"
-            ));
-        }
-        let held = selected
-            .into_iter()
-            .filter_map(|it| Some((it, planner.hold(it)?)))
-            .collect();
-        cluster.machines.retain(|it| planner.hold(it).is_none());
-        let (batches, steps) = (planner.batches(&cluster), planner.steps());
-        let mut upgrades = Vec::new();
-        for machine in batches.iter().flatten() {
-            upgrades.extend(planner.upgrade(object, machine)?.map(|it| (*machine, it)));
-        }
-        let stops_one = batches.iter().flatten().any(|it| is_control_plane(it));
-        let etcd =
-            without_spare(&steps, &planner.terms()).filter(|_| stops_one && control_planes <= 2);
-        let batch = |machines: Vec<&'a TalosMachine>| {
-            let applies = |step: &Step| machines.iter().any(|it| step.applies(it));
-            let steps = steps.iter().copied().filter(applies).collect();
-            Batch { machines, steps }
-        };
-        Ok(Self {
-            batches: batches.into_iter().map(batch).collect(),
-            held,
-            upgrades,
-            etcd,
-        })
-    }
-}
-
-/// Says what these steps mean for a control plane of a cluster that has only one or two.
-fn without_spare(steps: &[Step], terms: &Terms) -> Option<&'static str> {
-    if steps.contains(&Step::Reboot) {
-        Some(
-            "the cluster has fewer than three control planes, so etcd has no quorum, and the Kubernetes API is down, while one reboots",
-        )
-    } else if steps.contains(&Step::PowerOff) {
-        Some(
-            "the cluster has fewer than three control planes, so Ichor will refuse to switch one off. ichor cluster shutdown stops all machines",
-        )
-    } else {
-        (steps.contains(&Step::LeaveEtcd) && !terms.force && !terms.is_replaced).then_some("the cluster has fewer than three control planes, so Ichor removes a member of etcd only with --force")
-    }
 }
 
 /// Whether the machine is an approved machine of the operation's cluster. Only those are stopped or removed.
@@ -260,5 +102,7 @@ fn drained(step: Step, no_drain: Option<bool>) -> Vec<Step> {
     }
 }
 
+#[cfg(test)]
+mod declaration_tests;
 #[cfg(test)]
 mod tests;

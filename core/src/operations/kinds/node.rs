@@ -1,5 +1,6 @@
-//! Plans the operations on one machine: `reboot`, `powerOff`, `reset` and `remove`.
+//! Declares and plans the operations on one machine: `reboot`, `powerOff`, `reset` and `remove`.
 
+use super::declaration::{Kind, Scope, Verb};
 use super::{Cluster, Planner, drained};
 use crate::procedure::Step::{
     self, DeleteMachine, DeleteNode, Drain, LeaveEtcd, PowerOff, Reboot, Reset,
@@ -7,9 +8,38 @@ use crate::procedure::Step::{
 use crate::procedure::Terms;
 use crate::text::namespace_flag;
 use crate::vip;
-use ichor_crds::{MachineOperationStatus, NodeOperation, OperationKind, TalosMachine};
+use ichor_crds::{MachineOperationStatus, NodeOperation, TalosMachine};
 
-pub(super) struct OneMachine<'a>(pub OperationKind, pub &'a NodeOperation);
+pub(super) const BLOCK: &str = "node";
+
+/// What happens to the machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NodeAction {
+    /// It reboots.
+    Reboot,
+    /// It is switched off.
+    PowerOff,
+    /// It is wiped, and keeps its TalosMachine.
+    Reset,
+    /// It is wiped, and its TalosMachine is deleted.
+    Remove,
+}
+
+pub(super) fn kind(action: NodeAction, block: &NodeOperation) -> Kind<'_> {
+    let verb = match action {
+        NodeAction::Reboot | NodeAction::PowerOff => Verb::Create,
+        NodeAction::Reset => Verb::Wipe("reset machines"),
+        NodeAction::Remove => Verb::Wipe("remove machines"),
+    };
+    Kind {
+        scope: Scope::Node(block),
+        removes_machine: action == NodeAction::Remove,
+        cycles_power: block.power_cycle == Some(true),
+        ..Kind::direct(BLOCK, verb)
+    }
+}
+
+pub(super) struct OneMachine<'a>(pub NodeAction, pub &'a NodeOperation);
 
 impl Planner for OneMachine<'_> {
     fn refusal(&self, cluster: &Cluster<'_>) -> Option<String> {
@@ -32,11 +62,10 @@ impl Planner for OneMachine<'_> {
 
     fn steps(&self) -> Vec<Step> {
         match self.0 {
-            OperationKind::Reboot => drained(Reboot, self.1.no_drain),
-            OperationKind::PowerOff => drained(PowerOff, self.1.no_drain),
-            OperationKind::Reset => vec![Drain, LeaveEtcd, Reset, DeleteNode],
-            OperationKind::Remove => removal(self.terms().is_gone),
-            _ => Vec::new(),
+            NodeAction::Reboot => drained(Reboot, self.1.no_drain),
+            NodeAction::PowerOff => drained(PowerOff, self.1.no_drain),
+            NodeAction::Reset => vec![Drain, LeaveEtcd, Reset, DeleteNode],
+            NodeAction::Remove => removal(self.terms().is_gone),
         }
     }
 
@@ -52,14 +81,14 @@ impl Planner for OneMachine<'_> {
         let entry = machines.first().cloned().unwrap_or_default();
         let name = entry.hostname.as_ref().unwrap_or(&self.1.name);
         let result = match self.0 {
-            OperationKind::Reboot => format!("{name} has rebooted"),
-            OperationKind::PowerOff => format!("{name} is powered off"),
-            OperationKind::Reset => format!(
+            NodeAction::Reboot => format!("{name} has rebooted"),
+            NodeAction::PowerOff => format!("{name} is powered off"),
+            NodeAction::Reset => format!(
                 "{name} is wiped and in maintenance mode. To configure it again, approve its new certificate: ichor machine approve {}{}",
                 entry.name,
                 namespace_flag(namespace)
             ),
-            _ => removed(name, &entry, self.terms().is_gone),
+            NodeAction::Remove => removed(name, &entry, self.terms().is_gone),
         };
         let left = entry.message.map(|left| format!(". {left}"));
         format!("{result}{}", left.unwrap_or_default())

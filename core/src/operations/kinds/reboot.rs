@@ -1,8 +1,17 @@
-//! Plans the reboot of many machines.
+//! Declares and plans the reboot of many machines.
 
+use super::declaration::{Kind, Scope, Verb};
 use super::{Cluster, Planner, drained, rollout};
 use crate::procedure::Step;
 use ichor_crds::{MachineOperationStatus, RollingReboot, TalosMachine};
+
+pub(super) fn kind(block: &RollingReboot) -> Kind<'_> {
+    Kind {
+        scope: Scope::Cluster(block.target.as_ref()),
+        cycles_power: block.power_cycle == Some(true),
+        ..Kind::rollout("rollingReboot", Verb::Create)
+    }
+}
 
 impl Planner for &RollingReboot {
     fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {

@@ -1,12 +1,25 @@
-//! Plans the replacement of a control plane: the new one joins, then the old one leaves. One that is gone leaves first, because etcd admits no
+//! Declares and plans the replacement of a control plane: the new one joins, then the old one leaves. One that is gone leaves first, because etcd admits no
 //! member while another one is down.
 
+use super::declaration::{Class, Kind, Scope, Verb};
 use super::{Cluster, Planner, node};
-use crate::machines::{addresses, is_running};
+use crate::address::addresses;
+use crate::membership::is_running;
 use crate::procedure::{Step, Terms};
 use crate::text::namespace_flag;
 use crate::vip;
 use ichor_crds::{MachineOperationStatus, ReplaceControlPlane, TalosMachine};
+
+pub(super) const BLOCK: &str = "replaceControlPlane";
+
+pub(super) fn kind(block: &ReplaceControlPlane) -> Kind<'_> {
+    Kind {
+        passed_by: &[Class::Direct, Class::Restore],
+        scope: Scope::Replacement(block),
+        removes_machine: true,
+        ..Kind::direct(BLOCK, Verb::Wipe("replace control planes"))
+    }
+}
 
 struct Stage<'a> {
     block: &'a ReplaceControlPlane,

@@ -1,13 +1,14 @@
-//! Plans the restore of etcd: all control planes lose their data, one starts from the snapshot, and the others join it.
+//! Declares and plans the restore of etcd: all control planes lose their data, one starts from the snapshot, and the others join it.
 
+use super::declaration::{Class, Holds, Kind, Verb};
 use super::rollout::{self, is_control_plane};
 use super::{Cluster, Planner};
-use crate::machines::addresses;
+use crate::address::addresses;
 use crate::membership::{is_configured, is_in_maintenance};
-use crate::procedure::{Restore, Step};
+use crate::procedure::{Input, Restore, Step};
 use crate::text::host_of;
 use crate::vip;
-use ichor_crds::{AccessMode, EtcdRestore, MachineOperationStatus, TalosMachine};
+use ichor_crds::{AccessMode, EtcdRestore, MachineOperationStatus, TalosMachine, TalosOperation};
 
 /// Number of kubelets that are restarted at the same time.
 const KUBELETS: usize = 50;
@@ -25,6 +26,17 @@ const STAGES: [(&str, &[Restore]); 7] = [
     ("kubelets", &[Restore::RestartKubelet]),
     ("network", &[Restore::RestartNetwork]),
 ];
+
+pub(super) const BLOCK: &str = "etcdRestore";
+
+pub(super) fn kind() -> Kind<'static> {
+    Kind {
+        class: Class::Restore,
+        passed_by: &[Class::Direct],
+        holds: Holds::RestoredCluster,
+        ..Kind::direct(BLOCK, Verb::Wipe("restore etcd"))
+    }
+}
 
 struct Stage<'a>(&'a EtcdRestore, (&'static str, &'static [Restore]));
 
@@ -92,6 +104,10 @@ impl Planner for Stage<'_> {
 
     fn steps(&self) -> Vec<Step> {
         self.1.1.iter().copied().map(Step::Restore).collect()
+    }
+
+    fn input(&self, _: &TalosOperation) -> Input {
+        Input::Restore(Box::new(self.0.clone()))
     }
 
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {

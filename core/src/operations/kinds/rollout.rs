@@ -1,8 +1,8 @@
 //! What all rollouts share: their order, and their result.
 
 use super::Cluster;
-use crate::machines::node_of;
 use crate::manifests::source;
+use crate::membership::node_of;
 use crate::text::listed;
 use ichor_crds::{MachineOperationPhase, MachineOperationStatus, MachineRole, TalosMachine};
 

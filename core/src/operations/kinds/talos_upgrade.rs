@@ -1,10 +1,24 @@
-//! Plans the upgrade of Talos.
+//! Declares and plans the upgrade of Talos.
 
+use super::declaration::{Kind, Scope, SnapshotTime, Verb};
 use super::{Cluster, Planner, rollout};
 use crate::image::Upgrade;
 use crate::procedure::Step::{self, Drain, Install, PullImage, Reboot, Uncordon, Verify};
 use crate::skew::{Product, Running};
 use ichor_crds::{MachineOperationStatus, TalosCluster, TalosMachine, TalosUpgrade};
+
+pub(super) const BLOCK: &str = "talosUpgrade";
+
+pub(super) fn kind(block: &TalosUpgrade) -> Kind<'_> {
+    Kind {
+        snapshot: SnapshotTime::First,
+        scope: Scope::Cluster(block.target.as_ref()),
+        version: Some(&block.version),
+        skips_held: true,
+        cycles_power: block.power_cycle == Some(true),
+        ..Kind::rollout(BLOCK, Verb::Create)
+    }
+}
 
 impl Planner for &TalosUpgrade {
     /// A machine that is not known to run the version and the schematic is selected, and its first step finds out. One with a newer minor

@@ -1,5 +1,6 @@
 //! Tests the plans of all kinds.
 
+use super::plan::MACHINES_MAX;
 use super::*;
 use crate::operations::tests::{machine, snapshot};
 use ichor_crds::{Approval, RebootRecord};
@@ -121,7 +122,7 @@ fn every_kind_has_its_steps_in_order() {
         let spec =
             spec(json!({"kind": kind, "node": {"name": machine, "machine": machine, flag: true}}));
         let plan = Procedure::of(&spec, &CLUSTER, &machines, None).expect("a plan");
-        let names: Vec<&str> = plan.batches[0].steps.iter().map(|it| it.name()).collect();
+        let names: Vec<&str> = plan.batches[0].steps.iter().map(|it| it.id()).collect();
         assert_eq!(names.join(", "), want, "{kind} {machine}");
     }
 }
@@ -247,7 +248,7 @@ fn an_upgrade_leaves_machines_with_a_newer_minor_release_alone() {
 fn described(block: Value, cluster: &TalosCluster, machines: &[TalosMachine]) -> String {
     let batch = |it: &Batch| {
         let names: Vec<_> = it.machines.iter().map(|it| it.name_any()).collect();
-        format!("{} {}", it.steps[0].name(), names.join("+"))
+        format!("{} {}", it.steps[0].id(), names.join("+"))
     };
     let plan = Procedure::of(&spec(block), cluster, machines, Some("cp-1"));
     plan.map_or_else(

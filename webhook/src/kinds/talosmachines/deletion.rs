@@ -6,9 +6,9 @@ use crate::denial::FailedLookup;
 use crate::lookups::Lookups;
 use crate::ports::Selector;
 use crate::request::Change;
-use ichor_core::operation::is_over;
+use ichor_core::operations::{Kind, is_over};
 use ichor_core::text::namespace_flag;
-use ichor_crds::{ABANDON, OperationKind, TalosMachineSpec, TalosOperation};
+use ichor_crds::{ABANDON, TalosMachineSpec, TalosOperation};
 use tokio::try_join;
 
 /// Whether the machine can be deleted without further checks.
@@ -69,12 +69,5 @@ pub(super) fn deny_deletion(snapshot: &Snapshot) -> Option<String> {
 
 /// Whether the operation removes the machine `name`. A replacement removes only the old machine.
 fn takes_out(operation: &TalosOperation, name: &str) -> bool {
-    let spec = &operation.spec;
-    let node = spec.node.as_ref().and_then(|node| node.machine.as_deref());
-    let replaced = spec.replace_control_plane.as_ref();
-    match spec.kind {
-        OperationKind::Remove => node == Some(name),
-        OperationKind::ReplaceControlPlane => replaced.is_some_and(|block| block.machine == name),
-        _ => false,
-    }
+    Kind::of(&operation.spec).removed_machine() == Some(name)
 }

@@ -4,7 +4,7 @@ use super::{Facts, Snapshot, addresses, approves};
 use crate::field::FieldError;
 use crate::kinds::machinereclaims::{is_unfinished, of_board};
 use crate::ports::Selector;
-use ichor_core::operation::may_act_on;
+use ichor_core::operations::may_act_on;
 use kube::ResourceExt;
 
 /// Selects the reclaims of the machine's UUID and addresses, and the operations of its cluster.

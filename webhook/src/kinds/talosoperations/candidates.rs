@@ -7,6 +7,7 @@ use crate::lookups::{Found, Lookups};
 use crate::object_names::named;
 use crate::ports::{LookupError, Selector};
 use ichor_core::Parsed;
+use ichor_core::operations::Kind;
 use ichor_crds::{
     AccessMode, NodeAddress, SystemUuid, TalosMachine, TalosOperationSpec, is_object_name,
     node_name,
@@ -29,7 +30,8 @@ pub(super) async fn find(
     spec: &TalosOperationSpec,
     lookups: &Lookups<'_>,
 ) -> Result<Option<Candidates>, FailedLookup> {
-    let (Some(node), Some(cluster)) = (&spec.node, named(Some(&spec.cluster_ref))) else {
+    let (Some(node), Some(cluster)) = (Kind::of(spec).node(), named(Some(&spec.cluster_ref)))
+    else {
         return Ok(None);
     };
     let found = candidates(lookups, cluster, &node.name).await;

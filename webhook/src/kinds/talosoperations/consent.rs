@@ -2,7 +2,7 @@
 
 use super::Facts;
 use crate::field::FieldError;
-use ichor_crds::OperationKind;
+use ichor_core::operations::Request;
 
 /// Requires the name of the machine in `confirm`, as typed or resolved. A restore and `force` require the name of the
 /// cluster.
@@ -10,6 +10,7 @@ pub(super) fn confirmation(facts: &Facts) -> Vec<FieldError> {
     let Some(spec) = facts.created() else {
         return Vec::new();
     };
+    let request = Request::of(spec);
     let cluster = &spec.cluster_ref.name;
     let mut errors = Vec::new();
     let mut check =
@@ -20,8 +21,8 @@ pub(super) fn confirmation(facts: &Facts) -> Vec<FieldError> {
             }
             Some(_) => {}
         };
-    if let Some(node) = &spec.node
-        && matches!(spec.kind, OperationKind::Reset | OperationKind::Remove)
+    if let Some(node) = request.kind().node()
+        && request.kind().wipes()
     {
         let own = node.machine.as_deref().unwrap_or(&node.name);
         let why = format!(
@@ -40,7 +41,7 @@ pub(super) fn confirmation(facts: &Facts) -> Vec<FieldError> {
             check("spec.node.confirmClusterName", text, &[cluster], why);
         }
     }
-    if let Some(restore) = &spec.etcd_restore {
+    if let Some(restore) = request.restore() {
         let why = format!(
             "set it to the name of the cluster, {cluster:?}, to confirm that its etcd data is replaced"
         );
@@ -51,7 +52,7 @@ pub(super) fn confirmation(facts: &Facts) -> Vec<FieldError> {
             why,
         );
     }
-    if let Some(block) = &spec.replace_control_plane {
+    if let Some(block) = request.kind().replacement() {
         let why = format!(
             "set it to the name of the replaced machine, {:?}, to confirm the wipe",
             block.machine

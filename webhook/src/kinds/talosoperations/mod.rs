@@ -21,6 +21,7 @@ use crate::paths::{Paths, paths};
 use crate::ports::Selector;
 use crate::request::{AdmissionKind, DefaultValue, FieldRule, Rule, Warning};
 use candidates::Candidates;
+use ichor_core::operations::{Kind, Request, Verb};
 use ichor_crds::{
     MachineTarget, OperationKind, TalosEtcdBackup, TalosMachine, TalosOperation,
     TalosOperationSpec, is_object_name,
@@ -102,7 +103,7 @@ impl AdmissionKind for TalosOperation {
         let Some(spec) = facts.created() else {
             return Ok(Findings::default());
         };
-        let restore = spec.etcd_restore.as_ref();
+        let restore = Request::of(spec).restore();
         let identity = restore.and_then(|restore| restore.identity_secret_ref.as_ref());
         let (cluster, machines, candidates, operations, backup, identity) = try_join!(
             lookups.cluster(Some(&spec.cluster_ref)),
@@ -123,7 +124,7 @@ impl AdmissionKind for TalosOperation {
     }
 
     fn target(spec: &TalosOperationSpec) -> Option<&MachineTarget> {
-        spec.target()
+        Kind::of(spec).target()
     }
 
     fn cluster(findings: &Findings) -> Option<&ClusterLookup> {
@@ -159,14 +160,20 @@ impl AdmissionKind for TalosOperation {
             ("kind", kind_name(spec.kind)),
             ("paused", (spec.paused == Some(true)).to_string()),
         ];
-        if let Some(node) = &spec.node {
+        let request = Request::of(spec);
+        if let Some(node) = request.kind().node() {
             audit.push(("node", node.name.clone()));
             audit.push(("force", (node.force == Some(true)).to_string()));
             audit.push(("unreachable", (node.unreachable == Some(true)).to_string()));
             audit.extend(node.machine.clone().map(|machine| ("machine", machine)));
         }
-        audit.extend(target(spec).map(|version| ("version", version.to_owned())));
-        if let Some(restore) = &spec.etcd_restore {
+        audit.extend(
+            request
+                .kind()
+                .version
+                .map(|version| ("version", version.to_owned())),
+        );
+        if let Some(restore) = request.restore() {
             audit.push((
                 "snapshot",
                 format!("{}/{}", restore.backup_ref.name, restore.snapshot),
@@ -178,12 +185,13 @@ impl AdmissionKind for TalosOperation {
 
 /// Selects the machines of the cluster for an upgrade, or both control planes of a replacement.
 fn machines(spec: &TalosOperationSpec) -> Vec<Selector> {
-    if let Some(block) = &spec.replace_control_plane {
+    let kind = Kind::of(spec);
+    if let Some(block) = kind.replacement() {
         let names = [&block.machine, &block.replacement].map(|name| machine_name(name));
         let names = names.into_iter().filter(|name| is_object_name(name));
         return names.map(Selector::name).collect();
     }
-    if spec.talos_upgrade.is_some() || spec.kubernetes_upgrade.is_some() {
+    if kind.skips_held {
         return of_cluster(spec);
     }
     Vec::new()
@@ -196,25 +204,17 @@ fn of_cluster(spec: &TalosOperationSpec) -> Vec<Selector> {
     selector.into_iter().collect()
 }
 
-/// `reset`, `remove` and `etcdRestore` require verb `wipe` on `talosmachines` [dedicated-verbs]. So does
-/// `replaceControlPlane`, which wipes the old machine, and an upgrade with its own installer, which can read and overwrite every disk.
+/// Returns the permission that a kind needs beside `create` [dedicated-verbs].
 fn permission(spec: &TalosOperationSpec) -> Option<Permission> {
-    let node = spec.node.as_ref().and_then(|node| node.machine.as_deref());
-    let replaced = spec
-        .replace_control_plane
-        .as_ref()
-        .map(|block| block.machine.as_str());
-    let (action, name) = match spec.kind {
-        OperationKind::Reset => ("reset machines", node),
-        OperationKind::Remove => ("remove machines", node),
-        OperationKind::ReplaceControlPlane => ("replace control planes", replaced),
-        OperationKind::EtcdRestore => ("restore etcd", None),
-        _ => return None,
+    let kind = Kind::of(spec);
+    let action = match kind.verb {
+        Verb::Create => return None,
+        Verb::Wipe(action) => action,
     };
     Some(Permission {
         verb: "wipe",
         resource: TalosMachine::RESOURCE,
-        name: name.map(machine_name).unwrap_or_default(),
+        name: kind.machine().map(machine_name).unwrap_or_default(),
         action,
         role: "ichor-admin",
     })
@@ -223,21 +223,4 @@ fn permission(spec: &TalosOperationSpec) -> Option<Permission> {
 /// The name of the kind in the API.
 fn kind_name(kind: OperationKind) -> String {
     common::written(&kind)
-}
-
-/// The target version of an upgrade.
-fn target(spec: &TalosOperationSpec) -> Option<&str> {
-    let talos = spec
-        .talos_upgrade
-        .as_ref()
-        .map(|block| block.version.as_str());
-    let kubernetes = spec
-        .kubernetes_upgrade
-        .as_ref()
-        .map(|block| block.version.as_str());
-    let cilium = spec
-        .cilium_upgrade
-        .as_ref()
-        .map(|block| block.version.as_str());
-    talos.or(kubernetes).or(cilium)
 }

@@ -4,6 +4,7 @@ use super::candidates::NAMED;
 use super::{Facts, Snapshot};
 use crate::field::FieldError;
 use ichor_core::Parsed;
+use ichor_core::operations::Kind;
 use ichor_crds::TalosMachine;
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use std::sync::Arc;
 /// [reapply-changes-nothing].
 pub(super) fn kept(facts: &Facts) -> Option<String> {
     let (spec, old) = facts.change_of_spec()?;
-    let (node, was) = (spec.node.as_ref()?, old.node.as_ref()?);
+    let (node, was) = (Kind::of(spec).node()?, Kind::of(old).node()?);
     let left_out = node.machine.is_none() && node.name == was.name;
     was.machine.clone().filter(|_| left_out)
 }
@@ -20,7 +21,7 @@ pub(super) fn resolves_to_one_machine(snapshot: &Snapshot) -> Vec<FieldError> {
     let Some(spec) = snapshot.facts.created() else {
         return Vec::new();
     };
-    let (Some(node), Some(found)) = (&spec.node, &snapshot.findings.candidates) else {
+    let (Some(node), Some(found)) = (Kind::of(spec).node(), &snapshot.findings.candidates) else {
         return Vec::new();
     };
     let (name, cluster) = (&node.name, &spec.cluster_ref.name);

@@ -7,6 +7,7 @@ use crate::field::FieldError;
 use crate::lookups::Lookups;
 use crate::object_names::{machine_name, named};
 use ichor_core::Parsed;
+use ichor_core::operations::{Kind, Request};
 use ichor_crds::{
     AGE_IDENTITY_KEY, MachineRole, TalosEtcdBackup, TalosMachine, TalosOperationSpec,
 };
@@ -17,7 +18,7 @@ pub(super) fn control_planes(snapshot: &Snapshot) -> Vec<FieldError> {
     let Some(spec) = snapshot.facts.created() else {
         return Vec::new();
     };
-    let Some(block) = &spec.replace_control_plane else {
+    let Some(block) = Kind::of(spec).replacement() else {
         return Vec::new();
     };
     let cluster = &spec.cluster_ref.name;
@@ -78,7 +79,7 @@ pub(super) async fn look_up_backup(
 }
 
 fn backup_name(spec: &TalosOperationSpec) -> Option<&str> {
-    named(Some(&spec.etcd_restore.as_ref()?.backup_ref))
+    named(Some(&Request::of(spec).restore()?.backup_ref))
 }
 
 /// Requires that the Secret with the identity exists and that the caller may `get` it (confused deputy).

@@ -3,13 +3,13 @@
 use super::{Facts, kind_name};
 use crate::field::FieldError;
 use crate::object_names::validate_reference;
-use ichor_crds::OperationKind;
+use ichor_core::operations::{Request, blocks};
 
 pub(super) fn reference_names(facts: &Facts) -> Vec<FieldError> {
     let Some(spec) = facts.spec() else {
         return Vec::new();
     };
-    let restore = spec.etcd_restore.as_ref();
+    let restore = Request::of(spec).restore();
     let backup = restore.map(|restore| &restore.backup_ref);
     let identity = restore.and_then(|restore| restore.identity_secret_ref.as_ref());
     let names = [
@@ -25,60 +25,21 @@ pub(super) fn block_of_the_kind(facts: &Facts) -> Vec<FieldError> {
     let Some(spec) = facts.spec() else {
         return Vec::new();
     };
-    let kind = spec.kind;
-    let rolls =
-        kind == OperationKind::Reboot && spec.node.is_none() && spec.rolling_reboot.is_some();
-    let blocks = [
-        (
-            "spec.talosUpgrade",
-            kind == OperationKind::TalosUpgrade,
-            spec.talos_upgrade.is_some(),
-        ),
-        (
-            "spec.kubernetesUpgrade",
-            kind == OperationKind::KubernetesUpgrade,
-            spec.kubernetes_upgrade.is_some(),
-        ),
-        (
-            "spec.ciliumUpgrade",
-            kind == OperationKind::CiliumUpgrade,
-            spec.cilium_upgrade.is_some(),
-        ),
-        (
-            "spec.etcdRestore",
-            kind == OperationKind::EtcdRestore,
-            spec.etcd_restore.is_some(),
-        ),
-        (
-            "spec.replaceControlPlane",
-            kind == OperationKind::ReplaceControlPlane,
-            spec.replace_control_plane.is_some(),
-        ),
-        (
-            "spec.applyManifests",
-            kind == OperationKind::ApplyManifests && spec.apply_manifests.is_some(),
-            spec.apply_manifests.is_some(),
-        ),
-        ("spec.rollingReboot", rolls, spec.rolling_reboot.is_some()),
-        (
-            "spec.node",
-            kind.is_of_one_machine() && !rolls,
-            spec.node.is_some(),
-        ),
-    ];
-    let kind = kind_name(kind);
-    let errors = blocks
-        .into_iter()
-        .filter_map(|(path, needed, there)| match (needed, there) {
-            (true, false) => Some(FieldError::required(
-                path,
-                format!("required for kind {kind}"),
-            )),
-            (false, true) => Some(FieldError::forbidden(
-                path,
+    let (request, kind) = (Request::of(spec), kind_name(spec.kind));
+    let mut errors = Vec::new();
+    if let Request::Incomplete(block) = request {
+        errors.push(FieldError::required(
+            format!("spec.{block}"),
+            format!("required for kind {kind}"),
+        ));
+    }
+    for block in blocks(spec).keys() {
+        if request.kind().block != Some(block) {
+            errors.push(FieldError::forbidden(
+                format!("spec.{block}"),
                 format!("may not be set for kind {kind}; remove it"),
-            )),
-            _ => None,
-        });
-    errors.collect()
+            ));
+        }
+    }
+    errors
 }

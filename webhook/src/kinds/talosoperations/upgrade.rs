@@ -6,6 +6,7 @@ use crate::field::FieldError;
 use crate::installer_image::unpublished_image_warning;
 use crate::lookups::ClusterLookup;
 use crate::versions::{Minor, NEWEST_TALOS, OLDEST_TALOS, running};
+use ichor_core::operations::Request;
 use ichor_core::skew::{self, Product};
 use ichor_core::target::includes;
 use ichor_crds::{CniProvider, TalosCluster, TalosOperationSpec};
@@ -15,7 +16,7 @@ pub(super) fn talos(snapshot: &Snapshot) -> Vec<FieldError> {
     let Some((spec, cluster)) = created(snapshot) else {
         return Vec::new();
     };
-    let Some(block) = &spec.talos_upgrade else {
+    let Request::TalosUpgrade(block) = Request::of(spec) else {
         return Vec::new();
     };
     let version = &block.version;
@@ -31,7 +32,7 @@ pub(super) fn talos(snapshot: &Snapshot) -> Vec<FieldError> {
     let machines = &snapshot.findings.machines;
     let mut selected: Vec<_> = machines
         .iter()
-        .filter(|it| includes(spec.target(), it))
+        .filter(|it| includes(block.target.as_ref(), it))
         .collect();
     // The plan says that nothing matches.
     if selected.is_empty() {
@@ -45,7 +46,9 @@ pub(super) fn talos(snapshot: &Snapshot) -> Vec<FieldError> {
 /// Warns about an unpublished installer image, of the operation or of the cluster.
 pub(super) fn installer(snapshot: &Snapshot) -> Option<String> {
     let (spec, cluster) = created(snapshot)?;
-    let block = spec.talos_upgrade.as_ref()?;
+    let Request::TalosUpgrade(block) = Request::of(spec) else {
+        return None;
+    };
     let (path, image) = if let Some(image) = &block.image {
         ("spec.talosUpgrade.image", image)
     } else {
@@ -60,7 +63,7 @@ pub(super) fn kubernetes(snapshot: &Snapshot) -> Vec<FieldError> {
     let Some((spec, cluster)) = created(snapshot) else {
         return Vec::new();
     };
-    let Some(block) = &spec.kubernetes_upgrade else {
+    let Request::KubernetesUpgrade(block) = Request::of(spec) else {
         return Vec::new();
     };
     let version = &block.version;
@@ -86,7 +89,7 @@ pub(super) fn cilium(snapshot: &Snapshot) -> Vec<FieldError> {
     let Some((spec, cluster)) = created(snapshot) else {
         return Vec::new();
     };
-    let Some(block) = &spec.cilium_upgrade else {
+    let Request::CiliumUpgrade(block) = Request::of(spec) else {
         return Vec::new();
     };
     let version = &block.version;

@@ -2,12 +2,12 @@
 
 use super::{Snapshot, kind_name};
 use crate::common::short;
-use ichor_core::operation::{is_over, lets_pass};
-use ichor_crds::{MachineRole, OperationKind, OperationPhase, RETRY, TalosOperation, YES};
+use ichor_core::operations::{Kind, NodeAction, Request, is_over, lets_pass};
+use ichor_crds::{MachineRole, OperationPhase, RETRY, TalosOperation, YES};
 
 /// Warns about the risks of removing a machine that is not wiped.
 pub(super) fn unreachable(snapshot: &Snapshot) -> Option<String> {
-    let node = snapshot.facts.created()?.node.as_ref()?;
+    let node = Kind::of(snapshot.facts.created()?).node()?;
     (node.unreachable == Some(true)).then(|| {
         "spec.node.unreachable: power the machine off first, because Kubernetes starts its Pods elsewhere. It is not wiped: its disk still contains the keys of the cluster".to_owned()
     })
@@ -17,13 +17,16 @@ pub(super) fn unreachable(snapshot: &Snapshot) -> Option<String> {
 pub(super) fn quorum(snapshot: &Snapshot) -> Option<String> {
     let spec = snapshot.facts.created()?;
     let cluster = snapshot.findings.cluster.as_ref()?.found()?;
-    let role = if spec.rolling_reboot.is_some() || spec.talos_upgrade.is_some() {
-        spec.target().and_then(|it| it.role)
-    } else if spec.kind == OperationKind::Reboot {
-        let candidates = snapshot.findings.candidates.as_ref()?;
-        candidates.machines.first()?.spec.role
-    } else {
-        return None;
+    let request = Request::of(spec);
+    let role = match request {
+        Request::RollingReboot(_) | Request::TalosUpgrade(_) => {
+            request.kind().target().and_then(|it| it.role)
+        }
+        Request::Node(NodeAction::Reboot, _) => {
+            let candidates = snapshot.findings.candidates.as_ref()?;
+            candidates.machines.first()?.spec.role
+        }
+        _ => return None,
     };
     let has_two = cluster.status.as_ref()?.control_planes == Some(2);
     (has_two && role != Some(MachineRole::Worker)).then(|| "the cluster has two control planes, so etcd has no quorum and the Kubernetes API is down while one of them reboots".to_owned())
@@ -36,7 +39,7 @@ pub(super) fn waits(snapshot: &Snapshot) -> Option<String> {
     let others = snapshot.findings.operations.iter();
     let mut others = others.filter(|other| {
         let conflicts =
-            spec.kind != OperationKind::Shutdown || other.spec.kind == OperationKind::Shutdown;
+            Request::of(spec) != Request::Shutdown || Request::of(&other.spec) == Request::Shutdown;
         conflicts && !is_over(other) && !lets_pass(other, spec)
     });
     let other = others.next()?;
@@ -50,7 +53,7 @@ pub(super) fn waits(snapshot: &Snapshot) -> Option<String> {
 /// Warns if the snapshot is not listed, or belongs to another cluster.
 pub(super) fn snapshot(snapshot: &Snapshot) -> Option<String> {
     let spec = snapshot.facts.spec()?;
-    let restore = spec.etcd_restore.as_ref()?;
+    let restore = Request::of(spec).restore()?;
     let backup = snapshot.findings.backup.as_ref()?;
     if backup.spec.cluster_ref != spec.cluster_ref {
         let other = short(&backup.spec.cluster_ref.name);

@@ -1,5 +1,6 @@
-//! Determines whether an operation is in progress on a machine [one-actor-per-machine].
+//! Determines what waits for an operation: its machines [one-actor-per-machine], the configurations of its cluster, and other operations.
 
+use super::kinds::{Class, Holds, Kind, Scope};
 use crate::Parsed;
 use crate::procedure::{Restore, Step};
 use ichor_crds::{
@@ -9,53 +10,38 @@ use ichor_crds::{
 /// Whether the operation may affect the machine `name` of its cluster. If it cannot be read completely, it may affect any machine, unless it
 /// is known to be finished or for another one [isolate-undecodable-objects].
 pub fn may_act_on(operation: &Parsed<TalosOperation>, name: &str) -> bool {
-    let spec = &operation.spec;
-    let is_for_one = spec
-        .node
-        .as_ref()
-        .is_some_and(|node| node.machine.is_some())
-        || spec.replace_control_plane.is_some();
+    let is_for_one = Kind::of(&operation.spec).machine().is_some();
     acts_on(operation, name) || (!operation.is_complete() && !is_for_one && !is_over(operation))
 }
 
 /// Whether an unfinished operation is for the machine `name`, or in progress on it.
 fn acts_on(operation: &TalosOperation, name: &str) -> bool {
-    let status = operation.status.as_ref();
+    let (kind, status) = (Kind::of(&operation.spec), operation.status.as_ref());
     // A rollout or a restore that has failed lets a person repair its machine, also by a new installation.
     let has_failed = status.is_some_and(|it| it.failure_reason.is_some());
-    if is_over(operation)
-        || (has_failed && (operation.spec.is_rollout() || operation.spec.etcd_restore.is_some()))
-    {
+    if is_over(operation) || (has_failed && kind.has_batches()) {
         return false;
     }
-    let spec = &operation.spec;
-    let node = spec.node.as_ref().and_then(|node| node.machine.as_deref());
-    let replaced = spec
-        .replace_control_plane
-        .as_ref()
-        .map(|block| block.machine.as_str());
-    if replaced.is_some() {
+    let mut entries = status.into_iter().flat_map(|it| &it.machines);
+    let entry = entries.find(|it| it.name == name);
+    let is_named = kind.machine() == Some(name);
+    match kind.scope {
         // The new machine needs its configuration, and the old one may need a repair until it leaves.
-        let has_begun = status
-            .iter()
-            .flat_map(|it| &it.machines)
-            .any(|it| it.name == name);
-        return replaced == Some(name) && (has_begun || !has_failed);
+        Scope::Replacement(_) => is_named && (entry.is_some() || !has_failed),
+        Scope::Node(_) | Scope::Cluster(_) => {
+            is_named || entry.is_some_and(|it| it.phase == MachineOperationPhase::InProgress)
+        }
     }
-    let mut machines = status.into_iter().flat_map(|status| &status.machines);
-    node == Some(name)
-        || machines.any(|one| one.name == name && one.phase == MachineOperationPhase::InProgress)
 }
 
-/// Whether no machine of the operation's cluster may get a configuration. A change would restart components beside those that are upgraded, and
-/// a new machine would join with the old version.
+/// Whether no machine of the operation's cluster may get a configuration.
 pub fn holds_configurations(operation: &TalosOperation) -> bool {
-    let is_working = operation
-        .status
-        .as_ref()
-        .is_some_and(|it| it.phase == OperationPhase::InProgress);
-    (operation.spec.kubernetes_upgrade.is_some() && is_working && !is_copied(operation))
-        || (is_restoring(operation) && awaits_endpoint(operation).is_none())
+    let phase = operation.status.as_ref().map(|it| it.phase);
+    match Kind::of(&operation.spec).holds {
+        Holds::OwnMachines => false,
+        Holds::Cluster => phase == Some(OperationPhase::InProgress) && !is_copied(operation),
+        Holds::RestoredCluster => is_restoring(operation) && awaits_endpoint(operation).is_none(),
+    }
 }
 
 /// Returns the machine on which a restore has started etcd, while it waits for the endpoint. Only a change of this machine can repair a VIP
@@ -65,7 +51,7 @@ pub fn awaits_endpoint(operation: &TalosOperation) -> Option<&str> {
         .status
         .as_ref()
         .filter(|_| is_restoring(operation))?;
-    let step = Step::Restore(Restore::Mark).name();
+    let step = Step::Restore(Restore::Mark).id();
     let mut entries = status.machines.iter();
     let entry = entries.find(|it| it.step.as_deref() == Some(step))?;
     Some(&entry.name)
@@ -78,7 +64,7 @@ pub fn is_restoring(operation: &TalosOperation) -> bool {
         .as_ref()
         .filter(|it| it.failure_reason.is_none());
     let stage = status.and_then(|it| it.stage.as_deref());
-    operation.spec.etcd_restore.is_some()
+    Kind::of(&operation.spec).class == Class::Restore
         && stage.is_some_and(|it| it != "check")
         && !is_over(operation)
 }
@@ -88,20 +74,16 @@ pub fn is_over(operation: &TalosOperation) -> bool {
     is_completed(operation) || is_copied(operation)
 }
 
-/// Whether a new operation does not wait for `other`, because that has failed or waits. A rollout, a replacement or a restore never blocks its own
-/// repair, and nothing that is paused blocks a restore.
+/// Whether a new operation does not wait for `other`, because that has failed or waits.
 pub fn lets_pass(other: &TalosOperation, new: &TalosOperationSpec) -> bool {
     let is_paused = other
         .status
         .as_ref()
         .is_some_and(|it| it.phase == OperationPhase::Paused);
-    let is_restore = other.spec.etcd_restore.is_some();
-    let may_pass = if new.etcd_restore.is_some() {
-        !is_restore && other.spec.kind != ichor_crds::OperationKind::Shutdown
-    } else {
-        other.spec.is_rollout() || other.spec.replace_control_plane.is_some() || is_restore
-    };
-    may_pass && is_paused && !new.is_rollout()
+    is_paused
+        && Kind::of(&other.spec)
+            .passed_by
+            .contains(&Kind::of(new).class)
 }
 
 fn is_completed(operation: &TalosOperation) -> bool {
@@ -111,15 +93,14 @@ fn is_completed(operation: &TalosOperation) -> bool {
 
 /// Returns the names of the machines that the operation acts on, as far as they are known.
 pub fn machines_of(operation: &TalosOperation) -> Vec<String> {
-    let (spec, status) = (&operation.spec, operation.status.as_ref());
-    let node = spec.node.as_ref().and_then(|node| node.machine.clone());
-    let listed = status.into_iter().flat_map(|status| &status.machines);
-    let listed = listed.map(|machine| machine.name.clone());
-    let new = spec
-        .replace_control_plane
-        .as_ref()
-        .map(|it| it.replacement.clone());
-    node.into_iter().chain(new).chain(listed).collect()
+    let named = match Kind::of(&operation.spec).scope {
+        Scope::Node(node) => node.machine.as_ref(),
+        Scope::Replacement(block) => Some(&block.replacement),
+        Scope::Cluster(_) => None,
+    };
+    let entries = operation.status.iter().flat_map(|it| &it.machines);
+    let listed = entries.map(|it| &it.name);
+    named.into_iter().chain(listed).cloned().collect()
 }
 
 #[cfg(test)]

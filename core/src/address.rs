@@ -1,0 +1,38 @@
+//! The addresses of a machine, as its spec and its status name them.
+
+use ichor_crds::{NodeAddress, TalosMachine, TalosMachineStatus};
+
+/// Returns the addresses of a machine: its endpoint, those of its link, and the one where it was found.
+pub fn addresses(machine: &TalosMachine) -> impl Iterator<Item = NodeAddress> {
+    declared(machine).chain(found_at(machine))
+}
+
+/// Returns the addresses in its spec.
+pub(crate) fn declared(machine: &TalosMachine) -> impl Iterator<Item = NodeAddress> {
+    let spec = &machine.spec;
+    let link = spec.network.iter().flat_map(|network| &network.addresses);
+    let all = spec.endpoint.iter().chain(link);
+    all.filter_map(|text| text.split('/').next()?.parse().ok())
+}
+
+/// Returns the address that Ichor dials.
+pub(crate) fn found_at(machine: &TalosMachine) -> Option<NodeAddress> {
+    machine.dial_endpoint()?.parse().ok()
+}
+
+/// Whether an address is the `spec.endpoint` of a machine.
+pub fn is_spec_endpoint(machine: &TalosMachine, address: NodeAddress) -> bool {
+    let endpoint = machine.spec.endpoint.as_deref();
+    endpoint.and_then(|text| text.parse::<NodeAddress>().ok()) == Some(address)
+}
+
+/// Records where a machine was found. A machine that has returned to its `spec.endpoint` needs no observed address.
+pub(crate) fn record_address(
+    status: &mut TalosMachineStatus,
+    machine: &TalosMachine,
+    address: NodeAddress,
+) {
+    let is_away = !is_spec_endpoint(machine, address);
+    status.observed_endpoint = is_away.then(|| address.to_string());
+    status.observed_endpoint_for = machine.spec.endpoint.clone().filter(|_| is_away);
+}

@@ -1,0 +1,131 @@
+//! Asks the planners of a request for its batches. `--dry-run` prints the same plan that the controller follows.
+
+use super::request::Request;
+use super::rollout::is_control_plane;
+use super::{Cluster, Planner, is_member};
+use crate::image::Upgrade;
+use crate::procedure::{Step, Terms};
+use crate::target::includes;
+use ichor_crds::{TalosCluster, TalosMachine, TalosOperationSpec};
+
+/// Maximum number of machines in the status of an operation.
+pub(super) const MACHINES_MAX: usize = 2048;
+
+/// The plan of an operation, or of one of its stages.
+#[derive(Debug, Default)]
+pub struct Procedure<'a> {
+    /// The batches, in order.
+    pub batches: Vec<Batch<'a>>,
+    /// The machines that are skipped, and why.
+    pub held: Vec<(&'a TalosMachine, String)>,
+    /// What each machine of an upgrade must run afterwards.
+    pub upgrades: Vec<(&'a TalosMachine, Upgrade)>,
+    /// What the plan means for etcd, if the cluster has too few control planes to spare one.
+    pub etcd: Option<&'static str>,
+}
+
+/// Machines that are processed at the same time.
+#[derive(Debug)]
+pub struct Batch<'a> {
+    /// The machines.
+    pub machines: Vec<&'a TalosMachine>,
+    /// The steps of each.
+    pub steps: Vec<Step>,
+}
+
+impl<'a> Procedure<'a> {
+    /// Plans all stages of a request. `own_node` is the Node on which Ichor runs, if that is in the cluster. The error says why the request is
+    /// refused.
+    pub fn of(
+        spec: &TalosOperationSpec,
+        object: &'a TalosCluster,
+        machines: &'a [TalosMachine],
+        own_node: Option<&'a str>,
+    ) -> Result<Self, String> {
+        let mut all = Self::default();
+        for planner in Request::of(spec).stages() {
+            let stage = Self::of_stage(&*planner, spec, object, machines, own_node)?;
+            all.batches.extend(stage.batches);
+            all.upgrades.extend(stage.upgrades);
+            all.etcd = all.etcd.or(stage.etcd);
+            let new: Vec<_> = stage
+                .held
+                .into_iter()
+                .filter(|it| !all.held.contains(it))
+                .collect();
+            all.held.extend(new);
+        }
+        Ok(all)
+    }
+
+    pub(in crate::operations) fn of_stage(
+        planner: &dyn Planner,
+        spec: &TalosOperationSpec,
+        object: &'a TalosCluster,
+        machines: &'a [TalosMachine],
+        own_node: Option<&'a str>,
+    ) -> Result<Self, String> {
+        let mut machines: Vec<_> = machines.iter().filter(|it| is_member(spec, it)).collect();
+        let control_planes = machines.iter().filter(|it| is_control_plane(it)).count();
+        let target = Request::of(spec).kind().target();
+        machines.retain(|it| includes(target, it));
+        if machines.is_empty() {
+            let namespace = object.metadata.namespace.as_deref().unwrap_or_default();
+            return Err(format!(
+                "no approved machine of the cluster matches; kubectl get talosmachines -n {namespace} --show-labels lists them"
+            ));
+        }
+        let mut cluster = Cluster {
+            object,
+            machines,
+            own_node,
+        };
+        planner.refusal(&cluster).map_or(Ok(()), Err)?;
+        let selected: Vec<_> = planner.batches(&cluster).into_iter().flatten().collect();
+        let number = selected.len();
+        if number > MACHINES_MAX {
+            return Err(format!(
+                "the operation selects {number} machines, but its status can hold only {MACHINES_MAX}. Split it with a role or a label selector"
+            ));
+        }
+        let held = selected
+            .into_iter()
+            .filter_map(|it| Some((it, planner.hold(it)?)))
+            .collect();
+        cluster.machines.retain(|it| planner.hold(it).is_none());
+        let (batches, steps) = (planner.batches(&cluster), planner.steps());
+        let mut upgrades = Vec::new();
+        for machine in batches.iter().flatten() {
+            upgrades.extend(planner.upgrade(object, machine)?.map(|it| (*machine, it)));
+        }
+        let stops_one = batches.iter().flatten().any(|it| is_control_plane(it));
+        let etcd =
+            without_spare(&steps, &planner.terms()).filter(|_| stops_one && control_planes <= 2);
+        let batch = |machines: Vec<&'a TalosMachine>| {
+            let applies = |step: &Step| machines.iter().any(|it| step.applies(it));
+            let steps = steps.iter().copied().filter(applies).collect();
+            Batch { machines, steps }
+        };
+        Ok(Self {
+            batches: batches.into_iter().map(batch).collect(),
+            held,
+            upgrades,
+            etcd,
+        })
+    }
+}
+
+/// Says what these steps mean for a control plane of a cluster that has only one or two.
+fn without_spare(steps: &[Step], terms: &Terms) -> Option<&'static str> {
+    if steps.contains(&Step::Reboot) {
+        Some(
+            "the cluster has fewer than three control planes, so etcd has no quorum, and the Kubernetes API is down, while one reboots",
+        )
+    } else if steps.contains(&Step::PowerOff) {
+        Some(
+            "the cluster has fewer than three control planes, so Ichor will refuse to switch one off. ichor cluster shutdown stops all machines",
+        )
+    } else {
+        (steps.contains(&Step::LeaveEtcd) && !terms.force && !terms.is_replaced).then_some("the cluster has fewer than three control planes, so Ichor removes a member of etcd only with --force")
+    }
+}

@@ -1,0 +1,181 @@
+//! Parses the spec of a TalosOperation. Nothing else reads its blocks, so the compiler finds each place that a new kind needs.
+
+use super::declaration::{Kind, Verb};
+use super::node::NodeAction;
+use super::{
+    Planner, cilium, kubernetes_upgrade, manifests, node, reboot, replace, restore, shutdown,
+    talos_upgrade,
+};
+use ichor_crds::{
+    ApplyManifests, CiliumUpgrade, EtcdRestore, KubernetesUpgrade, NodeOperation, OperationKind,
+    ReplaceControlPlane, RollingReboot, TalosOperationSpec, TalosUpgrade,
+};
+
+/// What an operation asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Request<'a> {
+    /// Reboot, power off, reset or remove one machine.
+    Node(NodeAction, &'a NodeOperation),
+    /// Reboot many machines.
+    RollingReboot(&'a RollingReboot),
+    /// Upgrade Talos.
+    TalosUpgrade(&'a TalosUpgrade),
+    /// Upgrade Kubernetes.
+    KubernetesUpgrade(&'a KubernetesUpgrade),
+    /// Install, take over or upgrade Cilium.
+    CiliumUpgrade(&'a CiliumUpgrade),
+    /// Update the objects of the bootstrap manifests. Its block is optional.
+    ApplyManifests(Option<&'a ApplyManifests>),
+    /// Replace a control plane.
+    ReplaceControlPlane(&'a ReplaceControlPlane),
+    /// Restore etcd.
+    EtcdRestore(&'a EtcdRestore),
+    /// Shut the cluster down.
+    Shutdown,
+    /// Nothing, because this block is missing, or cannot be decoded. Admission refuses it, and it has no steps.
+    Incomplete(&'static str),
+}
+
+impl<'a> Request<'a> {
+    /// Parses a spec.
+    pub fn of(spec: &'a TalosOperationSpec) -> Self {
+        let one_machine =
+            |action| required(node::BLOCK, spec.node.as_ref(), |it| Self::Node(action, it));
+        match spec.kind {
+            OperationKind::Reboot => match (&spec.rolling_reboot, &spec.node) {
+                (Some(block), None) => Self::RollingReboot(block),
+                _ => one_machine(NodeAction::Reboot),
+            },
+            OperationKind::PowerOff => one_machine(NodeAction::PowerOff),
+            OperationKind::Reset => one_machine(NodeAction::Reset),
+            OperationKind::Remove => one_machine(NodeAction::Remove),
+            OperationKind::TalosUpgrade => required(
+                talos_upgrade::BLOCK,
+                spec.talos_upgrade.as_ref(),
+                Self::TalosUpgrade,
+            ),
+            OperationKind::KubernetesUpgrade => required(
+                kubernetes_upgrade::BLOCK,
+                spec.kubernetes_upgrade.as_ref(),
+                Self::KubernetesUpgrade,
+            ),
+            OperationKind::CiliumUpgrade => required(
+                cilium::BLOCK,
+                spec.cilium_upgrade.as_ref(),
+                Self::CiliumUpgrade,
+            ),
+            OperationKind::ApplyManifests => Self::ApplyManifests(spec.apply_manifests.as_ref()),
+            OperationKind::ReplaceControlPlane => required(
+                replace::BLOCK,
+                spec.replace_control_plane.as_ref(),
+                Self::ReplaceControlPlane,
+            ),
+            OperationKind::EtcdRestore => required(
+                restore::BLOCK,
+                spec.etcd_restore.as_ref(),
+                Self::EtcdRestore,
+            ),
+            OperationKind::Shutdown => Self::Shutdown,
+        }
+    }
+
+    /// Returns what its kind declares.
+    pub fn kind(self) -> Kind<'a> {
+        match self {
+            Self::Node(action, block) => node::kind(action, block),
+            Self::RollingReboot(block) => reboot::kind(block),
+            Self::TalosUpgrade(block) => talos_upgrade::kind(block),
+            Self::KubernetesUpgrade(block) => kubernetes_upgrade::kind(block),
+            Self::CiliumUpgrade(block) => cilium::kind(block),
+            Self::ApplyManifests(_) => manifests::kind(),
+            Self::ReplaceControlPlane(block) => replace::kind(block),
+            Self::EtcdRestore(_) => restore::kind(),
+            Self::Shutdown => shutdown::kind(),
+            Self::Incomplete(block) => Kind::direct(block, Verb::Create),
+        }
+    }
+
+    /// Returns the planners of its stages, in order.
+    pub(super) fn stages(self) -> Vec<Box<dyn Planner + 'a>> {
+        match self {
+            Self::Node(action, block) => vec![Box::new(node::OneMachine(action, block))],
+            Self::RollingReboot(block) => vec![Box::new(block)],
+            Self::TalosUpgrade(block) => vec![Box::new(block)],
+            Self::KubernetesUpgrade(block) => kubernetes_upgrade::stages(block),
+            Self::CiliumUpgrade(block) => vec![Box::new(block)],
+            Self::ApplyManifests(block) => vec![Box::new(block.cloned().unwrap_or_default())],
+            Self::ReplaceControlPlane(block) => replace::stages(block),
+            Self::EtcdRestore(block) => restore::stages(block),
+            Self::Shutdown | Self::Incomplete(_) => Vec::new(),
+        }
+    }
+
+    /// Returns the parameters of a restore.
+    pub fn restore(self) -> Option<&'a EtcdRestore> {
+        match self {
+            Self::EtcdRestore(block) => Some(block),
+            _ => None,
+        }
+    }
+
+    /// Returns what it is about, for people: a version, a snapshot or a machine.
+    pub fn subject(self) -> Option<&'a str> {
+        let kind = self.kind();
+        let snapshot = self.restore().map(|it| it.snapshot.as_str());
+        let typed = kind.node().map(|it| it.name.as_str());
+        kind.version.or(snapshot).or(typed).or(kind.machine())
+    }
+}
+
+impl<'a> Kind<'a> {
+    /// Returns what the kind of a spec declares.
+    pub fn of(spec: &'a TalosOperationSpec) -> Self {
+        Request::of(spec).kind()
+    }
+}
+
+fn required<'a, B>(
+    name: &'static str,
+    block: Option<&'a B>,
+    request: impl FnOnce(&'a B) -> Request<'a>,
+) -> Request<'a> {
+    block.map_or(Request::Incomplete(name), request)
+}
+
+/// Returns the names of the blocks of a spec, each with its content. Admission compares them without knowing the kinds.
+pub fn blocks(spec: &TalosOperationSpec) -> serde_json::Map<String, serde_json::Value> {
+    let Ok(serde_json::Value::Object(mut fields)) = serde_json::to_value(spec) else {
+        return serde_json::Map::new();
+    };
+    fields.retain(|name, _| !["clusterRef", "kind", "paused"].contains(&name.as_str()));
+    fields
+}
+
+/// Returns the name and the title of each stage of a request, in order; none if it has no stages.
+pub fn stage_titles(spec: &TalosOperationSpec) -> Vec<(&'static str, String)> {
+    let all = Request::of(spec).stages().into_iter();
+    all.filter_map(|it| Some((it.stage()?, it.title())))
+        .collect()
+}
+
+/// Returns the planner of a stage.
+pub(in crate::operations) fn planner<'a>(
+    spec: &'a TalosOperationSpec,
+    stage: Option<&str>,
+) -> Option<Box<dyn Planner + 'a>> {
+    let mut all = Request::of(spec).stages().into_iter();
+    all.find(|it| it.stage() == stage)
+}
+
+/// Returns the planner of the stage after this one, or that of the first.
+pub(in crate::operations) fn next_stage<'a>(
+    spec: &'a TalosOperationSpec,
+    stage: Option<&str>,
+) -> Option<Box<dyn Planner + 'a>> {
+    let all = Request::of(spec).stages().into_iter();
+    let mut all = all.filter(|it| it.stage().is_some());
+    if stage.is_some() {
+        all.find(|it| it.stage() == stage)?;
+    }
+    all.next()
+}
