@@ -2,8 +2,8 @@
 
 use super::http;
 use super::kubernetes::endpoint;
-use ichor_core::image::Registration;
-use ichor_core::text::{host_of, listed};
+use ichor_core::config::image::Registration;
+use ichor_core::support::text::{host_of, listed};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use std::error::Error;
@@ -194,13 +194,13 @@ fn cause(error: &reqwest::Error) -> String {
     }
     let first: &dyn Error = error;
     let root = std::iter::successors(Some(first), |it| (*it).source()).last();
-    ichor_core::text::remote(&root.unwrap_or(first).to_string())
+    ichor_core::support::text::remote(&root.unwrap_or(first).to_string())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ichor_core::image::Schematic;
+    use ichor_core::config::image::Schematic;
     use ichor_simulator::ImageFactory;
 
     fn registration(factory: &ImageFactory, extension: &str) -> Registration {

@@ -9,8 +9,8 @@ use super::text::ichor_command;
 use crate::runtime::clock;
 use anyhow::{Context as _, ensure};
 use ichor_certs::access::{PrivateKey, Signed, Summary};
-use ichor_core::access::{State, requester, state};
-use ichor_core::time::format_duration;
+use ichor_core::cluster::access::{State, requester, state};
+use ichor_core::support::time::format_duration;
 use ichor_crds::{
     AccessApproval, LocalReference, TalosAccessRequest, TalosAccessRequestSpec, TalosCluster,
     TalosRole,

@@ -6,7 +6,7 @@ use super::error::bounded;
 use super::object::{self, of_cluster};
 use super::text::ichor_command;
 use anyhow::{Context as _, ensure};
-use ichor_core::text::listed;
+use ichor_core::support::text::listed;
 use ichor_crds::{TalosCluster, TalosMachine};
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::ListParams;

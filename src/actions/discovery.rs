@@ -4,7 +4,7 @@ use super::error::{ActionError, bounded};
 use super::find::machines_of;
 use super::object;
 use ichor_core::Parsed;
-use ichor_core::discovery::{DISCOVER_NOW, ENDPOINT, Reason};
+use ichor_core::setup::discovery::{DISCOVER_NOW, ENDPOINT, Reason};
 use ichor_crds::{Approval, MachineRole, NodeAddress, TalosCluster, TalosMachine, YES};
 use k8s_openapi::api::core::v1::Event;
 use k8s_openapi::jiff::Timestamp;

@@ -1,6 +1,6 @@
 //! Formats texts for people. Long lines are wrapped, but commands are not, and hidden characters are escaped.
 
-use ichor_core::text::namespace_flag;
+use ichor_core::support::text::namespace_flag;
 use ichor_crds::text::escape_lines;
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
 //! Brings the versions in the spec of a cluster up to those that run. An upgrade never changes a spec.
 
 use crate::actions::cluster::approved_machines;
-use ichor_core::skew::{Product, Running};
-use ichor_core::version::is_older;
+use ichor_core::cluster::skew::{Product, Running};
+use ichor_core::support::version::is_older;
 use ichor_crds::{TalosCluster, TalosClusterSpec};
 use kube::Client;
 use serde::Serialize;

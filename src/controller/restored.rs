@@ -1,10 +1,10 @@
-//! Keeps objects that a restore of etcd has turned back in time from acting (`ichor_core::restored`). A new leader does this before it starts
+//! Keeps objects that a restore of etcd has turned back in time from acting (`ichor_core::backup::restored`). A new leader does this before it starts
 //! any reconciler [restores-start-nothing].
 
 use crate::kit::live;
 use crate::kit::status::{self, Reported};
 use crate::runtime::clock;
-use ichor_core::restored::{self, MARK};
+use ichor_core::backup::restored::{self, MARK};
 use ichor_core::{InPart, Parsed};
 use ichor_crds::{MachineReclaim, RETRY, TalosCluster, TalosMachine, TalosOperation};
 use k8s_openapi::NamespaceResourceScope;

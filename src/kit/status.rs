@@ -4,7 +4,7 @@ use super::Next;
 use super::events::Events;
 use crate::runtime::clock;
 use ichor_core::Notice;
-use ichor_core::status::{same, set_progress};
+use ichor_core::support::status::{same, set_progress};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::api::PostParams;
 use kube::core::object::HasStatus;

@@ -1,3 +1,3 @@
 //! The rules for leases, from `ichor-core`.
 
-pub use ichor_core::lease::*;
+pub use ichor_core::cluster::lease::*;

@@ -9,7 +9,7 @@ use crate::actions::rows::visible;
 use crate::actions::{backup, operation};
 use crate::runtime::clock;
 use ichor_api::{self as api, Health, Objects};
-use ichor_core::access;
+use ichor_core::cluster::access;
 use ichor_core::overview::{Assessment, Inventory, Item, Level, awaits_approval};
 use ichor_crds::text::escape_lines;
 use ichor_crds::{
@@ -265,7 +265,7 @@ pub fn patch(patch: &TalosConfigPatch) -> api::Patch {
         name: patch.name_any(),
         state: state(&assess_patch(patch)).into(),
         cluster: spec.cluster_ref.name.clone(),
-        target: visible(&ichor_core::text::listed(&target)),
+        target: visible(&ichor_core::support::text::listed(&target)),
         priority: spec.priority,
         machines: status.machines.unwrap_or_default(),
         applied_machines: status.applied_machines.unwrap_or_default(),

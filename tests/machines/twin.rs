@@ -2,7 +2,7 @@
 
 use super::{NewCluster, event, ground, metric};
 use anyhow::{Result, ensure};
-use ichor_core::discovery::{DISCOVER_NOW, Reason};
+use ichor_core::setup::discovery::{DISCOVER_NOW, Reason};
 use ichor_crds::conditions::machine::CURRENT_CONFIG_UNAVAILABLE;
 use ichor_ground::{ensure_eq, eventually};
 use ichor_simulator::{ClusterSpec, Fleet, FleetSpec, NodeSpec, Role, Subnet};

@@ -6,7 +6,7 @@ use super::{has, is_tainted, registered_in, set_spec};
 use crate::common;
 use crate::machines::{NewCluster, machine};
 use anyhow::{Result, ensure};
-use ichor_core::configuration::hash;
+use ichor_core::config::configuration::hash;
 use ichor_crds::conditions::VERSIONS_DIFFER;
 use ichor_crds::conditions::machine::{CLUSTER_TRANSITIONING, CONVERGED, REBOOT_REQUIRED};
 use ichor_ground::controller::{ControllerOptions, NAMESPACE};

@@ -5,7 +5,7 @@ use super::set_spec;
 use crate::common;
 use crate::machines::NewCluster;
 use anyhow::{Result, ensure};
-use ichor_core::configuration::hash;
+use ichor_core::config::configuration::hash;
 use ichor_crds::conditions::machine::{
     CLUSTER_NOT_FOUND, CONVERGED, INSTALL_DISK_REFUSED, PAUSED, RENDER_FAILED,
     SECRETS_BUNDLE_UNAVAILABLE, TALOS_CLIENT_NOT_CONFIGURED,

@@ -4,7 +4,7 @@
 
 use crate::field::FieldError;
 use crate::request::{AdmissionKind, Facts, Snapshot};
-use ichor_core::target::blank::{WIDENS_TARGET, widens_target};
+use ichor_core::config::target::blank::{WIDENS_TARGET, widens_target};
 use ichor_crds::MachineTarget;
 use ichor_crds::text::bounded_bytes;
 

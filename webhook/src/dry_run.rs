@@ -12,7 +12,7 @@ use axum::body::{Body, to_bytes};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::{Request, header};
-use ichor_core::schema::Mistake;
+use ichor_core::support::schema::Mistake;
 use ichor_crds::GROUP;
 use prometheus_client::registry::Registry;
 use serde_json::{Value, json};

@@ -5,8 +5,8 @@ use crate::denial::FailedLookup;
 use crate::field::FieldError;
 use crate::lookups::{Found, Lookups};
 use crate::ports::Selector;
-use ichor_core::fleet::{Fleet, Verdict};
-use ichor_core::target::applies;
+use ichor_core::config::fleet::{Fleet, Verdict};
+use ichor_core::config::target::applies;
 use ichor_crds::text::bounded_bytes;
 use ichor_crds::{
     LocalReference, MachineTarget, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage,

@@ -1,6 +1,6 @@
 //! An object in a review, of which only the required parts are decoded.
 
-use ichor_core::target::blank;
+use ichor_core::config::target::blank;
 use jiff::Timestamp;
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};

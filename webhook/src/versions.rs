@@ -1,10 +1,10 @@
 //! The versions of Talos and Kubernetes that run in a cluster.
 
-pub(crate) use ichor_core::version::{Minor, NEWEST_TALOS, OLDEST_TALOS};
+pub(crate) use ichor_core::support::version::{Minor, NEWEST_TALOS, OLDEST_TALOS};
 
 use crate::machine_state::{is_in_maintenance, runs_configuration};
 use ichor_core::Parsed;
-use ichor_core::skew::{Product, Running};
+use ichor_core::cluster::skew::{Product, Running};
 use ichor_crds::{TalosClusterSpec, TalosMachine};
 use std::sync::Arc;
 

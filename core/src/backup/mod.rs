@@ -4,6 +4,7 @@
 mod content;
 mod files;
 mod place;
+pub mod restored;
 mod schedule;
 mod status;
 #[cfg(test)]

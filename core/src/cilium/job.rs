@@ -2,9 +2,9 @@
 
 use super::plan::Attempt;
 use super::{Found, values};
-use crate::procedure::{Limits, Outcome};
-use crate::text::{listed, remote};
-use crate::time::in_words;
+use crate::operations::steps::{Limits, Outcome};
+use crate::support::text::{listed, remote};
+use crate::support::time::in_words;
 use serde_json::{Value, json};
 use std::time::Duration;
 

@@ -7,13 +7,13 @@ mod report;
 #[cfg(test)]
 mod tests;
 
-pub use crate::procedure::Outcome;
+pub use crate::operations::steps::Outcome;
 pub use job::{HelmJob, JOB, NAMESPACE, SECRET, VALUES, job_name, objects, rollout};
 pub use plan::{Attempt, Base, Request, plan, step_error};
 pub use report::{Facts, is_polled, report};
 
-use crate::manifests::is_of_git;
-use crate::text::hash;
+use crate::cluster::manifests::is_of_git;
+use crate::support::text::hash;
 use ichor_crds::{CiliumSettings, CniHandover, CniProvider, TalosCluster};
 use ichor_machineconfig::{Config, Typos, network};
 use serde_json::Value;

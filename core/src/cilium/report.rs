@@ -3,7 +3,7 @@
 use super::plan::{REPLACES_PROXY, handover_refusal, other_network};
 use super::{ControlPlane, Found, Owner, handover, settings, values_hash};
 use crate::operations::{Request, is_over};
-use crate::text::{LINE_MAX, hash, namespace_flag, shorten};
+use crate::support::text::{LINE_MAX, hash, namespace_flag, shorten};
 use ichor_crds::conditions::{CILIUM, cluster as reason};
 use ichor_crds::{
     AUTOMATIC, CiliumSettings, CiliumUpgrade, CniHandover, CniHandoverPhase, OperationKind,

@@ -1,6 +1,15 @@
 //! Decides what a TalosCluster reports about its secrets and versions, and builds its Events.
 
+pub mod access;
+pub mod disruption;
+pub mod drain;
+pub mod etcd;
+pub mod lease;
+pub mod manifests;
+pub mod quorum;
+pub mod skew;
 mod versions;
+pub mod vip;
 
 pub use versions::{add_versions, versions};
 

@@ -1,7 +1,7 @@
 //! Compares the versions that the machines of a cluster run with those in its spec.
 
-use crate::text::namespace_flag;
-use crate::version::is_older;
+use crate::support::text::namespace_flag;
+use crate::support::version::is_older;
 use ichor_crds::conditions::{VERSIONS_DIFFER, cluster as reason};
 use ichor_crds::{TalosCluster, TalosClusterStatus, TalosMachine, UpgradePolicy, condition};
 use ichor_machineconfig::without_variant;

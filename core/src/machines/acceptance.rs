@@ -2,12 +2,12 @@
 
 use super::reboot::recorded;
 use super::tries;
-use crate::configuration::{Update, hash};
+use crate::cluster::vip;
+use crate::config::configuration::{Update, hash};
+use crate::config::risks::{change, cluster_settings, of_difference};
 use crate::machines::hold::Hold;
 use crate::machines::{Facts, Settings, Upkeep, keys_differ};
-use crate::risks::{change, cluster_settings, of_difference};
-use crate::text::{LINE_MAX, listed, namespace_flag, shorten};
-use crate::vip;
+use crate::support::text::{LINE_MAX, listed, namespace_flag, shorten};
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{Acceptance, RiskyChange, TalosCluster};
 use ichor_machineconfig::Config;

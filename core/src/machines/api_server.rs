@@ -5,7 +5,7 @@ use super::acceptance::accept_command;
 use super::facts::{Facts, Reading};
 use super::hold::Hold;
 use super::identity::is_same;
-use crate::risks::change;
+use crate::config::risks::change;
 use ichor_crds::TalosMachineStatus;
 
 /// Number of settle times after which a silent server is probably not just restarting.
@@ -57,7 +57,9 @@ pub(super) fn with_unchecked(text: &str, facts: &Facts) -> String {
         .running()
         .into_iter()
         .flat_map(|it| it.health.probes());
-    let unchecked: Vec<String> = probes.filter_map(crate::readyz::Probe::unchecked).collect();
+    let unchecked: Vec<String> = probes
+        .filter_map(crate::node::readyz::Probe::unchecked)
+        .collect();
     if unchecked.is_empty() {
         return text.to_owned();
     }

@@ -7,9 +7,9 @@ use super::hold::Hold;
 use super::identity::is_same;
 use super::order::{etcd_reason, is_joining, is_new, precedes};
 use super::rivals::named_node;
-use crate::address::addresses;
-use crate::health::Etcd;
-use crate::membership::{has_joined, is_running};
+use crate::node::address::addresses;
+use crate::node::health::Etcd;
+use crate::node::membership::{has_joined, is_running};
 use ichor_crds::conditions::{BOOTSTRAP_LOST, cluster as cluster_reason, machine as reason};
 use ichor_crds::text::quoted;
 use ichor_crds::{

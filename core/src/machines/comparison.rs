@@ -1,6 +1,6 @@
 //! Compares the configuration of a running machine with the rendered one.
 
-use crate::configuration::{Rendered, Update, hash};
+use crate::config::configuration::{Rendered, Update, hash};
 use ichor_machineconfig::{Effect, effect};
 use std::time::Duration;
 

@@ -3,10 +3,10 @@
 use super::comparison::Upkeep;
 use super::trial::Trial;
 use crate::Parsed;
-use crate::configuration::Rendered;
-use crate::disks::Disk;
-use crate::health::Health;
-use crate::machine::ReadFailure;
+use crate::config::configuration::Rendered;
+use crate::node::calls::ReadFailure;
+use crate::node::disks::Disk;
+use crate::node::health::Health;
 use crate::operations::Kind;
 use crate::operations::{awaits_endpoint, holds_configurations, is_over, may_act_on};
 use crate::reclaim::CompetingReclaim;

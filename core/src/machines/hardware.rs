@@ -3,8 +3,8 @@
 use super::Settings;
 use super::facts::Facts;
 use super::hold::Hold;
-use crate::configuration::install_image;
-use crate::{image, installation};
+use crate::config::configuration::install_image;
+use crate::{config::image, node::installation};
 use ichor_crds::conditions::machine::RENDER_FAILED;
 use ichor_machineconfig::Config;
 

@@ -1,6 +1,6 @@
 //! Compares the identity that a machine reports with that of its TalosMachine.
 
-use crate::identity::has_mac;
+use crate::node::identity::has_mac;
 use ichor_crds::{IdentityMatch, MachineIdentity, TalosMachine};
 
 /// Whether the reported identity matches the TalosMachine.

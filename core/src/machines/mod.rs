@@ -14,6 +14,7 @@ mod identity;
 mod keys;
 mod moved;
 mod order;
+pub mod patches;
 mod plan;
 mod readiness;
 mod reboot;
@@ -22,6 +23,7 @@ mod report;
 mod rivals;
 mod rules;
 mod status;
+pub mod storages;
 #[cfg(test)]
 mod tests;
 mod trial;
@@ -29,8 +31,8 @@ mod tries;
 mod upkeep;
 mod versions;
 
-pub use crate::address::{addresses, is_spec_endpoint};
-pub use crate::membership::{is_running, node_of};
+pub use crate::node::address::{addresses, is_spec_endpoint};
+pub use crate::node::membership::{is_running, node_of};
 pub use api_server::record_answers;
 pub use bootstrap::needs_evidence;
 pub use comparison::{Comparison, Outcome, Upkeep, change};

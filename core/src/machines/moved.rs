@@ -2,8 +2,8 @@
 
 use super::facts::{Facts, Reading};
 use super::identity::is_same;
-use crate::address::addresses;
-use crate::machine::Cause;
+use crate::node::address::addresses;
+use crate::node::calls::Cause;
 use ichor_crds::{NodeAddress, TalosMachine};
 
 /// Whether the machine may have moved: nothing answers at its known address, or another machine does.

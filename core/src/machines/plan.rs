@@ -6,7 +6,7 @@ use super::record::{BootstrapPlan, ConfigurationPlan};
 use super::report::{Report, report};
 use super::upkeep::{self, ApplyPlan, Change, ConfirmPlan, EndPlan, RebootPlan, network};
 use super::{Settings, rules, tries};
-use crate::health::Etcd;
+use crate::node::health::Etcd;
 use ichor_crds::conditions::machine::CURRENT_CONFIG_UNAVAILABLE;
 
 /// The connection on which a machine was read. It also carries the next call to the machine [same-connection].

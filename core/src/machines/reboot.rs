@@ -2,7 +2,7 @@
 
 use super::Settings;
 use super::facts::Facts;
-use crate::disruption::Transition;
+use crate::cluster::disruption::Transition;
 use ichor_crds::{RebootRecord, TalosMachine, TalosMachineStatus};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;

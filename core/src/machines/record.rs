@@ -5,8 +5,8 @@ use super::bootstrap::has_retry;
 use super::facts::Facts;
 use super::status::set_ready;
 use crate::Recorded;
-use crate::configuration::Rendered;
-use crate::machine::{Answer, NotCarriedOut};
+use crate::config::configuration::Rendered;
+use crate::node::calls::{Answer, NotCarriedOut};
 use ichor_crds::conditions::{BOOTSTRAP_LOST, machine as reason};
 use ichor_crds::{
     BootstrapRecord, TalosCluster, TalosClusterStatus, TalosMachine, TalosMachineStatus,

@@ -17,10 +17,10 @@ mod versions;
 mod waits;
 
 use super::*;
-use crate::configuration::tests::secrets;
-use crate::configuration::{Objects, Rendered};
-use crate::health::{Etcd, Health};
-use crate::machine::{Answer, Cause, NotCarriedOut, ReadFailure};
+use crate::config::configuration::tests::secrets;
+use crate::config::configuration::{Objects, Rendered};
+use crate::node::calls::{Answer, Cause, NotCarriedOut, ReadFailure};
+use crate::node::health::{Etcd, Health};
 use crate::{Next, Parsed};
 use ichor_crds::conditions::{BOOTSTRAP_LOST, READY, machine as reason};
 use ichor_crds::{
@@ -104,10 +104,10 @@ fn existing() -> TalosCluster {
     cluster
 }
 
-fn disk(path: &str) -> crate::disks::Disk {
+fn disk(path: &str) -> crate::node::disks::Disk {
     let disk = json!({"path": path, "transport": "sata"});
     let disk: HardwareDisk = serde_json::from_value(disk).expect("a disk");
-    crate::disks::Disk::from(&disk)
+    crate::node::disks::Disk::from(&disk)
 }
 
 fn in_maintenance(number: u8) -> Reading {

@@ -5,10 +5,10 @@ use super::comparison::{Comparison, Upkeep};
 use super::facts::{Facts, Reading};
 use super::hold::Hold;
 use super::identity::is_same;
-use crate::configuration::Update;
-use crate::machine::Cause;
-pub use crate::machine::{is_trying, try_record};
-use crate::risks::change;
+use crate::config::configuration::Update;
+use crate::config::risks::change;
+use crate::node::calls::Cause;
+pub use crate::node::calls::{is_trying, try_record};
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{Acceptance, NodeAddress, RiskyChange, TalosMachine};
 

@@ -3,8 +3,10 @@
 
 use super::facts::{Facts, configures_machines};
 use super::order::is_new;
-use crate::image::{Installer, Registration, Source, first_installer, schematic_to_register};
-use crate::membership::{is_in_maintenance, is_running, is_silent, ready};
+use crate::config::image::{
+    Installer, Registration, Source, first_installer, schematic_to_register,
+};
+use crate::node::membership::{is_in_maintenance, is_running, is_silent, ready};
 use ichor_crds::{Hardware, MachineRole, TalosCluster, TalosMachine};
 
 /// Returns the lowest Kubernetes version that the other approved control planes of the cluster run. If none of them runs, this is the version in

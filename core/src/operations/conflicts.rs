@@ -2,7 +2,7 @@
 
 use super::kinds::{Class, Holds, Kind, Scope};
 use crate::Parsed;
-use crate::procedure::{Restore, Step};
+use crate::operations::steps::{Restore, Step};
 use ichor_crds::{
     MachineOperationPhase, OperationPhase, TalosOperation, TalosOperationSpec, is_copied,
 };

@@ -3,7 +3,7 @@
 use super::withdrawal::{is_automatic, is_withdrawn};
 use super::{CONSENT, Halt, Report, Snapshot, in_progress};
 use crate::Next;
-use crate::time::{elapsed, in_words};
+use crate::support::time::{elapsed, in_words};
 use ichor_crds::OperationKind::{
     CiliumUpgrade, EtcdRestore, KubernetesUpgrade, ReplaceControlPlane, TalosUpgrade,
 };

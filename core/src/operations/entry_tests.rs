@@ -1,10 +1,10 @@
 //! Tests the sentences of record 0095, and those of record 0067 about copies.
 
 use super::*;
-use crate::machine::{Cause, ReadFailure};
+use crate::node::calls::{Cause, ReadFailure};
 use crate::operations::run_tests::{Plan, decide};
+use crate::operations::steps::Reading;
 use crate::operations::tests::{SETTINGS, at, begun, snapshot};
-use crate::procedure::Reading;
 use ichor_crds::{MachineOperationPhase, MachineOperationStatus, OperationKind};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, Time};
 

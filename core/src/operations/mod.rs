@@ -1,7 +1,7 @@
 //! Decides about TalosOperations (records 0067 and 0095).
 //!
 //! [`entry()`] decides whether an operation may continue: it may be paused, wait for a person, or be a copy. The planner of its kind (`kinds`)
-//! turns the request into batches of machines with steps, in one stage or several. [`next`] selects the machines to work on, the runner (`procedure`) makes one step for
+//! turns the request into batches of machines with steps, in one stage or several. [`next`] selects the machines to work on, the runner (`steps`) makes one step for
 //! each, and [`conclude`] turns their progress into one status. The shutdown of a cluster has its own state machine (`shutdown`).
 
 mod batch;
@@ -22,6 +22,7 @@ pub mod shutdown;
 #[cfg(test)]
 mod simulation_tests;
 mod status;
+pub mod steps;
 #[cfg(test)]
 pub(crate) mod tests;
 mod transition;
@@ -29,7 +30,7 @@ mod transition;
 mod vip_tests;
 mod withdrawal;
 
-pub use crate::procedure::{Halt, Presence, Wait};
+pub use crate::operations::steps::{Halt, Presence, Wait};
 pub use batch::{Turn, needed, next, worked_on};
 pub use conclude::{Plan, RequestPlan, conclude, halted};
 pub use conflicts::{
@@ -48,8 +49,8 @@ pub use removal::{moved, removal, without_removal};
 pub use transition::{has_had_effect, needs_lock, only_reboot, outstanding_calls};
 
 use crate::Next;
-use crate::procedure::Limits;
-use crate::time::{elapsed, in_words};
+use crate::operations::steps::Limits;
+use crate::support::time::{elapsed, in_words};
 use ichor_crds::conditions::{WAITING, machine, operation};
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, TalosCluster, TalosMachine, TalosOperation,

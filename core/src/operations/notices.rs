@@ -1,8 +1,8 @@
 //! The Events of a TalosOperation.
 
 use crate::Notice;
-use crate::disruption::Transition as _;
-use crate::text::listed;
+use crate::cluster::disruption::Transition as _;
+use crate::support::text::listed;
 use ichor_crds::conditions::{COMPLETE, operation as reason};
 use ichor_crds::{MachineOperationPhase, OperationPhase, TalosOperation, TalosOperationStatus};
 

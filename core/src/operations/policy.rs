@@ -5,11 +5,11 @@
 
 use super::kinds::{Request, hold};
 use super::withdrawal::{CATCH_UP, is_automatic, is_corrected};
-use crate::image::{Installer, Source, Upgrade};
+use crate::cluster::skew::{self, Product, Running};
+use crate::config::image::{Installer, Source, Upgrade};
 use crate::operations::is_over;
-use crate::skew::{self, Product, Running};
-use crate::text::{hash, namespace_flag};
-use crate::version::{Minor, is_older};
+use crate::support::text::{hash, namespace_flag};
+use crate::support::version::{Minor, is_older};
 use ichor_crds::conditions::VERSIONS_DIFFER;
 use ichor_crds::{
     AUTOMATIC, AutomaticUpgrade, KubernetesUpgrade, MachineOperationPhase, OperationKind,

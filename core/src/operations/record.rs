@@ -3,8 +3,8 @@
 use super::kinds::{Kind, Request};
 use super::status::Draft;
 use crate::Recorded;
-use crate::machine::{Answer, NotCarriedOut};
-use crate::text::{LINE_MAX, shorten};
+use crate::node::calls::{Answer, NotCarriedOut};
+use crate::support::text::{LINE_MAX, shorten};
 use ichor_crds::{TalosOperation, TalosOperationStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
@@ -101,8 +101,8 @@ pub fn answered(
 mod tests {
     use super::*;
     use crate::operations::Snapshot;
+    use crate::operations::steps::record;
     use crate::operations::tests::{at, begun, snapshot};
-    use crate::procedure::record;
     use ichor_crds::{OperationKind, OperationPhase};
 
     /// Returns an operation whose request is recorded.

@@ -2,11 +2,11 @@
 
 use super::tests::{LIMITS, SETTINGS, at, machine, snapshot};
 use super::{Entry, Halt, Procedure, entry, policy};
-use crate::health::Etcd;
-use crate::machine::{Cause, ReadFailure, Stage};
-use crate::procedure::restore::{Action, Seen, awaits_kubelets, decide, network_restarted};
-use crate::procedure::{Job, Restore, State, Step, Terms};
-use crate::restored;
+use crate::backup::restored;
+use crate::node::calls::{Cause, ReadFailure, Stage};
+use crate::node::health::Etcd;
+use crate::operations::steps::restore::{Action, Seen, awaits_kubelets, decide, network_restarted};
+use crate::operations::steps::{Job, Restore, State, Step, Terms};
 use ichor_crds::{
     AccessMode, MachineOperationStatus, MachineReclaim, OperationKind, ReclaimPhase, UpgradePolicy,
 };
@@ -114,7 +114,7 @@ fn each_request_of_a_restore_is_sent_once_and_judged_by_its_effect() {
             ..MachineOperationStatus::default()
         };
         let (machine, steps) = (machine("a", "cp-1", "controlplane"), vec![Step::Restore(step)]);
-        let job = Job { machine, steps, entry, input: crate::procedure::Input::None, terms: Terms::default(), limits: SETTINGS.limits(), now: at(100), waited };
+        let job = Job { machine, steps, entry, input: crate::operations::steps::Input::None, terms: Terms::default(), limits: SETTINGS.limits(), now: at(100), waited };
         let got = match decide(&job, step, read.map(|it| (it, ())).map_err(|cause| ReadFailure::new(cause, "no route"))) {
             Action::None(progress) => match progress.state {
                 State::Advanced | State::Done => "next".to_owned(),
@@ -214,7 +214,7 @@ fn a_restore_waits_for_kubelets_and_then_names_the_silent_ones() {
         machine: machine("a", "cp-1", "controlplane"),
         steps: vec![Step::Restore(Restore::RestartNetwork)],
         entry: MachineOperationStatus::default(),
-        input: crate::procedure::Input::None,
+        input: crate::operations::steps::Input::None,
         terms: Terms::default(),
         limits: LIMITS,
         now: at(100),

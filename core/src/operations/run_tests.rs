@@ -1,15 +1,15 @@
 //! Tests the plans for what was read from one machine.
 
 use crate::Next;
-use crate::etcd::Etcd;
-use crate::machine::{Cause, EtcdAnswer, Order, Power, ReadFailure};
+use crate::cluster::etcd::Etcd;
+use crate::node::calls::{Cause, EtcdAnswer, Order, Power, ReadFailure};
+use crate::operations::steps::{
+    self, Absence, Action, Change, Presence, Reading, Running, State, Step, Visit, cleaned,
+};
 use crate::operations::tests::{SETTINGS, at, begun, snapshot};
 use crate::operations::{
     CONSENT, Entry, Report, RequestPlan, Settings, Snapshot, Turn, conclude, entry as enter, moved,
     next, removal, without_removal,
-};
-use crate::procedure::{
-    self, Absence, Action, Change, Presence, Reading, Running, State, Step, Visit, cleaned,
 };
 use ichor_crds::conditions::machine::CLUSTER_SHUTTING_DOWN;
 use ichor_crds::{
@@ -38,7 +38,7 @@ pub(super) fn decide<F>(snapshot: &Snapshot, reading: Reading<F>, settings: &Set
         Turn::Report(report) => return Plan::Report(report),
         Turn::Start(mut jobs) | Turn::Continue(mut jobs) => jobs.remove(0),
     };
-    let progress = match procedure::decide(&job, reading) {
+    let progress = match steps::decide(&job, reading) {
         Action::None(progress) => *progress,
         Action::Drain { .. } => return Plan::Drain,
         Action::CleanUp(step) => return Plan::CleanUp(step),
@@ -56,7 +56,7 @@ pub(super) fn decide<F>(snapshot: &Snapshot, reading: Reading<F>, settings: &Set
 fn visit(snapshot: &Snapshot) -> Visit {
     match next(snapshot, &SETTINGS) {
         Turn::Report(_) => Visit::Nothing,
-        Turn::Start(jobs) | Turn::Continue(jobs) => procedure::visit(&jobs[0]),
+        Turn::Start(jobs) | Turn::Continue(jobs) => steps::visit(&jobs[0]),
     }
 }
 
@@ -157,7 +157,7 @@ fn a_reboot_ends_when_the_machine_is_as_healthy_as_before() {
         let back = Reading::Effect {
             presence: Presence::Running {
                 boot_id: Some("boot-2".to_owned()),
-                stage: crate::machine::Stage::Running,
+                stage: crate::node::calls::Stage::Running,
             },
             problem: problem.map(str::to_owned),
             silent_for: Duration::ZERO,
@@ -660,7 +660,7 @@ fn failed_rollout() -> Snapshot {
         .as_mut()
         .expect("a status")
         .machines[0];
-    procedure::record(entry, "Reboot", Time(at(50)));
+    steps::record(entry, "Reboot", Time(at(50)));
     (
         entry.boot_id,
         entry.cordoned,
@@ -679,7 +679,7 @@ fn failed_rollout() -> Snapshot {
 fn a_failed_machine_of_a_rollout_holds_nobody_up() {
     let mut snapshot = failed_rollout();
     assert_eq!(
-        crate::disruption::Transition::cluster(&snapshot.operation),
+        crate::cluster::disruption::Transition::cluster(&snapshot.operation),
         None
     );
     snapshot.operation.status = Some(reported(decide(&snapshot, Reading::Nothing, &SETTINGS)));

@@ -4,18 +4,18 @@ use super::tests::{SETTINGS, at, machine, snapshot};
 use super::{
     Entry, Halt, Plan, Snapshot, Turn, answered, conclude, entry, halted, needed, needs_lock, next,
 };
-use crate::configuration::Rendered;
-use crate::disruption::Transition as _;
-use crate::drain::Drain;
-use crate::etcd::Etcd;
-use crate::machine::{
+use crate::cluster::disruption::Transition as _;
+use crate::cluster::drain::Drain;
+use crate::cluster::etcd::Etcd;
+use crate::cluster::quorum::majority;
+use crate::config::configuration::Rendered;
+use crate::node::calls::{
     Answer, Cause, EtcdAnswer, InstallCall, NotCarriedOut, Order, Power, ReadFailure, Stage,
 };
-use crate::procedure::{
+use crate::operations::steps::{
     Action, Change, Components, Job, Presence, Progress, Reading, Running, Step, Visit,
     apis_checked, applied, cleaned, decide, drained, prepared, pulled, visit,
 };
-use crate::quorum::majority;
 use ichor_crds::conditions::machine::OUTSIDE_WINDOW;
 use ichor_crds::{
     EtcdMemberView, MachineOperationPhase, OperationKind, OperationPhase, RETRY, TalosMachine,

@@ -3,8 +3,8 @@
 use super::kinds::{Kind, Request};
 use super::{Halt, Report, Settings, Wait, has_limit};
 use crate::Next;
-use crate::procedure::Step;
-use crate::text::{LINE_MAX, listed, shorten};
+use crate::operations::steps::Step;
+use crate::support::text::{LINE_MAX, listed, shorten};
 use ichor_crds::conditions::operation as reason;
 use ichor_crds::conditions::{COMPLETE, FAILED, SHUTDOWN, UNMANAGED_NODES, WAITING};
 use ichor_crds::{

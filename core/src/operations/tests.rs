@@ -1,7 +1,7 @@
 //! Examples for the tests of this folder.
 
 use super::{Settings, Snapshot};
-use crate::procedure::Limits;
+use crate::operations::steps::Limits;
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, OperationKind, TalosCluster, TalosMachine,
     TalosOperation,

@@ -1,10 +1,10 @@
 //! Determines in which cluster an operation is stopping or removing a machine.
 
 use super::in_progress;
-use crate::disruption::Transition;
-use crate::etcd::Etcd;
-use crate::machine::Stage;
-use crate::procedure::{Presence, Restore, Step};
+use crate::cluster::disruption::Transition;
+use crate::cluster::etcd::Etcd;
+use crate::node::calls::Stage;
+use crate::operations::steps::{Presence, Restore, Step};
 use ichor_crds::{
     MachineOperationStatus, OperationKind, OperationPhase, TalosOperation, is_copied,
 };
@@ -98,7 +98,7 @@ pub fn only_reboot(operation: &TalosOperation) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disruption::in_transition;
+    use crate::cluster::disruption::in_transition;
     use crate::operations::tests::{at, begun, machine, snapshot};
     use ichor_crds::{EtcdMemberView, MachineOperationPhase, RebootRecord, TalosMachine};
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

@@ -2,8 +2,8 @@
 
 use super::Procedure;
 use super::tests::{at, begun, machine, snapshot};
+use crate::cluster::vip;
 use crate::operations::{awaits_endpoint, holds_configurations};
-use crate::vip;
 use ichor_crds::{AccessMode, OperationKind, TalosMachine, TalosOperationSpec, condition};
 use serde_json::{Value, from_value, json};
 

@@ -2,9 +2,9 @@
 
 use super::Snapshot;
 use super::kinds::{Kind, Request};
-use crate::image::Upgrade;
-use crate::procedure::Step;
-use crate::version::Minor;
+use crate::config::image::Upgrade;
+use crate::operations::steps::Step;
+use crate::support::version::Minor;
 use ichor_crds::{
     AUTOMATIC, MachineOperationPhase, MachineOperationStatus, TalosCluster, TalosMachine,
     TalosOperation, UpgradePolicy,

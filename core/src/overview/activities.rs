@@ -1,8 +1,8 @@
 //! Reads from an operation why its machines may be off, silent or not healthy.
 
 use super::minute;
+use crate::operations::steps::Step;
 use crate::operations::{NodeAction, Request, is_over};
-use crate::procedure::Step;
 use ichor_crds::MachineOperationPhase::{Completed, InProgress, Stopped};
 use ichor_crds::{MachineOperationStatus, REQUESTED_BY, TalosOperation};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};

@@ -2,7 +2,7 @@
 
 use super::machine::{Etcd, MachineDigest};
 use super::{Assessment, Level};
-use crate::text::{listed, namespace_flag};
+use crate::support::text::{listed, namespace_flag};
 use ichor_crds::conditions::{
     BOOTSTRAP_LOST, CILIUM, MANIFESTS_DIFFER, PAUSED, READY, VERSIONS_DIFFER, cluster as reason,
 };

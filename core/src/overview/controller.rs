@@ -1,7 +1,7 @@
 //! Tells from the Lease of the leader whether the controller runs. No status has a heartbeat, because an idle cluster causes no writes.
 
 use super::{Assessment, Level, minute};
-use crate::time::elapsed;
+use crate::support::time::elapsed;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::jiff::Timestamp;
 use std::time::Duration;

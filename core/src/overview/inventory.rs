@@ -3,7 +3,7 @@
 use super::cluster::{ClusterDigest, Surroundings, assess_by_machines};
 use super::machine::MachineDigest;
 use super::{Activities, Assessment, Item, Level};
-use crate::text::listed;
+use crate::support::text::listed;
 use k8s_openapi::jiff::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -2,11 +2,11 @@
 
 use super::activities::{Activities, Activity, RESTART};
 use super::{Assessment, Level, minute};
-use crate::access::is_control_plane;
-use crate::health::NO_LEADER;
+use crate::cluster::access::is_control_plane;
+use crate::cluster::skew::Running;
 use crate::machines::{ALSO_UNHEALTHY, NO_POD_NETWORK};
-use crate::membership::{has_joined, is_in_maintenance, is_running, ready};
-use crate::skew::Running;
+use crate::node::health::NO_LEADER;
+use crate::node::membership::{has_joined, is_in_maintenance, is_running, ready};
 use ichor_crds::conditions::{READY, STALLED, VERSIONS_DIFFER, machine as reason};
 use ichor_crds::{Approval, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;

@@ -1,5 +1,5 @@
 use super::*;
-use crate::health::NO_LEADER;
+use crate::node::health::NO_LEADER;
 use Level::{Broken, InProgress, Inactive, NotKnown, PoweredOff, Waiting, Working};
 use ichor_crds::{EXTERNAL_BACKUP, REQUESTED_BY};
 use serde_json::{Value, json};

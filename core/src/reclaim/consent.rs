@@ -6,9 +6,9 @@ use super::facts::Facts;
 use super::rules::Assessment;
 use super::step::Ending;
 use super::tries;
-use crate::quorum::{self, Effect};
-use crate::text::{lines, listed};
-use crate::time::elapsed;
+use crate::cluster::quorum::{self, Effect};
+use crate::support::text::{lines, listed};
+use crate::support::time::elapsed;
 use ichor_crds::conditions::WAITING;
 use ichor_crds::conditions::reclaim as reason;
 use ichor_crds::{

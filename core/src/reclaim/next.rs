@@ -5,9 +5,9 @@ use super::rules::{Assessment, without_ichor};
 use super::step::{Consent, Ending, Step, Wait, machine_answers};
 use super::transition::lock_of;
 use super::{Settings, consent, tries};
-use crate::machine::EtcdAnswer;
-use crate::text::listed;
-use crate::time::elapsed;
+use crate::node::calls::EtcdAnswer;
+use crate::support::text::listed;
+use crate::support::time::elapsed;
 use ichor_crds::conditions::WAITING;
 use ichor_crds::conditions::reclaim as reason;
 use ichor_crds::{

@@ -1,7 +1,7 @@
 //! Tables for the next step of a reclaim.
 
 use super::*;
-use crate::disruption::Transition as _;
+use crate::cluster::disruption::Transition as _;
 use crate::reclaim::status::Draft;
 use ichor_crds::{
     LocalReference, MachineIdentity, MachineRole, NodeView, ReclaimPhase, ResetTries,

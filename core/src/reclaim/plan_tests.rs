@@ -1,8 +1,8 @@
 //! Tests the plans for what was read.
 
 use super::*;
-use crate::identity::Sign;
-use crate::machine::Cause;
+use crate::node::calls::Cause;
+use crate::node::identity::Sign;
 use ichor_crds::conditions::UUID_MISMATCH;
 use ichor_crds::{
     LocalReference, MachineIdentity, MachineReclaimSpec, MachineRole, ReclaimInspection,

@@ -2,11 +2,11 @@
 //! into refusals and warnings.
 
 use super::facts::{ApprovedMachine, Facts};
-use crate::drain::{PodController, PodFacts};
-use crate::identity::Sign;
-use crate::machine::{EtcdAnswer, LinkDefect, OtherLink, PROXY_NOT_USED};
-use crate::quorum::{self, Effect};
-use crate::text::{listed, namespace_flag};
+use crate::cluster::drain::{PodController, PodFacts};
+use crate::cluster::quorum::{self, Effect};
+use crate::node::calls::{EtcdAnswer, LinkDefect, OtherLink, PROXY_NOT_USED};
+use crate::node::identity::Sign;
+use crate::support::text::{listed, namespace_flag};
 use ichor_crds::text::{bounded, quoted};
 use ichor_crds::{ABANDON, IdentityMatch, MachineReclaimSpec, MachineRole};
 

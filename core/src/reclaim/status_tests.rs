@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::reclaim::notices;
-use crate::status::same;
+use crate::support::status::same;
 use ichor_crds::{MachineReclaimSpec, ReclaimInspection};
 
 fn at(second: i64) -> Timestamp {

@@ -1,6 +1,6 @@
 //! The steps of a reclaim, the reasons to wait, and the ways in which it ends.
 
-use crate::machine::{Cause, ReadFailure};
+use crate::node::calls::{Cause, ReadFailure};
 use ichor_crds::ReclaimPhase;
 use ichor_crds::conditions::machine::{CLUSTER_SHUTTING_DOWN, CLUSTER_TRANSITIONING};
 use ichor_crds::conditions::reclaim as reason;

@@ -1,7 +1,7 @@
 //! Determines from which cluster a request is removing a control plane.
 
 use super::stored;
-use crate::disruption::Transition;
+use crate::cluster::disruption::Transition;
 use ichor_crds::conditions::OVERDUE;
 use ichor_crds::{MachineReclaim, MachineReclaimStatus, MachineRole, ReclaimInspection, is_copied};
 use serde_json::Value;

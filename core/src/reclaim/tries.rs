@@ -4,7 +4,7 @@
 //! leads to more tries.
 
 use super::step::{Ending, Wait};
-use crate::machine::NotCarriedOut;
+use crate::node::calls::NotCarriedOut;
 use ichor_crds::conditions::reclaim as reason;
 use ichor_crds::{MachineReclaimStatus, ResetTries};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

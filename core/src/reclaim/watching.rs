@@ -2,9 +2,9 @@
 
 use super::Settings;
 use super::step::Ending;
-use crate::identity::canonical;
-use crate::machine::Stage;
-use crate::time::elapsed;
+use crate::node::calls::Stage;
+use crate::node::identity::canonical;
+use crate::support::time::elapsed;
 use ichor_crds::conditions::reclaim as reason;
 use ichor_crds::{
     IdentityMatch, MachineIdentity, MachineReclaimSpec, ReclaimProgress, ResetRecord,

@@ -1,7 +1,7 @@
 //! Reads the objects that a health check of a cluster is about.
 
 use super::{AccessRefused, Nodes};
-use ichor_core::procedure::check::Check;
+use ichor_core::operations::steps::check::Check;
 use ichor_crds::is_object_name;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{APIResource, APIResourceList};
 use kube::api::ListParams;

@@ -11,7 +11,7 @@ use ichor_core::cilium::{
     Agents, Base, Found, HelmJob, JOB, NETWORKS, Outcome, Request, Revision, SECRET, VALUES,
     objects, plan, rollout,
 };
-use ichor_core::procedure::Limits;
+use ichor_core::operations::steps::Limits;
 use ichor_crds::is_object_name;
 use ichor_crds::text::bounded;
 use k8s_openapi::api::core::v1::{ConfigMap, Event, Pod, Secret};

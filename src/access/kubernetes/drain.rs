@@ -8,7 +8,7 @@ use super::own::{CORDON, Cordon};
 use super::{AccessRefused, Nodes, OwnNode};
 use crate::runtime::{clock, duration};
 use http::StatusCode;
-use ichor_core::drain::{self, Drain, DrainSettings, PodFacts};
+use ichor_core::cluster::drain::{self, Drain, DrainSettings, PodFacts};
 use ichor_crds::TalosCluster;
 use ichor_crds::text::bounded;
 use jiff::Timestamp;

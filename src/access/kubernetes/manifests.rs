@@ -4,7 +4,9 @@
 use super::checks::group_path;
 use super::{AccessRefused, Nodes};
 use http::StatusCode;
-use ichor_core::manifests::{INVENTORY, Id, MANAGER, OWNER, as_applied, differs, is_taken_over};
+use ichor_core::cluster::manifests::{
+    INVENTORY, Id, MANAGER, OWNER, as_applied, differs, is_taken_over,
+};
 use ichor_crds::ManifestObject;
 use ichor_crds::ManifestState::{self, Missing, Obsolete, Outdated, TakenOver};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::APIGroup;

@@ -30,7 +30,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::StatusCode;
 use ichor_certs::mint::kubernetes_admin;
-use ichor_core::text::remote;
+use ichor_core::support::text::remote;
 use ichor_crds::AccessMode;
 use kube::api::GetParams;
 use kube::config::AuthInfo;

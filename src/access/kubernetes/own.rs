@@ -3,7 +3,7 @@
 use super::object::{ManagedFields, Node};
 use super::{AccessRefused, NODES, Nodes};
 use http::StatusCode;
-use ichor_core::identity::has_uuid_of;
+use ichor_core::node::identity::has_uuid_of;
 use ichor_crds::text::bounded;
 use ichor_crds::{NodeAddress, SystemUuid};
 use jiff::Timestamp;

@@ -6,7 +6,7 @@ use super::{AccessRefused, NODES, Nodes, OwnNode, TIMEOUT};
 use crate::runtime::fence::Fence;
 use http::StatusCode;
 use http_body_util::{BodyExt as _, Limited};
-use ichor_core::text::remote;
+use ichor_core::support::text::remote;
 use ichor_crds::text::bounded;
 use kube::api::{Patch, PatchParams};
 use kube::client::Body;

@@ -2,7 +2,7 @@
 
 use super::{AccessRefused, Nodes};
 use http::StatusCode;
-use ichor_core::restored::MARK;
+use ichor_core::backup::restored::MARK;
 use ichor_crds::is_object_name;
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;

@@ -3,7 +3,7 @@
 use super::object::{Annotations, ManagedFields};
 use super::own::LABELS;
 use super::{AccessRefused, NODES, Nodes, OwnNode};
-use ichor_core::node_settings::{NodeSettings, OWN_TAINTS};
+use ichor_core::node::settings::{NodeSettings, OWN_TAINTS};
 use k8s_openapi::api::core::v1::Taint;
 use kube::api::PostParams;
 use kube::core::Request;

@@ -4,7 +4,7 @@
 use super::object::Node;
 use super::own::NAME_MAX;
 use super::{AccessRefused, NODES, Nodes};
-use ichor_core::identity::has_uuid_of;
+use ichor_core::node::identity::has_uuid_of;
 use ichor_crds::SystemUuid;
 use ichor_crds::text::quoted;
 use kube::api::ListParams;

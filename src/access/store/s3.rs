@@ -2,7 +2,7 @@
 
 use super::StoreError;
 use crate::access::kubernetes::endpoint;
-use ichor_core::text::host_of;
+use ichor_core::support::text::host_of;
 use ichor_crds::{S3_KEYS, S3Destination};
 use k8s_openapi::api::core::v1::Secret;
 use object_store::aws::{AmazonS3, AmazonS3Builder};

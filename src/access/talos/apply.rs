@@ -2,9 +2,9 @@
 
 use super::failure::{ReadError, quoted_answer};
 use super::machines::Machine;
-use ichor_core::configuration::{Rendered, hash};
-use ichor_core::machine::Answer;
-use ichor_core::text::Redactor;
+use ichor_core::config::configuration::{Rendered, hash};
+use ichor_core::node::calls::Answer;
+use ichor_core::support::text::Redactor;
 use ichor_machineconfig::Config;
 use ichor_talos::{ApplyMode, ApplyReport, Kind, TalosError};
 use std::cell::LazyCell;
@@ -111,7 +111,7 @@ impl Machine {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ichor_core::configuration::Objects;
+    use ichor_core::config::configuration::Objects;
     use ichor_crds::{TalosCluster, TalosConfigPatch, TalosMachine};
     use ichor_machineconfig::Secrets;
     use serde_json::{from_value, json};

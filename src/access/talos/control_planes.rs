@@ -2,7 +2,7 @@
 
 use crate::runtime::clock;
 use futures::stream::{FuturesUnordered, Stream, StreamExt as _};
-use ichor_core::etcd::{MEMBERS_MAX, Member, Replies};
+use ichor_core::cluster::etcd::{MEMBERS_MAX, Member, Replies};
 use ichor_crds::NodeAddress;
 use ichor_talos::{Credential, Dialer, EtcdMember, EtcdStatus, Kind, TalosError};
 use std::collections::{BTreeSet, HashMap};

@@ -1,9 +1,9 @@
 //! Reads what a machine reports about itself.
 
-use ichor_core::health::{Health, Node};
-use ichor_core::machine::{LinkDefect, OtherLink, Stage};
-use ichor_core::text::{field, remote};
-use ichor_core::version::Minor;
+use ichor_core::node::calls::{LinkDefect, OtherLink, Stage};
+use ichor_core::node::health::{Health, Node};
+use ichor_core::support::text::{field, remote};
+use ichor_core::support::version::Minor;
 use ichor_crds::text::bounded;
 use ichor_crds::{MachineIdentity, MachineRole};
 use ichor_talos::{Class, Connection, Identity, MachineType, Readiness, TalosError};

@@ -9,7 +9,7 @@ use crate::kit::Key;
 use crate::runtime::clock;
 use futures::StreamExt as _;
 use ichor_certs::Role;
-use ichor_core::etcd::{Candidate, Etcd, Member, Replies, conclude, hex};
+use ichor_core::cluster::etcd::{Candidate, Etcd, Member, Replies, conclude, hex};
 use ichor_core::machines::may_be_joining;
 use ichor_crds::{MachineRole, NodeAddress, TalosMachine};
 use ichor_talos::{Connection, Kind};

@@ -1,8 +1,8 @@
 //! Translates errors of Talos, of credentials and of the API server into the types that decisions use.
 
 use crate::access::clusters::CredentialUnavailable;
-use ichor_core::machine::{Answer, Cause, NotCarriedOut, ReadFailure};
-use ichor_core::text::remote;
+use ichor_core::node::calls::{Answer, Cause, NotCarriedOut, ReadFailure};
+use ichor_core::support::text::remote;
 use ichor_talos::{Class, Kind, Outcome, TalosError};
 
 /// The reason why a machine could not be read.

@@ -6,8 +6,8 @@ use crate::access::clusters::Managed;
 use crate::kit::Key;
 use crate::runtime::clock;
 use futures::future::join_all;
-use ichor_core::health::{ApiServer, Etcd, Health, Node};
-use ichor_core::readyz::{Probe, Question};
+use ichor_core::node::health::{ApiServer, Etcd, Health, Node};
+use ichor_core::node::readyz::{Probe, Question};
 use ichor_crds::{MachineRole, TalosMachine};
 use std::net::{IpAddr, SocketAddr};
 

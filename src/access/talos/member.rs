@@ -7,15 +7,15 @@ use super::maintenance::Probe;
 use crate::access::clusters::Managed;
 use ichor_certs::Role;
 use ichor_core::Recorded;
-use ichor_core::access::lacks_rbac;
-use ichor_core::configuration::{hash, install_image, kubernetes_version};
-use ichor_core::health::Etcd;
-use ichor_core::machine::Answer;
+use ichor_core::cluster::access::lacks_rbac;
+use ichor_core::config::configuration::{hash, install_image, kubernetes_version};
+use ichor_core::config::risks::cluster_settings;
 use ichor_core::machines::{
     ControlPlaneSettings, Discovered, RunningConfiguration, Trace, control_plane_keys, is_same,
 };
-use ichor_core::risks::cluster_settings;
-use ichor_core::text::field;
+use ichor_core::node::calls::Answer;
+use ichor_core::node::health::Etcd;
+use ichor_core::support::text::field;
 use ichor_crds::{NodeAddress, TalosMachine};
 use ichor_machineconfig::{Config, network};
 use ichor_talos::{Connection, Kind, TalosError};

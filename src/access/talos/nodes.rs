@@ -5,8 +5,8 @@ use crate::access::clusters::Managed;
 use crate::access::kubernetes::{AccessRefused, Nodes, OwnNode, SeenNode};
 use crate::kit::Stored;
 use crate::runtime::fence::Fence;
-use ichor_core::procedure::Wait;
-use ichor_core::procedure::check::{Check, failed};
+use ichor_core::operations::steps::Wait;
+use ichor_core::operations::steps::check::{Check, failed};
 use ichor_crds::{SystemUuid, TalosCluster};
 use kube::ResourceExt as _;
 

@@ -8,8 +8,8 @@ use crate::kit::Key;
 use crate::runtime::fence::Fence;
 use futures::StreamExt as _;
 use ichor_certs::Role;
-use ichor_core::etcd::{Candidate, Etcd, Replies, conclude};
-use ichor_core::machine::{Answer, NotCarriedOut};
+use ichor_core::cluster::etcd::{Candidate, Etcd, Replies, conclude};
+use ichor_core::node::calls::{Answer, NotCarriedOut};
 use ichor_crds::TalosMachine;
 use ichor_talos::{Class, Connection, TalosError};
 use kube::ResourceExt;
@@ -117,7 +117,7 @@ fn own_address<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ichor_core::etcd::Member;
+    use ichor_core::cluster::etcd::Member;
     use ichor_crds::Approval;
     use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! Makes the steps of a restore of etcd (`ichor_core::procedure::restore`). They need no API server of Ichor, so the controller and the command
+//! Makes the steps of a restore of etcd (`ichor_core::operations::steps::restore`). They need no API server of Ichor, so the controller and the command
 //! line share them.
 
 use super::description::{id, machine_identity, stage};
@@ -12,14 +12,14 @@ use futures::stream;
 use ichor_certs::bundle::SecretsBundle;
 use ichor_certs::mint::{Role, mint_client};
 use ichor_core::backup::Owner;
-use ichor_core::health::Etcd;
-use ichor_core::machine::{Cause, ReadFailure};
 use ichor_core::machines::is_same;
-use ichor_core::procedure::restore::{
+use ichor_core::node::calls::{Cause, ReadFailure};
+use ichor_core::node::health::Etcd;
+use ichor_core::node::readyz::Question;
+use ichor_core::operations::steps::restore::{
     Action, Seen, awaits_kubelets, decide, made, network_restarted,
 };
-use ichor_core::procedure::{Job, Progress, Restore, Step};
-use ichor_core::readyz::Question;
+use ichor_core::operations::steps::{Job, Progress, Restore, Step};
 use ichor_machineconfig::{Keys, Secrets};
 use ichor_talos::{Credential, Dialer, MachineType};
 use jiff::Timestamp;

@@ -5,7 +5,7 @@ use super::{Machines, ReadError};
 use crate::access::Managed;
 use crate::kit::Key;
 use futures::future::join_all;
-use ichor_core::machine::Cause;
+use ichor_core::node::calls::Cause;
 use ichor_crds::TalosMachine;
 use ichor_talos::Connection;
 use tokio::sync::mpsc;

@@ -6,10 +6,10 @@ use super::failure::ReadError;
 use super::machines::Machines;
 use crate::access::clusters::Managed;
 use ichor_certs::Role;
-use ichor_core::machine::Cause;
 use ichor_core::machines::is_same;
-use ichor_core::storages::Volume;
-use ichor_core::text::remote;
+use ichor_core::machines::storages::Volume;
+use ichor_core::node::calls::Cause;
+use ichor_core::support::text::remote;
 use ichor_crds::TalosMachine;
 use std::collections::HashMap;
 

@@ -14,7 +14,7 @@ pub use write::write;
 
 use crate::runtime::clock;
 use ichor_certs::SecretsBundle;
-use ichor_core::adopt::{self, Input, Member, Plan, Stored};
+use ichor_core::setup::adopt::{self, Input, Member, Plan, Stored};
 use ichor_crds::{AccessMode, MachineRole};
 use ichor_machineconfig::{Keys, Secrets};
 use ichor_talos::{Credential, Dialer};

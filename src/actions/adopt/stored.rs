@@ -4,7 +4,7 @@ use super::{AdoptError, Request};
 use crate::actions::error::{ActionError, bounded};
 use crate::actions::object::{self, Namespaced};
 use ichor_core::InPart;
-use ichor_core::adopt::Stored;
+use ichor_core::setup::adopt::Stored;
 use ichor_crds::{BUNDLE_KEY, TalosCluster, TalosConfigPatch};
 use ichor_webhook::patch_text;
 use k8s_openapi::api::core::v1::Secret;

@@ -4,7 +4,7 @@ use super::{AdoptError, Adoption};
 use crate::actions::error::{ActionError, bounded};
 use crate::actions::object::{self, Namespaced};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use ichor_core::adopt::{Adopted, Derived, Plan};
+use ichor_core::setup::adopt::{Adopted, Derived, Plan};
 use ichor_crds::{ADOPTED, BUNDLE_KEY, TalosConfigPatch};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;

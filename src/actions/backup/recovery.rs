@@ -19,10 +19,10 @@ use crate::runtime::fence::Fence;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use futures::future::{join_all, try_join_all};
 use ichor_core::backup::objects_of;
-use ichor_core::machine::Answer;
+use ichor_core::node::calls::Answer;
+use ichor_core::operations::steps::Step;
 use ichor_core::operations::{self, Entry, Plan, Settings, Snapshot, Turn};
-use ichor_core::procedure::Step;
-use ichor_core::text::namespace_flag;
+use ichor_core::support::text::namespace_flag;
 use ichor_crds::conditions::COMPLETE;
 use ichor_crds::{
     ABANDON, AccessMode, MachineOperationPhase, OperationPhase, RETRY, TalosCluster, TalosMachine,
@@ -412,7 +412,7 @@ impl Recovery {
             machine.spec.paused = None;
         }
         // A control plane that can hold the VIP starts etcd.
-        let vip = ichor_core::vip::observe(&cluster, &Vec::from_iter(&machines));
+        let vip = ichor_core::cluster::vip::observe(&cluster, &Vec::from_iter(&machines));
         cluster.status.get_or_insert_default().endpoint_vip = vip;
         Snapshot {
             now,

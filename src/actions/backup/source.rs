@@ -167,7 +167,7 @@ impl Source {
         let hint = (!folders.is_empty()).then(|| {
             format!(
                 "; it has the folders {}",
-                ichor_core::text::listed(&folders)
+                ichor_core::support::text::listed(&folders)
             )
         });
         ensure!(

@@ -3,9 +3,9 @@
 use crate::actions::error::{ActionError, bounded};
 use crate::actions::object;
 use crate::runtime::names;
-use ichor_core::configuration::Objects;
-use ichor_core::target::applies;
-use ichor_core::target::blank;
+use ichor_core::config::configuration::Objects;
+use ichor_core::config::target::applies;
+use ichor_core::config::target::blank;
 use ichor_crds::text::quoted;
 use ichor_crds::{
     LocalReference, MachineTarget, TalosConfigPatch, TalosConfigPatchSpec, TalosMachine,

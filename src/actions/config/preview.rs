@@ -4,13 +4,13 @@
 use super::error::ConfigError;
 use super::overrides::overrides;
 use super::patch::replace_patches;
-use ichor_core::configuration::{ConfigurationError, Objects};
-use ichor_core::fleet::{Fleet, Verdict};
-use ichor_core::patch_text::concealed;
-use ichor_core::patches::hostnames;
-use ichor_core::risks::Risks;
-use ichor_core::target::applies;
-use ichor_core::version::too_old;
+use ichor_core::config::configuration::{ConfigurationError, Objects};
+use ichor_core::config::fleet::{Fleet, Verdict};
+use ichor_core::config::patch_text::concealed;
+use ichor_core::config::risks::Risks;
+use ichor_core::config::target::applies;
+use ichor_core::machines::patches::hostnames;
+use ichor_core::support::version::too_old;
 use ichor_crds::{
     MachineRole, MachineTarget, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage,
 };

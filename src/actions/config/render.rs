@@ -2,7 +2,7 @@
 
 use super::error::ConfigError;
 use super::redact;
-use ichor_core::configuration::Objects;
+use ichor_core::config::configuration::Objects;
 use ichor_machineconfig::{Config, Difference, Secrets, protected_changes};
 
 /// Renders the configuration of a machine. `current` is the one that it runs, if it was read. Without `secrets`, placeholders take their

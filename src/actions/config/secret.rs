@@ -2,7 +2,7 @@
 
 use super::error::ConfigError;
 use crate::actions::error::{ActionError, bounded};
-use ichor_core::patch_text::is_unread;
+use ichor_core::config::patch_text::is_unread;
 use ichor_crds::TalosConfigPatch;
 use ichor_webhook::patch_text;
 use k8s_openapi::api::core::v1::Secret;

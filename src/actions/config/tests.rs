@@ -1,7 +1,7 @@
 //! Tests of rendered configurations, with secrets bundles like those of talosctl.
 
 use super::*;
-use ichor_core::configuration::Objects;
+use ichor_core::config::configuration::Objects;
 use ichor_crds::{
     LocalReference, TalosCluster, TalosConfigPatch, TalosMachine, TalosMachineStatus,
 };

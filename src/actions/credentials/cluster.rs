@@ -5,7 +5,7 @@ use crate::actions::object::{self, of_cluster};
 use anyhow::{Context as _, bail, ensure};
 use ichor_certs::{CertificateAuthority, SecretsBundle, file};
 use ichor_core::Parsed;
-use ichor_core::access::is_control_plane;
+use ichor_core::cluster::access::is_control_plane;
 use ichor_crds::{TalosCluster, TalosMachine};
 use ichor_machineconfig::Config;
 use ichor_talos::{Credential, Dialer};

@@ -7,7 +7,7 @@ use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use anyhow::{Context as _, anyhow};
 use ichor_core::cilium::{Outcome, Request, SECRET, settings};
-use ichor_core::procedure::Limits;
+use ichor_core::operations::steps::Limits;
 use ichor_crds::{MachineRole, TalosCluster};
 use kube::api::{Patch, PatchParams};
 use kube::{Api, Client, ResourceExt as _};

@@ -4,7 +4,7 @@ use crate::actions::folder::StateFolder;
 use crate::runtime::clock;
 use anyhow::{Context as _, Result, ensure};
 use ichor_certs::bundle::{self, SecretsBundle};
-use ichor_core::init::State;
+use ichor_core::setup::init::State;
 use ichor_machineconfig::Secrets;
 use std::path::{Path, PathBuf};
 

@@ -12,10 +12,10 @@ use anyhow::Context as _;
 use futures::future::join_all;
 use ichor_core::cluster::versions;
 use ichor_core::machines::node_of;
+use ichor_core::operations::steps::{Step, always_drains, check, removed, window};
 use ichor_core::operations::{Kind, Procedure, Request, Scope};
-use ichor_core::procedure::{Step, always_drains, check, removed, window};
-use ichor_core::text::listed;
-use ichor_core::version::{Minor, is_older};
+use ichor_core::support::text::listed;
+use ichor_core::support::version::{Minor, is_older};
 use ichor_crds::conditions::{READY, machine::CURRENT_CONFIG_UNAVAILABLE};
 use ichor_crds::{
     AccessMode, KubernetesUpgrade, MachineRole, ManifestObject, ManifestState, TalosCluster,

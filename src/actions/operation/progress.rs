@@ -5,8 +5,8 @@ use super::state::phase;
 use crate::actions::rows::visible;
 use crate::actions::text::{clock, columns};
 use crate::runtime::clock::elapsed;
+use ichor_core::operations::steps;
 use ichor_core::operations::{Kind, Request, stage_titles};
-use ichor_core::procedure;
 use ichor_crds::{MachineOperationPhase, MachineOperationStatus, OperationPhase, TalosOperation};
 use k8s_openapi::jiff::Timestamp;
 use std::cmp::Ordering;
@@ -182,7 +182,7 @@ fn state(machine: &MachineOperationStatus) -> &str {
         MachineOperationPhase::InProgress => machine
             .step
             .as_deref()
-            .map_or("started", procedure::Step::label_of),
+            .map_or("started", steps::Step::label_of),
         MachineOperationPhase::Stopped => "stopped",
         MachineOperationPhase::Held => "held",
         MachineOperationPhase::Completed => "done",

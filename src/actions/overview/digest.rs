@@ -6,7 +6,7 @@ use ichor_core::overview::{
     Activities, Assessment, ClusterDigest, Digest, Inventory, Item, Level, MachineDigest,
     controller_not_known,
 };
-use ichor_core::{InPart, access};
+use ichor_core::{InPart, cluster::access};
 use ichor_crds::conditions::{READY, STALE, WAITING, machine as reason};
 use ichor_crds::{
     MachineReclaim, OperationPhase, ReclaimPhase, TalosAccessRequest, TalosCluster,

@@ -7,8 +7,8 @@ use crate::actions::object::{Namespaced, of_cluster};
 use crate::runtime::clock;
 use http_body_util::BodyExt as _;
 use ichor_core::Parsed;
-use ichor_core::discovery::Reason;
 use ichor_core::overview::{Assessment, Inventory, LEADER_LEASE, controller, controller_not_known};
+use ichor_core::setup::discovery::Reason;
 use ichor_crds::{
     Approval, MachineReclaim, NodeAddress, TalosAccessRequest, TalosCluster, TalosConfigPatch,
     TalosEtcdBackup, TalosMachine, TalosOperation,

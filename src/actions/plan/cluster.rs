@@ -6,7 +6,7 @@ use crate::actions::rows::{display_name, visible};
 use crate::actions::versions::Edit;
 use ichor_core::Parsed;
 use ichor_core::operations::Request;
-use ichor_core::version::Minor;
+use ichor_core::support::version::Minor;
 use ichor_crds::{
     MachineRole, ManifestState, OperationKind, TalosCluster, TalosClusterSpec, TalosEtcdBackup,
     TalosMachine, TalosOperation, TalosUpgrade,

@@ -1,9 +1,9 @@
 //! Renders each machine with all objects of its cluster. Admission cannot do this, because it must accept objects in any order.
 
 use super::report::{Object, Report, Severity};
-use ichor_core::configuration::{ConfigurationError, Objects};
-use ichor_core::patch_text::is_unread;
-use ichor_core::target::applies;
+use ichor_core::config::configuration::{ConfigurationError, Objects};
+use ichor_core::config::patch_text::is_unread;
+use ichor_core::config::target::applies;
 use ichor_crds::{
     LocalReference, MachineTarget, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage,
 };

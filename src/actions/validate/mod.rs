@@ -15,8 +15,8 @@ pub use report::{Finding, Problem, Report, Severity};
 pub use single::check_object;
 
 use anyhow::{Result, ensure};
-use ichor_core::discovery::DISCOVER_NOW;
-use ichor_core::schema::{Mistake, Schemas};
+use ichor_core::setup::discovery::DISCOVER_NOW;
+use ichor_core::support::schema::{Mistake, Schemas};
 use ichor_crds::{ABANDON, ADOPTED, BACKUP_NOW, GROUP, RETRY, VERSION};
 use ichor_webhook::{DryRun, Settings};
 use report::Object;
@@ -274,7 +274,7 @@ fn report_missing_cluster(object: &mut Object<'_>, clusters: &[String], report: 
             "no TalosCluster is in these files, so no machine is rendered; add its file".to_owned(),
         )
     } else {
-        let names = ichor_core::text::listed(clusters);
+        let names = ichor_core::support::text::listed(clusters);
         (
             Severity::Error,
             format!("no TalosCluster in these files has this name; they have {names}"),

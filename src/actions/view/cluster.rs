@@ -8,7 +8,7 @@ use crate::actions::conditions::if_true;
 use crate::actions::rows::{Row, paragraph, row, visible};
 use crate::actions::text::ichor_command;
 use ichor_core::overview::{Assessment, Inventory, Level, QUORUM_LOST};
-use ichor_core::{Parsed, discovery};
+use ichor_core::{Parsed, setup::discovery};
 use ichor_crds::conditions::{BOOTSTRAP_LOST, cluster as reasons};
 use ichor_crds::{
     Approval, BUNDLE_KEY, MachineRole, RETRY, TalosCluster, TalosMachine, UpgradePolicy, YES,
@@ -215,7 +215,7 @@ fn next(
 mod tests {
     use super::*;
     use crate::actions::overview::Assessed as _;
-    use ichor_core::health::NO_LEADER;
+    use ichor_core::node::health::NO_LEADER;
     use ichor_crds::REQUESTED_BY;
     use serde_json::{Value, json};
 

@@ -4,7 +4,7 @@ use super::{State, TRYING, View, WAITING, other_conditions, state_rows, stopped,
 use crate::actions::inspection::role_name;
 use crate::actions::rows::{self, list, row, visible};
 use crate::actions::text::ichor_command;
-use ichor_core::image::Schematic;
+use ichor_core::config::image::Schematic;
 use ichor_core::overview::{Assessment, Level};
 use ichor_crds::conditions::machine as reasons;
 use ichor_crds::{Approval, BootImage, TalosMachine};

@@ -12,7 +12,7 @@ use crate::cli::output::resource_name;
 use crate::cli::screen::{Label, Line, Screen};
 use crate::runtime::{clock, duration, names};
 use anyhow::Context as _;
-use ichor_core::access::{endpoints, ready};
+use ichor_core::cluster::access::{endpoints, ready};
 use ichor_crds::conditions::access as reason;
 use ichor_crds::{AccessApproval, TalosAccessRequest, TalosRole};
 use kube::{Client, ResourceExt as _};

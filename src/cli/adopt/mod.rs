@@ -16,7 +16,7 @@ use crate::cli::screen::{Label, Line, Screen};
 use crate::cli::{errors, output};
 use crate::runtime::{api_server, clock, file};
 use anyhow::Context as _;
-use ichor_core::adopt::{Cause, Plan};
+use ichor_core::setup::adopt::{Cause, Plan};
 use ichor_crds::TalosCluster;
 use ichor_talos::{Credential, PORT, Talosconfig};
 use kube::{Api, Client};

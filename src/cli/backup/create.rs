@@ -12,7 +12,7 @@ use crate::cli::output::{self, OutputFormat, resource_name};
 use crate::cli::screen::{Label, Line, Screen};
 use crate::runtime::{duration, file, names};
 use anyhow::{Context as _, Result, ensure};
-use ichor_core::time::format_duration;
+use ichor_core::support::time::format_duration;
 use ichor_crds::{
     BackupDestination, BackupEncryption, BackupRetention, LocalReference, S3Destination,
     TalosEtcdBackup, TalosEtcdBackupSpec, VolumeDestination,

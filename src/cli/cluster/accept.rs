@@ -7,7 +7,7 @@ use crate::cli::connect::KubeArgs;
 use crate::cli::outcome::Outcome;
 use crate::cli::screen::{Label, Line, Screen};
 use crate::runtime::names;
-use ichor_core::text::listed;
+use ichor_core::support::text::listed;
 
 /// Arguments of `ichor cluster accept`.
 #[derive(Debug, clap::Args)]

@@ -5,7 +5,7 @@ use crate::cli::machine::role;
 use crate::runtime::names;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{Args, Subcommand, ValueEnum};
-use ichor_core::version::{Minor, NEWEST_TALOS, OLDEST_TALOS};
+use ichor_core::support::version::{Minor, NEWEST_TALOS, OLDEST_TALOS};
 use ichor_crds::MachineRole;
 use std::path::PathBuf;
 

@@ -15,7 +15,7 @@ use crate::actions::object::random_name;
 use crate::runtime::{clock, file};
 use anyhow::Context as _;
 use args::{CommonArgs, DiffArgs, Format, RenderArgs};
-use ichor_core::configuration::Objects;
+use ichor_core::config::configuration::Objects;
 use ichor_crds::TalosConfigPatch;
 use ichor_crds::text::escape_lines;
 use ichor_machineconfig::{Config, DIFFERENCES_MAX};

@@ -10,7 +10,7 @@ use crate::cli::outcome::Outcome;
 use crate::cli::screen::{Label, Line, Screen};
 use crate::runtime::{duration, names};
 use ichor_core::Parsed;
-use ichor_core::discovery::settings;
+use ichor_core::setup::discovery::settings;
 use ichor_crds::{NodeAddress, TalosCluster, TalosMachine};
 use kube::{Client, ResourceExt as _};
 use std::time::Duration;

@@ -8,7 +8,9 @@ use crate::kit::{Key, Kind, Manager, Next, Reconciler, Store};
 use crate::runtime::clock;
 use ichor_certs::access::{Grant, sign};
 use ichor_core::Notice;
-use ichor_core::access::{State, endpoints, ignored_role, notices, report, requester, state};
+use ichor_core::cluster::access::{
+    State, endpoints, ignored_role, notices, report, requester, state,
+};
 use ichor_crds::conditions::access as reason;
 use ichor_crds::{TalosAccessRequest, TalosAccessRequestStatus, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};

@@ -19,7 +19,7 @@ use ichor_core::backup::{
     self, File, Problem, SNAPSHOTS_MAX, due, expired, is_inside, is_requested,
 };
 use ichor_core::operations::is_restoring;
-use ichor_core::procedure::Halt;
+use ichor_core::operations::steps::Halt;
 use ichor_crds::conditions::{backup as reason, machine::OPERATION_IN_PROGRESS};
 use ichor_crds::{
     ActiveSnapshot, TalosConfigPatch, TalosEtcdBackup, TalosEtcdBackupStatus, TalosMachine,

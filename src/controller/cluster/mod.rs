@@ -16,12 +16,12 @@ use crate::kit::{Key, Kind, Manager, Next, Reconciler, Store, Stored};
 use crate::runtime::clock;
 use ichor_core::Notice;
 use ichor_core::cilium::{self, ControlPlane, Found};
+use ichor_core::cluster::vip;
 use ichor_core::cluster::{Secrets, add_versions, notices, report, versions};
 use ichor_core::machines::{configures_machines, is_running, keys_differ, keys_hash};
 use ichor_core::operations::is_over;
 use ichor_core::operations::policy;
-use ichor_core::text::remote;
-use ichor_core::vip;
+use ichor_core::support::text::remote;
 use ichor_crds::{ManifestObject, TalosCluster, TalosClusterStatus, TalosMachine, TalosOperation};
 use ichor_machineconfig::Keys;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -214,7 +214,7 @@ impl ClusterReconciler {
             note.as_deref(),
             now,
         );
-        let source = ichor_core::manifests::source(approved.into_iter())
+        let source = ichor_core::cluster::manifests::source(approved.into_iter())
             .filter(|it| is_usable && cluster.is_managed() && is_running(it));
         self.add_objects(&mut status, &cluster, source, &operations)
             .await?;
@@ -249,7 +249,7 @@ impl ClusterReconciler {
                 .look(name.clone(), (state, AGAIN), read)
                 .as_deref()
             {
-                ichor_core::manifests::report(status, cluster, objects.clone(), now);
+                ichor_core::cluster::manifests::report(status, cluster, objects.clone(), now);
             }
             if cilium::settings(cluster).is_some() {
                 let again = if cilium::is_polled(cluster, status) {

@@ -4,7 +4,7 @@ use super::Context;
 use super::round::Round;
 use crate::access::{ClusterCheck, Machines, Managed};
 use crate::kit::Key;
-use ichor_core::discovery::{Finding, KubernetesNode, Membership, report_configured};
+use ichor_core::setup::discovery::{Finding, KubernetesNode, Membership, report_configured};
 use std::net::IpAddr;
 
 /// Returns what is reported about a machine that requires a client certificate.

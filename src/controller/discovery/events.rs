@@ -1,7 +1,7 @@
 //! Writes Events about addresses. They have the address in an annotation, by which the latest one about it is found.
 
 use crate::runtime::clock;
-use ichor_core::discovery::{ENDPOINT, Finding};
+use ichor_core::setup::discovery::{ENDPOINT, Finding};
 use ichor_crds::TalosCluster;
 use ichor_crds::text::bounded_bytes;
 use k8s_openapi::api::events::v1::Event;

@@ -2,7 +2,7 @@
 //! round of all addresses.
 
 use crate::runtime::clock;
-use ichor_core::discovery::{LastRound, Reason, targets};
+use ichor_core::setup::discovery::{LastRound, Reason, targets};
 use ichor_crds::Discovery;
 use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;

@@ -3,7 +3,7 @@
 use super::history::History;
 use crate::runtime::clock;
 use crate::runtime::metrics::gauge;
-use ichor_core::discovery::Reason;
+use ichor_core::setup::discovery::Reason;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;

@@ -3,7 +3,7 @@
 //!
 //! A round begins at the interval in `spec.discovery`, when these settings change, and when a user sets the annotation
 //! `ichor.maesh.dev/discover-now`. It reads what is known ([`round`]), then probes all addresses ([`probe`]). What follows for each of them is
-//! decided in `ichor_core::discovery`.
+//! decided in `ichor_core::setup::discovery`.
 
 mod configured;
 mod events;
@@ -24,7 +24,9 @@ use crate::runtime::duration;
 use events::AddressEvents;
 use history::History;
 use ichor_core::Parsed;
-use ichor_core::discovery::{self, DISCOVER_NOW, IN_PROGRESS, covers_all, next_round, targets};
+use ichor_core::setup::discovery::{
+    self, DISCOVER_NOW, IN_PROGRESS, covers_all, next_round, targets,
+};
 use ichor_crds::{Discovery, MachineReclaim, ReclaimPhase, TalosCluster, TalosMachine, YES};
 use kube::api::{Patch, PatchParams};
 use kube::{Api, ResourceExt};

@@ -5,7 +5,7 @@ use super::round::Round;
 use super::{Context, configured, machines};
 use crate::access::Probe;
 use futures::stream::{FuturesUnordered, StreamExt as _};
-use ichor_core::discovery::{CONFIGURED, Finding, is_due};
+use ichor_core::setup::discovery::{CONFIGURED, Finding, is_due};
 use ichor_talos::PORT;
 use std::collections::HashSet;
 use std::net::IpAddr;

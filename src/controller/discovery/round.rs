@@ -4,7 +4,7 @@ use super::Context;
 use crate::access::{CredentialUnavailable, Managed, endpoint_addresses};
 use crate::kit::Stored;
 use crate::runtime::clock;
-use ichor_core::discovery::{Known, Place};
+use ichor_core::setup::discovery::{Known, Place};
 use ichor_crds::{Approval, TalosCluster, TalosMachine};
 use std::collections::HashSet;
 use std::net::IpAddr;

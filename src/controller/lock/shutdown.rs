@@ -4,7 +4,7 @@
 
 use super::Purpose;
 use crate::kit::live;
-use ichor_core::disruption::Shutdown;
+use ichor_core::cluster::disruption::Shutdown;
 use ichor_crds::TalosOperation;
 use kube::api::DynamicObject;
 use kube::{Api, Client};

@@ -6,7 +6,7 @@ use crate::kit::live;
 use crate::runtime::clock;
 use crate::runtime::lease::Observed;
 use async_trait::async_trait;
-use ichor_core::disruption::{Transition, in_transition};
+use ichor_core::cluster::disruption::{Transition, in_transition};
 use kube::api::DynamicObject;
 use kube::{Api, Client, ResourceExt};
 use std::marker::PhantomData;

@@ -9,12 +9,12 @@ use crate::kit::digest::digest;
 use crate::kit::{Next, spec_changed, status};
 use crate::runtime::clock;
 use ichor_core::Notice;
-use ichor_core::machine::Answer;
 use ichor_core::machines::{
     ApplyPlan, Comparison, ConfirmPlan, Facts, Obstacle, Reading, Report, may_uncordon,
     node_settings, record_answers, report_obstacle, try_record,
 };
-use ichor_core::node_settings::NodeSettings;
+use ichor_core::node::calls::Answer;
+use ichor_core::node::settings::NodeSettings;
 use ichor_core::operations::holds_configurations;
 use ichor_crds::conditions::machine::TALOS_WARNING;
 use ichor_crds::{MachineRole, TalosMachineStatus, TalosOperation};

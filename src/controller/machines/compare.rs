@@ -5,13 +5,13 @@ use super::memory::Converged;
 use super::sources::Sources;
 use crate::access::{Machine, Managed, ReadError};
 use ichor_core::Parsed;
-use ichor_core::configuration::hash;
-use ichor_core::machine::Cause;
+use ichor_core::config::configuration::hash;
+use ichor_core::machines::patches::{Verified, secret_version};
 use ichor_core::machines::{
     Comparison, Facts, Reading, Upkeep, change, converged, is_trying, is_unwell, may_miss_try,
     needs_dry_run, needs_staged, reboot_since,
 };
-use ichor_core::patches::{Verified, secret_version};
+use ichor_core::node::calls::Cause;
 use ichor_crds::{LocalReference, TalosConfigPatch, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::{Resource, ResourceExt};
@@ -191,7 +191,7 @@ fn state_of(facts: &Facts, objects: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ichor_core::machine::ReadFailure;
+    use ichor_core::node::calls::ReadFailure;
 
     #[test]
     fn a_machine_may_forbid_to_read_its_next_configuration() {

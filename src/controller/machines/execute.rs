@@ -9,10 +9,10 @@ use crate::access::{Machine, Maintenance};
 use crate::kit::{Next, spec_changed, status};
 use crate::runtime::clock;
 use ichor_core::Parsed;
-use ichor_core::machine::Answer;
 use ichor_core::machines::{
     BootstrapPlan, ConfigurationPlan, Facts, Plan, bootstrapped, configured,
 };
+use ichor_core::node::calls::Answer;
 use ichor_crds::{TalosCluster, TalosMachine};
 use kube::ResourceExt;
 

@@ -9,14 +9,14 @@ use crate::kit::{Key, Kind, live};
 use crate::runtime::clock;
 use futures::future::join_all;
 use ichor_certs::CertificateAuthority;
-use ichor_core::machine::{Cause, ReadFailure};
 use ichor_core::machines::{
     Connection, Evidence, Facts, Reading, Running, Stored, Trace, Trial, Waiting, is_same,
     is_trying, lacks_configuration, may_have_moved, needs_comparison, needs_evidence, needs_node,
     reboot_since, rebooted_on, replaces, request, tried_address,
 };
+use ichor_core::node::calls::{Cause, ReadFailure};
 use ichor_core::operations::awaits_endpoint;
-use ichor_core::text::field;
+use ichor_core::support::text::field;
 use ichor_crds::{MachineRole, NodeAddress, TalosCluster, TalosMachine, node_name};
 use ichor_webhook::{Cache, Selector};
 use kube::ResourceExt;

@@ -26,10 +26,10 @@ use crate::kit::status::Reported;
 use crate::kit::{Key, Kind, Manager, Next, Reconciler, Store, spec_changed};
 use context::{Context, purpose};
 use ichor_core::Notice;
+use ichor_core::machines::patches::secret_version;
 use ichor_core::machines::{affects_others, decide, is_waiting, notices, reboot_since};
 use ichor_core::operations::{Holds, Request};
 use ichor_core::operations::{is_over, machines_of};
-use ichor_core::patches::secret_version;
 use ichor_crds::conditions::READY;
 use ichor_crds::{
     LocalReference, MachineRole, RETRY, TalosCluster, TalosConfigPatch, TalosMachine,

@@ -11,14 +11,14 @@ use crate::kit::{Key, Next, status};
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use ichor_core::Parsed;
-use ichor_core::configuration::Rendered;
-use ichor_core::disruption::Transition as _;
-use ichor_core::machine::{Answer, Order};
+use ichor_core::cluster::disruption::Transition as _;
+use ichor_core::config::configuration::Rendered;
 use ichor_core::machines::{
     EndPlan, Facts, Obstacle, RebootPlan, end_reboot, reboot_answered, reboot_since,
     report_obstacle,
 };
-use ichor_core::procedure::{Action, Progress, State, window};
+use ichor_core::node::calls::{Answer, Order};
+use ichor_core::operations::steps::{Action, Progress, State, window};
 use ichor_crds::{TalosMachine, TalosMachineStatus};
 use kube::ResourceExt;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 use super::context::Context;
 use crate::kit::{Next, status};
 use crate::runtime::clock;
-use ichor_core::machine::Answer;
+use ichor_core::node::calls::Answer;
 use ichor_core::operations::{Report, Snapshot, answered, removal};
 use ichor_crds::{RETRY, TalosMachine, TalosMachineStatus, TalosOperation, TalosOperationStatus};
 use kube::ResourceExt;

@@ -10,13 +10,13 @@ use futures::StreamExt as _;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use ichor_core::Parsed;
-use ichor_core::disruption::Transition as _;
-use ichor_core::machine::ReadFailure;
+use ichor_core::cluster::disruption::Transition as _;
+use ichor_core::node::calls::ReadFailure;
+use ichor_core::operations::steps::{Job, Progress, State, Step, Visit, visit};
 use ichor_core::operations::{
     Halt, Kind, Plan, Report, Request, Snapshot, Turn, conclude, halted, may_act_on, moved, next,
     without_removal, worked_on,
 };
-use ichor_core::procedure::{Job, Progress, State, Step, Visit, visit};
 use ichor_crds::{MachineOperationPhase, TalosOperation};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};

@@ -13,7 +13,7 @@ use crate::kit::status::{self, Reported};
 use crate::kit::{Key, Kind, Manager, Next, Reconciler, Store};
 use crate::runtime::clock;
 use ichor_core::Notice;
-use ichor_core::patches::{Seen, report_with_secret, secret_version, targets};
+use ichor_core::machines::patches::{Seen, report_with_secret, secret_version, targets};
 use ichor_crds::conditions::READY;
 use ichor_crds::conditions::machine::EXISTING_CLUSTER;
 use ichor_crds::{TalosCluster, TalosConfigPatch, TalosConfigPatchStatus, TalosMachine};

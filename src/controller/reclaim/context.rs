@@ -8,7 +8,7 @@ use crate::kit::events::Events;
 use crate::kit::first_seen::FirstSeen;
 use crate::kit::{Manager, Store, live};
 use ichor_core::Parsed;
-use ichor_core::disruption::Transition as _;
+use ichor_core::cluster::disruption::Transition as _;
 use ichor_core::reclaim::Settings;
 use ichor_crds::{MachineReclaim, TalosMachine};
 use kube::api::DynamicObject;

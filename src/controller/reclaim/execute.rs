@@ -7,7 +7,7 @@ use crate::kit::Next;
 use crate::kit::status;
 use crate::runtime::clock;
 use ichor_core::Parsed;
-use ichor_core::machine::Answer;
+use ichor_core::node::calls::Answer;
 use ichor_core::reclaim::{
     self, Cleanup, Draft, NodeOutcome, NodeStep, Plan, Report, ResetPlan, Snapshot, after_reset,
     has_record_of, is_unchanged,

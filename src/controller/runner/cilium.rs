@@ -5,7 +5,7 @@ use crate::access::{AccessRefused, Fresh, ReadError};
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use ichor_core::cilium::{Outcome, Request, job_name};
-use ichor_core::procedure::{Cilium, Halt, Input, Job, Progress};
+use ichor_core::operations::steps::{Cilium, Halt, Input, Job, Progress};
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
 
 impl Runner<'_> {

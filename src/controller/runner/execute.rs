@@ -7,11 +7,11 @@ use crate::access::{
 };
 use crate::runtime::fence::Fence;
 use futures::future::try_join_all;
-use ichor_core::drain::Drain;
-use ichor_core::image::Registration;
-use ichor_core::manifests;
-use ichor_core::procedure::{Change, Halt, Input, Job, Progress, Step, drained};
-use ichor_core::text::listed;
+use ichor_core::cluster::drain::Drain;
+use ichor_core::cluster::manifests;
+use ichor_core::config::image::Registration;
+use ichor_core::operations::steps::{Change, Halt, Input, Job, Progress, Step, drained};
+use ichor_core::support::text::listed;
 use ichor_crds::TalosMachine;
 use ichor_crds::conditions::reclaim::{KUBERNETES_UNAVAILABLE, NOT_READY};
 use kube::ResourceExt;

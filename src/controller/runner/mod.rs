@@ -1,4 +1,4 @@
-//! Makes one step of a job (`ichor_core::procedure`): reads the machine, decides, and changes its Kubernetes objects. The owner of the job stores
+//! Makes one step of a job (`ichor_core::operations::steps`): reads the machine, decides, and changes its Kubernetes objects. The owner of the job stores
 //! the progress, and sends an order after its record is stored.
 
 mod cilium;
@@ -16,8 +16,8 @@ use crate::controller::lock::Purpose;
 use crate::controller::services::Services;
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
-use ichor_core::machine::ReadFailure;
-use ichor_core::procedure::{
+use ichor_core::node::calls::ReadFailure;
+use ichor_core::operations::steps::{
     Action, Halt, Job, Progress, Step, Wait, apis_checked, applied, cleaned, decide, prepared,
     pulled, window,
 };

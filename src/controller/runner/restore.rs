@@ -3,8 +3,8 @@
 use super::Runner;
 use crate::access::{Fresh, ReadError};
 use crate::runtime::fence::Fence;
-use ichor_core::procedure::restore::needs_snapshot;
-use ichor_core::procedure::{Halt, Input, Job, Progress, Restore};
+use ichor_core::operations::steps::restore::needs_snapshot;
+use ichor_core::operations::steps::{Halt, Input, Job, Progress, Restore};
 
 impl Runner<'_> {
     /// Makes one step.

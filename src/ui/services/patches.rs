@@ -11,7 +11,7 @@ use crate::ui::error::{failed, invalid};
 use crate::ui::state::Ui;
 use connectrpc::{ConnectError, RequestContext, Response, ServiceRequest, ServiceResult};
 use ichor_api as api;
-use ichor_core::text::listed;
+use ichor_core::support::text::listed;
 use ichor_crds::TalosConfigPatch;
 use ichor_crds::text::escape_lines;
 use kube::{Api, Client, ResourceExt as _};

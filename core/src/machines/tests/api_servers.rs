@@ -3,7 +3,7 @@
 
 use super::upkeep::{SYSCTL, joined, member, objects, outcome, spec, stopped};
 use super::*;
-use crate::readyz::{Answer as Readyz, Probe, Question, Server};
+use crate::node::readyz::{Answer as Readyz, Probe, Question, Server};
 use ichor_crds::{Acceptance, EndpointVip};
 use std::time::Instant;
 

@@ -2,8 +2,8 @@
 
 use super::upkeep::{ENV, SYSCTL, joined, member, outcome, spec, stopped};
 use super::*;
-use crate::health::{ApiServer, Node};
-use crate::membership::is_running;
+use crate::node::health::{ApiServer, Node};
+use crate::node::membership::is_running;
 use ichor_crds::{Acceptance, RebootPolicy};
 
 fn no_cni() -> Vec<Acceptance> {

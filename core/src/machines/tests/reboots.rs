@@ -2,9 +2,9 @@
 
 use super::upkeep::{ENV, joined, member, outcome, spec, update, upkeep};
 use super::*;
-use crate::disruption::Transition;
-use crate::etcd;
-use crate::machine::{Order, Power};
+use crate::cluster::disruption::Transition;
+use crate::cluster::etcd;
+use crate::node::calls::{Order, Power};
 use ichor_crds::conditions::reclaim;
 use ichor_crds::{EtcdMemberView, RebootPolicy, RebootRecord};
 

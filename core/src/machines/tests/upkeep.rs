@@ -1,8 +1,8 @@
 //! Tests how a machine that runs is kept at what the objects say.
 
 use super::*;
-use crate::configuration::Update;
-use crate::status::same;
+use crate::config::configuration::Update;
+use crate::support::status::same;
 use ichor_crds::{DriftPolicy, RebootPolicy, RebootRecord, TalosConfigPatch};
 use ichor_machineconfig::Config;
 

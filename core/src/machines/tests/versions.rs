@@ -126,9 +126,10 @@ fn a_limited_role_is_not_signed_while_a_machine_ignores_roles() {
         let mut facts = facts(machine(1, "worker"), runs(1, Etcd::NotRead));
         let seen = running(&mut facts);
         seen.talos_version = Some(version.to_owned());
-        seen.configuration.get_or_insert_default().lacks_rbac = crate::access::lacks_rbac(&config);
+        seen.configuration.get_or_insert_default().lacks_rbac =
+            crate::cluster::access::lacks_rbac(&config);
         facts.machine.status = Some(reported(&facts).status);
-        let blocked = crate::access::ignored_role(role, [&facts.machine].into_iter());
+        let blocked = crate::cluster::access::ignored_role(role, [&facts.machine].into_iter());
         assert_eq!(blocked.is_some(), is_blocked, "{features} {version} {role}");
     }
 }

@@ -1,12 +1,12 @@
 //! Tracks a changed machine until it has stayed ready for the settle time. Another process can resume from `status.trial`.
 
 use super::turn::Turn;
-use crate::health::Health;
 use crate::machines::reboot::{Phase, is_active, record};
 use crate::machines::record::as_stored;
 use crate::machines::tries::{has_failed_try, is_trying, try_record};
 use crate::machines::{Facts, Settings, Trial, is_same, rules};
-use crate::time::elapsed;
+use crate::node::health::Health;
+use crate::support::time::elapsed;
 use ichor_crds::{TalosMachine, TalosMachineStatus, TrialRecord, TryRecord};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;

@@ -6,14 +6,14 @@
 
 use super::rules::changes;
 use crate::Next;
-use crate::address::record_address;
-use crate::configuration::Update;
+use crate::config::configuration::Update;
 use crate::machines::reboot::unstage;
 use crate::machines::record::as_stored;
 use crate::machines::status::set_ready;
 use crate::machines::tries::{running_hash, runs_tried};
 use crate::machines::{Facts, Report, Settings, rules};
-use crate::time::elapsed;
+use crate::node::address::record_address;
+use crate::support::time::elapsed;
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{TalosMachineStatus, TryRecord};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

@@ -3,7 +3,7 @@
 
 use crate::machines::reboot::has_begun;
 use crate::machines::{Facts, configures_machines};
-use crate::node_settings::NodeSettings;
+use crate::node::settings::NodeSettings;
 
 /// Returns the labels and taints for the Node of a machine. `None` if Ichor does not change the Node, or if the machine has none and its spec was
 /// processed before.

@@ -1,11 +1,11 @@
 //! Obstacles that block a planned change to a machine.
 
-use crate::machine::{Cause, ReadFailure};
 use crate::machines::hold::Hold;
 use crate::machines::report::report;
 use crate::machines::{Facts, Report, Settings, rules};
-use crate::membership::ready;
-use crate::procedure::{Halt, Wait};
+use crate::node::calls::{Cause, ReadFailure};
+use crate::node::membership::ready;
+use crate::operations::steps::{Halt, Wait};
 use ichor_crds::conditions::{machine as reason, reclaim};
 use std::time::Duration;
 

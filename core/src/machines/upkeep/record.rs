@@ -4,14 +4,14 @@
 use super::obstacle::{Obstacle, report_obstacle};
 use super::turn::Turn;
 use crate::Recorded;
-use crate::configuration::Rendered;
-use crate::machine::{Answer, Order};
+use crate::config::configuration::Rendered;
 use crate::machines::reboot::{is_active, record};
 use crate::machines::record::{as_stored, is_unchanged_since};
 use crate::machines::status::set_ready;
 use crate::machines::{Facts, Report, Settings};
-use crate::procedure::Input;
-use crate::procedure::{Job, Limits, Step, Terms};
+use crate::node::calls::{Answer, Order};
+use crate::operations::steps::Input;
+use crate::operations::steps::{Job, Limits, Step, Terms};
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{MachineOperationStatus, RebootRecord, TalosMachine, TalosMachineStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

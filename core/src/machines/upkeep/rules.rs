@@ -1,16 +1,16 @@
 //! The rules for the configuration of a running machine, in the order in which they apply. Most reasons come from record 0060.
 
-use crate::configuration::{Rendered, Update};
-use crate::health::Etcd;
+use crate::config::configuration::{Rendered, Update};
 use crate::machines::hold::Hold;
 use crate::machines::reboot::{Phase, is_rebooting, record, recorded};
 use crate::machines::{
     Comparison, Facts, Outcome, Settings, Stored, Trial, Upkeep, configures_machines, rules,
 };
 use crate::machines::{acceptance, tries};
-use crate::membership::{has_joined, is_configured, is_running, is_silent, ready};
-use crate::text::{LINE_MAX, listed, shorten};
-use crate::version::{Minor, too_old};
+use crate::node::health::Etcd;
+use crate::node::membership::{has_joined, is_configured, is_running, is_silent, ready};
+use crate::support::text::{LINE_MAX, listed, shorten};
+use crate::support::version::{Minor, too_old};
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{DriftPolicy, RebootPolicy, TalosMachine};
 use ichor_machineconfig::Effect;

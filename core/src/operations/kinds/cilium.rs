@@ -2,8 +2,8 @@
 
 use super::declaration::{Kind, SnapshotTime, Verb};
 use super::{Cluster, Planner, rollout};
-use crate::procedure::{Cilium, Input, Step};
-use crate::text::hash;
+use crate::operations::steps::{Cilium, Input, Step};
+use crate::support::text::hash;
 use ichor_crds::{
     CiliumUpgrade, MachineOperationPhase, MachineOperationStatus, TalosMachine, TalosOperation,
 };

@@ -1,7 +1,7 @@
 //! Compares the declarations of all kinds with their steps, the admission policies and the released methods of the spec.
 
 use super::*;
-use crate::procedure::Restore;
+use crate::operations::steps::Restore;
 use ichor_crds::OperationKind;
 use kube::CustomResourceExt as _;
 use serde_json::{Value, json};

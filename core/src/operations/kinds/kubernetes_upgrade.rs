@@ -3,9 +3,9 @@
 use super::declaration::{Holds, Kind, SnapshotTime, Verb};
 use super::rollout::{self, is_control_plane};
 use super::{Cluster, Planner};
-use crate::procedure::{Input, Step};
-use crate::skew::{Product, Running};
-use crate::version::Minor;
+use crate::cluster::skew::{Product, Running};
+use crate::operations::steps::{Input, Step};
+use crate::support::version::Minor;
 use ichor_crds::{
     KubernetesUpgrade, MachineOperationPhase, MachineOperationStatus, TalosMachine, TalosOperation,
 };

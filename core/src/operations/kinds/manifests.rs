@@ -2,7 +2,7 @@
 
 use super::declaration::{Kind, Verb};
 use super::{Cluster, Planner, rollout};
-use crate::procedure::{Input, Step};
+use crate::operations::steps::{Input, Step};
 use ichor_crds::{ApplyManifests, MachineOperationStatus, TalosMachine, TalosOperation};
 
 pub(super) fn kind() -> Kind<'static> {

@@ -22,8 +22,8 @@ pub use request::{Request, blocks, stage_titles};
 pub(super) use request::{next_stage, planner};
 pub(super) use rollout::hold;
 
-use crate::image::Upgrade;
-use crate::procedure::{Input, Step, Terms};
+use crate::config::image::Upgrade;
+use crate::operations::steps::{Input, Step, Terms};
 use ichor_crds::{
     MachineOperationStatus, TalosCluster, TalosMachine, TalosOperation, TalosOperationSpec,
 };

@@ -2,12 +2,12 @@
 
 use super::declaration::{Kind, Scope, Verb};
 use super::{Cluster, Planner, drained};
-use crate::procedure::Step::{
+use crate::cluster::vip;
+use crate::operations::steps::Step::{
     self, DeleteMachine, DeleteNode, Drain, LeaveEtcd, PowerOff, Reboot, Reset,
 };
-use crate::procedure::Terms;
-use crate::text::namespace_flag;
-use crate::vip;
+use crate::operations::steps::Terms;
+use crate::support::text::namespace_flag;
 use ichor_crds::{MachineOperationStatus, NodeOperation, TalosMachine};
 
 pub(super) const BLOCK: &str = "node";

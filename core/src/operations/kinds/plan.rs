@@ -3,9 +3,9 @@
 use super::request::Request;
 use super::rollout::is_control_plane;
 use super::{Cluster, Planner, is_member};
-use crate::image::Upgrade;
-use crate::procedure::{Step, Terms};
-use crate::target::includes;
+use crate::config::image::Upgrade;
+use crate::config::target::includes;
+use crate::operations::steps::{Step, Terms};
 use ichor_crds::{TalosCluster, TalosMachine, TalosOperationSpec};
 
 /// Maximum number of machines in the status of an operation.

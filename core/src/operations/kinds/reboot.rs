@@ -2,7 +2,7 @@
 
 use super::declaration::{Kind, Scope, Verb};
 use super::{Cluster, Planner, drained, rollout};
-use crate::procedure::Step;
+use crate::operations::steps::Step;
 use ichor_crds::{MachineOperationStatus, RollingReboot, TalosMachine};
 
 pub(super) fn kind(block: &RollingReboot) -> Kind<'_> {

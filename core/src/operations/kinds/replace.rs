@@ -3,11 +3,11 @@
 
 use super::declaration::{Class, Kind, Scope, Verb};
 use super::{Cluster, Planner, node};
-use crate::address::addresses;
-use crate::membership::is_running;
-use crate::procedure::{Step, Terms};
-use crate::text::namespace_flag;
-use crate::vip;
+use crate::cluster::vip;
+use crate::node::address::addresses;
+use crate::node::membership::is_running;
+use crate::operations::steps::{Step, Terms};
+use crate::support::text::namespace_flag;
 use ichor_crds::{MachineOperationStatus, ReplaceControlPlane, TalosMachine};
 
 pub(super) const BLOCK: &str = "replaceControlPlane";
@@ -57,7 +57,7 @@ impl Planner for Stage<'_> {
             return None;
         }
         let endpoint = &cluster.object.spec.endpoint;
-        let host = crate::text::host_of(endpoint);
+        let host = crate::support::text::host_of(endpoint);
         if addresses(old).any(|it| it.to_string() == host)
             || old.spec.hostname.as_deref() == Some(host)
         {

@@ -3,11 +3,11 @@
 use super::declaration::{Class, Holds, Kind, Verb};
 use super::rollout::{self, is_control_plane};
 use super::{Cluster, Planner};
-use crate::address::addresses;
-use crate::membership::{is_configured, is_in_maintenance};
-use crate::procedure::{Input, Restore, Step};
-use crate::text::host_of;
-use crate::vip;
+use crate::cluster::vip;
+use crate::node::address::addresses;
+use crate::node::membership::{is_configured, is_in_maintenance};
+use crate::operations::steps::{Input, Restore, Step};
+use crate::support::text::host_of;
 use ichor_crds::{AccessMode, EtcdRestore, MachineOperationStatus, TalosMachine, TalosOperation};
 
 /// Number of kubelets that are restarted at the same time.

@@ -1,9 +1,9 @@
 //! What all rollouts share: their order, and their result.
 
 use super::Cluster;
-use crate::manifests::source;
-use crate::membership::node_of;
-use crate::text::listed;
+use crate::cluster::manifests::source;
+use crate::node::membership::node_of;
+use crate::support::text::listed;
 use ichor_crds::{MachineOperationPhase, MachineOperationStatus, MachineRole, TalosMachine};
 
 /// Returns the selected machines in batches: control planes one at a time, then the workers, and Ichor's own machine last.

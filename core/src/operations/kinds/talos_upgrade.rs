@@ -2,9 +2,9 @@
 
 use super::declaration::{Kind, Scope, SnapshotTime, Verb};
 use super::{Cluster, Planner, rollout};
-use crate::image::Upgrade;
-use crate::procedure::Step::{self, Drain, Install, PullImage, Reboot, Uncordon, Verify};
-use crate::skew::{Product, Running};
+use crate::cluster::skew::{Product, Running};
+use crate::config::image::Upgrade;
+use crate::operations::steps::Step::{self, Drain, Install, PullImage, Reboot, Uncordon, Verify};
 use ichor_crds::{MachineOperationStatus, TalosCluster, TalosMachine, TalosUpgrade};
 
 pub(super) const BLOCK: &str = "talosUpgrade";

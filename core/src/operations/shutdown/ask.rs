@@ -2,13 +2,13 @@
 
 use super::stage::{entry, is_last, is_own};
 use crate::Recorded;
-use crate::machine::{Cause, Order, Power, ReadFailure};
 use crate::machines::node_of;
+use crate::node::calls::{Cause, Order, Power, ReadFailure};
 use crate::operations::record::recorded;
 use crate::operations::status::Draft;
+use crate::operations::steps::record;
 use crate::operations::{Halt, Report, Settings, Snapshot};
-use crate::procedure::record;
-use crate::text::{LINE_MAX, listed, shorten};
+use crate::support::text::{LINE_MAX, listed, shorten};
 use ichor_crds::conditions::{operation as reason, reclaim::NOT_READY};
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, TalosMachine, TalosOperation,

@@ -4,7 +4,7 @@ use super::ask::{BurstPlan, FirstLook, ask};
 use super::stage::is_shut_down;
 use super::watch::{Budgets, Seen, interrupted, watch};
 use crate::Next;
-use crate::machine::{Answer, NotCarriedOut, ReadFailure};
+use crate::node::calls::{Answer, NotCarriedOut, ReadFailure};
 use crate::operations::halted;
 use crate::operations::{Report, Settings, Snapshot};
 

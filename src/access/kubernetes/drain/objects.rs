@@ -3,7 +3,7 @@
 
 use super::NAME_MAX;
 use http::StatusCode;
-use ichor_core::drain::{PodController, PodFacts};
+use ichor_core::cluster::drain::{PodController, PodFacts};
 use ichor_crds::text::bounded;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, Time};

@@ -5,7 +5,7 @@ use crate::controller::operations::context::Context;
 use crate::controller::operations::execute::request;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use ichor_core::machine::Answer;
+use ichor_core::node::calls::Answer;
 use ichor_core::operations::shutdown::{Burst, Plan, withheld};
 use ichor_core::operations::{Report, Snapshot};
 use std::time::Duration;
@@ -69,7 +69,7 @@ async fn named(name: String, answer: impl Future<Output = Answer>) -> (String, A
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ichor_core::machine::NotCarriedOut;
+    use ichor_core::node::calls::NotCarriedOut;
 
     async fn answer_after((delay, answer): (Duration, Answer)) -> Answer {
         tokio::time::sleep(delay).await;

@@ -7,7 +7,7 @@ use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use futures::StreamExt as _;
 use futures::future::join_all;
-use ichor_core::machine::{Cause, ReadFailure};
+use ichor_core::node::calls::{Cause, ReadFailure};
 use ichor_core::operations::shutdown::{Budgets, FirstLook, Reading, Seen, Visit, are_back, visit};
 use ichor_core::operations::{Presence, Snapshot};
 use ichor_crds::{TalosMachine, TalosOperation};

@@ -6,7 +6,7 @@ use crate::access::{AccessRefused, Fresh, Presence, ReadError};
 use crate::controller::reclaim::context::{Context, purpose};
 use crate::kit::{Key, Stored};
 use ichor_certs::pinned::Fingerprint;
-use ichor_core::disruption::Transition as _;
+use ichor_core::cluster::disruption::Transition as _;
 use ichor_core::reclaim::{
     FollowUp, Followed, NodeObservation, Observation, Reading, Snapshot, follow_up, name_of,
 };

@@ -9,7 +9,7 @@ use crate::kit::{Key, Kind as _, Store, Stored};
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use ichor_core::Parsed;
-use ichor_core::machine::{Cause, ReadFailure};
+use ichor_core::node::calls::{Cause, ReadFailure};
 use ichor_core::reclaim::{self, CompetingReclaim, Reading, Snapshot, Visit, known_since, visit};
 use ichor_crds::{MachineIdentity, MachineReclaim, MachineReclaimSpec, NodeAddress};
 use std::net::IpAddr;

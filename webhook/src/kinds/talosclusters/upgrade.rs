@@ -7,7 +7,7 @@ use super::{Facts, Snapshot};
 use crate::common::short;
 use crate::field::FieldError;
 use crate::versions::{Minor, may_run, running};
-use ichor_core::skew::{self, Product};
+use ichor_core::cluster::skew::{self, Product};
 use ichor_crds::UpgradePolicy;
 
 /// A new version.

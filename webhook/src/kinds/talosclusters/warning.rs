@@ -4,8 +4,8 @@ use super::{Facts, Snapshot};
 use crate::common::short;
 use crate::installer_image::unpublished_image_warning;
 use crate::kinds::talosconfigpatches::trial::broken_by;
-use ichor_core::discovery::DISCOVER_NOW;
-use ichor_core::text::namespace_flag;
+use ichor_core::setup::discovery::DISCOVER_NOW;
+use ichor_core::support::text::namespace_flag;
 use ichor_crds::{ABANDON, Acceptance, RETRY, TalosClusterSpec};
 use kube::ResourceExt;
 

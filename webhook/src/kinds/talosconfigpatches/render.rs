@@ -6,8 +6,8 @@ use crate::field::FieldError;
 use crate::lookups::ClusterLookup;
 use crate::rendered::{self, Cluster};
 use crate::target::{Overlap, Target};
-use ichor_core::fleet::{Fleet, Verdict};
-use ichor_core::patches::hostnames;
+use ichor_core::config::fleet::{Fleet, Verdict};
+use ichor_core::machines::patches::hostnames;
 use ichor_crds::{
     MachineRole, MachineTarget, TalosConfigPatch, TalosConfigPatchSpec, TalosMachine,
 };

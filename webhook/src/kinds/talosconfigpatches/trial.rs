@@ -6,7 +6,7 @@ use super::text_field;
 use crate::field::FieldError;
 use crate::lookups::ClusterLookup;
 use crate::target::{Overlap, Target};
-use ichor_core::patch_text::{concealed, is_unread, parse};
+use ichor_core::config::patch_text::{concealed, is_unread, parse};
 use ichor_crds::text::bounded_bytes;
 use ichor_crds::{MachineRole, TalosClusterSpec, TalosConfigPatch, TalosConfigPatchSpec};
 use ichor_machineconfig::{CONTRACTS, Circumstances, Forbidden, Patch, Rejection, Trial};

@@ -7,7 +7,7 @@ use crate::field::FieldError;
 use crate::lookups::{ClusterLookup, Lookups};
 use crate::ports::Selector;
 use crate::rendered::{self, Cluster, RENDERS, Sources};
-use ichor_core::fleet::Verdict;
+use ichor_core::config::fleet::Verdict;
 use ichor_crds::TalosMachine;
 use tokio::try_join;
 

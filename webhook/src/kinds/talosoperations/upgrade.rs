@@ -6,9 +6,9 @@ use crate::field::FieldError;
 use crate::installer_image::unpublished_image_warning;
 use crate::lookups::ClusterLookup;
 use crate::versions::{Minor, NEWEST_TALOS, OLDEST_TALOS, running};
+use ichor_core::cluster::skew::{self, Product};
+use ichor_core::config::target::includes;
 use ichor_core::operations::Request;
-use ichor_core::skew::{self, Product};
-use ichor_core::target::includes;
 use ichor_crds::{CniProvider, TalosCluster, TalosOperationSpec};
 
 pub(super) fn talos(snapshot: &Snapshot) -> Vec<FieldError> {

@@ -16,7 +16,7 @@ use crate::ports::Selector;
 use crate::rendered::{self, RENDERS, Sources};
 use crate::request::{AdmissionKind, FieldRule, Rule, Warning};
 use crate::target::labels;
-use ichor_core::fleet::Verdict;
+use ichor_core::config::fleet::Verdict;
 use ichor_crds::{MachineTarget, TalosMachine, TalosStorage, TalosStorageSpec, UserVolume};
 use ichor_machineconfig::{size_in_bytes, size_problem};
 use std::collections::HashSet;

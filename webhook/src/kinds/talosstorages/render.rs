@@ -4,7 +4,7 @@ use super::{Snapshot, names, sizes};
 use crate::field::FieldError;
 use crate::lookups::ClusterLookup;
 use crate::rendered::{self, Cluster};
-use ichor_core::fleet::Verdict;
+use ichor_core::config::fleet::Verdict;
 use ichor_crds::{TalosStorage, TalosStorageSpec};
 
 /// The volumes must be valid by themselves, and then in the rendered configurations.

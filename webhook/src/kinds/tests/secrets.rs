@@ -2,8 +2,8 @@
 
 use crate::stub::{Stub, cluster};
 use crate::test_webhook::{TestResponse, create, object, update, with};
-use ichor_core::configuration::Objects;
-use ichor_core::patches::report;
+use ichor_core::config::configuration::Objects;
+use ichor_core::machines::patches::report;
 use ichor_crds::{TalosConfigPatch, TalosMachine};
 use ichor_machineconfig::{Config, Effect, Secrets};
 use jiff::Timestamp;

@@ -1,0 +1,225 @@
+//! Decides which pods of a Node are evicted before its machine reboots, by the rules of `kubectl drain`.
+
+use crate::support::text::{LINE_MAX, listed, shorten};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use kube::core::{Selector, SelectorExt as _};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+/// Settings of a drain.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DrainSettings {
+    /// Time after which a drain that has not ended needs a person.
+    pub timeout: Duration,
+    /// Whether pods are evicted although the data in their `emptyDir` volumes is lost.
+    pub delete_empty_dir_data: bool,
+    /// Whether pods are evicted although no controller creates them again.
+    pub force: bool,
+    /// The namespace of Ichor, if this process runs on the Node.
+    pub own_namespace: Option<String>,
+}
+
+impl Default for DrainSettings {
+    fn default() -> Self {
+        Self {
+            timeout: Duration::from_mins(10),
+            delete_empty_dir_data: false,
+            force: false,
+            own_namespace: None,
+        }
+    }
+}
+
+/// A pod on the Node that has not finished.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent")]
+pub struct PodFacts {
+    /// Its namespace.
+    pub namespace: String,
+    /// Its name.
+    pub name: String,
+    /// The name of its Node.
+    pub node: String,
+    /// UID of the object.
+    pub uid: String,
+    /// What creates the pod again after its eviction.
+    pub controller: PodController,
+    /// Whether it has an `emptyDir` volume.
+    pub has_empty_dir: bool,
+    /// Whether it is being deleted.
+    pub is_terminating: bool,
+    /// Whether it has a claim or another volume that may be attached.
+    pub has_claim: bool,
+    /// Whether it came to the Node in spite of the cordon. Its replacement would come back, too.
+    pub is_newcomer: bool,
+    /// Whether it has the label of Ichor's pods.
+    pub is_ichor: bool,
+}
+
+impl fmt::Display for PodFacts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.namespace, self.name)
+    }
+}
+
+/// The controller of a pod.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PodController {
+    /// Nothing creates the pod again.
+    None,
+    /// A DaemonSet, which would create the pod on the same Node again.
+    DaemonSet,
+    /// The kubelet, which runs the pod from a file. The API server has only a mirror of it.
+    Kubelet,
+    /// Another controller, such as a ReplicaSet.
+    Other,
+}
+
+/// What a drain does next.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DrainPlan<'a> {
+    /// The pods to evict now. If a setting forbids the eviction of any pod, no other pod is evicted either.
+    pub evict: Vec<&'a PodFacts>,
+    terminating: Vec<&'a PodFacts>,
+    bare: Vec<&'a PodFacts>,
+    with_data: Vec<&'a PodFacts>,
+    /// Whether a pod that stays has a claim.
+    keeps_claims: bool,
+    attached: Vec<String>,
+}
+
+/// State of a drain.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Drain {
+    /// Only pods that stay on the Node are left.
+    Done,
+    /// Time can complete the drain. The text says what it waits for.
+    Waiting(String),
+    /// The drain needs a person, or exceeds its time limit. The text says why.
+    Blocked(String),
+}
+
+/// Plans the next step of a drain. The kubelet of an unreachable Node cannot end pods, so nothing waits for them there (CAPI#13508).
+pub fn plan<'a>(
+    pods: &'a [PodFacts],
+    settings: &DrainSettings,
+    is_unreachable: bool,
+) -> DrainPlan<'a> {
+    let mut plan = DrainPlan::default();
+    for pod in pods {
+        // Ichor must keep running to finish the drain. So its own budget never blocks it either.
+        let is_own = pod.is_ichor && settings.own_namespace.as_ref() == Some(&pod.namespace);
+        // Ichor's other replicas have only temporary files in their emptyDir.
+        let loses_data = pod.has_empty_dir && !pod.is_ichor;
+        match pod.controller {
+            PodController::DaemonSet | PodController::Kubelet => plan.keeps_claims |= pod.has_claim,
+            _ if pod.is_terminating && is_unreachable => {}
+            _ if pod.is_terminating => plan.terminating.push(pod),
+            _ if pod.is_newcomer || is_own => plan.keeps_claims |= pod.has_claim,
+            _ if loses_data && !settings.delete_empty_dir_data => plan.with_data.push(pod),
+            PodController::None if !settings.force => plan.bare.push(pod),
+            _ => plan.evict.push(pod),
+        }
+    }
+    if !plan.bare.is_empty() || !plan.with_data.is_empty() {
+        plan.evict.clear();
+    }
+    plan
+}
+
+impl DrainPlan<'_> {
+    /// Also waits until the volumes of the evicted pods are detached. Otherwise, these pods cannot start on another Node for minutes. The
+    /// volumes that are `in_use` may belong to pods that stay.
+    pub fn await_volumes(&mut self, attached: &[String], in_use: &[String]) {
+        let leaves = |name: &&String| !(self.keeps_claims && in_use.contains(name));
+        self.attached = attached.iter().filter(leaves).cloned().collect();
+    }
+
+    /// Returns the state of the drain after the evictions. `refusal` says why a pod was not evicted, and `waited` is the time since the
+    /// start of the drain.
+    pub fn state(
+        &self,
+        refusal: Option<String>,
+        waited: Duration,
+        settings: &DrainSettings,
+    ) -> Drain {
+        if let Some(missing) = self.missing_settings() {
+            return Drain::Blocked(missing);
+        }
+        let ending: Vec<_> = self
+            .terminating
+            .iter()
+            .chain(&self.evict)
+            .copied()
+            .collect();
+        let wait = refusal.or_else(|| {
+            let waits = !ending.is_empty();
+            waits.then(|| format!("pods are being deleted: {}", names(&ending)))
+        });
+        let wait = wait.or_else(|| {
+            let waits = !self.attached.is_empty();
+            waits.then(|| format!("volumes are being detached: {}", listed(&self.attached)))
+        });
+        match wait {
+            None => Drain::Done,
+            Some(text) if waited < settings.timeout => Drain::Waiting(shorten(&text, LINE_MAX)),
+            Some(text) => {
+                let text = format!("the drain has exceeded its time limit: {text}");
+                Drain::Blocked(shorten(&text, LINE_MAX))
+            }
+        }
+    }
+
+    /// Names the pods that the settings do not allow to evict.
+    pub fn missing_settings(&self) -> Option<String> {
+        let forbidden = [
+            (
+                &self.bare,
+                "these pods have no controller that would recreate them; delete them, or set spec.drain.force of the TalosCluster",
+            ),
+            (
+                &self.with_data,
+                "the data in the emptyDir volumes of these pods would be lost; delete them, or set spec.drain.deleteEmptyDirData of the \
+                 TalosCluster",
+            ),
+        ];
+        let forbidden = forbidden.iter().filter(|(pods, _)| !pods.is_empty());
+        let texts = forbidden.map(|(pods, why)| format!("{why}: {}", names(pods)));
+        let texts: Vec<String> = texts.collect();
+        (!texts.is_empty()).then(|| shorten(&texts.join(". Also, "), LINE_MAX))
+    }
+}
+
+fn names(pods: &[&PodFacts]) -> String {
+    let names: Vec<String> = pods.iter().map(ToString::to_string).collect();
+    listed(&names)
+}
+
+/// Whether a `PodDisruptionBudget` with this selector applies to a pod with these labels. An empty selector applies to every pod of its
+/// namespace, and a missing one to none.
+pub fn covers(selector: Option<LabelSelector>, labels: &BTreeMap<String, String>) -> bool {
+    let selector = selector.map(Selector::try_from);
+    selector.is_some_and(|selector| selector.is_ok_and(|it| it.matches(labels)))
+}
+
+/// Explains why a pod was not evicted. `budgets` has the budgets that apply to it if they are the reason, and `answer` is what the API
+/// server said.
+pub fn refusal(pod: &PodFacts, answer: &str, budgets: &[String]) -> String {
+    match budgets {
+        [] => {
+            format!("the API server does not evict pod {pod} at the moment ({answer})")
+        }
+        [budget] => format!(
+            "pod {pod} cannot be evicted, because PodDisruptionBudget {budget} allows no disruption"
+        ),
+        several => format!(
+            "pod {pod} cannot be evicted, because several PodDisruptionBudgets apply to it, which Kubernetes does not support: {}",
+            listed(several)
+        ),
+    }
+}
+
+#[cfg(test)]
+#[path = "drain_tests.rs"]
+mod tests;

@@ -1,0 +1,451 @@
+//! Renders the configuration of a machine from the objects of Ichor, for the controller and the command line.
+
+pub use crate::support::text::hash;
+pub use ichor_machineconfig::kubernetes_version;
+
+use crate::config::claims::{Claim, Conflict, claims};
+use crate::config::patch_text;
+use crate::config::risks::Risks;
+use ichor_crds::{MachineRole, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
+use ichor_machineconfig::{
+    Circumstances, Concealed, Config, Difference, Input, Patch, RankedPatch, RenderError, Running,
+    Secrets, Weight, findings,
+};
+use kube::ResourceExt;
+use serde_json::Value;
+use std::collections::HashSet;
+use std::fmt;
+use std::net::IpAddr;
+
+/// The objects that determine the configuration of a machine.
+#[derive(Clone, Debug)]
+pub struct Objects {
+    /// The machine.
+    pub machine: TalosMachine,
+    /// Its cluster.
+    pub cluster: TalosCluster,
+    /// The patches that apply to the machine, with the texts from their Secrets.
+    pub patches: Vec<TalosConfigPatch>,
+    /// The storages that apply to the machine.
+    pub storages: Vec<TalosStorage>,
+}
+
+/// A configuration as it is sent to a machine. `Debug` does not show its secrets.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Rendered {
+    text: String,
+    hash: String,
+    concealed: Concealed,
+}
+
+impl Rendered {
+    fn new(config: &Config, concealed: Concealed) -> Self {
+        let text = config.to_yaml();
+        let hash = hash(&text);
+        Self {
+            text,
+            hash,
+            concealed,
+        }
+    }
+
+    /// Takes the text of a configuration that was not rendered from objects.
+    pub fn of_text(text: String) -> Self {
+        let (hash, concealed) = (hash(&text), Concealed::default());
+        Self {
+            text,
+            hash,
+            concealed,
+        }
+    }
+
+    /// Returns the text. It contains secrets.
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// Returns its values from Secrets, which no message may contain.
+    pub fn concealed(&self) -> &Concealed {
+        &self.concealed
+    }
+
+    /// Returns the hash of the text.
+    pub fn hash(&self) -> &str {
+        &self.hash
+    }
+}
+
+impl fmt::Debug for Rendered {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Rendered({})", self.hash)
+    }
+}
+
+/// What changes the configuration of a machine that has one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Update {
+    /// The new configuration. It keeps documents that Ichor does not know [keep-unknown-documents].
+    pub rendered: Rendered,
+    /// How it differs from the current one. A machine without differences needs no update, even if the texts differ.
+    pub differences: Vec<Difference>,
+    /// What is risky about the differences.
+    pub risks: Risks,
+    /// The addresses that the machine does not have yet. [`crate::config::fleet::Fleet::shared`] compares them with those of other machines.
+    pub added: Vec<Claim>,
+    /// Those of them that other machines have too, on links that may be isolated.
+    pub shared: Vec<IpAddr>,
+    /// The differences that come only from a correction in Ichor [corrections-wait].
+    pub corrections: Vec<Difference>,
+}
+
+/// Why no configuration can be rendered. The texts contain no secrets.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ConfigurationError {
+    /// A patch has no effect, because Ichor or Talos rejects it.
+    #[error("TalosConfigPatch {name} is rejected: {reason}")]
+    Patch {
+        /// The name of the patch.
+        name: String,
+        /// The reason and the remedy.
+        reason: String,
+    },
+    /// The patches select another disk than `spec.install`, which a person has confirmed.
+    #[error(
+        "a TalosConfigPatch sets a different installation disk than spec.install of the TalosMachine; remove the disk from the patch"
+    )]
+    Disk,
+    /// Talos would reject the configuration, or could not use it.
+    #[error("{0}")]
+    Unusable(String),
+    /// Another machine has the same address.
+    #[error("{0}")]
+    Conflict(Conflict),
+    /// The objects cannot be expressed in a configuration.
+    #[error(transparent)]
+    Render(#[from] RenderError),
+}
+
+impl Objects {
+    /// Adds a patch. It replaces the stored one with the same name.
+    pub fn set_patch(&mut self, patch: TalosConfigPatch) {
+        let name = &patch.metadata.name;
+        self.patches.retain(|stored| stored.metadata.name != *name);
+        self.patches.push(patch);
+    }
+
+    /// Renders the configuration of the machine. `current` is the one that it runs, if it was read. Its versions are kept, because only
+    /// operations change them.
+    pub fn render(
+        &self,
+        current: Option<&Config>,
+        secrets: &Secrets,
+    ) -> Result<Config, ConfigurationError> {
+        let patches = self.parse_patches()?;
+        let config = self.render_with(current, secrets, &patches);
+        config.map_err(|error| self.conceal(error.into()))
+    }
+
+    /// Returns the parts of the patches that no message may contain.
+    pub fn concealed(&self) -> Concealed {
+        patch_text::concealed(self.patches.iter().map(|it| &it.spec))
+    }
+
+    fn conceal(&self, error: ConfigurationError) -> ConfigurationError {
+        let concealed = self.concealed();
+        if let ConfigurationError::Patch { name, reason } = error {
+            let reason = concealed.message(&reason);
+            return ConfigurationError::Patch { name, reason };
+        }
+        match concealed.message(&error.to_string()) {
+            text if text == error.to_string() => error,
+            text => ConfigurationError::Unusable(text),
+        }
+    }
+
+    /// Like [`Self::render`], but fails if the patches do not give a complete configuration. A machine that was not read may run others with
+    /// problems, so those can be shown.
+    pub fn render_complete(
+        &self,
+        current: Option<&Config>,
+        secrets: &Secrets,
+    ) -> Result<Config, ConfigurationError> {
+        let config = self.render(current, secrets)?;
+        self.refuse(
+            |weight| weight == Weight::Incomplete,
+            current,
+            &config,
+            secrets,
+        )?;
+        Ok(config)
+    }
+
+    /// Renders the first configuration of the machine. A person has confirmed the disk to install Talos on, so patches may not select another
+    /// one.
+    pub fn render_first(&self, secrets: &Secrets) -> Result<Rendered, ConfigurationError> {
+        self.first(secrets).map(|(rendered, _)| rendered)
+    }
+
+    /// Like [`Self::render_first`], and also returns the addresses to compare with those of other machines.
+    pub fn first(&self, secrets: &Secrets) -> Result<(Rendered, Vec<Claim>), ConfigurationError> {
+        let config = self.render(None, secrets)?;
+        if install_disk(&config) != install_disk(&self.render_unpatched(None, secrets)?) {
+            return Err(ConfigurationError::Disk);
+        }
+        let added = self.check(None, &config, secrets)?;
+        Ok((Rendered::new(&config, self.concealed()), added))
+    }
+
+    /// Renders the configuration for a machine that runs `current`, and compares them.
+    pub fn update(
+        &self,
+        current: &Config,
+        secrets: &Secrets,
+    ) -> Result<Update, ConfigurationError> {
+        let config = self.render(Some(current), secrets)?;
+        let config = config.keep_unknown(current);
+        let concealed = self.concealed();
+        // An acceptance of a hidden value must not cover another one [accept-risky-changes].
+        let keyed = concealed.clone().with_digests(secrets);
+        let differences = keyed.diff(current, &config);
+        let risks = Risks::of(&self.machine, current, &config, &differences, &keyed);
+        Ok(Update {
+            rendered: Rendered::new(&config, concealed),
+            risks,
+            corrections: self.corrections(current, &config, &differences, secrets),
+            differences,
+            added: self.check(Some(current), &config, secrets)?,
+            shared: Vec::new(),
+        })
+    }
+
+    /// Returns the differences that Ichor 0.1 would not have found, unless a later release has seen the machine run its render. That one applied
+    /// deletions last, and kept a KubeSpanEndpointsConfig as an unknown document.
+    fn corrections(
+        &self,
+        current: &Config,
+        config: &Config,
+        differences: &[Difference],
+        secrets: &Secrets,
+    ) -> Vec<Difference> {
+        let status = self.machine.status.as_ref();
+        if differences.is_empty() || status.is_some_and(|it| it.matched_at.is_some()) {
+            return Vec::new();
+        }
+        let (mut patches, mut is_reordered) = (self.parse_patches().unwrap_or_default(), false);
+        for (_, patch) in &mut patches {
+            if let Some(earlier) = patch.with_deletions_last() {
+                (*patch, is_reordered) = (earlier, true);
+            }
+        }
+        let earlier = is_reordered.then(|| self.render_with(Some(current), secrets, &patches));
+        let corrected = earlier
+            .and_then(Result::ok)
+            .map(|it| self.concealed().diff(&it, config));
+        let is_corrected = |it: &&Difference| {
+            corrected.iter().flatten().any(|same| same.path == it.path)
+                || (it.path == "document KubeSpanEndpointsConfig" && it.rendered.is_none())
+        };
+        differences.iter().filter(is_corrected).cloned().collect()
+    }
+
+    /// Renders the configuration without the patches.
+    pub fn render_unpatched(
+        &self,
+        current: Option<&Config>,
+        secrets: &Secrets,
+    ) -> Result<Config, ConfigurationError> {
+        Ok(self.render_with(current, secrets, &[])?)
+    }
+
+    /// Refuses problems that `config` adds to what the machine runs [check-the-render]. Returns the addresses that it adds.
+    fn check(
+        &self,
+        current: Option<&Config>,
+        config: &Config,
+        secrets: &Secrets,
+    ) -> Result<Vec<Claim>, ConfigurationError> {
+        self.refuse(|weight| weight > Weight::Advice, current, config, secrets)?;
+        let known = current
+            .map(|it| claims(&self.machine, it))
+            .unwrap_or_default();
+        Ok(claims(&self.machine, config)
+            .difference(&known)
+            .copied()
+            .collect())
+    }
+
+    fn refuse(
+        &self,
+        counts: fn(Weight) -> bool,
+        current: Option<&Config>,
+        config: &Config,
+        secrets: &Secrets,
+    ) -> Result<(), ConfigurationError> {
+        let known = current.into_iter().flat_map(findings);
+        let known: HashSet<_> = known.map(|it| it.text).collect();
+        let mut found = findings(config).into_iter();
+        let new = found.find(|it| counts(it.weight) && !known.contains(&it.text));
+        let error = new.map(|it| self.conceal(self.blame(it.text, current, secrets)));
+        error.map_or(Ok(()), Err)
+    }
+
+    /// Finds the patch with which a problem appears.
+    fn blame(
+        &self,
+        problem: String,
+        current: Option<&Config>,
+        secrets: &Secrets,
+    ) -> ConfigurationError {
+        let patches = self.parse_patches().unwrap_or_default();
+        let counts: Vec<_> = (0..patches.len()).collect();
+        let needed = counts.partition_point(|count| {
+            let config = self.render_with(current, secrets, patches.split_at(*count).0);
+            !config.is_ok_and(|config| findings(&config).iter().any(|it| it.text == problem))
+        });
+        match patches.split_at(needed).0.last() {
+            Some((stored, _)) => ConfigurationError::Patch {
+                name: stored.name_any(),
+                reason: problem,
+            },
+            None => ConfigurationError::Unusable(problem),
+        }
+    }
+
+    /// Parses the patches in the order in which they are applied. They are tested like in admission, because a patch may be older than its
+    /// cluster, and its Secret may have changed [declare-in-any-order] [patches-keep-trust] [patches-keep-specs].
+    fn parse_patches(&self) -> Result<Vec<(&TalosConfigPatch, Patch)>, ConfigurationError> {
+        let spec = &self.cluster.spec;
+        let contract = spec.version_contract.as_ref();
+        let contract = contract.unwrap_or(&spec.talos_version);
+        let control_plane = self.machine.spec.role == Some(MachineRole::ControlPlane);
+        let mut ordered: Vec<_> = self.patches.iter().collect();
+        ordered.sort_by_key(|it| (it.spec.priority, &it.metadata.name));
+        let mut parsed: Vec<(_, Patch)> = Vec::new();
+        for stored in ordered {
+            let rejected = |reason: String| {
+                let name = stored.name_any();
+                self.conceal(ConfigurationError::Patch { name, reason })
+            };
+            let patch = patch_text::parse(&stored.spec).map_err(rejected)?;
+            let trial = patch.try_after(parsed.iter().map(|it| &it.1), contract, control_plane);
+            let trial = trial.ok_or_else(|| RenderError::Contract {
+                contract: contract.clone(),
+            })?;
+            let trial = trial.map_err(|error| rejected(error.to_string()))?;
+            let forbidden = trial.forbidden(&Circumstances {
+                patch: &stored.spec,
+                cluster: Some(spec),
+                has_hostname: self.machine.spec.hostname.is_some(),
+                // Admission has checked the author of a spec.patch.
+                may_read_bundle: true,
+            });
+            if let Some(it) = forbidden.first() {
+                let remedy = it.remedy.as_deref().unwrap_or("remove this field");
+                return Err(rejected(format!(
+                    "it may not change {}; {remedy}",
+                    it.field
+                )));
+            }
+            // Admission refuses these labels in a spec.patch, unless it had them before [old-defects-may-stay].
+            let labels = trial.node.problems(control_plane).into_iter().next();
+            if let Some(problem) = labels.filter(|_| stored.spec.secret_ref.is_some()) {
+                return Err(rejected(problem));
+            }
+            parsed.push((stored, patch));
+        }
+        Ok(parsed)
+    }
+
+    fn render_with(
+        &self,
+        current: Option<&Config>,
+        secrets: &Secrets,
+        patches: &[(&TalosConfigPatch, Patch)],
+    ) -> Result<Config, RenderError> {
+        let patches = patches.iter().map(|(stored, patch)| RankedPatch {
+            priority: stored.spec.priority,
+            name: stored.metadata.name.as_deref().unwrap_or_default(),
+            patch,
+        });
+        let volumes = self.storages.iter().flat_map(|it| &it.spec.volumes);
+        let volumes: Vec<_> = volumes.collect();
+        let status = self.machine.status.as_ref();
+        let running = Running {
+            kubernetes: status.and_then(|it| it.kubernetes_version.as_deref()),
+            config: current,
+        };
+        ichor_machineconfig::render(&Input {
+            cluster: &self.cluster,
+            machine: &self.machine.spec,
+            secrets,
+            running,
+            volumes: &volumes,
+            patches: &patches.collect::<Vec<_>>(),
+        })
+    }
+}
+
+/// The settings that select the disk to install Talos on, by the kind of their document.
+const INSTALL_DISK: [(&str, &str); 3] = [
+    ("v1alpha1", "/machine/install/disk"),
+    ("v1alpha1", "/machine/install/diskSelector"),
+    ("UnattendedInstallConfig", "/provisioning/diskSelector"),
+];
+
+fn install_disk(config: &Config) -> Vec<Option<&Value>> {
+    settings(config, &INSTALL_DISK).collect()
+}
+
+/// The settings of the installer image, by the kind of their document.
+const INSTALL_IMAGE: [(&str, &str); 2] = [
+    ("v1alpha1", "/machine/install/image"),
+    ("UnattendedInstallConfig", "/installer/image"),
+];
+
+/// Returns the installer image in a configuration.
+pub fn install_image(config: &Config) -> Option<&str> {
+    let mut images = settings(config, &INSTALL_IMAGE).filter_map(|image| image?.as_str());
+    images.find(|image| !image.is_empty())
+}
+
+/// What a configuration says about installations.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct InstallSettings {
+    /// The installer image.
+    pub image: Option<String>,
+    /// Whether the installer adds kernel arguments from the configuration.
+    pub has_kernel_args: bool,
+}
+
+impl InstallSettings {
+    /// Reads them from a configuration.
+    pub fn of(config: &Config) -> Self {
+        let mut documents = config.documents().iter();
+        let main = documents.find(|it| it.kind() == "v1alpha1");
+        let install = main.and_then(|it| it.value().pointer("/machine/install"));
+        let has_kernel_args = install.is_some_and(|it| {
+            it["extraKernelArgs"].get(0).is_some() && it["grubUseUKICmdline"] != true
+        });
+        let image = install_image(config).map(str::to_owned);
+        Self {
+            image,
+            has_kernel_args,
+        }
+    }
+}
+
+/// Returns the values of settings.
+fn settings<'a>(
+    config: &'a Config,
+    fields: &'a [(&str, &str)],
+) -> impl Iterator<Item = Option<&'a Value>> {
+    fields.iter().map(move |(kind, field)| {
+        let mut documents = config.documents().iter();
+        let document = documents.find(|it| it.kind() == *kind)?;
+        document.value().pointer(field)
+    })
+}
+
+#[cfg(test)]
+#[path = "configuration_tests.rs"]
+pub(crate) mod tests;

@@ -1,0 +1,135 @@
+//! Checks the images of Kubernetes that a patch sets. A patch changes them at once, without the order of an upgrade [no-skipped-minors].
+
+use crate::config::image::Installer;
+use crate::support::version::Minor;
+use ichor_machineconfig::{Component, Config, image_version};
+
+/// What is wrong with an image.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Problem {
+    pub text: String,
+    /// Whether it certainly breaks the version skew.
+    pub is_refused: bool,
+}
+
+/// Judges the images whose minor release changes. `runs` is that of the oldest control plane.
+pub(super) fn problems(before: &Config, after: &Config, runs: Minor) -> Vec<Problem> {
+    let own_api_server = Component::ApiServer.image(after).and_then(minor);
+    let judge = |component: Component| {
+        let (name, image) = (component.name(), component.image(after)?);
+        let old = component.image(before).and_then(minor);
+        let Some(new) = minor(image) else {
+            let text = format!(
+                "the image of {name} has no version in its tag, so Ichor can neither check nor upgrade it"
+            );
+            let is_refused = false;
+            return old.map(|_| Problem { text, is_refused });
+        };
+        let newest = match component {
+            Component::ApiServer => runs.next(),
+            Component::Kubelet => runs,
+            _ => own_api_server.unwrap_or(runs).max(runs),
+        };
+        // An older tag gets the version that runs, unless it has a digest or no `v`.
+        let is_pinned = image_version(image).is_none();
+        let from = old
+            .filter(|_| component == Component::Kubelet)
+            .unwrap_or(runs);
+        let why = if old == Some(new) {
+            return None;
+        } else if from.skips_minor(new) {
+            format!("would go from {from} to {new}, which skips a minor release")
+        } else if new > newest {
+            format!("would be at {new}, which is newer than the API server at {newest}")
+        } else if new < from && is_pinned {
+            format!("would go back from {from} to {new}")
+        } else {
+            return None;
+        };
+        let text = format!(
+            "the image of {name} {why}; give it the version that runs, and use ichor upgrade kubernetes"
+        );
+        let is_refused = true;
+        Some(Problem { text, is_refused })
+    };
+    Component::ALL.into_iter().filter_map(judge).collect()
+}
+
+/// Reads the release from a tag, with or without a digest after it or a `v` before it.
+fn minor(image: &str) -> Option<Minor> {
+    let tag = Installer::parse(image).tag?;
+    Minor::of(&format!("v{}", tag.trim_start_matches('v')))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_spelling_of_an_image_is_checked_in_both_directions() {
+        let config = |[kubelet, api_server]: [&str; 2]| {
+            let text = format!(
+                "version: v1alpha1\nmachine: {{kubelet: {{image: 'r:5000/k{kubelet}'}}}}\ncluster: {{apiServer: {{image: 'a{api_server}'}}}}"
+            );
+            Config::parse(&text).expect("a configuration")
+        };
+        let same = ":v1.33.1";
+        for (before, after, want, is_refused) in [
+            ([same; 2], [":v1.33.4@sha256:ab", same], "", false),
+            (
+                [same; 2],
+                [":v1.34.0", same],
+                "newer than the API server at v1.33",
+                true,
+            ),
+            ([same; 2], [":v1.35.0", same], "skips a minor release", true),
+            (
+                [same; 2],
+                [":v1.35.0-slim@sha256:ab", same],
+                "skips a minor release",
+                true,
+            ),
+            ([same; 2], [":1.35.0", same], "skips a minor release", true),
+            (
+                [same; 2],
+                [":v1.32.0@sha256:ab", same],
+                "would go back",
+                true,
+            ),
+            ([same; 2], [":1.29.0", same], "would go back", true),
+            ([same; 2], [":v1.29.0", same], "", false),
+            ([same; 2], [":latest", same], "no version in its tag", false),
+            (
+                [same; 2],
+                ["@sha256:ab", same],
+                "no version in its tag",
+                false,
+            ),
+            ([same; 2], [same, ":v1.34.0"], "", false),
+            (
+                [same; 2],
+                [same, ":v1.35.0@sha256:ab"],
+                "skips a minor release",
+                true,
+            ),
+            (
+                [same; 2],
+                [same, ":v1.32.0@sha256:ab"],
+                "would go back",
+                true,
+            ),
+            // A patch that has broken the skew can be corrected.
+            ([same, ":v1.30.0@sha256:ab"], [same; 2], "", false),
+            ([":v1.36.0@sha256:ab", same], [same; 2], "", false),
+        ] {
+            let found = problems(&config(before), &config(after), Minor::new(1, 33));
+            assert_eq!(
+                found.len(),
+                usize::from(!want.is_empty()),
+                "{after:?}: {found:?}"
+            );
+            let is_right = |it: &Problem| it.text.contains(want) && it.is_refused == is_refused;
+            assert!(found.iter().all(is_right), "{after:?}: {found:?}");
+        }
+    }
+}

@@ -1,0 +1,290 @@
+//! Tests of rendered configurations among the machines of a cluster.
+
+use super::*;
+use crate::config::configuration::Objects;
+use crate::config::configuration::tests::secrets;
+use ichor_crds::Acceptance;
+use ichor_machineconfig::Weight;
+use serde_json::{Value, json};
+
+fn cluster() -> TalosCluster {
+    let spec = json!({
+        "endpoint": "https://10.5.0.2:6443", "talosVersion": "v1.14.0", "kubernetesVersion": "v1.36.1",
+        "secretsBundleRef": {"name": "prod"}, "kubernetesAccess": "bundle",
+    });
+    TalosCluster::new("prod", serde_json::from_value(spec).expect("a spec"))
+}
+
+/// A machine that gets its address from DHCP.
+fn machine(name: &str, address: &str) -> TalosMachine {
+    let role = if name.starts_with("cp") {
+        "controlplane"
+    } else {
+        "worker"
+    };
+    let spec = json!({
+        "approval": "Approved", "clusterRef": {"name": "prod"}, "role": role, "endpoint": address,
+        "identity": {"uuid": name, "macs": ["02:00:00:00:00:01"]}, "install": {"disk": "/dev/sda"},
+    });
+    TalosMachine::new(name, serde_json::from_value(spec).expect("a spec"))
+}
+
+/// The last one has a static address.
+fn machines() -> [TalosMachine; 4] {
+    let names = [("cp-1", 11), ("cp-2", 12), ("w-1", 21), ("w-2", 22)];
+    let mut all = names.map(|(name, host)| machine(name, &format!("10.5.0.{host}")));
+    let network = json!({"addressing": "static", "addresses": ["10.5.0.32/24"]});
+    all[3].spec.network = serde_json::from_value(network).expect("a network");
+    all
+}
+
+fn patch(name: &str, target: &Value, text: &str) -> TalosConfigPatch {
+    let spec = json!({"clusterRef": {"name": "prod"}, "target": target, "patch": text});
+    TalosConfigPatch::new(name, serde_json::from_value(spec).expect("a spec"))
+}
+
+fn link(kind: &str, name: &str, address: &str) -> String {
+    format!(
+        "{{apiVersion: v1alpha1, kind: {kind}, name: {name}, addresses: [{{address: '{address}'}}]}}"
+    )
+}
+
+fn vip(address: &str) -> String {
+    format!("{{apiVersion: v1alpha1, kind: Layer2VIPConfig, name: {address}, link: eth0}}")
+}
+
+fn objects(machine: &TalosMachine, patches: &[TalosConfigPatch]) -> Objects {
+    let own = patches
+        .iter()
+        .filter(|it| crate::machines::patches::targets(it, machine));
+    Objects {
+        machine: machine.clone(),
+        cluster: cluster(),
+        patches: own.cloned().collect(),
+        storages: Vec::new(),
+    }
+}
+
+/// Judges the last patch for the machines that it targets.
+fn judged(machines: &[TalosMachine], patches: &[TalosConfigPatch]) -> Verdict {
+    let (cluster, last) = (cluster(), patches.last().expect("a patch"));
+    let new = Fleet::new(&cluster, machines, patches, []).limited(1 << 20);
+    let old = new.clone().with_patch(&last.name_any(), None);
+    let targeted = machines
+        .iter()
+        .filter(|it| crate::machines::patches::targets(last, it));
+    new.judge_change(&old, targeted.map(|it| (it, it)), Weight::Incomplete)
+}
+
+/// Admission and the controller agree [unique-rendered-addresses].
+#[test]
+fn two_machines_do_not_get_the_same_address() {
+    let (all, planes) = (Value::Null, json!({"role": "controlplane"}));
+    let (first, worker) = (json!({"machines": ["cp-1"]}), json!({"machines": ["w-1"]}));
+    let eth = |name, address| link("LinkConfig", name, address);
+    let dialled = "on a link that Ichor dials";
+    let isolated =
+        "if these links are isolated and Ichor dials neither, add {setting: sharedAddress";
+    #[rustfmt::skip]
+    let cases = [
+        (None, (&all, eth("eth0", "10.5.0.40/24")), "machines cp-1 and cp-2 both have address 10.5.0.40, on a link that Ichor dials; use another address in TalosConfigPatch p, or limit its spec.target"),
+        (None, (&all, eth("ichor0", "10.6.0.40/24")), dialled),
+        (None, (&first, eth("eth0", "10.5.0.40/24")), ""),
+        (None, (&first, eth("eth0", "10.5.0.32/24")), "machines cp-1 and w-2 both have"),
+        (None, (&first, eth("eth0", "10.5.0.21/24")), "machines cp-1 and w-1 both have"),
+        (Some(eth("ichor0", "FD00:0::7/64")), (&first, eth("eth1", "fd00::7/64")), dialled),
+        (Some(eth("eth0", "10.5.0.41/24")), (&first, eth("eth0", "10.5.0.4/24")), ""),
+        (None, (&all, eth("eth1", "192.168.9.1/24")), isolated),
+        (None, (&all, eth("lo", "10.5.0.40/32")), ""),
+        (None, (&all, link("DummyLinkConfig", "any", "10.5.0.40/32")), ""),
+        (None, (&all, eth("eth0", "169.254.2.53/16")), ""),
+        (None, (&all, eth("eth0", "fe80::2/64")), ""),
+        (None, (&planes, vip("10.5.0.2")), ""),
+        (None, (&planes, vip("10.5.0.32")), "10.5.0.32 is a virtual IP of machine cp-1 and a static address of machine w-2"),
+        (Some(eth("eth1", "10.7.0.9/24")), (&planes, vip("10.7.0.9")), "a static address of machine w-1"),
+        (Some(vip("10.5.0.9")), (&first, eth("eth0", "10.5.0.9/24")), "a virtual IP of machine w-1"),
+        (None, (&first, eth("eth0", "10.5.0.2/24")), ""),
+    ];
+    let (cluster, machines) = (cluster(), machines());
+    for (stored, (target, text), want) in cases {
+        let stored = stored.map(|text| patch("other", &worker, &text));
+        let patches: Vec<_> = stored
+            .into_iter()
+            .chain([patch("p", target, &text)])
+            .collect();
+        let verdict = judged(&machines, &patches);
+        let said = if want == isolated {
+            &verdict.warnings
+        } else {
+            &verdict.refusals
+        };
+        assert_eq!(said.is_empty(), want.is_empty(), "{text}: {verdict:?}");
+        assert!(
+            said.iter().all(|it| it.contains(want)),
+            "{text}: {verdict:?}"
+        );
+
+        let current = objects(&machines[0], &[]).render(None, &secrets());
+        let update =
+            objects(&machines[0], &patches).update(&current.expect("rendered"), &secrets());
+        let added = update.expect("rendered").added;
+        let fleet = Fleet::new(&cluster, &machines, &patches, []);
+        let first = fleet.check_first(&machines[0], &added).err();
+        assert_eq!(
+            first.map(|it| it.to_string()).as_ref(),
+            said.first(),
+            "{text}"
+        );
+        let shared = fleet.shared(&machines[0], &added).ok().map(|it| it.len());
+        let expected =
+            (want.is_empty() || want == isolated).then_some(usize::from(want == isolated));
+        assert_eq!(shared, expected, "{text}");
+    }
+}
+
+#[test]
+fn only_an_address_on_other_links_can_be_accepted() {
+    let machines = machines();
+    for (address, accepted, want) in [
+        ("192.168.9.1", "192.168.9.1", true),
+        ("192.168.9.1", "192.168.9.2", false),
+        ("10.5.0.40", "10.5.0.40", false),
+    ] {
+        let mut cluster = cluster();
+        cluster.spec.accept = vec![Acceptance::new(Acceptance::SHARED_ADDRESS, accepted)];
+        let patches = [patch(
+            "p",
+            &Value::Null,
+            &link("LinkConfig", "eth1", &format!("{address}/24")),
+        )];
+        let (_, added) = objects(&machines[0], &patches)
+            .first(&secrets())
+            .expect("rendered");
+        let fleet = Fleet::new(&cluster, &machines, &patches, []);
+        assert_eq!(
+            fleet.check_first(&machines[0], &added).is_ok(),
+            want,
+            "{address} {accepted}"
+        );
+    }
+}
+
+/// An earlier release has sent these patches.
+#[test]
+fn what_a_machine_runs_blocks_no_other_change() {
+    let file = |path| format!("machine: {{files: [{{op: create, path: {path}}}]}}");
+    let machines = machines();
+    let mut patches = vec![
+        patch(
+            "a",
+            &Value::Null,
+            &link("LinkConfig", "eth0", "10.5.0.40/24"),
+        ),
+        patch("b", &Value::Null, &file("/opt/a")),
+    ];
+    let current = objects(&machines[0], &patches)
+        .render(None, &secrets())
+        .expect("rendered");
+    let update = |patches: &[_]| objects(&machines[0], patches).update(&current, &secrets());
+    let same = update(&patches).expect("rendered");
+    assert_eq!((same.differences.len(), same.added.len()), (0, 0));
+
+    patches.push(patch("c", &Value::Null, "machine: {sysctls: {vm.x: '1'}}"));
+    let unrelated = update(&patches).expect("rendered");
+    assert_eq!((unrelated.differences.len(), unrelated.added.len()), (1, 0));
+    let verdict = judged(&machines, &patches);
+    assert!(
+        verdict.refusals.is_empty() && verdict.warnings.is_empty(),
+        "{verdict:?}"
+    );
+    for want in ["/opt/a", "10.5.0.40"] {
+        assert!(
+            verdict.known.iter().any(|it| it.contains(want)),
+            "{verdict:?}"
+        );
+    }
+
+    // A new machine does not run it, and another file is a new problem. The message names the patch.
+    let first = objects(&machines[0], &patches).render_first(&secrets());
+    patches.push(patch("bb", &Value::Null, &file("/opt/b")));
+    for (error, name) in [(first.err(), "b"), (update(&patches).err(), "bb")] {
+        let text = error.expect("an error").to_string();
+        let want =
+            format!("TalosConfigPatch {name} is rejected: machine.files: Talos would not boot");
+        assert!(text.starts_with(&want), "{text}");
+    }
+}
+
+#[test]
+fn a_problem_of_the_spec_names_no_patch() {
+    let [.., mut machine] = machines();
+    let network = json!({"addressing": "static", "addresses": ["10.5.0.255/24"]});
+    machine.spec.network = serde_json::from_value(network).expect("a network");
+    let patches = [patch("p", &Value::Null, "machine: {sysctls: {vm.x: '1'}}")];
+    let error = objects(&machine, &patches).render_first(&secrets()).err();
+    let text = error.expect("an error").to_string();
+    assert!(
+        text.starts_with("the link of spec.network: address 10.5.0.255/24"),
+        "{text}"
+    );
+}
+
+#[test]
+fn a_patch_is_judged_after_those_before_it() {
+    let labels = |value| {
+        format!("{{apiVersion: v1alpha1, kind: KubeNodeConfig, labels: {{tier: {value}}}}}")
+    };
+    let set = patch("a", &json!({"machines": ["cp-2"]}), &labels("batch"));
+    let delete = patch(
+        "b",
+        &json!({"role": "controlplane"}),
+        &labels("{$patch: delete}"),
+    );
+    let (both, machines) = ([set, delete], machines());
+    assert_eq!(judged(&machines, &both), Verdict::default());
+    let alone = judged(&machines, &both[1..]);
+    let want = "TalosConfigPatch b has nothing to delete at KubeNodeConfig: labels.tier";
+    assert!(
+        alone.refusals.is_empty() && alone.skipped[0].starts_with(want),
+        "{alone:?}"
+    );
+    for patches in [&both[..], &both[1..]] {
+        let rendered = objects(&machines[1], patches).render_first(&secrets());
+        assert!(!rendered.expect("rendered").text().contains("tier"));
+    }
+}
+
+/// The limit of work is enough for 128 renders.
+#[test]
+fn few_of_many_machines_are_rendered() {
+    let machines = (0..10_000).map(|it| {
+        machine(
+            &format!("w-{it}"),
+            &format!("10.{}.{}.9", it / 250 + 8, it % 250),
+        )
+    });
+    let machines: Vec<_> = machines.collect();
+    let one = |number| json!({"machines": [format!("w-{number}")]});
+    let address = link("LinkConfig", "ichor0", "10.7.0.9/24");
+    let mut patches = vec![
+        patch("time", &Value::Null, "machine: {certSANs: [10.7.0.9]}"),
+        patch("last", &one(9_999), &address),
+        patch("first", &one(0), &address),
+    ];
+    let verdict = judged(&machines, &patches);
+    assert!(
+        verdict.refusals[0].starts_with("machines w-0 and w-9999 both"),
+        "{verdict:?}"
+    );
+
+    let sysctl = "machine: {sysctls: {vm.x: '1'}}";
+    patches.truncate(1);
+    assert_eq!(judged(&machines, &patches), Verdict::default());
+    patches.extend((0..100).map(|it| patch(&format!("p-{it}"), &one(it), sysctl)));
+    patches.reverse();
+    let verdict = judged(&machines, &patches);
+    assert!(
+        verdict.is_partial && verdict.refusals.is_empty(),
+        "{verdict:?}"
+    );
+}

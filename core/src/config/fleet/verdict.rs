@@ -1,0 +1,207 @@
+//! What a person is told about a change before it is made. Only problems that it adds are refused [old-defects-may-stay].
+
+use super::{Fleet, called, claims, is_control_plane, kubernetes_version, skew};
+use crate::config::patch_text::{concealed, is_unread, typo_warning};
+use crate::support::version::Minor;
+use ichor_crds::TalosMachine;
+use ichor_crds::text::bounded;
+use ichor_machineconfig::{Concealed, Config, Skipped, Weight, findings};
+use std::collections::HashSet;
+
+/// Maximum number of messages of each sort.
+const MESSAGES_MAX: usize = 8;
+
+/// The problems of a change. The texts contain no secrets.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Verdict {
+    /// Why the change is refused.
+    pub refusals: Vec<String>,
+    /// Problems that it adds, but that another object or an acceptance may solve.
+    pub warnings: Vec<String>,
+    /// Deletions in patches that have no effect on any machine.
+    pub skipped: Vec<String>,
+    /// Problems that were there before.
+    pub known: Vec<String>,
+    /// Whether some machines were not checked, because they cannot be rendered or the limit of work was reached.
+    pub is_partial: bool,
+}
+
+impl Verdict {
+    /// Returns the warnings, followed by the problems that were there before.
+    pub fn notes(&self) -> Vec<String> {
+        let known = self.known.iter().map(|it| format!("as before: {it}"));
+        self.warnings
+            .iter()
+            .chain(&self.skipped)
+            .cloned()
+            .chain(known)
+            .collect()
+    }
+
+    /// Adds the problems of other machines, except their skipped deletions.
+    pub fn merge(&mut self, other: Self) {
+        for (all, texts) in [
+            (&mut self.refusals, other.refusals),
+            (&mut self.warnings, other.warnings),
+            (&mut self.known, other.known),
+        ] {
+            for text in texts {
+                add(all, text);
+            }
+        }
+        self.is_partial |= other.is_partial;
+    }
+
+    fn note(&mut self, text: String, is_known: bool, is_refused: bool) {
+        let all = match (is_known, is_refused) {
+            (true, _) => &mut self.known,
+            (false, true) => &mut self.refusals,
+            (false, false) => &mut self.warnings,
+        };
+        add(all, text);
+    }
+}
+
+fn add(all: &mut Vec<String>, text: String) {
+    if all.len() < MESSAGES_MAX && !all.contains(&text) {
+        all.push(text);
+    }
+}
+
+impl Fleet<'_> {
+    /// Judges a change of the configuration of a machine. New findings are refused from the weight `refused` on.
+    pub fn judge(
+        &self,
+        machine: &TalosMachine,
+        before: &Config,
+        after: &Config,
+        refused: Weight,
+    ) -> Verdict {
+        let (mut verdict, concealed) = (Verdict::default(), self.concealed(machine));
+        // A patch whose Secret was not read may complete the configuration.
+        let is_partial = self
+            .patches_of(machine)
+            .any(|it| is_unread(&it.object.spec));
+        let refused = if is_partial { Weight::Invalid } else { refused };
+        let known: HashSet<_> = findings(before).into_iter().map(|it| it.text).collect();
+        for finding in findings(after) {
+            let is_known = known.contains(&finding.text);
+            let text = concealed.message(&finding.text);
+            verdict.note(text, is_known, finding.weight >= refused);
+        }
+        for patch in self.patches_of(machine) {
+            if let Some(typo) = typo_warning(&patch.object.spec) {
+                let text = format!("TalosConfigPatch {} {typo}", patch.name());
+                add(&mut verdict.known, text);
+            }
+        }
+        let runs = self.kubernetes_release();
+        for problem in runs
+            .into_iter()
+            .flat_map(|it| skew::problems(before, after, it))
+        {
+            verdict.note(problem.text, false, problem.is_refused);
+        }
+        let known = claims(machine, before);
+        let mut all: Vec<_> = claims(machine, after).into_iter().collect();
+        // The limit of work may end the search, so new addresses come first.
+        all.sort_by_key(|claim| known.contains(claim));
+        for claim in all {
+            let conflict = self.conflict(machine, claim);
+            if let Some(conflict) = conflict.filter(|it| !it.is_accepted(self.cluster)) {
+                verdict.note(
+                    concealed.message(&conflict.to_string()),
+                    known.contains(&claim),
+                    !conflict.is_acceptable(),
+                );
+            }
+        }
+        verdict
+    }
+
+    /// Returns the release of Kubernetes on the oldest control plane, or else that of the spec.
+    fn kubernetes_release(&self) -> Option<Minor> {
+        let control_planes = self.machines.iter().filter(|it| is_control_plane(it));
+        let running = control_planes.filter_map(|it| Minor::of(kubernetes_version(it)?));
+        running
+            .min()
+            .or(Minor::of(&self.cluster.spec.kubernetes_version))
+    }
+
+    fn concealed(&self, machine: &TalosMachine) -> Concealed {
+        concealed(self.patches_of(machine).map(|it| &it.object.spec))
+    }
+
+    /// Judges the change from the objects in `old` to these. `machines` has each affected machine before and after the change. Of those with
+    /// the same role, version, patches, storages and routes, one stands for all.
+    pub fn judge_change<'m>(
+        &self,
+        old: &Self,
+        machines: impl IntoIterator<Item = (&'m TalosMachine, &'m TalosMachine)>,
+        refused: Weight,
+    ) -> Verdict {
+        let mut verdict = Verdict::default();
+        let mut seen = Vec::new();
+        // A deletion is useful if it has an effect on any machine.
+        let mut useless: Option<Vec<Skipped>> = None;
+        for (was, machine) in machines {
+            let patches: Vec<_> = self.patches_of(machine).map(super::Entry::name).collect();
+            let storages: Vec<_> = self
+                .storages_of(machine)
+                .map(|it| &it.metadata.name)
+                .collect();
+            let routes = machine.spec.network.as_ref().map(|it| &it.routes);
+            let version = kubernetes_version(machine);
+            let group = (
+                is_control_plane(machine),
+                version,
+                routes,
+                patches,
+                storages,
+            );
+            if seen.contains(&group) {
+                continue;
+            }
+            seen.push(group);
+            match old.render(was).zip(self.render(machine)) {
+                None => break,
+                Some((Ok((before, known)), Ok((after, mut skipped)))) => {
+                    verdict.merge(self.judge(machine, &before, &after, refused));
+                    skipped.retain(|it| {
+                        !known.contains(it) && useless.as_ref().is_none_or(|all| all.contains(it))
+                    });
+                    useless = Some(skipped);
+                }
+                // The change repairs the render, so it is not known which problems it adds.
+                Some((Err(_), Ok((after, _)))) => {
+                    verdict.merge(self.judge(machine, &after, &after, refused));
+                }
+                Some((before, Err(error))) => {
+                    verdict.is_partial = true;
+                    if before.is_ok() {
+                        let error = self.concealed(machine).message(&error.to_string());
+                        let text =
+                            format!("machine {} gets no configuration: {error}", called(machine));
+                        add(&mut verdict.warnings, text);
+                    }
+                }
+            }
+            if !verdict.refusals.is_empty() {
+                return verdict;
+            }
+        }
+        for Skipped { patch, path } in useless.into_iter().flatten() {
+            let path = bounded(&path, 128);
+            let text = format!(
+                "TalosConfigPatch {patch} has nothing to delete at {path}; this is skipped unless an earlier patch sets it"
+            );
+            add(&mut verdict.skipped, text);
+        }
+        if self.work.get().is_none() {
+            verdict.is_partial = true;
+            let text = "the cluster is too large to check this for all machines now; the controller checks each one before it changes it";
+            add(&mut verdict.warnings, text.to_owned());
+        }
+        verdict
+    }
+}

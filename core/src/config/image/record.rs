@@ -1,0 +1,47 @@
+//! Remembers in the status of a machine which image of the specs is no request [keep-what-runs].
+
+use super::installed::new_installation;
+use super::source::Source;
+use super::upgrade::Upgrade;
+use crate::support::text::field;
+use ichor_crds::{ImageRecord, TalosClusterSpec, TalosMachine};
+
+/// Updates the record in the status of a machine after a new reading. `configured` is the installer in the configuration that it runs.
+///
+/// The first record takes the specs as they are, because nobody knows whether a person wrote them for this machine. From then on, other specs are
+/// a request until the machine runs their image.
+pub fn update_record(
+    machine: &mut TalosMachine,
+    cluster: &TalosClusterSpec,
+    configured: Option<&str>,
+) {
+    let source = Source::of(&machine.spec, cluster).ok().flatten();
+    let named = source.map(|it| it.identity()).unwrap_or_default();
+    record_of(machine, &named).configured = configured.and_then(|it| field(it, 512));
+    if let Some(image) = new_installation(machine, cluster).map(str::to_owned) {
+        let status = machine.status.as_ref();
+        let schematic = status.and_then(|it| it.running_image.as_ref()?.schematic.clone());
+        let record = record_of(machine, &named);
+        (record.installed, record.installed_schematic) = (Some(image), schematic);
+    }
+    if runs_source(machine, cluster) {
+        record_of(machine, &named).settled.clone_from(&named);
+    }
+}
+
+fn record_of<'a>(machine: &'a mut TalosMachine, named: &str) -> &'a mut ImageRecord {
+    let first = || ImageRecord {
+        settled: named.to_owned(),
+        ..ImageRecord::default()
+    };
+    let status = machine.status.get_or_insert_default();
+    status.image_record.get_or_insert_with(|| Box::new(first()))
+}
+
+fn runs_source(machine: &TalosMachine, cluster: &TalosClusterSpec) -> bool {
+    let status = machine.status.as_ref();
+    let runs = status.and_then(|it| it.talos_version.as_ref().zip(it.running_image.as_ref()));
+    runs.is_some_and(|(version, image)| {
+        Upgrade::new(version, None, machine, cluster).is_ok_and(|it| it.runs_source(image))
+    })
+}

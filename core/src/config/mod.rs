@@ -1,0 +1,9 @@
+//! The configuration of a machine: how it is rendered, which patches it gets, what a change risks, and its image.
+
+pub mod claims;
+pub mod configuration;
+pub mod fleet;
+pub mod image;
+pub mod patch_text;
+pub mod risks;
+pub mod target;

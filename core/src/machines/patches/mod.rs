@@ -1,0 +1,167 @@
+//! Decides what a TalosConfigPatch reports about its machines.
+
+pub mod hostnames;
+#[cfg(test)]
+mod tests;
+
+use crate::config::patch_text::typo_warning;
+use crate::config::target::applies;
+use crate::machines::{Stored, configures_machines};
+use crate::support::text::listed;
+use ichor_crds::conditions::{READY, WAITING, machine as reason};
+use ichor_crds::{TalosCluster, TalosConfigPatch, TalosConfigPatchStatus, TalosMachine, condition};
+use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt;
+use std::hash::{DefaultHasher, Hash, Hasher as _};
+
+/// A rendered configuration that a machine was found to run. The status of a machine does not name its patches.
+#[derive(Clone, Debug)]
+pub struct Verified {
+    configuration: u64,
+    patches: Box<[u64]>,
+}
+
+impl Verified {
+    /// Takes the hash of the configuration, and the patches from which it was rendered.
+    pub fn new<'a>(hash: &str, patches: impl Iterator<Item = &'a TalosConfigPatch>) -> Self {
+        Self {
+            configuration: short(hash),
+            patches: patches.map(revision).collect(),
+        }
+    }
+}
+
+/// A machine, and what is known about its configuration.
+#[derive(Clone, Debug)]
+pub struct Seen {
+    /// The machine.
+    pub machine: Stored,
+    /// The last configuration that this process has verified.
+    pub verified: Option<Verified>,
+}
+
+/// Whether a patch applies to a machine, and the machine is approved.
+pub fn targets(patch: &TalosConfigPatch, machine: &TalosMachine) -> bool {
+    let spec = &patch.spec;
+    machine.is_approved() && applies(&spec.cluster_ref, spec.target.as_ref(), machine)
+}
+
+/// Like [`report`], with the resource version of the patch's Secret if it has one, or the reason why that cannot be used.
+pub fn report_with_secret(
+    patch: &TalosConfigPatch,
+    secret: &Result<Option<String>, String>,
+    cluster: Option<&TalosCluster>,
+    seen: &[Seen],
+    now: Timestamp,
+) -> TalosConfigPatchStatus {
+    let (mut patch, version) = (patch.clone(), secret.clone().ok().flatten());
+    let stored = patch.status.get_or_insert_default();
+    if stored.secret_version != version {
+        (stored.secret_version, stored.observed_generation) = (version, None);
+    }
+    let conditions = stored.conditions.clone();
+    let mut status = report(&patch, cluster, seen, now);
+    if let Err(why) = secret {
+        status.conditions = conditions;
+        let (all, generation) = (&mut status.conditions, patch.metadata.generation);
+        condition(
+            all,
+            READY,
+            false,
+            reason::RENDER_FAILED,
+            why,
+            generation,
+            now,
+        );
+    }
+    status
+}
+
+/// Returns the resource version of the Secret of a patch, as it was last read.
+pub fn secret_version(patch: &TalosConfigPatch) -> Option<&str> {
+    patch.status.as_ref()?.secret_version.as_deref()
+}
+
+/// Returns the new status of a patch. `seen` contains the machines that it [`targets`].
+pub fn report(
+    patch: &TalosConfigPatch,
+    cluster: Option<&TalosCluster>,
+    seen: &[Seen],
+    now: Timestamp,
+) -> TalosConfigPatchStatus {
+    let mut status = patch.status.clone().unwrap_or_default();
+    let (generation, machines) = (patch.metadata.generation, i32::try_from(seen.len()).ok());
+    // The report of the previous leader stays until this one has compared the machines [steady-state-writes-nothing].
+    let is_current = status.observed_generation == generation && status.machines == machines;
+    let is_unread = |one: &Seen| one.verified.is_none() && is_ready(&one.machine);
+    if is_current && cluster.is_some_and(configures_machines) && seen.iter().any(is_unread) {
+        return status;
+    }
+    let pending = seen.iter().filter(|one| !has_patch(one, patch));
+    let mut pending: Vec<_> = pending.map(|one| label(&one.machine)).collect();
+    pending.sort_unstable();
+    let name = &patch.spec.cluster_ref.name;
+    let (reason, text) = match cluster.map(configures_machines) {
+        None => (
+            reason::CLUSTER_NOT_FOUND,
+            format!("TalosCluster {name} was not found"),
+        ),
+        Some(false) => (
+            reason::EXISTING_CLUSTER,
+            format!("the patch has no effect until ichor adopt takes over cluster {name}"),
+        ),
+        Some(true) if seen.is_empty() => {
+            (READY, "no approved machine matches the target".to_owned())
+        }
+        Some(true) if pending.is_empty() => {
+            (READY, "every target machine has the patch".to_owned())
+        }
+        Some(true) => {
+            let text = "machines are not ready, or not known to have the patch";
+            (WAITING, format!("{text}: {}", listed(&pending)))
+        }
+    };
+    let text = match typo_warning(&patch.spec) {
+        Some(typo) => format!("{text}. The patch {typo}"),
+        None => text,
+    };
+    status.observed_generation = generation;
+    status.machines = machines;
+    status.applied_machines = i32::try_from(seen.len() - pending.len()).ok();
+    let (conditions, ready) = (&mut status.conditions, reason == READY);
+    condition(conditions, READY, ready, reason, &text, generation, now);
+    status
+}
+
+/// Whether a machine is known to have the current patch. One that is not ready may have drifted, or may need a reboot.
+fn has_patch(seen: &Seen, patch: &TalosConfigPatch) -> bool {
+    let (Some(verified), Some(status)) = (&seen.verified, &seen.machine.status) else {
+        return false;
+    };
+    is_ready(&seen.machine)
+        && status.applied_hash.as_deref().map(short) == Some(verified.configuration)
+        && verified.patches.contains(&revision(patch))
+}
+
+fn is_ready(machine: &TalosMachine) -> bool {
+    let mut conditions = machine.status.iter().flat_map(|status| &status.conditions);
+    conditions.any(|one| one.type_ == READY && one.status == "True")
+}
+
+fn label(machine: &TalosMachine) -> String {
+    let hostname = machine.spec.hostname.clone();
+    hostname.unwrap_or_else(|| machine.name_any())
+}
+
+/// Identifies a patch, its generation, and the version of its Secret.
+fn revision(patch: &TalosConfigPatch) -> u64 {
+    let meta = &patch.metadata;
+    short((&meta.uid, meta.generation, secret_version(patch)))
+}
+
+/// Identifies a value within this process. The result is small, because it is kept for every machine.
+fn short(value: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
+}

@@ -1,0 +1,253 @@
+//! The health check of a running machine, which statuses, rollouts and operations all use [one-health-check].
+
+use crate::node::readyz::Probe;
+use ichor_crds::Acceptance;
+
+/// The message of a control plane whose etcd has no quorum, or is cut off from it.
+pub const NO_LEADER: &str = "the etcd member on the machine has no leader";
+
+/// What shows whether a machine works. The default is a healthy worker.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Health {
+    /// Its etcd member.
+    pub etcd: Etcd,
+    /// Its API server, as Talos reports it. Without probes in the Pod, this shows only that the process runs.
+    pub api_server: ApiServer,
+    /// What its API server says itself. It is asked after Talos, so that the answer comes from the process that Talos reports.
+    pub readyz: Option<Probe>,
+    /// What the endpoint of its cluster says. It is asked with each control plane.
+    pub endpoint: Option<Probe>,
+    /// The unmet conditions of Talos, in the form of a status.
+    pub unmet: Vec<String>,
+    /// Its Kubernetes Node.
+    pub node: Node,
+}
+
+/// The state of a machine's etcd member.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Etcd {
+    /// The machine is a worker.
+    #[default]
+    NotRead,
+    /// Services that etcd requires are not running yet.
+    Starting,
+    /// etcd is not running. It is waiting for a Bootstrap, or to join the existing members.
+    Absent,
+    /// It is a learner, which copies the data before it may vote.
+    Learner,
+    /// It has no leader, or does not answer.
+    Unhealthy,
+    /// It is a voting member.
+    Member,
+}
+
+/// The state of a machine's API server.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ApiServer {
+    /// It is ready with the current settings, or the machine is a worker.
+    #[default]
+    Ready,
+    /// It has not started, or fails its probes.
+    NotReady,
+    /// It has yet to restart with changed settings.
+    Outdated,
+}
+
+/// The state of a machine's Kubernetes Node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Node {
+    /// It is ready, or the kubelet registers none.
+    #[default]
+    Ready,
+    /// The kubelet has not reported to Kubernetes on this boot.
+    Unreported,
+    /// It is not ready. The kubelet may have given a reason, which is in the form of a status.
+    NotReady(Option<String>),
+}
+
+impl Health {
+    /// Says why the machine does not work as a control plane. Others must not rely on it then.
+    pub fn outage(&self) -> Option<String> {
+        let text = match (self.etcd, self.api_server) {
+            (Etcd::Starting | Etcd::Absent, _) => "etcd is not running on the machine yet",
+            (Etcd::Learner, _) => {
+                "the machine is copying etcd data before it becomes a voting member, which may take minutes"
+            }
+            (Etcd::Unhealthy, _) => NO_LEADER,
+            (_, ApiServer::NotReady) => "the API server on the machine is not ready",
+            (_, ApiServer::Outdated) => {
+                "the API server on the machine has yet to restart with its new settings"
+            }
+            (Etcd::NotRead | Etcd::Member, ApiServer::Ready) => {
+                return self.readyz.as_ref()?.problem();
+            }
+        };
+        Some(text.to_owned())
+    }
+
+    /// Returns the requests to API servers that were sent.
+    pub fn probes(&self) -> impl Iterator<Item = &Probe> {
+        self.readyz.iter().chain(&self.endpoint)
+    }
+
+    /// Returns what a person must accept if ports were closed on purpose. This is no explanation while Talos itself reports a fault.
+    pub fn closed_ports(&self) -> Vec<Acceptance> {
+        if (self.etcd, self.api_server) != (Etcd::Member, ApiServer::Ready) {
+            return Vec::new();
+        }
+        let lost = self.probes().filter(|it| it.is_lost());
+        lost.map(|it| it.question.server.acceptance()).collect()
+    }
+
+    /// Says why the endpoint of its cluster does not work.
+    pub fn endpoint_problem(&self) -> Option<String> {
+        self.endpoint.as_ref()?.problem()
+    }
+
+    /// Says why the machine is not healthy.
+    pub fn problem(&self) -> Option<String> {
+        let node = match &self.node {
+            Node::Ready => None,
+            Node::Unreported => Some(
+                "the kubelet has not reported to Kubernetes since the machine booted".to_owned(),
+            ),
+            Node::NotReady(why) => {
+                let why = why.as_ref().map(|why| format!(": {why}"));
+                let why = why.unwrap_or_default();
+                Some(format!("the Kubernetes Node is not ready{why}"))
+            }
+        };
+        match self.outage().or_else(|| self.endpoint_problem()).or(node) {
+            Some(text) => Some(self.with_unmet(&text)),
+            None if self.unmet.is_empty() => None,
+            None => Some(self.with_unmet("Talos is not ready")),
+        }
+    }
+
+    /// Whether the machine passes the check, whatever the endpoint of its cluster does.
+    pub fn is_good(&self) -> bool {
+        self.outage().is_none() && self.node == Node::Ready && self.unmet.is_empty()
+    }
+
+    /// Whether everything works that does not need a pod network.
+    pub fn may_lack_only_pod_network(&self) -> bool {
+        let serves = self.outage().is_none() && self.endpoint_problem().is_none();
+        serves && self.unmet.is_empty() && matches!(self.node, Node::NotReady(_))
+    }
+
+    /// Adds the unmet conditions of Talos to a message.
+    pub fn with_unmet(&self, text: &str) -> String {
+        if self.unmet.is_empty() {
+            return text.to_owned();
+        }
+        format!("{text} (unmet in Talos: {})", self.unmet.join("; "))
+    }
+
+    /// Adds what Kubernetes reports: the boot ID in the Node, and why it is not ready. Talos does not compare boots, so after a short power
+    /// failure it may still see the Node of the boot before.
+    pub fn add_node(&mut self, own_boot: Option<&str>, boot: &str, not_ready: Option<String>) {
+        if own_boot.is_some_and(|own| !boot.is_empty() && own != boot) {
+            self.node = Node::Unreported;
+        } else if let Some(why) = not_ready {
+            self.node = Node::NotReady(Some(why).filter(|why| !why.is_empty()));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_part_that_does_not_work_is_named() {
+        let time = || vec!["time: time is not synced".to_owned()];
+        let (member, ready, none) = (Etcd::Member, ApiServer::Ready, Vec::new);
+        let no_cni = || Node::NotReady(Some("cni plugin not initialized".to_owned()));
+        for (etcd, api_server, unmet, node, want, may_lack_cni) in [
+            (member, ready, none(), Node::Ready, "", false),
+            (Etcd::NotRead, ready, none(), Node::Ready, "", false),
+            (Etcd::Learner, ready, none(), no_cni(), "copying", false),
+            (
+                member,
+                ApiServer::NotReady,
+                none(),
+                no_cni(),
+                "API server",
+                false,
+            ),
+            (
+                member,
+                ApiServer::Outdated,
+                none(),
+                Node::Ready,
+                "new settings",
+                false,
+            ),
+            (
+                member,
+                ready,
+                time(),
+                Node::Ready,
+                "Talos: time: time is not synced",
+                false,
+            ),
+            (
+                member,
+                ready,
+                none(),
+                Node::Unreported,
+                "since the machine booted",
+                false,
+            ),
+            (
+                member,
+                ready,
+                none(),
+                no_cni(),
+                "not ready: cni plugin",
+                true,
+            ),
+            (
+                member,
+                ready,
+                time(),
+                no_cni(),
+                "initialized (unmet in Talos: time",
+                false,
+            ),
+        ] {
+            let health = Health {
+                etcd,
+                api_server,
+                unmet,
+                node,
+                ..Health::default()
+            };
+            let problem = health.problem().unwrap_or_default();
+            assert!(problem.contains(want), "{health:?}: {problem}");
+            assert_eq!(health.is_good(), want.is_empty(), "{health:?}");
+            assert_eq!(
+                health.may_lack_only_pod_network(),
+                may_lack_cni,
+                "{health:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_node_that_is_ready_on_another_boot_is_not_ready() {
+        let why = || Some("why".to_owned());
+        for (own, boot, not_ready, want) in [
+            (Some("b"), "b", None, Node::Ready),
+            (Some("b"), "a", None, Node::Unreported),
+            (Some("b"), "a", why(), Node::Unreported),
+            (Some("b"), "b", why(), Node::NotReady(why())),
+            (Some("b"), "", None, Node::Ready),
+            (None, "a", None, Node::Ready),
+        ] {
+            let mut health = Health::default();
+            health.add_node(own, boot, not_ready);
+            assert_eq!(health.node, want, "{own:?} {boot}");
+        }
+    }
+}

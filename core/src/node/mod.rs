@@ -1,0 +1,11 @@
+//! One machine as Ichor sees it: its identity, addresses, disks and health, and the calls that change it.
+
+pub(crate) mod address;
+pub mod calls;
+pub mod disks;
+pub mod health;
+pub mod identity;
+pub mod installation;
+pub(crate) mod membership;
+pub mod readyz;
+pub mod settings;

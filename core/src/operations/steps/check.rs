@@ -1,0 +1,288 @@
+//! The health checks of a cluster: CEL expressions about its objects. Their results never show a value of an object, because whoever reads
+//! the status may have no rights in that cluster.
+
+use super::halt::Wait;
+use crate::support::expression::{converted, with_stack};
+use crate::support::text::{LINE_MAX, shorten};
+use cel::parser::Parser;
+use cel::{Context, ExecutionError, IdedExpr};
+use ichor_crds::conditions::machine::HEALTH_CHECK_FAILED;
+use ichor_crds::text::bounded;
+use ichor_crds::{HealthCheck, is_object_name};
+use serde_json::Value;
+
+/// Maximum length of an expression.
+const LENGTH_MAX: usize = 512;
+/// Maximum nesting of an expression.
+const DEPTH_MAX: u16 = 32;
+/// Maximum number of loops in an expression. The interpreter has no cost limit.
+const LOOPS_MAX: usize = 2;
+/// The macros that loop.
+const LOOPS: [&str; 5] = ["all", "exists", "exists_one", "existsOne", "filter"];
+
+/// The functions that an expression may call. The interpreter is built without those for times.
+const FUNCTIONS: [&str; 9] = [
+    "size",
+    "contains",
+    "startsWith",
+    "endsWith",
+    "matches",
+    "string",
+    "int",
+    "uint",
+    "double",
+];
+
+/// A health check whose fields are valid.
+#[derive(Debug)]
+pub struct Check<'a> {
+    /// Its fields. They are safe in the path of a request.
+    pub spec: &'a HealthCheck,
+    expression: IdedExpr,
+}
+
+impl<'a> Check<'a> {
+    /// Compiles a check. The error has the field that is not valid, and why.
+    pub fn new(spec: &'a HealthCheck) -> Result<Self, (&'static str, String)> {
+        let invalid = |field, why: &str| Err((field, why.to_owned()));
+        let parts: Vec<&str> = spec.api_version.split('/').collect();
+        if parts.len() > 2 || !parts.iter().all(|part| is_object_name(part)) {
+            return invalid(
+                "apiVersion",
+                "must be a version such as v1, or a group and a version such as ceph.rook.io/v1",
+            );
+        }
+        if parts.len() == 1 && spec.kind.to_lowercase().starts_with("secret") {
+            return invalid(
+                "kind",
+                "a health check never reads Secrets; check the object that uses the Secret",
+            );
+        }
+        if spec
+            .namespace
+            .as_deref()
+            .is_some_and(|it| !is_object_name(it))
+        {
+            return invalid("namespace", "must be the name of a namespace");
+        }
+        if spec
+            .name
+            .as_deref()
+            .is_some_and(|it| it.contains([',', '=', '\\', '/']))
+        {
+            return invalid("name", "must be the name of an object");
+        }
+        let expression = compile(&spec.expression).map_err(|why| ("expression", why))?;
+        Ok(Self { spec, expression })
+    }
+
+    /// Returns why an object does not pass the check.
+    pub fn problem(&self, object: &Value) -> Option<String> {
+        let result = with_stack(|| {
+            let mut context = Context::default();
+            context.add_variable_from_value("object", converted(object));
+            context.resolve(&self.expression)
+        });
+        let why = match result {
+            Some(Ok(cel::Value::Bool(true))) => return None,
+            Some(Ok(cel::Value::Bool(false))) => "is false".to_owned(),
+            Some(Ok(_)) => "is neither true nor false".to_owned(),
+            Some(Err(ExecutionError::NoSuchKey(key)))
+                if self.spec.expression.contains(key.as_str()) =>
+            {
+                format!("needs the missing field {key}")
+            }
+            _ => "cannot be evaluated with the types of its fields".to_owned(),
+        };
+        let text = |field: &str| {
+            object["metadata"][field]
+                .as_str()
+                .map(|it| bounded(it, 253))
+        };
+        let names: Vec<String> = ["namespace", "name"].into_iter().filter_map(text).collect();
+        let (kind, expression) = (&self.spec.kind, &self.spec.expression);
+        Some(format!(
+            "for {kind} {}, {expression} {why}",
+            names.join("/")
+        ))
+    }
+}
+
+/// Returns what a rollout waits for if the check at this index does not pass.
+pub fn failed(index: usize, why: &str) -> Wait {
+    let message = format!("spec.healthChecks[{index}] of the TalosCluster does not pass: {why}");
+    Wait {
+        reason: HEALTH_CHECK_FAILED,
+        message: shorten(&message, LINE_MAX),
+    }
+}
+
+fn compile(source: &str) -> Result<IdedExpr, String> {
+    if source.len() > LENGTH_MAX {
+        return Err(format!("may have at most {LENGTH_MAX} bytes"));
+    }
+    // A comment could hide a loop from the count below.
+    if source
+        .trim_end()
+        .split_once("//")
+        .is_some_and(|(_, rest)| rest.contains(['\n', '\r']))
+    {
+        return Err("may have a comment only in its last line".to_owned());
+    }
+    let parse = || {
+        let parsed = Parser::new().max_recursion_depth(DEPTH_MAX).parse(source);
+        parsed.map_err(|failure| failure.errors.first().map(|it| bounded(&it.msg, 200)))
+    };
+    let parsed = with_stack(parse).unwrap_or(Err(None));
+    let expression =
+        parsed.map_err(|why| format!("is not a CEL expression: {}", why.unwrap_or_default()))?;
+    let is_name = |it: char| it.is_ascii_alphanumeric() || it == '_';
+    let calls = source
+        .match_indices('(')
+        .map(|(at, _)| source[..at].trim_end());
+    let calls: Vec<&str> = calls
+        .filter_map(|it| it.rsplit(|it| !is_name(it)).next())
+        .collect();
+    if calls.contains(&"map") || calls.iter().filter(|it| LOOPS.contains(it)).count() > LOOPS_MAX {
+        return Err(format!(
+            "may use all, exists, exists_one and filter {LOOPS_MAX} times in total, and may not use map; split it into several checks"
+        ));
+    }
+    let references = expression.references();
+    let is_unknown =
+        |name: &&str| name.starts_with(char::is_alphabetic) && !FUNCTIONS.contains(name);
+    if let Some(name) = references.functions().into_iter().filter(is_unknown).min() {
+        return Err(format!(
+            "calls the unknown function {name}; the known ones are has, all, exists, exists_one, filter, {}",
+            FUNCTIONS.join(", ")
+        ));
+    }
+    if !references.has_variable("object") {
+        return Err(
+            "must use the variable object, such as object.status.phase == \"Ready\"".to_owned(),
+        );
+    }
+    Ok(expression)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn ceph(expression: &str) -> HealthCheck {
+        HealthCheck {
+            api_version: "ceph.rook.io/v1".to_owned(),
+            kind: "CephCluster".to_owned(),
+            expression: expression.to_owned(),
+            ..HealthCheck::default()
+        }
+    }
+
+    #[test]
+    fn a_check_names_its_problem_without_a_value() {
+        let object = json!({
+            "metadata": {"namespace": "rook", "name": "main"},
+            "status": {"health": "HEALTH_WARN", "up": 3, "conditions": [{"type": "Ready", "status": "True"}]},
+        });
+        for (expression, want) in [
+            ("object.status.health != 'HEALTH_ERR'", None),
+            (
+                "object.status.up == 3 && object.status.up >= 2 && object.status.up - 1 == 2",
+                None,
+            ),
+            (
+                "object.status.conditions.exists(c, c.type == 'Ready' && c.status == 'True')",
+                None,
+            ),
+            ("!has(object.spec)", None),
+            (
+                "object.status.health.matches('^H') && size(object.status.conditions.filter(c, c.type in ['Ready'])) == int('1')",
+                None,
+            ),
+            ("object.status.health == 'HEALTH_OK'", Some("is false")),
+            (
+                "object.status.helth == 'HEALTH_OK'",
+                Some("the missing field helth"),
+            ),
+            ("object.status.health", Some("neither true nor false")),
+            ("object.status.health > 1", Some("the types of its fields")),
+            (
+                "object[object.status.health]",
+                Some("the types of its fields"),
+            ),
+        ] {
+            let spec = ceph(expression);
+            let problem = Check::new(&spec).expect(expression).problem(&object);
+            assert_eq!(
+                problem.is_some(),
+                want.is_some(),
+                "{expression}: {problem:?}"
+            );
+            for (problem, want) in problem.iter().zip(want) {
+                assert!(
+                    problem.starts_with("for CephCluster rook/main, "),
+                    "{problem}"
+                );
+                assert!(
+                    problem.ends_with(want) && !problem.contains("WARN"),
+                    "{problem}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn a_mistake_in_a_check_names_its_field() {
+        type Change = fn(&mut HealthCheck);
+        let rows: [(&str, Change); 14] = [
+            ("expression", |it| {
+                it.expression = "object.a.exist(c, c)".to_owned();
+            }),
+            ("expression", |it| {
+                it.expression = "object.a.all(c, c.startswith('a'))".to_owned();
+            }),
+            ("expression", |it| {
+                it.expression = "object.a.map // c\n(x, x) == []".to_owned();
+            }),
+            ("apiVersion", |it| {
+                it.api_version = "v1/secrets/..".to_owned();
+            }),
+            ("apiVersion", |it| it.api_version = "../api".to_owned()),
+            ("kind", |it| {
+                (it.api_version, it.kind) = ("v1".to_owned(), "Secret".to_owned());
+            }),
+            ("namespace", |it| {
+                it.namespace = Some("default/secrets?".to_owned());
+            }),
+            ("name", |it| it.name = Some("a,type=b".to_owned())),
+            ("expression", |it| {
+                it.expression = "object.status.health = 'HEALTH_OK'".to_owned();
+            }),
+            ("expression", |it| {
+                it.expression = "status.health == 'HEALTH_OK'".to_owned();
+            }),
+            ("expression", |it| {
+                it.expression = "object.a.map (x, x + x) == []".to_owned();
+            }),
+            ("expression", |it| {
+                it.expression = "object.a.all(x, x.all(y, y.all(z, z)))".to_owned();
+            }),
+            ("expression", |it| {
+                it.expression = format!("{}object{}", "(".repeat(250), ")".repeat(250));
+            }),
+            ("expression", |it| {
+                it.expression = format!("object{}", "+1".repeat(250));
+            }),
+        ];
+        for (want, change) in rows {
+            let mut spec = ceph("object.status.ready");
+            change(&mut spec);
+            assert_eq!(
+                Check::new(&spec).err().map(|it| it.0),
+                Some(want),
+                "{spec:?}"
+            );
+        }
+    }
+}

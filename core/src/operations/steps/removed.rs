@@ -1,0 +1,154 @@
+//! Finds what a cluster uses, and the next release of Kubernetes no longer has.
+
+use crate::support::text::remote;
+use crate::support::version::Minor;
+use ichor_machineconfig::{Component, Config};
+use serde_json::Value;
+
+/// The metric in which an API server lists the deprecated APIs that were requested since its start.
+pub const METRIC: &str = "apiserver_requested_deprecated_apis{";
+
+/// Returns the names that this release removes.
+fn names(release: Minor, what: &str) -> impl Iterator<Item = &'static str> {
+    let start = format!("{release} {what} ");
+    let lines = include_str!("removed.txt").lines();
+    lines
+        .filter_map(move |line| line.strip_prefix(&start))
+        .flat_map(str::split_whitespace)
+}
+
+/// Returns the flags, feature gates and admission plugins of a component that this release removes. With one of them, it does not start.
+pub fn settings(component: Component, config: &Config, release: Minor) -> Vec<String> {
+    let mut found = Vec::new();
+    for settings in component.settings(config) {
+        let flags = &settings["extraArgs"];
+        let gates = ["extraConfig", "config"].map(|it| &settings[it]["featureGates"]);
+        let has_gate = |name: &&str| {
+            lists(&flags["feature-gates"], name) || gates.iter().any(|it| !it[name].is_null())
+        };
+        let old = names(release, component.name()).filter(|it| !flags[it].is_null());
+        found.extend(old.map(|it| format!("the flag --{it}")));
+        found.extend(
+            names(release, "gate")
+                .filter(has_gate)
+                .map(|it| format!("the feature gate {it}")),
+        );
+        let old =
+            names(release, "plugin").filter(|it| lists(&flags["enable-admission-plugins"], it));
+        found.extend(old.map(|it| format!("the admission plugin {it}")));
+    }
+    found
+}
+
+/// Whether the value of a flag, such as `A=true,B=false`, has a name. A flag may have several values.
+fn lists(flag: &Value, name: &str) -> bool {
+    match flag {
+        Value::String(text) => text.split([',', '=']).any(|it| it.trim() == name),
+        Value::Array(all) => all.iter().any(|it| lists(it, name)),
+        _ => false,
+    }
+}
+
+/// Returns the paths of the APIs whose objects cannot be read in this release.
+pub fn stored_apis(release: Minor) -> impl Iterator<Item = &'static str> {
+    names(release, "api")
+}
+
+/// Returns the API in a line of [`METRIC`] if this release removes it.
+pub fn requested_api(line: &str, release: Minor) -> Option<String> {
+    let label = |name: &str| {
+        let mut labels = line.strip_prefix(METRIC)?.split(',');
+        labels.find_map(|it| {
+            it.strip_prefix(name)?
+                .strip_prefix("=\"")?
+                .split('"')
+                .next()
+        })
+    };
+    let is_removed = format!("v{}", label("removed_release")?) == release.to_string();
+    let path = [label("group")?, label("version")?, label("resource")?].join("/");
+    is_removed.then(|| remote(path.trim_start_matches('/')))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_removed_setting_is_found_in_each_of_its_forms() {
+        use Component::{ApiServer, Kubelet};
+        for (component, minor, text, want) in [
+            (
+                ApiServer,
+                33,
+                "cluster: {apiServer: {extraArgs: {cloud-config: x}}}",
+                "the flag --cloud-config",
+            ),
+            (
+                ApiServer,
+                34,
+                "cluster: {apiServer: {extraArgs: {cloud-config: x}}}",
+                "",
+            ),
+            (
+                Kubelet,
+                33,
+                "cluster: {apiServer: {extraArgs: {cloud-config: x}}}",
+                "",
+            ),
+            (
+                ApiServer,
+                32,
+                "cluster: {apiServer: {extraArgs: {feature-gates: 'A=true, KMSv2KDF=true'}}}",
+                "the feature gate KMSv2KDF",
+            ),
+            (
+                ApiServer,
+                30,
+                "cluster: {apiServer: {extraArgs: {enable-admission-plugins: 'A,SecurityContextDeny'}}}",
+                "the admission plugin SecurityContextDeny",
+            ),
+            (
+                Kubelet,
+                33,
+                "machine: {kubelet: {extraConfig: {featureGates: {AppArmor: false}}}}",
+                "the feature gate AppArmor",
+            ),
+            (
+                Kubelet,
+                33,
+                "{apiVersion: v1alpha1, kind: KubeletConfig, extraArgs: {feature-gates: [A=true, AppArmor=true]}}",
+                "the feature gate AppArmor",
+            ),
+        ] {
+            let config = Config::parse(text).expect("a configuration");
+            assert_eq!(
+                settings(component, &config, Minor::new(1, minor)).concat(),
+                want,
+                "{text}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_requested_api_counts_for_the_release_that_removes_it() {
+        let line = |release: &str| {
+            format!(
+                "{METRIC}group=\"flowcontrol.apiserver.k8s.io\",removed_release=\"{release}\",resource=\"flowschemas\",subresource=\"\",version=\"v1beta3\"}} 1"
+            )
+        };
+        for (release, want) in [
+            (
+                "1.32",
+                Some("flowcontrol.apiserver.k8s.io/v1beta3/flowschemas"),
+            ),
+            ("1.33", None),
+            ("", None),
+        ] {
+            assert_eq!(
+                requested_api(&line(release), Minor::new(1, 32)).as_deref(),
+                want
+            );
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! Decides whether a rollout may take its next machines down at this time.
+
+use super::halt::Wait;
+use crate::support::time::cron::Schedule;
+use crate::support::time::parse_duration;
+use ichor_crds::MaintenanceWindow;
+use ichor_crds::conditions::machine::OUTSIDE_WINDOW;
+use jiff::tz::TimeZone;
+use jiff::{Timestamp, Zoned};
+
+/// Returns what a rollout waits for if the cluster has maintenance windows and none is open. A window that is not valid never opens.
+pub fn closed(windows: &[MaintenanceWindow], now: Timestamp) -> Option<Wait> {
+    let next = windows.iter().filter_map(|it| start(it, now)).min();
+    let message = match next {
+        _ if windows.is_empty() => return None,
+        Some(start) if start.timestamp() <= now => return None,
+        Some(start) => {
+            let start = start.strftime("%a %Y-%m-%d %H:%M %Z");
+            format!("the next maintenance window opens on {start}")
+        }
+        None => {
+            "no maintenance window ever opens; correct spec.maintenanceWindows of the TalosCluster"
+                .to_owned()
+        }
+    };
+    let reason = OUTSIDE_WINDOW;
+    Some(Wait { reason, message })
+}
+
+/// Returns the start of the first occurrence of a window that ends after `now`.
+fn start(window: &MaintenanceWindow, now: Timestamp) -> Option<Zoned> {
+    let schedule = Schedule::parse(&window.schedule)?;
+    let duration = parse_duration(&window.duration).ok()?;
+    let zone = TimeZone::get(window.time_zone.as_deref().unwrap_or("UTC")).ok()?;
+    let whole = Timestamp::from_second(now.as_second()).ok()?;
+    let since = whole.checked_sub(duration).ok()?.to_zoned(zone);
+    schedule.after(&since)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn window(schedule: &str, duration: &str, zone: Option<&str>) -> MaintenanceWindow {
+        MaintenanceWindow {
+            schedule: schedule.to_owned(),
+            duration: duration.to_owned(),
+            time_zone: zone.map(str::to_owned),
+        }
+    }
+
+    #[test]
+    fn a_rollout_waits_for_the_next_window() {
+        let night = [window("0 22 * * sat", "4h30m", Some("Europe/Berlin"))];
+        let two = [night[0].clone(), window("0 12 * * *", "1h", None)];
+        // On this Sunday, the clocks of Berlin skip from 2:00 to 3:00.
+        let skipped = [window("30 2 * * sun", "1h", Some("Europe/Berlin"))];
+        let wrong = [window("0 22 * * sat", "4h", Some("Berlin"))];
+        let sunday = [window("@weekly", "1d", None)];
+        for (windows, now, want) in [
+            (&[][..], "2026-12-26T20:59:59Z", None),
+            (
+                &night,
+                "2026-12-26T20:59:59.9Z",
+                Some("Sat 2026-12-26 22:00 CET"),
+            ),
+            (&night, "2026-12-26T21:00:00Z", None),
+            (&night, "2026-12-27T01:29:59Z", None),
+            (
+                &night,
+                "2026-12-27T01:30:00Z",
+                Some("Sat 2027-01-02 22:00 CET"),
+            ),
+            (&night, "2026-07-04T20:00:00Z", None),
+            (
+                &two,
+                "2026-12-27T01:30:00Z",
+                Some("Sun 2026-12-27 12:00 UTC"),
+            ),
+            (&two, "2026-12-27T12:30:00Z", None),
+            (&skipped, "2027-03-28T01:15:00Z", None),
+            (&sunday, "2026-12-27T23:59:59Z", None),
+            (
+                &sunday,
+                "2026-12-28T00:00:00Z",
+                Some("Sun 2027-01-03 00:00 UTC"),
+            ),
+            (&wrong, "2026-12-26T22:30:00Z", Some("of the TalosCluster")),
+        ] {
+            let wait = closed(windows, now.parse().expect("a time")).map(|it| it.message);
+            let ends = wait
+                .as_ref()
+                .zip(want)
+                .map(|(text, end)| text.ends_with(end));
+            assert!(
+                ends.unwrap_or(wait.is_none() && want.is_none()),
+                "{now}: {wait:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,186 @@
+//! Renders a member from planned and stored objects, and compares the result with what it runs.
+
+use super::{Cause, Derived, Described, Input, Member, patches, specs};
+use crate::config::configuration::{ConfigurationError, Objects};
+use crate::config::target::applies;
+use ichor_crds::{TalosCluster, TalosConfigPatch, TalosMachine};
+use ichor_machineconfig::{Config, Setting, derive, patch_text, protected_changes};
+use kube::ResourceExt;
+use std::collections::HashMap;
+
+const PROTECTED: &str = "No patch may change these: they come from the secrets bundle, the TalosCluster or its contract. Make them equal to those of the control planes with talosctl edit machineconfig";
+const NEWER: &str = "It was generated for Talos 1.14 or later, but the cluster's contract is older, and one TalosCluster cannot have both formats. Generate it again with talosctl gen config --with-secrets and the contract as --talos-version, and apply that";
+const OLDER: &str = "It was generated for Talos 1.13 or earlier, but the cluster's contract is newer, and one TalosCluster cannot have both formats. Generate it again with talosctl gen config --with-secrets and the contract as --talos-version, and apply that";
+const UNEXPRESSED: &str =
+    "No patch gives these values. Change them with talosctl edit machineconfig";
+
+/// The stored objects that determine configurations.
+pub(super) struct Renderer<'a> {
+    input: &'a Input<'a>,
+    /// The patches that stay.
+    kept: &'a [&'a TalosConfigPatch],
+    machines: HashMap<&'a str, &'a TalosMachine>,
+    labels: specs::SharedLabels,
+}
+
+impl<'a> Renderer<'a> {
+    pub(super) fn new(input: &'a Input<'a>, kept: &'a [&'a TalosConfigPatch]) -> Self {
+        let machines = input.stored.machines.iter();
+        let machines = machines.map(|it| (it.spec.identity.uuid.as_str(), it));
+        Self {
+            input,
+            kept,
+            machines: machines.collect(),
+            labels: specs::SharedLabels::of(input.members),
+        }
+    }
+
+    /// Returns the stored object with the UUID of a member.
+    pub(super) fn stored(&self, member: &Member) -> Option<&'a TalosMachine> {
+        self.machines.get(member.identity.uuid.as_str()).copied()
+    }
+
+    /// Whether the member has an approved object that is known to describe it. Then any difference is a change that a person wants, or drift.
+    pub(super) fn is_known(&self, cluster: &TalosCluster, member: &Member) -> bool {
+        self.stored(member).is_some_and(|machine| {
+            let status = machine.status.as_ref();
+            let has_record =
+                status.is_some_and(|it| it.applied_at.is_some() || it.matched_at.is_some());
+            machine.is_approved()
+                && (has_record
+                    || self.input.only_adds
+                    || self.verify(cluster, member, machine, &[]).is_ok())
+        })
+    }
+
+    /// Finds the object of a member and its other settings, if patches can have them.
+    pub(super) fn describe<'m>(
+        &self,
+        cluster: &TalosCluster,
+        member: &'m Member,
+    ) -> Result<Described<'m>, Cause> {
+        let described = self.draft(cluster, member)?;
+        let Described {
+            machine, settings, ..
+        } = &described;
+        let mut objects = self.objects(cluster, machine);
+        if !settings.is_empty() {
+            let text = patch_text(settings);
+            objects.patches.push(patches::trial(cluster, machine, text));
+        }
+        self.compare(&objects, member)?;
+        Ok(described)
+    }
+
+    /// Like [`Self::describe`], without testing the settings. The spec gets every field that leaves fewer of them.
+    pub(super) fn draft<'m>(
+        &self,
+        cluster: &TalosCluster,
+        member: &'m Member,
+    ) -> Result<Described<'m>, Cause> {
+        let mut machine = specs::machine(self.input, cluster, member, self.stored(member))?;
+        let mut settings = self.settings(cluster, member, &machine)?;
+        if !self.input.only_adds {
+            for propose in specs::OF_MACHINE {
+                let mut other = machine.clone();
+                propose(&mut other.spec, member, &self.labels);
+                if other.spec != machine.spec
+                    && let Ok(fewer) = self.settings(cluster, member, &other)
+                    && fewer.len() < settings.len()
+                {
+                    (machine, settings) = (other, fewer);
+                }
+            }
+        }
+        Ok(Described {
+            member,
+            machine,
+            settings,
+        })
+    }
+
+    /// Fails unless the member runs what its object and these patches give.
+    pub(super) fn verify(
+        &self,
+        cluster: &TalosCluster,
+        member: &Member,
+        machine: &TalosMachine,
+        patches: &[&Derived],
+    ) -> Result<(), Cause> {
+        let mut objects = self.objects(cluster, machine);
+        let patches = patches.iter().map(|it| it.with_text());
+        objects.patches.extend(patches);
+        self.compare(&objects, member)
+    }
+
+    fn settings(
+        &self,
+        cluster: &TalosCluster,
+        member: &Member,
+        machine: &TalosMachine,
+    ) -> Result<Vec<Setting>, Cause> {
+        let base = self.base(cluster, member, machine);
+        let base = base.map_err(|error| Cause::Other(error.to_string()))?;
+        Ok(derive(&base, &member.config))
+    }
+
+    fn base(
+        &self,
+        cluster: &TalosCluster,
+        member: &Member,
+        machine: &TalosMachine,
+    ) -> Result<Config, ConfigurationError> {
+        let objects = self.objects(cluster, machine);
+        objects.render(Some(&member.config), self.input.secrets)
+    }
+
+    fn compare(&self, objects: &Objects, member: &Member) -> Result<(), Cause> {
+        let error = match objects.update(&member.config, self.input.secrets) {
+            Ok(update) if update.differences.is_empty() => return Ok(()),
+            Ok(update) => {
+                let paths = update.differences.into_iter().map(|it| it.path).collect();
+                let why = UNEXPRESSED;
+                return Err(Cause::Differs { paths, why });
+            }
+            Err(error) => error,
+        };
+        let base = self.base(&objects.cluster, member, &objects.machine);
+        let base = base.map_err(|_| Cause::Other(error.to_string()))?;
+        let paths = protected_changes(&base, &member.config).into_iter();
+        let paths: Vec<_> = paths.map(ToString::to_string).collect();
+        if paths.is_empty() {
+            return Err(Cause::Other(error.to_string()));
+        }
+        let why = match [&member.config, &base].map(has_keys_in_documents) {
+            [true, false] => NEWER,
+            [false, true] => OLDER,
+            _ => PROTECTED,
+        };
+        Err(Cause::Differs { paths, why })
+    }
+
+    fn objects(&self, cluster: &TalosCluster, machine: &TalosMachine) -> Objects {
+        let name = machine.name_any();
+        // There may be a patch for each of thousands of machines.
+        let patches = self.kept.iter().copied().filter(|it| {
+            let target = it.spec.target.as_ref();
+            target.is_none_or(|it| it.machines.is_empty() || it.machines.contains(&name))
+                && applies(&it.spec.cluster_ref, target, machine)
+        });
+        let storages = self.input.stored.storages.iter();
+        let storages =
+            storages.filter(|it| applies(&it.spec.cluster_ref, it.spec.target.as_ref(), machine));
+        Objects {
+            machine: machine.clone(),
+            cluster: cluster.clone(),
+            patches: patches.cloned().collect(),
+            storages: storages.cloned().collect(),
+        }
+    }
+}
+
+/// Since contract v1.14, the keys of Kubernetes are in documents of their own, and no patch may move them.
+fn has_keys_in_documents(config: &Config) -> bool {
+    let mut documents = config.documents().iter();
+    documents.any(|it| it.kind() == "KubeAPIServerCAConfig")
+}

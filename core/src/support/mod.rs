@@ -1,0 +1,12 @@
+//! What all decisions share: texts, times, versions, statuses, and objects that can be read only in part.
+
+pub(crate) mod expression;
+pub(crate) mod next;
+pub(crate) mod notice;
+pub(crate) mod parsed;
+pub(crate) mod recorded;
+pub mod schema;
+pub mod status;
+pub mod text;
+pub mod time;
+pub mod version;
