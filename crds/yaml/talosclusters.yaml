@@ -292,7 +292,9 @@ spec:
                 - message: >-
                     must be an image reference such as
                     factory.talos.dev/metal-installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba:v1.14.3
-                  rule: self.matches('^[A-Za-z0-9\\[][A-Za-z0-9._:/@+\\[\\]-]*$')
+                  rule: >-
+                    self.matches('^[A-Za-z0-9\\[][A-Za-z0-9._:/@+\\[\\]-]*$') &&
+                    !self.contains('://')
               kubernetesAccess:
                 description: "Access of Ichor to the cluster's Kubernetes API: \"self\" (Ichor runs in this cluster) or \"bundle\" (Ichor uses the endpoint, with an administrator certificate issued from the secrets bundle)."
                 enum:

@@ -171,7 +171,9 @@ spec:
                     - message: >-
                         must be an image reference such as
                         factory.talos.dev/metal-installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba:v1.14.3
-                      rule: self.matches('^[A-Za-z0-9\\[][A-Za-z0-9._:/@+\\[\\]-]*$')
+                      rule: >-
+                        self.matches('^[A-Za-z0-9\\[][A-Za-z0-9._:/@+\\[\\]-]*$') &&
+                        !self.contains('://')
                   schematic:
                     description: >-
                       Schematic for this machine instead of the cluster's schematic or installImage,
