@@ -53,7 +53,7 @@ fn operation(kind: &str, status: &Value) -> Digest {
     let operation = json!({
         "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation",
         "metadata": {"name": "x", "annotations": {REQUESTED_BY: "alice"}},
-        "spec": {"clusterRef": {"name": "prod"}, "kind": kind}, "status": status,
+        "spec": {"clusterRef": {"name": "prod"}, "kind": kind, "node": {"name": "a"}}, "status": status,
     });
     let activities = Activities::of(
         &serde_json::from_value(operation).expect("an operation"),

@@ -298,7 +298,7 @@ async fn api_access_for_pods_requires_the_right_to_read_the_bundle() {
     create(without_secrets(), &new).await.check(refused);
     let later = with(old.clone(), &[("/spec/priority", json!(5))]);
     update(without_secrets(), &old, &later).await.check(refused);
-    let removed = update(without_secrets(), &old, &stored(GOOD)).await;
+    let removed = update(without_secrets(), &old, &with(stored(GOOD), &target)).await;
     removed.check_warning("");
     let everywhere = create(Stub::default(), &patch(text)).await;
     everywhere.check("on a worker; set spec.target.role to controlplane");
