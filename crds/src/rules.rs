@@ -114,7 +114,7 @@ pub(crate) fn object_name() -> Rule {
 /// Requires an image reference without white space, which could change the rendered configuration, and without the scheme of a URL.
 pub(crate) fn image() -> Rule {
     Rule::new("self.matches('^[A-Za-z0-9\\\\[][A-Za-z0-9._:/@+\\\\[\\\\]-]*$') && !self.contains('://')")
-        .message("must be an image reference such as factory.talos.dev/metal-installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba:v1.14.3")
+        .message("must be an image reference without https://, such as factory.talos.dev/metal-installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba:v1.14.3")
 }
 
 /// Requires MAC addresses in the format of an identity.

@@ -7,7 +7,7 @@ use crate::actions::overview;
 use crate::actions::rows::visible;
 use crate::actions::text::{WIDTH, lay_out};
 use crate::runtime::clock;
-use ichor_core::overview::{Item, Level};
+use ichor_core::overview::{Assessment, Item, Level};
 use serde_json::json;
 
 /// The long description of the command.
@@ -57,14 +57,11 @@ pub async fn run(args: &StatusArgs) -> anyhow::Result<Outcome> {
         output::print(&all, format)?;
     } else {
         let mut lines = lines(&items);
-        lines.extend(clusters.iter().map(|(name, it)| {
-            visible(&format!(
-                "Cluster {name} is {}: {}",
-                it.in_words(),
-                it.message
-            ))
-        }));
-        if clusters.is_empty() {
+        lines.extend(clusters.iter().map(|(name, it)| summary(name, it, &items)));
+        let is_known = items
+            .iter()
+            .all(|it| it.assessment.level != Level::NotKnown);
+        if clusters.is_empty() && is_known {
             lines.push(format!(
                 "No cluster was found in namespace {}.",
                 args.kube.namespace()
@@ -77,6 +74,23 @@ pub async fn run(args: &StatusArgs) -> anyhow::Result<Outcome> {
         Level::Waiting => Outcome::Waiting,
         Level::PoweredOff | Level::InProgress | Level::Working | Level::Inactive => Outcome::Done,
     })
+}
+
+/// Says how the machines of a cluster are. They may work while its backup, for example, needs a person.
+fn summary(name: &str, cluster: &Assessment, items: &[Item]) -> String {
+    let needs_person = |it: &Item| {
+        it.cluster == name && matches!(it.assessment.level, Level::Broken | Level::Waiting)
+    };
+    let but = if cluster.level == Level::Working && items.iter().any(needs_person) {
+        ", but needs you, as listed above"
+    } else {
+        ""
+    };
+    visible(&format!(
+        "Cluster {name} is {}{but}: {}",
+        cluster.in_words(),
+        cluster.message
+    ))
 }
 
 /// Returns a section for each state, with an empty line after it.
@@ -106,7 +120,6 @@ fn lines(items: &[Item]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ichor_core::overview::Assessment;
 
     #[test]
     fn items_are_grouped_by_state_and_stay_text() {
@@ -144,5 +157,8 @@ mod tests {
             "",
         ];
         assert_eq!(lines(&items), want);
+        let working = Assessment::new(Level::Working, "Ready", "every machine is ready");
+        assert!(summary("prod", &working, &items).contains("is working, but needs you"));
+        assert!(summary("lab", &working, &items).contains("is working: every"));
     }
 }

@@ -208,6 +208,7 @@ impl<'a> Reader<'a> {
     }
 }
 
+/// Whether a role lacks the right to read a kind. A refused `--as` is an error of the command.
 fn is_forbidden(error: &ActionError) -> bool {
-    matches!(error, ActionError::Kube(kube::Error::Api(status)) if status.code == 403)
+    matches!(error, ActionError::Kube(kube::Error::Api(status)) if status.code == 403 && !status.message.contains("cannot impersonate"))
 }

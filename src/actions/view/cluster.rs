@@ -191,6 +191,10 @@ fn next(
             "Revert the changes that the machines wait with, or show and accept them: {}",
             ichor_command(&format!("cluster accept {name}"), &namespace)
         ),
+        State::Ready if assessment.level == Level::Broken => format!(
+            "To see what is broken, and why: {}",
+            ichor_command("status", &namespace)
+        ),
         State::Ready if counts.pending > 0 => format!(
             "Approve or reject the machines that wait. To list them: {}",
             command("list")

@@ -56,7 +56,7 @@ fn shape() -> Vec<Case> {
         ),
         rule(
             "prod",
-            "must be an image reference such as factory.talos.dev/metal-installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba:v1.14.3",
+            "must be an image reference without https://, such as factory.talos.dev/metal-installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba:v1.14.3",
             json!({"installImage": "installer v1.14.3"}),
             json!({"installImage": "[fd00::5]:5000/installer@sha256:0a1b"}),
         ),

@@ -43,7 +43,7 @@ fn shape() -> Vec<Case> {
         ),
         rule(
             "talos-v1-14-3",
-            "must be an image reference such as factory.talos.dev/metal-installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba:v1.14.3",
+            "must be an image reference without https://, such as factory.talos.dev/metal-installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba:v1.14.3",
             json!({"talosUpgrade": {"image": "https://r.example/installer"}}),
             json!({"talosUpgrade": {"image": "ghcr.io/siderolabs/installer"}}),
         ),

@@ -494,6 +494,22 @@ fn a_wrong_or_secret_schematic_is_refused_without_its_values() {
         ),
         ("customization: {extraKernelArgs: hunter2}", "wrong type"),
         (
+            "customization:\n  systemExtensions:\n    officialExtensions:\n      # - a/hunter2\n",
+            "nothing below officialExtensions",
+        ),
+        (
+            "customization:\n  systemExtensions:\n    officialExtensions:\n      - a/b\n        - a/hunter2\n",
+            "in item 1",
+        ),
+        (
+            "customization: {systemExtensions: {officialExtensions: [a/b, 'a/hunter2:v1']}}",
+            "in item 2",
+        ),
+        (
+            "customization: {systemExtensions: {officialExtensions: [a/hunter2\u{a0}]}}",
+            "in item 1",
+        ),
+        (
             "customization: {embeddedMachineConfiguration: hunter2}",
             "an embedded configuration",
         ),

@@ -97,6 +97,11 @@ impl Schematic {
         let (Some(document), None) = (documents.next(), documents.next()) else {
             return Err("must be one document of YAML, such as \"customization: {}\"".to_owned());
         };
+        if let Some(field) = blank_field(&document) {
+            return Err(format!(
+                "has nothing below {field}, so machines would lose what they have; fill it in, or remove it if you mean that"
+            ));
+        }
         let schematic = Self::deserialize(document).map_err(|error| match error.to_string() {
             // After a typo, the name of an unknown field may be a part of a value.
             _ if let Some(typo) = Typos::of(text).first() => format!("has a typo: {typo}"),
@@ -105,6 +110,16 @@ impl Schematic {
             }
             _ => "has a value of the wrong type; compare it with the example in docs/guides/add-extension.md".to_owned(),
         })?;
+        let is_name = |name: &String| {
+            name.chars()
+                .all(|it| it.is_ascii_alphanumeric() || "/._-".contains(it))
+        };
+        if let Some(index) = schematic.extensions().iter().position(|it| !is_name(it)) {
+            return Err(format!(
+                "has no plain name such as siderolabs/iscsi-tools in item {} of officialExtensions; check its indentation, and remove commas, spaces and versions",
+                index + 1
+            ));
+        }
         match schematic.secret_part() {
             Some(part) => Err(format!(
                 "has {part}, which may be secret. Register it with the Image Factory yourself, and name its installer image instead"
@@ -203,6 +218,21 @@ impl Schematic {
             .any(|it| may_be_secret(it))
             .then_some("a kernel argument with credentials or a configuration")
     }
+}
+
+/// Returns a field whose content is missing, as YAML has it if the items are commented out [refuse-likely-typos].
+fn blank_field(document: &Value) -> Option<&'static str> {
+    let paths = [
+        "/overlay",
+        "/customization",
+        "/customization/extraKernelArgs",
+        "/customization/systemExtensions",
+        "/customization/systemExtensions/officialExtensions",
+    ];
+    let blank = paths
+        .into_iter()
+        .find(|path| document.pointer(path).is_some_and(Value::is_null))?;
+    blank.rsplit('/').next()
 }
 
 fn may_be_secret(argument: &str) -> bool {
