@@ -149,7 +149,7 @@ acceptance: ## Adopt, patch, reboot, upgrade and restore the disposable cluster 
 	@CONTROLPLANE_PROGRAMS=$(DEMO_KUBERNETES) $(DIRECT) "$${CARGO_TARGET_DIR:-target}/debug/ichor-acceptance"
 # `make test-all` never touches a real cluster, whatever the environment says.
 acceptance-simulated:
-	@$(MAKE) acceptance ACCEPTANCE_TALOSCONFIG= ACCEPTANCE_CHAPTERS= ACCEPTANCE_ICHOR=
+	@$(MAKE) acceptance ACCEPTANCE_TALOSCONFIG= ACCEPTANCE_CHAPTERS= ACCEPTANCE_ICHOR= ACCEPTANCE_SPARE= ACCEPTANCE_KUBERNETES= ACCEPTANCE_TALOS=
 
 MUSL := $(shell uname -m)-unknown-linux-musl
 PLATFORM := linux-$(subst x86_64,amd64,$(subst aarch64,arm64,$(shell uname -m)))

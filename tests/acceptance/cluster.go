@@ -16,6 +16,8 @@ import (
 	configapi "github.com/siderolabs/talos/pkg/machinery/api/resource/config"
 	"github.com/siderolabs/talos/pkg/machinery/client"
 	clientconfig "github.com/siderolabs/talos/pkg/machinery/client/config"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/client-go/tools/clientcmd"
@@ -50,9 +52,12 @@ func discover(ctx context.Context, talosconfig string) (*cluster, error) {
 	c := &cluster{port: "6443"}
 	// The parser's error could quote a key.
 	if c.talosconfig, err = clientconfig.FromBytes(content); err != nil || c.talosconfig.Contexts[c.talosconfig.Context] == nil {
-		return nil, fmt.Errorf("%s is not a talosconfig with a current context; see `talosctl config contexts`", talosconfig)
+		return nil, fmt.Errorf("%s is not a talosconfig with a current context; a kubeconfig or a secrets bundle does not work", talosconfig)
 	}
 	if err := c.connect(ctx); err != nil {
+		if code := status.Code(err); code == codes.Unavailable || code == codes.DeadlineExceeded {
+			return nil, fmt.Errorf("no endpoint of %s accepts a connection; check that the cluster runs, and that this is its talosconfig: %w", talosconfig, err)
+		}
 		return nil, fmt.Errorf("%s needs the role os:admin, and control planes as its endpoints: %w", talosconfig, err)
 	}
 	nodes, err := c.nodes(ctx)

@@ -83,6 +83,9 @@ func run() error {
 	if err := os.WriteFile(*reportFile, []byte(written.String()), 0o644); err != nil {
 		return err
 	}
+	if ctx.Err() != nil {
+		return errors.New("the suite was interrupted, and Ichor has stopped with it. A change may be unfinished, and a Node cordoned")
+	}
 	if !written.passed() {
 		return errors.New("not every chapter has passed")
 	}
@@ -128,7 +131,17 @@ func (s *suite) checkSpare(ctx context.Context) error {
 func (s *suite) printPlan(out io.Writer) {
 	fmt.Fprintf(out, "Cluster %s at %s\n", printable(s.cluster.name), s.cluster.endpoint)
 	fmt.Fprintf(out, "  control planes: %s\n", strings.Join(s.cluster.controlPlanes, ", "))
-	fmt.Fprintf(out, "  workers:        %s\n\n", strings.Join(s.cluster.workers, ", "))
+	fmt.Fprintf(out, "  workers:        %s\n", strings.Join(s.cluster.workers, ", "))
+	if s.kubernetes != "" {
+		fmt.Fprintf(out, "  new Kubernetes: %s\n", s.kubernetes)
+	}
+	if s.talos != "" {
+		fmt.Fprintf(out, "  new Talos:      %s\n", s.talos)
+	}
+	if old, found := s.cluster.replaceable(); found && s.spare != "" {
+		fmt.Fprintf(out, "  spare:          %s, for the control plane %s\n", s.spare, old)
+	}
+	fmt.Fprintln(out)
 	for _, c := range chapters {
 		if reason := s.whySkipped(c); reason != "" {
 			fmt.Fprintf(out, "  %-19s skipped: %s\n", c.name, reason)

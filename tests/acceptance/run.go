@@ -39,6 +39,9 @@ func (s *suite) runChapters(ctx context.Context) []result {
 	broken := ""
 	for _, c := range chapters {
 		r := result{name: c.name, skipped: s.whySkipped(c)}
+		if r.skipped == "" && ctx.Err() != nil {
+			r.skipped = "the suite was interrupted"
+		}
 		if r.skipped == "" && broken != "" {
 			r.skipped = "the cluster was not healthy after the chapter " + broken
 		}
@@ -57,6 +60,9 @@ func (s *suite) runChapter(ctx context.Context, c chapter) (r result, isHealthy 
 	fmt.Printf("\n=== %s ===\n", c.name)
 	start := time.Now()
 	err := c.run(ctx, s)
+	if ctx.Err() != nil {
+		return result{name: c.name, skipped: "the suite was interrupted in this chapter"}, false
+	}
 	var unhealthy error
 	if err == nil || c.name != adoption {
 		unhealthy = s.waitUntilHealthy(ctx)

@@ -3,7 +3,7 @@
 //! Ichor runs in a control plane on this computer, and manages the cluster from outside. Without `ACCEPTANCE_TALOSCONFIG`, the cluster is
 //! simulated. `ACCEPTANCE_ICHOR` is the path of another program to test, such as that of a release.
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use ichor_ground::pki::KubernetesCa;
 use ichor_ground::{
     ControlPlane, Controller, ControllerOptions, ExistingCluster, ExistingMachine, World,
@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitCode, Stdio};
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
+use tokio::signal::unix::{SignalKind, signal};
 
 /// Name of the simulated cluster.
 const SIMULATED: &str = "simulated";
@@ -40,10 +41,23 @@ async fn main() -> ExitCode {
 
 async fn run() -> Result<ExitCode> {
     let ichor = match variable("ACCEPTANCE_ICHOR") {
-        Some(path) => path.canonicalize().context("ACCEPTANCE_ICHOR")?,
+        Some(path) => path
+            .canonicalize()
+            .with_context(|| format!("ACCEPTANCE_ICHOR {}", path.display()))?,
         None => std::env::current_exe()?.with_file_name("ichor"),
     };
     let is_real = variable("ACCEPTANCE_TALOSCONFIG").is_some();
+    for name in [
+        "ACCEPTANCE_SPARE",
+        "ACCEPTANCE_KUBERNETES",
+        "ACCEPTANCE_TALOS",
+    ] {
+        ensure!(
+            is_real || variable(name).is_none(),
+            "{name} is only for your own cluster; set ACCEPTANCE_TALOSCONFIG, too"
+        );
+    }
+    writeln!(std::io::stderr(), "Starting Ichor on this computer …")?;
     let (plane, options) = World::without_controller(&ichor).await?;
     let claims = plane.folder().join("claims");
     std::fs::create_dir_all(claims.join("acceptance"))?;
@@ -53,6 +67,10 @@ async fn run() -> Result<ExitCode> {
 
     let output = paths::target().join("acceptance");
     std::fs::create_dir_all(&output)?;
+    // The log of this run must not lie beside an earlier report.
+    std::fs::remove_file(output.join("report.md")).ok();
+    // Ctrl-C ends the suite. This process goes on, and deletes the control plane, which has the keys of the cluster.
+    let _interrupts = signal(SignalKind::interrupt())?;
     let mut suite = Command::new(paths::acceptance()?);
     suite
         .arg("--ichor")
@@ -150,6 +168,10 @@ async fn simulate(mut suite: Command, plane: &ControlPlane) -> Result<bool> {
         .env("ACCEPTANCE_TALOS", "v1.13.10")
         .stdin(Stdio::piped())
         .spawn()?;
+    writeln!(
+        std::io::stderr(),
+        "The cluster is simulated, so its name is typed for you."
+    )?;
     let mut input = suite.stdin.take().context("the suite has no input")?;
     input.write_all(format!("{SIMULATED}\n").as_bytes()).await?;
     let passed = suite.wait().await?.success();
