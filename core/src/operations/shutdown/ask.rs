@@ -2,8 +2,8 @@
 
 use super::stage::{entry, is_last, is_own};
 use crate::Recorded;
-use crate::machines::node_of;
 use crate::node::calls::{Cause, Order, Power, ReadFailure};
+use crate::node::membership::node_of;
 use crate::operations::record::recorded;
 use crate::operations::status::Draft;
 use crate::operations::steps::record;
