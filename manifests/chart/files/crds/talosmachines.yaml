@@ -169,7 +169,7 @@ spec:
                     type: string
                     x-kubernetes-validations:
                     - message: >-
-                        must be an image reference such as
+                        must be an image reference without https://, such as
                         factory.talos.dev/metal-installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba:v1.14.3
                       rule: >-
                         self.matches('^[A-Za-z0-9\\[][A-Za-z0-9._:/@+\\[\\]-]*$') &&
