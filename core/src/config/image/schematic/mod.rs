@@ -220,11 +220,11 @@ impl Schematic {
     }
 }
 
-/// Returns a field whose content is missing, as YAML has it if the items are commented out [refuse-likely-typos].
+/// Returns a field whose content is missing, as YAML has it if the items are commented out [refuse-likely-typos]. `customization:` alone is
+/// how the Image Factory documents the empty schematic.
 fn blank_field(document: &Value) -> Option<&'static str> {
     let paths = [
         "/overlay",
-        "/customization",
         "/customization/extraKernelArgs",
         "/customization/systemExtensions",
         "/customization/systemExtensions/officialExtensions",
