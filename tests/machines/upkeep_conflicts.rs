@@ -135,11 +135,11 @@ async fn a_conflict_on_every_write_changes_nothing_about_the_end() -> Result<()>
     joined.map_err(|error| controller.explain(&error))?;
     ensure!(controller.log().contains(CONFLICT), "no write has failed");
 
-    // It got the Talos version of the control plane, and reports that its specs have another one.
+    // It got the Talos version of the control plane, and another tag in its spec is no difference [keep-what-runs].
     ensure!(has(&worker, "example.com/installer:v1.14.0-beta.1")?);
     let stored = cluster.machines.get(&worker.uuid().to_lowercase()).await?;
     let conditions = stored.status.unwrap_or_default().conditions;
-    ensure!(conditions.iter().any(|one| one.type_ == VERSIONS_DIFFER));
+    ensure!(conditions.iter().all(|one| one.type_ != VERSIONS_DIFFER));
 
     let begun = Box::pin(begin_reboot(&cluster, &plane.kubectl())).await;
     let down = begun.map_err(|error| controller.explain(&error))?;
