@@ -236,4 +236,10 @@ mod tests {
         append(&mut output, &"ä".repeat(OUTPUT_LIMIT));
         assert_eq!(output, "ä".repeat(OUTPUT_LIMIT / 2 - 1) + "\n");
     }
+
+    /// Otherwise a wrong password of a registry would be reported as a timeout.
+    #[test]
+    fn a_pull_may_take_longer_than_the_retries_of_talos() {
+        assert!(TIMEOUT > Duration::from_mins(20));
+    }
 }
