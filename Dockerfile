@@ -2,7 +2,6 @@
 # `make dist` builds the same image without a container engine.
 FROM node:22-alpine AS page
 WORKDIR /src/web
-COPY api/proto ../api/proto
 COPY web .
 RUN npm ci --ignore-scripts && npm run build
 

@@ -66,10 +66,10 @@ test-more: programs ## Run the variations of integration tests that `make test` 
 lint: web/node_modules ## Check the format and the lints of Rust, Go, TypeScript and shell code, and of the API; warnings are errors
 	@scripts/tools cargo go cc shellcheck
 	@cargo fmt --all --check
-	@unformatted=$$(gofmt -l benches tests); [ -z "$$unformatted" ] || { echo "run gofmt -w $$unformatted"; exit 1; }
+	@unformatted=$$(gofmt -l tests); [ -z "$$unformatted" ] || { echo "run gofmt -w $$unformatted"; exit 1; }
 	@shellcheck .ci/run scripts/*
 	@cargo clippy --quiet $(ALL) --all-targets -- -D warnings
-	@$(GO) go vet ./...
+	@$(GO) go -C tests vet ./...
 	@npm --prefix web run --silent lint
 
 # The steps of `make test`. The replay and the Go tests mostly wait. The Rust tests keep the audit logs of their control planes for the
@@ -83,7 +83,7 @@ test-rust:
 	@rm -rf $(AUDIT) && mkdir -p target
 	@ICHOR_AUDIT_DIR=$(AUDIT) $(DIRECT) cargo test $(ALL) --tests --no-fail-fast -- --test-threads=$(THREADS) --skip replay:: | tee $(TEST_OUTPUT)
 test-go:
-	@$(GO) $(DIRECT) go test -vet=off -count=1 ./...
+	@$(GO) $(DIRECT) go -C tests test -vet=off -count=1 ./...
 test-rights:
 	@ICHOR_AUDIT_DIR=$(AUDIT) $(INTEGRATION) --quiet audit:: -- --ignored
 
@@ -117,10 +117,9 @@ generate: ## Write the generated files: CRDs, files of the chart, table of Talos
 	@$(GO) scripts/go-build oracle
 	@target/go/oracle schema >machineconfig/data/talos.json
 	@cargo run --quiet --locked -p ichor-crds --example generate
-	@ICHOR_GENERATE=1 cargo test --quiet $(ALL) --lib -- the_webhook_configurations the_alert_tests_use_the_series
+	@ICHOR_GENERATE=1 cargo test --quiet $(ALL) --lib -- the_webhook_configurations the_alert_tests_use_the_series the_committed_reference
 	@scripts/chart-files
 	@ICHOR_GENERATE=1 $(INTEGRATION) --quiet -- no_field the_document
-	@cargo run --quiet --locked --example cli_reference
 	@scripts/walk --write
 
 .PHONY: bench
@@ -191,7 +190,7 @@ release: page ## Build target/release/ichor, with the web page
 
 .PHONY: page
 page: web/dist/page/index.html
-web/dist/page/index.html: web/node_modules $(shell find api/proto web/src web/index.html web/vite.config.ts -type f -not -path '*/generated/*')
+web/dist/page/index.html: web/node_modules $(shell find web/api/proto web/src web/index.html web/vite.config.ts -type f -not -path '*/generated/*')
 	@npm --prefix web run --silent build -- --logLevel warn
 web/node_modules: web/package-lock.json
 	@scripts/tools npm

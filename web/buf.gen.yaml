@@ -1,7 +1,7 @@
 version: v2
 clean: true
 inputs:
-  - directory: ../api/proto
+  - directory: api/proto
 plugins:
   - local: protoc-gen-es
     out: src/api/generated

@@ -32,7 +32,7 @@ jobs:
           ~/.cargo/registry
           target/go
           target/tools
-        key: ${{ matrix.target }}-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'go.sum', 'scripts/*') }}
+        key: ${{ matrix.target }}-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'tests/go.sum', 'scripts/*') }}
     - if: matrix.target == 'demo'
       uses: mamba-org/setup-micromamba@v2
     - if: matrix.target == 'test'

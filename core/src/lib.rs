@@ -1,7 +1,7 @@
 //! The decisions of Ichor as pure functions: they take what was observed, and return what to do. Nothing here can use the network or read a
 //! clock.
 //!
-//! Each module is one subject. CONTRIBUTING.md has the map.
+//! Each module is one subject. .github/CONTRIBUTING.md has the map.
 
 pub mod backup;
 pub mod cilium;

@@ -87,6 +87,10 @@ mod tests {
 
     #[test]
     fn the_committed_reference_is_current() {
+        if std::env::var_os("ICHOR_GENERATE").is_some() {
+            let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference/cli.md");
+            std::fs::write(file, super::markdown()).expect("a writable file");
+        }
         assert!(
             read("docs/reference/cli.md") == super::markdown(),
             "docs/reference/cli.md is not current: run `make generate`"

@@ -1,7 +1,7 @@
 //! The released services, messages and enums of `ichor ui` still exist, with the same numbers and types.
 
 use super::names::{Names, check};
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use ichor_ground::paths::workspace;
 use prost_types::field_descriptor_proto::Label;
 use prost_types::{
@@ -17,7 +17,10 @@ fn released_services_messages_and_enums_exist() -> Result<()> {
 
 /// Returns the services of a checkout with their methods, its messages with their fields, and its enums with their values.
 pub fn names(tree: &Path) -> Result<Names> {
-    let root = tree.join("api/proto");
+    // Releases up to 0.3.0 have the folder at the top.
+    let root = ["web/api/proto", "api/proto"].map(|it| tree.join(it));
+    let root = root.into_iter().find(|it| it.exists());
+    let root = root.context("the checkout has no .proto files")?;
     let mut files = Vec::new();
     for entry in WalkDir::new(&root) {
         let path = entry?.into_path();

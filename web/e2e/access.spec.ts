@@ -145,7 +145,7 @@ test("curl and a gRPC client call the API, with the names and codes of record 00
     const { objects } = run(
       "node_modules/.bin/buf",
       "curl",
-      "--schema=../api/proto",
+      "--schema=api/proto",
       ...flags,
       "-H",
       header,

@@ -1,4 +1,4 @@
-//! The services of `api/proto`. Each method checks its fields, and calls `actions`.
+//! The services of `web/api/proto`. Each method checks its fields, and calls `actions`.
 
 #![allow(
     refining_impl_trait,

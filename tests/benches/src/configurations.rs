@@ -18,7 +18,7 @@ const ROLES: [&str; 2] = ["controlplane", "worker"];
 /// A secrets bundle that both libraries read.
 const BUNDLE: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
-    "/../machineconfig/tests/golden/v1.13/secrets.yaml"
+    "/../../machineconfig/tests/golden/v1.13/secrets.yaml"
 );
 /// The options of Talos's library for the configuration of [`Objects`].
 const TALOS: [&str; 13] = [

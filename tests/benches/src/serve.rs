@@ -2,7 +2,7 @@
 //! same server.
 
 // Only this file is shared, because a dependency on the crate `ichor` adds minutes to the release build.
-#[path = "../../src/runtime/telemetry/fields.rs"]
+#[path = "../../../src/runtime/telemetry/fields.rs"]
 mod fields;
 
 use crate::review::{BUCKET, BUNDLE, CLUSTER, WORKER};

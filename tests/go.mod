@@ -1,6 +1,6 @@
 // The Go programs and tests: Kubernetes, Helm, Talos's own library, Prometheus's query engine and the peer of the benchmarks. They are one
 // module, so that they use the same versions of their libraries, which are compiled once.
-module ichor.maesh.dev
+module ichor.maesh.dev/tests
 
 go 1.26.7
 
