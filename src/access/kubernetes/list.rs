@@ -7,7 +7,7 @@ use kube::api::ListParams;
 use kube::core::PartialObjectMeta;
 use kube::core::Request;
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use std::time::Duration;
 
 /// Objects per page.
@@ -27,6 +27,8 @@ struct Page<T> {
 struct PageMetadata {
     #[serde(rename = "continue")]
     next: Option<String>,
+    #[serde(rename = "remainingItemCount")]
+    remaining: Option<usize>,
 }
 
 /// Maximum number of Nodes that are listed.
@@ -69,6 +71,14 @@ impl Nodes {
         };
         let pages = tokio::time::timeout(TIMEOUT, pages).await;
         pages.unwrap_or_else(|_| Err(self.unavailable("a list is too long")))
+    }
+
+    /// Returns the number of objects at `path` without reading them; `None` if the API server does not say it.
+    pub(super) async fn count(&self, path: &str) -> Result<Option<usize>, AccessRefused> {
+        let page: Page<IgnoredAny> = self.page(path, &ListParams::default().limit(1)).await?;
+        let is_last = page.metadata.next.is_none_or(|token| token.is_empty());
+        let remaining = page.metadata.remaining.or(is_last.then_some(0));
+        Ok(remaining.map(|it| it + page.items.len()))
     }
 
     async fn page<T: DeserializeOwned>(

@@ -1,6 +1,7 @@
 //! The Kubernetes Node of a machine. A name alone does not prove that it is the machine's [never-by-name-alone].
 
 use super::object::{ManagedFields, Node};
+use super::twins::Freshness;
 use super::{AccessRefused, NODES, Nodes};
 use http::StatusCode;
 use ichor_core::node::identity::has_uuid_of;
@@ -145,7 +146,7 @@ impl Nodes {
         if node.proof != Proof::Uuid {
             return Err(self.unproven(node, "the UUID of the machine is a placeholder"));
         }
-        self.check_unique(node).await?;
+        self.reject_twin(node, Freshness::Live).await?;
         let exactly = DeleteParams::default().preconditions(Preconditions {
             uid: Some(node.uid.clone()),
             resource_version: Some(node.resource_version.clone()),
@@ -163,7 +164,7 @@ impl Nodes {
         }
     }
 
-    /// Fails if the Node may be that of another machine, or if another Node has the same system UUID. This lists all Nodes, so it is called only before a change.
+    /// Fails if the Node may be that of another machine, or if another Node has the same system UUID. This may list all Nodes, so it is called only before a change.
     pub(super) async fn check_unique(&self, node: &OwnNode) -> Result<(), AccessRefused> {
         match node.proof {
             Proof::None => {
@@ -172,7 +173,9 @@ impl Nodes {
             }
             Proof::Boot => Ok(()),
             Proof::Uuid => {
-                let unique = node.is_unique.get_or_try_init(|| self.reject_twin(node));
+                let unique = node
+                    .is_unique
+                    .get_or_try_init(|| self.reject_twin(node, Freshness::Recent));
                 unique.await.copied()
             }
         }
@@ -184,8 +187,8 @@ impl Nodes {
         self.not_own(name, &why)
     }
 
-    async fn reject_twin(&self, node: &OwnNode) -> Result<(), AccessRefused> {
-        match self.find_twin(&node.name, node.machine).await? {
+    async fn reject_twin(&self, node: &OwnNode, freshness: Freshness) -> Result<(), AccessRefused> {
+        match self.find_twin(&node.name, node.machine, freshness).await? {
             None => Ok(()),
             Some(twin) => {
                 let why = format!(

@@ -1,5 +1,6 @@
 //! Tests access to an API server that does not follow the rules.
 
+use super::twins::Freshness;
 use super::*;
 use crate::runtime::test_api_server::TestApiServer;
 use kube::api::ListParams;
@@ -191,8 +192,8 @@ async fn searches_for_twins_share_a_later_list_even_if_its_caller_is_cancelled()
     ] {
         let (listener, nodes) = listen().await;
         let machine = uuid.parse().expect("a UUID");
-        let [mut first, mut cancelled, mut own, mut other] =
-            ["a", "a", "a", "b"].map(|name| Box::pin(nodes.find_twin(name, machine)));
+        let [mut first, mut cancelled, mut own, mut other] = ["a", "a", "a", "b"]
+            .map(|name| Box::pin(nodes.find_twin(name, machine, Freshness::Live)));
         let stream = requested(&listener, &mut first).await;
         for search in [&mut cancelled, &mut own, &mut other] {
             assert!(futures::poll!(search).is_pending());
@@ -208,5 +209,28 @@ async fn searches_for_twins_share_a_later_list_even_if_its_caller_is_cancelled()
         drop(listener);
         send_list(stream, status, &items).await;
         assert_eq!([own.await.ok(), other.await.ok()], want, "{status}");
+    }
+}
+
+#[tokio::test]
+async fn a_recent_list_of_nodes_serves_until_their_number_changes() {
+    let uuid = "4c4c4544-0042-3510-8052-b4c04f463133";
+    let machine = uuid.parse().expect("a UUID");
+    let node =
+        |name| json!({"metadata": {"name": name}, "status": {"nodeInfo": {"systemUUID": uuid}}});
+    let (listener, nodes) = listen().await;
+    let (alone, both) = (vec![node("a")], vec![node("a"), node("b")]);
+    for (answers, want) in [
+        (vec![&alone], None),
+        // Only the count is read, so the other name goes unnoticed.
+        (vec![&vec![node("b")]], None),
+        (vec![&both, &both], Some("\"b\"".to_owned())),
+    ] {
+        let mut search = Box::pin(nodes.find_twin("a", machine, Freshness::Recent));
+        for items in answers {
+            let stream = requested(&listener, &mut search).await;
+            send_list(stream, StatusCode::OK, items).await;
+        }
+        assert_eq!(search.await.expect("a list"), want);
     }
 }

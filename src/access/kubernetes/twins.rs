@@ -1,30 +1,51 @@
-//! Finds Nodes with the same system UUID. The API server cannot select by it, so all Nodes are listed. Concurrent searches share a list, but only
-//! one that begins after them [read-live-before-acting].
+//! Finds Nodes with the same system UUID. The API server cannot select by it, so all Nodes are listed. Concurrent searches share a list that
+//! begins after them [read-live-before-acting].
+//!
+//! A rollout would list a large cluster several times for each batch. So a change that can be taken back uses the last list for a while, if the
+//! cluster still has the same number of Nodes.
 
+use super::list::NODES_MAX;
 use super::object::Node;
 use super::own::NAME_MAX;
 use super::{AccessRefused, NODES, Nodes};
+use crate::runtime::clock;
 use ichor_core::node::identity::has_uuid_of;
 use ichor_crds::SystemUuid;
-use ichor_crds::text::quoted;
+use ichor_crds::text::{bounded, quoted};
 use kube::api::ListParams;
+use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
-use tokio::sync::oneshot::{self, error::TryRecvError};
 
-/// The searches in one cluster.
-#[derive(Default)]
-pub(super) struct Searches {
-    /// Searches waiting for the next list request.
-    pending: Mutex<Vec<Search>>,
-    /// Searches served by the current list request, whose caller holds the lock. If that caller is cancelled, the next request serves them.
-    listing: Mutex<Vec<Search>>,
+/// Time for which a list may be used again.
+const RECENT: Duration = Duration::from_mins(1);
+
+/// How new the list of Nodes must be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Freshness {
+    /// It begins after the search.
+    Live,
+    /// It may be a recent one.
+    Recent,
 }
 
-struct Search {
-    node: String,
-    machine: SystemUuid,
-    twin: Option<String>,
-    result: oneshot::Sender<Option<String>>,
+/// The last list of one cluster. Its lock is held during a request.
+#[derive(Default)]
+pub(super) struct Searches(Mutex<Option<Census>>);
+
+struct Census {
+    listed_at: Instant,
+    /// When the number of Nodes was last found unchanged.
+    counted_at: Instant,
+    /// The names and system UUIDs of the Nodes.
+    nodes: Vec<(String, String)>,
+}
+
+impl Census {
+    fn twin(&self, node: &str, machine: SystemUuid) -> Option<String> {
+        let mut others = self.nodes.iter().filter(|(name, _)| name != node);
+        let (name, _) = others.find(|(_, uuid)| has_uuid_of(uuid, Some(machine)))?;
+        Some(quoted(name, NAME_MAX))
+    }
 }
 
 impl Nodes {
@@ -33,43 +54,38 @@ impl Nodes {
         &self,
         node: &str,
         machine: SystemUuid,
+        freshness: Freshness,
     ) -> Result<Option<String>, AccessRefused> {
-        let (result, mut found) = oneshot::channel();
-        self.searches.pending.lock().await.push(Search {
-            node: node.to_owned(),
-            machine,
-            twin: None,
-            result,
-        });
-        let mut listing = self.searches.listing.lock().await;
-        let mut twin = found.try_recv();
-        if matches!(twin, Err(TryRecvError::Empty)) {
-            self.search_all(&mut listing).await?;
-            twin = found.try_recv();
-        }
-        twin.map_err(|_| self.unavailable("a shared list of Nodes failed"))
-    }
-
-    /// Completes all pending searches with one list. If it fails, they all fail.
-    async fn search_all(&self, searches: &mut Vec<Search>) -> Result<(), AccessRefused> {
-        searches.extend(std::mem::take(&mut *self.searches.pending.lock().await));
-        searches.retain(|search| !search.result.is_closed());
-        let compare = |other: Node| {
-            let (name, uuid) = (other.metadata.name, other.status.node_info.system_uuid);
-            for search in &mut *searches {
-                if name != search.node && has_uuid_of(&uuid, Some(search.machine)) {
-                    search.twin.get_or_insert_with(|| quoted(&name, NAME_MAX));
-                }
+        let asked_at = clock::monotonic();
+        let mut last = self.searches.0.lock().await;
+        let now = clock::monotonic();
+        if let Some(census) = &mut *last {
+            let twin = census.twin(node, machine);
+            if census.listed_at >= asked_at {
+                return Ok(twin);
             }
-            searches.iter().all(|it| it.twin.is_some()).then_some(())
-        };
-        let outcome = self.list(NODES, ListParams::default(), 1, compare).await;
-        let ended = std::mem::take(searches);
-        outcome?;
-        for search in ended {
-            // The caller may have stopped waiting.
-            search.result.send(search.twin).ok();
+            let may_reuse =
+                freshness == Freshness::Recent && twin.is_none() && now < census.listed_at + RECENT;
+            if may_reuse && census.counted_at >= asked_at {
+                return Ok(None);
+            }
+            if may_reuse && self.count(NODES).await? == Some(census.nodes.len()) {
+                census.counted_at = now;
+                return Ok(None);
+            }
         }
-        Ok(())
+        let keep = |it: Node| {
+            let uuid = bounded(&it.status.node_info.system_uuid, 64);
+            Some((bounded(&it.metadata.name, NAME_MAX), uuid))
+        };
+        let nodes = self
+            .list(NODES, ListParams::default(), NODES_MAX, keep)
+            .await?;
+        let census = last.insert(Census {
+            listed_at: now,
+            counted_at: now,
+            nodes,
+        });
+        Ok(census.twin(node, machine))
     }
 }
