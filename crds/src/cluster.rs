@@ -1,8 +1,8 @@
 //! TalosCluster: one Talos cluster that Ichor manages.
 
 use crate::{
-    Acceptance, AutomaticUpgrade, CniHandoverStatus, CniSettings, HealthCheck, LocalReference,
-    MaintenanceWindow, ManifestObject, UpgradePolicy,
+    Acceptance, AutomaticReboot, AutomaticUpgrade, CniHandoverStatus, CniSettings, HealthCheck,
+    LocalReference, MaintenanceWindow, ManifestObject, UpgradePolicy,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
@@ -321,6 +321,9 @@ pub struct TalosClusterStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 2048))]
     pub automatic_upgrades: Vec<AutomaticUpgrade>,
+    /// The last operation of rebootPolicy rolling.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub automatic_reboot: Option<AutomaticReboot>,
     /// Objects of the cluster that differ from the bootstrap manifests of Talos. Only for a cluster that Ichor has created or adopted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256))]

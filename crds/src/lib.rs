@@ -81,7 +81,9 @@ pub use storage::{
     VolumeDiskSelector, VolumeEncryption, VolumeFilesystem, VolumeKey, VolumePhase,
 };
 pub use target::{LabelOperator, LabelRequirement, MachineSelector, MachineTarget};
-pub use upgrade::{AutomaticUpgrade, ManifestObject, ManifestState, UpgradePolicy};
+pub use upgrade::{
+    AutomaticReboot, AutomaticUpgrade, ManifestObject, ManifestState, UpgradePolicy,
+};
 pub use uuid::{SystemUuid, UuidError};
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{

@@ -15,6 +15,24 @@ pub enum UpgradePolicy {
     Automatic,
 }
 
+/// The last operation that the reboot policy has started.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct AutomaticReboot {
+    /// Name of the TalosOperation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253))]
+    pub operation: Option<String>,
+    /// IDs of the changes for which it reboots machines, until it is completed. If it is deleted, these start no other operation.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(length(max = 64)))]
+    pub changes: Vec<String>,
+    /// Why the API server has refused the next operation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 1024))]
+    pub refusal: Option<String>,
+}
+
 /// A version that the upgrade policy has handled.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]

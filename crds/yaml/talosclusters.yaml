@@ -461,6 +461,27 @@ spec:
           status:
             description: Observed state of a cluster.
             properties:
+              automaticReboot:
+                description: The last operation of rebootPolicy rolling.
+                properties:
+                  changes:
+                    description: >-
+                      IDs of the changes for which it reboots machines, until it is completed. If it
+                      is deleted, these start no other operation.
+                    items:
+                      maxLength: 64
+                      type: string
+                    maxItems: 64
+                    type: array
+                  operation:
+                    description: Name of the TalosOperation.
+                    maxLength: 253
+                    type: string
+                  refusal:
+                    description: Why the API server has refused the next operation.
+                    maxLength: 1024
+                    type: string
+                type: object
               automaticUpgrades:
                 description: >-
                   Versions and images that the upgrade policy has handled. It starts no second

@@ -779,8 +779,17 @@ spec:
                     description: Time when Talos accepted the request. Absent if no answer was received.
                     format: date-time
                     type: string
+                  automatic:
+                    description: Whether rebootPolicy rolling may reboot the machine now.
+                    type: boolean
                   bootID:
                     description: Boot ID when the request was recorded. A different one later means another boot.
+                    maxLength: 64
+                    type: string
+                  change:
+                    description: >-
+                      ID of the edit of the objects that led to the configuration. Machines that were
+                      staged by the same edit share it.
                     maxLength: 64
                     type: string
                   configHash:
@@ -793,6 +802,12 @@ spec:
                   drainStartedAt:
                     description: Time when the drain began.
                     format: date-time
+                    type: string
+                  operation:
+                    description: >-
+                      Name of the TalosOperation that is draining or rebooting the machine. The times
+                      above repeat its status.
+                    maxLength: 253
                     type: string
                   recordedAt:
                     description: Time when the request was recorded, before it was sent. Absent during the drain.

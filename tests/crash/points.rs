@@ -25,7 +25,7 @@ pub enum Scenario {
     SecondControlPlane,
     /// It corrects the configuration of a control plane that somebody has changed by hand.
     Drift,
-    /// It reboots a control plane for a patch, under the disruption lock.
+    /// It stages a patch on a control plane, and its reboot policy starts an operation.
     Reboot,
     /// It tries a firewall rule on a control plane, and confirms it.
     Try,
@@ -221,7 +221,7 @@ pub fn of(
         Scenario::FirstControlPlane => vec![first("(Installing)", 0)?, first("(recordedAt)", 0)?],
         Scenario::SecondControlPlane => vec![first("(Installing)", 0)?],
         Scenario::Drift => Vec::new(),
-        Scenario::Reboot => vec![first("(Rebooting)", 0)?],
+        Scenario::Reboot => vec![first("POST talosoperations", 0)?, first("(Reboot)", 0)?],
         Scenario::Try => vec![first("(networkTry)", 0)?],
         Scenario::Operation(kind) => match kind {
             OperationKind::Reboot => vec![first("PATCH talosoperations", 0)?],

@@ -7,8 +7,9 @@ use crate::crash::points::Scenario;
 use crate::crash::work::{End, Work, describe};
 use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
+use ichor_core::operations::is_over;
 use ichor_crds::conditions::{READY, machine as reason};
-use ichor_crds::{RiskyChange, TalosCluster, TalosMachine};
+use ichor_crds::{RiskyChange, TalosCluster, TalosMachine, TalosOperation};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{ControlPlane, Kubectl, Replicas, ensure_eq, eventually};
 use ichor_simulator::pki::{Algorithm, Authority, Bundle};
@@ -16,6 +17,7 @@ use ichor_simulator::{ClusterSpec, Fleet, FleetSpec, Mode, NodeHandle, NodeSpec,
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Node;
 use kube::Api;
+use kube::api::ListParams;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -31,6 +33,7 @@ pub struct Upkeep {
     patch: Value,
     kubectl: Kubectl,
     machines: Api<TalosMachine>,
+    operations: Api<TalosOperation>,
     nodes: Api<Node>,
     leases: Api<Lease>,
 }
@@ -49,6 +52,7 @@ impl Upkeep {
             patch: patch(scenario, name),
             kubectl: plane.kubectl(),
             machines: Api::namespaced(client.clone(), NAMESPACE),
+            operations: Api::namespaced(client.clone(), NAMESPACE),
             nodes: Api::all(client.clone()),
             leases: Api::namespaced(client.clone(), NAMESPACE),
         };
@@ -120,11 +124,23 @@ impl Upkeep {
     /// Returns the end. Before that, returns an error with the current reason.
     async fn end(&self) -> Result<End> {
         match self.reason().await?.as_str() {
-            reason::CONVERGED if self.runs_what_is_declared() => Ok(End::Done),
-            reason::REBOOT_REQUIRED => Ok(End::Lost(reason::REBOOT_REQUIRED)),
+            reason::CONVERGED if self.runs_what_is_declared() && self.has_completed().await? => {
+                Ok(End::Done)
+            }
+            reason::REBOOT_REQUIRED if self.has_completed().await? => {
+                Ok(End::Lost(reason::REBOOT_REQUIRED))
+            }
             reason::NETWORK_TRY_FAILED => Ok(End::Lost(reason::NETWORK_TRY_FAILED)),
             other => bail!("the reason is {other}"),
         }
+    }
+
+    /// Whether the operation of the reboot policy is completed, if there is one. There must not be two.
+    async fn has_completed(&self) -> Result<bool> {
+        let own = ListParams::default().fields(&format!("spec.clusterRef.name={}", self.cluster));
+        let all = self.operations.list(&own).await?.items;
+        ensure!(all.len() <= 1, "{all:?}");
+        Ok(all.iter().all(is_over))
     }
 
     fn runs_what_is_declared(&self) -> bool {

@@ -391,6 +391,16 @@ async fn machines_reboot_one_after_the_other() -> Result<()> {
         cluster.joined().await?;
         ensure_eq!(cluster.calls("Reboot"), [reboots; 4]);
     }
+    let history = [
+        "get",
+        "talosoperations",
+        "-n",
+        NAMESPACE,
+        "--field-selector=spec.clusterRef.name=rolling",
+    ];
+    let kubectl = ground().await?.plane.kubectl();
+    let listed = kubectl.run(&history).await?;
+    ensure!(listed.contains("reboot-policy-"), "{listed}");
     let nodes: Api<Node> = Api::all(ground().await?.plane.client().await?);
     for node in cluster.fleet.nodes() {
         ensure_eq!(node.waits_for_boot().len(), 0);

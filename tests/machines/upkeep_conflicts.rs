@@ -29,7 +29,7 @@ const REBOOT_RECORD: &str = "the record of a reboot";
 /// Descriptions of the writes that had a conflict.
 type Conflicts = Arc<Mutex<HashSet<String>>>;
 
-/// Makes every second write to each TalosMachine, TalosCluster, disruption lock and Node fail with a conflict. It succeeds when it is repeated.
+/// Makes every second write to each TalosMachine, TalosCluster, TalosOperation, disruption lock and Node fail with a conflict. It succeeds when it is repeated.
 fn interfere(client: kube::Client, conflicts: Conflicts) -> Gate {
     let disturbed: Arc<Mutex<HashSet<String>>> = Arc::default();
     Arc::new(move |seen: Seen| {
@@ -38,6 +38,7 @@ fn interfere(client: kube::Client, conflicts: Conflicts) -> Gate {
         let kinds = [
             "/talosmachines/",
             "/talosclusters/",
+            "/talosoperations/",
             "/leases/ichor-disruption-",
             "/nodes/",
         ];
@@ -67,7 +68,7 @@ fn interfere(client: kube::Client, conflicts: Conflicts) -> Gate {
 }
 
 fn describe(seen: &Seen) -> String {
-    let reboot = seen.json()["status"]["reboot"].clone();
+    let reboot = seen.json()["status"]["machines"][0].clone();
     if reboot["recordedAt"].is_string() && reboot["acceptedAt"].is_null() {
         REBOOT_RECORD.to_owned()
     } else {
@@ -102,6 +103,7 @@ async fn a_conflict_on_every_write_changes_nothing_about_the_end() -> Result<()>
     let proxy = Proxy::start(&plane, gate).await?;
     let mut options = options
         .with("--machine-watch-interval", "500ms")
+        .with("--operation-watch-interval", "500ms")
         .with("--machine-probe-interval", "1s");
     options.server = Some(proxy.url());
     let mut controller = Controller::start(&plane, &options).await?;
@@ -237,7 +239,10 @@ async fn check_waiting(cluster: &NewCluster, node: &NodeHandle) -> Result<()> {
         .status
         .unwrap_or_default()
         .reboot;
-    ensure!(record.is_none(), "{}: {record:?}", node.name());
+    let is_drained = record
+        .as_ref()
+        .is_some_and(|it| it.drain_started_at.is_some());
+    ensure!(!is_drained, "{}: {record:?}", node.name());
     cluster.gets_reason(node, CLUSTER_TRANSITIONING).await
 }
 

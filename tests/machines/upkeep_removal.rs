@@ -66,7 +66,7 @@ async fn check(plane: &ControlPlane, cluster: &NewCluster) -> Result<()> {
 
     set_policy(Some("rolling")).await?;
     cluster
-        .wait_for_message(&cp, "namespace is being deleted")
+        .wait_for_message(&cp, "could not start its operation")
         .await?;
     let nodes: Api<Node> = Api::all(plane.client().await?);
     let spec = nodes.get(cp.name()).await?.spec.unwrap_or_default();

@@ -74,7 +74,11 @@ async fn a_blocked_drain_names_the_pod_and_ends_when_the_change_is_reverted() ->
 
     cluster.delete_patch().await?;
     cluster.has_reason(&node, CONVERGED).await?;
-    ensure!(!is_cordoned(node.name()).await?, "it is still cordoned");
+    eventually("the cordon to be taken back", async || {
+        Ok((!is_cordoned(node.name()).await? && node.waits_for_boot().is_empty()).then_some(()))
+    })
+    .await?;
+    cluster.has_reason(&node, CONVERGED).await?;
     ensure_eq!(cluster.calls("Reboot"), [0]);
     Box::pin(reboot_after_budget(&cluster, &node)).await
 }

@@ -11,6 +11,8 @@ pub struct Upkeep {
     pub comparison: Comparison,
     /// Identifies all inputs of the comparison. The same inputs give the same result.
     pub state: String,
+    /// Identifies those inputs that all machines of the cluster share.
+    pub objects: String,
     /// Identifies the change, which other machines of the cluster may get, too.
     pub change: String,
     /// The outcome of the change on the machines that received it.

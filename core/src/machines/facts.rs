@@ -8,6 +8,7 @@ use crate::node::calls::ReadFailure;
 use crate::node::disks::Disk;
 use crate::node::health::Health;
 use crate::operations::Kind;
+use crate::operations::reboot_policy::{RebootProgress, is_policy_reboot};
 use crate::operations::{awaits_endpoint, holds_configurations, is_over, may_act_on};
 use crate::reclaim::CompetingReclaim;
 use ichor_crds::{
@@ -37,6 +38,8 @@ pub struct Facts {
     pub request: Option<String>,
     /// The boot on which that request has rebooted the machine, if it is a reboot. Afterwards, it only waits for the machine's health.
     pub rebooted_on: Option<String>,
+    /// Where the reboot policy stands for it.
+    pub policy_reboot: RebootProgress,
     /// Whether it replaces another control plane (`replaceControlPlane`).
     pub replaces: bool,
     /// Whether a restore of its cluster waits for the endpoint, which a change of this machine may repair.
@@ -250,6 +253,15 @@ impl Facts {
         first.or_else(|| Some(&self.upkeep.as_ref()?.update()?.rendered))
     }
 
+    /// Whether the operation of the reboot policy acts on the machine, and no other request.
+    pub(super) fn is_with_reboot_policy(&self) -> bool {
+        let name = self
+            .request
+            .as_deref()
+            .and_then(|it| it.strip_prefix("talosoperation/"));
+        matches!(&self.policy_reboot, RebootProgress::Current { operation, .. } if name == Some(operation))
+    }
+
     /// Names the setting that pauses the machine. Work in progress is still completed.
     pub(super) fn paused(&self) -> Option<String> {
         let machine = &self.machine;
@@ -306,15 +318,16 @@ pub fn request<'a>(
     let mut reclaims = reclaims.into_iter();
     let reclaim = reclaims.find(|one| CompetingReclaim::of(one).active);
     let reclaim = reclaim.map(|one| format!("machinereclaim/{}", one.name_any()));
-    let mut operations = operations.into_iter();
     let cluster = machine.spec.cluster_ref.as_ref();
-    let operation = operations.find(|one| {
+    let acting = operations.into_iter().filter(|one| {
         cluster == Some(&one.spec.cluster_ref)
             && match awaits_endpoint(one) {
                 Some(restored) => restored != name,
                 None => may_act_on(one, &name) || holds_configurations(one),
             }
     });
+    // The reboot policy gives way to every other request.
+    let operation = acting.min_by_key(|one| is_policy_reboot(one));
     reclaim.or_else(|| operation.map(|one| format!("talosoperation/{}", one.name_any())))
 }
 

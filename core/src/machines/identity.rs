@@ -34,6 +34,17 @@ pub fn has_other_parts(machine: &TalosMachine, seen: &MachineIdentity) -> bool {
     (has_board || has_card) && !is_same(machine, seen)
 }
 
+/// Compares a reported identity with a TalosMachine. One with other parts is a conflict.
+pub fn recognise(machine: &TalosMachine, seen: &MachineIdentity) -> IdentityMatch {
+    if is_same(machine, seen) {
+        IdentityMatch::Same
+    } else if has_other_parts(machine, seen) {
+        IdentityMatch::Conflict
+    } else {
+        IdentityMatch::Different
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -41,7 +41,7 @@ pub use facts::{
     Stored, Trace, Waiting, configures_machines, lacks_configuration, rebooted_on, replaces,
     request,
 };
-pub use identity::{has_other_parts, is_same};
+pub use identity::{has_other_parts, is_same, recognise};
 pub use keys::{control_plane_keys, keys_differ, keys_hash};
 pub use moved::{may_have_moved, other_addresses};
 pub use order::{affects_others, is_waiting, may_be_joining};
@@ -55,9 +55,8 @@ pub use status::{ONLY_WATCHED, first_status, notices};
 pub use trial::Trial;
 pub use tries::{has_failed_try, is_trying, may_miss_try, tried_address, try_record};
 pub use upkeep::{
-    ApplyPlan, Change, ConfirmPlan, EndPlan, Obstacle, RebootPlan, Rollout, Turn, converged,
-    end_reboot, may_uncordon, needs_comparison, needs_dry_run, needs_staged, node_settings,
-    reboot_answered, report_obstacle,
+    ApplyPlan, Change, ConfirmPlan, Rollout, Turn, converged, may_uncordon, needs_comparison,
+    needs_dry_run, needs_staged, node_settings, report_refusal, report_turn, report_wait,
 };
 pub use versions::{install_image, kubernetes_version};
 

@@ -4,7 +4,7 @@ use super::facts::{Facts, Reading};
 use super::hold::Hold;
 use super::record::{BootstrapPlan, ConfigurationPlan};
 use super::report::{Report, report};
-use super::upkeep::{self, ApplyPlan, Change, ConfirmPlan, EndPlan, RebootPlan, network};
+use super::upkeep::{self, ApplyPlan, Change, ConfirmPlan, network};
 use super::{Settings, rules, tries};
 use crate::node::health::Etcd;
 use ichor_crds::conditions::machine::CURRENT_CONFIG_UNAVAILABLE;
@@ -33,10 +33,6 @@ pub enum Plan<M, C> {
     Apply(Box<ApplyPlan<C>>),
     /// Make a tried configuration permanent, then write the status.
     Confirm(Box<ConfirmPlan<C>>),
-    /// Take the next step of a reboot: drain the machine, or record the reboot and request it.
-    Reboot(Box<RebootPlan<C>>),
-    /// Uncordon the Node of the machine, then write the status.
-    EndReboot(Box<EndPlan>),
 }
 
 /// Decides the next action for a machine.
@@ -90,8 +86,6 @@ impl<M, C> From<Change<C>> for Plan<M, C> {
         match change {
             Change::None(report) => Self::Report(report),
             Change::Apply(plan) => Self::Apply(plan),
-            Change::Reboot(plan) => Self::Reboot(plan),
-            Change::EndReboot(plan) => Self::EndReboot(plan),
         }
     }
 }

@@ -28,7 +28,8 @@ pub struct Report {
 
 impl Report {
     /// Writes a status whose condition `Ready` stays as it is until the machine is read again.
-    pub(super) fn unread(status: TalosMachineStatus, again: Duration) -> Self {
+    pub(super) fn unread(mut status: TalosMachineStatus, again: Duration) -> Self {
+        reboot::postpone(&mut status);
         let mut conditions = status.conditions.iter();
         Self {
             needs_person: conditions.any(|one| one.type_ == STALLED),
@@ -75,12 +76,11 @@ pub(super) fn report(
     let hold = hold.map(|hold| api_server::offer_acceptance(hold, facts, settings));
     let hold = hold.as_ref();
     let mut status = status::report(facts, hold, runs);
-    if !runs {
-        reboot::expire(&mut status, facts, settings);
-    }
+    reboot::note_progress(&mut status, facts, settings);
     // A converged machine is read again, "so an unreachable node ends up Ready=False" (record 0086).
     let again = match facts.trial {
         Trial::Watched(again) => again,
+        _ if facts.is_with_reboot_policy() => settings.watch,
         Trial::Passed | Trial::Failed => settings.probe,
     };
     Report {
@@ -88,7 +88,7 @@ pub(super) fn report(
         cluster: bootstrap::report(facts, settings),
         removes_retry: bootstrap::is_retry_void(facts, runs, settings),
         needs_person: hold.is_some_and(|hold| hold.needs_person),
-        is_settled: runs && !reboot::has_begun(facts),
+        is_settled: runs && !reboot::is_rebooting(facts, settings),
         next: hold.map_or(Next::After(again), |hold| hold.next),
     }
 }

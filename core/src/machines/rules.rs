@@ -7,7 +7,7 @@ use super::hold::Hold;
 use super::identity::compare;
 use super::order::{etcd_reason, is_joining, is_next, precedes};
 use super::readiness::pace;
-use super::reboot::{has_begun, is_rebooting};
+use super::reboot::is_rebooting;
 use super::trial::Trial;
 use super::{Settings, bootstrap, keys_differ, rivals};
 use super::{acceptance, readiness, tries};
@@ -410,12 +410,12 @@ fn stage(facts: &Facts, settings: &Settings) -> Option<Hold> {
     Some(Hold::time(reason, text, pace(facts, settings)))
 }
 
-/// After a reboot, this is a part of [`has_begun`].
+/// During a reboot, the machine is expected to be unready.
 fn failed_trial(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let problem = facts.running().and_then(|seen| seen.health.problem());
     let problem = problem.map(|it| format!(": {it}")).unwrap_or_default();
     let text =
         format!("the machine is not ready, although it was ready before its last change{problem}");
     let hold = Hold::time(reason::NOT_RUNNING, text, pace(facts, settings));
-    (facts.trial == Trial::Failed && !has_begun(facts)).then_some(hold)
+    (facts.trial == Trial::Failed && !is_rebooting(facts, settings)).then_some(hold)
 }

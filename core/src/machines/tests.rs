@@ -21,6 +21,7 @@ use crate::config::configuration::tests::secrets;
 use crate::config::configuration::{Objects, Rendered};
 use crate::node::calls::{Answer, Cause, NotCarriedOut, ReadFailure};
 use crate::node::health::{Etcd, Health};
+use crate::operations::reboot_policy::RebootProgress;
 use crate::{Next, Parsed};
 use ichor_crds::conditions::{BOOTSTRAP_LOST, READY, machine as reason};
 use ichor_crds::{
@@ -157,6 +158,7 @@ fn facts(machine: TalosMachine, reading: Reading) -> Facts {
         rivals: Vec::new(),
         request: None,
         rebooted_on: None,
+        policy_reboot: RebootProgress::None,
         replaces: false,
         restore_awaits_endpoint: false,
         cluster: Ok(cluster()),

@@ -3,9 +3,12 @@
 pub(crate) mod address;
 pub mod calls;
 pub mod disks;
+pub mod effect;
+pub mod halt;
 pub mod health;
 pub mod identity;
 pub mod installation;
 pub(crate) mod membership;
+pub mod presence;
 pub mod readyz;
 pub mod settings;

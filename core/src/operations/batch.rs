@@ -2,6 +2,7 @@
 
 use super::conclude::{halted, reported, said};
 use super::kinds::{Kind, Planner, Procedure, Request, Scope, is_member, next_stage, planner};
+use super::reboot_policy::{self, is_policy_reboot};
 use super::rules::{missing_cluster, obstacle};
 use super::withdrawal::{is_automatic, is_unwanted, is_withdrawn};
 use super::{Halt, Report, Settings, Snapshot};
@@ -35,7 +36,16 @@ impl From<Report> for Turn {
 
 /// Returns the names of the machines that the next step must read; `None` for all machines of the cluster.
 pub fn needed(operation: &TalosOperation) -> Option<Vec<String>> {
-    worked_on(operation).filter(|_| !looks_ahead(operation))
+    worked_on(operation).filter(|_| !looks_ahead(operation) && !replans(operation))
+}
+
+/// Whether the reboot policy selects the next machines of its operation, or looks whether they still depend on one that has failed.
+pub fn replans(operation: &TalosOperation) -> bool {
+    let status = operation.status.iter();
+    let mut working = status
+        .filter(|it| it.failure_reason.is_none())
+        .flat_map(super::in_progress);
+    is_policy_reboot(operation) && !working.any(|it| it.failed.is_none())
 }
 
 /// Returns whether this is an upgrade of Talos in which no machine is past its pull. It then checks the schematics of all its machines.
@@ -86,6 +96,12 @@ fn turn(snapshot: &Snapshot, settings: &Settings) -> Result<Turn, Halt> {
     let (stage, mut entries) = (status.stage.as_deref(), status.machines);
     if is_withdrawn(snapshot, &entries) {
         return Ok(withdrawn(snapshot).into());
+    }
+    if is_policy_reboot(&snapshot.operation) {
+        let revised = reboot_policy::revised(snapshot);
+        if revised.is_some() || entries.is_empty() {
+            return Ok(stored(snapshot, None, revised.unwrap_or_default()));
+        }
     }
     if let Some(next) = next_stage(spec, stage).filter(|_| current(&entries).is_empty()) {
         obstacle(snapshot)
@@ -250,11 +266,18 @@ fn job(
     {
         (entry.step, entry.message, steps) = (None, Some(why), vec![Step::Uncordon]);
     }
+    if entry.step.as_deref() == Some(Step::Uncordon.id())
+        && entry.recorded_request.is_none()
+        && is_policy_reboot(&snapshot.operation)
+    {
+        steps = vec![Step::Uncordon];
+    }
     let input = match planner.upgrade(cluster, machine).map_err(Halt::Fail)? {
         Some(upgrade) => Input::Talos {
             upgrade: Box::new(upgrade),
             schematics: schematics(snapshot, planner, cluster),
         },
+        None if is_policy_reboot(&snapshot.operation) => reboot_policy::input(&mut entry, machine),
         None => planner.input(&snapshot.operation),
     };
     Ok(Some(Job {

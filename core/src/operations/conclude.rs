@@ -135,6 +135,8 @@ pub(super) fn said(entry: &MachineOperationStatus) -> String {
 /// Drops the records of a machine that is done, because the status of a rollout may have thousands.
 fn brief(entry: MachineOperationStatus) -> MachineOperationStatus {
     MachineOperationStatus {
+        // The reboot policy requests one reboot for each boot.
+        boot_id: entry.boot_id.filter(|_| entry.change.is_some()),
         name: entry.name,
         hostname: entry.hostname,
         phase: entry.phase,

@@ -1,6 +1,7 @@
 //! Determines what waits for an operation: its machines [one-actor-per-machine], the configurations of its cluster, and other operations.
 
 use super::kinds::{Class, Holds, Kind, Scope};
+use super::reboot_policy::is_policy_reboot;
 use crate::Parsed;
 use crate::operations::steps::{Restore, Step};
 use ichor_crds::{
@@ -80,10 +81,8 @@ pub fn lets_pass(other: &TalosOperation, new: &TalosOperationSpec) -> bool {
         .status
         .as_ref()
         .is_some_and(|it| it.phase == OperationPhase::Paused);
-    is_paused
-        && Kind::of(&other.spec)
-            .passed_by
-            .contains(&Kind::of(new).class)
+    let passed_by = Kind::of(&other.spec).passed_by;
+    is_paused && (is_policy_reboot(other) || passed_by.contains(&Kind::of(new).class))
 }
 
 fn is_completed(operation: &TalosOperation) -> bool {

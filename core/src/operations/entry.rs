@@ -1,5 +1,6 @@
 //! Decides whether an operation may continue (record 0095): a failed step runs again once for each request of a person.
 
+use super::reboot_policy::{is_policy_reboot, revised};
 use super::withdrawal::{is_automatic, is_withdrawn};
 use super::{CONSENT, Halt, Report, Snapshot, in_progress};
 use crate::Next;
@@ -55,6 +56,9 @@ pub fn entry(snapshot: &Snapshot) -> Entry {
         }
         // It ends without another step, so it needs no consent.
         (true, _) if is_withdrawn(snapshot, &status.machines) => Entry::Continue,
+        (true, _) if is_policy_reboot(operation) && !is_paused && revised(snapshot).is_some() => {
+            Entry::Continue
+        }
         (true, _) => stop,
         // "a `true` on an operation that is not waiting on a failure is removed … without running anything".
         (false, true) => Entry::RemoveRetry,

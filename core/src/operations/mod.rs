@@ -11,6 +11,7 @@ mod entry;
 mod kinds;
 mod notices;
 pub mod policy;
+pub mod reboot_policy;
 mod record;
 mod removal;
 #[cfg(test)]
@@ -31,7 +32,7 @@ mod vip_tests;
 mod withdrawal;
 
 pub use crate::operations::steps::{Halt, Presence, Wait};
-pub use batch::{Turn, needed, next, worked_on};
+pub use batch::{Turn, needed, next, replans, worked_on};
 pub use conclude::{Plan, RequestPlan, conclude, halted};
 pub use conflicts::{
     awaits_endpoint, holds_configurations, is_over, is_restoring, lets_pass, machines_of,
@@ -142,6 +143,10 @@ impl Snapshot {
     /// Ends a wait for the machine or its cluster that has lasted too long. When the machine answers again, perhaps after weeks, nobody expects any
     /// more that it is stopped or wiped [consent-expires].
     fn limited(&self, halt: Halt) -> Halt {
+        // The spec of the cluster is its consent.
+        if reboot_policy::is_policy_reboot(&self.operation) {
+            return halt;
+        }
         let status = self.operation.status.iter();
         let mut conditions = status.flat_map(|status| &status.conditions);
         let waiting = conditions.find(|one| one.type_ == WAITING && has_limit(&one.reason));

@@ -4,6 +4,7 @@
 //! none, for as long as the specs have it. So only a change of the specs starts an operation, or a machine that joins late or whose hold ends.
 
 use super::kinds::{Request, hold};
+use super::reboot_policy::is_policy_reboot;
 use super::withdrawal::{CATCH_UP, is_automatic, is_corrected};
 use crate::cluster::skew::{self, Product, Running};
 use crate::config::image::{Installer, Source, Upgrade};
@@ -195,7 +196,9 @@ pub fn decide(
         .iter()
         .filter(|it| it.goals.values().any(|left| !left.is_empty()));
     let next = open.clone().find(|it| it.is_compatible && !it.is_downgrade);
-    let unfinished = operations.iter().find(|it| !is_over(it));
+    let unfinished = operations
+        .iter()
+        .find(|it| !is_over(it) && !is_policy_reboot(it));
     let (mut start, flag) = (None, namespace_flag(cluster.metadata.namespace.as_deref()));
     let note = match (next, unfinished) {
         (None, _) => open.next().map(|wish| {

@@ -1,6 +1,7 @@
 //! The rules that hold before an operation makes a step. They need no reading of a machine.
 
 use super::kinds::{Kind, is_member};
+use super::reboot_policy::is_policy_reboot;
 use super::{Halt, Snapshot, in_progress};
 use ichor_crds::MachineOperationPhase;
 use ichor_crds::conditions::{machine::PAUSED, reclaim::CLUSTER_NOT_FOUND};
@@ -84,10 +85,11 @@ fn is_paused(snapshot: &Snapshot) -> Option<Halt> {
         .cluster
         .iter()
         .filter(|it| it.spec.paused == Some(true));
+    // The reboot policy selects no machine that is paused.
     let machines = snapshot
         .machines
         .iter()
-        .filter(|it| it.spec.paused == Some(true));
+        .filter(|it| it.spec.paused == Some(true) && !is_policy_reboot(&snapshot.operation));
     let mut paused = cluster
         .map(|it| format!("TalosCluster {}", it.name_any()))
         .chain(machines.map(|it| format!("TalosMachine {}", it.name_any())));

@@ -157,6 +157,7 @@ fn a_reboot_ends_when_the_machine_is_as_healthy_as_before() {
         let back = Reading::Effect {
             presence: Presence::Running {
                 boot_id: Some("boot-2".to_owned()),
+                node_identity: None,
                 stage: crate::node::calls::Stage::Running,
             },
             problem: problem.map(str::to_owned),

@@ -371,6 +371,7 @@ impl World {
                     Life::Wiped => Presence::Maintenance { boot_id },
                     Life::Up | Life::Stopping(_) => Presence::Running {
                         boot_id,
+                        node_identity: None,
                         stage: Stage::Running,
                     },
                     Life::Down(_) | Life::Dead => Presence::Silence,

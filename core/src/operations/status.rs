@@ -5,6 +5,7 @@ use super::{Halt, Report, Settings, Wait, has_limit};
 use crate::Next;
 use crate::operations::steps::Step;
 use crate::support::text::{LINE_MAX, listed, shorten};
+use ichor_crds::conditions::machine::DRAIN_BLOCKED;
 use ichor_crds::conditions::operation as reason;
 use ichor_crds::conditions::{COMPLETE, FAILED, SHUTDOWN, UNMANAGED_NODES, WAITING};
 use ichor_crds::{
@@ -113,7 +114,9 @@ impl Draft {
         // A wait for a window or a shutdown has no limit, and does not count towards that of a step.
         for machine in &mut self.status.machines {
             let restarts = self.is_rollout || machine.step.as_deref() == Some(Step::Join.id());
+            // A drain that is blocked has used its time.
             if restarts
+                && wait.reason != DRAIN_BLOCKED
                 && machine.phase == MachineOperationPhase::InProgress
                 && machine.recorded_at.is_none()
             {

@@ -1,13 +1,13 @@
 //! Determines in which cluster an operation is stopping or removing a machine.
 
 use super::in_progress;
+use super::kinds::Request;
 use crate::cluster::disruption::Transition;
 use crate::cluster::etcd::Etcd;
 use crate::node::calls::Stage;
+use crate::node::effect::{Call, Effect};
 use crate::operations::steps::{Presence, Restore, Step};
-use ichor_crds::{
-    MachineOperationStatus, OperationKind, OperationPhase, TalosOperation, is_copied,
-};
+use ichor_crds::{MachineOperationStatus, OperationPhase, TalosOperation, is_copied};
 use serde_json::{Value, json};
 
 /// The steps that begin only after the last request of their machine has had its effect.
@@ -27,8 +27,11 @@ impl Transition for TalosOperation {
         let is_active = status.failure_reason.is_none() && !is_copied(self);
         let is_recorded =
             in_progress(status).any(|it| it.recorded_at.is_some() && it.failed.is_none());
-        let kinds = [OperationKind::Shutdown, OperationKind::KubernetesUpgrade];
-        let is_leaving = is_active && is_recorded && !kinds.contains(&self.spec.kind);
+        let is_exempt = matches!(
+            Request::of(&self.spec),
+            Request::Shutdown | Request::KubernetesUpgrade(_)
+        );
+        let is_leaving = is_active && is_recorded && !is_exempt;
         is_leaving.then(|| self.spec.cluster_ref.name.clone())
     }
 
@@ -64,12 +67,12 @@ pub fn outstanding_calls(operation: &TalosOperation) -> Vec<&MachineOperationSta
 /// Whether an outstanding call has had its effect: the machine is back, or its member has left. `etcd` is what the other control planes list.
 pub fn has_had_effect(entry: &MachineOperationStatus, presence: &Presence, etcd: &Etcd) -> bool {
     // Without a recorded boot, every boot would be a new one.
-    let boot = entry.boot_id.as_deref();
-    let has_booted = boot.is_some() && presence.is_new_boot(boot);
+    let effect = Call::from(entry).judge(presence);
+    let has_booted = entry.boot_id.is_some() && effect.is_new_boot();
     let is_known = !etcd.members.is_empty();
     match entry.step.as_deref().unwrap_or_default() {
         step if step == Step::Reset.id() && Step::Reset.was_requested(entry) => {
-            has_booted || (presence.is_silent() && is_known && etcd.own.is_none())
+            has_booted || (effect == Effect::Away && is_known && etcd.own.is_none())
         }
         _ if Step::LeaveEtcd.was_requested(entry) => {
             let removed = entry.etcd_member_id.as_ref();
@@ -83,7 +86,7 @@ pub fn has_had_effect(entry: &MachineOperationStatus, presence: &Presence, etcd:
         }
         _ => {
             has_booted
-                && !matches!(presence, Presence::Running { stage, .. } if *stage != Stage::Running)
+                && !matches!(effect, Effect::Rebooted { stage, .. } if stage != Stage::Running)
         }
     }
 }
@@ -100,7 +103,9 @@ mod tests {
     use super::*;
     use crate::cluster::disruption::in_transition;
     use crate::operations::tests::{at, begun, machine, snapshot};
-    use ichor_crds::{EtcdMemberView, MachineOperationPhase, RebootRecord, TalosMachine};
+    use ichor_crds::{
+        EtcdMemberView, MachineOperationPhase, OperationKind, RebootRecord, TalosMachine,
+    };
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
     #[test]
@@ -147,7 +152,7 @@ mod tests {
     #[test]
     #[rustfmt::skip]
     fn a_call_has_had_its_effect_when_the_machine_is_back_or_its_member_is_gone() {
-        let at = |boot: &str, stage| Presence::Running { boot_id: Some(boot.to_owned()), stage };
+        let at = |boot: &str, stage| Presence::Running { boot_id: Some(boot.to_owned()), node_identity: None, stage };
         let (wipe, remove) = (Step::Restore(Restore::Wipe), "EtcdRemoveMemberByID");
         // The call was recorded on boot a, for the member m. The last text has the members that the others list.
         for (step, request, presence, members, want) in [

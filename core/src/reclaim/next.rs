@@ -2,10 +2,11 @@
 
 use super::facts::{CompetingReclaim, Facts, competitors};
 use super::rules::{Assessment, without_ichor};
-use super::step::{Consent, Ending, Step, Wait, machine_answers};
+use super::step::{Consent, Ending, Step, machine_answers};
 use super::transition::lock_of;
 use super::{Settings, consent, tries};
 use crate::node::calls::EtcdAnswer;
+use crate::node::halt::Wait;
 use crate::support::text::listed;
 use crate::support::time::elapsed;
 use ichor_crds::conditions::WAITING;

@@ -5,11 +5,13 @@ use super::next::{before_reset, conflict, consent, limited, next};
 use super::node::{self, NodeObservation, NodeStep};
 use super::rules::{Assessment, Case, assess};
 use super::status::Draft;
-use super::step::{Consent, Ending, Step, Wait};
+use super::step::{Consent, Ending, Step};
 use super::watching::{self, Observation, WatchResult};
 use super::{ResetPlan, Settings, Snapshot, consent as consents};
 use crate::Next;
 use crate::node::calls::ReadFailure;
+use crate::node::halt::Wait;
+use crate::node::presence::Presence;
 use crate::support::time::elapsed;
 use ichor_crds::conditions::reclaim as reason;
 use ichor_crds::{MachineReclaim, MachineReclaimStatus, ReclaimPhase};
@@ -320,10 +322,11 @@ fn followed<F>(snapshot: &Snapshot, seen: Followed, settings: &Settings) -> Resu
             } else {
                 draft.watched(progress, None).finish()
             };
-            let uuid = match &seen.observation {
-                Observation::Maintenance { identity, .. } => identity.system_uuid(),
-                _ => None,
-            };
+            let is_wiped = matches!(seen.observation.presence, Presence::Maintenance { .. });
+            let record = request.status.as_ref().and_then(|it| it.reset.as_ref());
+            let uuid = record
+                .filter(|_| is_wiped)
+                .and_then(|it| it.identity.system_uuid());
             let node = seen.node.map(|node| node::decide(request, uuid, node));
             Ok(Plan::CleanUp(Cleanup { returned, node }))
         }

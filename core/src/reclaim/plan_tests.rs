@@ -228,10 +228,12 @@ fn recorded(second: i64) -> Snapshot {
 }
 
 fn back() -> Observation {
-    Observation::Maintenance {
-        identity: identity(),
+    Observation {
+        presence: Presence::Maintenance {
+            boot_id: Some("boot-2".to_owned()),
+        },
         address: "10.5.0.7".to_owned(),
-        boot_id: Some("boot-2".to_owned()),
+        is_reconfigured: false,
     }
 }
 
@@ -242,7 +244,16 @@ fn the_result_of_a_check_decides_what_is_read_next() {
     let read = |snapshot: &Snapshot, observation: Observation| {
         follow_up(snapshot, &observation, &SETTINGS)
     };
-    assert_eq!(read(&silent, Observation::Silence), FollowUp::Members);
+    assert_eq!(
+        read(
+            &silent,
+            Observation {
+                presence: Presence::Silence,
+                ..back()
+            }
+        ),
+        FollowUp::Members
+    );
     assert_eq!(read(&silent, back()), FollowUp::Node);
     let mut gone = recorded(110);
     let status = gone.request.status.as_mut().expect("a status");
@@ -250,7 +261,16 @@ fn the_result_of_a_check_decides_what_is_read_next() {
         member_gone_at: Some(Time(at(105))),
         ..ReclaimProgress::default()
     });
-    assert_eq!(read(&gone, Observation::Silence), FollowUp::Nothing);
+    assert_eq!(
+        read(
+            &gone,
+            Observation {
+                presence: Presence::Silence,
+                ..back()
+            }
+        ),
+        FollowUp::Nothing
+    );
 }
 
 #[test]

@@ -2,9 +2,10 @@
 
 use super::facts::Facts;
 use super::rules::Assessment;
-use super::step::{Consent, Ending, Wait, machine_answers};
+use super::step::{Consent, Ending, machine_answers};
 use super::tries;
 use crate::node::calls::{Answer, NotCarriedOut};
+use crate::node::halt::Wait;
 use crate::support::text::{LINE_MAX, lines, shorten};
 use ichor_crds::conditions::reclaim as reason;
 use ichor_crds::conditions::{COMPLETE, FAILED, OVERDUE, UUID_MISMATCH, WAITING};

@@ -1,8 +1,8 @@
 //! The steps of a reclaim, the reasons to wait, and the ways in which it ends.
 
 use crate::node::calls::{Cause, ReadFailure};
+use crate::node::halt::{Halt, Wait};
 use ichor_crds::ReclaimPhase;
-use ichor_crds::conditions::machine::{CLUSTER_SHUTTING_DOWN, CLUSTER_TRANSITIONING};
 use ichor_crds::conditions::reclaim as reason;
 use std::time::Duration;
 
@@ -33,33 +33,25 @@ pub enum Step {
 impl From<ReadFailure> for Step {
     /// Decides about a machine that cannot be read. The request waits if time can fix the failure, and ends otherwise (record 0060).
     fn from(failure: ReadFailure) -> Self {
-        let text = failure.message;
-        let end = |reason, text: String| Self::End(Ending::refused(reason, text));
-        let reason = match failure.cause {
-            Cause::InvalidAddress => return end(reason::REFUSED, text),
-            Cause::LocalAddress => return end(reason::LOCAL_ADDRESS, text),
-            // "A node that does not belong to that cluster cannot be dialled (its certificate is not signed by that CA)" (record 0136).
-            // Time does not change the cluster of a machine.
-            Cause::WrongCa => {
-                let text = format!(
-                    "{text}. It is not a machine of the cluster whose credentials were given; nothing was sent"
-                );
-                return end(reason::TALOS_CONNECT_FAILED, text);
-            }
-            Cause::Maintenance => {
-                return end(reason::REFUSED, format!("{text}: there is nothing to wipe"));
-            }
-            Cause::ClusterNotFound => reason::CLUSTER_NOT_FOUND,
-            Cause::ClusterShuttingDown => CLUSTER_SHUTTING_DOWN,
-            Cause::ClusterTransitioning => CLUSTER_TRANSITIONING,
-            Cause::ClusterLocked => reason::CLUSTER_LOCK_HELD,
-            Cause::BundleUnavailable => reason::SECRETS_BUNDLE_UNAVAILABLE,
-            Cause::CredentialUnavailable => reason::CREDENTIAL_UNAVAILABLE,
-            Cause::Unreachable => reason::UNREACHABLE,
-            Cause::Rejected => reason::TALOS_CONNECT_FAILED,
-            Cause::NotReady => reason::NOT_READY,
+        let cause = failure.cause;
+        let text = match Halt::from(failure) {
+            Halt::Wait(wait) => return Self::Wait(wait),
+            Halt::Fail(text) => text,
         };
-        Self::Wait(Wait::new(reason, text))
+        Self::End(match cause {
+            Cause::LocalAddress => Ending::refused(reason::LOCAL_ADDRESS, text),
+            // "A node that does not belong to that cluster cannot be dialled (its certificate is not signed by that CA)" (record 0136).
+            Cause::WrongCa => Ending::refused(
+                reason::TALOS_CONNECT_FAILED,
+                format!(
+                    "{text}. It is not a machine of the cluster whose credentials were given; nothing was sent"
+                ),
+            ),
+            Cause::Maintenance => {
+                Ending::refused(reason::REFUSED, format!("{text}: there is nothing to wipe"))
+            }
+            _ => Ending::refused(reason::REFUSED, text),
+        })
     }
 }
 
@@ -90,25 +82,6 @@ impl Ending {
             phase: ReclaimPhase::Failed,
             reason,
             result: result.into(),
-        }
-    }
-}
-
-/// Something that a request waits for. Time can fix it (record 0060).
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Wait {
-    /// Reason of the condition.
-    pub reason: &'static str,
-    /// The message, in Ichor's own words.
-    pub message: String,
-}
-
-impl Wait {
-    /// Creates a wait.
-    pub fn new(reason: &'static str, message: impl Into<String>) -> Self {
-        Self {
-            reason,
-            message: message.into(),
         }
     }
 }

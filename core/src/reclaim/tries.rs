@@ -3,8 +3,9 @@
 //! The number of tries is written to the status together with the record, before the reset is sent. So neither a restart nor a new leader
 //! leads to more tries.
 
-use super::step::{Ending, Wait};
+use super::step::Ending;
 use crate::node::calls::NotCarriedOut;
+use crate::node::halt::Wait;
 use ichor_crds::conditions::reclaim as reason;
 use ichor_crds::{MachineReclaimStatus, ResetTries};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

@@ -3,54 +3,25 @@
 use super::Settings;
 use super::step::Ending;
 use crate::node::calls::Stage;
+use crate::node::effect::{Call, Effect};
 use crate::node::identity::canonical;
+use crate::node::presence::Presence;
 use crate::support::time::elapsed;
 use ichor_crds::conditions::reclaim as reason;
-use ichor_crds::{
-    IdentityMatch, MachineIdentity, MachineReclaimSpec, ReclaimProgress, ResetRecord,
-};
+use ichor_crds::{MachineReclaimSpec, ReclaimProgress, ResetRecord};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use std::time::Duration;
 
-/// The result of a check of the machine.
+/// The result of a search for the machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Observation {
-    /// A configured machine answered, with a certificate from the same CA as before.
-    Configured {
-        /// Its identity.
-        identity: MachineIdentity,
-        /// Its boot ID.
-        boot_id: Option<String>,
-        /// Its stage.
-        stage: Stage,
-        /// Whether its node identity, which is stored in STATE, differs from the one before the reset; `None` if this is unknown.
-        wiped: Option<bool>,
-    },
-    /// A machine in maintenance mode answered.
-    Maintenance {
-        /// Its identity.
-        identity: MachineIdentity,
-        /// Its address.
-        address: String,
-        /// Its boot ID, if maintenance mode reports one.
-        boot_id: Option<String>,
-    },
-    /// A machine answered that Ichor has configured again since the record.
-    Reconfigured {
-        /// Its identity.
-        identity: MachineIdentity,
-        /// Its address.
-        address: String,
-        /// Its boot ID.
-        boot_id: Option<String>,
-    },
-    /// Something answered, with a certificate from another CA.
-    OtherCa,
-    /// Nothing answered.
-    Silence,
-    /// Something answered, but did not show its identity.
-    Unclear,
+pub struct Observation {
+    /// What answers.
+    pub presence: Presence,
+    /// Where it answers.
+    pub address: String,
+    /// Whether Ichor has given the machine its first configuration again since the record.
+    pub is_reconfigured: bool,
 }
 
 /// What follows from a check of the machine.
@@ -83,59 +54,32 @@ pub fn judge(
     let mut progress = progress.cloned().unwrap_or_default();
     let since = record.recorded_at.as_ref().map_or(now, |at| at.0);
     let age = elapsed(since, now).min(known);
-    match observation {
-        Observation::Maintenance {
-            identity,
-            address,
-            boot_id,
-        } if is_same(record, identity) => {
-            // An accepted reset may have had no effect [verify-the-effect].
-            if boot_id.is_some() && *boot_id == record.boot_id {
-                return WatchResult::Failed(never_reset(spec, record));
-            }
+    let address = &observation.address;
+    match Call::from(record).judge(&observation.presence) {
+        Effect::Wiped => return returned(spec, progress, address, now),
+        Effect::Rebooted { .. } if observation.is_reconfigured => {
             return returned(spec, progress, address, now);
         }
-        Observation::Configured {
-            identity,
-            boot_id,
-            stage,
-            wiped,
-        } if is_same(record, identity) => {
-            if progress.returned_at.is_some() {
-                // It has returned before, so it was wiped. A configuration that it got since then does not change that.
-                return WatchResult::Returned(progress);
-            }
-            let booted_again = boot_id.is_some() && *boot_id != record.boot_id;
-            if booted_again {
-                return WatchResult::Failed(match wiped {
-                    Some(false) => unwiped(spec, record),
-                    Some(true) | None => configured_again(spec, wiped.is_some()),
-                });
-            }
-            // The record was written at one of these stages.
-            let idle = matches!(stage, Stage::Running | Stage::Booting);
-            if idle && age >= settings.observe_timeout {
-                return WatchResult::Failed(not_carried_out(spec, record));
-            }
-            if matches!(
-                stage,
-                Stage::Resetting | Stage::Rebooting | Stage::ShuttingDown
-            ) {
-                stopped(&mut progress, now);
-            }
+        Effect::StillInMaintenance => return WatchResult::Failed(never_reset(spec, record)),
+        // It has returned before, so it was wiped. A configuration that it got since then does not change that.
+        Effect::NotBegun | Effect::Begun(_) | Effect::Rebooted { .. }
+            if progress.returned_at.is_some() =>
+        {
+            return WatchResult::Returned(progress);
         }
-        Observation::Reconfigured {
-            identity, address, ..
-        } if is_same(record, identity) => return returned(spec, progress, address, now),
-        // Another machine has the address, or nothing answers. Either way, the machine of this request does not answer there.
-        Observation::Maintenance { .. }
-        | Observation::Configured { .. }
-        | Observation::Reconfigured { .. }
-        | Observation::OtherCa
-        | Observation::Silence => {
+        Effect::Rebooted {
+            wiped: Some(false), ..
+        } => return WatchResult::Failed(unwiped(spec, record)),
+        Effect::Rebooted { wiped, .. } => {
+            return WatchResult::Failed(configured_again(spec, wiped.is_some()));
+        }
+        Effect::NotBegun if age >= settings.observe_timeout => {
+            return WatchResult::Failed(not_carried_out(spec, record));
+        }
+        Effect::Away | Effect::Begun(Stage::Resetting | Stage::Rebooting | Stage::ShuttingDown) => {
             stopped(&mut progress, now);
         }
-        Observation::Unclear => {}
+        Effect::NotBegun | Effect::Begun(_) | Effect::Unknown => {}
     }
     // The machine has returned before, but its Kubernetes Node could not be deleted yet. The deletion requires the machine, which may only
     // be silent for a moment [every-wait-ends].
@@ -147,33 +91,25 @@ pub fn judge(
     let is_overdue = returned_for.is_none() && age >= settings.overdue;
     WatchResult::Waiting {
         progress,
-        overdue: is_overdue.then(|| words(record, observation)),
+        overdue: is_overdue.then(|| words(&observation.presence)),
     }
 }
 
 /// Describes what answers at the address of an overdue machine.
-fn words(record: &ResetRecord, observation: &Observation) -> &'static str {
-    match observation {
-        Observation::Silence => {
+fn words(presence: &Presence) -> &'static str {
+    match presence {
+        Presence::Silence => {
             "nothing answers at its address: it is off, or it has another address now, for example because it was wiped and configured itself \
              (look at its kernel argument talos.config and at the user data of its platform)"
         }
-        Observation::Unclear => "something answers at its address, but does not show its identity",
-        Observation::OtherCa => {
+        Presence::Unclear => "something answers at its address, but does not show its identity",
+        Presence::OtherCa => {
             "the machine at its address has a certificate of another CA: it is another machine, or this one was wiped and configured itself \
              (look at its kernel argument talos.config and at the user data of its platform)"
         }
-        Observation::Configured { identity, .. } if is_same(record, identity) => {
-            "it still answers as before"
-        }
-        Observation::Configured { .. }
-        | Observation::Maintenance { .. }
-        | Observation::Reconfigured { .. } => "another machine has its address",
+        Presence::Running { .. } | Presence::Maintenance { .. } => "it still answers as before",
+        Presence::Other => "another machine has its address",
     }
-}
-
-fn is_same(record: &ResetRecord, identity: &MachineIdentity) -> bool {
-    record.identity.compare(identity) == IdentityMatch::Same
 }
 
 fn stopped(progress: &mut ReclaimProgress, now: Timestamp) {

@@ -1,6 +1,7 @@
 //! Tables for [at-most-once], [verify-the-effect] and [follow-moved-machines].
 
 use super::*;
+use ichor_crds::MachineIdentity;
 use std::time::Duration;
 
 const UUID: &str = "4c4c4544-0042-3510-8052-b4c04f463133";
@@ -17,12 +18,25 @@ fn machine(serial: &str) -> MachineIdentity {
     }
 }
 
+fn here(presence: Presence) -> Observation {
+    Observation {
+        presence,
+        address: "10.5.0.7".to_owned(),
+        is_reconfigured: false,
+    }
+}
+
+fn maintenance(boot: Option<&str>) -> Observation {
+    let boot_id = boot.map(str::to_owned);
+    here(Presence::Maintenance { boot_id })
+}
+
 fn record(accepted: bool) -> ResetRecord {
     ResetRecord {
         recorded_at: Some(Time(at(0))),
         identity: machine("5B5RF13"),
         boot_id: Some("boot-1".to_owned()),
-        node_identity: None,
+        node_identity: Some("old".to_owned()),
         graceful: true,
         accepted_at: accepted.then(|| Time(at(1))),
     }
@@ -81,7 +95,7 @@ fn a_clock_that_is_ahead_makes_nothing_late() {
     }
     for (known, late) in [(1799, false), (1800, true)] {
         let known = Duration::from_secs(known);
-        let result = look_knowing(&record(true), None, &Observation::Silence, 7200, known);
+        let result = look_knowing(&record(true), None, &here(Presence::Silence), 7200, known);
         assert!(
             matches!(result, WatchResult::Waiting { overdue, .. } if overdue.is_some() == late),
             "{known:?}"
@@ -92,18 +106,21 @@ fn a_clock_that_is_ahead_makes_nothing_late() {
 /// Before this check, discovery found the machine, a person approved it, and Ichor configured it.
 #[test]
 fn a_machine_that_ichor_configured_again_has_returned() {
-    for (serial, back) in [("5B5RF13", true), ("OTHER", false)] {
-        let observation = Observation::Reconfigured {
-            identity: machine(serial),
+    for (seen, back) in [
+        (configured("boot-3", Stage::Running), true),
+        (here(Presence::Other), false),
+    ] {
+        let observation = Observation {
             address: "10.5.0.99".to_owned(),
-            boot_id: Some("boot-3".to_owned()),
+            is_reconfigured: true,
+            ..seen
         };
         match look(&record(true), &observation, 60) {
             WatchResult::Returned(progress) => {
                 assert_eq!(progress.returned_address.as_deref(), Some("10.5.0.99"));
-                assert!(back, "{serial}");
+                assert!(back, "{observation:?}");
             }
-            result => assert!(!back, "{serial}: {result:?}"),
+            result => assert!(!back, "{observation:?}: {result:?}"),
         }
     }
 }
@@ -136,9 +153,9 @@ fn a_machine_that_disappears_after_its_return_is_not_awaited_forever() {
         ..ReclaimProgress::default()
     };
     for observation in [
-        Observation::Silence,
-        Observation::OtherCa,
-        Observation::Unclear,
+        here(Presence::Silence),
+        here(Presence::OtherCa),
+        here(Presence::Unclear),
     ] {
         for (second, want) in [
             (
@@ -157,12 +174,11 @@ fn a_machine_that_disappears_after_its_return_is_not_awaited_forever() {
 }
 
 fn configured(boot: &str, stage: Stage) -> Observation {
-    Observation::Configured {
-        identity: machine("5B5RF13"),
+    here(Presence::Running {
         boot_id: Some(boot.to_owned()),
         stage,
-        wiped: Some(false),
-    }
+        node_identity: Some("old".to_owned()),
+    })
 }
 
 /// A control plane that is not a member of etcd is reset at stage `booting`, where it would hang forever.
@@ -240,15 +256,14 @@ fn a_return_with_the_old_ca_on_a_new_boot_is_a_failure() {
 #[test]
 fn a_machine_that_was_wiped_and_configured_itself_is_not_wiped_again() {
     for (wiped, says) in [
-        (Some(true), "was wiped and came back"),
+        (Some("new"), "was wiped and came back"),
         (None, "it is not known whether it was wiped"),
     ] {
-        let observation = Observation::Configured {
-            identity: machine("5B5RF13"),
+        let observation = here(Presence::Running {
             boot_id: Some("boot-2".to_owned()),
             stage: Stage::Running,
-            wiped,
-        };
+            node_identity: wiped.map(str::to_owned),
+        });
         let WatchResult::Failed(ending) = look(&record(true), &observation, 60) else {
             panic!("{wiped:?} is an end")
         };
@@ -267,8 +282,8 @@ fn a_machine_that_was_wiped_and_configured_itself_is_not_wiped_again() {
 #[test]
 fn a_machine_that_is_overdue_may_have_configured_itself() {
     for (observation, words) in [
-        (Observation::OtherCa, "another CA"),
-        (Observation::Silence, "another address"),
+        (here(Presence::OtherCa), "another CA"),
+        (here(Presence::Silence), "another address"),
     ] {
         let WatchResult::Waiting { overdue, .. } = look(&record(true), &observation, 1800) else {
             panic!("it may come back")
@@ -281,25 +296,13 @@ fn a_machine_that_is_overdue_may_have_configured_itself() {
 
 #[test]
 fn stopped_is_resetting_or_silence_or_another_machine_at_the_address() {
-    let stranger = Observation::Configured {
-        identity: machine("OTHER"),
-        boot_id: Some("boot-9".to_owned()),
-        stage: Stage::Running,
-        wiped: None,
-    };
-    let other_in_maintenance = Observation::Maintenance {
-        identity: machine("OTHER"),
-        address: "10.5.0.7".to_owned(),
-        boot_id: Some("boot-2".to_owned()),
-    };
     for (observation, stopped) in [
         (configured("boot-1", Stage::Running), false),
         (configured("boot-1", Stage::Resetting), true),
-        (Observation::Silence, true),
-        (Observation::OtherCa, true),
-        (Observation::Unclear, false),
-        (stranger, true),
-        (other_in_maintenance, true),
+        (here(Presence::Silence), true),
+        (here(Presence::OtherCa), true),
+        (here(Presence::Unclear), false),
+        (here(Presence::Other), true),
     ] {
         let WatchResult::Waiting { progress, overdue } = look(&record(true), &observation, 10)
         else {
@@ -312,17 +315,15 @@ fn stopped_is_resetting_or_silence_or_another_machine_at_the_address() {
 
 #[test]
 fn only_the_same_identity_in_maintenance_mode_completes_it() {
-    for (serial, returned) in [("5B5RF13", true), ("OTHER", false)] {
-        let observation = Observation::Maintenance {
-            identity: machine(serial),
-            address: "10.5.0.7".to_owned(),
-            boot_id: Some("boot-2".to_owned()),
-        };
+    for (observation, returned) in [
+        (maintenance(Some("boot-2")), true),
+        (here(Presence::Other), false),
+    ] {
         let result = look(&record(true), &observation, 60);
         assert_eq!(
             matches!(result, WatchResult::Returned(_)),
             returned,
-            "{serial}"
+            "{observation:?}"
         );
     }
 }
@@ -330,10 +331,9 @@ fn only_the_same_identity_in_maintenance_mode_completes_it() {
 #[test]
 fn a_machine_that_returns_at_another_address_completes_it() {
     for (address, elsewhere) in [("10.5.0.7", None), ("10.5.0.99", Some("10.5.0.99"))] {
-        let observation = Observation::Maintenance {
-            identity: machine("5B5RF13"),
+        let observation = Observation {
             address: address.to_owned(),
-            boot_id: Some("boot-2".to_owned()),
+            ..maintenance(Some("boot-2"))
         };
         let WatchResult::Returned(progress) = look(&record(true), &observation, 60) else {
             panic!("it is back");
@@ -346,7 +346,7 @@ fn a_machine_that_returns_at_another_address_completes_it() {
 #[test]
 fn a_request_is_overdue_after_thirty_minutes_and_still_watched() {
     for (second, want) in [(1799, false), (1800, true), (1_000_000, true)] {
-        let result = look(&record(true), &Observation::Silence, second);
+        let result = look(&record(true), &here(Presence::Silence), second);
         assert!(
             matches!(result, WatchResult::Waiting { overdue, .. } if overdue.is_some() == want),
             "{second}"
@@ -361,11 +361,7 @@ fn maintenance_mode_on_the_recorded_boot_is_no_effect() {
         (Some("boot-2"), None),
         (None, None),
     ] {
-        let observation = Observation::Maintenance {
-            identity: machine("5B5RF13"),
-            address: "10.5.0.7".to_owned(),
-            boot_id: boot.map(str::to_owned),
-        };
+        let observation = maintenance(boot);
         let result = look(&record(true), &observation, 60);
         assert_eq!(failure(&result), failed, "{boot:?}");
         let returned = matches!(result, WatchResult::Returned(_));

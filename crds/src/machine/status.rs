@@ -180,7 +180,7 @@ pub struct TryRecord {
     pub failed: Option<bool>,
 }
 
-/// Record of a reboot, from the drain until the machine runs again.
+/// Record of a configuration that needs a reboot, until the machine runs it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RebootRecord {
@@ -204,6 +204,17 @@ pub struct RebootRecord {
     /// Time when Talos accepted the request. Absent if no answer was received.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted_at: Option<Time>,
+    /// ID of the edit of the objects that led to the configuration. Machines that were staged by the same edit share it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub change: Option<String>,
+    /// Whether rebootPolicy rolling may reboot the machine now.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub automatic: Option<bool>,
+    /// Name of the TalosOperation that is draining or rebooting the machine. The times above repeat its status.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253))]
+    pub operation: Option<String>,
 }
 
 /// Record of an installation by an upgrade, written before the request is sent.

@@ -59,7 +59,8 @@ pub struct TalosOperationStatus {
     /// Machines of the operation or of its current stage, in the order in which they are processed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 2048))]
-    #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
+    // For a map, the API server would track the owner of each field of each entry, in every write.
+    #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub machines: Vec<MachineOperationStatus>,
     /// Conditions: "Complete", "Failed", "Waiting", "Reconciling", "Stalled" and, for kind shutdown, "Shutdown".
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -85,7 +86,7 @@ pub enum MachineOperationPhase {
     InProgress,
     /// Shut down; a person must power it on (record 0067).
     Stopped,
-    /// Skipped, because of its upgradeHold or because it has left the cluster.
+    /// Skipped. The message says why, for example because of its upgradeHold.
     Held,
     /// Completed.
     Completed,
@@ -138,6 +139,17 @@ pub struct MachineOperationStatus {
     /// Whether the machine was healthy before its reboot. Then the reboot ends only when it is healthy again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub was_healthy: Option<bool>,
+    /// For the reboot policy: since when the machine has been healthy after its reboot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub healthy_since: Option<Time>,
+    /// For the reboot policy: ID of the change for which the machine reboots, as in status.reboot.change of its TalosMachine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub change: Option<String>,
+    /// For a wipe: the identity that Talos stored in STATE before it. A different one later means that STATE was wiped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 128))]
+    pub node_identity: Option<String>,
     /// Start time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started_at: Option<Time>,

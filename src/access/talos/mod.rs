@@ -30,7 +30,6 @@ pub use machines::{Login, Machine, Machines};
 pub use maintenance::{ClusterCheck, Maintenance, Probe, boot_image};
 pub use moved::endpoint_addresses;
 pub use orders::{Fresh, restoring};
-pub use presence::Presence;
 pub use restore::{Restorer, credential, owner};
 pub use snapshot::Source;
 

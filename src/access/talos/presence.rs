@@ -4,52 +4,31 @@ use super::description::{id, machine_identity, stage};
 use super::machines::{Access, Machines};
 use ichor_certs::Role;
 use ichor_certs::pinned::Fingerprint;
-use ichor_core::node::calls::Stage;
-use ichor_crds::MachineIdentity;
+use ichor_core::node::presence::Presence;
+use ichor_crds::{IdentityMatch, MachineIdentity};
 use ichor_talos::{Class, Connection, Kind, TalosError};
 use std::net::IpAddr;
 
-/// The result of a check of an address.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Presence {
-    /// A configured machine, with a certificate from the CA of the credentials.
-    Configured {
-        /// Its identity.
-        identity: MachineIdentity,
-        /// Its boot ID.
-        boot_id: Option<String>,
-        /// Its stage.
-        stage: Stage,
-        /// The identity that Talos stores in STATE.
-        node_identity: Option<String>,
-    },
-    /// A machine in maintenance mode.
-    Maintenance {
-        /// Its identity.
-        identity: MachineIdentity,
-        /// Its boot ID, if maintenance mode reports one.
-        boot_id: Option<String>,
-    },
-    /// A server with a certificate from another CA.
-    OtherCa,
-    /// Nothing answers.
-    Silence,
-    /// Something answers, but does not show what it is.
-    Unclear,
-}
+/// Compares the identity that answers with that of the machine. With `Conflict`, it may or may not be the machine.
+pub type Recognise<'a> = &'a (dyn Fn(&MachineIdentity) -> IdentityMatch + Sync);
 
 impl Machines {
     /// Checks what answers at an address. Without `access`, only maintenance mode can be recognised.
-    pub async fn presence(&self, address: IpAddr, access: Option<&Access>) -> Presence {
+    pub async fn presence(
+        &self,
+        address: IpAddr,
+        access: Option<&Access>,
+        recognise: Recognise<'_>,
+    ) -> Presence {
         let Some(access) = access else {
-            return self.maintenance(address, None).await;
+            return self.maintenance(address, None, recognise).await;
         };
         match self.dialer.connect(address, &access.credential).await {
-            Ok(connection) => Box::pin(configured(&connection))
+            Ok(connection) => Box::pin(configured(&connection, recognise))
                 .await
                 .unwrap_or_else(|error| failed(&error)),
             Err(error) if matches!(error.kind(), Kind::Maintenance | Kind::WrongCa) => {
-                match self.maintenance(address, None).await {
+                match self.maintenance(address, None, recognise).await {
                     Presence::Unclear if error.kind() == Kind::WrongCa => Presence::OtherCa,
                     seen => seen,
                 }
@@ -59,7 +38,12 @@ impl Machines {
     }
 
     /// Checks for a machine in maintenance mode: any machine, or only the one with this certificate.
-    pub async fn maintenance(&self, address: IpAddr, pin: Option<Fingerprint>) -> Presence {
+    pub async fn maintenance(
+        &self,
+        address: IpAddr,
+        pin: Option<Fingerprint>,
+        recognise: Recognise<'_>,
+    ) -> Presence {
         let seen = async {
             let connection = self.dialer.connect_maintenance(address, pin).await?;
             let identity = connection.identity().await?;
@@ -67,24 +51,26 @@ impl Machines {
             Ok((identity, connection.boot_id().await.ok().flatten()))
         };
         match Box::pin(seen).await {
-            Ok((identity, boot_id)) => Presence::Maintenance {
-                identity: machine_identity(&identity),
-                boot_id: id(boot_id),
+            Ok((identity, boot_id)) => match recognise(&machine_identity(&identity)) {
+                IdentityMatch::Same => Presence::Maintenance {
+                    boot_id: id(boot_id),
+                },
+                // In maintenance mode, it runs no pods.
+                IdentityMatch::Conflict | IdentityMatch::Different => Presence::Other,
             },
             Err(error) => failed(&error),
         }
     }
 
-    /// Reads the identity and boot ID of a machine of a managed cluster; `None` if that fails.
+    /// Checks whether a machine runs in a managed cluster; `None` if that cannot be read.
     pub async fn member(
         &self,
         cluster: &str,
         address: IpAddr,
-    ) -> Option<(MachineIdentity, Option<String>)> {
+        recognise: Recognise<'_>,
+    ) -> Option<Presence> {
         let connection = self.connect(cluster, address, Role::Admin).await?;
-        let read = tokio::try_join!(connection.identity(), connection.boot_id());
-        let (identity, boot_id) = read.ok()?;
-        Some((machine_identity(&identity), id(boot_id)))
+        Box::pin(configured(&connection, recognise)).await.ok()
     }
 
     /// Reads the identity of a machine of a managed cluster; `None` if that fails.
@@ -102,18 +88,24 @@ impl Machines {
     }
 }
 
-async fn configured(connection: &Connection) -> Result<Presence, TalosError> {
+async fn configured(
+    connection: &Connection,
+    recognise: Recognise<'_>,
+) -> Result<Presence, TalosError> {
     let (identity, node_identity, boot_id, seen) = tokio::try_join!(
         connection.identity(),
         connection.node_identity(),
         connection.boot_id(),
         connection.stage()
     )?;
-    Ok(Presence::Configured {
-        identity: machine_identity(&identity),
-        boot_id: id(boot_id),
-        stage: stage(seen),
-        node_identity: id(node_identity),
+    Ok(match recognise(&machine_identity(&identity)) {
+        IdentityMatch::Same => Presence::Running {
+            boot_id: id(boot_id),
+            stage: stage(seen),
+            node_identity: id(node_identity),
+        },
+        IdentityMatch::Conflict => Presence::Unclear,
+        IdentityMatch::Different => Presence::Other,
     })
 }
 

@@ -5,7 +5,7 @@ use crate::actions::error::ActionError;
 use crate::actions::object::{self, of_cluster, random_name};
 use crate::actions::text::ichor_command;
 use ichor_core::Parsed;
-use ichor_core::operations::lets_pass;
+use ichor_core::operations::{Request, lets_pass};
 use ichor_crds::{
     ApplyManifests, CiliumUpgrade, KubernetesUpgrade, MachineTarget, NodeOperation, OperationKind,
     ReplaceControlPlane, RollingReboot, TalosOperation, TalosOperationSpec, TalosUpgrade,
@@ -211,18 +211,18 @@ pub async fn refusal(
     let others = others.iter().filter_map(object::parsed::<TalosOperation>);
     let others: Vec<_> = others.collect();
     let first = others.iter().find(|other| {
-        is_in_the_way(operation.spec.kind, other) && !lets_pass(other, &operation.spec)
+        is_in_the_way(Request::of(&operation.spec), other) && !lets_pass(other, &operation.spec)
     });
     Ok(first.map(|other| unfinished(other)))
 }
 
 /// Whether a new operation of this kind would have to wait for the other one. "A shutdown is blocked only by another shutdown that has
 /// already recorded a machine" (record 0067, decision 3).
-fn is_in_the_way(kind: OperationKind, other: &Parsed<TalosOperation>) -> bool {
+fn is_in_the_way(new: Request<'_>, other: &Parsed<TalosOperation>) -> bool {
     let status = other.status.as_ref();
     let has_recorded = status.is_some_and(|status| !status.machines.is_empty());
-    let conflicts = kind != OperationKind::Shutdown
-        || other.spec.kind == OperationKind::Shutdown && has_recorded;
+    let conflicts =
+        new != Request::Shutdown || Request::of(&other.spec) == Request::Shutdown && has_recorded;
     let state = State::of(other);
     let never_runs = state == State::Copied;
     conflicts && !never_runs && state != State::Completed
@@ -314,7 +314,11 @@ mod tests {
             (shutdown, other("shutdown", &planned, &own), false),
             (shutdown, other("talosUpgrade", &recorded, &own), false),
         ] {
-            assert_eq!(is_in_the_way(kind, &other), want, "{kind:?} {other:?}");
+            assert_eq!(
+                is_in_the_way(Request::of(&TalosOperationSpec::new("prod", kind)), &other),
+                want,
+                "{kind:?} {other:?}"
+            );
         }
         let text = unfinished(&other("shutdown", &recorded, &own));
         let want = "operation \"shutdown-qdr77\" (shutdown) on this cluster is not finished (phase \"InProgress\"). \

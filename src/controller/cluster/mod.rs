@@ -1,5 +1,5 @@
 //! Reconciles TalosClusters: reports whether their secrets bundle is usable, their cluster ID, the versions that their machines run, and outdated
-//! manifests. Starts the upgrades of the upgrade policy, and the installation or handover of Cilium.
+//! manifests. Starts the operations of the upgrade policy and the reboot policy, and the installation or handover of Cilium.
 
 mod looks;
 mod metrics;
@@ -20,7 +20,7 @@ use ichor_core::cluster::vip;
 use ichor_core::cluster::{Secrets, add_versions, notices, report, versions};
 use ichor_core::machines::{configures_machines, is_running, keys_differ, keys_hash};
 use ichor_core::operations::is_over;
-use ichor_core::operations::policy;
+use ichor_core::operations::{policy, reboot_policy};
 use ichor_core::support::text::remote;
 use ichor_crds::{ManifestObject, TalosCluster, TalosClusterStatus, TalosMachine, TalosOperation};
 use ichor_machineconfig::Keys;
@@ -103,11 +103,12 @@ pub fn add(_: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc<Se
         .on_bundle_change(move |name| waker.wake(name));
 }
 
-/// Whether a machine runs other versions, keys, virtual addresses or manifests, or should run another image.
+/// Whether a machine runs other versions, keys, virtual addresses or manifests, or should run another image or reboot.
 fn running_changed(before: &TalosMachine, now: &TalosMachine) -> bool {
     let [old_vips, new_vips] =
         [before, now].map(|it| it.status.iter().flat_map(|it| &it.virtual_addresses));
     versions(before) != versions(now)
+        || reboot_policy::affects_policy(before, now)
         || old_vips.ne(new_vips)
         || keys_hash(before) != keys_hash(now)
         || (&before.spec.install, &before.spec.upgrade_hold)
@@ -207,6 +208,12 @@ impl ClusterReconciler {
                 (note, status.automatic_upgrades) = (decision.note, decision.handled);
             }
         }
+        if !self
+            .reboot(&mut status, &cluster, &machines, &operations)
+            .await?
+        {
+            next = Next::After(self.services.recheck);
+        }
         add_versions(
             &mut status,
             &cluster,
@@ -226,6 +233,28 @@ impl ClusterReconciler {
             self.known.set(cluster.name_any(), ());
         }
         Ok(next)
+    }
+
+    /// Carries out the reboot policy. Returns false if its operation was refused.
+    async fn reboot(
+        &self,
+        status: &mut TalosClusterStatus,
+        cluster: &TalosCluster,
+        machines: &[&TalosMachine],
+        operations: &[&TalosOperation],
+    ) -> Result<bool, kube::Error> {
+        let latest = match reboot_policy::unconfirmed(cluster, operations) {
+            Some(name) => self.new_operations.get_opt(name).await?,
+            None => None,
+        };
+        let operations: Vec<_> = operations.iter().copied().chain(&latest).collect();
+        let decision = reboot_policy::decide(cluster, machines, &operations);
+        let Err(refusal) = self.start(decision.start.as_ref()).await? else {
+            status.automatic_reboot = decision.record;
+            return Ok(true);
+        };
+        status.automatic_reboot.get_or_insert_default().refusal = Some(refusal);
+        Ok(false)
     }
 
     /// Adds what is known about the manifests and about Cilium, which are read through the control plane `source`.

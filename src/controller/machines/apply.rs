@@ -10,13 +10,15 @@ use crate::kit::{Next, spec_changed, status};
 use crate::runtime::clock;
 use ichor_core::Notice;
 use ichor_core::machines::{
-    ApplyPlan, Comparison, ConfirmPlan, Facts, Obstacle, Reading, Report, may_uncordon,
-    node_settings, record_answers, report_obstacle, try_record,
+    ApplyPlan, Comparison, ConfirmPlan, Facts, Reading, Report, may_uncordon, node_settings,
+    record_answers, report_refusal, report_turn, report_wait, try_record,
 };
 use ichor_core::node::calls::Answer;
+use ichor_core::node::halt::Wait;
 use ichor_core::node::settings::NodeSettings;
 use ichor_core::operations::holds_configurations;
 use ichor_crds::conditions::machine::TALOS_WARNING;
+use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
 use ichor_crds::{MachineRole, TalosMachineStatus, TalosOperation};
 use kube::{Resource as _, ResourceExt};
 
@@ -39,7 +41,7 @@ pub async fn apply(
     if let Some(turn) = plan.turn
         && let Err(waited) = context.begin(facts, turn)
     {
-        let waits = report_obstacle(facts, Obstacle::Turn(waited), settings);
+        let waits = report_turn(facts, waited, settings);
         return report(context, facts, waits).await;
     }
     if has_turn && context.rollout(&facts.machine, |it| it.is_alone(&name)) {
@@ -83,7 +85,7 @@ pub async fn apply(
         // The next reading shows what the machine runs.
         Answer::Unknown => Ok(Next::After(settings.watch)),
         Answer::NotCarriedOut { why, .. } => {
-            let mut refused = report_obstacle(facts, Obstacle::Refused(why), settings);
+            let mut refused = report_refusal(facts, &why, settings);
             refused.status.network_try = last_try;
             report(context, facts, refused).await
         }
@@ -118,7 +120,7 @@ pub async fn confirm(
         }
         Answer::NotCarriedOut { why, .. } => {
             facts.moved_to = None;
-            let refused = report_obstacle(facts, Obstacle::Refused(why), settings);
+            let refused = report_refusal(facts, &why, settings);
             report(context, facts, refused).await?;
         }
         Answer::Unknown => {}
@@ -176,8 +178,8 @@ pub async fn settle(context: &Context, facts: &Facts, plan: Report) -> Report {
     // A change that awaits acceptance stays visible: it may be what repairs the Kubernetes API.
     if failed.status.awaiting_acceptance.is_empty() {
         let matched_at = failed.status.matched_at;
-        let why = Obstacle::Kubernetes(refused.to_string());
-        failed = report_obstacle(facts, why, &context.settings);
+        let why = Wait::new(KUBERNETES_UNAVAILABLE, refused.to_string());
+        failed = report_wait(facts, why, &context.settings);
         failed.status.matched_at = matched_at;
     }
     // The spec is not processed yet.
@@ -211,7 +213,7 @@ async fn set_node(context: &Context, facts: &Facts) -> Result<(), AccessRefused>
             if let Some(wanted) = wanted.or_else(|| is_worker.then(NodeSettings::default)) {
                 nodes.set(&node, &wanted).await?;
             }
-            // The record of a reboot may have been lost.
+            // Its operation may have failed, or have been deleted.
             let is_clean = may_uncordon(facts);
             if is_clean {
                 nodes.uncordon(&node).await?;

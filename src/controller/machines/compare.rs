@@ -37,6 +37,7 @@ pub async fn add_upkeep(
     let mut upkeep = Upkeep {
         comparison,
         state: state.clone(),
+        objects: objects.clone(),
         change: String::new(),
         outcome: None,
         staged: None,

@@ -2,7 +2,6 @@
 
 use super::args::MachineArgs;
 use super::memory::{Remembered, Timer, Waits};
-use crate::controller::lock::Purpose;
 use crate::controller::services::Services;
 use crate::kit::events::Events;
 use crate::kit::first_seen::FirstSeen;
@@ -182,11 +181,6 @@ impl Context {
         begun
     }
 
-    /// Notes that a machine does not change now.
-    pub fn leave(&self, machine: &TalosMachine) {
-        self.rollout(machine, |it| it.leave(&machine.name_any()));
-    }
-
     /// Uses the changes of all machines in the cluster of a machine. Wakes those that no longer have to wait.
     pub fn rollout<T>(&self, machine: &TalosMachine, with: impl FnOnce(&mut Rollout) -> T) -> T {
         let cluster = cluster_of(machine);
@@ -228,12 +222,4 @@ pub fn cluster_of(machine: &TalosMachine) -> &str {
 /// Returns the UID of a machine.
 pub fn uid(machine: &TalosMachine) -> &str {
     machine.metadata.uid.as_deref().unwrap_or_default()
-}
-
-/// Identifies the machine that holds a disruption lock.
-pub fn purpose(machine: &TalosMachine) -> Purpose {
-    Purpose {
-        name: format!("talosmachine/{}", machine.name_any()),
-        uid: uid(machine).to_owned(),
-    }
 }

@@ -1,10 +1,10 @@
 //! Carries out plans: writes statuses, and sends the first configuration or the Bootstrap after its record was stored. What follows from the
 //! answers is decided in core.
 
+use super::apply;
 use super::context::{Context, cluster_of};
 use super::report::{remove_retry, report};
 use super::sources::Sources;
-use super::{apply, reboot};
 use crate::access::{Machine, Maintenance};
 use crate::kit::{Next, spec_changed, status};
 use crate::runtime::clock;
@@ -22,7 +22,7 @@ pub async fn carry_out(
     facts: &mut Facts,
     plan: Plan<Maintenance, Machine>,
 ) -> anyhow::Result<Next> {
-    if matches!(plan, Plan::Apply(_) | Plan::Reboot(_)) && is_outdated(context, facts) {
+    if matches!(plan, Plan::Apply(_)) && is_outdated(context, facts) {
         return Ok(Next::After(context.settings.watch));
     }
     match plan {
@@ -35,8 +35,6 @@ pub async fn carry_out(
         Plan::Bootstrap(plan) => Box::pin(bootstrap(context, facts, *plan)).await,
         Plan::Apply(plan) => Box::pin(apply::apply(context, facts, *plan)).await,
         Plan::Confirm(plan) => Box::pin(apply::confirm(context, facts, *plan)).await,
-        Plan::Reboot(plan) => Box::pin(reboot::advance(context, facts, *plan)).await,
-        Plan::EndReboot(plan) => Box::pin(reboot::end(context, facts, *plan)).await,
     }
 }
 

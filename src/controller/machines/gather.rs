@@ -1,7 +1,7 @@
 //! Reads everything that the decision about a machine needs: related objects, the machine, and before a Bootstrap the other control planes.
 
 use super::compare::add_upkeep;
-use super::context::{Context, uid};
+use super::context::{Context, cluster_of, uid};
 use super::memory::Timer;
 use super::sources::Sources;
 use crate::access::{Factory, Machine, Maintenance, Managed, Probe, ReadError};
@@ -16,6 +16,7 @@ use ichor_core::machines::{
 };
 use ichor_core::node::calls::{Cause, ReadFailure};
 use ichor_core::operations::awaits_endpoint;
+use ichor_core::operations::reboot_policy::{self, RebootProgress};
 use ichor_core::support::text::field;
 use ichor_crds::{MachineRole, NodeAddress, TalosCluster, TalosMachine, node_name};
 use ichor_webhook::{Cache, Selector};
@@ -152,6 +153,7 @@ fn stored(context: &Context, machine: &TalosMachine) -> Facts {
         rivals: keys.iter().flat_map(others).chain(namesakes).collect(),
         rebooted_on: (request.as_ref()).and_then(|it| rebooted_on(machine, it, operations())),
         request,
+        policy_reboot: policy_reboot(context, machine),
         replaces: replaces(machine, operations()),
         restore_awaits_endpoint: operations().any(|it| awaits_endpoint(it) == Some(&name)),
         cluster: Err(ReadFailure::new(
@@ -173,6 +175,17 @@ fn stored(context: &Context, machine: &TalosMachine) -> Facts {
         evidence: None,
         machine: machine.clone(),
     }
+}
+
+fn policy_reboot(context: &Context, machine: &TalosMachine) -> RebootProgress {
+    let name = cluster_of(machine);
+    let Some(cluster) = context.services.clusters.named(name) else {
+        return RebootProgress::None;
+    };
+    let all = context.operations.all();
+    let all = all.iter().map(|it| &***it);
+    let own: Vec<_> = all.filter(|it| it.spec.cluster_ref.name == name).collect();
+    reboot_policy::progress(&cluster, &machine.name_any(), &own)
 }
 
 /// Returns for how long this process has known the Bootstrap that is in progress.

@@ -1,5 +1,5 @@
 //! Reconciles TalosMachines. A machine that a person has approved gets its first configuration, and joins its cluster. Then it is kept at what the
-//! objects say: it gets changed configurations, and reboots for them if that is allowed.
+//! objects say: it gets changed configurations, at once or for its next boot.
 //!
 //! The reconciler is woken by a change of the spec of a TalosMachine, by what discovery has seen, and by changes of other objects that a machine
 //! may wait for. It reads the objects and the machine ([`gather`]), decides once (`ichor_core::machines`), and carries out the plan
@@ -14,7 +14,6 @@ mod gather;
 mod memory;
 mod metrics;
 mod node;
-mod reboot;
 mod report;
 mod sources;
 
@@ -24,12 +23,13 @@ pub use metrics::MachineMetrics as Metrics;
 use crate::controller::services::Services;
 use crate::kit::status::Reported;
 use crate::kit::{Key, Kind, Manager, Next, Reconciler, Store, spec_changed};
-use context::{Context, purpose};
+use context::{Context, uid};
 use ichor_core::Notice;
 use ichor_core::machines::patches::secret_version;
-use ichor_core::machines::{affects_others, decide, is_waiting, notices, reboot_since};
+use ichor_core::machines::{affects_others, decide, is_waiting, notices};
+use ichor_core::operations::reboot_policy::is_policy_reboot;
 use ichor_core::operations::{Holds, Request};
-use ichor_core::operations::{is_over, machines_of};
+use ichor_core::operations::{is_over, machines_of, worked_on};
 use ichor_crds::conditions::READY;
 use ichor_crds::{
     LocalReference, MachineRole, RETRY, TalosCluster, TalosConfigPatch, TalosMachine,
@@ -87,6 +87,15 @@ pub fn add(args: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc
             Holds::Cluster => of_cluster(&all, &operation.spec.cluster_ref),
             Holds::OwnMachines | Holds::RestoredCluster => machines_of(operation),
         }
+    });
+    // The machine that the reboot policy works on repeats its progress.
+    let has_advanced = |before: &TalosOperation, now: &TalosOperation| {
+        is_policy_reboot(now) && before.status != now.status
+    };
+    manager.wake_on::<TalosOperation>(&waker, has_advanced, |operation| {
+        worked_on(operation)
+            .filter(|_| is_policy_reboot(operation))
+            .unwrap_or_default()
     });
     let all = machines.clone();
     manager.wake_on::<TalosConfigPatch>(&waker, patch_changed, move |patch| {
@@ -164,17 +173,10 @@ impl Reconciler for Machines {
     }
 
     async fn deleted(&self, machine: &TalosMachine) {
-        let (context, purpose) = (&self.0, purpose(machine));
-        context.memory.forget(&purpose.uid);
-        context.services.verified.forget(&purpose.uid);
+        let context = &self.0;
+        context.memory.forget(uid(machine));
+        context.services.verified.forget(uid(machine));
         context.rollout(machine, |it| it.forget(&machine.name_any()));
-        let locks = &context.services.locks;
-        if reboot_since(machine).is_some() {
-            // It may still reboot.
-            locks.stop_renewing(&purpose);
-        } else {
-            locks.release(&purpose).await;
-        }
         node::uncordon_deleted(context, machine).await;
     }
 }

@@ -1,8 +1,8 @@
 //! Writes the statuses of a machine and its cluster.
 
-use super::context::{Context, purpose};
+use super::context::Context;
 use crate::kit::{Next, status};
-use ichor_core::machines::{Facts, Report, reboot_since};
+use ichor_core::machines::{Facts, Report};
 use ichor_crds::{RETRY, TalosCluster, TalosMachineStatus};
 use kube::ResourceExt;
 use kube::api::{Patch, PatchParams};
@@ -18,14 +18,7 @@ pub async fn report(context: &Context, facts: &Facts, report: Report) -> anyhow:
         report.next
     };
     let changed = with_trial(context, facts, report.status);
-    let written = status::write(&context.statuses, events, machine, changed, progress);
-    if reboot_since(&written.await?).is_none() {
-        // The lock is only needed for a reboot.
-        context.services.locks.release(&purpose(machine)).await;
-        if reboot_since(machine).is_some() {
-            context.leave(machine);
-        }
-    }
+    status::write(&context.statuses, events, machine, changed, progress).await?;
     let Ok(cluster) = &facts.cluster else {
         return Ok(report.next);
     };

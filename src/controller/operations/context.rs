@@ -27,6 +27,8 @@ pub struct Context {
     pub operations: Api<TalosOperation>,
     /// The operations in the store.
     pub store: Store<TalosOperation>,
+    /// The machines in the store.
+    pub machines: Store<TalosMachine>,
     /// Reads machines from the API server.
     pub machines_live: Api<Parsed<TalosMachine>>,
     /// Measures for how long this process has known the times in a status.
@@ -56,6 +58,7 @@ impl Context {
             live: manager.api(),
             operations: manager.api(),
             store: manager.store(),
+            machines: manager.store(),
             machines_live: manager.api(),
             first_seen: FirstSeen::default(),
             locked: FirstSeen::default(),

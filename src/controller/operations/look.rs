@@ -1,12 +1,12 @@
 //! Reads an operation and its objects.
 
 use super::context::{Context, purpose};
-use crate::kit::live;
+use crate::kit::{Key, live};
 use crate::runtime::clock;
 use futures::future::try_join_all;
 use ichor_core::Parsed;
 use ichor_core::operations::shutdown::is_superseded;
-use ichor_core::operations::{Kind, Request, Snapshot, known_since, needed};
+use ichor_core::operations::{Kind, Request, Snapshot, known_since, needed, replans};
 use ichor_core::overview::LEADER_LEASE;
 use ichor_crds::{FIRST_LED_AT, TalosCluster, TalosMachine, TalosOperation, TalosOperationStatus};
 use jiff::Timestamp;
@@ -44,7 +44,10 @@ async fn first_led_at(
 ) -> Result<Timestamp, kube::Error> {
     let own = context.leads_since;
     let created = operation.metadata.creation_timestamp.as_ref();
-    let is_new = operation.status.clone().unwrap_or_default() == TalosOperationStatus::default();
+    let is_new = operation
+        .status
+        .as_ref()
+        .is_none_or(|it| *it == TalosOperationStatus::default());
     if !is_new || created.is_none_or(|it| it.0 >= own) {
         return Ok(own);
     }
@@ -79,6 +82,14 @@ async fn machines(
     context: &Context,
     operation: &TalosOperation,
 ) -> Result<Vec<TalosMachine>, kube::Error> {
+    // This happens before every machine, whose own steps read it again.
+    if replans(operation) {
+        let all = context
+            .machines
+            .find(&Key::Cluster(operation.spec.cluster_ref.name.clone()));
+        let complete = all.iter().filter(|it| it.is_complete());
+        return Ok(complete.map(|it| TalosMachine::clone(it)).collect());
+    }
     let Some(names) = needed(operation) else {
         let of_cluster = format!("spec.clusterRef.name={}", operation.spec.cluster_ref.name);
         // One that cannot be decoded completely is stopped, too.

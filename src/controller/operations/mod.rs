@@ -24,9 +24,10 @@ use crate::kit::{History, Kind, Manager, Next, Reconciler, spec_changed};
 use context::{Context, purpose};
 use ichor_core::Notice;
 use ichor_core::operations::Request;
-use ichor_core::operations::{self, Entry, Snapshot, entry, has_ended};
+use ichor_core::operations::{self, Entry, Snapshot, entry, has_ended, reboot_policy};
 use ichor_crds::{
-    COPIED, RETRY, TalosCluster, TalosEtcdBackup, TalosOperation, TalosOperationStatus,
+    COPIED, RETRY, TalosCluster, TalosEtcdBackup, TalosMachine, TalosOperation,
+    TalosOperationStatus,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Resource, ResourceExt};
@@ -69,6 +70,16 @@ pub fn add(args: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc
         move |before, now| taken(before) != taken(now) || spec_changed(before, now),
         move |backup| open(&upgrades, &backup.spec.cluster_ref.name),
     );
+    let reboots = all.clone();
+    manager.wake_on::<TalosMachine>(&waker, reboot_policy::affects_operation, move |machine| {
+        let mut own = reboots.all();
+        own.retain(|it| {
+            reboot_policy::is_policy_reboot(it)
+                && !has_ended(it)
+                && machine.spec.cluster_ref.as_ref() == Some(&it.spec.cluster_ref)
+        });
+        own.iter().map(|it| it.name_any()).collect()
+    });
     // The cluster may have been paused.
     manager.wake_on::<TalosCluster>(&waker, spec_changed, move |cluster| {
         open(&all, &cluster.name_any())

@@ -151,6 +151,7 @@ impl Runner<'_> {
         let running = Running {
             node_name: said.node_name.clone(),
             boot_id: said.boot_id.clone(),
+            node_identity: said.node_identity.clone(),
             stage: said.stage.clone(),
             version: said.version.clone(),
             image,

@@ -4,7 +4,7 @@ use super::Runner;
 use crate::access::{self, Managed, ReadError};
 use crate::runtime::fence::Fence;
 use futures::future::join_all;
-use ichor_core::machines::{has_other_parts, is_same, other_addresses};
+use ichor_core::machines::{has_other_parts, is_same, other_addresses, recognise};
 use ichor_core::node::calls::Cause;
 use ichor_core::operations::steps::Presence;
 use ichor_core::support::text::namespace_flag;
@@ -82,11 +82,12 @@ impl Runner<'_> {
     /// one that it had before its first configuration [follow-moved-machines].
     pub async fn moved(&self, machine: &TalosMachine) -> Option<NodeAddress> {
         let machines = &self.services.machines;
-        let looks = other_addresses(machine).into_iter().map(|address| async move {
-        let seen = Box::pin(machines.maintenance(address.ip(), None)).await;
-        let is_there = matches!(seen, access::Presence::Maintenance { identity, .. } if is_same(machine, &identity));
-        is_there.then_some(address)
-    });
+        let recognise = &|seen: &_| recognise(machine, seen);
+        let look = |address: NodeAddress| async move {
+            let seen = Box::pin(machines.maintenance(address.ip(), None, recognise)).await;
+            matches!(seen, Presence::Maintenance { .. }).then_some(address)
+        };
+        let looks = other_addresses(machine).into_iter().map(look);
         join_all(looks).await.into_iter().flatten().next()
     }
 
@@ -99,28 +100,8 @@ impl Runner<'_> {
     ) -> Presence {
         let machines = &self.services.machines;
         let access = machines.minted(cluster, address).ok();
-        let seen = Box::pin(machines.presence(address, access.as_ref())).await;
-        match seen {
-            access::Presence::Configured {
-                identity,
-                boot_id,
-                stage,
-                ..
-            } if is_same(machine, &identity) => Presence::Running { boot_id, stage },
-            access::Presence::Maintenance { identity, boot_id } if is_same(machine, &identity) => {
-                Presence::Maintenance { boot_id }
-            }
-            access::Presence::Configured { identity, .. }
-                if has_other_parts(machine, &identity) =>
-            {
-                Presence::Unclear
-            }
-            access::Presence::Configured { .. }
-            | access::Presence::Maintenance { .. }
-            | access::Presence::OtherCa => Presence::Other,
-            access::Presence::Silence => Presence::Silence,
-            access::Presence::Unclear => Presence::Unclear,
-        }
+        let recognise = |seen: &_| recognise(machine, seen);
+        Box::pin(machines.presence(address, access.as_ref(), &recognise)).await
     }
 
     /// Forgets for how long a machine has not answered.

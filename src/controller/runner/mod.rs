@@ -26,7 +26,7 @@ use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
 use kube::ResourceExt;
 use std::time::Duration;
 
-/// Time for which a failed health check is not repeated. Thousands of machines may wait for it.
+/// Time for which a failed health check is not repeated.
 const CHECKED: Duration = Duration::from_secs(5);
 
 /// Works on the machines of one cluster for one request.
@@ -47,7 +47,7 @@ impl<'a> Runner<'a> {
     }
 
     /// Returns what a rollout waits for before it starts its next machines: a maintenance window, or a health check.
-    pub async fn gate(&self, cluster: Option<&TalosCluster>) -> Option<Wait> {
+    async fn gate(&self, cluster: Option<&TalosCluster>) -> Option<Wait> {
         let (cluster, failed) = (cluster?, &self.services.failed_checks);
         let closed = || window::closed(&cluster.spec.maintenance_windows, clock::now());
         if closed().is_some() || cluster.spec.health_checks.is_empty() {
@@ -71,7 +71,7 @@ impl<'a> Runner<'a> {
         Some(wait)
     }
 
-    /// Returns what an operation waits for before it starts these jobs: the [`Self::gate`], or an API server [ask-the-api-server].
+    /// Returns what an operation waits for before it starts these jobs: a window, a health check, or an API server [ask-the-api-server].
     pub async fn gate_for(&self, cluster: Option<&TalosCluster>, jobs: &[Job]) -> Option<Wait> {
         if let Some(wait) = self.gate(cluster).await {
             return Some(wait);
@@ -125,11 +125,7 @@ impl<'a> Runner<'a> {
     }
 
     /// Reads what the current step needs, and decides about it. The caller acquires the `lock` if the visit needs it.
-    pub async fn decide(
-        &self,
-        job: &mut Job,
-        lock: Option<&Fence>,
-    ) -> anyhow::Result<Action<Fresh>> {
+    async fn decide(&self, job: &mut Job, lock: Option<&Fence>) -> anyhow::Result<Action<Fresh>> {
         let reading = Box::pin(self.reading(job, lock)).await?;
         job.now = clock::now();
         let action = decide(job, reading);

@@ -1,14 +1,13 @@
-//! Tests the steps of a reboot, and what prevents them.
+//! Tests when a machine is due for the reboot policy, and what it reports about its reboot.
 
-use super::upkeep::{ENV, joined, member, outcome, spec, update, upkeep};
+use super::upkeep::{ENV, SYSCTL, is_due, joined, member, outcome, spec, update, upkeep};
 use super::*;
 use crate::cluster::disruption::Transition;
 use crate::cluster::etcd;
-use crate::node::calls::{Order, Power};
-use ichor_crds::conditions::reclaim;
-use ichor_crds::{EtcdMemberView, RebootPolicy, RebootRecord};
+use crate::node::halt::Wait;
+use ichor_crds::{EtcdMemberView, MachineOperationStatus, RebootPolicy, RebootRecord};
 
-/// Returns a worker whose reboot was requested on this boot.
+/// Returns a worker whose reboot an earlier release has requested on this boot.
 fn rebooting(runs: &str, wanted: &str, boot: &str) -> Facts {
     let mut facts = member(joined("worker"), runs, wanted);
     let status = facts.machine.status.get_or_insert_default();
@@ -23,53 +22,169 @@ fn rebooting(runs: &str, wanted: &str, boot: &str) -> Facts {
     facts
 }
 
-/// [at-most-once]
-#[test]
-fn a_reboot_is_requested_once_for_each_boot() {
+/// Returns a worker that has staged its configuration on `boot-2`, and is due.
+fn staged() -> Facts {
     let mut facts = member(joined("worker"), "", ENV);
     spec(&mut facts).reboot_policy = Some(RebootPolicy::Rolling);
-    let rendered = || update(&joined("worker"), "", ENV).rendered;
-    let decided = |facts: &Facts| match plan(facts) {
-        Plan::Reboot(plan) => *plan,
-        other => panic!("{other:?}"),
+    let Plan::Apply(plan) = plan(&facts) else {
+        panic!("nothing is sent");
     };
-    let order = || {
-        Order::Power(
-            (),
-            Power::Reboot {
-                cycle: false,
-                forfeits: false,
+    let announced = plan.announced.and_then(|it| it.reboot).expect("a record");
+    assert_eq!(announced.automatic, None, "it has not accepted it yet");
+    assert!(plan.staged && is_due(&plan.report));
+    facts.machine.status = Some(plan.report.status);
+    facts
+}
+
+/// Lets the operation of the policy work on the machine.
+fn begin(facts: &mut Facts, entry: MachineOperationStatus, wait: Option<Wait>) {
+    facts.request = Some("talosoperation/policy".to_owned());
+    facts.policy_reboot = RebootProgress::Current {
+        operation: "policy".to_owned(),
+        entry: Box::new(entry),
+        wait,
+    };
+}
+
+fn drain(facts: &mut Facts) {
+    begin(facts, MachineOperationStatus::default(), None);
+}
+
+#[test]
+fn a_staged_machine_is_due_while_nothing_speaks_against_its_reboot() {
+    let rows: [(&str, Change, bool, &str); 11] = [
+        (
+            "no operation yet",
+            |_| (),
+            true,
+            reason::CLUSTER_TRANSITIONING,
+        ),
+        ("its drain", drain, true, reason::DRAINING),
+        (
+            "a blocked drain",
+            |it| {
+                begin(
+                    it,
+                    MachineOperationStatus::default(),
+                    Some(Wait::new(reason::DRAIN_BLOCKED, "a pod")),
+                )
             },
-        )
-    };
-    let begins = decided(&facts).begin(&facts, &SETTINGS).expect("a drain");
-    assert_eq!(ready(&begins.status).1, reason::DRAINING);
-    facts.machine.status = Some(begins.status);
-    assert_eq!(facts.machine.cluster(), None, "it still runs");
-    assert!(decided(&facts).begin(&facts, &SETTINGS).is_none());
+            true,
+            reason::DRAIN_BLOCKED,
+        ),
+        (
+            "a closed window",
+            |it| {
+                it.policy_reboot =
+                    RebootProgress::Queued(Wait::new(reason::OUTSIDE_WINDOW, "closed"))
+            },
+            true,
+            reason::OUTSIDE_WINDOW,
+        ),
+        (
+            "its operation was deleted",
+            |it| it.policy_reboot = RebootProgress::Deleted(vec!["objects".to_owned()]),
+            true,
+            reason::REBOOT_REQUIRED,
+        ),
+        (
+            "the manual policy",
+            |it| spec(it).reboot_policy = None,
+            false,
+            reason::REBOOT_REQUIRED,
+        ),
+        (
+            "a pause",
+            |it| it.machine.spec.paused = Some(true),
+            false,
+            reason::PAUSED,
+        ),
+        (
+            "another operation",
+            |it| it.request = Some("talosoperation/upgrade".to_owned()),
+            false,
+            reason::OPERATION_IN_PROGRESS,
+        ),
+        (
+            "it does not answer",
+            |it| it.reading = Reading::Failed(failure(Cause::Unreachable)),
+            false,
+            reason::CURRENT_CONFIG_UNAVAILABLE,
+        ),
+        (
+            "a revert during its drain",
+            |it| {
+                drain(it);
+                upkeep(it).comparison = Comparison::Update(Box::new(update(&it.machine, "", "")));
+            },
+            false,
+            reason::CONVERGED,
+        ),
+        (
+            "another change during its drain",
+            |it| {
+                drain(it);
+                upkeep(it).comparison =
+                    Comparison::Update(Box::new(update(&it.machine, "", SYSCTL)));
+            },
+            false,
+            reason::OPERATION_IN_PROGRESS,
+        ),
+    ];
+    for (what, change, want, why) in rows {
+        let mut facts = staged();
+        change(&mut facts);
+        let report = reported(&facts);
+        assert_eq!(
+            (is_due(&report), ready(&report.status).1),
+            (want, why),
+            "{what}"
+        );
+        let record = report.status.reboot.expect("a record");
+        assert!(record.config_hash.is_some(), "{what}: it is still staged");
+    }
+}
 
-    let mut recorded = facts.machine.clone();
-    recorded.status = decided(&facts).status(&recorded, &rendered());
-    let recorded = read_again(&recorded);
-    assert!(decided(&facts).recorded(&facts.machine, order()).is_none());
-    assert!(decided(&facts).recorded(&recorded, order()).is_some());
-    assert_eq!(recorded.cluster().as_deref(), Some("prod"));
-    let again = decided(&facts).status(&recorded, &rendered());
-    assert_eq!(again, None, "another process has recorded it");
-
-    // The machine keeps running.
-    facts.machine = recorded;
-    assert_eq!(outcome(&facts), ("report", reason::REBOOTING.to_owned()));
-    facts.reboot_for = SETTINGS.observe;
-    let ended = match plan(&facts) {
-        Plan::EndReboot(plan) => *plan,
-        other => panic!("{other:?}"),
+/// [at-most-once]
+#[test]
+fn the_record_repeats_the_operation_and_allows_one_request_for_each_boot() {
+    let mut facts = staged();
+    let entry = MachineOperationStatus {
+        boot_id: Some("boot-2".to_owned()),
+        recorded_at: ago(Duration::from_secs(2)),
+        accepted_at: ago(Duration::from_secs(1)),
+        cordoned: Some(true),
+        ..MachineOperationStatus::default()
     };
-    assert!(ended.uncordon);
-    facts.machine.status = Some(ended.report.status);
-    upkeep(&mut facts).staged = Some(rendered().hash().to_owned());
-    let required = reason::REBOOT_REQUIRED.to_owned();
-    assert_eq!(outcome(&facts), ("report", required));
+    facts.rebooted_on.clone_from(&entry.boot_id);
+    begin(&mut facts, entry.clone(), None);
+    let report = reported(&facts);
+    assert_eq!(ready(&report.status).1, reason::REBOOTING);
+    let record = report.status.reboot.clone().expect("a record");
+    assert_eq!(
+        (record.recorded_at, record.accepted_at, record.cordoned),
+        (entry.recorded_at, entry.accepted_at, entry.cordoned)
+    );
+    assert!(record.drain_started_at.is_some());
+    facts.machine.status = Some(report.status);
+    assert_eq!(
+        facts.machine.cluster(),
+        None,
+        "its own operation must get the lock"
+    );
+
+    // The machine keeps running, and the operation goes on without it.
+    (facts.request, facts.rebooted_on) = (None, None);
+    facts.policy_reboot = RebootProgress::None;
+    let report = reported(&facts);
+    assert_eq!(
+        (is_due(&report), ready(&report.status).1),
+        (false, reason::REBOOT_REQUIRED)
+    );
+
+    facts.machine.status = Some(report.status);
+    running(&mut facts).boot_id = Some("boot-3".to_owned());
+    assert_eq!(outcome(&facts).0, "reboot", "another boot");
 }
 
 /// Otherwise, the machine would still have its old configuration after the reboot. Talos 1.9 does not return the configuration for the next boot.
@@ -108,59 +223,26 @@ fn a_person_must_reboot_a_machine_only_after_it_has_accepted_its_configuration()
 }
 
 #[test]
-fn the_configuration_is_sent_if_the_policy_changes_to_manual_during_a_drain() {
-    let mut facts = member(joined("worker"), "", ENV);
-    for (policy, want) in [
-        (RebootPolicy::Rolling, "reboot"),
-        (RebootPolicy::Manual, "end"),
-        (RebootPolicy::Manual, "stage"),
-        (RebootPolicy::Manual, "report"),
-    ] {
-        spec(&mut facts).reboot_policy = Some(policy);
-        assert_eq!(outcome(&facts).0, want);
-        let report = match plan(&facts) {
-            Plan::Reboot(plan) => plan.begin(&facts, &SETTINGS).expect("a drain"),
-            Plan::EndReboot(plan) => plan.report,
-            Plan::Apply(plan) => plan.report,
-            Plan::Report(report) => *report,
-            other => panic!("{other:?}"),
-        };
-        facts.machine.status = Some(report.status);
-    }
-}
-
-#[test]
-fn a_reboot_ends_when_the_machine_runs_again() {
-    let rows: [(&str, &str, Change, &str); 10] = [
-        ("it runs", "boot-1", |_| (), "end"),
+fn an_inherited_reboot_keeps_others_waiting_until_the_machine_runs_again() {
+    let rows: [(&str, &str, Change, bool); 8] = [
+        ("it runs", "boot-1", |_| (), false),
         (
             "a pause",
             "boot-1",
             |it| spec(it).paused = Some(true),
-            "end",
-        ),
-        (
-            "a pause and another change while it was down",
-            "boot-1",
-            |it| {
-                let update = update(&it.machine, ENV, "");
-                upkeep(it).comparison = Comparison::Update(Box::new(update));
-                it.trial = Trial::Watched(SETTINGS.watch);
-                it.machine.spec.paused = Some(true);
-            },
-            "report",
+            false,
         ),
         (
             "it must remain ready",
             "boot-1",
             |it| it.trial = Trial::Watched(SETTINGS.watch),
-            "report",
+            true,
         ),
         (
             "it is not ready",
             "boot-1",
             |it| it.trial = Trial::Failed,
-            "report",
+            true,
         ),
         (
             "it is not ready in time",
@@ -169,46 +251,29 @@ fn a_reboot_ends_when_the_machine_runs_again() {
                 it.trial = Trial::Failed;
                 it.reboot_for = SETTINGS.overdue;
             },
-            "end",
+            false,
         ),
+        ("it has yet to stop", "boot-2", |_| (), true),
         (
-            "it boots",
-            "boot-1",
-            |it| running(it).stage = Some("booting".to_owned()),
-            "report",
-        ),
-        (
-            "the change was taken back while it was down",
-            "boot-1",
-            |it| {
-                let update = update(&it.machine, ENV, "");
-                upkeep(it).comparison = Comparison::Update(Box::new(update));
-                running(it).stage = Some("booting".to_owned());
-            },
-            "reboot",
-        ),
-        (
-            "the change was taken back during the drain",
+            "it keeps running",
             "boot-2",
-            not_requested,
-            "end",
+            |it| it.reboot_for = SETTINGS.observe,
+            false,
         ),
-        (
-            "a pause during the drain",
-            "boot-2",
-            |it| {
-                not_requested(it);
-                let update = update(&it.machine, "", ENV);
-                upkeep(it).comparison = Comparison::Update(Box::new(update));
-                spec(it).paused = Some(true);
-            },
-            "reboot",
-        ),
+        ("it was only drained", "boot-2", not_requested, false),
     ];
-    for (what, boot, change, want) in rows {
+    for (what, boot, change, is_away) in rows {
         let mut facts = rebooting(ENV, ENV, boot);
         change(&mut facts);
-        assert_eq!(outcome(&facts).0, want, "{what}");
+        let report = reported(&facts);
+        assert_eq!(
+            report.is_settled,
+            !is_away && facts.trial != Trial::Failed,
+            "{what}: only then it is uncordoned"
+        );
+        facts.machine.status = Some(report.status);
+        assert_eq!(facts.machine.cluster().is_some(), is_away, "{what}");
+        assert_eq!(reboot_since(&facts.machine).is_some(), is_away, "{what}");
     }
 }
 
@@ -291,16 +356,11 @@ fn a_control_plane_reboots_only_if_etcd_keeps_its_quorum() {
 /// The record of a reboot may have been lost, or an operation deleted.
 #[test]
 fn a_cordon_of_ichor_is_removed_if_nothing_explains_it() {
-    let rows: [(&str, Change, bool); 5] = [
+    let rows: [(&str, Change, bool); 4] = [
         ("nothing", |_| (), true),
         (
             "an operation",
             |it| it.request = Some("talosoperation/reboot".to_owned()),
-            false,
-        ),
-        (
-            "a reboot",
-            |it| it.machine.status = rebooting("", "", "boot-2").machine.status,
             false,
         ),
         ("a pause", |it| spec(it).paused = Some(true), false),
@@ -338,62 +398,18 @@ fn a_person_must_reboot_one_of_two_control_planes() {
 #[test]
 fn what_prevents_a_change_at_the_last_moment_is_reported() {
     let facts = member(joined("controlplane"), "", ENV);
-    let lock = |cause| Obstacle::Lock(ReadFailure::new(cause, "it is held"));
-    let text = || "pod default/web".to_owned();
-    for (obstacle, want, needs_person, next) in [
+    for (report, want) in [
         (
-            Obstacle::Turn(Duration::ZERO),
+            report_turn(&facts, Duration::ZERO, &SETTINGS),
             reason::CLUSTER_TRANSITIONING,
-            false,
-            RECHECK,
         ),
         (
-            lock(Cause::ClusterShuttingDown),
-            reason::CLUSTER_SHUTTING_DOWN,
-            false,
-            RECHECK,
-        ),
-        (
-            lock(Cause::ClusterTransitioning),
-            reason::CLUSTER_TRANSITIONING,
-            false,
-            RECHECK,
-        ),
-        (
-            lock(Cause::ClusterLocked),
-            reason::CLUSTER_LOCK_HELD,
-            false,
-            RECHECK,
-        ),
-        (Obstacle::Draining(text()), reason::DRAINING, false, WATCH),
-        (
-            Obstacle::DrainBlocked(text()),
-            reason::DRAIN_BLOCKED,
-            true,
-            RECHECK,
-        ),
-        (
-            Obstacle::Kubernetes(text()),
-            reclaim::KUBERNETES_UNAVAILABLE,
-            false,
-            RECHECK,
-        ),
-        (
-            Obstacle::Etcd(text()),
-            reason::CLUSTER_TRANSITIONING,
-            false,
-            RECHECK,
-        ),
-        (
-            Obstacle::Refused(text()),
+            report_refusal(&facts, "it is busy", &SETTINGS),
             reason::APPLY_FAILED,
-            false,
-            RECHECK,
         ),
     ] {
-        let report = report_obstacle(&facts, obstacle, &SETTINGS);
         assert_eq!(ready(&report.status).1, want);
-        assert_eq!((report.needs_person, report.next), (needs_person, next));
+        assert_eq!((report.needs_person, report.next), (false, RECHECK));
         // Others may rely on the machine.
         let mut seen = facts.machine.clone();
         seen.status = Some(report.status);

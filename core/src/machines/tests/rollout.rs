@@ -164,7 +164,6 @@ fn a_change_after_which_a_machine_is_not_ready_is_not_made_on_others() {
     assert!(all.begin(correction, overdue));
     assert_eq!(all.outcome("a", overdue), None);
     assert_eq!(all.read(&failed, overdue + 60), Trial::Failed);
-    all.0.leave(&uuid(1));
     assert!(!all.begin(turn(2, "c"), overdue + 60), "it was seen");
     all.0.forget(&uuid(1));
     assert!(all.begin(turn(2, "c"), overdue + 60));

@@ -55,6 +55,7 @@ pub(super) fn member(machine: TalosMachine, runs: &str, wanted: &str) -> Facts {
     facts.upkeep = Some(Upkeep {
         comparison: Comparison::Update(Box::new(update)),
         state: "state".to_owned(),
+        objects: "objects".to_owned(),
         change: "change".to_owned(),
         outcome: None,
         staged: None,
@@ -76,12 +77,20 @@ pub(super) fn outcome(facts: &Facts) -> (&'static str, String) {
     let reason = |report: &Report| ready(&report.status).1.to_owned();
     match plan(facts) {
         Plan::Report(report) => ("report", reason(&report)),
+        Plan::Apply(plan) if is_due(&plan.report) => ("reboot", reason(&plan.report)),
         Plan::Apply(plan) if plan.staged => ("stage", reason(&plan.report)),
         Plan::Apply(plan) => ("apply", reason(&plan.report)),
-        Plan::Reboot(_) => ("reboot", String::new()),
-        Plan::EndReboot(_) => ("end", String::new()),
         other => panic!("{other:?}"),
     }
+}
+
+/// Whether a report lets the reboot policy reboot the machine.
+pub(super) fn is_due(report: &Report) -> bool {
+    report
+        .status
+        .reboot
+        .as_ref()
+        .is_some_and(|it| it.automatic == Some(true))
 }
 
 /// Another control plane, which does not run.
@@ -282,8 +291,8 @@ fn the_configuration_of_a_converged_machine_is_recorded_whatever_it_waits_for() 
         let mut facts = member(joined("worker"), SYSCTL, SYSCTL);
         change(&mut facts);
         let rendered = update(&facts.machine, SYSCTL, SYSCTL).rendered;
-        let kubernetes = Obstacle::Kubernetes("it does not answer".to_owned());
-        let obstacle = report_obstacle(&facts, kubernetes, &SETTINGS);
+        let kubernetes = crate::node::halt::Wait::new(reason::APPLY_FAILED, "it does not answer");
+        let obstacle = report_wait(&facts, kubernetes, &SETTINGS);
         let report = reported(&facts);
         assert_eq!(ready(&report.status).1, reason, "{what}");
         for status in [report.status, obstacle.status] {

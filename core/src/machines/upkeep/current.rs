@@ -1,7 +1,7 @@
 //! Tracks a changed machine until it has stayed ready for the settle time. Another process can resume from `status.trial`.
 
 use super::turn::Turn;
-use crate::machines::reboot::{Phase, is_active, record};
+use crate::machines::reboot::{has_inherited, is_active, record, was_requested};
 use crate::machines::record::as_stored;
 use crate::machines::tries::{has_failed_try, is_trying, try_record};
 use crate::machines::{Facts, Settings, Trial, is_same, rules};
@@ -130,13 +130,13 @@ impl Current {
             return Trial::Watched(settings.watch);
         }
         self.may_be_unsent |= has_failed_try(&facts.machine);
-        let phase = Phase::of(facts);
-        let runs = phase != Phase::Requested && rules::health(facts, settings).is_none();
+        let is_stopping = has_inherited(facts) && was_requested(facts);
+        let runs = !is_stopping && rules::health(facts, settings).is_none();
         // Another machine may have taken over the address [match-whole-identity].
         let seen = facts.running();
         let seen = seen.filter(|seen| is_same(&facts.machine, &seen.identity));
         let boot = seen.and_then(|seen| seen.boot_id.as_ref());
-        self.is_rebooted |= facts.request.is_some() || !phase.is_idle();
+        self.is_rebooted |= facts.request.is_some() || has_inherited(facts);
         if seen.is_some() && runs && boot == self.turn.boot.as_ref() {
             self.ran_until = now;
         }

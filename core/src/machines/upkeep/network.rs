@@ -7,7 +7,7 @@
 use super::rules::changes;
 use crate::Next;
 use crate::config::configuration::Update;
-use crate::machines::reboot::unstage;
+use crate::machines::reboot::{postpone, unstage};
 use crate::machines::record::as_stored;
 use crate::machines::status::set_ready;
 use crate::machines::tries::{running_hash, runs_tried};
@@ -48,6 +48,7 @@ pub(super) fn begin(
     });
     let mut announced = facts.machine.status.clone().unwrap_or_default();
     announced.network_try = Some(record.clone());
+    postpone(&mut announced);
     report.status.network_try = Some(record);
     let text = format!(
         "the machine is trying these settings, and Talos reverts them unless Ichor can still connect: {}",
@@ -78,7 +79,7 @@ pub(in crate::machines) fn confirm<C>(
     status.network_try = None;
     status.applied_hash = Some(hash.clone());
     status.applied_at = Some(Time(as_stored(now)));
-    unstage(&mut status, facts);
+    unstage(&mut status);
     if let Some(address) = facts.moved_to {
         record_address(&mut status, machine, address);
     }

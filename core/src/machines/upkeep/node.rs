@@ -1,7 +1,6 @@
 //! Decides how to update a running machine's Kubernetes Node. Ichor sets the labels and taints that a worker's kubelet is not allowed to set, and
 //! removes its own stale cordons.
 
-use crate::machines::reboot::has_begun;
 use crate::machines::{Facts, configures_machines};
 use crate::node::settings::NodeSettings;
 
@@ -19,10 +18,10 @@ pub fn node_settings(facts: &Facts) -> Option<NodeSettings> {
     (may_change && !is_done).then_some(settings)
 }
 
-/// Whether Ichor may remove its cordon from the Node of a machine that is running and not rebooting. A cordon is left behind if its record is lost or
-/// its operation is deleted.
+/// Whether Ichor may remove its cordon from the Node of a machine that is running and not rebooting. A cordon is left behind if its operation has failed
+/// or is deleted.
 pub fn may_uncordon(facts: &Facts) -> bool {
     let cluster = facts.cluster.as_ref();
     let is_kept = cluster.is_ok_and(configures_machines) && facts.paused().is_none();
-    is_kept && facts.request.is_none() && !has_begun(facts)
+    is_kept && facts.request.is_none()
 }

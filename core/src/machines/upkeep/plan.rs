@@ -1,15 +1,15 @@
 //! Turns the next step for a running machine into a plan.
 
+use super::delay::{report_turn, with_health};
 use super::network;
-use super::obstacle::{Obstacle, report_obstacle, with_health};
-use super::record::RebootPlan;
-use super::rules::{Step, changes, converged, needs_repair, reboot_required, step};
+use super::reboot::{awaited, is_automatic};
+use super::rules::{Step, changes, converged, needs_repair, step};
 use super::turn::Turn;
 use crate::Next;
 use crate::config::configuration::{Rendered, Update};
 use crate::machines::hold::Hold;
 use crate::machines::readiness::unhealthy;
-use crate::machines::reboot::{ended, record, recorded, suspend, unstage};
+use crate::machines::reboot::{note_staged, recorded, unstage};
 use crate::machines::record::as_stored;
 use crate::machines::report::{Report, report};
 use crate::machines::status::set_ready;
@@ -30,10 +30,6 @@ pub enum Change<C> {
     None(Box<Report>),
     /// Send a changed configuration.
     Apply(Box<ApplyPlan<C>>),
-    /// Take the next step of a reboot.
-    Reboot(Box<RebootPlan<C>>),
-    /// End a reboot.
-    EndReboot(Box<EndPlan>),
 }
 
 /// A changed configuration for a machine, with `C` as the connection on which the machine was just read [same-connection].
@@ -56,15 +52,6 @@ pub struct ApplyPlan<C> {
     pub report: Report,
 }
 
-/// The end of a reboot.
-#[derive(Debug)]
-pub struct EndPlan {
-    /// Whether the Node of the machine may have Ichor's cordon.
-    pub uncordon: bool,
-    /// The report to write afterwards.
-    pub report: Report,
-}
-
 /// Decides the next action for a configured machine. `health` is the reason why it is not running as part of its cluster, if any.
 pub(in crate::machines) fn decide<C>(
     facts: &Facts,
@@ -84,23 +71,14 @@ pub(in crate::machines) fn decide<C>(
         }
         Step::Apply(update) => apply(facts, to, update, health, settings),
         Step::Stage(update) => stage(facts, to, update, health, settings),
-        Step::Reboot(update) => Change::Reboot(Box::new(RebootPlan::new(
-            to,
-            update.rendered.clone(),
-            facts,
-            turn(facts, true, settings),
-        ))),
-        Step::EndReboot => Change::EndReboot(Box::new(end_reboot(facts, settings))),
-        Step::Turn(waited) => {
-            let waits = report_obstacle(facts, Obstacle::Turn(waited), settings);
-            Change::None(Box::new(waits))
-        }
+        Step::Staged(update) => Change::None(Box::new(staged(facts, update, health, settings))),
+        Step::Turn(waited) => Change::None(Box::new(report_turn(facts, waited, settings))),
         Step::Wait(hold) => {
             let hold = with_health(health, hold);
-            Change::None(Box::new(draft(facts, Some(&hold), runs, settings)))
+            Change::None(Box::new(report(facts, Some(&hold), runs, settings)))
         }
         Step::Nothing => {
-            let mut report = draft(facts, health, runs, settings);
+            let mut report = report(facts, health, runs, settings);
             // From now on, a difference is a change, and not a patch that a restore has yet to bring [accept-risky-changes] [corrections-wait].
             if converged(facts).is_some() {
                 let now = Time(as_stored(facts.now));
@@ -114,13 +92,6 @@ pub(in crate::machines) fn decide<C>(
     }
 }
 
-/// Builds the report for a machine that will not reboot now.
-fn draft(facts: &Facts, hold: Option<&Hold>, runs: bool, settings: &Settings) -> Report {
-    let mut report = report(facts, hold, runs, settings);
-    suspend(&mut report.status, facts);
-    report
-}
-
 /// Whether a new configuration might repair an unhealthy machine. In its first boot, a machine is left alone until it is stuck.
 fn may_be_repaired(facts: &Facts, settings: &Settings) -> bool {
     let stage = facts.running().and_then(|seen| seen.stage.as_deref());
@@ -128,7 +99,7 @@ fn may_be_repaired(facts: &Facts, settings: &Settings) -> bool {
     !is_joining && matches!(stage, Some("running" | "booting"))
 }
 
-fn turn(facts: &Facts, reboots: bool, settings: &Settings) -> Turn {
+fn turn(facts: &Facts, settings: &Settings) -> Turn {
     let change = facts.upkeep.as_ref().map(|upkeep| upkeep.change.clone());
     let seen = facts.running();
     let endpoint = seen.and_then(|seen| seen.health.endpoint.as_ref());
@@ -139,11 +110,9 @@ fn turn(facts: &Facts, reboots: bool, settings: &Settings) -> Turn {
         was_ready: seen.is_some_and(|seen| seen.health.is_good()),
         endpoint_worked: endpoint.is_some_and(|it| it.answer == Answer::Ready),
         change: change.unwrap_or_default(),
-        alone: reboots || facts.is_control_plane(),
+        alone: facts.is_control_plane(),
         // Members of etcd change one at a time, even if only their API servers are down. A restored etcd has only one.
-        repairs: !reboots
-            && (!votes || facts.restore_awaits_endpoint)
-            && needs_repair(facts, settings),
+        repairs: (!votes || facts.restore_awaits_endpoint) && needs_repair(facts, settings),
     }
 }
 
@@ -155,13 +124,13 @@ fn apply<C>(
     health: Option<&Hold>,
     settings: &Settings,
 ) -> Change<C> {
-    let mut report = draft(facts, health, health.is_none(), settings);
+    let mut report = report(facts, health, health.is_none(), settings);
     let status = &mut report.status;
     let hash = update.rendered.hash();
     let has_drifted = status.applied_hash.as_deref() == Some(hash);
     status.applied_hash = Some(hash.to_owned());
     status.applied_at = Some(Time(as_stored(facts.now)));
-    unstage(status, facts);
+    unstage(status);
     let (machine, now) = (&facts.machine, facts.now);
     if health.is_none() && unhealthy(facts, settings).is_none() && !update.differences.is_empty() {
         let (reason, what) = if has_drifted {
@@ -180,7 +149,7 @@ fn apply<C>(
         staged: false,
         timeout: None,
         announced: None,
-        turn: Some(turn(facts, false, settings)),
+        turn: Some(turn(facts, settings)),
         report,
     }))
 }
@@ -193,7 +162,7 @@ fn try_out<C>(
     health: Option<&Hold>,
     settings: &Settings,
 ) -> Change<C> {
-    let report = draft(facts, health, health.is_none(), settings);
+    let report = report(facts, health, health.is_none(), settings);
     let (announced, report) = network::begin(facts, update, report, settings);
     Change::Apply(Box::new(ApplyPlan {
         connection: to,
@@ -201,7 +170,7 @@ fn try_out<C>(
         staged: false,
         timeout: Some(settings.try_timeout),
         announced: Some(announced),
-        turn: Some(turn(facts, false, settings)),
+        turn: Some(turn(facts, settings)),
         report,
     }))
 }
@@ -213,15 +182,12 @@ fn stage<C>(
     health: Option<&Hold>,
     settings: &Settings,
 ) -> Change<C> {
-    let hold = with_health(health, reboot_required(facts, update, settings));
-    let mut report = draft(facts, Some(&hold), health.is_none(), settings);
-    let boot = facts.running().and_then(|seen| seen.boot_id.clone());
+    let report = staged(facts, update, health, settings);
     let hash = update.rendered.hash();
-    note_staged(&mut report.status, hash, boot);
     let announced = (recorded(facts) != Some(hash)).then(|| {
         let mut status = facts.machine.status.clone().unwrap_or_default();
         // Without a boot ID, the record does not mark the configuration as accepted.
-        note_staged(&mut status, hash, None);
+        note_staged(&mut status, facts, hash, None);
         status
     });
     Change::Apply(Box::new(ApplyPlan {
@@ -235,30 +201,22 @@ fn stage<C>(
     }))
 }
 
-/// Records the configuration for the next boot, and the boot on which it was accepted.
-fn note_staged(status: &mut TalosMachineStatus, hash: &str, boot: Option<String>) {
-    let record = status.reboot.get_or_insert_default();
-    record.config_hash = Some(hash.to_owned());
-    if record.recorded_at.is_none() {
-        record.boot_id = boot;
-    }
-}
-
-/// Ends a reboot, whether it took place or not.
-pub fn end_reboot(facts: &Facts, settings: &Settings) -> EndPlan {
-    let record = record(&facts.machine);
-    let mut status = facts.machine.status.clone().unwrap_or_default();
-    status.reboot = ended(facts).map(Box::new);
-    EndPlan {
-        uncordon: record.is_some_and(|record| record.cordoned == Some(true)),
-        report: Report::unread(status, settings.watch),
-    }
+/// Builds the report for a machine that has accepted a configuration for its next boot.
+fn staged(facts: &Facts, update: &Update, health: Option<&Hold>, settings: &Settings) -> Report {
+    let hold = with_health(health, awaited(facts, update, settings));
+    let mut report = report(facts, Some(&hold), health.is_none(), settings);
+    let boot = facts.running().and_then(|seen| seen.boot_id.clone());
+    note_staged(&mut report.status, facts, update.rendered.hash(), boot);
+    let record = report.status.reboot.get_or_insert_default();
+    record.automatic = is_automatic(facts).then_some(true);
+    report
 }
 
 /// A machine that runs the desired configuration needs no reboot.
 fn settle(status: &mut TalosMachineStatus, facts: &Facts) {
     let converged = facts.upkeep.as_ref().and_then(Upkeep::converged);
-    if converged.is_some() {
-        unstage(status, facts);
+    // After a revert, the staged configuration is replaced when the operation has let go of the machine.
+    if converged.is_some() && !facts.is_with_reboot_policy() {
+        unstage(status);
     }
 }

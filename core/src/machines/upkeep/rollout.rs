@@ -8,7 +8,6 @@
 use super::current::Current;
 use super::turn::Turn;
 use super::waiting::Waiting;
-use crate::machines::reboot::Phase;
 use crate::machines::tries::try_record;
 use crate::machines::{Facts, Outcome, Settings, Trial};
 use ichor_crds::{TalosMachine, TalosMachineStatus};
@@ -153,20 +152,16 @@ impl Rollout {
 
     /// Updates the rollout with a machine's latest reading. Returns the result of its last change.
     pub fn observe(&mut self, facts: &Facts, now: Instant, settings: &Settings) -> Trial {
-        let (name, phase) = (facts.machine.name_any(), Phase::of(facts));
+        let name = facts.machine.name_any();
         self.waiting.dequeue(&name);
         if let Some(follower) = self.followers.remove(&name) {
             self.current.insert(name.clone(), follower);
         }
-        let current = self.current.get_mut(&name);
-        // A drain changes nothing yet.
-        let Some(current) = current.filter(|_| phase != Phase::Draining) else {
+        let Some(current) = self.current.get_mut(&name) else {
             return Trial::Passed;
         };
         let trial = current.observe(facts, now, settings);
-        // A reboot ends with `finish`.
         if trial == Trial::Passed
-            && phase.is_idle()
             && let Some(current) = self.current.remove(&name)
         {
             self.learn(current);
@@ -202,15 +197,6 @@ impl Rollout {
         }
     }
 
-    /// Notes that a machine will not change now. One that is not ready after an earlier change still delays others.
-    pub fn leave(&mut self, machine: &str) {
-        self.followers.remove(machine);
-        let current = self.current.get(machine);
-        if current.is_some_and(|current| current.ready_since.is_some()) {
-            self.current.remove(machine);
-        }
-    }
-
     /// Notes that the machine's latest change was sent. Its settle time starts now.
     pub fn mark_sent(&mut self, machine: &str, now: Instant) {
         let current = self.current.get_mut(machine);
@@ -237,12 +223,6 @@ impl Rollout {
             earlier.may_be_unsent = true;
             self.current.insert(machine.to_owned(), *earlier);
         }
-    }
-
-    /// Notes that the reboot of a machine has ended.
-    pub fn finish(&mut self, machine: &str) {
-        self.leave(machine);
-        self.waiting.wake(1);
     }
 
     /// Forgets a machine that was deleted.

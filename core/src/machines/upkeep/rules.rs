@@ -2,17 +2,17 @@
 
 use crate::config::configuration::{Rendered, Update};
 use crate::machines::hold::Hold;
-use crate::machines::reboot::{Phase, is_rebooting, record, recorded};
+use crate::machines::reboot::{is_rebooting, record, recorded, was_requested};
 use crate::machines::{
-    Comparison, Facts, Outcome, Settings, Stored, Trial, Upkeep, configures_machines, rules,
+    Comparison, Facts, Outcome, Settings, Stored, Upkeep, configures_machines, rules,
 };
 use crate::machines::{acceptance, tries};
 use crate::node::health::Etcd;
-use crate::node::membership::{has_joined, is_configured, is_running, is_silent, ready};
+use crate::node::membership::{is_configured, is_running, is_silent, ready};
 use crate::support::text::{LINE_MAX, listed, shorten};
 use crate::support::version::{Minor, too_old};
 use ichor_crds::conditions::machine as reason;
-use ichor_crds::{DriftPolicy, RebootPolicy, TalosMachine};
+use ichor_crds::{DriftPolicy, TalosMachine};
 use ichor_machineconfig::Effect;
 use kube::ResourceExt;
 use std::time::Duration;
@@ -28,54 +28,38 @@ pub(super) enum Step<'a> {
     Turn(Duration),
     /// It gets a configuration that takes effect at once.
     Apply(&'a Update),
-    /// It gets a configuration for its next boot, which a person starts.
+    /// It gets a configuration for its next boot.
     Stage(&'a Update),
-    /// Ichor reboots it with a new configuration.
-    Reboot(&'a Update),
-    /// Its reboot has ended, or is no longer needed.
-    EndReboot,
+    /// It has that, and waits for a reboot.
+    Staged(&'a Update),
 }
 
 /// Determines the next step. `is_healthy` says whether the machine runs as part of its cluster.
 pub(super) fn step<'a>(facts: &'a Facts, is_healthy: bool, settings: &Settings) -> Step<'a> {
-    let phase = Phase::of(facts);
-    let wait = |text: &str| Step::Wait(Hold::time(reason::REBOOTING, text, settings.watch));
-    match phase {
-        Phase::Requested if facts.reboot_for < settings.observe => {
-            return wait(
-                "Ichor requests the reboot only once, and is waiting for the machine to restart",
-            );
-        }
-        Phase::Requested => return Step::EndReboot,
-        // Otherwise, the machine may need another configuration to run.
-        Phase::Over if is_healthy && has_returned(facts, settings) => return Step::EndReboot,
-        _ => {}
+    if !is_rebooting(facts, settings) {
+        return change(facts, settings);
     }
-    let step = change(facts, phase, settings);
-    let (reboots, waits) = (
-        matches!(step, Step::Reboot(_)),
-        matches!(step, Step::Nothing | Step::Wait(_)),
-    );
-    match phase {
-        // The change was reverted, or must wait.
-        Phase::Draining if is_healthy && !reboots => Step::EndReboot,
-        Phase::Over if is_healthy && waits => {
+    let wait = |text: &str| Step::Wait(Hold::time(reason::REBOOTING, text, settings.watch));
+    let boot = facts.running().and_then(|seen| seen.boot_id.as_ref());
+    if was_requested(facts) || (boot.is_some() && boot == facts.rebooted_on.as_ref()) {
+        return wait(
+            "Ichor requests the reboot only once, and is waiting for the machine to restart",
+        );
+    }
+    match change(facts, settings) {
+        Step::Nothing | Step::Wait(_) if is_healthy => {
             let problem = facts.running().and_then(|seen| seen.health.problem());
             let problem = problem.map(|it| format!(": {it}")).unwrap_or_default();
             wait(&format!(
                 "the machine has rebooted, and must remain ready before others follow{problem}"
             ))
         }
-        _ => step,
+        // It may need another configuration to run.
+        step => step,
     }
 }
 
-/// Whether a machine that has rebooted is as ready as before, or overdue [dead-machines-do-not-block].
-fn has_returned(facts: &Facts, settings: &Settings) -> bool {
-    facts.trial == Trial::Passed || !is_rebooting(facts, settings)
-}
-
-fn change<'a>(facts: &'a Facts, phase: Phase, settings: &Settings) -> Step<'a> {
+fn change<'a>(facts: &'a Facts, settings: &Settings) -> Step<'a> {
     let Some(upkeep) = &facts.upkeep else {
         return Step::Nothing;
     };
@@ -98,21 +82,13 @@ fn change<'a>(facts: &'a Facts, phase: Phase, settings: &Settings) -> Step<'a> {
     if let Some(hold) = obstacle(&RULES, facts, upkeep, settings) {
         return Step::Wait(hold);
     }
-    // The change is already known to need a reboot.
-    let is_staged = is_staged(facts, upkeep, update);
-    if upkeep.effect() == Effect::Immediate && !is_staged {
-        return Step::Apply(update);
+    if is_staged(facts, upkeep, update) {
+        Step::Staged(update)
+    } else if upkeep.effect() == Effect::Immediate {
+        Step::Apply(update)
+    } else {
+        Step::Stage(update)
     }
-    // A machine that has not joined its cluster has no Node to drain.
-    let may_reboot =
-        has_joined(&facts.machine) && facts.request.is_none() && phase != Phase::Ignored;
-    if is_rolling(facts) && may_reboot && keeps_quorum(facts) {
-        return Step::Reboot(update);
-    }
-    if is_staged {
-        return Step::Wait(reboot_required(facts, update, settings));
-    }
-    Step::Stage(update)
 }
 
 /// `ConfigDiffFailed`: "node returned unreadable config, possibly mid-boot"; `RenderFailed`: "patch, cluster or registry Secret edited" (record
@@ -198,11 +174,12 @@ fn is_staged(facts: &Facts, upkeep: &Upkeep, update: &Update) -> bool {
     recorded(facts) == hash && (next == hash || (next.is_none() && has_accepted(facts)))
 }
 
-/// Whether the machine has accepted the recorded configuration on this boot. A reboot is recorded before the configuration is sent.
+/// Whether the machine has accepted the recorded configuration on this boot. Releases up to 0.3.0 have recorded a reboot before they sent it.
 fn has_accepted(facts: &Facts) -> bool {
     let boot = facts.running().and_then(|seen| seen.boot_id.as_ref());
     record(&facts.machine).is_some_and(|record| {
-        let is_answered = record.recorded_at.is_none() || record.accepted_at.is_some();
+        let is_answered =
+            record.recorded_at.is_none() || record.accepted_at.is_some() || record.change.is_some();
         is_answered && boot.is_some() && record.boot_id.as_ref() == boot
     })
 }
@@ -243,20 +220,26 @@ fn drift_policy(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<H
     (policy == Some(DriftPolicy::WarnOnly)).then_some(hold)
 }
 
-/// Once a drain has begun, a pause does not stop it or its reboot. Any difference after the reboot is a new change.
+/// A pause also ends the drain of the reboot policy.
 fn paused(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let why = facts.paused()?;
     let text = format!(
         "{why}, so the configuration of the machine is not changed: {}",
         changes(upkeep.update()?)
     );
-    let hold = Hold::person(reason::PAUSED, text).with_recheck(settings.probe);
-    (Phase::of(facts) != Phase::Draining).then_some(hold)
+    Some(Hold::person(reason::PAUSED, text).with_recheck(settings.probe))
 }
 
 /// `OperationInProgress`: nothing is sent while a request acts on the machine [one-actor-per-machine]. A reboot that only waits for the health of
 /// the machine must not hold back its repair.
-fn one_actor(facts: &Facts, _: &Upkeep, settings: &Settings) -> Option<Hold> {
+fn one_actor(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
+    // Nothing is sent to it, and it must stay due.
+    let is_staged = upkeep
+        .update()
+        .is_some_and(|it| is_staged(facts, upkeep, it));
+    if is_staged && facts.is_with_reboot_policy() {
+        return None;
+    }
     let boots = (facts.rebooted_on.as_ref()).zip(facts.running()?.boot_id.as_ref());
     if boots.is_some_and(|(before, now)| before != now) {
         return None;
@@ -330,7 +313,7 @@ fn control_planes(facts: &Facts, _: &Upkeep, settings: &Settings) -> Option<Hold
 }
 
 /// For a control plane, returns another control plane that is not running.
-fn stopped_control_plane(facts: &Facts) -> Option<&Stored> {
+pub(super) fn stopped_control_plane(facts: &Facts) -> Option<&Stored> {
     let mut others = facts.control_planes.iter();
     // After a restore, nothing is known about it.
     let may_run = |other: &TalosMachine| is_configured(other) || ready(other).is_none();
@@ -343,18 +326,6 @@ fn stopped_control_plane(facts: &Facts) -> Option<&Stored> {
 pub(super) fn needs_repair(facts: &Facts, settings: &Settings) -> bool {
     let is_down = facts.stopped_for >= settings.settle && rules::health(facts, settings).is_some();
     (is_down || facts.restore_awaits_endpoint) && stopped_control_plane(facts).is_some()
-}
-
-/// Whether etcd keeps its quorum while the machine reboots. If there is only one control plane, it does not matter.
-fn keeps_quorum(facts: &Facts) -> bool {
-    let is_one_of_two = facts.is_control_plane() && facts.control_planes.len() == 1;
-    !is_one_of_two && stopped_control_plane(facts).is_none()
-}
-
-fn is_rolling(facts: &Facts) -> bool {
-    let cluster = facts.cluster.as_ref().ok();
-    let policy = cluster.and_then(|cluster| cluster.spec.reboot_policy);
-    policy == Some(RebootPolicy::Rolling)
 }
 
 /// Returns the command that removes another machine if it does not come back.
@@ -370,22 +341,4 @@ fn if_gone(facts: &Facts, name: &str) -> String {
         );
     }
     format!("If it is gone: ichor node remove {name} --unreachable -n {namespace}")
-}
-
-/// `RebootRequired` (record 0060). The configuration is staged for the next boot.
-pub(super) fn reboot_required(facts: &Facts, update: &Update, settings: &Settings) -> Hold {
-    let why = if Phase::of(facts) == Phase::Ignored {
-        "Ichor requested a reboot, but the machine kept running. Reboot it"
-    } else if is_rolling(facts) && !keeps_quorum(facts) {
-        "the new configuration requires a reboot, during which etcd has no quorum. Reboot the machine"
-    } else {
-        "the new configuration requires a reboot. Reboot the machine"
-    };
-    let machine = &facts.machine;
-    let (name, namespace) = (machine.name_any(), machine.namespace().unwrap_or_default());
-    let text = format!(
-        "{why}: ichor node reboot {name} -n {namespace}. Changed settings: {}",
-        changes(update)
-    );
-    Hold::person(reason::REBOOT_REQUIRED, text).with_recheck(settings.probe)
 }

@@ -14,7 +14,7 @@ pub struct Turn {
     pub endpoint_worked: bool,
     /// Identifies the change.
     pub change: String,
-    /// Whether it must be changed on its own, because it is a control plane or will reboot.
+    /// Whether it must be changed on its own, because it is a control plane or the first with its change.
     pub alone: bool,
     /// Whether it may need the change to recover while other machines are waiting for it. If so, it does not wait for them.
     pub repairs: bool,

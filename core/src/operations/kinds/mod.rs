@@ -17,10 +17,11 @@ mod talos_upgrade;
 
 pub use declaration::{Class, Holds, Kind, Scope, SnapshotTime, Verb};
 pub use node::NodeAction;
+pub(super) use plan::MACHINES_MAX;
 pub use plan::{Batch, Procedure};
 pub use request::{Request, blocks, stage_titles};
 pub(super) use request::{next_stage, planner};
-pub(super) use rollout::hold;
+pub(super) use rollout::{hold, one_at_a_time};
 
 use crate::config::image::Upgrade;
 use crate::operations::steps::{Input, Step, Terms};

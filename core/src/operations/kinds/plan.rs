@@ -9,7 +9,7 @@ use crate::operations::steps::{Step, Terms};
 use ichor_crds::{TalosCluster, TalosMachine, TalosOperationSpec};
 
 /// Maximum number of machines in the status of an operation.
-pub(super) const MACHINES_MAX: usize = 2048;
+pub const MACHINES_MAX: usize = 2048;
 
 /// The plan of an operation, or of one of its stages.
 #[derive(Debug, Default)]

@@ -4,7 +4,9 @@ use super::Cluster;
 use crate::cluster::manifests::source;
 use crate::node::membership::node_of;
 use crate::support::text::listed;
-use ichor_crds::{MachineOperationPhase, MachineOperationStatus, MachineRole, TalosMachine};
+use ichor_crds::{
+    MachineOperationPhase, MachineOperationStatus, MachineRole, TalosCluster, TalosMachine,
+};
 
 /// Returns the selected machines in batches: control planes one at a time, then the workers, and Ichor's own machine last.
 pub(super) fn batches<'a>(
@@ -25,6 +27,20 @@ pub(super) fn batches<'a>(
     let workers = workers.chunks(size.unwrap_or(1).max(1));
     let all = control_planes.chunks(1).chain(workers).chain(own.chunks(1));
     all.map(<[_]>::to_vec).collect()
+}
+
+/// Puts machines of a cluster in the order of a rollout.
+pub fn one_at_a_time<'a>(
+    object: &'a TalosCluster,
+    machines: Vec<&'a TalosMachine>,
+    own_node: Option<&'a str>,
+) -> Vec<&'a TalosMachine> {
+    let cluster = Cluster {
+        object,
+        machines,
+        own_node,
+    };
+    batches(&cluster, None, |_| true).concat()
 }
 
 /// Returns the control plane through which a step for the whole cluster is made.

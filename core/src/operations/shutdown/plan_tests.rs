@@ -61,6 +61,7 @@ fn asked(looks: Vec<FirstLook<Proof>>) -> Reading<Proof> {
 fn running(boot: &str) -> Presence {
     Presence::Running {
         boot_id: Some(boot.to_owned()),
+        node_identity: None,
         stage: Stage::Running,
     }
 }

@@ -1,9 +1,9 @@
 //! Determines the stage of a shutdown, and which machines to look at.
 
-use crate::operations::{Settings, Snapshot};
+use crate::operations::{Request, Settings, Snapshot};
 use ichor_crds::{
-    MachineOperationPhase, MachineOperationStatus, MachineRole, OperationKind, OperationPhase,
-    TalosMachine, TalosOperation, TalosOperationStatus, is_copied, node_name,
+    MachineOperationPhase, MachineOperationStatus, MachineRole, OperationPhase, TalosMachine,
+    TalosOperation, TalosOperationStatus, is_copied, node_name,
 };
 use kube::ResourceExt;
 
@@ -103,7 +103,7 @@ pub fn is_superseded(operation: &TalosOperation, other: &TalosOperation) -> bool
     let is_past = completed
         .zip(asked)
         .is_some_and(|(completed, asked)| completed.0 <= asked.0);
-    other.spec.kind == OperationKind::Shutdown
+    Request::of(&other.spec) == Request::Shutdown
         && other.spec.cluster_ref == operation.spec.cluster_ref
         && other.metadata.uid != operation.metadata.uid
         && !is_copied(other)

@@ -3,6 +3,7 @@
 use super::ask::FirstLook;
 use super::stage::is_shut_down;
 use crate::Next;
+use crate::node::effect::{Call, Effect};
 use crate::operations::{Presence, Report, Settings, Snapshot};
 use crate::support::text::{LINE_MAX, listed, shorten};
 use crate::support::time::in_words;
@@ -31,6 +32,12 @@ pub struct Seen {
     pub presence: Presence,
     /// For how long it has not answered.
     pub silent_for: Duration,
+}
+
+impl Seen {
+    fn effect(&self, entry: &MachineOperationStatus) -> Effect {
+        Call::from(entry).judge(&self.presence)
+    }
 }
 
 /// Reports the machines that were looked at.
@@ -75,8 +82,10 @@ pub(super) fn watch(
 
 /// "a worker counts as stopped only after it stayed unreachable for 90 seconds", or when it "answers on another boot".
 fn has_stopped(entry: &MachineOperationStatus, seen: &Seen, settings: &Settings) -> bool {
-    let is_silent = seen.presence.is_silent() && seen.silent_for >= settings.silence;
-    is_silent || seen.presence.is_new_boot(entry.boot_id.as_deref())
+    match seen.effect(entry) {
+        Effect::Away => seen.silent_for >= settings.silence,
+        effect => effect.is_new_boot(),
+    }
 }
 
 /// Pauses a shutdown if machines run on a new boot before the next ones are asked: some of those that were `asked`, or of those that are asked last.
@@ -99,8 +108,7 @@ pub(super) fn interrupted<F>(
     }
     for one in asked {
         let entry = draft.machine(&one.name);
-        let is_running = matches!(one.presence, Presence::Running { .. });
-        if is_running && one.presence.is_new_boot(entry.boot_id.as_deref()) {
+        if matches!(one.effect(entry), Effect::Rebooted { .. }) {
             entry.phase = MachineOperationPhase::InProgress;
             back.push(called(entry));
         }
@@ -132,8 +140,7 @@ fn described(budgets: &Budgets) -> Option<String> {
 /// Whether the last machines are back after a shutdown, so that the health of all must be read for its result.
 pub fn are_back(snapshot: &Snapshot, seen: &[Seen]) -> bool {
     let mut draft = snapshot.draft();
-    let mut is_back =
-        |one: &Seen| (one.presence).is_new_boot(draft.machine(&one.name).boot_id.as_deref());
+    let mut is_back = |one: &Seen| one.effect(draft.machine(&one.name)).is_new_boot();
     is_shut_down(&snapshot.operation) && seen.iter().all(&mut is_back)
 }
 
@@ -149,16 +156,17 @@ fn await_return(
     let (mut late, mut is_complete) = (Vec::new(), true);
     for one in seen {
         let entry = draft.machine(&one.name);
-        if one.presence.is_new_boot(entry.boot_id.as_deref()) {
+        let effect = one.effect(entry);
+        if effect.is_new_boot() {
             entry.phase = MachineOperationPhase::Completed;
             entry.completed_at = Some(Time(snapshot.now));
             continue;
         }
         is_complete = false;
-        if one.presence.is_silent() {
+        if effect == Effect::Away {
             entry.phase = MachineOperationPhase::Stopped;
             entry.stopped_at.get_or_insert(Time(snapshot.now));
-        } else if is_late && matches!(one.presence, Presence::Running { .. }) {
+        } else if is_late && matches!(effect, Effect::NotBegun | Effect::Begun(_)) {
             late.push(called(entry));
         }
     }

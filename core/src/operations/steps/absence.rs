@@ -1,8 +1,8 @@
 //! Decides whether a machine that a person says is gone is really gone. Otherwise, its pods would run twice, and etcd would lose a member that
 //! works.
 
-use super::halt::Halt;
 use crate::cluster::etcd::Etcd;
+use crate::node::halt::Halt;
 
 /// The signs of a machine that a person says is gone.
 #[derive(Debug, Default, PartialEq)]

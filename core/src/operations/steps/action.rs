@@ -1,9 +1,9 @@
 //! What the runner carries out after a decision.
 
-use super::halt::Halt;
 use super::job::Progress;
 use super::step::Step;
 use crate::config::image::Registration;
+use crate::node::halt::Halt;
 use crate::support::version::Minor;
 use ichor_machineconfig::Component;
 

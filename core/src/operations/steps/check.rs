@@ -1,7 +1,7 @@
 //! The health checks of a cluster: CEL expressions about its objects. Their results never show a value of an object, because whoever reads
 //! the status may have no rights in that cluster.
 
-use super::halt::Wait;
+use crate::node::halt::Wait;
 use crate::support::expression::{converted, with_stack};
 use crate::support::text::{LINE_MAX, shorten};
 use cel::parser::Parser;

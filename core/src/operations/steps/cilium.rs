@@ -1,17 +1,6 @@
 //! The steps that install, take over or upgrade Cilium. They are made through one control plane, on which the Job runs.
 
-use super::{Cilium, Halt, Job, Progress, State, Step};
-
-/// The state of a step.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome {
-    /// It is done.
-    Done,
-    /// It waits for this.
-    Waiting(String),
-    /// It has failed, for this reason.
-    Failed(String),
-}
+use super::{Cilium, Halt, Job, Outcome, Progress, State, Step};
 
 impl Cilium {
     /// Determines what follows from the step. After a failure, a resume begins with a new Job, because the values may have been corrected.

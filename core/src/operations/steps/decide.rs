@@ -2,17 +2,19 @@
 
 use super::absence::check;
 use super::action::{Action, Decided};
-use super::effect::{Effect, judge};
-use super::halt::Halt;
+use super::effect::judge;
 use super::input::Input;
 use super::job::{Job, Progress, State};
 use super::members::{has_rejoined, leaves_by_itself, may_power_off, may_reboot, member_to_remove};
-use super::presence::Presence;
+use super::outcome::Outcome;
 use super::reading::{Reading, Running};
 use super::step::Step;
 use super::{install, join, kubernetes};
 use crate::cluster::etcd::Etcd;
 use crate::node::calls::{EtcdAnswer, Order, Power};
+use crate::node::halt::Halt;
+use crate::node::presence::Presence;
+use crate::support::time::elapsed;
 use ichor_crds::MachineRole;
 use ichor_crds::conditions::reclaim::NOT_READY;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -89,16 +91,32 @@ fn effect<F>(
     silent_for: Duration,
 ) -> Decided<F> {
     match judge(step, &job.entry, seen, job.waited, silent_for, &job.limits) {
-        Effect::Done => problem.map_or_else(|| Ok(done(job, step)), |it| unhealthy(job, step, &it)),
-        Effect::Waiting(text) => {
-            let mut progress = job.watching(step, text);
+        Outcome::Done => match problem {
+            Some(problem) => unhealthy(job, step, &problem),
+            None => Ok(settled(job, step)),
+        },
+        Outcome::Waiting(text) => {
+            let mut progress = job.watching(step, &text);
             if seen.is_silent() {
                 progress.entry.stopped_at.get_or_insert(Time(job.now));
             }
             Ok(progress.into())
         }
-        Effect::Failed(why) => Err(Halt::Fail(why)),
+        Outcome::Failed(why) => Err(Halt::Fail(why)),
     }
+}
+
+/// After a change of its configuration, a machine must stay healthy for a while before others follow.
+fn settled<F>(job: &Job, step: Step) -> Action<F> {
+    let since = job.entry.healthy_since.clone().unwrap_or(Time(job.now));
+    let is_changed = matches!(job.input, Input::Staged { .. });
+    if !is_changed || elapsed(since.0, job.now) >= job.limits.settle {
+        return done(job, step);
+    }
+    let text = "the machine has rebooted, and must stay healthy before others follow";
+    let mut progress = job.watching(step, text);
+    progress.entry.healthy_since = Some(since);
+    progress.into()
 }
 
 /// Waits until a machine that has rebooted is as healthy as before [one-health-check].
@@ -159,6 +177,10 @@ fn running<F>(job: &Job, step: Step, seen: &Running, fresh: F) -> Decided<F> {
     if is_new_boot && was_asked && matches!(step, Step::Drain | Step::Install | Step::Reboot) {
         return returned(job, seen);
     }
+    if matches!(&job.input, Input::Staged { boot } if *boot != seen.boot_id) {
+        let text = "the machine has rebooted since its configuration was staged";
+        return Err(Halt::wait(NOT_READY, text));
+    }
     if let Some(decided) = install::outcome(job, step, seen) {
         return decided;
     }
@@ -215,6 +237,9 @@ fn running<F>(job: &Job, step: Step, seen: &Running, fresh: F) -> Decided<F> {
     }
     let mut progress = job.request(step, order);
     progress.entry.boot_id.clone_from(&seen.boot_id);
+    if step == Step::Reset {
+        progress.entry.node_identity.clone_from(&seen.node_identity);
+    }
     progress.entry.was_healthy = seen.is_healthy.then_some(true);
     Ok(progress.into())
 }

@@ -1,23 +1,14 @@
-//! Determines the effect of a recorded request from what answers at the address of the machine [verify-the-effect].
+//! Decides whether the effect of a recorded request is the one that its step needs [verify-the-effect].
 
 use super::job::Limits;
-use super::presence::Presence;
+use super::outcome::Outcome;
 use super::step::Step;
 use crate::node::calls::Stage;
+use crate::node::effect::{Call, Effect};
+use crate::node::presence::Presence;
 use crate::support::time::in_words;
 use ichor_crds::MachineOperationStatus;
 use std::time::Duration;
-
-/// The effect of a request.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Effect {
-    /// The machine did what was requested.
-    Done,
-    /// The machine may still do it.
-    Waiting(&'static str),
-    /// It did not, for this reason.
-    Failed(String),
-}
 
 /// Evaluates a look at a machine. `age` is the time since the record, and `silent_for` the time since the machine last answered.
 pub(super) fn judge(
@@ -27,40 +18,52 @@ pub(super) fn judge(
     age: Duration,
     silent_for: Duration,
     limits: &Limits,
-) -> Effect {
-    let is_new = seen.is_new_boot(entry.boot_id.as_deref());
-    let effect = match (step, seen) {
-        (Step::Reboot, Presence::Running { stage, .. }) if is_new => match stage {
-            Stage::Running => Effect::Done,
-            _ => Effect::Waiting("the machine is starting"),
-        },
-        (Step::Restore(_), Presence::Running { .. }) if is_new => Effect::Waiting("the machine is starting"),
-        (Step::Reboot | Step::Restore(_), Presence::Maintenance { .. }) => {
-            Effect::Failed("the machine came back without its configuration".to_owned())
+) -> Outcome {
+    let waiting = |text: &str| Outcome::Waiting(text.to_owned());
+    let failed = |text: &str| Outcome::Failed(text.to_owned());
+    let effect = Call::from(entry).judge(seen);
+    let outcome = match (step, effect) {
+        (
+            Step::Reboot,
+            Effect::Rebooted {
+                stage: Stage::Running,
+                ..
+            },
+        )
+        | (Step::Reset, Effect::Wiped) => Outcome::Done,
+        (Step::Reboot | Step::Restore(_), Effect::Rebooted { .. }) => {
+            waiting("the machine is starting")
         }
-        (Step::Reset, Presence::Maintenance { .. }) if is_new => Effect::Done,
+        (Step::Reboot | Step::Restore(_), Effect::Wiped | Effect::StillInMaintenance) => {
+            failed("the machine came back without its configuration")
+        }
         // Talos turns a shutdown that fails into a reboot, and somebody may be about to pull the plug.
-        (Step::PowerOff, _) if is_new => Effect::Failed(
-            "the machine runs again on a new boot, so it is not powered off. Resume the operation to power it off again, or delete the operation"
-                .to_owned(),
+        (Step::PowerOff, _) if effect.is_new_boot() => failed(
+            "the machine runs again on a new boot, so it is not powered off. Resume the operation to power it off again, or delete the operation",
         ),
         // "a brief network loss does not count" (record 0067).
-        (Step::PowerOff, _) if seen.is_silent() && silent_for >= limits.silence => Effect::Done,
-        (Step::Reset, Presence::Running { .. }) if is_new => Effect::Failed(
-            "the machine rebooted with its old configuration, so it was not wiped".to_owned(),
+        (Step::PowerOff, Effect::Away) if silent_for >= limits.silence => Outcome::Done,
+        (
+            Step::Reset,
+            Effect::Rebooted {
+                wiped: Some(true), ..
+            },
+        ) => failed(
+            "the machine was wiped and came back with a configuration. A wiped machine configures itself if its kernel argument talos.config or the \
+             user data of its platform refers to one. Change that before you resume: another wipe would end in the same way",
         ),
-        (_, Presence::Running { stage, .. }) => {
-            let is_idle = matches!(stage, Stage::Running | Stage::Booting);
-            if is_idle && age >= limits.observe {
-                return Effect::Failed(not_carried_out(entry));
-            }
-            Effect::Waiting("the request is recorded, and Ichor waits until the machine stops")
+        (Step::Reset, Effect::Rebooted { .. }) => {
+            failed("the machine rebooted with its old configuration, so it was not wiped")
         }
-        _ => Effect::Waiting("the machine does not answer at the moment"),
+        (_, Effect::NotBegun) if age >= limits.observe => Outcome::Failed(not_carried_out(entry)),
+        (_, Effect::NotBegun | Effect::Begun(_) | Effect::Rebooted { .. }) => {
+            waiting("the request is recorded, and Ichor waits until the machine stops")
+        }
+        _ => waiting("the machine does not answer at the moment"),
     };
-    match effect {
-        Effect::Waiting(_) if age >= limits.overdue => Effect::Failed(overdue(step, limits)),
-        effect => effect,
+    match outcome {
+        Outcome::Waiting(_) if age >= limits.overdue => Outcome::Failed(overdue(step, limits)),
+        outcome => outcome,
     }
 }
 
@@ -97,6 +100,7 @@ mod tests {
     fn running(boot: &str, stage: Stage) -> Presence {
         Presence::Running {
             boot_id: Some(boot.to_owned()),
+            node_identity: None,
             stage,
         }
     }
@@ -106,9 +110,9 @@ mod tests {
         let mut entry = begun(step.id());
         entry.boot_id = Some("boot-1".to_owned());
         match judge(step, &entry, seen, age, silent_for, &LIMITS) {
-            Effect::Done => "done",
-            Effect::Waiting(_) => "waiting",
-            Effect::Failed(_) => "failed",
+            Outcome::Done => "done",
+            Outcome::Waiting(_) => "waiting",
+            Outcome::Failed(_) => "failed",
         }
     }
 
@@ -179,6 +183,25 @@ mod tests {
         ] {
             let effect = effect(Step::Reset, &seen, SOON, Duration::ZERO);
             assert_eq!(effect, want, "{seen:?}");
+        }
+    }
+
+    #[test]
+    fn a_machine_that_configured_itself_is_not_reported_as_unwiped() {
+        let mut entry = begun(Step::Reset.id());
+        entry.boot_id = Some("boot-1".to_owned());
+        entry.node_identity = Some("old".to_owned());
+        for (identity, want) in [("old", "was not wiped"), ("new", "was wiped and came back")] {
+            let seen = Presence::Running {
+                boot_id: Some("boot-2".to_owned()),
+                node_identity: Some(identity.to_owned()),
+                stage: Stage::Running,
+            };
+            let outcome = judge(Step::Reset, &entry, &seen, SOON, Duration::ZERO, &LIMITS);
+            assert!(
+                matches!(&outcome, Outcome::Failed(why) if why.contains(want)),
+                "{outcome:?}"
+            );
         }
     }
 }

@@ -8,6 +8,11 @@ use ichor_crds::EtcdRestore;
 pub enum Input {
     /// The steps need only the machine.
     None,
+    /// For the reboot policy.
+    Staged {
+        /// The boot on which the machine got its configuration for the next one.
+        boot: Option<String>,
+    },
     /// For an upgrade of Talos.
     Talos {
         /// What the machine must run afterwards.

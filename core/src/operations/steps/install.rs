@@ -4,12 +4,12 @@
 //! running version, to which Talos falls back. So the TalosMachine keeps the record of each installation, which outlives its operation.
 
 use super::action::{Action, Decided};
-use super::halt::Halt;
 use super::job::{Job, Progress, State};
 use super::reading::Running;
 use super::step::Step;
 use crate::config::image::{EMPTY_SCHEMATIC, Installer, Upgrade};
 use crate::node::calls::InstallCall;
+use crate::node::halt::Halt;
 use crate::support::time::{elapsed, in_words};
 use crate::support::version::{Minor, is_older};
 use ichor_crds::conditions::reclaim::NOT_READY;

@@ -1,10 +1,10 @@
 //! One machine on its way through its steps.
 
-use super::halt::Halt;
 use super::input::Input;
 use super::step::{OLD_UPGRADE, Step};
 use crate::config::image::Upgrade;
 use crate::node::calls::Order;
+use crate::node::halt::Halt;
 use crate::node::membership::is_running;
 use crate::support::text::{LINE_MAX, shorten};
 use ichor_crds::{MachineOperationPhase, MachineOperationStatus, NodeAddress, TalosMachine};
@@ -161,6 +161,7 @@ impl Job {
         entry.phase = MachineOperationPhase::InProgress;
         entry.step = Some(step.id().to_owned());
         entry.attempt.get_or_insert(1);
+        entry.healthy_since = None;
         entry.started_at.get_or_insert(Time(self.now));
         entry.message = message.map(|text| shorten(text, LINE_MAX));
         entry

@@ -1,9 +1,9 @@
 //! Waits for a new control plane. The reconciler of its TalosMachine gives it its configuration.
 
-use super::halt::Halt;
 use super::job::{Job, Progress, State};
 use super::reading::{Reading, Running};
 use super::step::Step;
+use crate::node::halt::Halt;
 use crate::support::time::in_words;
 use ichor_crds::conditions::READY;
 

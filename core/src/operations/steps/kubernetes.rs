@@ -4,13 +4,13 @@
 //! correction undoes no step.
 
 use super::action::{Action, Decided};
-use super::halt::Halt;
 use super::job::{Job, Progress, State};
 use super::reading::Running;
 use super::removed;
 use super::step::Step;
 use crate::config::configuration::Rendered;
 use crate::node::calls::{Order, is_trying};
+use crate::node::halt::Halt;
 use crate::support::text::listed;
 use crate::support::time::in_words;
 use crate::support::version::{Minor, is_older};

@@ -1,10 +1,10 @@
 //! Rules about the members of etcd before a control plane stops or leaves (record 0136, "Quorum") [keep-quorum].
 
-use super::halt::Halt;
 use super::job::Terms;
 use crate::cluster::etcd::Etcd;
 use crate::cluster::quorum::{self, Effect};
 use crate::node::calls::EtcdAnswer;
+use crate::node::halt::Halt;
 use crate::support::text::{listed, namespace_flag};
 use ichor_crds::conditions::{machine::CLUSTER_TRANSITIONING, reclaim::NOT_READY};
 

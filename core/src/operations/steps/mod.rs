@@ -1,4 +1,4 @@
-//! The runner, which takes one machine through a list of steps. Operations and the rolling reboot after a change of the configuration use it.
+//! The runner, which takes one machine through a list of steps.
 //!
 //! A [`Job`] is a machine with its steps and its progress. [`visit`] determines what to read for the current step, and [`decide`] turns that
 //! into an [`Action`]. Each action ends in a [`Progress`], which the owner of the job stores. A rollout starts its next jobs only inside a
@@ -10,7 +10,6 @@ pub mod check;
 mod cilium;
 mod decide;
 mod effect;
-mod halt;
 mod input;
 mod install;
 mod job;
@@ -18,26 +17,26 @@ mod join;
 mod kubernetes;
 mod members;
 mod objects;
+mod outcome;
 mod parts;
-mod presence;
 mod reading;
 pub mod removed;
 pub mod restore;
 mod step;
 pub mod window;
 
+pub use crate::node::halt::{Halt, Wait};
+pub use crate::node::presence::Presence;
 pub use absence::Absence;
 pub use action::Action;
-pub use cilium::Outcome;
 pub use decide::decide;
-pub use halt::{Halt, Wait};
 pub use input::Input;
 pub use install::{always_drains, pulled};
 pub(crate) use job::record;
 pub use job::{Job, Limits, Progress, State, Terms};
 pub use kubernetes::{apis_checked, prepared};
 pub use objects::{Change, applied, cleaned, drained};
+pub use outcome::Outcome;
 pub use parts::{Cilium, Restore};
-pub use presence::Presence;
 pub use reading::{Components, Reading, Running, Visit, visit};
 pub use step::Step;

@@ -1,9 +1,11 @@
 //! Determines what follows from the steps that change only Kubernetes objects.
 
-use super::halt::Halt;
+use super::input::Input;
 use super::job::{Job, Progress, State};
 use super::step::Step;
 use crate::cluster::drain::Drain;
+use crate::node::halt::Halt;
+use ichor_crds::conditions::machine::DRAIN_BLOCKED;
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
 
 /// The result of a change of a Kubernetes object.
@@ -29,6 +31,10 @@ pub fn drained<F>(job: &Job, cordoned: Option<bool>, drain: Result<Drain, String
     let mut progress = match drain {
         Ok(Drain::Done) => job.after(step, None),
         Ok(Drain::Waiting(text)) => job.watching(step, &text),
+        // Nobody has asked for it, so nobody would resume it.
+        Ok(Drain::Blocked(why)) if matches!(job.input, Input::Staged { .. }) => {
+            halted(Halt::wait(DRAIN_BLOCKED, why))
+        }
         Ok(Drain::Blocked(why)) => halted(Halt::Fail(why)),
         Err(why) if job.wipes() || job.terms.is_unasked => {
             halted(Halt::wait(KUBERNETES_UNAVAILABLE, why))

@@ -2,11 +2,11 @@
 
 use super::absence::Absence;
 use super::job::Job;
-use super::presence::Presence;
 use super::step::Step;
 use crate::cluster::etcd::Etcd;
 use crate::config::configuration::{InstallSettings, Rendered};
 use crate::node::calls::ReadFailure;
+use crate::node::presence::Presence;
 use ichor_crds::{BootImage, NodeAddress};
 use ichor_machineconfig::Component;
 use std::time::Duration;
@@ -83,6 +83,8 @@ pub struct Running {
     pub node_name: Option<String>,
     /// Its boot ID.
     pub boot_id: Option<String>,
+    /// The identity that Talos stores in STATE.
+    pub node_identity: Option<String>,
     /// Its stage, as Talos names it.
     pub stage: Option<String>,
     /// Its version of Talos.

@@ -1,8 +1,9 @@
 //! The steps that restore etcd. They need only the machine, the secrets bundle and the snapshot, so the command line runs them as well.
 
-use super::effect::{Effect, judge};
-use super::{Halt, Job, Presence, Progress, Restore, State, Step};
+use super::effect::judge;
+use super::{Halt, Job, Outcome, Presence, Progress, Restore, State, Step};
 use crate::node::calls::{Cause, Order, ReadFailure, Stage};
+use crate::node::effect::Call;
 use crate::node::health::Etcd;
 use crate::support::text::listed;
 use crate::support::time::in_words;
@@ -233,6 +234,7 @@ fn wiped<F>(job: &Job, step: Restore, read: Result<Seen, ReadFailure>) -> Progre
     let presence = match &read {
         Ok(seen) => Presence::Running {
             boot_id: seen.boot_id.clone(),
+            node_identity: None,
             stage: seen.stage,
         },
         Err(failure) if failure.cause == Cause::Maintenance => {
@@ -242,7 +244,7 @@ fn wiped<F>(job: &Job, step: Restore, read: Result<Seen, ReadFailure>) -> Progre
     };
     match read {
         Ok(seen)
-            if presence.is_new_boot(job.entry.boot_id.as_deref())
+            if Call::from(&job.entry).judge(&presence).is_new_boot()
                 && seen.etcd != Etcd::Starting =>
         {
             if seen.is_blank() || step == Restore::Wipe {
@@ -259,9 +261,9 @@ fn wiped<F>(job: &Job, step: Restore, read: Result<Seen, ReadFailure>) -> Progre
             Duration::ZERO,
             &job.limits,
         ) {
-            Effect::Failed(why) => failed(job, whole, &why),
-            Effect::Waiting(text) => job.watching(whole, text),
-            Effect::Done => job.after(whole, None),
+            Outcome::Failed(why) => failed(job, whole, &why),
+            Outcome::Waiting(text) => job.watching(whole, &text),
+            Outcome::Done => job.after(whole, None),
         },
     }
 }

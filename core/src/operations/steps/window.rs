@@ -1,6 +1,6 @@
 //! Decides whether a rollout may take its next machines down at this time.
 
-use super::halt::Wait;
+use crate::node::halt::Wait;
 use crate::support::time::cron::Schedule;
 use crate::support::time::parse_duration;
 use ichor_crds::MaintenanceWindow;

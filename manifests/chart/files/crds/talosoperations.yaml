@@ -688,6 +688,10 @@ spec:
                         Absent if the machine did not respond.
                       maxLength: 64
                       type: string
+                    change:
+                      description: "For the reboot policy: ID of the change for which the machine reboots, as in status.reboot.change of its TalosMachine."
+                      maxLength: 64
+                      type: string
                     completedAt:
                       description: Completion time.
                       format: date-time
@@ -702,6 +706,10 @@ spec:
                     failed:
                       description: "In a rollout: whether the step failed. The operation pauses when the other machines of the batch are done."
                       type: boolean
+                    healthySince:
+                      description: "For the reboot policy: since when the machine has been healthy after its reboot."
+                      format: date-time
+                      type: string
                     hostname:
                       description: Hostname of the machine.
                       maxLength: 253
@@ -718,6 +726,10 @@ spec:
                       description: Name of the TalosMachine.
                       maxLength: 253
                       minLength: 1
+                      type: string
+                    nodeIdentity:
+                      description: "For a wipe: the identity that Talos stored in STATE before it. A different one later means that STATE was wiped."
+                      maxLength: 128
                       type: string
                     phase:
                       default: Pending
@@ -775,9 +787,7 @@ spec:
                   type: object
                 maxItems: 2048
                 type: array
-                x-kubernetes-list-map-keys:
-                - name
-                x-kubernetes-list-type: map
+                x-kubernetes-list-type: atomic
               observedGeneration:
                 description: Generation of the spec that was last processed.
                 format: int64

@@ -2,11 +2,13 @@
 
 use super::inspect::{location, login};
 use super::{address, limited, lock};
-use crate::access::{AccessRefused, Fresh, Presence, ReadError};
+use crate::access::{AccessRefused, Fresh, ReadError};
 use crate::controller::reclaim::context::{Context, purpose};
 use crate::kit::{Key, Stored};
 use ichor_certs::pinned::Fingerprint;
 use ichor_core::cluster::disruption::Transition as _;
+use ichor_core::node::effect::Call;
+use ichor_core::node::presence::Presence;
 use ichor_core::reclaim::{
     FollowUp, Followed, NodeObservation, Observation, Reading, Snapshot, follow_up, name_of,
 };
@@ -25,7 +27,7 @@ pub async fn read(context: &Context, snapshot: &Snapshot) -> Result<Reading<Fres
     keep_lock(context, request).await;
     let address = address(&request.spec)?;
     let observation = limited(Box::pin(observation(context, request, record, address))).await;
-    let observation = observation.unwrap_or(Observation::Unclear);
+    let observation = observation.unwrap_or_else(|| observed(Presence::Unclear, address));
     let seen = status.inspection.unwrap_or_default();
     let (mut member_gone, mut node) = (false, Ok(NodeObservation::NotManaged));
     match follow_up(snapshot, &observation, &context.settings) {
@@ -98,70 +100,37 @@ async fn observation(
     let machines = &context.services.machines;
     // Without a credential, only maintenance mode can be recognised.
     let access = machines.access(login(&request.spec), address).await.ok();
-    let here = Box::pin(machines.presence(address, access.as_ref())).await;
-    let here = as_observation(here, record, address);
+    let recognise = |seen: &_| recognise(record, seen);
+    let here = Box::pin(machines.presence(address, access.as_ref(), &recognise)).await;
+    let mut here = observed(here, address);
     let Some(machine) = known_machine(context, record) else {
         return here;
     };
-    let is_here = match &here {
-        Observation::Maintenance { identity, .. } | Observation::Configured { identity, .. } => {
-            is_same(record, identity)
-        }
-        _ => false,
-    };
-    if !is_here {
+    if !matches!(
+        here.presence,
+        Presence::Running { .. } | Presence::Maintenance { .. }
+    ) {
         let there = Box::pin(elsewhere(context, &machine, record, address)).await;
         return there.unwrap_or(here);
     }
-    match here {
-        // It was back in maintenance mode before this was read, and Ichor has already configured it again.
-        Observation::Configured {
-            identity, boot_id, ..
-        } if is_new(record, boot_id.as_ref()) && configured_since(&machine, record).is_some() => {
-            Observation::Reconfigured {
-                identity,
-                address: address.to_string(),
-                boot_id,
-            }
-        }
-        here => here,
+    // It may have been back in maintenance mode before this was read.
+    here.is_reconfigured = configured_since(&machine, record).is_some();
+    here
+}
+
+fn observed(presence: Presence, address: IpAddr) -> Observation {
+    Observation {
+        presence,
+        address: address.to_string(),
+        is_reconfigured: false,
     }
 }
 
-fn is_same(record: &ResetRecord, identity: &MachineIdentity) -> bool {
-    record.identity.compare(identity) == IdentityMatch::Same
-}
-
-/// Whether a machine runs on another boot than the one on which its reset was recorded.
-fn is_new(record: &ResetRecord, boot_id: Option<&String>) -> bool {
-    boot_id.is_some() && boot_id != record.boot_id.as_ref()
-}
-
-fn as_observation(presence: Presence, record: &ResetRecord, address: IpAddr) -> Observation {
-    match presence {
-        Presence::Configured {
-            identity,
-            boot_id,
-            stage,
-            node_identity,
-        } => Observation::Configured {
-            identity,
-            boot_id,
-            stage,
-            wiped: record
-                .node_identity
-                .as_ref()
-                .zip(node_identity.as_ref())
-                .map(|(was, is)| was != is),
-        },
-        Presence::Maintenance { identity, boot_id } => Observation::Maintenance {
-            identity,
-            address: address.to_string(),
-            boot_id,
-        },
-        Presence::OtherCa => Observation::OtherCa,
-        Presence::Silence => Observation::Silence,
-        Presence::Unclear => Observation::Unclear,
+/// The record has the whole identity, which a reset does not change. So one that differs at all is another machine.
+fn recognise(record: &ResetRecord, identity: &MachineIdentity) -> IdentityMatch {
+    match record.identity.compare(identity) {
+        IdentityMatch::Same => IdentityMatch::Same,
+        IdentityMatch::Conflict | IdentityMatch::Different => IdentityMatch::Different,
     }
 }
 
@@ -169,7 +138,9 @@ fn as_observation(presence: Presence, record: &ResetRecord, address: IpAddr) -> 
 fn known_machine(context: &Context, record: &ResetRecord) -> Option<Stored<TalosMachine>> {
     let key = Key::uuid(&record.identity)?;
     let mut all = context.machines.find(&key).into_iter();
-    all.find(|machine| machine.is_complete() && is_same(record, &machine.spec.identity))
+    all.find(|machine| {
+        machine.is_complete() && recognise(record, &machine.spec.identity) == IdentityMatch::Same
+    })
 }
 
 /// Looks for a machine that is not at its address: where Ichor has configured it again, or where discovery found it in maintenance mode
@@ -181,20 +152,20 @@ async fn elsewhere(
     not: IpAddr,
 ) -> Option<Observation> {
     let machines = &context.services.machines;
+    let recognise = |seen: &_| recognise(record, seen);
     if let Some((address, cluster)) = configured_since(machine, record) {
-        let (identity, boot_id) = machines.member(&cluster, address).await?;
-        let back = is_same(record, &identity) && is_new(record, boot_id.as_ref());
-        return back.then(|| Observation::Reconfigured {
-            identity,
-            address: address.to_string(),
-            boot_id,
+        let seen = machines.member(&cluster, address, &recognise).await?;
+        let is_back = Call::from(record).judge(&seen).is_new_boot();
+        return is_back.then(|| Observation {
+            is_reconfigured: true,
+            ..observed(seen, address)
         });
     }
     let (address, fingerprint) = discovered_at(machine, not)?;
-    let seen = machines.maintenance(address, Some(fingerprint)).await;
-    let observation = as_observation(seen, record, address);
-    let found = matches!(&observation, Observation::Maintenance { identity, .. } if is_same(record, identity));
-    found.then_some(observation)
+    let seen = machines
+        .maintenance(address, Some(fingerprint), &recognise)
+        .await;
+    matches!(seen, Presence::Maintenance { .. }).then(|| observed(seen, address))
 }
 
 /// Returns the address and the fingerprint that discovery wrote to a TalosMachine.

@@ -1,6 +1,6 @@
 //! What answers at the address of a machine.
 
-use crate::node::calls::Stage;
+use super::calls::Stage;
 
 /// What answers at the address of a machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -11,6 +11,8 @@ pub enum Presence {
         boot_id: Option<String>,
         /// Its stage.
         stage: Stage,
+        /// The identity that Talos stores in STATE, if it was read.
+        node_identity: Option<String>,
     },
     /// The machine, in maintenance mode.
     Maintenance {
@@ -19,6 +21,8 @@ pub enum Presence {
     },
     /// Another machine.
     Other,
+    /// A server with a certificate from another CA: another machine, or this one with another configuration.
+    OtherCa,
     /// Nothing.
     Silence,
     /// Something that does not show what it is, or that has only a part of its identity.
@@ -28,18 +32,6 @@ pub enum Presence {
 impl Presence {
     /// Whether the machine does not answer. Another one may have its address.
     pub fn is_silent(&self) -> bool {
-        matches!(self, Self::Silence | Self::Other)
-    }
-
-    /// Whether the machine answers on another boot than `recorded`, or answers at all if none was recorded (record 0067, decision 4).
-    pub fn is_new_boot(&self, recorded: Option<&str>) -> bool {
-        match self {
-            Self::Running { boot_id, .. } => {
-                recorded.is_none() || (boot_id.is_some() && boot_id.as_deref() != recorded)
-            }
-            // Older versions of Talos do not report the boot ID in maintenance mode, which begins with a new boot.
-            Self::Maintenance { boot_id } => recorded.is_none() || boot_id.as_deref() != recorded,
-            _ => false,
-        }
+        matches!(self, Self::Silence | Self::Other | Self::OtherCa)
     }
 }

@@ -1,18 +1,18 @@
-//! The reasons why a step cannot be made.
+//! Why work on a machine cannot go on. Operations and reclaims share it.
 
-use crate::node::calls::{Cause, ReadFailure};
+use super::calls::{Cause, ReadFailure};
 use ichor_crds::conditions::{machine, reclaim as reason};
 
-/// Why an operation cannot make its next step.
+/// Why a request cannot make its next step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Halt {
-    /// Time can fix it. The operation goes on by itself.
+    /// Time can fix it. The request goes on by itself.
     Wait(Wait),
-    /// A person must fix it, for this reason, and resume the operation.
+    /// A person must fix it, for this reason.
     Fail(String),
 }
 
-/// Something that time can fix (record 0060). The operation is `Paused` without a failure reason.
+/// Something that time can fix (record 0060). An operation is `Paused` without a failure reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Wait {
     /// Reason of the condition.
@@ -21,13 +21,20 @@ pub struct Wait {
     pub message: String,
 }
 
+impl Wait {
+    /// Creates a wait.
+    pub fn new(reason: &'static str, message: impl Into<String>) -> Self {
+        Self {
+            reason,
+            message: message.into(),
+        }
+    }
+}
+
 impl Halt {
     /// Creates a halt that time can end.
     pub fn wait(reason: &'static str, message: impl Into<String>) -> Self {
-        Self::Wait(Wait {
-            reason,
-            message: message.into(),
-        })
+        Self::Wait(Wait::new(reason, message))
     }
 
     /// Returns the message.

@@ -1,0 +1,62 @@
+//! Reports why a change that was planned is not made now.
+
+use crate::machines::hold::Hold;
+use crate::machines::report::report;
+use crate::machines::{Facts, Report, Settings, rules};
+use crate::node::halt::Wait;
+use crate::node::membership::ready;
+use ichor_crds::conditions::machine as reason;
+use std::time::Duration;
+
+/// Reasons that no longer hold for a machine that only waits for its turn.
+const RESOLVED: [&str; 3] = [
+    reason::AWAITING_ACCEPTANCE,
+    reason::BUNDLE_DIFFERS,
+    reason::NETWORK_TRY_FAILED,
+];
+
+/// Builds the report for a machine that cannot change now.
+pub fn report_wait(facts: &Facts, wait: Wait, settings: &Settings) -> Report {
+    let health = rules::health(facts, settings);
+    let hold = Hold::time(wait.reason, wait.message, settings.recheck);
+    let hold = with_health(health.as_ref(), hold);
+    report(facts, Some(&hold), health.is_none(), settings)
+}
+
+/// Builds the report for a machine that did not accept its configuration: "node busy or restarting" (record 0060).
+pub fn report_refusal(facts: &Facts, why: &str, settings: &Settings) -> Report {
+    let text = format!("the machine did not accept the configuration: {why}");
+    report_wait(facts, Wait::new(reason::APPLY_FAILED, text), settings)
+}
+
+/// Builds the report for a machine that waits for another one, whose change began this long ago.
+pub fn report_turn(facts: &Facts, waited: Duration, settings: &Settings) -> Report {
+    if waited < settings.settle + settings.recheck
+        && rules::health(facts, settings).is_none()
+        && ready(&facts.machine).is_some_and(|it| !RESOLVED.contains(&it.reason.as_str()))
+    {
+        // The wait is usually short, so the machine is not marked as not ready yet.
+        let status = facts.machine.status.clone().unwrap_or_default();
+        // A machine is woken when its turn comes. Thousands of workers would keep the controller busy with shorter intervals.
+        let mut again = settings.recheck;
+        if !facts.is_control_plane() {
+            again += settings.settle;
+        }
+        return Report::unread(status, again);
+    }
+    // The other machine is not named, because the message would change too often.
+    let text = "Ichor is changing another machine in the cluster first";
+    report_wait(
+        facts,
+        Wait::new(reason::CLUSTER_TRANSITIONING, text),
+        settings,
+    )
+}
+
+/// Appends the hold to the machine's health problem, if it has one.
+pub(super) fn with_health(health: Option<&Hold>, hold: Hold) -> Hold {
+    match health {
+        Some(health) => health.clone().with_message_from(&hold),
+        None => hold,
+    }
+}

@@ -1,0 +1,81 @@
+//! Decides who reboots a machine that has staged its configuration, and says what it waits for.
+
+use super::rules::{changes, stopped_control_plane};
+use crate::config::configuration::Update;
+use crate::machines::hold::Hold;
+use crate::machines::reboot::{staged_change, was_requested};
+use crate::machines::{Facts, Settings};
+use crate::node::membership::has_joined;
+use crate::operations::reboot_policy::{RebootProgress, is_rolling};
+use ichor_crds::conditions::machine as reason;
+use kube::ResourceExt as _;
+
+/// Whether the reboot policy may reboot the machine. One that has not joined its cluster has no Node to drain.
+pub(super) fn is_automatic(facts: &Facts) -> bool {
+    let is_free = facts.request.is_none() || facts.is_with_reboot_policy();
+    facts.cluster.as_ref().is_ok_and(is_rolling)
+        && has_joined(&facts.machine)
+        && is_free
+        && !was_requested(facts)
+        && keeps_quorum(facts)
+}
+
+/// Whether etcd keeps its quorum while the machine reboots. If there is only one control plane, it does not matter.
+fn keeps_quorum(facts: &Facts) -> bool {
+    let is_one_of_two = facts.is_control_plane() && facts.control_planes.len() == 1;
+    !is_one_of_two && stopped_control_plane(facts).is_none()
+}
+
+/// Returns what a machine waits for whose configuration is staged.
+pub(super) fn awaited(facts: &Facts, update: &Update, settings: &Settings) -> Hold {
+    if !is_automatic(facts) {
+        return reboot_required(facts, update, settings);
+    }
+    let change = staged_change(facts, update.rendered.hash());
+    match &facts.policy_reboot {
+        RebootProgress::Deleted(changes) if change.is_some_and(|it| changes.contains(&it)) => {
+            reboot_required(facts, update, settings)
+        }
+        RebootProgress::None | RebootProgress::Deleted(_) => {
+            let text = "the new configuration requires a reboot, which the reboot policy starts";
+            Hold::time(reason::CLUSTER_TRANSITIONING, text, settings.recheck)
+        }
+        RebootProgress::Current {
+            wait: Some(wait), ..
+        } if wait.reason == reason::DRAIN_BLOCKED => {
+            Hold::person(wait.reason, &wait.message).with_recheck(settings.recheck)
+        }
+        RebootProgress::Current {
+            wait: Some(wait), ..
+        }
+        | RebootProgress::Queued(wait) => Hold::time(wait.reason, &wait.message, settings.recheck),
+        RebootProgress::Current {
+            operation, entry, ..
+        } => {
+            let details = entry.message.as_ref().map(|it| format!(": {it}"));
+            let text = format!(
+                "talosoperation/{operation} drains the machine{}",
+                details.unwrap_or_default()
+            );
+            Hold::time(reason::DRAINING, text, settings.watch)
+        }
+    }
+}
+
+/// `RebootRequired` (record 0060).
+fn reboot_required(facts: &Facts, update: &Update, settings: &Settings) -> Hold {
+    let why = if was_requested(facts) {
+        "Ichor requested a reboot, but the machine kept running. Reboot it"
+    } else if facts.cluster.as_ref().is_ok_and(is_rolling) && !keeps_quorum(facts) {
+        "the new configuration requires a reboot, during which etcd has no quorum. Reboot the machine"
+    } else {
+        "the new configuration requires a reboot. Reboot the machine"
+    };
+    let machine = &facts.machine;
+    let (name, namespace) = (machine.name_any(), machine.namespace().unwrap_or_default());
+    let text = format!(
+        "{why}: ichor node reboot {name} -n {namespace}. Changed settings: {}",
+        changes(update)
+    );
+    Hold::person(reason::REBOOT_REQUIRED, text).with_recheck(settings.probe)
+}

@@ -1,0 +1,357 @@
+//! Plays the operation of the reboot policy with the real decisions. The tests change the machines as their reconciler would.
+
+use super::*;
+use crate::cluster::drain::Drain;
+use crate::node::calls::Stage;
+use crate::operations::steps::{
+    self, Action, Change, Job, Presence, Progress, Reading, Running, Visit,
+};
+use crate::operations::tests::{SETTINGS, machine, snapshot};
+use crate::operations::{
+    Entry, Plan, Snapshot, Turn, conclude, entry, is_over, lets_pass, needs_lock, next,
+};
+use ichor_crds::MachineOperationPhase::{self, Completed, Held, InProgress, Pending};
+use ichor_crds::conditions::{READY, WAITING, machine as reason};
+use ichor_crds::{MaintenanceWindow, OperationKind, TalosOperationSpec, condition};
+use std::collections::BTreeSet;
+
+struct Site {
+    snapshot: Snapshot,
+    /// The machines that were asked to reboot, in order.
+    reboots: Vec<String>,
+    cordoned: BTreeSet<String>,
+    blocks_drains: bool,
+    /// What a machine does after its request.
+    after_request: fn() -> Presence,
+}
+
+fn on_boot(boot: &str) -> Presence {
+    Presence::Running {
+        boot_id: Some(boot.to_owned()),
+        stage: Stage::Running,
+        node_identity: None,
+    }
+}
+
+impl Site {
+    /// Stages the change `first` on the workers `a`, `b` and `c`, and starts the operation.
+    fn new() -> Self {
+        let mut snapshot = snapshot(OperationKind::Reboot);
+        snapshot.machines = ["a", "b", "c"]
+            .map(|name| machine(name, name, "worker"))
+            .into();
+        let mut site = Self {
+            snapshot,
+            reboots: Vec::new(),
+            cordoned: BTreeSet::new(),
+            blocks_drains: false,
+            after_request: || on_boot("new"),
+        };
+        site.cluster().spec.reboot_policy = Some(RebootPolicy::Rolling);
+        site.stage(&["a", "b", "c"], "first");
+        site.snapshot.operation = site.decide(false).expect("an operation");
+        site
+    }
+
+    fn cluster(&mut self) -> &mut TalosCluster {
+        self.snapshot.cluster.as_mut().expect("a cluster")
+    }
+
+    fn machine(&mut self, name: &str) -> &mut TalosMachine {
+        let mut all = self.snapshot.machines.iter_mut();
+        all.find(|it| it.name_any() == name).expect("a machine")
+    }
+
+    fn stage(&mut self, names: &[&str], change: &str) {
+        for name in names {
+            let status = self.machine(name).status.get_or_insert_default();
+            let boot = status.boot_id.get_or_insert(format!("old-{name}")).clone();
+            status.reboot = Some(Box::new(RebootRecord {
+                boot_id: Some(boot),
+                config_hash: Some(change.to_owned()),
+                change: Some(change.to_owned()),
+                automatic: Some(true),
+                ..RebootRecord::default()
+            }));
+        }
+    }
+
+    fn unstage(&mut self, names: &[&str]) {
+        for name in names {
+            self.machine(name).status.get_or_insert_default().reboot = None;
+        }
+    }
+
+    fn set_ready(&mut self, name: &str, boot: &str) {
+        let now = self.snapshot.now;
+        let status = self.machine(name).status.get_or_insert_default();
+        status.boot_id = Some(boot.to_owned());
+        condition(
+            &mut status.conditions,
+            READY,
+            true,
+            reason::CONVERGED,
+            "",
+            None,
+            now,
+        );
+    }
+
+    /// Runs the policy, with or without the operation, and stores its record.
+    fn decide(&mut self, has_operation: bool) -> Option<TalosOperation> {
+        let Snapshot {
+            cluster,
+            machines,
+            operation,
+            ..
+        } = &self.snapshot;
+        let machines: Vec<_> = machines.iter().collect();
+        let operations: Vec<_> = has_operation.then_some(operation).into_iter().collect();
+        let decision = decide(cluster.as_ref().expect("a cluster"), &machines, &operations);
+        self.cluster()
+            .status
+            .get_or_insert_default()
+            .automatic_reboot = decision.record;
+        decision.start
+    }
+
+    /// Reconciles the operation this often. Each time takes 20 seconds.
+    fn run(&mut self, times: usize) {
+        for _ in 0..times {
+            self.snapshot.now += std::time::Duration::from_secs(20);
+            if entry(&self.snapshot) != Entry::Continue {
+                continue;
+            }
+            let status = match next(&self.snapshot, &SETTINGS) {
+                Turn::Report(report) => report.status,
+                Turn::Start(jobs) | Turn::Continue(jobs) => {
+                    let progress = jobs.iter().map(|job| self.step(job)).collect();
+                    match conclude(&self.snapshot, progress, &SETTINGS) {
+                        Plan::Report(report) => report.status,
+                        Plan::Request(plan) => {
+                            self.reboots.push(jobs[0].entry.name.clone());
+                            Some(plan.status().clone())
+                        }
+                    }
+                }
+            };
+            self.snapshot.operation.status = Some(status.expect("a status"));
+        }
+    }
+
+    fn step(&mut self, job: &Job) -> Progress<()> {
+        let name = job.entry.name.clone();
+        let running = Running {
+            node_name: Some(name.clone()),
+            boot_id: job
+                .machine
+                .status
+                .as_ref()
+                .and_then(|it| it.boot_id.clone()),
+            stage: Some("running".to_owned()),
+            is_healthy: true,
+            ..Running::default()
+        };
+        let reading = match steps::visit(job) {
+            Visit::Machine => Reading::Running(Box::new(running), ()),
+            Visit::Effect => Reading::Effect {
+                presence: (self.after_request)(),
+                problem: None,
+                silent_for: job.waited,
+            },
+            _ => Reading::Nothing,
+        };
+        match steps::decide(job, reading) {
+            Action::None(progress) => *progress,
+            Action::Drain { .. } => {
+                self.cordoned.insert(name);
+                let blocked = self
+                    .blocks_drains
+                    .then(|| Drain::Blocked("a pod".to_owned()));
+                steps::drained(job, Some(true), Ok(blocked.unwrap_or(Drain::Done)))
+            }
+            Action::CleanUp(step) => {
+                self.cordoned.remove(&name);
+                steps::cleaned(job, step, Change::Done)
+            }
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn phases(&self) -> Vec<MachineOperationPhase> {
+        self.snapshot
+            .status()
+            .machines
+            .iter()
+            .map(|it| it.phase)
+            .collect()
+    }
+
+    fn has_failed(&self) -> bool {
+        self.snapshot.status().failure_reason.is_some()
+    }
+
+    /// Returns a site whose first machine has not come back.
+    fn with_lost_machine() -> Self {
+        let mut site = Self::new();
+        site.after_request = || Presence::Silence;
+        site.run(60);
+        site.unstage(&["a"]);
+        site.run(5);
+        assert!(site.has_failed());
+        assert_eq!(site.reboots, ["a"], "the first machine gates the others");
+        site.after_request = || on_boot("new");
+        site
+    }
+}
+
+#[test]
+fn each_machine_reboots_once_even_if_its_status_is_stale() {
+    let mut site = Site::new();
+    site.run(5);
+    assert_eq!(
+        site.phases(),
+        [InProgress, Pending, Pending],
+        "it must stay healthy first"
+    );
+    assert!(site.decide(true).is_none());
+    site.run(40);
+    assert_eq!(site.reboots, ["a", "b", "c"]);
+    assert_eq!(site.phases(), [Completed; 3]);
+    assert!(is_over(&site.snapshot.operation) && site.cordoned.is_empty());
+    assert!(site.decide(true).is_none());
+}
+
+#[test]
+fn machines_that_are_not_due_are_left_alone_until_they_are() {
+    let mut site = Site::new();
+    site.run(1);
+    site.machine("a").spec.paused = Some(true);
+    site.unstage(&["b"]);
+    site.run(3);
+    site.stage(&["b"], "first");
+    site.run(40);
+    assert_eq!(site.reboots, ["c", "b"]);
+    assert!(site.decide(true).is_none());
+    site.machine("a").spec.paused = None;
+    let second = site.decide(true).expect("another operation");
+    assert_ne!(second.name_any(), site.snapshot.operation.name_any());
+}
+
+#[test]
+fn a_blocked_drain_is_tried_again_and_blocks_no_other_operation() {
+    let mut site = Site::new();
+    site.blocks_drains = true;
+    // Longer than the consent of a person lasts.
+    site.run(100);
+    let status = site.snapshot.status();
+    assert!(
+        status
+            .conditions
+            .iter()
+            .any(|it| it.type_ == WAITING && it.reason == reason::DRAIN_BLOCKED)
+    );
+    let upgrade = TalosOperationSpec::new("prod", OperationKind::TalosUpgrade);
+    let operation = &site.snapshot.operation;
+    assert!(!site.has_failed() && !needs_lock(operation) && lets_pass(operation, &upgrade));
+    site.blocks_drains = false;
+    site.run(40);
+    assert_eq!(site.reboots, ["a", "b", "c"]);
+}
+
+#[test]
+fn a_revert_the_manual_policy_and_a_closed_window_take_back_the_cordon() {
+    type Edit = fn(&mut Site);
+    let never: Edit = |it| {
+        it.cluster().spec.maintenance_windows = vec![MaintenanceWindow {
+            schedule: "0 0 1 6 *".to_owned(),
+            duration: "1h".to_owned(),
+            time_zone: None,
+        }];
+    };
+    let rows: [(Edit, usize, bool); 4] = [
+        (|it| it.unstage(&["a", "b", "c"]), 3, true),
+        (|it| it.cluster().spec.reboot_policy = None, 3, true),
+        (|it| it.cluster().spec.paused = Some(true), 3, true),
+        // The controller starts no machine outside a window.
+        (never, 3, false),
+    ];
+    for (row, (edit, times, has_ended)) in rows.into_iter().enumerate() {
+        let mut site = Site::new();
+        site.blocks_drains = true;
+        site.run(3);
+        assert_eq!(site.cordoned.len(), 1);
+        edit(&mut site);
+        site.run(times);
+        assert!(site.cordoned.is_empty() && site.reboots.is_empty(), "{row}");
+        assert_eq!(is_over(&site.snapshot.operation), has_ended, "{row}");
+    }
+}
+
+/// [dead-machines-do-not-block]
+#[test]
+fn a_machine_that_does_not_come_back_stops_only_its_own_change() {
+    let mut repaired = Site::with_lost_machine();
+    repaired.set_ready("a", "new");
+    repaired.run(40);
+    assert_eq!(repaired.phases(), [Completed; 3]);
+
+    let mut corrected = Site::with_lost_machine();
+    corrected.stage(&["b"], "second");
+    corrected.run(5);
+    assert_eq!(corrected.reboots, ["a"], "c still has the same change");
+    corrected.stage(&["c"], "second");
+    corrected.run(40);
+    assert_eq!(corrected.phases(), [Held, Completed, Completed]);
+
+    let mut reverted = Site::with_lost_machine();
+    reverted.unstage(&["b", "c"]);
+    reverted.run(5);
+    assert!(is_over(&reverted.snapshot.operation));
+    assert_eq!(reverted.reboots, ["a"]);
+
+    let mut removed = Site::with_lost_machine();
+    removed.snapshot.machines.remove(0);
+    removed.run(40);
+    assert_eq!(removed.reboots, ["a", "b", "c"]);
+}
+
+#[test]
+fn a_machine_that_a_change_has_broken_gets_the_correction_first() {
+    let mut site = Site::with_lost_machine();
+    site.machine("a").status.get_or_insert_default().boot_id = Some("broken".to_owned());
+    site.stage(&["a", "b", "c"], "second");
+    site.run(60);
+    assert_eq!(site.reboots, ["a", "a", "b", "c"]);
+    assert!(site.cordoned.is_empty());
+}
+
+/// [at-most-once]
+#[test]
+fn a_machine_that_ignores_its_request_is_uncordoned_and_not_asked_again() {
+    let mut site = Site::new();
+    site.after_request = || on_boot("old-a");
+    site.set_ready("a", "old-a");
+    site.run(60);
+    assert_eq!(site.reboots, ["a", "b", "c"]);
+    assert_eq!(site.phases(), [Held, Completed, Completed]);
+    assert!(site.cordoned.is_empty() && site.decide(true).is_none());
+}
+
+#[test]
+fn a_deleted_operation_returns_only_for_a_new_change() {
+    let mut site = Site::new();
+    assert!(site.decide(false).is_none());
+    let cluster = site.cluster().clone();
+    assert_eq!(
+        progress(&cluster, "a", &[]),
+        RebootProgress::Deleted(vec!["first".to_owned()])
+    );
+    site.unstage(&["a"]);
+    assert!(
+        site.decide(false).is_none(),
+        "a person has rebooted one machine"
+    );
+    site.stage(&["a"], "second");
+    assert!(site.decide(false).is_some());
+}
