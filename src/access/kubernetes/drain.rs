@@ -4,6 +4,7 @@
 mod objects;
 
 use self::objects::{Answer, Budget, Labelled, Pod, Refused};
+use super::object::NAME_MAX;
 use super::own::{CORDON, Cordon};
 use super::{AccessRefused, Nodes, OwnNode};
 use crate::runtime::{clock, duration};
@@ -25,8 +26,6 @@ const PODS_MAX: usize = 4096;
 const UNFINISHED: &str = "status.phase!=Succeeded,status.phase!=Failed";
 /// Maximum number of budgets that are named.
 const BUDGETS_MAX: usize = 8;
-/// Maximum length of names and UIDs in Kubernetes.
-const NAME_MAX: usize = 253;
 
 /// Returns how the machines of a cluster are drained.
 pub fn drain_settings(cluster: Option<&TalosCluster>) -> DrainSettings {

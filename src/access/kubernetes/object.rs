@@ -6,6 +6,9 @@ use serde::de::{IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use std::collections::BTreeSet;
 
+/// Maximum length of the name of an object.
+pub(super) const NAME_MAX: usize = 253;
+
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Node {

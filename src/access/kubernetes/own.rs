@@ -1,5 +1,6 @@
 //! The Kubernetes Node of a machine. A name alone does not prove that it is the machine's [never-by-name-alone].
 
+use super::object::NAME_MAX;
 use super::object::{ManagedFields, Node};
 use super::twins::Freshness;
 use super::{AccessRefused, NODES, Nodes};
@@ -20,8 +21,6 @@ pub(super) const LABELS: &str = "ichor-labels";
 const ADDRESSES_MAX: usize = 16;
 /// Maximum number of volumes or finalizers that are read.
 const NAMES_MAX: usize = 256;
-/// Maximum length of names and UIDs in Kubernetes.
-pub(super) const NAME_MAX: usize = 253;
 
 /// The Kubernetes Node of a machine: it has the machine's name, and its system UUID unless that is a placeholder. A Node is only changed
 /// through this type.

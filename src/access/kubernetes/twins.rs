@@ -5,8 +5,7 @@
 //! cluster still has the same number of Nodes.
 
 use super::list::NODES_MAX;
-use super::object::Node;
-use super::own::NAME_MAX;
+use super::object::{NAME_MAX, Node};
 use super::{AccessRefused, NODES, Nodes};
 use crate::runtime::clock;
 use ichor_core::node::identity::has_uuid_of;

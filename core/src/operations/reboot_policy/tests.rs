@@ -228,14 +228,17 @@ fn machines_that_are_not_due_are_left_alone_until_they_are() {
     site.run(1);
     site.machine("a").spec.paused = Some(true);
     site.unstage(&["b"]);
-    site.run(3);
-    site.stage(&["b"], "first");
     site.run(40);
-    assert_eq!(site.reboots, ["c", "b"]);
+    assert_eq!(site.reboots, ["c"]);
     assert!(site.decide(true).is_none());
     site.machine("a").spec.paused = None;
+    site.stage(&["b"], "first");
     let second = site.decide(true).expect("another operation");
     assert_ne!(second.name_any(), site.snapshot.operation.name_any());
+    site.snapshot.operation = second;
+    site.unstage(&["c"]);
+    site.run(40);
+    assert_eq!(site.reboots, ["c", "a", "b"]);
 }
 
 #[test]
