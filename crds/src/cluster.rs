@@ -128,6 +128,9 @@ pub struct TalosClusterSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub health_checks: Vec<HealthCheck>,
+    /// Whether rollouts that reboot machines wait after each batch until Longhorn and Rook are no worse than before (default false). The commands that create or adopt a cluster set it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wait_for_storage: Option<bool>,
     /// Pauses the work on the machines of the cluster (default false): Ichor starts no change of a machine, but still reads and reports its state. It completes what it has begun, such as a reboot. Reclaims continue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<bool>,
@@ -192,13 +195,17 @@ pub struct Network {
 }
 
 /// Limits of the control plane.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ControlPlaneSettings {
     /// Maximum number of control planes (default 3).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 9))]
     pub max: Option<i32>,
+    /// Size of a separate partition for etcd, such as 10GiB, so that a restore wipes nothing else. It needs contract v1.14, and takes effect only when Talos is installed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 16), regex(pattern = "^[1-9][0-9]*(Mi|Gi)B?$"))]
+    pub etcd_partition_size: Option<String>,
 }
 
 /// Discovery of new machines.

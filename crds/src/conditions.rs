@@ -107,6 +107,10 @@ pub mod operation {
     pub const PAUSED: &str = "Paused";
     /// The operation has started.
     pub const IN_PROGRESS: &str = "InProgress";
+    /// Ichor looks which volumes a wipe destroys, or moves their replicas.
+    pub const EVACUATING: &str = "Evacuating";
+    /// A wipe would destroy the last copy of claims that `spec.confirmDataLoss` does not list.
+    pub const DATA_LOSS_UNCONFIRMED: &str = "DataLossUnconfirmed";
     /// The machine is removed from etcd.
     pub const LEAVING_ETCD: &str = "LeavingEtcd";
     /// An image is pulled, installed or checked on the machine.

@@ -68,6 +68,7 @@ pub use operation::{
     ApplyManifests, CiliumUpgrade, EtcdRestore, KubernetesUpgrade, MachineOperationPhase,
     MachineOperationStatus, NodeOperation, OperationKind, OperationPhase, ReplaceControlPlane,
     RollingReboot, TalosOperation, TalosOperationSpec, TalosOperationStatus, TalosUpgrade,
+    VolumeCheck,
 };
 pub use patch::{PatchSecretRef, TalosConfigPatch, TalosConfigPatchSpec, TalosConfigPatchStatus};
 pub use reclaim::{

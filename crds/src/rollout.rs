@@ -34,11 +34,14 @@ pub struct HealthCheck {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub namespace: Option<String>,
-    /// Name of the object (default all objects of the kind). At least one must exist.
+    /// Name of the object (default all objects of the kind). At least one must exist, unless the check is optional.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub name: Option<String>,
     /// CEL expression that must be true for each object, such as object.status.ceph.health == "HEALTH_OK".
     #[schemars(length(min = 1, max = 512))]
     pub expression: String,
+    /// Whether the check passes if no object matches, or the cluster lacks the kind (default false).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub optional: Option<bool>,
 }

@@ -366,6 +366,15 @@ spec:
                       description: Kubernetes version of the cluster at the time of the snapshot.
                       maxLength: 64
                       type: string
+                    lostInRestore:
+                      description: >-
+                        Claims whose last copy a restore would have destroyed at that time; absent if
+                        unknown. A status has them only for its newest snapshot.
+                      items:
+                        maxLength: 317
+                        type: string
+                      maxItems: 128
+                      type: array
                     machine:
                       description: TalosMachine that the snapshot was read from.
                       maxLength: 253

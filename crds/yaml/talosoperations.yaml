@@ -91,6 +91,14 @@ spec:
                 required:
                 - name
                 type: object
+              confirmDataLoss:
+                description: "For an operation that wipes: the claims whose last copy it may destroy, as NAMESPACE/NAME, or \"*\" for all. It waits until all such claims are listed. Changing this requires the verb wipe."
+                items:
+                  maxLength: 317
+                  minLength: 1
+                  type: string
+                maxItems: 1024
+                type: array
               etcdRestore:
                 description: Required for kind etcdRestore. Immutable.
                 properties:
@@ -772,6 +780,28 @@ spec:
                       description: Time when the machine stopped responding.
                       format: date-time
                       type: string
+                    volumes:
+                      description: "For a wipe: what it does to the volumes of the cluster."
+                      properties:
+                        evacuates:
+                          description: Whether Ichor asks Longhorn to move the replicas of the machine.
+                          type: boolean
+                        lost:
+                          description: >-
+                            Claims that lose their last copy, as NAMESPACE/NAME; "*" if there are too many.
+                            spec.confirmDataLoss must list them.
+                          items:
+                            maxLength: 317
+                            type: string
+                          maxItems: 1024
+                          type: array
+                        unknown:
+                          description: Whether Kubernetes did not answer, so that the loss is unknown.
+                          type: boolean
+                        wasSchedulable:
+                          description: Whether Longhorn could schedule replicas on the machine before that.
+                          type: boolean
+                      type: object
                     warned:
                       description: >-
                         Whether the step has paused the operation with a warning, which a resume
@@ -814,6 +844,13 @@ spec:
                 description: Start time. Absent while the operation waits for its first step.
                 format: date-time
                 type: string
+              storageBaseline:
+                description: "For a rollout that waits for storage: the problems of Longhorn or Rook before it, for which it does not wait. It is removed at the end."
+                items:
+                  maxLength: 512
+                  type: string
+                maxItems: 1024
+                type: array
             type: object
         required:
         - spec

@@ -158,6 +158,8 @@ pub enum OperationCommand {
     Pause(operation::PauseArgs),
     /// Resume an operation. If a step has failed, it runs again.
     Resume(operation::ResumeArgs),
+    /// Confirm that a waiting operation may destroy the last copy of the claims that it names.
+    Confirm(operation::ConfirmArgs),
     /// Follow an operation until it is completed or you have to act.
     Follow(operation::FollowArgs),
 }
@@ -219,6 +221,7 @@ fn execute(command: Command) -> ExitCode {
             OperationCommand::Show(args) => block_on(objects::show_operation(&args)),
             OperationCommand::Pause(args) => block_on(operation::pause(&args)),
             OperationCommand::Resume(args) => block_on(operation::resume(&args)),
+            OperationCommand::Confirm(args) => block_on(operation::confirm_loss(&args)),
             OperationCommand::Follow(args) => block_on(operation::follow(&args)),
         }),
         Command::Talosconfig(args) => exit_code(block_on(access::talosconfig(&args))),

@@ -19,6 +19,7 @@ mod runner;
 mod services;
 mod serving;
 mod snapshots;
+mod sources;
 mod storages;
 
 pub use args::{ControllerArgs, LogFormat, WebhookArgs};

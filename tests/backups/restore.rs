@@ -2,6 +2,7 @@
 
 use super::{Desk, calls, ichor};
 use crate::cli::terminal::check_output;
+use crate::operations::storage::Storage;
 use anyhow::{Context as _, Result, ensure};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::etcd::GeneratedSnapshot;
@@ -40,6 +41,11 @@ async fn record_0095_a_destroyed_etcd_is_restored_and_a_failed_restore_is_resume
     for (name, label) in [("proxy", "k8s-app=kube-proxy"), ("other", "app=other")] {
         let pod = format!("run {name} -n kube-system --image=example.com/app --labels={label}");
         eventually("a Pod", async || run(&pod).await.map(Some)).await?;
+    }
+    let storage = Storage::install(kubernetes.kubectl()).await?;
+    storage.volume("healthy").await?;
+    for (number, node) in nodes[..3].iter().enumerate() {
+        storage.replica(number, &node.hostname()).await?;
     }
     let mut desk = outside(&plane).await?;
     run("create configmap after -n kube-system").await?;
@@ -98,7 +104,11 @@ async fn record_0095_a_destroyed_etcd_is_restored_and_a_failed_restore_is_resume
         anyhow::Ok(())
     };
     let (paused, ()) = tokio::try_join!(desk.sh(&restore, "far\n"), killed)?;
-    check_output(&paused, 3, &["is LOST", "no space left on device"])?;
+    check_output(
+        &paused,
+        3,
+        &["is LOST", "LAST COPY: shop/db", "no space left on device"],
+    )?;
 
     // The store was in the cluster.
     desk.s3.kill().await?;

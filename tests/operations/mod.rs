@@ -8,8 +8,10 @@ mod images;
 mod kubernetes;
 mod own_controller;
 mod rollouts;
+pub mod storage;
 mod surprises;
 mod upgrades;
+mod volumes;
 
 use crate::common;
 use anyhow::{Context as _, Result, ensure};
@@ -17,7 +19,9 @@ use ichor_crds::conditions::machine::{CLUSTER_SHUTTING_DOWN, CLUSTER_TRANSITIONI
 use ichor_crds::conditions::{SHUTDOWN, WAITING};
 use ichor_crds::{ABANDON, OperationPhase, RETRY, TalosMachine, TalosOperation};
 use ichor_ground::controller::NAMESPACE;
-use ichor_ground::{ClusterSetup, GroundCluster, SharedWorld, World, ensure_eq, eventually};
+use ichor_ground::{
+    ClusterSetup, ControlPlane, GroundCluster, SharedWorld, World, ensure_eq, eventually,
+};
 use ichor_simulator::{Action, Fault, NodeHandle};
 use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -56,15 +60,20 @@ impl Target {
     }
 
     async fn start_as(setup: &ClusterSetup) -> Result<Self> {
+        Self::start_in(&ground().await?.plane, setup).await
+    }
+
+    /// Starts a cluster whose Nodes are in `kubernetes`.
+    async fn start_in(kubernetes: &ControlPlane, setup: &ClusterSetup) -> Result<Self> {
         let plane = &ground().await?.plane;
-        let cluster = GroundCluster::start(plane, plane, setup).await?;
+        let cluster = GroundCluster::start(plane, kubernetes, setup).await?;
         cluster.settled().await?;
         let client = plane.client().await?;
         Ok(Self {
             cluster,
             operations: Api::namespaced(client.clone(), NAMESPACE),
-            machines: Api::namespaced(client.clone(), NAMESPACE),
-            nodes: Api::all(client),
+            machines: Api::namespaced(client, NAMESPACE),
+            nodes: Api::all(kubernetes.client().await?),
         })
     }
 

@@ -20,7 +20,7 @@ impl Target {
         Ok(())
     }
 
-    async fn waits(&self, name: &str, reason: &str, text: &str) -> Result<()> {
+    pub(super) async fn waits(&self, name: &str, reason: &str, text: &str) -> Result<()> {
         let waits = |it: &TalosOperation| {
             condition(it, WAITING)
                 .is_some_and(|it| it.reason == reason && it.message.contains(text))
@@ -28,7 +28,7 @@ impl Target {
         self.seen(name, waits).await.map(drop)
     }
 
-    fn reboots(&self) -> Vec<usize> {
+    pub(super) fn reboots(&self) -> Vec<usize> {
         let nodes = self.cluster.fleet.nodes().iter();
         nodes.map(|node| node.calls_of("Reboot").len()).collect()
     }

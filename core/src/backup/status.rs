@@ -45,6 +45,9 @@ pub fn report(
 ) -> Next {
     let generation = backup.metadata.generation;
     status.observed_generation = generation;
+    for older in status.snapshots.iter_mut().skip(1) {
+        older.lost_in_restore = None;
+    }
     let newest = status.snapshots.first().and_then(|it| it.taken_at.clone());
     // The time in the status is that of the end of the snapshot.
     status.last_successful_time = newest.map(|it| {

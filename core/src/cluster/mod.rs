@@ -10,6 +10,7 @@ pub mod quorum;
 pub mod skew;
 mod versions;
 pub mod vip;
+pub mod volumes;
 
 pub use versions::{add_versions, versions};
 

@@ -179,6 +179,8 @@ pub struct Running {
     pub talos_version: Option<String>,
     /// The image that it runs. It is read once for each boot.
     pub image: Option<Box<ichor_crds::BootImage>>,
+    /// Whether etcd has a partition of its own. It is read once for each boot of a control plane.
+    pub has_etcd_partition: Option<bool>,
     /// Name with which the kubelet registers.
     pub node_name: Option<String>,
     /// Its configuration.

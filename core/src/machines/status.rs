@@ -186,12 +186,14 @@ fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
             status.pod_network_seen = None;
             status.ignores_roles = None;
             status.running_image = None;
+            status.has_etcd_partition = None;
             status.image_record = None;
             status.installation = None;
             status.network_try = None;
         }
         Reading::Running(seen) => {
             status.running_image.clone_from(&seen.image);
+            status.has_etcd_partition = seen.has_etcd_partition;
             status.stage.clone_from(&seen.stage);
             status.boot_id.clone_from(&seen.boot_id);
             status.talos_version.clone_from(&seen.talos_version);

@@ -125,6 +125,7 @@ fn in_maintenance(number: u8) -> Reading {
 fn runs(number: u8, etcd: Etcd) -> Reading {
     Reading::Running(Box::new(Running {
         image: None,
+        has_etcd_partition: None,
         identity: identity(number),
         stage: Some("running".to_owned()),
         boot_id: Some("boot-2".to_owned()),

@@ -22,7 +22,8 @@ use std::time::Duration;
 pub enum Turn {
     /// It only writes its status.
     Report(Box<Report>),
-    /// A rollout starts these machines, if the maintenance windows and health checks of its cluster allow it.
+    /// A rollout starts these machines, if the maintenance windows and health checks of its cluster allow it. After its last batch, there are
+    /// none, and it only waits for storage.
     Start(Vec<Job>),
     /// It makes one step for each of these machines.
     Continue(Vec<Job>),
@@ -99,7 +100,7 @@ fn turn(snapshot: &Snapshot, settings: &Settings) -> Result<Turn, Halt> {
     }
     if is_policy_reboot(&snapshot.operation) {
         let revised = reboot_policy::revised(snapshot);
-        if revised.is_some() || entries.is_empty() {
+        if revised.is_some() || (entries.is_empty() && status.storage_baseline.is_none()) {
             return Ok(stored(snapshot, None, revised.unwrap_or_default()));
         }
     }
@@ -117,7 +118,7 @@ fn turn(snapshot: &Snapshot, settings: &Settings) -> Result<Turn, Halt> {
     }
     let planner = planner(spec, stage)
         .ok_or_else(|| Halt::Fail("the operation has no such steps".to_owned()))?;
-    if is_rollout && entries.is_empty() {
+    if is_rollout && entries.is_empty() && status.storage_baseline.is_none() {
         return Ok(stored(snapshot, stage, planned(snapshot, &*planner)?));
     }
     if end_departed(snapshot, &mut entries) {
@@ -132,7 +133,7 @@ fn turn(snapshot: &Snapshot, settings: &Settings) -> Result<Turn, Halt> {
     if let Some(halt) = obstacle(snapshot) {
         return Err(halt);
     }
-    if entries.is_empty() {
+    if entries.is_empty() && !is_rollout {
         entries = planned(snapshot, &*planner)?;
     }
     let (failed, mut working): (Vec<_>, Vec<_>) = current(&entries)
@@ -140,7 +141,7 @@ fn turn(snapshot: &Snapshot, settings: &Settings) -> Result<Turn, Halt> {
         .partition(|it| it.failed == Some(true));
     // A pause or a deletion stops every machine before its request.
     if spec.paused == Some(true) || snapshot.operation.metadata.deletion_timestamp.is_some() {
-        working.retain(|it| it.recorded_at.is_some());
+        working.retain(|it| it.recorded_at.is_some() || only_uncordons(snapshot, it));
     }
     if working.is_empty() && !failed.is_empty() {
         return Err(Halt::Fail(listed(
@@ -151,13 +152,19 @@ fn turn(snapshot: &Snapshot, settings: &Settings) -> Result<Turn, Halt> {
     let jobs = working
         .into_iter()
         .filter_map(|it| job(snapshot, &*planner, it, settings).transpose());
+    let only_storage_is_left = status.storage_baseline.is_some() && current(&entries).is_empty();
     Ok(match jobs.collect::<Result<Vec<_>, _>>()? {
+        jobs if only_storage_is_left => Turn::Start(jobs),
         jobs if jobs.is_empty() => {
             reported(snapshot, snapshot.draft(), Next::After(settings.watch)).into()
         }
         jobs if starts => Turn::Start(jobs),
         jobs => Turn::Continue(jobs),
     })
+}
+
+fn only_uncordons(snapshot: &Snapshot, entry: &MachineOperationStatus) -> bool {
+    is_policy_reboot(&snapshot.operation) && reboot_policy::is_uncordoning(entry)
 }
 
 /// Ends an automatic upgrade to a version that the spec of its cluster no longer has.
@@ -266,10 +273,7 @@ fn job(
     {
         (entry.step, entry.message, steps) = (None, Some(why), vec![Step::Uncordon]);
     }
-    if entry.step.as_deref() == Some(Step::Uncordon.id())
-        && entry.recorded_request.is_none()
-        && is_policy_reboot(&snapshot.operation)
-    {
+    if only_uncordons(snapshot, &entry) {
         steps = vec![Step::Uncordon];
     }
     let input = match planner.upgrade(cluster, machine).map_err(Halt::Fail)? {
@@ -290,6 +294,7 @@ fn job(
             is_rollout: request.kind().is_rollout(),
             cycles_power: request.kind().cycles_power,
             is_unasked: is_automatic(&snapshot.operation),
+            confirmed_losses: snapshot.operation.spec.confirm_data_loss.clone(),
             ..planner.terms()
         },
         limits: settings.limits(),

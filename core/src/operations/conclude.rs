@@ -154,7 +154,7 @@ pub(super) fn reported(snapshot: &Snapshot, mut draft: Draft, next: Next) -> Rep
     let is_open = |it: &MachineOperationStatus| matches!(it.phase, Pending | InProgress);
     let has_begun = Kind::of(&operation.spec).is_rollout() || !draft.machines().is_empty();
     let is_last = next_stage(&operation.spec, draft.stage()).is_none();
-    if !has_begun || !is_last || draft.machines().iter().any(is_open) {
+    if !has_begun || !is_last || draft.awaits_storage() || draft.machines().iter().any(is_open) {
         return progress(snapshot, draft).report(next);
     }
     let namespace = operation.metadata.namespace.as_deref();

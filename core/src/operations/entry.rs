@@ -1,6 +1,6 @@
 //! Decides whether an operation may continue (record 0095): a failed step runs again once for each request of a person.
 
-use super::reboot_policy::{is_policy_reboot, revised};
+use super::reboot_policy::{is_policy_reboot, is_uncordoning, revised};
 use super::withdrawal::{is_automatic, is_withdrawn};
 use super::{CONSENT, Halt, Report, Snapshot, in_progress};
 use crate::Next;
@@ -56,18 +56,24 @@ pub fn entry(snapshot: &Snapshot) -> Entry {
         }
         // It ends without another step, so it needs no consent.
         (true, _) if is_withdrawn(snapshot, &status.machines) => Entry::Continue,
-        (true, _) if is_policy_reboot(operation) && !is_paused && revised(snapshot).is_some() => {
-            Entry::Continue
-        }
+        (true, _) if follows_machines(snapshot) => Entry::Continue,
         (true, _) => stop,
         // "a `true` on an operation that is not waiting on a failure is removed … without running anything".
         (false, true) => Entry::RemoveRetry,
         (false, false) if status.phase == OperationPhase::Completed => stop,
+        (false, false) if is_paused && follows_machines(snapshot) => Entry::Continue,
         (false, false) if is_paused && !is_under_way => Entry::Stop(paused(snapshot)),
         (false, false) if is_found_late(snapshot) => Entry::Stop(found_late(snapshot)),
         (false, false) if may_be_inherited(snapshot) => Entry::Stop(inherited(snapshot)),
         (false, false) => Entry::Continue,
     }
+}
+
+/// Whether the reboot policy adapts its operation to the machines, for example to a revert. That needs no resume, and stops no machine.
+fn follows_machines(snapshot: &Snapshot) -> bool {
+    let mut working = snapshot.operation.status.iter().flat_map(in_progress);
+    let uncordons = working.any(|it| is_uncordoning(it) && it.failed.is_none());
+    is_policy_reboot(&snapshot.operation) && (uncordons || revised(snapshot).is_some())
 }
 
 /// "The controller acts only on an operation that is Paused with a `failureReason`".

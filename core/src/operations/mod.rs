@@ -143,8 +143,11 @@ impl Snapshot {
     /// Ends a wait for the machine or its cluster that has lasted too long. When the machine answers again, perhaps after weeks, nobody expects any
     /// more that it is stopped or wiped [consent-expires].
     fn limited(&self, halt: Halt) -> Halt {
-        // The spec of the cluster is its consent.
-        if reboot_policy::is_policy_reboot(&self.operation) {
+        // The spec of the cluster is its consent. Only a machine that has got its request must not be waited for without end.
+        let mut working = self.operation.status.iter().flat_map(in_progress);
+        if reboot_policy::is_policy_reboot(&self.operation)
+            && working.all(|it| it.recorded_request.is_none())
+        {
             return halt;
         }
         let status = self.operation.status.iter();

@@ -1,6 +1,7 @@
 //! The records of requests in the status of an operation, and what the answers of the machines change in them [at-most-once].
 
 use super::kinds::{Kind, Request};
+use super::reboot_policy::is_policy_reboot;
 use super::status::Draft;
 use crate::Recorded;
 use crate::node::calls::{Answer, NotCarriedOut};
@@ -78,7 +79,8 @@ pub fn answered(
                 entry.recorded_request = None;
                 entry.recorded_at = None;
                 entry.boot_id = None;
-                if is_last || (is_sent && !is_shutdown) {
+                // Nobody waits for a reboot of the policy, so it asks again by itself.
+                if (is_last || (is_sent && !is_shutdown)) && !is_policy_reboot(latest) {
                     let why = format!("the request was not carried out: {why}");
                     if Kind::of(&latest.spec).is_rollout() {
                         (entry.failed, entry.message) = (Some(true), Some(shorten(&why, LINE_MAX)));

@@ -40,7 +40,7 @@ pub(super) fn decide<F>(snapshot: &Snapshot, reading: Reading<F>, settings: &Set
     };
     let progress = match steps::decide(&job, reading) {
         Action::None(progress) => *progress,
-        Action::Drain { .. } => return Plan::Drain,
+        Action::Evacuate(_) | Action::Drain { .. } => return Plan::Drain,
         Action::CleanUp(step) => return Plan::CleanUp(step),
         _ => panic!("an action of an upgrade"),
     };

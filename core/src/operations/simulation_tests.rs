@@ -300,6 +300,9 @@ impl World {
                 drained(job, None, Ok(Drain::Waiting("a pod".to_owned())))
             }
             Action::Drain { .. } => drained(job, None, Ok(Drain::Done)),
+            Action::Evacuate(_) => {
+                crate::operations::steps::volumes::evacuated(&mut job.clone(), None, false)
+            }
             Action::Pull { .. } => pulled(job, Ok(())),
             Action::Prepare(..) => prepared(job, Ok(())),
             Action::CheckApis(release) => apis_checked(job, release, Ok(Vec::new())),

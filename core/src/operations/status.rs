@@ -53,6 +53,11 @@ impl Draft {
         self.status.stage.as_deref()
     }
 
+    /// Whether the rollout ends only when storage is no worse than before it.
+    pub(super) fn awaits_storage(&self) -> bool {
+        self.status.storage_baseline.is_some()
+    }
+
     /// Returns the status to write.
     pub(super) fn finish(self) -> TalosOperationStatus {
         self.status
@@ -243,6 +248,7 @@ impl Draft {
     pub(super) fn completed(mut self, result: &str) -> Self {
         self.status.phase = OperationPhase::Completed;
         self.status.completed_at.get_or_insert(Time(self.now));
+        self.status.storage_baseline = None;
         self.status.failure_reason = None;
         self.clear(WAITING);
         self.clear(FAILED);

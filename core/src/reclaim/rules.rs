@@ -56,7 +56,7 @@ enum Verdict {
 type Rule = fn(&Case) -> Option<Verdict>;
 
 /// The rules, in the order in which a person reads their texts.
-const RULES: [Rule; 19] = [
+const RULES: [Rule; 20] = [
     approved_machine_uses_remove_node,
     uuid_of_an_approved_machine,
     place_of_an_approved_machine,
@@ -75,6 +75,7 @@ const RULES: [Rule; 19] = [
     orphan_may_be_adopted,
     ungraceful_leaves_the_member,
     node_unavailable,
+    lost_claims,
     proxy_not_used,
 ];
 
@@ -458,6 +459,22 @@ fn ungraceful_leaves_the_member(case: &Case) -> Option<Verdict> {
             "an ungraceful reset leaves etcd member {member} in the list; remove it by hand afterwards"
         ))
     })
+}
+
+/// Only a warning, because record 0136 lists the refusals [name-lost-claims].
+fn lost_claims(case: &Case) -> Option<Verdict> {
+    let Ok(impact) = case.facts.impact.as_ref()? else {
+        let text = "the Kubernetes API of its cluster does not answer, so it is not known whether a claim loses its last copy";
+        return Some(Verdict::Hint(text.to_owned()));
+    };
+    if impact.lost.is_empty() {
+        let notes = Some(impact.notes()).filter(|it| !it.is_empty())?;
+        return Some(Verdict::Hint(notes.join("; ")));
+    }
+    let lost = crate::support::text::listed(&impact.lost);
+    Some(Verdict::Warn(format!(
+        "the wipe destroys the last copy of these claims: {lost}"
+    )))
 }
 
 /// The Node is read before the wipe, so that the person knows if it may have to be deleted manually.

@@ -44,6 +44,9 @@ pub struct TalosMachineStatus {
     /// Image that the configured machine runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub running_image: Option<Box<BootImage>>,
+    /// For a control plane: whether etcd has a partition of its own. A restore then wipes only that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub has_etcd_partition: Option<bool>,
     /// What Ichor remembers to decide whether a person has asked for another image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_record: Option<Box<ImageRecord>>,

@@ -9,6 +9,7 @@ pub use blocks::{
 };
 pub use status::{
     MachineOperationPhase, MachineOperationStatus, OperationPhase, TalosOperationStatus,
+    VolumeCheck,
 };
 
 use crate::{LocalReference, MachineTarget};
@@ -88,6 +89,10 @@ pub struct TalosOperationSpec {
     /// Pauses the operation before its next request to a machine, such as an installation or a reboot. Set it to false to continue. A failed step runs again only with the annotation ichor.maesh.dev/retry=true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<bool>,
+    /// For an operation that wipes: the claims whose last copy it may destroy, as NAMESPACE/NAME, or "*" for all. It waits until all such claims are listed. Changing this requires the verb wipe.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 1024), inner(length(min = 1, max = 317)))]
+    pub confirm_data_loss: Vec<String>,
     /// Required for kind talosUpgrade. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub talos_upgrade: Option<TalosUpgrade>,
@@ -121,6 +126,7 @@ impl TalosOperationSpec {
             cluster_ref: LocalReference::new(cluster),
             kind,
             paused: None,
+            confirm_data_loss: Vec::new(),
             talos_upgrade: None,
             kubernetes_upgrade: None,
             cilium_upgrade: None,

@@ -46,6 +46,10 @@ pub struct TalosOperationStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub snapshot: Option<String>,
+    /// For a rollout that waits for storage: the problems of Longhorn or Rook before it, for which it does not wait. It is removed at the end.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 1024), inner(length(max = 512)))]
+    pub storage_baseline: Option<Vec<String>>,
     /// Start time. Absent while the operation waits for its first step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started_at: Option<Time>,
@@ -133,6 +137,9 @@ pub struct MachineOperationStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub attempt: Option<i32>,
+    /// For a wipe: what it does to the volumes of the cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub volumes: Option<VolumeCheck>,
     /// Whether Ichor cordoned the Kubernetes Node and will uncordon it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cordoned: Option<bool>,
@@ -183,4 +190,23 @@ pub struct MachineOperationStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]
     pub message: Option<String>,
+}
+
+/// What the wipe of a machine does to the volumes of its cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct VolumeCheck {
+    /// Claims that lose their last copy, as NAMESPACE/NAME; "*" if there are too many. spec.confirmDataLoss must list them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 1024), inner(length(max = 317)))]
+    pub lost: Vec<String>,
+    /// Whether Kubernetes did not answer, so that the loss is unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unknown: Option<bool>,
+    /// Whether Ichor asks Longhorn to move the replicas of the machine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub evacuates: Option<bool>,
+    /// Whether Longhorn could schedule replicas on the machine before that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub was_schedulable: Option<bool>,
 }

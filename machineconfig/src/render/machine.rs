@@ -98,3 +98,19 @@ pub(super) fn add_volume(draft: &mut Draft, volume: &UserVolume) -> Result<(), R
     }))?;
     Ok(())
 }
+
+/// Gives etcd a partition on the system disk of a control plane. Talos creates it before EPHEMERAL, which takes the rest.
+pub(super) fn add_etcd_partition(draft: &mut Draft, size: &str) -> Result<(), RenderError> {
+    if !draft.control_plane {
+        return Ok(());
+    }
+    if draft.minor < 14 {
+        return Err(RenderError::Machine {
+            field: "the role controlplane",
+            problem: "cannot have the partition of spec.controlPlane.etcdPartitionSize before contract v1.14; remove that field of the TalosCluster",
+        });
+    }
+    Ok(draft.add(&serde_json::json!({
+        "apiVersion": "v1alpha1", "kind": "VolumeConfig", "name": "ETCD", "provisioning": {"minSize": size, "maxSize": size},
+    }))?)
+}

@@ -67,6 +67,10 @@ pub fn render_noting(input: &Input<'_>) -> Result<(Config, Vec<Skipped>), Render
     machine::fill(&mut draft, input.machine)?;
     install::fill(&mut draft, input)?;
     network::fill(&mut draft, input.machine)?;
+    let control_plane = input.cluster.spec.control_plane.as_ref();
+    if let Some(size) = control_plane.and_then(|it| it.etcd_partition_size.as_deref()) {
+        machine::add_etcd_partition(&mut draft, size)?;
+    }
     let mut volumes = input.volumes.to_vec();
     volumes.sort_by_key(|volume| &volume.name);
     for volume in volumes {

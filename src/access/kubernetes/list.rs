@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use std::time::Duration;
 
-/// Objects per page.
+/// Objects per page, unless the caller knows that they are small.
 const PAGE: u32 = 50;
 /// Time limit for all pages.
 const TIMEOUT: Duration = Duration::from_mins(1);
@@ -52,7 +52,8 @@ impl Nodes {
         mut keep: impl FnMut(T) -> Option<K>,
     ) -> Result<Vec<K>, AccessRefused> {
         let pages = async {
-            let (mut params, mut kept) = (which.limit(PAGE), Vec::new());
+            let limit = which.limit.unwrap_or(PAGE);
+            let (mut params, mut kept) = (which.limit(limit), Vec::new());
             loop {
                 let page: Page<T> = match (self.page(path, &params).await, params.limit) {
                     // Smaller pages may have an acceptable size.

@@ -16,6 +16,7 @@ mod request;
 mod restore;
 mod settings;
 mod twins;
+mod volumes;
 
 pub use drain::drain_settings;
 pub use manifests::Mode as ManifestMode;

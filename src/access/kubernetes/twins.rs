@@ -1,8 +1,8 @@
 //! Finds Nodes with the same system UUID. The API server cannot select by it, so all Nodes are listed. Concurrent searches share a list that
 //! begins after them [read-live-before-acting].
 //!
-//! A rollout would list a large cluster several times for each batch. So a change that can be taken back uses the last list for a while, if the
-//! cluster still has the same number of Nodes.
+//! A rollout would list a large cluster several times for each batch. So a cordon or a drain uses the last list for a minute, if that has its
+//! Node and the cluster still has the same number of Nodes. It misses a twin that has replaced another Node in that minute. A deletion always lists.
 
 use super::list::NODES_MAX;
 use super::object::{NAME_MAX, Node};
@@ -63,8 +63,11 @@ impl Nodes {
             if census.listed_at >= asked_at {
                 return Ok(twin);
             }
-            let may_reuse =
-                freshness == Freshness::Recent && twin.is_none() && now < census.listed_at + RECENT;
+            let is_known = census.nodes.iter().any(|(name, _)| name == node);
+            let may_reuse = freshness == Freshness::Recent
+                && is_known
+                && twin.is_none()
+                && now < census.listed_at + RECENT;
             if may_reuse && census.counted_at >= asked_at {
                 return Ok(None);
             }

@@ -157,6 +157,9 @@ impl Store {
                     encryption_key_hash: short(record.encryption_key_hash, 64),
                     talos_version: short(record.talos_version, 64),
                     kubernetes_version: short(record.kubernetes_version, 64),
+                    lost_in_restore: record
+                        .lost_in_restore
+                        .map(|all| all.iter().take(128).map(|it| bounded(it, 317)).collect()),
                     size: record.size.filter(|it| *it >= 0),
                     revision: record.revision.filter(|it| *it >= 0),
                     ..record

@@ -3,8 +3,9 @@
 use super::machines::Machines;
 use crate::access::clusters::Managed;
 use crate::access::kubernetes::{AccessRefused, Nodes, OwnNode, SeenNode};
-use crate::kit::Stored;
+use crate::kit::{Key, Stored};
 use crate::runtime::fence::Fence;
+use ichor_core::cluster::volumes::{Impact, Wipe};
 use ichor_core::operations::steps::Wait;
 use ichor_core::operations::steps::check::{Check, failed};
 use ichor_crds::{SystemUuid, TalosCluster};
@@ -91,6 +92,32 @@ impl Machines {
             }
         }
         None
+    }
+
+    /// Returns an administrator's access to a cluster, for changes that need no disruption lock.
+    pub async fn as_leader(&self, cluster: &str) -> Result<Nodes, AccessRefused> {
+        let access = self.administrator(cluster, None).await?;
+        Ok(access.with_leases(vec![self.leader.clone()]))
+    }
+
+    /// Determines what a wipe does to the data of a cluster; `None` if its Kubernetes API does not say that, even at a second attempt.
+    pub async fn impact(&self, cluster: &str, wipe: &Wipe) -> Option<Impact> {
+        let access = self.administrator(cluster, None).await.ok()?;
+        let read = async {
+            match Box::pin(access.impact(wipe)).await {
+                Err(_) => Box::pin(access.impact(wipe)).await,
+                found => found,
+            }
+        };
+        let failed = |error: &AccessRefused| tracing::warn!(cluster, %error, "it is not known which volumes a wipe destroys");
+        read.await.inspect_err(failed).ok()
+    }
+
+    /// Determines that for a restore.
+    pub async fn impact_of_restore(&self, cluster: &str) -> Option<Impact> {
+        let control_planes = self.store.find(&Key::ControlPlane(cluster.to_owned()));
+        let wipe = Wipe::of_restore(control_planes.iter().map(|it| &***it));
+        self.impact(cluster, &wipe).await
     }
 
     /// Lists the names of a cluster's Nodes.

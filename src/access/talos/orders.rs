@@ -3,7 +3,7 @@
 use super::apply::Applied;
 use super::failure::{ReadError, answer};
 use super::machines::{Machine, Machines};
-use super::volumes::separate;
+use super::volumes::{lost_user_volumes, separate};
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use ichor_core::Recorded;
@@ -34,6 +34,12 @@ impl Machine {
     pub async fn separate_partitions(&self) -> Result<Vec<String>, ReadError> {
         let volumes = self.connection.volumes().await?;
         Ok(separate(&volumes).map(str::to_owned).collect())
+    }
+
+    /// Reads the names of the user volumes that a reset destroys.
+    pub async fn wiped_user_volumes(&self) -> Result<Vec<String>, ReadError> {
+        let volumes = self.connection.volumes().await?;
+        Ok(lost_user_volumes(&volumes).map(str::to_owned).collect())
     }
 
     /// Reads which image the machine runs.

@@ -42,6 +42,14 @@ pub(super) fn separate(volumes: &[Volume]) -> impl Iterator<Item = &'static str>
     SEPARATE_PARTITIONS.into_iter().filter(exists)
 }
 
+/// Selects the names of the user volumes that are lost with STATE and EPHEMERAL.
+pub(super) fn lost_user_volumes(volumes: &[Volume]) -> impl Iterator<Item = &str> {
+    let lost = volumes
+        .iter()
+        .filter(|it| is_lost(it) || it.location.is_empty());
+    lost.filter_map(|it| it.name.strip_prefix("u-"))
+}
+
 fn judge(volumes: &[Volume], disks: &[Disk]) -> Volumes {
     let all = wiped(volumes);
     let (mut kept, count) = (kept(volumes, disks), all.len());

@@ -1,4 +1,4 @@
-//! Pauses and resumes operations with the rights of the user.
+//! Pauses, resumes and confirms operations with the rights of the user.
 
 use super::state::failure;
 use crate::actions::error::{ActionError, bounded};
@@ -24,6 +24,21 @@ pub async fn resume(
 ) -> Result<TalosOperation, ActionError> {
     let change = resumption(operation);
     patch(client, operation, "resuming the operation", change).await
+}
+
+/// Confirms these claims, and resumes the operation if it has waited too long for that.
+pub async fn confirm_loss(
+    client: &Client,
+    operation: &TalosOperation,
+    claims: &[String],
+) -> Result<TalosOperation, ActionError> {
+    let mut change = json!({"metadata": {"uid": operation.uid()}});
+    change["spec"] =
+        json!({"confirmDataLoss": ([&operation.spec.confirm_data_loss, claims].concat())});
+    if failure(operation).is_some() {
+        change["metadata"]["annotations"] = json!({RETRY: YES});
+    }
+    patch(client, operation, "confirming the loss", change).await
 }
 
 /// Returns the merge patch that resumes an operation. "`resume` on an operation that is Paused with a `failureReason` also writes the retry

@@ -1,14 +1,17 @@
 //! Starts, pauses and resumes TalosOperations, and describes their state and their progress (records 0067 and 0095).
 
+mod access;
 mod change;
 mod left_patches;
 mod preview;
 mod progress;
 mod request;
 mod state;
+mod volumes;
 
-pub use change::{pause, resume};
+pub use change::{confirm_loss, pause, resume};
 pub use preview::{MachineUpgrade, Preview, preview};
 pub use progress::{about, headline, progress, stages, steps, title};
 pub use request::{ClusterRequest, NodeRequest, new_operation, new_restore, refusal};
-pub use state::{State, failure, message};
+pub use state::{State, failure, message, unconfirmed_claims};
+pub use volumes::{DataLoss, lost};

@@ -1,10 +1,11 @@
 //! Shows what an operation would do, with the planner of the controller and the rights of the user.
 
-use crate::access::{Factory, KubernetesAccess, Managed, Nodes, drain_settings};
+use super::access::{PODS, as_administrator};
+use super::volumes::{data_loss, storage_warnings};
+use crate::access::{Factory, Nodes, drain_settings};
 use crate::actions::cluster::find_cluster;
 use crate::actions::conditions::if_true;
 use crate::actions::config::{read_cluster, render};
-use crate::actions::credentials::bundle;
 use crate::actions::object::{self, of_cluster};
 use crate::actions::rows::visible;
 use crate::runtime::clock;
@@ -24,11 +25,6 @@ use ichor_crds::{
 use ichor_machineconfig::{Component, at_version};
 use kube::{Client, ResourceExt as _};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-use std::time::Duration;
-
-/// Time limit for reading the Pods or other objects of the cluster, whose API may be down.
-const PODS: Duration = Duration::from_secs(5);
 
 /// What an operation would do.
 #[derive(Debug, Default)]
@@ -45,6 +41,8 @@ pub struct Preview {
     pub power_cycled: Vec<String>,
     /// What would stop the operation or delay it, and what it risks.
     pub warnings: Vec<String>,
+    /// The claims that the warnings name as lost. Whoever agrees to the plan confirms them.
+    pub lost_claims: Vec<String>,
     /// Why the Pods that would block a drain are not known.
     pub unchecked: Option<String>,
 }
@@ -150,12 +148,24 @@ pub async fn preview(
     if is_rollout {
         let closed = window::closed(&cluster.spec.maintenance_windows, clock::now());
         preview.warnings.extend(closed.map(|wait| wait.message));
-        // Somebody who may not read the bundle learns the result from the operation.
-        let checked = tokio::time::timeout(PODS, Box::pin(failed_check(client, &cluster))).await;
-        preview
-            .warnings
-            .extend(checked.ok().and_then(Result::ok).flatten());
     }
+    let stops = |step: &Step| matches!(step, Step::Reboot | Step::PowerOff | Step::Reset);
+    let stops_machines = plan.batches.iter().flat_map(|it| &it.steps).any(stops);
+    // Somebody who may not read the bundle learns the result from the operation.
+    let checked = async {
+        let check =
+            (is_rollout || stops_machines).then(|| Box::pin(failed_check(client, &cluster)));
+        tokio::time::timeout(PODS, check?).await.ok()?.ok()?
+    };
+    let storage = async {
+        if !stops_machines {
+            return Vec::new();
+        }
+        Box::pin(storage_warnings(client, &cluster, is_rollout)).await
+    };
+    let loss = Box::pin(data_loss(client, operation, &cluster, (&plan, &machines)));
+    let (checked, storage, loss) = tokio::join!(checked, storage, loss);
+    preview.warnings.extend(checked.into_iter().chain(storage));
     let drained = plan
         .batches
         .iter()
@@ -184,6 +194,9 @@ pub async fn preview(
         .warnings
         .extend(Box::pin(missing_extensions(&plan, allow_local_addresses)).await);
     preview.warnings.extend(unready(&plan, spec));
+    // They come last, next to the question.
+    preview.warnings.extend(loss.warnings);
+    preview.lost_claims = loss.confirmation;
     preview.power_cycled = power_cycled(&plan, spec);
     let batches = plan.batches.into_iter();
     preview.batches = batches
@@ -473,17 +486,6 @@ async fn failed_check(client: &Client, cluster: &TalosCluster) -> anyhow::Result
         }
     }
     Ok(None)
-}
-
-async fn as_administrator(client: &Client, cluster: &TalosCluster) -> anyhow::Result<Nodes> {
-    let bundle = bundle(client, cluster).await?;
-    let managed = Managed {
-        name: cluster.name_any(),
-        object: Arc::new(cluster.clone().into()),
-        bundle: Arc::new(bundle.context("you may not read the secrets bundle of the cluster")?),
-    };
-    let access = KubernetesAccess::new(client.clone(), Vec::new(), true);
-    Ok(access.as_administrator(&managed)?)
 }
 
 #[cfg(test)]

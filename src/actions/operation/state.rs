@@ -1,10 +1,12 @@
 //! What an operation needs from a person.
 
 use crate::actions::text::ichor_command;
+use ichor_core::cluster::volumes::unconfirmed;
 use ichor_core::operations::Kind;
 use ichor_crds::conditions::{COMPLETE, SHUTDOWN, WAITING, reclaim::UNREACHABLE};
 use ichor_crds::{COPIED, OperationPhase, RETRY, TalosOperation, YES, is_copied};
 use kube::ResourceExt as _;
+use std::collections::BTreeSet;
 
 /// The state of an operation for a person.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,6 +17,8 @@ pub enum State<'a> {
     ShutDown,
     /// A person paused it.
     Paused,
+    /// It would destroy data, and waits until a person confirms that.
+    Unconfirmed,
     /// A step failed, for this reason.
     Failed(&'a str),
     /// It comes from a backup or an export, so Ichor does not carry it out.
@@ -34,6 +38,7 @@ impl<'a> State<'a> {
             (OperationPhase::ShutDown, _) => Self::ShutDown,
             // "`spec.paused` still wins" (record 0095).
             (OperationPhase::Paused, _) if operation.spec.paused == Some(true) => Self::Paused,
+            _ if !unconfirmed_claims(operation).is_empty() => Self::Unconfirmed,
             (_, Some(reason)) if !is_retried => Self::Failed(reason),
             _ => Self::Working,
         }
@@ -62,6 +67,10 @@ impl<'a> State<'a> {
                  kubectl delete talosoperation {name} -n {namespace}"
             ),
             Self::Paused => format!("It is paused. To continue: {}", command("resume")),
+            Self::Unconfirmed => format!(
+                "Deleting the TalosOperation cancels it. To destroy the data: {}",
+                command("confirm")
+            ),
             Self::Failed(_) => format!("{cancel}After fixing the cause: {}", command("resume")),
             Self::Copied => format!(
                 "It comes from a backup or an export, so Ichor does not carry it out. To carry it out after all: \
@@ -70,6 +79,14 @@ impl<'a> State<'a> {
             Self::Completed => "Nothing to do.".to_owned(),
         }
     }
+}
+
+/// Returns the claims for whose confirmation an operation waits.
+pub fn unconfirmed_claims(operation: &TalosOperation) -> Vec<String> {
+    let entries = operation.status.iter().flat_map(|it| &it.machines);
+    let checks = entries.flat_map(|it| &it.volumes);
+    let lost: BTreeSet<_> = checks.flat_map(|it| it.lost.clone()).collect();
+    unconfirmed(&Vec::from_iter(lost), &operation.spec.confirm_data_loss)
 }
 
 fn is_unreachable(operation: &TalosOperation) -> bool {

@@ -157,6 +157,10 @@ pub fn assess_operation(object: &TalosOperation) -> Assessment {
         State::Working => Assessment::new(Level::InProgress, &name, message),
         State::ShutDown | State::Paused => Assessment::new(Level::Waiting, &name, message),
         State::Failed(why) => Assessment::new(Level::Broken, "Failed", why),
+        State::Unconfirmed => {
+            let text = operation::failure(object).unwrap_or(message);
+            Assessment::new(Level::Waiting, "Unconfirmed", text)
+        }
         State::Copied => {
             Assessment::new(Level::Inactive, "NotCarriedOut", State::Copied.next(object))
         }

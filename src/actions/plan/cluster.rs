@@ -89,8 +89,8 @@ impl Plan {
         let (spec, unknown) = (&operation.spec, || "the snapshot".to_owned());
         let text = format!(
             "RESTORE etcd of cluster {} from {}. Every change of a Kubernetes object since {} is LOST. Ichor verifies the snapshot, and then \
-             WIPES the partition EPHEMERAL of every control plane, with etcd and the local data of Pods. The control planes keep their \
-             configuration, and workers are not wiped. A restore cannot be paused.",
+             WIPES etcd on every control plane: its partition ETCD, or without one all of EPHEMERAL, with the local data of Pods. Workers are not \
+             wiped. All machines keep their configuration, and so their version of Kubernetes, even if that of the snapshot is older. A restore cannot be paused.",
             spec.cluster_ref.name,
             visible(Request::of(spec).subject().unwrap_or_default()),
             taken_at.map_or_else(unknown, |it| it.strftime("%Y-%m-%d %H:%M UTC").to_string())

@@ -9,7 +9,7 @@ use crate::actions::rows::Row;
 use ichor_crds::TalosOperation;
 
 /// An operation to start, and what a person sees and types before.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Plan {
     /// The operation.
     pub operation: TalosOperation,

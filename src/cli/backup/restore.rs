@@ -4,6 +4,7 @@ use super::source::SnapshotArgs;
 use crate::actions::backup::{Location, Recovery, RecoveryRequest, find_backup};
 use crate::actions::init::InitError;
 use crate::actions::object::random_name;
+use crate::actions::operation::DataLoss;
 use crate::actions::plan::Plan;
 use crate::actions::rows::{self, display_name, row, visible};
 use crate::actions::stored_secret::StoredSecret;
@@ -100,18 +101,27 @@ async fn by_operation(args: &RestoreArgs) -> Result<Outcome> {
     );
     let mut plan = plan.map_err(anyhow::Error::msg)?.unless(args.yes);
     // Admission wants the Secret, which is created only after the confirmation.
-    let wanted = plan.operation.clone();
+    let mut wanted = plan.operation.clone();
     plan.operation
         .spec
         .etcd_restore
         .iter_mut()
         .for_each(|it| it.identity_secret_ref = None);
     let mut screen = Screen::new(args.start.watch.end.output.is_some());
-    if let Some(outcome) =
-        Box::pin(operation::confirm(&client, &plan, &args.start, &mut screen)).await?
+    if let Some(outcome) = Box::pin(operation::confirm(
+        &client,
+        &mut plan,
+        &args.start,
+        &mut screen,
+    ))
+    .await?
     {
         return Ok(outcome);
     }
+    wanted
+        .spec
+        .confirm_data_loss
+        .clone_from(&plan.operation.spec.confirm_data_loss);
     let Some(identity) = identity else {
         let created = operation::create(&client, &plan.operation, &mut screen).await?;
         return operation::go_on(&client, created, &args.start.watch, screen).await;
@@ -229,6 +239,12 @@ async fn directly(args: &RestoreArgs, location: Location) -> Result<Outcome> {
             .to_owned()
     }));
     dialogue.screen.print(&operation::about(&plan))?;
+    let loss = DataLoss::as_recorded(recovery.snapshot.record.as_ref()).warnings;
+    let loss: Vec<_> = loss
+        .into_iter()
+        .map(|it| Line::step(Label::Warning, it))
+        .collect();
+    dialogue.screen.print(&loss)?;
     if args.start.dry_run {
         return Ok(Outcome::Done);
     }

@@ -117,6 +117,9 @@ pub struct SettingsArgs {
     /// Let workloads run on control planes.
     #[arg(long)]
     allow_scheduling_on_control_planes: bool,
+    /// Give etcd a partition of this size, such as 10GiB, so that a restore keeps the data of Pods. Needs Talos v1.14.
+    #[arg(long, value_name = "SIZE")]
+    etcd_partition: Option<String>,
     /// The pod network [default: flannel, as in Talos; cilium with one of its flags].
     #[arg(long, value_name = "flannel|cilium|none", value_parser = ["flannel", "cilium", "none"], hide_possible_values = true)]
     cni: Option<String>,
@@ -248,7 +251,13 @@ impl SettingsArgs {
             allow_scheduling_on_control_planes: self
                 .allow_scheduling_on_control_planes
                 .then_some(true),
-            control_plane: None,
+            control_plane: self.etcd_partition.clone().map(|size| {
+                ichor_crds::ControlPlaneSettings {
+                    max: None,
+                    etcd_partition_size: Some(size),
+                }
+            }),
+            wait_for_storage: Some(true),
             drift_policy: None,
             reboot_policy: None,
             upgrade_policy: None,

@@ -95,6 +95,16 @@ pub struct EndArgs {
     pub kube: KubeArgs,
 }
 
+/// Arguments of `ichor operation confirm`.
+#[derive(Debug, clap::Args)]
+pub struct ConfirmArgs {
+    /// Do not ask for the name of the operation.
+    #[arg(long)]
+    pub(super) yes: bool,
+    #[command(flatten)]
+    pub(super) resume: ResumeArgs,
+}
+
 #[cfg(test)]
 mod tests {
     use crate::cli::Cli;

@@ -1,13 +1,15 @@
-//! `ichor operation pause` and `ichor operation resume`.
+//! `ichor operation pause`, `resume` and `confirm`.
 
-use super::args::{PauseArgs, ResumeArgs};
+use super::args::{ConfirmArgs, PauseArgs, ResumeArgs};
 use super::follow::go_on;
 use crate::actions::operation::{self, State, failure, message};
+use crate::actions::rows::visible;
+use crate::cli::answers::Answers;
 use crate::cli::objects::find_operation;
 use crate::cli::outcome::Outcome;
 use crate::cli::output::resource_name;
 use crate::cli::screen::{Label, Line, Screen};
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use ichor_core::operations::Kind;
 use ichor_crds::TalosOperation;
 
@@ -45,6 +47,37 @@ pub async fn resume(args: &ResumeArgs) -> anyhow::Result<Outcome> {
     let mut screen = Screen::new(args.watch.end.output.is_some());
     screen.print(&[Line::step(Label::Request, text)])?;
     go_on(&client, resumed, &args.watch, screen).await
+}
+
+/// Confirms the claims for which a wipe waits.
+pub async fn confirm_loss(args: &ConfirmArgs) -> anyhow::Result<Outcome> {
+    let (name, watch) = (&args.resume.name, &args.resume.watch);
+    let client = watch.end.kube.client().await?;
+    let found = find_operation(&client, watch.end.kube.namespace(), name).await?;
+    refuse_completed(&found)?;
+    let claims = operation::unconfirmed_claims(&found);
+    let warning = operation::lost(&claims)
+        .with_context(|| format!("{} waits for no confirmation", resource_name(&found)))?;
+    let mut screen = Screen::new(watch.end.output.is_some());
+    screen.print(&[Line::step(Label::Warning, visible(&warning))])?;
+    if !args.yes {
+        let (question, wrong) = (
+            format!("Type {name} to destroy their data: "),
+            format!("that is not {name}"),
+        );
+        if let Some(outcome) = Answers::new()
+            .ask(&mut screen, &question, &wrong, |typed: &str| typed == name)
+            .await?
+        {
+            return Ok(outcome);
+        }
+    }
+    let confirmed = operation::confirm_loss(&client, &found, &claims).await?;
+    screen.print(&[Line::step(
+        Label::Request,
+        format!("{} confirmed", resource_name(&confirmed)),
+    )])?;
+    go_on(&client, confirmed, watch, screen).await
 }
 
 fn refuse_completed(operation: &TalosOperation) -> anyhow::Result<()> {

@@ -19,22 +19,25 @@ use kube::{Client, ResourceExt as _};
 /// Starts the operation, and follows it with `--watch`.
 pub async fn start(client: &Client, plan: &Plan, start: &StartArgs) -> anyhow::Result<Outcome> {
     let mut screen = Screen::new(start.watch.end.output.is_some());
-    if let Some(outcome) = Box::pin(confirm(client, plan, start, &mut screen)).await? {
+    let mut plan = plan.clone();
+    if let Some(outcome) = Box::pin(confirm(client, &mut plan, start, &mut screen)).await? {
         return Ok(outcome);
     }
     let created = create(client, &plan.operation, &mut screen).await?;
     go_on(client, created, &start.watch, screen).await
 }
 
-/// Shows what will happen, and asks the questions. Returns the outcome of the command unless the operation is to be created.
+/// Shows what will happen, and asks the questions. Returns the outcome of the command unless the operation is to be created. It then
+/// confirms the claims that were shown.
 pub async fn confirm(
     client: &Client,
-    plan: &Plan,
+    plan: &mut Plan,
     start: &StartArgs,
     screen: &mut Screen,
 ) -> anyhow::Result<Option<Outcome>> {
     let args = &start.watch;
-    let request = Request::of(&plan.operation.spec);
+    let spec = plan.operation.spec.clone();
+    let request = Request::of(&spec);
     let is_rollout = request.kind().is_rollout();
     match refusal(client, &plan.operation).await? {
         Some(text) if start.dry_run && is_rollout => {
@@ -51,6 +54,10 @@ pub async fn confirm(
     let mut lines = about(plan);
     if request != Request::Shutdown {
         let preview = Box::pin(preview(client, &plan.operation, true)).await?;
+        plan.operation
+            .spec
+            .confirm_data_loss
+            .clone_from(&preview.lost_claims);
         if is_rollout && preview.batches.is_empty() {
             let what = if request.kind().version.is_some() {
                 "an upgrade"

@@ -45,7 +45,13 @@ impl Backups {
                 .await?;
         }
         let machine = source.machine.status.clone().unwrap_or_default();
+        let impact = self
+            .services
+            .machines
+            .impact_of_restore(&cluster.name)
+            .await;
         let record = Snapshot {
+            lost_in_restore: impact.map(|it| it.for_record()),
             name: name.clone(),
             taken_at: active.started_at.clone(),
             machine: active.machine.clone(),

@@ -182,8 +182,8 @@ impl ClusterReconciler {
             }
             _ => None,
         };
-        let machines = self.machines.find(&Key::Cluster(cluster.name_any()));
-        let machines: Vec<_> = machines.iter().map(|machine| &***machine).collect();
+        let stored = self.machines.find(&Key::Cluster(cluster.name_any()));
+        let machines: Vec<_> = stored.iter().map(|machine| &***machine).collect();
         let control_planes = self.machines.find(&Key::ControlPlane(cluster.name_any()));
         let control_planes = control_planes.iter().map(|it| &***it);
         let approved: Vec<_> = control_planes.filter(|it| it.is_approved()).collect();
@@ -208,8 +208,11 @@ impl ClusterReconciler {
                 (note, status.automatic_upgrades) = (decision.note, decision.handled);
             }
         }
+        // An operation leaves out a machine that cannot be decoded completely.
+        let complete = stored.iter().filter(|it| it.is_complete());
+        let complete: Vec<_> = complete.map(|it| &***it).collect();
         if !self
-            .reboot(&mut status, &cluster, &machines, &operations)
+            .reboot(&mut status, &cluster, &complete, &operations)
             .await?
         {
             next = Next::After(self.services.recheck);

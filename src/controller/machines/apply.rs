@@ -35,7 +35,7 @@ pub async fn apply(
         it.spec.cluster_ref.name == cluster_of(&facts.machine) && holds_configurations(it)
     };
     let is_upgrading = context.operations.all().iter().any(|it| is_upgrade(it));
-    if is_upgrading || (!has_turn && context.is_being_removed().await?) {
+    if is_upgrading || (!has_turn && context.sources.is_being_removed().await?) {
         return Ok(Next::After(settings.watch));
     }
     if let Some(turn) = plan.turn
@@ -135,7 +135,7 @@ async fn is_cluster_current(context: &Context, facts: &Facts) -> anyhow::Result<
     let live = context.clusters_live.get_opt(name).await?;
     let clusters = facts.cluster.as_ref().ok().zip(live);
     let is_same = clusters.is_some_and(|(before, live)| !spec_changed(before, &*live));
-    Ok(is_same && !context.is_being_removed().await?)
+    Ok(is_same && !context.sources.is_being_removed().await?)
 }
 
 /// Stores the record of a machine that changes alone, and the `announced` status. The change may stop this process, and its successor

@@ -2,7 +2,6 @@
 
 use super::context::{Context, uid};
 use super::memory::Converged;
-use super::sources::Sources;
 use crate::access::{Machine, Managed, ReadError};
 use ichor_core::Parsed;
 use ichor_core::config::configuration::hash;
@@ -48,7 +47,7 @@ pub async fn add_upkeep(
         upkeep.outcome = context.outcome(&facts.machine, &change);
         upkeep.change = change;
         if !update.risks.keys.is_empty() {
-            facts.keys = Some(Sources::stored(context, cluster).await?.keys());
+            facts.keys = Some(context.sources.stored(cluster).await?.keys());
         }
     }
     facts.upkeep = Some(upkeep);
@@ -123,7 +122,7 @@ async fn compare(
     read: &Machine,
     objects: &mut String,
 ) -> Result<Comparison, ReadError> {
-    let sources = Sources::stored(context, cluster).await?;
+    let sources = context.sources.stored(cluster).await?;
     // The semaphore is never closed.
     let _slot = COMPARISONS.acquire().await.ok();
     let Some((hash, current)) = read.current_configuration().await? else {
@@ -160,7 +159,10 @@ async fn compare(
 fn state(context: &Context, cluster: &Managed, read: &[TalosConfigPatch]) -> String {
     let is_own = |reference: &LocalReference| reference.name == cluster.name;
     let version = |meta: &ObjectMeta| (meta.uid.clone(), meta.generation);
-    let (patches, storages) = (context.patches.all(), context.storages.all());
+    let (patches, storages) = (
+        context.sources.patches.all(),
+        context.sources.storages.all(),
+    );
     let patches = patches.iter().filter(|it| is_own(&it.spec.cluster_ref));
     let storages = storages.iter().filter(|it| is_own(&it.spec.cluster_ref));
     let patches = patches.map(|it| {

@@ -3,6 +3,7 @@
 use super::args::MachineArgs;
 use super::memory::{Remembered, Timer, Waits};
 use crate::controller::services::Services;
+use crate::controller::sources::SourceReader;
 use crate::kit::events::Events;
 use crate::kit::first_seen::FirstSeen;
 use crate::kit::memory::Memory;
@@ -10,10 +11,7 @@ use crate::kit::{Key, Manager, Store};
 use crate::runtime::clock;
 use ichor_core::Parsed;
 use ichor_core::machines::{Facts, Outcome, Rollout, Settings, Turn, is_unwell, try_record};
-use ichor_crds::{
-    MachineReclaim, TalosCluster, TalosConfigPatch, TalosMachine, TalosOperation, TalosStorage,
-};
-use k8s_openapi::api::core::v1::{Namespace, Secret};
+use ichor_crds::{MachineReclaim, TalosCluster, TalosMachine, TalosOperation};
 use k8s_openapi::jiff::Timestamp;
 use kube::{Api, ResourceExt};
 use std::collections::HashMap;
@@ -36,16 +34,8 @@ pub struct Context {
     pub clusters: Api<TalosCluster>,
     /// The machines in the store.
     pub machines: Store<TalosMachine>,
-    /// The patches in the store.
-    pub patches: Store<TalosConfigPatch>,
-    /// Reads patches from the API server.
-    pub patches_live: Api<Parsed<TalosConfigPatch>>,
-    /// Reads the Secrets of patches.
-    pub secrets: Api<Secret>,
-    /// The storages in the store.
-    pub storages: Store<TalosStorage>,
-    /// Reads storages from the API server.
-    pub storages_live: Api<Parsed<TalosStorage>>,
+    /// Reads the objects that determine configurations.
+    pub sources: SourceReader,
     /// The reclaims in the store.
     pub reclaims: Store<MachineReclaim>,
     /// The operations in the store.
@@ -72,11 +62,7 @@ impl Context {
             clusters_live: manager.api(),
             clusters: manager.api(),
             machines: manager.store(),
-            patches: manager.store(),
-            patches_live: manager.api(),
-            secrets: manager.api(),
-            storages: manager.store(),
-            storages_live: manager.api(),
+            sources: SourceReader::new(manager, services),
             reclaims: manager.store(),
             operations: manager.store(),
             bootstraps: FirstSeen::default(),
@@ -203,13 +189,6 @@ impl Context {
         let machines = self.machines.find(&Key::Cluster(cluster.to_owned()));
         let machines = machines.iter().map(|machine| &***machine);
         Rollout::resumed(machines, clock::now(), clock::monotonic())
-    }
-
-    /// Whether Ichor's namespace is being deleted. Its patches may then be gone before its machines [removal-changes-no-machine].
-    pub async fn is_being_removed(&self) -> Result<bool, kube::Error> {
-        let namespaces = Api::<Namespace>::all(self.clusters.clone().into_client());
-        let own = namespaces.get_metadata(self.clusters.namespace().unwrap_or_default());
-        Ok(own.await?.metadata.deletion_timestamp.is_some())
     }
 }
 

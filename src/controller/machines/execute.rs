@@ -4,7 +4,6 @@
 use super::apply;
 use super::context::{Context, cluster_of};
 use super::report::{remove_retry, report};
-use super::sources::Sources;
 use crate::access::{Machine, Maintenance};
 use crate::kit::{Next, spec_changed, status};
 use crate::runtime::clock;
@@ -61,7 +60,7 @@ async fn configure(
     let Some(live) = live.and_then(Parsed::into_complete) else {
         return Ok(Next::OnEvent);
     };
-    let sources = Sources::latest(context, &live).await?;
+    let sources = context.sources.latest(&live).await?;
     let rendered = match sources.filter(|sources| !sources.is_paused()) {
         Some(sources) => Box::pin(sources.first(&live, facts)).await,
         None => None,

@@ -3,7 +3,6 @@
 use super::compare::add_upkeep;
 use super::context::{Context, cluster_of, uid};
 use super::memory::Timer;
-use super::sources::Sources;
 use crate::access::{Factory, Machine, Maintenance, Managed, Probe, ReadError};
 use crate::kit::{Key, Kind, live};
 use crate::runtime::clock;
@@ -80,7 +79,7 @@ pub async fn facts(context: &Context, machine: &TalosMachine) -> anyhow::Result<
     if lacks_configuration(machine, &facts.reading) {
         let open = context.first_other(machine, &Key::OpenTry(cluster.name.clone()));
         facts.other_try = facts.other_try.or(open);
-        match Sources::stored(context, &cluster).await {
+        match context.sources.stored(&cluster).await {
             Ok(sources) => {
                 facts.keys = Some(sources.keys());
                 facts.configuration = Box::pin(sources.first(machine, &facts)).await;
@@ -318,6 +317,13 @@ async fn running(
         }
         known => known,
     };
+    let has_etcd_partition = match on_this_boot.and_then(|it| it.has_etcd_partition) {
+        None if is_control_plane && seen.stage.as_deref() == Some("running") => {
+            let labels = read.separate_partitions().await.ok();
+            labels.map(|all| all.iter().any(|it| it == "ETCD"))
+        }
+        known => known,
+    };
     let mut health = read.health(is_control_plane).await?;
     let control_plane = configuration
         .as_ref()
@@ -330,6 +336,7 @@ async fn running(
     }
     let reading = Running {
         image,
+        has_etcd_partition,
         identity: seen.identity.clone(),
         stage: seen.stage.clone(),
         boot_id: seen.boot_id.clone(),

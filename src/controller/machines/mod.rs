@@ -15,7 +15,6 @@ mod memory;
 mod metrics;
 mod node;
 mod report;
-mod sources;
 
 pub use args::MachineArgs as Args;
 pub use metrics::MachineMetrics as Metrics;

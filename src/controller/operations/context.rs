@@ -5,6 +5,7 @@ use super::metrics::OperationMetrics;
 use crate::controller::lock::Purpose;
 use crate::controller::runner::Runner;
 use crate::controller::services::Services;
+use crate::controller::sources::SourceReader;
 use crate::kit::events::Events;
 use crate::kit::first_seen::FirstSeen;
 use crate::kit::{Manager, Store};
@@ -31,6 +32,8 @@ pub struct Context {
     pub machines: Store<TalosMachine>,
     /// Reads machines from the API server.
     pub machines_live: Api<Parsed<TalosMachine>>,
+    /// Reads the objects that determine configurations.
+    pub sources: SourceReader,
     /// Measures for how long this process has known the times in a status.
     pub first_seen: FirstSeen,
     /// Notes for which shutdowns this process has tried to acquire the disruption lock.
@@ -60,6 +63,7 @@ impl Context {
             store: manager.store(),
             machines: manager.store(),
             machines_live: manager.api(),
+            sources: SourceReader::new(manager, services),
             first_seen: FirstSeen::default(),
             locked: FirstSeen::default(),
             leads_since: clock::now(),

@@ -14,6 +14,8 @@ mod look;
 mod metrics;
 mod run;
 mod shutdown;
+mod staged;
+mod storage;
 
 pub use args::OperationArgs as Args;
 pub use metrics::OperationMetrics as Metrics;

@@ -26,17 +26,14 @@ const PATIENCE: Duration = Duration::from_secs(2);
 
 /// Reads the machines, decides, and carries out what was decided.
 pub async fn step(context: &Context, snapshot: &mut Snapshot) -> anyhow::Result<Report> {
-    let (settings, runner) = (&context.settings, context.runner(&snapshot.operation));
+    let settings = &context.settings;
     let jobs = match next(snapshot, settings) {
         Turn::Report(report) => return Ok(*report),
         Turn::Continue(jobs) => jobs,
         Turn::Start(jobs) if installs_cilium(snapshot) => jobs,
-        Turn::Start(jobs) => match runner.gate_for(snapshot.cluster.as_ref(), &jobs).await {
-            Some(wait) => return Ok(halted(snapshot, Halt::Wait(wait), settings)),
-            None => match super::backup::snapshot_first(context, snapshot).await? {
-                Some(report) => return Ok(report),
-                None => jobs,
-            },
+        Turn::Start(jobs) => match Box::pin(before_batch(context, snapshot, &jobs)).await? {
+            Some(report) => return Ok(report),
+            None => jobs,
         },
     };
     let lock = lock(context, &snapshot.operation, &jobs).await?;
@@ -54,6 +51,24 @@ pub async fn step(context: &Context, snapshot: &mut Snapshot) -> anyhow::Result<
     let send = |orders: Vec<_>| join_all(orders.into_iter().map(one));
     let (record, prove) = (plan.status().clone(), |written: &_| plan.recorded(written));
     Box::pin(request(context, snapshot, record, prove, send)).await
+}
+
+/// Returns what a rollout does instead of starting these jobs. Its end waits only for storage.
+async fn before_batch(
+    context: &Context,
+    snapshot: &Snapshot,
+    jobs: &[Job],
+) -> Result<Option<Report>, kube::Error> {
+    let runner = context.runner(&snapshot.operation);
+    if !jobs.is_empty()
+        && let Some(wait) = runner.gate_for(snapshot.cluster.as_ref(), jobs).await
+    {
+        return Ok(Some(halted(snapshot, Halt::Wait(wait), &context.settings)));
+    }
+    if let Some(report) = super::storage::await_storage(context, snapshot, jobs).await {
+        return Ok(Some(report));
+    }
+    super::backup::snapshot_first(context, snapshot).await
 }
 
 /// Whether an operation installs Cilium. A cluster without a pod network cannot wait for a window, a health check or a snapshot.
@@ -103,7 +118,13 @@ async fn steps(
             }
             lock => lock.as_ref().ok().and_then(Option::as_ref),
         };
-        let progress = Box::pin(context.runner(operation).step(&mut job, lock)).await?;
+        let runner = context.runner(operation);
+        if job.requests_staged_reboot()
+            && let Some(halt) = super::staged::outdated(context, &runner, &job).await?
+        {
+            return Ok(job.halted(halt));
+        }
+        let progress = Box::pin(runner.step(&mut job, lock)).await?;
         if let State::Moved(address) = progress.state {
             write_machine(context, &job.machine, moved(&job.machine, address)).await;
         }
@@ -146,6 +167,9 @@ pub async fn forget(context: &Context, operation: &TalosOperation) {
                 .any(|other| may_act_on(other, &name))
         {
             let runner = context.runner(operation);
+            if let Some(entry) = entry {
+                runner.end_evacuation(&machine, entry).await;
+            }
             let change = Box::pin(runner.clean_up(&machine, Step::Uncordon)).await;
             tracing::debug!(
                 machine = name,

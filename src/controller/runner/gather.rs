@@ -137,6 +137,10 @@ impl Runner<'_> {
         } else {
             Vec::new()
         };
+        let wiped_user_volumes = match job.step() {
+            Some(Step::Evacuate) => seen.wiped_user_volumes().await?,
+            _ => Vec::new(),
+        };
         let (image, settings) = match job.upgrade() {
             Some(_) => (
                 Box::pin(seen.image()).await?,
@@ -159,6 +163,7 @@ impl Runner<'_> {
             components: components.unwrap_or_default(),
             is_control_plane: role == MachineRole::ControlPlane,
             partitions,
+            wiped_user_volumes,
             etcd,
             is_healthy,
         };

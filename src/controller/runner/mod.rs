@@ -7,6 +7,7 @@ mod gather;
 mod look;
 mod restore;
 mod send;
+mod volumes;
 
 pub use look::address;
 pub use send::send;
@@ -17,9 +18,10 @@ use crate::controller::services::Services;
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use ichor_core::node::calls::ReadFailure;
+use ichor_core::operations::steps::volumes::needs_recheck;
 use ichor_core::operations::steps::{
-    Action, Halt, Job, Progress, Step, Wait, apis_checked, applied, cleaned, decide, prepared,
-    pulled, window,
+    Action, Change, Halt, Job, Progress, Step, Wait, apis_checked, applied, cleaned, decide,
+    prepared, pulled, window,
 };
 use ichor_crds::TalosCluster;
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
@@ -145,6 +147,11 @@ impl<'a> Runner<'a> {
         job: &mut Job,
         lock: Option<&Fence>,
     ) -> anyhow::Result<Progress<Fresh>> {
+        if needs_recheck(job)
+            && let Some(waits) = Box::pin(self.recheck(job)).await
+        {
+            return Ok(waits);
+        }
         match job.step() {
             Some(Step::Restore(step)) => return Box::pin(self.restore(job, step, lock)).await,
             Some(Step::Cilium(step)) => return Box::pin(self.cilium(job, step, lock)).await,
@@ -152,6 +159,7 @@ impl<'a> Runner<'a> {
         }
         Ok(match self.decide(job, lock).await? {
             Action::None(progress) => *progress,
+            Action::Evacuate(wipe) => Box::pin(self.evacuate(job, &wipe, lock)).await,
             Action::Drain { node, boot } => {
                 Box::pin(self.drain(job, &node, boot.as_deref(), lock)).await
             }
@@ -179,11 +187,15 @@ impl<'a> Runner<'a> {
             Action::ApplyManifests(fresh) => {
                 applied(job, Box::pin(self.apply_manifests(job, fresh, lock)).await)
             }
-            Action::CleanUp(step) => cleaned(
-                job,
-                step,
-                Box::pin(self.clean_up(&job.machine, step)).await?,
-            ),
+            Action::CleanUp(step) => {
+                let change = Box::pin(self.clean_up(&job.machine, step)).await?;
+                let is_deleted = step == Step::DeleteNode && change == Change::Done;
+                let mut progress = cleaned(job, step, change);
+                if is_deleted {
+                    progress.entry.message = Box::pin(self.forget_in_longhorn(job)).await;
+                }
+                progress
+            }
         })
     }
 }

@@ -59,7 +59,7 @@ impl api::OperationService for Ui {
         object::create(client, &plan.operation, true)
             .await
             .map_err(failed)?;
-        let dialog = Box::pin(describe(client, &plan, self.may_dial_local_addresses())).await?;
+        let dialog = Box::pin(describe(client, &mut plan, self.may_dial_local_addresses())).await?;
         let review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
         if review.is_some() {
             return Response::ok(api::CreateOperationResponse {
@@ -221,16 +221,21 @@ async fn of_cluster(
 
 async fn describe(
     client: &Client,
-    plan: &Plan,
+    plan: &mut Plan,
     allow_local_addresses: bool,
 ) -> Result<Dialog, ConnectError> {
-    let spec = &plan.operation.spec;
-    let preview = match Request::of(spec) {
+    let preview = match Request::of(&plan.operation.spec) {
         Request::Shutdown => operation::Preview::default(),
         _ => operation::preview(client, &plan.operation, allow_local_addresses)
             .await
             .map_err(failed)?,
     };
+    // The digest covers the spec, so a person confirms only the claims that the review has shown.
+    plan.operation
+        .spec
+        .confirm_data_loss
+        .clone_from(&preview.lost_claims);
+    let spec = &plan.operation.spec;
     let batch = |machines: &[String], steps: Vec<&str>| api::Batch {
         machines: machines.iter().map(|it| visible(it)).collect(),
         steps: steps.into_iter().map(str::to_owned).collect(),

@@ -1,16 +1,13 @@
 //! Measures how the time and the memory of `ichor adopt` grow with the number of machines.
 
 use crate::process;
-use anyhow::{Context as _, Result, ensure};
+use anyhow::Result;
 use ichor_ground::{ExistingCluster, ExistingMachine, World};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use std::time::{Duration, Instant};
 use tokio::process::Command;
 
-/// Interval at which the memory of the command is read.
-const POLL: Duration = Duration::from_millis(10);
 /// A shared patch, a secret one, and one that differs on each machine.
 const PATCHES: [&str; 3] = [
     "machine: {time: {servers: [time.example.com]}}",
@@ -59,20 +56,11 @@ async fn measure(world: &World, ichor: &Path, count: usize) -> Result<(f64, f64)
     });
     let machines: Vec<_> = machines.collect();
     let cluster = ExistingCluster::start(&world.plane, "large", &machines).await?;
-    let begin = Instant::now();
-    let mut command = Command::new(ichor)
+    let mut command = Command::new(ichor);
+    command
         .args(["adopt", "--cluster=large", "--yes", "--talosconfig"])
         .arg(cluster.talosconfig())
         .env("KUBECONFIG", world.plane.admin_kubeconfig())
-        .stdout(Stdio::null())
-        .kill_on_drop(true)
-        .spawn()?;
-    let (pid, mut peak) = (command.id().context("a process")?, 0.0);
-    loop {
-        peak = process::memory(pid).map_or(peak, |it| it.peak);
-        if let Ok(status) = tokio::time::timeout(POLL, command.wait()).await {
-            ensure!(status?.success(), "not all {count} machines were adopted");
-            return Ok((begin.elapsed().as_secs_f64(), peak));
-        }
-    }
+        .stdout(Stdio::null());
+    process::time_and_peak(&mut command).await
 }

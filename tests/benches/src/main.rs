@@ -34,6 +34,7 @@ mod scale;
 mod serve;
 mod slow;
 mod upkeep;
+mod volumes;
 
 use clap::Parser;
 use mimalloc::MiMalloc;
@@ -53,6 +54,8 @@ enum Part {
     Backup(backup::Args),
     /// Reboot clusters of several sizes, and print the time and the memory.
     Rollout(rollout::Args),
+    /// Plan a wipe in a cluster with many volumes, and print the time and the memory.
+    Volumes(volumes::Args),
     /// Open the web page with many machines, and print the time and the memory.
     Page(page::Args),
     /// Serve admission reviews until standard input ends.
@@ -82,6 +85,7 @@ fn main() -> anyhow::Result<()> {
         Part::Render(args) => configurations::render(&args),
         Part::Compare => configurations::compare(),
         Part::Rollout(args) => tokio::runtime::Runtime::new()?.block_on(rollout::run(args)),
+        Part::Volumes(args) => tokio::runtime::Runtime::new()?.block_on(volumes::run(args)),
         Part::Page(args) => tokio::runtime::Runtime::new()?.block_on(page::run(args)),
         Part::Backup(args) => tokio::runtime::Runtime::new()?.block_on(backup::run(args)),
         Part::Adopt(args) => tokio::runtime::Runtime::new()?.block_on(adopt::run(args)),

@@ -127,6 +127,7 @@ func TestWipeWithoutWebhook(t *testing.T) {
 		restore = "etcdRestore: {backupRef: {name: nightly}, snapshot: s1, confirm: prod}"
 		replace = "replaceControlPlane: {machine: " + runs + ", replacement: " + waits + ", confirm: " + runs + "}"
 	)
+	confirm := patched("talosoperation", "ada", `{"spec":{"confirmDataLoss":["shop/db"]}}`)
 	inForce(t, plane, refused("reset machines"), operation("name: probe", "reset", node(runs)), append(create, ed...)...)
 	attempts(t, plane, []attempt{
 		{"a reboot", olga, create, operation("name: reboot", "reboot", "node: {name: cp-1}"), ""},
@@ -145,6 +146,8 @@ func TestWipeWithoutWebhook(t *testing.T) {
 		{"a restore by a user who may wipe one machine", wim, create, operation("name: restore", "etcdRestore", restore), refused("restore etcd")},
 		{"with the verb alone", wanda, create, operation("name: wanda", "etcdRestore", restore), ""},
 		{"by an admin", ada, create, operation("name: ada", "remove", node(runs)), ""},
+		{"a loss of data, confirmed by an operator", olga, confirm, "", refused("remove machines")},
+		{"a loss of data, confirmed by an admin", ada, confirm, "", ""},
 	})
 }
 

@@ -21,7 +21,7 @@ pub(super) use plan::MACHINES_MAX;
 pub use plan::{Batch, Procedure};
 pub use request::{Request, blocks, stage_titles};
 pub(super) use request::{next_stage, planner};
-pub(super) use rollout::{hold, one_at_a_time};
+pub(super) use rollout::{hold, is_control_plane, one_at_a_time};
 
 use crate::config::image::Upgrade;
 use crate::operations::steps::{Input, Step, Terms};

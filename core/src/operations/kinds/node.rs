@@ -4,9 +4,9 @@ use super::declaration::{Kind, Scope, Verb};
 use super::{Cluster, Planner, drained};
 use crate::cluster::vip;
 use crate::operations::steps::Step::{
-    self, DeleteMachine, DeleteNode, Drain, LeaveEtcd, PowerOff, Reboot, Reset,
+    self, DeleteMachine, DeleteNode, Drain, Evacuate, LeaveEtcd, PowerOff, Reboot, Reset,
 };
-use crate::operations::steps::Terms;
+use crate::operations::steps::{Terms, volumes};
 use crate::support::text::namespace_flag;
 use ichor_crds::{MachineOperationStatus, NodeOperation, TalosMachine};
 
@@ -64,7 +64,7 @@ impl Planner for OneMachine<'_> {
         match self.0 {
             NodeAction::Reboot => drained(Reboot, self.1.no_drain),
             NodeAction::PowerOff => drained(PowerOff, self.1.no_drain),
-            NodeAction::Reset => vec![Drain, LeaveEtcd, Reset, DeleteNode],
+            NodeAction::Reset => vec![Evacuate, Drain, LeaveEtcd, Reset, DeleteNode],
             NodeAction::Remove => removal(self.terms().is_gone),
         }
     }
@@ -90,8 +90,9 @@ impl Planner for OneMachine<'_> {
             ),
             NodeAction::Remove => removed(name, &entry, self.terms().is_gone),
         };
+        let volumes = volumes::result(&entry).unwrap_or_default();
         let left = entry.message.map(|left| format!(". {left}"));
-        format!("{result}{}", left.unwrap_or_default())
+        format!("{result}{volumes}{}", left.unwrap_or_default())
     }
 }
 
@@ -100,7 +101,7 @@ pub(super) fn removal(is_gone: bool) -> Vec<Step> {
     if is_gone {
         return vec![LeaveEtcd, DeleteNode, DeleteMachine];
     }
-    vec![Drain, LeaveEtcd, Reset, DeleteNode, DeleteMachine]
+    vec![Evacuate, Drain, LeaveEtcd, Reset, DeleteNode, DeleteMachine]
 }
 
 /// Says what a removal has done.

@@ -6,7 +6,7 @@ use super::{Cluster, Planner, node};
 use crate::cluster::vip;
 use crate::node::address::addresses;
 use crate::node::membership::is_running;
-use crate::operations::steps::{Step, Terms};
+use crate::operations::steps::{Step, Terms, volumes};
 use crate::support::text::namespace_flag;
 use ichor_crds::{MachineOperationStatus, ReplaceControlPlane, TalosMachine};
 
@@ -128,9 +128,10 @@ impl Planner for Stage<'_> {
             &old,
             self.terms().is_gone,
         );
+        let volumes = volumes::result(&old).unwrap_or_default();
         let left = old.message.map(|left| format!(". {left}"));
         format!(
-            "{} has joined, and {removed}{}",
+            "{} has joined, and {removed}{volumes}{}",
             new.hostname.unwrap_or(new.name),
             left.unwrap_or_default()
         )

@@ -147,7 +147,9 @@ pub fn blocks(spec: &TalosOperationSpec) -> serde_json::Map<String, serde_json::
     let Ok(serde_json::Value::Object(mut fields)) = serde_json::to_value(spec) else {
         return serde_json::Map::new();
     };
-    fields.retain(|name, _| !["clusterRef", "kind", "paused"].contains(&name.as_str()));
+    fields.retain(|name, _| {
+        !["clusterRef", "kind", "paused", "confirmDataLoss"].contains(&name.as_str())
+    });
     fields
 }
 

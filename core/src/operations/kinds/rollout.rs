@@ -53,7 +53,7 @@ pub(super) fn one_control_plane<'a>(cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosM
     source(all).map(|it| vec![it]).into_iter().collect()
 }
 
-pub(super) fn is_control_plane(machine: &TalosMachine) -> bool {
+pub fn is_control_plane(machine: &TalosMachine) -> bool {
     machine.spec.role == Some(MachineRole::ControlPlane)
 }
 

@@ -11,7 +11,7 @@ mod start;
 mod tests;
 
 pub use progress::{RebootProgress, progress};
-pub(super) use revise::{input, revised};
+pub(super) use revise::{input, is_uncordoning, revised};
 pub use start::{Decision, decide, unconfirmed};
 
 use super::kinds::Request;
@@ -46,6 +46,11 @@ pub fn affects_operation(before: &TalosMachine, now: &TalosMachine) -> bool {
 /// Whether a cluster lets Ichor reboot its machines.
 pub fn is_rolling(cluster: &TalosCluster) -> bool {
     cluster.spec.reboot_policy == Some(RebootPolicy::Rolling)
+}
+
+/// Whether a machine may reboot now, and has staged the configuration with this hash.
+pub fn is_wanted(cluster: &TalosCluster, machine: &TalosMachine, hash: &str) -> bool {
+    due(cluster, machine).is_some_and(|it| it.config_hash.as_deref() == Some(hash))
 }
 
 fn record(machine: &TalosMachine) -> Option<&RebootRecord> {

@@ -3,10 +3,13 @@
 
 use super::{due, is_rolling, record, staged_change};
 use crate::node::membership::{is_ready, is_running};
-use crate::operations::Snapshot;
-use crate::operations::kinds::{MACHINES_MAX, one_at_a_time};
+use crate::operations::conclude::said;
+use crate::operations::kinds::{MACHINES_MAX, is_control_plane, one_at_a_time};
 use crate::operations::steps::{Input, Step, window};
+use crate::operations::{CONSENT, Snapshot};
+use crate::support::time::elapsed;
 use ichor_crds::MachineOperationPhase::{Held, InProgress, Pending};
+use ichor_crds::conditions::{WAITING, machine::CLUSTER_TRANSITIONING};
 use ichor_crds::{MachineOperationStatus, OperationPhase, TalosCluster, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
@@ -38,7 +41,8 @@ pub(in crate::operations) fn input(
 
 /// Revises the entry of the machine in progress.
 fn revise(entry: &mut MachineOperationStatus, cluster: &TalosCluster, snapshot: &Snapshot) {
-    let has_failed = entry.failed == Some(true);
+    let status = snapshot.status();
+    let has_failed = entry.failed == Some(true) || status.failure_reason.is_some();
     let mut machines = snapshot.machines.iter();
     let Some(machine) = machines.find(|it| it.name_any() == entry.name) else {
         return give_up(entry, "it has left the cluster", snapshot);
@@ -48,13 +52,17 @@ fn revise(entry: &mut MachineOperationStatus, cluster: &TalosCluster, snapshot: 
     }
     let due = due(cluster, machine);
     if entry.recorded_request.is_none() {
-        let is_waiting = snapshot.status().phase == OperationPhase::Paused;
+        // A drain that is blocked may go on days later, and so may one whose controller has stopped.
+        let started = entry.started_at.as_ref();
+        let is_under_way = status.phase != OperationPhase::Paused
+            && started.is_some_and(|it| elapsed(it.0, snapshot.now) < CONSENT);
         let is_closed = window::closed(&cluster.spec.maintenance_windows, snapshot.now).is_some();
         if due.is_none() {
             skip(entry, "it needs no reboot any more, or is left alone");
-        } else if is_waiting && is_closed {
-            // A drain that is blocked may go on days later.
+        } else if is_closed && !is_under_way {
             skip(entry, "the maintenance window has closed");
+        } else if is_needed_by_etcd(entry, machine, snapshot) {
+            skip(entry, "etcd cannot spare it at the moment");
         }
         return;
     }
@@ -87,6 +95,23 @@ fn revise(entry: &mut MachineOperationStatus, cluster: &TalosCluster, snapshot: 
     }
 }
 
+/// Whether the entry has just waited for etcd, which may last. No other machine has to wait with it.
+fn is_needed_by_etcd(
+    entry: &MachineOperationStatus,
+    machine: &TalosMachine,
+    snapshot: &Snapshot,
+) -> bool {
+    let mut conditions = snapshot
+        .operation
+        .status
+        .iter()
+        .flat_map(|it| &it.conditions);
+    let waits = conditions.any(|it| {
+        it.type_ == WAITING && it.reason == CLUSTER_TRANSITIONING && it.message == said(entry)
+    });
+    waits && is_control_plane(machine)
+}
+
 /// Whether a failed machine gates the others no longer, because their change was reverted, or replaced by another one
 /// [dead-machines-do-not-block].
 fn is_superseded(
@@ -94,20 +119,31 @@ fn is_superseded(
     cluster: &TalosCluster,
     snapshot: &Snapshot,
 ) -> bool {
-    let others = || {
-        snapshot
-            .machines
-            .iter()
-            .filter(|it| it.name_any() != entry.name)
+    let entries = snapshot.status().machines;
+    let followers: HashMap<_, _> = entries
+        .iter()
+        .filter(|it| it.phase == Pending)
+        .map(|it| (&it.name, it.change.as_ref()))
+        .collect();
+    let is_unchanged = |machine: &&TalosMachine| {
+        let before = followers.get(&machine.name_any()).copied().flatten();
+        staged_change(machine).is_some_and(|it| [entry.change.as_ref(), before].contains(&Some(it)))
     };
-    let is_still_staged =
-        others().any(|it| staged_change(it) == entry.change.as_ref() && entry.change.is_some());
-    let had_followers = snapshot
-        .status()
+    let others = snapshot
         .machines
         .iter()
-        .any(|it| it.phase == Pending);
-    !is_still_staged && (had_followers || others().any(|it| due(cluster, it).is_some()))
+        .filter(|it| it.name_any() != entry.name);
+    // A machine that is not due may be unable to stage the correction.
+    let (ready, waiting): (Vec<_>, Vec<_>) = others.partition(|it| due(cluster, it).is_some());
+    if ready.is_empty() {
+        return !followers.is_empty() && !waiting.iter().any(is_unchanged);
+    }
+    !ready.iter().any(is_unchanged)
+}
+
+/// Whether only the uncordon of a skipped machine is left. A pause does not keep that back.
+pub(in crate::operations) fn is_uncordoning(entry: &MachineOperationStatus) -> bool {
+    entry.step.as_deref() == Some(Step::Uncordon.id()) && entry.recorded_request.is_none()
 }
 
 /// Leaves only the uncordon of a machine. The entry keeps the boot of a request.
@@ -129,7 +165,8 @@ fn give_up(entry: &mut MachineOperationStatus, why: &str, snapshot: &Snapshot) {
 
 /// Replaces the pending entries with the machines that are due now.
 fn replan(entries: &mut Vec<MachineOperationStatus>, cluster: &TalosCluster, snapshot: &Snapshot) {
-    entries.retain(|it| it.phase != Pending);
+    let planned = entries.extract_if(.., |it| it.phase == Pending);
+    let planned: HashMap<_, _> = planned.map(|it| (it.name.clone(), it)).collect();
     let requested: HashMap<_, _> = entries
         .iter()
         .map(|it| (it.name.clone(), it.boot_id.clone()))
@@ -144,6 +181,13 @@ fn replan(entries: &mut Vec<MachineOperationStatus>, cluster: &TalosCluster, sna
         .as_deref()
         .filter(|_| snapshot.is_own_cluster);
     let mut owed = one_at_a_time(cluster, owed, own_node);
+    // Workers go before a control plane that waits for etcd. It stays behind them while they wait themselves.
+    let old = |machine: &TalosMachine| planned.get(&machine.name_any());
+    let has_waited = |machine: &TalosMachine| {
+        old(machine)
+            .is_some_and(|it| it.warned == Some(true) || is_needed_by_etcd(it, machine, snapshot))
+    };
+    owed.sort_by_key(|it| has_waited(it));
     // The next operation gets the rest.
     owed.truncate(MACHINES_MAX.saturating_sub(entries.len()));
     entries.retain(|entry| {
@@ -156,7 +200,11 @@ fn replan(entries: &mut Vec<MachineOperationStatus>, cluster: &TalosCluster, sna
         .max()
         .unwrap_or_default();
     let numbered = owed.into_iter().zip(last + 1..);
-    entries.extend(numbered.map(|(machine, batch)| pending(machine, Some(batch))));
+    entries.extend(numbered.map(|(machine, batch)| MachineOperationStatus {
+        message: old(machine).and_then(|it| it.message.clone()),
+        warned: has_waited(machine).then_some(true),
+        ..pending(machine, Some(batch))
+    }));
 }
 
 fn pending(machine: &TalosMachine, batch: Option<i32>) -> MachineOperationStatus {
@@ -164,6 +212,7 @@ fn pending(machine: &TalosMachine, batch: Option<i32>) -> MachineOperationStatus
         name: machine.name_any(),
         hostname: machine.spec.hostname.clone(),
         batch,
+        change: staged_change(machine).cloned(),
         ..MachineOperationStatus::default()
     }
 }

@@ -21,6 +21,10 @@ struct Site {
     reboots: Vec<String>,
     cordoned: BTreeSet<String>,
     blocks_drains: bool,
+    /// No machine can be read before a request.
+    is_lost: bool,
+    /// The machine that etcd cannot spare.
+    needed: Option<&'static str>,
     /// What a machine does after its request.
     after_request: fn() -> Presence,
 }
@@ -45,6 +49,8 @@ impl Site {
             reboots: Vec::new(),
             cordoned: BTreeSet::new(),
             blocks_drains: false,
+            is_lost: false,
+            needed: None,
             after_request: || on_boot("new"),
         };
         site.cluster().spec.reboot_policy = Some(RebootPolicy::Rolling);
@@ -141,6 +147,18 @@ impl Site {
 
     fn step(&mut self, job: &Job) -> Progress<()> {
         let name = job.entry.name.clone();
+        if self.needed == Some(&name) && steps::visit(job) == Visit::Machine {
+            return job.halted(steps::Halt::wait(
+                reason::CLUSTER_TRANSITIONING,
+                "etcd needs it",
+            ));
+        }
+        if self.is_lost && steps::visit(job) == Visit::Machine {
+            return job.halted(steps::Halt::wait(
+                ichor_crds::conditions::reclaim::UNREACHABLE,
+                "it is silent",
+            ));
+        }
         let running = Running {
             node_name: Some(name.clone()),
             boot_id: job
@@ -272,7 +290,12 @@ fn a_revert_the_manual_policy_and_a_closed_window_take_back_the_cordon() {
             time_zone: None,
         }];
     };
-    let rows: [(Edit, usize, bool); 4] = [
+    let paused_and_reverted: Edit = |it| {
+        it.snapshot.operation.spec.paused = Some(true);
+        it.unstage(&["a", "b", "c"]);
+    };
+    let rows: [(Edit, usize, bool); 5] = [
+        (paused_and_reverted, 3, true),
         (|it| it.unstage(&["a", "b", "c"]), 3, true),
         (|it| it.cluster().spec.reboot_policy = None, 3, true),
         (|it| it.cluster().spec.paused = Some(true), 3, true),
@@ -317,6 +340,54 @@ fn a_machine_that_does_not_come_back_stops_only_its_own_change() {
     removed.snapshot.machines.remove(0);
     removed.run(40);
     assert_eq!(removed.reboots, ["a", "b", "c"]);
+}
+
+#[test]
+fn only_a_change_of_the_followers_lets_them_pass_a_lost_machine() {
+    let mut site = Site::new();
+    site.stage(&["a"], "its own");
+    site.after_request = || Presence::Silence;
+    site.run(60);
+    site.unstage(&["a"]);
+    site.run(5);
+    assert_eq!(site.reboots, ["a"]);
+    site.after_request = || on_boot("new");
+    site.machine("c").spec.paused = Some(true);
+    site.stage(&["b"], "second");
+    site.run(40);
+    assert_eq!(site.reboots, ["a", "b"], "c cannot stage the correction");
+}
+
+#[test]
+fn a_resume_does_not_make_a_lost_machine_block_for_ever() {
+    let mut site = Site::with_lost_machine();
+    site.snapshot.operation.status = Some(site.snapshot.draft().retried().finish());
+    site.is_lost = true;
+    site.cluster().spec.reboot_policy = None;
+    site.run(60);
+    assert!(is_over(&site.snapshot.operation));
+}
+
+#[test]
+fn workers_pass_a_control_plane_that_etcd_cannot_spare() {
+    for turns_before in [0, 2] {
+        let mut site = Site::new();
+        site.machine("a").spec.role = Some(ichor_crds::MachineRole::ControlPlane);
+        site.blocks_drains = true;
+        site.run(turns_before);
+        (site.blocks_drains, site.needed) = (false, Some("a"));
+        site.run(40);
+        assert_eq!(site.reboots, ["b", "c"]);
+        let waiting = site.snapshot.status();
+        for _ in 0..3 {
+            site.run(1);
+            assert_eq!(site.snapshot.status(), waiting, "a wait writes nothing");
+        }
+        assert!(site.cordoned.is_empty());
+        site.needed = None;
+        site.run(40);
+        assert_eq!(site.reboots, ["b", "c", "a"]);
+    }
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use super::job::Progress;
 use super::step::Step;
+use crate::cluster::volumes::Wipe;
 use crate::config::image::Registration;
 use crate::node::halt::Halt;
 use crate::support::version::Minor;
@@ -12,6 +13,8 @@ use ichor_machineconfig::Component;
 pub enum Action<F> {
     /// Nothing. The reading has decided the progress.
     None(Box<Progress<F>>),
+    /// Find out what this wipe does to the volumes.
+    Evacuate(Wipe),
     /// Cordon the Kubernetes Node, and evict its pods.
     Drain {
         /// The name of the Node.

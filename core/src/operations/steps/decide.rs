@@ -9,7 +9,7 @@ use super::members::{has_rejoined, leaves_by_itself, may_power_off, may_reboot, 
 use super::outcome::Outcome;
 use super::reading::{Reading, Running};
 use super::step::Step;
-use super::{install, join, kubernetes};
+use super::{install, join, kubernetes, volumes};
 use crate::cluster::etcd::Etcd;
 use crate::node::calls::{EtcdAnswer, Order, Power};
 use crate::node::halt::Halt;
@@ -203,6 +203,10 @@ fn running<F>(job: &Job, step: Step, seen: &Running, fresh: F) -> Decided<F> {
         }
     }
     let order = match (step, &seen.node_name) {
+        (Step::Evacuate, Some(name)) if !lacks_cluster(seen) => {
+            let wipe = volumes::wipe_of(job, name, seen.wiped_user_volumes.clone());
+            return Ok(Action::Evacuate(wipe));
+        }
         (Step::Drain, Some(name)) if !(job.wipes() && lacks_cluster(seen)) => {
             let (node, boot) = (name.clone(), seen.boot_id.clone());
             return Ok(Action::Drain { node, boot });

@@ -52,6 +52,9 @@ pub(super) fn judge(
             "the machine was wiped and came back with a configuration. A wiped machine configures itself if its kernel argument talos.config or the \
              user data of its platform refers to one. Change that before you resume: another wipe would end in the same way",
         ),
+        (Step::Reset, Effect::Rebooted { wiped: None, .. }) => failed(
+            "the machine rebooted with a configuration, and it is not known whether it was wiped before",
+        ),
         (Step::Reset, Effect::Rebooted { .. }) => {
             failed("the machine rebooted with its old configuration, so it was not wiped")
         }

@@ -49,6 +49,8 @@ pub struct Terms {
     pub is_rollout: bool,
     /// The machine reboots through its firmware.
     pub cycles_power: bool,
+    /// The claims that may lose their last copy.
+    pub confirmed_losses: Vec<String>,
     /// The cluster is new, and has never had a Kubernetes API to wait for.
     pub awaits_bootstrap: bool,
 }
@@ -93,6 +95,12 @@ pub enum State<F> {
 }
 
 impl Job {
+    /// Whether its next step requests the reboot into a staged configuration, for the first time.
+    pub fn requests_staged_reboot(&self) -> bool {
+        let is_staged = matches!(self.input, Input::Staged { .. });
+        is_staged && self.step() == Some(Step::Reboot) && self.entry.recorded_request.is_none()
+    }
+
     /// Returns the current step.
     pub fn step(&self) -> Option<Step> {
         let name = self.entry.step.as_deref();

@@ -23,6 +23,8 @@ mod reading;
 pub mod removed;
 pub mod restore;
 mod step;
+pub mod storage;
+pub mod volumes;
 pub mod window;
 
 pub use crate::node::halt::{Halt, Wait};

@@ -101,6 +101,8 @@ pub struct Running {
     pub etcd: Option<Etcd>,
     /// The labels of its separate partitions, if the operation wipes it [name-what-is-wiped].
     pub partitions: Vec<String>,
+    /// The names of its user volumes that the wipe destroys.
+    pub wiped_user_volumes: Vec<String>,
     /// Whether it passes the health check.
     pub is_healthy: bool,
 }

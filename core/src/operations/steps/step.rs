@@ -13,6 +13,8 @@ pub(super) const OLD_UPGRADE: &str = "Upgrade";
 pub enum Step {
     /// Pull the installer image, so that a wrong one costs no drain.
     PullImage,
+    /// Wait for the confirmation of the claims that a wipe destroys, and let Longhorn move its replicas.
+    Evacuate,
     /// Cordon the Node and evict its pods.
     Drain,
     /// Remove the machine from etcd through another member, unless it can leave by itself in its reset.
@@ -54,6 +56,7 @@ impl Step {
     fn all() -> impl Iterator<Item = Self> {
         let plain = [
             Self::PullImage,
+            Self::Evacuate,
             Self::Drain,
             Self::LeaveEtcd,
             Self::Install,
@@ -94,6 +97,7 @@ impl Step {
             Self::PullImage => "pulling the image",
             Self::Install => "installing",
             Self::Verify => "checking the version",
+            Self::Evacuate => "checking the volumes",
             Self::Drain => "draining",
             Self::LeaveEtcd => "leaving etcd",
             Self::Reboot => "rebooting",
@@ -129,6 +133,7 @@ impl Step {
             Self::Join => machine::JOINING,
             Self::Restore(_) => reason::RESTORING,
             Self::ApplyManifests => reason::APPLYING_MANIFESTS,
+            Self::Evacuate => reason::EVACUATING,
             Self::Drain => machine::DRAINING,
             Self::LeaveEtcd => reason::LEAVING_ETCD,
             Self::Reboot => machine::REBOOTING,
@@ -177,7 +182,7 @@ mod tests {
     /// Unfinished operations of users have these texts. A new step adds one, and none may change.
     #[test]
     fn the_identifiers_are_those_that_releases_have_stored() {
-        let stored = "pulling the image, draining, leaving etcd, installing, rebooting, checking the version, powering off, resetting, \
+        let stored = "pulling the image, checking the volumes, draining, leaving etcd, installing, rebooting, checking the version, powering off, resetting, \
             uncordoning, deleting the Node, deleting the TalosMachine, joining etcd, checking and pulling images, looking for removed APIs, \
             applying the manifests, updating kube-apiserver, updating kube-controller-manager, updating kube-scheduler, updating kube-proxy, \
             updating the kubelet, checking the snapshot, wiping etcd, checking that etcd is wiped, uploading the snapshot, restoring etcd, \

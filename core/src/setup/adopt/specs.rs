@@ -4,9 +4,9 @@ use super::{Cause, Input, Member, image};
 use crate::config::configuration::kubernetes_version;
 use crate::support::version::Minor;
 use ichor_crds::{
-    ADOPTED, Approval, CniProvider, CniSettings, ControlPlaneSettings, DrainSettings, Install,
-    LocalReference, MachineAddressing, MachineNetwork, MachineRole, Network, Route, TalosCluster,
-    TalosClusterSpec, TalosMachine, TalosMachineSpec, is_object_name, kubelet_may_set,
+    ADOPTED, Approval, CniProvider, CniSettings, DrainSettings, Install, LocalReference,
+    MachineAddressing, MachineNetwork, MachineRole, Network, Route, TalosCluster, TalosClusterSpec,
+    TalosMachine, TalosMachineSpec, is_object_name, kubelet_may_set,
 };
 use ichor_machineconfig::{Config, is_label_key, is_label_value, network};
 use kube::ResourceExt;
@@ -59,11 +59,13 @@ pub(super) fn plain(
     });
     let mut spec: TalosClusterSpec = serde_json::from_value(required).ok()?;
     spec.drain = Some(DrainSettings::of_new_cluster());
+    spec.wait_for_storage = Some(true);
     if let Some(stored) = input.stored.cluster.as_ref().map(|it| it.spec.clone()) {
         spec.control_plane = stored.control_plane;
         spec.drift_policy = stored.drift_policy;
         spec.reboot_policy = stored.reboot_policy;
         spec.drain = stored.drain;
+        spec.wait_for_storage = stored.wait_for_storage.or(spec.wait_for_storage);
         spec.paused = stored.paused;
         spec.discovery = stored.discovery;
         spec.cni = stored
@@ -73,8 +75,7 @@ pub(super) fn plain(
     let count = i32::try_from(control_planes.len()).ok()?;
     let limit = spec.control_plane.as_ref().and_then(|it| it.max);
     if count > limit.unwrap_or(CONTROL_PLANES.0) {
-        let max = Some(count.min(CONTROL_PLANES.1));
-        spec.control_plane = Some(ControlPlaneSettings { max });
+        spec.control_plane.get_or_insert_default().max = Some(count.min(CONTROL_PLANES.1));
     }
     spec.version_contract = Some(contract.to_owned());
     spec.network = Some(networks(&model.config));

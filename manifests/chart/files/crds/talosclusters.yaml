@@ -151,6 +151,14 @@ spec:
               controlPlane:
                 description: Limits of the control plane.
                 properties:
+                  etcdPartitionSize:
+                    description: >-
+                      Size of a separate partition for etcd, such as 10GiB, so that a restore wipes
+                      nothing else. It needs contract v1.14, and takes effect only when Talos is
+                      installed.
+                    maxLength: 16
+                    pattern: ^[1-9][0-9]*(Mi|Gi)B?$
+                    type: string
                   max:
                     description: Maximum number of control planes (default 3).
                     format: int32
@@ -258,7 +266,9 @@ spec:
                       minLength: 1
                       type: string
                     name:
-                      description: Name of the object (default all objects of the kind). At least one must exist.
+                      description: >-
+                        Name of the object (default all objects of the kind). At least one must exist,
+                        unless the check is optional.
                       maxLength: 253
                       minLength: 1
                       type: string
@@ -267,6 +277,11 @@ spec:
                       maxLength: 63
                       minLength: 1
                       type: string
+                    optional:
+                      description: >-
+                        Whether the check passes if no object matches, or the cluster lacks the kind
+                        (default false).
+                      type: boolean
                   required:
                   - apiVersion
                   - expression
@@ -441,6 +456,12 @@ spec:
                 x-kubernetes-validations:
                 - message: must be a contract such as v1.14
                   rule: self.matches('^v[0-9]+[.][0-9]+$')
+              waitForStorage:
+                description: >-
+                  Whether rollouts that reboot machines wait after each batch until Longhorn and
+                  Rook are no worse than before (default false). The commands that create or adopt
+                  a cluster set it.
+                type: boolean
             required:
             - endpoint
             - kubernetesAccess

@@ -632,6 +632,9 @@ spec:
                     maxLength: 256
                     type: string
                 type: object
+              hasEtcdPartition:
+                description: "For a control plane: whether etcd has a partition of its own. A restore then wipes only that."
+                type: boolean
               ignoresRoles:
                 description: >-
                   Whether the Talos API of the machine gives every role all rights. Talos before

@@ -5,6 +5,7 @@ use crate::access::{Fresh, Login, Machine, Managed, ReadError};
 use crate::controller::reclaim::context::Context;
 use crate::kit::live;
 use crate::runtime::fence::Fence;
+use ichor_core::cluster::volumes::{Fate, Wipe};
 use ichor_core::node::calls::{Cause, ReadFailure};
 use ichor_core::node::identity::{Sign, has_uuid_of};
 use ichor_core::reclaim::{
@@ -18,7 +19,11 @@ use ichor_crds::{
 };
 use kube::ResourceExt;
 use std::net::IpAddr;
+use std::time::Duration;
 use tokio::sync::Semaphore;
+
+/// Time limit for reading the volumes of a cluster, whose API may be down.
+const VOLUMES: Duration = Duration::from_secs(5);
 
 /// Reads the machine for the person who will consent.
 pub async fn first(
@@ -161,6 +166,15 @@ async fn facts(
     }
     if let Some(own) = cluster {
         add_node(context, own, said.node_name.as_deref(), &mut facts).await;
+        if let Some(node) = &said.node_name {
+            let wipe = Wipe {
+                user_volumes: machine.wiped_user_volumes().await?,
+                ..Wipe::of(node, Fate::Abrupt)
+            };
+            let impact =
+                tokio::time::timeout(VOLUMES, Box::pin(machines.impact(&own.name, &wipe))).await;
+            facts.impact = Some(impact.ok().flatten().ok_or(()));
+        }
     }
     Ok(facts)
 }

@@ -84,7 +84,7 @@ impl AdmissionKind for TalosOperation {
         copies::copied,
     ];
 
-    /// To start a copy, a caller needs the verb for new operations of the kind, or `update`.
+    /// To start a copy, a caller needs the verb for new operations of the kind, or `update`. To confirm a loss of data, it needs the verb, too.
     fn permission(facts: &Facts) -> Option<Permission> {
         let update = || Permission {
             verb: "update",
@@ -96,7 +96,13 @@ impl AdmissionKind for TalosOperation {
         if facts.is_started {
             return Some(facts.spec().and_then(permission).unwrap_or_else(update));
         }
-        facts.created().and_then(permission)
+        let confirms = facts
+            .change_of_spec()
+            .filter(|(new, old)| new.confirm_data_loss != old.confirm_data_loss);
+        facts
+            .created()
+            .or(confirms.map(|it| it.0))
+            .and_then(permission)
     }
 
     async fn gather(facts: &Facts, lookups: &Lookups<'_>) -> Result<Findings, FailedLookup> {

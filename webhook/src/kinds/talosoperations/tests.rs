@@ -594,6 +594,24 @@ fn operation_of(cluster: &str) -> Value {
     operation("shutdown", &[("/spec/clusterRef/name", json!(cluster))])
 }
 
+/// [name-lost-claims]
+#[tokio::test]
+async fn confirming_a_loss_of_data_requires_the_verb_wipe() {
+    let old = stored(&create(two(), &node("reset", "cp-1")).await.object);
+    let confirmed = with(
+        old.clone(),
+        &[("/spec/confirmDataLoss", json!(["shop/db"]))],
+    );
+    update(two(), &old, &confirmed).await.check("");
+    let operator = Stub {
+        verb: Ok(Access::Denied),
+        ..two()
+    };
+    update(operator, &old, &confirmed)
+        .await
+        .check("requires verb \"wipe\"");
+}
+
 #[tokio::test]
 async fn only_paused_can_change_and_a_started_restore_cannot_be_paused() {
     let old = stored(&create(two(), &node("reset", "cp-1")).await.object);

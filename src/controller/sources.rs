@@ -1,9 +1,9 @@
 //! Renders configurations of machines from the objects and secrets of their cluster.
 
-use super::context::Context;
+use super::services::Services;
 use crate::access::{CheckedSecrets, Managed, ReadError};
 use crate::controller::patches::read_secret;
-use crate::kit::{Kind, Store, live};
+use crate::kit::{Kind, Manager, Store, live};
 use ichor_core::Parsed;
 use ichor_core::config::configuration::{ConfigurationError, Objects, Rendered, Update};
 use ichor_core::config::fleet::{Claim, Fleet, are_contested};
@@ -12,9 +12,23 @@ use ichor_core::machines::Facts;
 use ichor_core::machines::patches::hostnames;
 use ichor_crds::{TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
 use ichor_machineconfig::{Config, network};
-use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::api::core::v1::{Namespace, Secret};
 use kube::{Api, ResourceExt};
 use std::sync::Arc;
+
+/// Reads [`Sources`].
+pub struct SourceReader {
+    services: Arc<Services>,
+    machines: Store<TalosMachine>,
+    /// The patches in the store.
+    pub patches: Store<TalosConfigPatch>,
+    /// The storages in the store.
+    pub storages: Store<TalosStorage>,
+    clusters_live: Api<Parsed<TalosCluster>>,
+    patches_live: Api<Parsed<TalosConfigPatch>>,
+    storages_live: Api<Parsed<TalosStorage>>,
+    secrets: Api<Secret>,
+}
 
 /// The objects and secrets that determine the configurations of the machines of a cluster.
 pub struct Sources {
@@ -28,53 +42,81 @@ pub struct Sources {
     machines: Store<TalosMachine>,
 }
 
-impl Sources {
+impl SourceReader {
+    /// Creates a reader with the clients and stores of `manager`.
+    pub fn new(manager: &mut Manager, services: &Arc<Services>) -> Self {
+        Self {
+            services: Arc::clone(services),
+            machines: manager.store(),
+            patches: manager.store(),
+            storages: manager.store(),
+            clusters_live: manager.api(),
+            patches_live: manager.api(),
+            storages_live: manager.api(),
+            secrets: manager.api(),
+        }
+    }
+
     /// Takes the objects from the stores.
-    pub async fn stored(context: &Context, cluster: &Managed) -> Result<Self, ReadError> {
-        Ok(Self {
-            secrets: context.services.machines.visited_secrets(cluster).await?,
-            patches: context.patches.all(),
-            storages: context.storages.all(),
+    pub async fn stored(&self, cluster: &Managed) -> Result<Sources, ReadError> {
+        Ok(Sources {
+            secrets: self.services.machines.visited_secrets(cluster).await?,
+            patches: self.patches.all(),
+            storages: self.storages.all(),
             cluster: (**cluster.object).clone(),
-            patch_secrets: context.secrets.clone(),
-            machines: context.machines.clone(),
+            patch_secrets: self.secrets.clone(),
+            machines: self.machines.clone(),
         })
     }
 
     /// Reads the objects from the API server, because a store may be late [read-live-before-acting]. `None` if the cluster of the machine or its
     /// secrets cannot be used any more.
-    pub async fn latest(context: &Context, machine: &TalosMachine) -> anyhow::Result<Option<Self>> {
+    pub async fn latest(&self, machine: &TalosMachine) -> anyhow::Result<Option<Sources>> {
         let Some(reference) = &machine.spec.cluster_ref else {
             return Ok(None);
         };
-        let cluster = context.clusters_live.get_opt(&reference.name).await?;
+        let cluster = self.clusters_live.get_opt(&reference.name).await?;
         let Some(cluster) = cluster.and_then(Parsed::into_complete) else {
             return Ok(None);
         };
-        let secrets = match context.services.machines.secrets(&cluster).await {
+        let secrets = match self.services.machines.secrets(&cluster).await {
             Ok(secrets) => Arc::new(secrets),
             Err(ReadError::Machine(_)) => return Ok(None),
             Err(ReadError::Transient(error)) => return Err(error),
         };
-        let patches = live::list(&context.patches_live, None, |patch| {
+        let patches = live::list(&self.patches_live, None, |patch| {
             (patch.spec.cluster_ref == *reference).then(|| Arc::new(patch))
         });
         let patches = patches.await?;
-        let storages = live::list(&context.storages_live, None, |storage| {
+        let storages = live::list(&self.storages_live, None, |storage| {
             (storage.spec.cluster_ref == *reference).then(|| Arc::new(storage))
         });
         let storages = storages.await?;
-        if context.is_being_removed().await? {
+        if self.is_being_removed().await? {
             return Ok(None);
         }
-        Ok(Some(Self {
+        Ok(Some(Sources {
             cluster,
             patches,
             storages,
             secrets,
-            patch_secrets: context.secrets.clone(),
-            machines: context.machines.clone(),
+            patch_secrets: self.secrets.clone(),
+            machines: self.machines.clone(),
         }))
+    }
+
+    /// Whether Ichor's namespace is being deleted. Its patches may then be gone before its machines [removal-changes-no-machine].
+    pub async fn is_being_removed(&self) -> Result<bool, kube::Error> {
+        let namespaces = Api::<Namespace>::all(self.secrets.clone().into_client());
+        let own = namespaces.get_metadata(self.secrets.namespace().unwrap_or_default());
+        Ok(own.await?.metadata.deletion_timestamp.is_some())
+    }
+}
+
+impl Sources {
+    /// Returns the cluster.
+    pub fn cluster(&self) -> &TalosCluster {
+        &self.cluster
     }
 
     /// Returns the hash of the keys in the secrets bundle.

@@ -1,0 +1,109 @@
+//! Determines what a wipe does to the data of a cluster: local volumes, replicas of Longhorn, and daemons of Ceph [name-lost-claims].
+
+mod impact;
+pub mod objects;
+#[cfg(test)]
+mod tests;
+
+pub use impact::{ALL, Impact, unconfirmed};
+
+use crate::node::membership::node_of;
+use ichor_crds::{MachineRole, TalosMachine};
+use objects::{CephDaemon, LocalVolume, LonghornNode, LonghornVolume, Replica};
+use std::collections::BTreeSet;
+
+/// Where Talos mounts user volumes.
+const USER_VOLUMES: &str = "/var/mnt/";
+
+/// What an operation wipes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Wipe {
+    /// The Nodes whose EPHEMERAL is wiped.
+    pub nodes: BTreeSet<String>,
+    /// The user volumes that are lost with it, such as directories. Only a machine itself says which.
+    pub user_volumes: Vec<String>,
+    /// What becomes of the machines.
+    pub fate: Fate,
+}
+
+/// What becomes of wiped machines.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Fate {
+    /// They may join again, with their other disks.
+    #[default]
+    Reset,
+    /// They leave the cluster with all their disks.
+    Removed,
+    /// Nothing is moved before: they are gone, or etcd is restored.
+    Abrupt,
+}
+
+impl Wipe {
+    /// Describes the wipe of one Node.
+    pub fn of(node: &str, fate: Fate) -> Self {
+        Self {
+            nodes: [node.to_owned()].into(),
+            user_volumes: Vec::new(),
+            fate,
+        }
+    }
+
+    /// Describes a restore. It spares a control plane whose etcd has its own partition.
+    pub fn of_restore<'a>(machines: impl IntoIterator<Item = &'a TalosMachine>) -> Self {
+        let is_wiped = |it: &&TalosMachine| {
+            let is_spared = it
+                .status
+                .as_ref()
+                .is_some_and(|it| it.has_etcd_partition == Some(true));
+            it.is_approved() && it.spec.role == Some(MachineRole::ControlPlane) && !is_spared
+        };
+        Self {
+            nodes: machines
+                .into_iter()
+                .filter(is_wiped)
+                .filter_map(node_of)
+                .collect(),
+            user_volumes: Vec::new(),
+            fate: Fate::Abrupt,
+        }
+    }
+
+    /// Whether a Node is wiped. Its label `kubernetes.io/hostname` may lack the domain of its name.
+    pub fn has_node(&self, name: &str) -> bool {
+        let mut nodes = self.nodes.iter();
+        nodes.any(|it| {
+            it == name
+                || it
+                    .strip_prefix(name)
+                    .is_some_and(|rest| rest.starts_with('.'))
+        })
+    }
+
+    /// Whether data on a Node is destroyed. An unknown place, which only a CSI driver knows, may be on EPHEMERAL.
+    fn destroys(&self, node: &str, path: Option<&str>) -> bool {
+        let is_kept = path.is_some_and(|path| match path.strip_prefix(USER_VOLUMES) {
+            Some(rest) => !self
+                .user_volumes
+                .iter()
+                .any(|it| rest.split('/').next() == Some(it)),
+            // A block device, or the PCI address of one.
+            None => path.starts_with("/dev/") || (!path.is_empty() && !path.starts_with('/')),
+        });
+        self.has_node(node) && !is_kept
+    }
+}
+
+/// The objects of a cluster that say where data is.
+#[derive(Debug, Default)]
+pub struct Inventory {
+    /// The local volumes on the wiped Nodes.
+    pub local: Vec<LocalVolume>,
+    /// The healthy and unfinished replicas of Longhorn.
+    pub replicas: Vec<Replica>,
+    /// The volumes of Longhorn.
+    pub volumes: Vec<LonghornVolume>,
+    /// The nodes of Longhorn.
+    pub nodes: Vec<LonghornNode>,
+    /// The monitors and OSDs of Rook.
+    pub ceph: Vec<CephDaemon>,
+}

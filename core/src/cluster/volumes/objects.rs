@@ -1,0 +1,309 @@
+//! The few fields of Kubernetes's, Longhorn's and Rook's objects that say where data is. A cluster may have ten thousand of each.
+
+use ichor_crds::text::bounded;
+use serde::Deserialize;
+use std::collections::BTreeMap;
+
+/// The CSI driver of Longhorn, whose replicas say more than the affinity of its volumes.
+const LONGHORN: &str = "driver.longhorn.io";
+
+/// Returns the name of a namespaced object for people, and for `spec.confirmDataLoss`.
+fn qualified(namespace: &str, name: &str) -> String {
+    bounded(&format!("{namespace}/{name}"), 317)
+}
+
+/// The metadata of an object, or a reference to one.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Metadata {
+    /// Its name.
+    pub name: String,
+    /// Its namespace.
+    pub namespace: String,
+    deletion_timestamp: Option<String>,
+}
+
+/// A PersistentVolume.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct PersistentVolume {
+    spec: VolumeSpec,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct VolumeSpec {
+    claim_ref: Option<Metadata>,
+    node_affinity: Affinity,
+    local: Option<Source>,
+    host_path: Option<Source>,
+    csi: Source,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Source {
+    path: String,
+    driver: String,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Affinity {
+    required: Selector,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Selector {
+    node_selector_terms: Vec<Term>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Term {
+    match_expressions: Vec<Requirement>,
+    match_fields: Vec<Requirement>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Requirement {
+    key: String,
+    operator: String,
+    values: Vec<String>,
+}
+
+/// A claimed volume that only some Nodes can use.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LocalVolume {
+    /// Its claim.
+    pub claim: String,
+    /// These Nodes.
+    pub nodes: Vec<String>,
+    /// Its path there, unless a CSI driver provides it.
+    pub path: Option<String>,
+}
+
+impl PersistentVolume {
+    /// Returns it if it is local. Provisioners name the Node with keys such as `kubernetes.io/hostname` and `openebs.io/nodename`.
+    pub fn into_local(self) -> Option<LocalVolume> {
+        let spec = self.spec;
+        let claim = spec.claim_ref.filter(|_| spec.csi.driver != LONGHORN)?;
+        let names_node = |it: &Requirement| {
+            let last = it.key.rsplit('/').next().unwrap_or_default();
+            it.operator == "In"
+                && ["hostname", "node", "nodename", "nodeid", "metadata.name"].contains(&last)
+        };
+        let terms = spec.node_affinity.required.node_selector_terms.into_iter();
+        let requirements =
+            terms.flat_map(|it| it.match_expressions.into_iter().chain(it.match_fields));
+        let nodes: Vec<_> = requirements
+            .filter(names_node)
+            .flat_map(|it| it.values)
+            .collect();
+        (!nodes.is_empty()).then(|| LocalVolume {
+            claim: qualified(&claim.namespace, &claim.name),
+            nodes,
+            path: spec.local.or(spec.host_path).map(|it| it.path),
+        })
+    }
+}
+
+/// A Replica of Longhorn.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Replica {
+    metadata: Metadata,
+    pub(super) spec: ReplicaSpec,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct ReplicaSpec {
+    pub volume_name: String,
+    #[serde(rename = "nodeID")]
+    pub node: String,
+    pub disk_path: String,
+    healthy_at: String,
+    failed_at: String,
+}
+
+impl Replica {
+    /// Returns the name of its Node; empty if it has none yet.
+    pub fn node(&self) -> &str {
+        &self.spec.node
+    }
+
+    fn is_alive(&self) -> bool {
+        self.spec.failed_at.is_empty() && self.metadata.deletion_timestamp.is_none()
+    }
+
+    pub(super) fn is_healthy(&self) -> bool {
+        self.is_alive() && !self.spec.healthy_at.is_empty()
+    }
+
+    pub(super) fn is_rebuilding(&self) -> bool {
+        self.is_alive() && self.spec.healthy_at.is_empty() && !self.spec.node.is_empty()
+    }
+
+    /// Whether it has had all data. Longhorn salvages a volume from such a replica if all have failed.
+    pub(super) fn has_data(&self) -> bool {
+        !self.spec.healthy_at.is_empty()
+    }
+}
+
+/// A Volume of Longhorn.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct LonghornVolume {
+    pub(super) metadata: Metadata,
+    spec: Placement,
+    status: VolumeStatus,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Placement {
+    data_locality: String,
+    node_selector: Option<Vec<String>>,
+    disk_selector: Option<Vec<String>>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct VolumeStatus {
+    actual_size: i64,
+    kubernetes_status: ClaimStatus,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct ClaimStatus {
+    namespace: String,
+    pvc_name: String,
+}
+
+impl LonghornVolume {
+    /// Returns the name of its claim, or else its own.
+    pub(super) fn claim(&self) -> String {
+        match &self.status.kubernetes_status {
+            claim if claim.pvc_name.is_empty() => {
+                qualified(&self.metadata.namespace, &self.metadata.name)
+            }
+            claim => qualified(&claim.namespace, &claim.pvc_name),
+        }
+    }
+
+    /// Whether Longhorn could build a replica on a node.
+    pub(super) fn fits(&self, node: &LonghornNode) -> bool {
+        let has_tags = |wanted: &Option<Vec<String>>, own: &Option<Vec<String>>| {
+            wanted
+                .iter()
+                .flatten()
+                .all(|tag| own.iter().flatten().any(|it| it == tag))
+        };
+        let mut disks = node.spec.disks.iter().flatten();
+        let has_disk = disks.any(|(name, disk)| {
+            let status = node.status.disk_status.as_ref().and_then(|it| it.get(name));
+            let has_room = status.is_some_and(|it| {
+                is_true(it.conditions.as_deref(), "Schedulable")
+                    && it.storage_available >= self.status.actual_size
+            });
+            disk.allow_scheduling && has_room && has_tags(&self.spec.disk_selector, &disk.tags)
+        });
+        let conditions = node.status.conditions.as_deref();
+        self.spec.data_locality != "strict-local"
+            && node.spec.allow_scheduling
+            && is_true(conditions, "Ready")
+            && is_true(conditions, "Schedulable")
+            && has_tags(&self.spec.node_selector, &node.spec.tags)
+            && has_disk
+    }
+}
+
+/// A Node of Longhorn. It has the name of its Kubernetes Node.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct LonghornNode {
+    /// Its name and namespace.
+    pub metadata: Metadata,
+    spec: Scheduling,
+    status: NodeStatus,
+}
+
+impl LonghornNode {
+    /// Whether Longhorn may put replicas on it.
+    pub fn allows_scheduling(&self) -> bool {
+        self.spec.allow_scheduling
+    }
+}
+
+/// The spec of a node or of one of its disks.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Scheduling {
+    allow_scheduling: bool,
+    tags: Option<Vec<String>>,
+    disks: Option<BTreeMap<String, Scheduling>>,
+}
+
+/// The status of a node or of one of its disks.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct NodeStatus {
+    conditions: Option<Vec<Condition>>,
+    storage_available: i64,
+    disk_status: Option<BTreeMap<String, NodeStatus>>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Condition {
+    #[serde(rename = "type")]
+    kind: String,
+    status: String,
+}
+
+fn is_true(conditions: Option<&[Condition]>, kind: &str) -> bool {
+    let mut all = conditions.into_iter().flatten();
+    all.any(|it| it.kind == kind && it.status == "True")
+}
+
+/// The Deployment of a monitor or an OSD of Rook.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct CephDaemon {
+    pub(super) metadata: Metadata,
+    spec: Pod,
+}
+
+/// The spec of a Deployment, its template, or the spec of that.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Pod {
+    template: Option<Box<Pod>>,
+    spec: Option<Box<Pod>>,
+    node_selector: BTreeMap<String, String>,
+}
+
+impl CephDaemon {
+    /// The labels that select them.
+    pub const LABELS: &str = "app in (rook-ceph-mon,rook-ceph-osd)";
+
+    pub(super) fn name(&self) -> String {
+        qualified(&self.metadata.namespace, &self.metadata.name)
+    }
+
+    pub(super) fn is_monitor(&self) -> bool {
+        self.metadata.name.starts_with("rook-ceph-mon")
+    }
+
+    /// Returns the Node to which it is bound. One that keeps its data in a claim has none.
+    pub(super) fn node(&self) -> Option<&str> {
+        let pod = self.spec.template.as_ref()?.spec.as_ref()?;
+        pod.node_selector
+            .get("kubernetes.io/hostname")
+            .map(String::as_str)
+    }
+}

@@ -1,0 +1,248 @@
+//! `spec.waitForStorage`: health checks for Longhorn and Rook. Unlike those of a user, they accept the problems that were there before a rollout,
+//! because some warnings of Ceph never end [storage-no-worse].
+
+use super::check::Check;
+use crate::node::halt::Wait;
+use crate::support::text::{LINE_MAX, listed, shorten};
+use ichor_crds::conditions::machine::HEALTH_CHECK_FAILED;
+use ichor_crds::text::bounded;
+use ichor_crds::{HealthCheck, MachineOperationPhase, TalosOperationStatus};
+use k8s_openapi::jiff::Timestamp;
+use serde_json::Value;
+
+/// Maximum number of problems that are kept.
+pub const PROBLEMS_MAX: usize = 1024;
+
+const LONGHORN: (&str, &str) = ("longhorn.io/v1beta2", "Volume");
+const CEPH: (&str, &str) = ("ceph.rook.io/v1", "CephCluster");
+
+/// A health check, with words for its failure.
+#[derive(Debug)]
+pub struct Preset {
+    /// The API version and the kind of its objects.
+    pub objects: (&'static str, &'static str),
+    expression: &'static str,
+    problem: &'static str,
+    /// A map in the object, each of whose keys is a problem of its own.
+    causes: Option<&'static str>,
+    /// The time at which the status was last updated.
+    checked_at: Option<&'static str>,
+}
+
+const fn preset(
+    objects: (&'static str, &'static str),
+    expression: &'static str,
+    problem: &'static str,
+) -> Preset {
+    Preset {
+        objects,
+        expression,
+        problem,
+        causes: None,
+        checked_at: None,
+    }
+}
+
+/// The checks.
+pub const PRESETS: [Preset; 5] = [
+    // A detached volume has the robustness "unknown".
+    preset(
+        LONGHORN,
+        r#"!has(object.status) || object.status.state != "attached" || object.status.robustness == "healthy""#,
+        "is not healthy",
+    ),
+    preset(
+        LONGHORN,
+        r#"!has(object.status) || object.status.robustness != "faulted""#,
+        "is faulted",
+    ),
+    Preset {
+        causes: Some("/status/ceph/details"),
+        checked_at: Some("/status/ceph/lastChecked"),
+        ..preset(
+            CEPH,
+            r#"object.status.ceph.health == "HEALTH_OK""#,
+            "is not healthy",
+        )
+    },
+    preset(
+        CEPH,
+        r#"object.status.ceph.health != "HEALTH_ERR""#,
+        "has an error, or no status",
+    ),
+    // Rook has these budgets until all placement groups are clean, which no warning shows.
+    preset(
+        ("policy/v1", "PodDisruptionBudget"),
+        r#"!object.metadata.name.startsWith("rook-ceph-osd-")"#,
+        "shows that Ceph recovers",
+    ),
+];
+
+impl Preset {
+    /// Returns it as a health check.
+    pub fn check(&self) -> HealthCheck {
+        HealthCheck {
+            api_version: self.objects.0.to_owned(),
+            kind: self.objects.1.to_owned(),
+            expression: self.expression.to_owned(),
+            optional: Some(true),
+            ..HealthCheck::default()
+        }
+    }
+
+    /// Returns the problems of an object. `check` is this preset, compiled. A status from before `returned_at` says nothing about that machine.
+    pub fn problems(
+        &self,
+        check: &Check<'_>,
+        object: &Value,
+        returned_at: Option<Timestamp>,
+    ) -> Vec<String> {
+        let text = |pointer: &str| object.pointer(pointer).and_then(Value::as_str);
+        let name = ["/metadata/namespace", "/metadata/name"].map(|it| text(it).unwrap_or_default());
+        let named = |problem: &str| {
+            bounded(
+                &format!("{} {} {problem}", self.objects.1, name.join("/")),
+                512,
+            )
+        };
+        let checked_at = self
+            .checked_at
+            .and_then(text)
+            .and_then(|it| it.parse::<Timestamp>().ok());
+        if checked_at
+            .zip(returned_at)
+            .is_some_and(|(checked, returned)| checked <= returned)
+        {
+            return vec![named("was not checked since the last machine returned")];
+        }
+        if check.problem(object).is_none() {
+            return Vec::new();
+        }
+        let causes = self.causes.and_then(|it| object.pointer(it)?.as_object());
+        // Only names such as OSD_DOWN are shown, and no other value.
+        let is_code = |it: &&String| {
+            it.bytes()
+                .all(|it| it.is_ascii_uppercase() || it.is_ascii_digit() || it == b'_')
+        };
+        let causes: Vec<_> = causes
+            .into_iter()
+            .flat_map(|it| it.keys())
+            .filter(is_code)
+            .collect();
+        match causes.as_slice() {
+            [] => vec![named(self.problem)],
+            all => all
+                .iter()
+                .map(|cause| named(&format!("reports {cause}")))
+                .collect(),
+        }
+    }
+}
+
+/// Returns when the last machine of a rollout was uncordoned.
+pub fn returned_at(status: &TalosOperationStatus) -> Option<Timestamp> {
+    let done = status
+        .machines
+        .iter()
+        .filter(|it| it.phase == MachineOperationPhase::Completed);
+    done.filter_map(|it| Some(it.completed_at.as_ref()?.0))
+        .max()
+}
+
+/// Returns what a rollout waits for. `found` has the problems now, or why they are not known.
+pub fn worse(baseline: &[String], found: Result<Vec<String>, String>) -> Option<Wait> {
+    let why = match found {
+        Ok(mut problems) => {
+            problems.retain(|it| !baseline.contains(it));
+            (!problems.is_empty()).then(|| {
+                format!(
+                    "storage is worse than before the rollout: {}",
+                    listed(&problems)
+                )
+            })?
+        }
+        Err(why) => format!("the state of the storage is not known: {why}"),
+    };
+    let text = format!(
+        "{}. To go on anyway, set spec.waitForStorage of the TalosCluster to false",
+        shorten(&why, LINE_MAX - 80)
+    );
+    Some(Wait::new(HEALTH_CHECK_FAILED, text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn problems(kind: &str, status: &Value, returned_at: Option<&str>) -> Vec<String> {
+        let object = json!({"metadata": {"namespace": "ns", "name": "x"}, "status": status});
+        let returned_at = returned_at.map(|it| it.parse().expect("a time"));
+        let own = PRESETS.iter().filter(|it| it.objects.1 == kind);
+        own.flat_map(|it| {
+            it.problems(
+                &Check::new(&it.check()).expect("a valid check"),
+                &object,
+                returned_at,
+            )
+        })
+        .collect()
+    }
+
+    #[test]
+    fn only_an_attached_or_faulted_volume_is_a_problem() {
+        for (state, robustness, want) in [
+            ("attached", "healthy", 0),
+            ("attached", "degraded", 1),
+            ("detached", "unknown", 0),
+            ("detached", "faulted", 1),
+        ] {
+            let found = problems(
+                "Volume",
+                &json!({"state": state, "robustness": robustness}),
+                None,
+            );
+            assert_eq!(found.len(), want, "{found:?}");
+        }
+        assert!(problems("PodDisruptionBudget", &json!({}), None).is_empty());
+    }
+
+    #[test]
+    fn a_rollout_waits_for_a_fresh_status_of_ceph_without_new_warnings() {
+        let ceph = |health: &str, details: Value, checked: &str| json!({"ceph": {"health": health, "details": details, "lastChecked": format!("2026-01-01T00:{checked}:00Z")}});
+        let old = json!({"MON_DISK_LOW": {}});
+        let baseline = problems("CephCluster", &ceph("HEALTH_WARN", old.clone(), "00"), None);
+        for (status, want) in [
+            (
+                ceph("HEALTH_OK", json!({}), "10"),
+                Some("was not checked since"),
+            ),
+            (ceph("HEALTH_OK", json!({}), "11"), None),
+            (ceph("HEALTH_WARN", old.clone(), "11"), None),
+            (
+                ceph(
+                    "HEALTH_WARN",
+                    json!({"MON_DISK_LOW": {}, "OSD_DOWN": {}}),
+                    "11",
+                ),
+                Some("CephCluster ns/x reports OSD_DOWN. To go on"),
+            ),
+            (ceph("HEALTH_ERR", old, "11"), Some("has an error")),
+        ] {
+            let wait = worse(
+                &baseline,
+                Ok(problems(
+                    "CephCluster",
+                    &status,
+                    Some("2026-01-01T00:10:00Z"),
+                )),
+            );
+            assert_eq!(wait.is_some(), want.is_some(), "{status}");
+            assert!(
+                wait.zip(want)
+                    .is_none_or(|(wait, text)| wait.message.contains(text)),
+                "{status}"
+            );
+        }
+    }
+}

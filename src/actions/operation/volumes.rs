@@ -1,0 +1,172 @@
+//! Says what an operation would do to the data of its cluster, with the rights of the user [name-lost-claims].
+
+use super::access::{PODS, as_administrator};
+use crate::actions::backup::find_backup;
+use crate::actions::rows::visible;
+use ichor_core::cluster::volumes::{Fate, Impact, Wipe};
+use ichor_core::machines::node_of;
+use ichor_core::operations::steps::Step;
+use ichor_core::operations::{Procedure, Request};
+use ichor_core::support::text::listed;
+use ichor_crds::{Snapshot, TalosCluster, TalosMachine, TalosOperation};
+use kube::{Client, ResourceExt as _};
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// Time limit for reading the volumes of the cluster, whose API may be down.
+const LIMIT: Duration = Duration::from_secs(15);
+/// Maximum number of lost claims that are shown.
+const SHOWN: usize = 200;
+
+/// What a person learns about the data before an operation.
+#[derive(Debug, Default)]
+pub struct DataLoss {
+    /// The value for `spec.confirmDataLoss`.
+    pub confirmation: Vec<String>,
+    /// The warnings. Hidden characters are escaped.
+    pub warnings: Vec<String>,
+}
+
+impl DataLoss {
+    fn of(impact: &Impact) -> Self {
+        let warnings = lost(&impact.lost).into_iter().chain(impact.notes());
+        Self {
+            confirmation: impact.confirmation(),
+            warnings: warnings.map(|it| visible(&it)).collect(),
+        }
+    }
+
+    /// Describes a restore by the record of a snapshot. The controller looks again if Kubernetes answers by then.
+    pub fn as_recorded(snapshot: Option<&Snapshot>) -> Self {
+        let Some(claims) = snapshot.and_then(|it| it.lost_in_restore.as_ref()) else {
+            return Self::unknown("the snapshot has no record of them");
+        };
+        let warning =
+            lost(claims).map(|it| visible(&format!("as recorded with the snapshot, {it}")));
+        Self {
+            confirmation: claims
+                .iter()
+                .filter(|it| it.contains('/'))
+                .cloned()
+                .collect(),
+            warnings: warning.into_iter().collect(),
+        }
+    }
+
+    fn unknown(why: &str) -> Self {
+        Self {
+            confirmation: Vec::new(),
+            warnings: vec![visible(&format!(
+                "it is NOT KNOWN whether claims lose their last copy: {why}"
+            ))],
+        }
+    }
+}
+
+/// Names the claims that a person confirms.
+pub fn lost(claims: &[String]) -> Option<String> {
+    let (shown, rest) = claims.split_at(claims.len().min(SHOWN));
+    let more = (!rest.is_empty()).then(|| format!(" and {} more", rest.len()));
+    (!claims.is_empty()).then(|| {
+        format!(
+            "these claims LOSE THEIR LAST COPY: {}{}",
+            shown.join(", "),
+            more.unwrap_or_default()
+        )
+    })
+}
+
+/// Determines the loss of an operation that wipes or removes machines.
+pub async fn data_loss(
+    client: &Client,
+    operation: &TalosOperation,
+    cluster: &TalosCluster,
+    (plan, machines): (&Procedure<'_>, &[TalosMachine]),
+) -> DataLoss {
+    let request = Request::of(&operation.spec);
+    let wipe = match request.restore() {
+        Some(_) => Some(Wipe::of_restore(machines)),
+        None => wipe_of(plan),
+    };
+    let Some(wipe) = wipe.filter(|it| !it.nodes.is_empty()) else {
+        return DataLoss::default();
+    };
+    let impact = async {
+        Ok(as_administrator(client, cluster)
+            .await?
+            .impact(&wipe)
+            .await?)
+    };
+    let why = match in_time(LIMIT, impact).await {
+        Ok(impact) => return DataLoss::of(&impact),
+        Err(why) => why,
+    };
+    let Some(restore) = request.restore() else {
+        return DataLoss::unknown(&why);
+    };
+    let namespace = operation.namespace().unwrap_or_default();
+    let backup = find_backup(client, &namespace, &restore.backup_ref.name)
+        .await
+        .ok();
+    let snapshots = backup
+        .iter()
+        .flat_map(|it| &it.status)
+        .flat_map(|it| &it.snapshots);
+    DataLoss::as_recorded(
+        snapshots
+            .into_iter()
+            .find(|it| it.lost_in_restore.is_some()),
+    )
+}
+
+/// Returns the wipe of the machine whose Node a plan deletes.
+fn wipe_of(plan: &Procedure<'_>) -> Option<Wipe> {
+    let batch = plan
+        .batches
+        .iter()
+        .find(|it| it.steps.contains(&Step::DeleteNode))?;
+    let fate = match [Step::Evacuate, Step::DeleteMachine].map(|it| batch.steps.contains(&it)) {
+        [false, _] => Fate::Abrupt,
+        [true, true] => Fate::Removed,
+        [true, false] => Fate::Reset,
+    };
+    Some(Wipe::of(&node_of(batch.machines.first()?)?, fate))
+}
+
+/// Returns the problems of Longhorn and Rook, and a hint if rollouts do not wait for them.
+pub async fn storage_warnings(
+    client: &Client,
+    cluster: &TalosCluster,
+    is_rollout: bool,
+) -> Vec<String> {
+    let found = in_time(PODS, async {
+        let access = as_administrator(client, cluster).await?;
+        if !access.has_storage().await? {
+            return Ok(None);
+        }
+        Ok(Some(access.storage_problems(None).await?))
+    });
+    // Somebody who may not read the bundle learns it from the operation.
+    let Ok(Some(problems)) = found.await else {
+        return Vec::new();
+    };
+    let problems = (!problems.is_empty())
+        .then(|| format!("storage has problems already: {}", listed(&problems)));
+    let hint = "the cluster has Longhorn or Rook, but the rollout does not wait for them. Set spec.waitForStorage of the TalosCluster";
+    let hint = (is_rollout && cluster.spec.wait_for_storage.is_none()).then(|| hint.to_owned());
+    problems
+        .into_iter()
+        .chain(hint)
+        .map(|it| visible(&it))
+        .collect()
+}
+
+async fn in_time<T>(
+    limit: Duration,
+    read: impl Future<Output = anyhow::Result<T>>,
+) -> Result<T, String> {
+    match timeout(limit, Box::pin(read)).await {
+        Ok(read) => read.map_err(|it| it.to_string()),
+        Err(_) => Err("the Kubernetes API of the cluster does not answer".to_owned()),
+    }
+}

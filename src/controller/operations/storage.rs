@@ -1,0 +1,44 @@
+//! Lets a rollout wait for Longhorn and Rook (`spec.waitForStorage`).
+
+use super::context::Context;
+use ichor_core::Next;
+use ichor_core::operations::steps::{Job, storage};
+use ichor_core::operations::{Halt, Report, Snapshot, halted};
+use std::time::Duration;
+
+/// Returns what a rollout does instead of starting these jobs: it notes the problems that are there already, or waits for new ones to end.
+/// Without jobs, the rollout is at its end.
+pub async fn await_storage(context: &Context, snapshot: &Snapshot, jobs: &[Job]) -> Option<Report> {
+    let mut status = snapshot.status();
+    let is_on = snapshot
+        .cluster
+        .iter()
+        .any(|it| it.spec.wait_for_storage == Some(true));
+    let runner = context.runner(&snapshot.operation);
+    let waits = |wait| halted(snapshot, Halt::Wait(wait), &context.settings);
+    match &status.storage_baseline {
+        Some(baseline) => {
+            if is_on {
+                let found = runner.storage_problems(storage::returned_at(&status)).await;
+                if let Some(wait) = storage::worse(baseline, found) {
+                    return Some(waits(wait));
+                }
+            }
+            status.storage_baseline.take_if(|_| jobs.is_empty())?;
+        }
+        None if is_on && jobs.iter().any(Job::reboots) => match runner.storage_problems(None).await
+        {
+            Ok(problems) => status.storage_baseline = Some(problems),
+            Err(why) if jobs.iter().any(Job::needs_kubernetes) => {
+                return storage::worse(&[], Err(why)).map(waits);
+            }
+            // A reboot without a drain may be what repairs the Kubernetes API.
+            Err(_) => return None,
+        },
+        None => return None,
+    }
+    Some(Report {
+        status: Some(status),
+        next: Next::After(Duration::ZERO),
+    })
+}

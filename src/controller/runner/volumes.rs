@@ -1,0 +1,111 @@
+//! Checks the volumes before a wipe, evacuates Longhorn's replicas, and waits for storage in a rollout.
+
+use super::Runner;
+use crate::access::{AccessRefused, Fresh, node_of};
+use crate::runtime::fence::Fence;
+use ichor_core::cluster::volumes::Wipe;
+use ichor_core::operations::steps::{Halt, Job, Progress, State, Step, volumes};
+use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
+use ichor_crds::{MachineOperationStatus, TalosMachine};
+use jiff::Timestamp;
+
+impl Runner<'_> {
+    /// Makes the step `Evacuate`.
+    pub(super) async fn evacuate(
+        &self,
+        job: &mut Job,
+        wipe: &Wipe,
+        lock: Option<&Fence>,
+    ) -> Progress<Fresh> {
+        let machines = &self.services.machines;
+        let impact = machines.impact(self.cluster, wipe).await;
+        let name = wipe
+            .nodes
+            .first()
+            .filter(|_| impact.as_ref().is_some_and(|it| !it.moved.is_empty()));
+        let Some(name) = name else {
+            return volumes::evacuated(job, impact.as_ref(), false);
+        };
+        let asked = async {
+            let access = machines.administrator(self.cluster, lock).await?;
+            let node = access.longhorn_node(name).await?;
+            let is_schedulable = node.as_ref().is_some_and(|it| it.allows_scheduling());
+            let progress = volumes::evacuated(job, impact.as_ref(), is_schedulable);
+            if let Some(node) = node.filter(|_| matches!(progress.state, State::Watching)) {
+                access.evacuate(&node).await?;
+            }
+            Ok::<_, AccessRefused>(progress)
+        };
+        let asked = Box::pin(asked).await;
+        asked.unwrap_or_else(|it| job.halted(Halt::wait(KUBERNETES_UNAVAILABLE, it.to_string())))
+    }
+
+    /// Checks the volumes before a request that wipes. Returns what the job waits for.
+    pub(super) async fn recheck(&self, job: &mut Job) -> Option<Progress<Fresh>> {
+        let machines = &self.services.machines;
+        let impact = match job.step()? {
+            Step::Restore(_) => machines.impact_of_restore(self.cluster).await,
+            _ => {
+                let wipe = volumes::wipe_of(job, &node_of(&job.machine)?, Vec::new());
+                let mut impact = machines.impact(self.cluster, &wipe).await;
+                // Only the first check has asked the machine about its user volumes.
+                if let Some(impact) = &mut impact {
+                    impact
+                        .lost
+                        .extend(job.entry.volumes.iter().flat_map(|it| it.lost.clone()));
+                    impact.lost.sort_unstable();
+                    impact.lost.dedup();
+                }
+                impact
+            }
+        };
+        volumes::checked(job, impact.as_ref())
+    }
+
+    /// Deletes Longhorn's node of a machine that was evacuated and wiped. Returns what is left to a person.
+    pub(super) async fn forget_in_longhorn(&self, job: &Job) -> Option<String> {
+        let name = volumes::evacuation(&job.entry).and(node_of(&job.machine))?;
+        let deleted = async {
+            let access = self.services.machines.as_leader(self.cluster).await?;
+            match access.longhorn_node(&name).await? {
+                Some(node) => access.delete_longhorn_node(&node).await,
+                None => Ok(()),
+            }
+        };
+        let why = Box::pin(deleted).await.err()?;
+        Some(format!(
+            "Before it joins again, delete its replicas and the node {name} in Longhorn, which Ichor could not ({why})"
+        ))
+    }
+
+    /// Takes back the evacuation of a machine whose operation was deleted.
+    pub async fn end_evacuation(&self, machine: &TalosMachine, entry: &MachineOperationStatus) {
+        let Some((check, name)) = volumes::evacuation(entry).zip(node_of(machine)) else {
+            return;
+        };
+        let ended = async {
+            let access = self.services.machines.as_leader(self.cluster).await?;
+            match access.longhorn_node(&name).await? {
+                Some(node) => {
+                    access
+                        .end_evacuation(&node, check.was_schedulable == Some(true))
+                        .await
+                }
+                None => Ok(()),
+            }
+        };
+        if let Err(error) = Box::pin(ended).await {
+            tracing::warn!(node = name, %error, "Longhorn may still evict the replicas of a node");
+        }
+    }
+
+    /// Returns the problems of Longhorn and Rook, or why they are not known.
+    pub async fn storage_problems(
+        &self,
+        returned_at: Option<Timestamp>,
+    ) -> Result<Vec<String>, String> {
+        let access = self.services.machines.administrator(self.cluster, None);
+        let found = Box::pin(async { access.await?.storage_problems(returned_at).await }).await;
+        found.map_err(|it| it.to_string())
+    }
+}
