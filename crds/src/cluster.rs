@@ -202,7 +202,7 @@ pub struct ControlPlaneSettings {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 9))]
     pub max: Option<i32>,
-    /// Size of a separate partition for etcd, such as 10GiB, so that a restore wipes nothing else. It needs contract v1.14, and takes effect only when Talos is installed.
+    /// Size of a separate partition for etcd, such as 10GiB, so that a restore wipes nothing else. It needs contract v1.14, and applies only to control planes that are installed afterwards. Talos refuses to remove the partition from their configuration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16), regex(pattern = "^[1-9][0-9]*(Mi|Gi)B?$"))]
     pub etcd_partition_size: Option<String>,

@@ -47,6 +47,30 @@ fn the_result_is_equivalent_to_that_of_talos() {
     }
 }
 
+#[test]
+fn only_a_new_control_plane_gets_a_partition_for_etcd() {
+    let with = |role, size: &str| {
+        Objects::new("v1.14", role).cluster(json!({"controlPlane": {"etcdPartitionSize": size}}))
+    };
+    let plain = |role| Objects::new("v1.14", role).render().unwrap();
+    let installed = with("controlplane", "10GiB").render().unwrap();
+    assert!(installed.to_yaml().contains("maxSize: 10GiB"));
+    assert_eq!(
+        diff(&plain("worker"), &with("worker", "10GiB").render().unwrap()),
+        []
+    );
+    for current in [installed, plain("controlplane")] {
+        let running = Running {
+            kubernetes: None,
+            config: Some(&current),
+        };
+        let later = with("controlplane", "20GiB")
+            .render_running(running)
+            .unwrap();
+        assert_eq!(diff(&current, &later), []);
+    }
+}
+
 /// Every setting of a machine.
 fn complete(contract: &str, role: &str) -> Objects {
     let mut objects = full(contract, role).machine(json!({

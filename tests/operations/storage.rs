@@ -33,7 +33,15 @@ impl Storage {
         });
         let list = json!({"apiVersion": "v1", "kind": "List", "items": definitions});
         kubectl.apply(&list.to_string()).await?;
-        kubectl.established().await?;
+        kubectl
+            .run(&[
+                "wait",
+                "--for=condition=Established",
+                "crd",
+                "--all",
+                "--timeout=60s",
+            ])
+            .await?;
         Ok(Self(kubectl))
     }
 

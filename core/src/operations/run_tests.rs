@@ -565,6 +565,7 @@ fn a_machine_in_maintenance_mode_is_removed_without_a_reset() {
         snapshot.operation.status = Some(status);
     }
     let want = [
+        "draining",
         "leaving etcd",
         "leaving etcd",
         "resetting",

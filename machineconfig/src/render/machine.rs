@@ -100,10 +100,10 @@ pub(super) fn add_volume(draft: &mut Draft, volume: &UserVolume) -> Result<(), R
 }
 
 /// Gives etcd a partition on the system disk of a control plane. Talos creates it before EPHEMERAL, which takes the rest.
-pub(super) fn add_etcd_partition(draft: &mut Draft, size: &str) -> Result<(), RenderError> {
-    if !draft.control_plane {
+pub(super) fn add_etcd_partition(draft: &mut Draft, size: Option<&str>) -> Result<(), RenderError> {
+    let Some(size) = size.filter(|_| draft.control_plane) else {
         return Ok(());
-    }
+    };
     if draft.minor < 14 {
         return Err(RenderError::Machine {
             field: "the role controlplane",

@@ -69,7 +69,7 @@ pub fn render_noting(input: &Input<'_>) -> Result<(Config, Vec<Skipped>), Render
     network::fill(&mut draft, input.machine)?;
     let control_plane = input.cluster.spec.control_plane.as_ref();
     if let Some(size) = control_plane.and_then(|it| it.etcd_partition_size.as_deref()) {
-        machine::add_etcd_partition(&mut draft, size)?;
+        machine::add_etcd_partition(&mut draft, input.running.etcd_partition(size))?;
     }
     let mut volumes = input.volumes.to_vec();
     volumes.sort_by_key(|volume| &volume.name);

@@ -44,6 +44,17 @@ impl<'a> Running<'a> {
         }
     }
 
+    /// The size of the partition for etcd. Talos creates it only at the installation, and refuses to add it later.
+    pub(super) fn etcd_partition(&self, specs: &'a str) -> Option<&'a str> {
+        let Some(config) = self.config else {
+            return Some(specs);
+        };
+        let mut documents = config.documents().iter();
+        let volume =
+            documents.find(|it| it.kind() == "VolumeConfig" && it.name() == Some("ETCD"))?;
+        volume.value().pointer("/provisioning/maxSize")?.as_str()
+    }
+
     /// The installer image. A machine that was configured without one keeps that, too.
     pub(super) fn installer(&self, specs: Option<&'a str>) -> Option<&'a str> {
         match self.config {

@@ -1,15 +1,14 @@
 //! Says what an operation would do to the data of its cluster, with the rights of the user [name-lost-claims].
 
 use super::access::{PODS, as_administrator};
-use crate::actions::backup::find_backup;
 use crate::actions::rows::visible;
 use ichor_core::cluster::volumes::{Fate, Impact, Wipe};
 use ichor_core::machines::node_of;
 use ichor_core::operations::steps::Step;
 use ichor_core::operations::{Procedure, Request};
 use ichor_core::support::text::listed;
-use ichor_crds::{Snapshot, TalosCluster, TalosMachine, TalosOperation};
-use kube::{Client, ResourceExt as _};
+use ichor_crds::{Snapshot, TalosCluster, TalosEtcdBackup, TalosMachine, TalosOperation};
+use kube::{Api, Client, ResourceExt as _};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -105,9 +104,11 @@ pub async fn data_loss(
         return DataLoss::unknown(&why);
     };
     let namespace = operation.namespace().unwrap_or_default();
-    let backup = find_backup(client, &namespace, &restore.backup_ref.name)
-        .await
-        .ok();
+    let backups = Api::<TalosEtcdBackup>::namespaced(client.clone(), &namespace);
+    let backup = in_time(PODS, async {
+        Ok(backups.get(&restore.backup_ref.name).await?)
+    })
+    .await;
     let snapshots = backup
         .iter()
         .flat_map(|it| &it.status)

@@ -104,13 +104,13 @@ fn every_kind_has_its_steps_in_order() {
             "remove",
             "cp-1",
             "",
-            "draining, leaving etcd, resetting, deleting the Node, deleting the TalosMachine",
+            "checking the volumes, draining, leaving etcd, resetting, deleting the Node, deleting the TalosMachine",
         ),
         (
             "remove",
             "worker-1",
             "",
-            "draining, resetting, deleting the Node, deleting the TalosMachine",
+            "checking the volumes, draining, resetting, deleting the Node, deleting the TalosMachine",
         ),
         (
             "remove",
@@ -298,7 +298,12 @@ fn kubernetes_is_upgraded_component_by_component() {
 fn a_control_plane_is_replaced_in_the_order_that_etcd_allows() {
     let (vip, own) = ("https://10.5.0.100:6443", "https://10.5.0.7:6443");
     for (endpoint, is_running, unreachable, want) in [
-        (vip, true, false, "joining etcd cp-4, draining cp-3"),
+        (
+            vip,
+            true,
+            false,
+            "joining etcd cp-4, checking the volumes cp-3",
+        ),
         (vip, false, true, "leaving etcd cp-3, joining etcd cp-4"),
         (vip, false, false, "replace it with --unreachable"),
         (own, true, false, "would be gone with the old machine"),

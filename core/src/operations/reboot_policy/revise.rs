@@ -3,7 +3,6 @@
 
 use super::{due, is_rolling, record, staged_change};
 use crate::node::membership::{is_ready, is_running};
-use crate::operations::conclude::said;
 use crate::operations::kinds::{MACHINES_MAX, is_control_plane, one_at_a_time};
 use crate::operations::steps::{Input, Step, window};
 use crate::operations::{CONSENT, Snapshot};
@@ -101,14 +100,14 @@ fn is_needed_by_etcd(
     machine: &TalosMachine,
     snapshot: &Snapshot,
 ) -> bool {
+    let is_own = |text: &str| entry.message.as_ref().is_some_and(|it| text.ends_with(it));
     let mut conditions = snapshot
         .operation
         .status
         .iter()
         .flat_map(|it| &it.conditions);
-    let waits = conditions.any(|it| {
-        it.type_ == WAITING && it.reason == CLUSTER_TRANSITIONING && it.message == said(entry)
-    });
+    let waits = conditions
+        .any(|it| it.type_ == WAITING && it.reason == CLUSTER_TRANSITIONING && is_own(&it.message));
     waits && is_control_plane(machine)
 }
 

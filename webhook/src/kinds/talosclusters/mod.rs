@@ -66,6 +66,7 @@ impl AdmissionKind for TalosCluster {
         endpoint::endpoint,
         shape::versions,
         shape::contract,
+        shape::etcd_partition,
         shape::schematic,
         discovery::addresses,
         discovery::networks,

@@ -61,6 +61,24 @@ pub(super) fn versions(facts: &Facts) -> Vec<FieldError> {
     errors
 }
 
+/// Earlier versions of Talos have no volume ETCD.
+pub(super) fn etcd_partition(facts: &Facts) -> Vec<FieldError> {
+    let is_too_old = |spec: &TalosClusterSpec| {
+        let size = spec
+            .control_plane
+            .as_ref()
+            .and_then(|it| it.etcd_partition_size.as_ref());
+        let contract = spec
+            .version_contract
+            .as_ref()
+            .and_then(|it| Minor::of(&format!("{it}.0")));
+        size.is_some() && contract.or(Minor::of(&spec.talos_version)) < Some(Minor::new(1, 14))
+    };
+    let why = "needs Talos and spec.versionContract v1.14 or later; remove it, or raise them";
+    let error = FieldError::forbidden("spec.controlPlane.etcdPartitionSize", why);
+    Vec::from_iter(facts.spec().is_some_and(is_too_old).then_some(error))
+}
+
 /// Requires a contract that Ichor can render and that the cluster's Talos supports.
 pub(super) fn contract(facts: &Facts) -> Vec<FieldError> {
     let path = "spec.versionContract";

@@ -172,6 +172,21 @@ async fn the_contract_is_defaulted_once() {
 }
 
 #[tokio::test]
+async fn a_partition_for_etcd_needs_the_contract_that_has_it() {
+    for (contract, want) in [
+        ("v1.14", ""),
+        ("v1.13", "spec.controlPlane.etcdPartitionSize: Forbidden"),
+    ] {
+        let cluster = lab(&[
+            ("/spec/talosVersion", json!("v1.14.0")),
+            ("/spec/versionContract", json!(contract)),
+            ("/spec/controlPlane", json!({"etcdPartitionSize": "10GiB"})),
+        ]);
+        create(empty(), &cluster).await.check(want);
+    }
+}
+
+#[tokio::test]
 async fn versions_are_supported_and_compatible() {
     for (talos, kubernetes, contract, want) in [
         ("v1.14.0", "v1.37.2", "v1.14", ""),
