@@ -131,7 +131,7 @@ pub struct S3Destination {
     /// Puts the bucket name into the path of URLs instead of the host name. Many services other than Amazon S3 require this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub path_style: Option<bool>,
-    /// Secret in the same namespace with the keys "accessKeyID" and "secretAccessKey".
+    /// Secret in the same namespace with the keys "accessKeyID" and "secretAccessKey". Temporary credentials also need "sessionToken".
     pub credentials_secret_ref: LocalReference,
     /// CA certificates in PEM to verify the service. Defaults to the public CAs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -182,12 +182,16 @@ pub struct TalosEtcdBackupStatus {
     /// Snapshot in progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub active: Option<ActiveSnapshot>,
-    /// Snapshots at the destination, the newest first. etcdRestore of a TalosOperation refers to them by name.
+    /// URL or path of the folder in which the snapshots were listed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 1024))]
+    pub location: Option<String>,
+    /// Snapshots of this backup at the destination, the newest first. etcdRestore of a TalosOperation refers to them by name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 512))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub snapshots: Vec<Snapshot>,
-    /// Conditions: "Ready", "Stale" if the newest snapshot is older than twice the interval of the schedule, and "StoreInCluster" if the destination would be lost with the cluster.
+    /// Conditions: "Ready", "Stale" if the newest snapshot is older than twice the interval of the schedule, "SnapshotMissing" if it has vanished, and "StoreInCluster" if the destination would be lost with the cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]

@@ -22,6 +22,10 @@ pub const UNMANAGED_NODES: &str = "UnmanagedNodes";
 pub const STALE: &str = "Stale";
 /// The destination of a TalosEtcdBackup is in the cluster that it protects.
 pub const STORE_IN_CLUSTER: &str = "StoreInCluster";
+/// The newest snapshot of a TalosEtcdBackup has vanished from its destination. Only present while it is true.
+pub const SNAPSHOT_MISSING: &str = "SnapshotMissing";
+/// A restore has wiped the etcd of a TalosCluster, and has not started it from the snapshot. Only present while it is true.
+pub const ETCD_WIPED: &str = "EtcdWiped";
 /// The UUID in `spec.confirmUUID` does not match the machine [wrong-uuid-can-be-corrected].
 pub const UUID_MISMATCH: &str = "UUIDMismatch";
 /// The reset was sent, and the machine has not returned in time [every-wait-ends].
@@ -193,6 +197,10 @@ pub mod cluster {
     pub const BUNDLE_DIFFERS: &str = "BundleDiffers";
     /// Another cluster used the same secrets first.
     pub const CONFLICT: &str = "Conflict";
+    /// A restore has wiped etcd, and still exists.
+    pub const RESTORING: &str = "Restoring";
+    /// A restore was deleted after it had wiped etcd.
+    pub const RESTORE_DELETED: &str = "RestoreDeleted";
     /// etcd did not start after its Bootstrap.
     pub const BOOTSTRAP_LOST: &str = "BootstrapLost";
     /// `paused` is set in the spec.
@@ -305,6 +313,8 @@ pub mod machine {
     pub const MAINTENANCE_CERTIFICATE_CHANGED: &str = "MaintenanceCertificateChanged";
     /// A configuration was recorded, but the machine is still in maintenance mode [at-most-once].
     pub const RECORDED_NOT_OBSERVED: &str = "RecordedNotObserved";
+    /// The control plane has no etcd, because a restore was deleted after its wipe.
+    pub const RESTORE_DELETED: &str = "RestoreDeleted";
     /// The Bootstrap of etcd was lost.
     pub const BOOTSTRAP_LOST: &str = "BootstrapLost";
 

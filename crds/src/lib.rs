@@ -149,6 +149,8 @@ pub const SEPARATE_PARTITIONS: [&str; 4] = ["ETCD", "KUBELET", "CRI", "LOG"];
 
 /// Keys in the Secret of `credentialsSecretRef` of an S3 destination.
 pub const S3_KEYS: [&str; 2] = ["accessKeyID", "secretAccessKey"];
+/// Optional key of the same Secret, with the token of temporary credentials.
+pub const S3_TOKEN_KEY: &str = "sessionToken";
 /// Key of the age identity in the Secret of `identitySecretRef` of an etcdRestore.
 pub const AGE_IDENTITY_KEY: &str = "identity";
 

@@ -81,7 +81,9 @@ spec:
                         maxLength: 65536
                         type: string
                       credentialsSecretRef:
-                        description: Secret in the same namespace with the keys "accessKeyID" and "secretAccessKey".
+                        description: >-
+                          Secret in the same namespace with the keys "accessKeyID" and "secretAccessKey".
+                          Temporary credentials also need "sessionToken".
                         properties:
                           name:
                             description: Name of the object.
@@ -269,7 +271,7 @@ spec:
                 - name
                 type: object
               conditions:
-                description: "Conditions: \"Ready\", \"Stale\" if the newest snapshot is older than twice the interval of the schedule, and \"StoreInCluster\" if the destination would be lost with the cluster."
+                description: "Conditions: \"Ready\", \"Stale\" if the newest snapshot is older than twice the interval of the schedule, \"SnapshotMissing\" if it has vanished, and \"StoreInCluster\" if the destination would be lost with the cluster."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -328,6 +330,10 @@ spec:
                 description: Time of the newest snapshot.
                 format: date-time
                 type: string
+              location:
+                description: URL or path of the folder in which the snapshots were listed.
+                maxLength: 1024
+                type: string
               nextScheduleTime:
                 description: Next scheduled time.
                 format: date-time
@@ -338,8 +344,8 @@ spec:
                 type: integer
               snapshots:
                 description: >-
-                  Snapshots at the destination, the newest first. etcdRestore of a TalosOperation
-                  refers to them by name.
+                  Snapshots of this backup at the destination, the newest first. etcdRestore of a
+                  TalosOperation refers to them by name.
                 items:
                   description: Verified snapshot.
                   properties:

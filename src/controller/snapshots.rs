@@ -1,18 +1,23 @@
 //! The stores of the backups, and the copies of snapshots that restores keep.
 
-use crate::access::store::{Bucket, Identities, Packed, Store};
+use crate::access::store::{Bucket, Identities, Packed, Store, WrongKey};
 use crate::access::{Clusters, CredentialUnavailable, Managed, owner};
 use anyhow::{Context as _, Result, anyhow};
+use ichor_core::backup::wiped::EtcdState;
 use ichor_core::backup::{Problem, prefix};
 use ichor_crds::conditions::{backup as reason, reclaim::CREDENTIAL_UNAVAILABLE};
-use ichor_crds::{AGE_IDENTITY_KEY, EtcdRestore, TalosEtcdBackup};
+use ichor_crds::{AGE_IDENTITY_KEY, EtcdRestore, TalosCluster, TalosEtcdBackup, TalosOperation};
 use kube::api::{Patch, PatchParams};
 use kube::{Api, ResourceExt as _};
 use serde_json::json;
 use std::collections::HashMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::{Mutex, OnceCell};
+
+/// Time limit for the question whether a store has a snapshot.
+const LOOKUP: Duration = Duration::from_secs(30);
 
 /// An attempt to copy and verify a snapshot.
 type Attempt = OnceCell<Result<Packed, String>>;
@@ -102,6 +107,15 @@ impl Snapshots {
             .map_err(unavailable))
     }
 
+    /// Whether the store of a backup has a snapshot and its record now. A store that does not answer has none.
+    pub async fn has(&self, backup: &TalosEtcdBackup, snapshot: &str) -> bool {
+        let ask = async {
+            let store = self.store(backup).await.ok()?.ok()?;
+            store.has(snapshot).await.ok()
+        };
+        tokio::time::timeout(LOOKUP, Box::pin(ask)).await == Ok(Some(true))
+    }
+
     /// Returns the verified copy for the restore with this UID. The machines of a step share one attempt, and an error is not kept.
     pub async fn copy(
         &self,
@@ -123,12 +137,17 @@ impl Snapshots {
     }
 
     async fn keep(&self, uid: &str, restore: &EtcdRestore, cluster: &Managed) -> Result<Packed> {
-        let (folder, name) = (folder(uid), &restore.snapshot);
+        let inherited = inheritance(&cluster.object);
+        let folder = if has_copy(&inherited, &restore.snapshot).await {
+            inherited
+        } else {
+            folder(uid)
+        };
         tokio::fs::create_dir_all(&folder)
             .await
             .with_context(|| format!("creating {}", folder.display()))?;
         // After a restart of the process, the store may be gone with the cluster.
-        let store = if Packed::is_kept(&folder, name) {
+        let store = if has_copy(&folder, &restore.snapshot).await {
             Store::folder(&folder)?
         } else {
             let backup = &restore.backup_ref.name;
@@ -165,21 +184,57 @@ impl Snapshots {
             &cluster.bundle,
             &*self.clusters.secrets(&cluster.object).await?,
         )?;
+        let name = store.find(&restore.snapshot).await;
         let packed = Packed {
-            record: store.record(name).await?,
+            record: store.record(&name).await?,
             store,
-            name: name.clone(),
+            name,
             identities,
             owner: Some(owner),
         };
-        Ok(packed.keep(&folder).await?.0)
+        match packed.keep(&folder).await {
+            Ok((copy, _)) => Ok(copy),
+            Err(error) if error.is::<WrongKey>() => Err(anyhow!(
+                "{error:#}. Put the right key into the Secret of identitySecretRef before you resume, or delete this operation and restore again"
+            )),
+            Err(error) => Err(error),
+        }
     }
 
-    /// Deletes the copy of a restore that has ended.
-    pub async fn forget(&self, uid: &str) {
-        self.copies.lock().await.remove(uid);
-        tokio::fs::remove_dir_all(folder(uid)).await.ok();
+    /// Cleans up after a restore that has ended or was deleted. If it has left etcd wiped, its copy may be the last one, and stays for the next
+    /// restore of the cluster [restore-outlives-deletion].
+    pub async fn forget(&self, restore: &TalosOperation) {
+        let uid = restore.uid().unwrap_or_default();
+        let own = folder(&uid);
+        let had_copy = self.copies.lock().await.remove(&uid).is_some();
+        if let Some(cluster) = self.clusters.named(&restore.spec.cluster_ref.name) {
+            let inherited = inheritance(&cluster);
+            match EtcdState::after(restore) {
+                EtcdState::Wiped if own.is_dir() => {
+                    tokio::fs::remove_dir_all(&inherited).await.ok();
+                    tokio::fs::rename(&own, &inherited).await.ok();
+                }
+                // A restore that ended long ago says nothing about etcd today.
+                EtcdState::Restored if had_copy => {
+                    tokio::fs::remove_dir_all(&inherited).await.ok();
+                }
+                _ => {}
+            }
+        }
+        tokio::fs::remove_dir_all(own).await.ok();
     }
+}
+
+async fn has_copy(folder: &Path, snapshot: &str) -> bool {
+    match Store::folder(folder) {
+        Ok(store) => Packed::is_kept(folder, &store.find(snapshot).await),
+        Err(_) => false,
+    }
+}
+
+/// Returns the folder for the copy that a deleted restore has left.
+fn inheritance(cluster: &TalosCluster) -> PathBuf {
+    folder(&cluster.uid().unwrap_or_default())
 }
 
 fn folder(uid: &str) -> PathBuf {

@@ -119,6 +119,7 @@ pub fn cluster(cluster: &TalosCluster) -> Summary {
         talos_version: visible(&cluster.spec.talos_version),
         kubernetes_version: visible(&cluster.spec.kubernetes_version),
         managed: cluster.is_managed(),
+        runs_ichor: ichor_core::cluster::runs_ichor(cluster),
         ..api::Cluster::default()
     })
 }
@@ -203,6 +204,7 @@ pub fn backup(object: &ichor_crds::TalosEtcdBackup) -> Summary {
             .and_then(|it| it.unsigned_abs().div_ceil(1_000_000).try_into().ok())
             .unwrap_or_default(),
         encrypted: it.encrypted,
+        size: backup::in_units(it.size.unwrap_or_default().unsigned_abs()),
         ..api::Snapshot::default()
     });
     Summary::Backup(api::Backup {
@@ -223,6 +225,7 @@ pub fn backup(object: &ichor_crds::TalosEtcdBackup) -> Summary {
             || (status.active.is_some() && backup::problem(object).is_none()),
         warnings: backup::warnings(object).map(visible).collect(),
         snapshots: snapshots.collect(),
+        restore_command: visible(&backup::direct_restore_command(object)),
         ..api::Backup::default()
     })
 }

@@ -45,6 +45,16 @@ const POLICIES: &[Policy] = &[
         message: "is an approved machine of cluster",
     },
     Policy {
+        name: "ichor-restore-deletions",
+        rule: "deleting an unfinished restore after its stage `check` requires verb `wipe` on talosmachines, unless the namespace is being deleted",
+        message: "cannot delete a restore that has begun to wipe etcd",
+    },
+    Policy {
+        name: "ichor-restore-warning",
+        rule: "the same deletion draws a warning; this policy refuses nothing",
+        message: "this restore has begun to wipe etcd, and deleting it does not undo that",
+    },
+    Policy {
         name: "ichor-bundles",
         rule: "the secrets bundle of a TalosCluster cannot be deleted unless the cluster is abandoned or not ready, or the namespace is being deleted",
         message: "and cannot be deleted",

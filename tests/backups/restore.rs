@@ -10,7 +10,7 @@ use ichor_ground::pki::KubernetesCa;
 use ichor_ground::{
     ClusterSetup, ControlPlane, Controller, GroundCluster, World, ensure_eq, eventually, promptly,
 };
-use ichor_simulator::{Action, Bundle, Fault};
+use ichor_simulator::{Action, Bundle, Fault, NodeHandle};
 
 #[tokio::test]
 async fn record_0095_a_destroyed_etcd_is_restored_and_a_failed_restore_is_resumed() -> Result<()> {
@@ -58,18 +58,17 @@ async fn record_0095_a_destroyed_etcd_is_restored_and_a_failed_restore_is_resume
         .await?;
     let plain = std::fs::read(desk.path("plain"))?;
     let foreign = std::fs::read(GeneratedSnapshot::new(&Bundle::generate()?)?.path()?)?;
-    for (content, key, want) in [
-        (&bytes[..bytes.len() - 100], "key.txt", "truncated"),
-        (&plain[..plain.len() - 4096], "key.txt", "corrupted"),
-        (&plain[..plain.len() - 100], "key.txt", "it is truncated"),
-        (&flipped, "key.txt", "corrupted"),
-        (&foreign, "key.txt", "belongs to another cluster"),
-        (&bytes, "other.txt", "encrypted for another key"),
+    for (content, want) in [
+        (&bytes[..bytes.len() - 100], "truncated"),
+        (&plain[..plain.len() - 4096], "corrupted"),
+        (&plain[..plain.len() - 100], "it is truncated"),
+        (&flipped, "corrupted"),
+        (&foreign, "belongs to another cluster"),
     ] {
         desk.s3.write("prod/bad.snap", content)?;
         let refused = desk
             .sh(
-                &format!("ichor backup restore far --snapshot bad.snap -i {key} --yes --watch"),
+                "ichor backup restore far --snapshot bad -i key.txt --yes --watch",
                 "",
             )
             .await?;
@@ -79,12 +78,25 @@ async fn record_0095_a_destroyed_etcd_is_restored_and_a_failed_restore_is_resume
         ))
         .await?;
     }
+    let wrong_key = "ichor backup restore far -i other.txt --dry-run";
+    check_output(
+        &desk.sh(wrong_key, "").await?,
+        1,
+        &["encrypted for another key"],
+    )?;
     ensure_eq!(cluster.resets(), 0);
 
-    // Two members lose their data, and the third keeps the old etcd.
-    nodes[..2]
-        .iter()
-        .for_each(ichor_simulator::NodeHandle::lose_etcd_data);
+    delete_after_the_wipe(&desk, &cluster)
+        .await
+        .map_err(|it| controller.explain(&it))?;
+    // Only the copy of the deleted restore is left.
+    desk.s3.kill().await?;
+    check_output(
+        &desk.sh(wrong_key, "").await?,
+        1,
+        &["none of spec.encryption.recipients"],
+    )?;
+
     let first = nodes.first().context("a node")?;
     first.fault(
         Fault::on(
@@ -98,7 +110,7 @@ async fn record_0095_a_destroyed_etcd_is_restored_and_a_failed_restore_is_resume
     );
     let restore = desk.guide("### A cluster that Ichor manages from outside")?;
     let killed = async {
-        promptly("the first wipe", || cluster.resets() == 3).await?;
+        promptly("the second wipe", || cluster.resets() == 6).await?;
         controller.kill_with_lease(&plane).await?;
         controller = Controller::start(&plane, &options).await?;
         anyhow::Ok(())
@@ -110,8 +122,6 @@ async fn record_0095_a_destroyed_etcd_is_restored_and_a_failed_restore_is_resume
         &["is LOST", "LAST COPY: shop/db", "no space left on device"],
     )?;
 
-    // The store was in the cluster.
-    desk.s3.kill().await?;
     let name = desk
         .ok(&format!(
             "kubectl get talosoperations -n {NAMESPACE} -o jsonpath={{.items[0].metadata.name}}"
@@ -141,11 +151,58 @@ async fn record_0095_a_destroyed_etcd_is_restored_and_a_failed_restore_is_resume
     ensure_eq!(cluster.fleet.etcd_members("far")?.len(), 3);
     ensure_eq!(
         (calls(nodes, "Reset"), calls(nodes, "Bootstrap")),
-        (vec![1, 1, 1, 0], vec![1, 0, 0, 0])
+        (vec![2, 2, 2, 0], vec![1, 0, 0, 0])
     );
     ensure_eq!(calls(nodes, "ServiceRestart"), [1, 1, 1, 1]);
     ensure!(nodes.iter().all(|it| !it.in_maintenance()));
+    ensure!(
+        !desk
+            .ok("ichor cluster show far")
+            .await?
+            .contains("EtcdWiped")
+    );
     cluster.settled().await
+}
+
+/// Starts a restore, and deletes it when it has wiped etcd [restore-outlives-deletion].
+async fn delete_after_the_wipe(desk: &Desk, cluster: &GroundCluster) -> Result<()> {
+    let nodes = cluster.fleet.nodes();
+    // Two members lose their data, and the third keeps the old etcd.
+    nodes[..2].iter().for_each(NodeHandle::lose_etcd_data);
+    let refusal = Action::Refuse {
+        code: 13,
+        message: "not this time".to_owned(),
+    };
+    nodes[0].fault(Fault::on("EtcdRecover", refusal));
+    desk.ok(&format!(
+        "kubectl create rolebinding olga -n {NAMESPACE} --clusterrole=ichor-operator --user=olga; ichor backup restore far -i key.txt --yes"
+    ))
+    .await?;
+    promptly("the first wipe", || cluster.resets() == 3).await?;
+
+    let delete = format!("kubectl delete talosoperations --all -n {NAMESPACE}");
+    let refused = desk.sh(&format!("{delete} --as=olga"), "").await?;
+    check_output(
+        &refused,
+        1,
+        &["cannot delete a restore", "requires verb \"wipe\""],
+    )?;
+    check_output(
+        &desk.sh(&delete, "").await?,
+        0,
+        &["Warning", "has begun to wipe etcd"],
+    )?;
+    for kind in ["talosclusters", "talosmachines"] {
+        let conditions = format!("kubectl get {kind} -n {NAMESPACE} -o jsonpath={{..conditions}}");
+        eventually("the advice to restore again", async || {
+            let text = desk.ok(&conditions).await?;
+            ensure!(text.contains("was deleted; restore again"), "{text}");
+            Ok(Some(()))
+        })
+        .await?;
+    }
+    nodes[0].clear_faults();
+    Ok(())
 }
 
 /// Returns a desk whose store is outside the cluster, after a restore from one at its endpoint was refused.

@@ -10,7 +10,9 @@ use ichor_ground::{
 };
 use ichor_simulator::{Action, Fault};
 use serde_json::json;
+use std::time::Duration;
 use tempfile::TempDir;
+use tokio::net::TcpListener;
 
 fn setup(name: &str) -> ClusterSetup {
     ClusterSetup {
@@ -45,6 +47,8 @@ async fn snapshots_are_stored_verified_and_pruned_and_the_store_is_the_truth() -
             "is in etcd.snapshot",
         ],
     )?;
+
+    uses_the_proxy(&desk).await?;
 
     // The files open without Ichor.
     let newest = desk.status().await?.snapshots.remove(0);
@@ -102,10 +106,7 @@ async fn snapshots_are_stored_verified_and_pruned_and_the_store_is_the_truth() -
     check_output(&desk.now().await?, 0, &["stored"])?;
     let (listed, keys) = (desk.listed().await?, desk.s3.keys()?);
     ensure!(
-        listed.len() == 3
-            && !listed.iter().any(|it| it == foreign[1])
-            && listed[1] == newest.name
-            && keys.len() == 2 * 3 + 5,
+        listed.len() == 2 && listed[1] == newest.name && keys.len() == 2 * 3 + 5,
         "{listed:?} {keys:?}"
     );
     ensure!(
@@ -210,6 +211,26 @@ async fn snapshots_are_stored_verified_and_pruned_and_the_store_is_the_truth() -
         .await?;
     ensure!(events.contains("SnapshotTaken") && events.contains("PortBlocked"));
     sentinels.ensure_absent("the log and the Events", &(controller.log() + &events))
+}
+
+/// Shows what `docs/reference/runtime.md` says about `HTTPS_PROXY`.
+async fn uses_the_proxy(desk: &Desk) -> Result<()> {
+    let proxy = TcpListener::bind("127.0.0.1:0").await?;
+    let list = format!(
+        "HTTPS_PROXY=http://{} ichor backup list --from {}/backups/prod --ca-file ca.crt",
+        proxy.local_addr()?,
+        desk.s3.endpoint
+    );
+    desk.ok(&format!("NO_PROXY=127.0.0.1 {list}")).await?;
+    let list = format!("NO_PROXY=example.com {list}");
+    let closed = async move {
+        tokio::time::timeout(Duration::from_mins(1), proxy.accept())
+            .await
+            .map(drop)
+    };
+    let (listed, asked) = tokio::join!(desk.sh(&list, ""), closed);
+    ensure!(asked.is_ok() && !listed?.ok, "the proxy was not used");
+    Ok(())
 }
 
 #[tokio::test]
@@ -320,6 +341,31 @@ async fn record_0067_an_upgrade_takes_a_snapshot_first_and_a_shutdown_takes_none
     .await?;
     let noted = desk.ok(&operation("snapshot")).await?;
     ensure!(desk.listed().await?.contains(&noted), "{noted}");
+
+    // The status still lists a recent snapshot, but its files are gone.
+    for key in desk.s3.keys()? {
+        std::fs::remove_file(desk.s3.path(&key))?;
+    }
+    let restore = desk
+        .sh("ichor backup restore first -i key.txt --dry-run", "")
+        .await?;
+    check_output(&restore, 1, &["has vanished"])?;
+    desk.ok(&format!("kubectl delete talosoperations --all -n {NAMESPACE}; ichor upgrade talos v1.14.2 --cluster first --yes --watch"))
+        .await?;
+    let renewed = desk.ok(&operation("snapshot")).await?;
+    ensure!(
+        renewed != noted && desk.s3.keys()?.contains(&format!("empty/{renewed}")),
+        "{renewed}"
+    );
+    check_output(
+        &desk.sh("ichor backup list first", "").await?,
+        0,
+        &["has vanished"],
+    )?;
+    let events = desk
+        .ok(&format!("kubectl get events -n {NAMESPACE}"))
+        .await?;
+    ensure!(events.contains("SnapshotMissing"), "{events}");
 
     let taken = calls(nodes, "EtcdSnapshot");
     desk.ok("ichor cluster shutdown first --yes").await?;

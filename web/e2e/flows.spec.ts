@@ -76,7 +76,7 @@ test("a failing backup waits for a person, and takes a snapshot on request", asy
   await expect(page.getByText("in the cluster that it protects")).toBeVisible();
   await inspect(page, "backups");
   await press(page, "Restore");
-  await expect(dialog(page).getByRole("alert")).toContainText("ichor backup restore --from");
+  await expect(dialog(page).getByRole("group", { name: "Command" })).toContainText(/ichor backup restore --from .* --snapshot nightly-/);
   kubectl("delete talosetcdbackup nightly");
 });
 

@@ -60,6 +60,43 @@ fn origin(name: &str) -> Option<(&str, Timestamp)> {
     Some((backup, time.timestamp()))
 }
 
+/// Whether the backup with this name has taken a snapshot. Several backups may share a folder.
+pub fn is_taken_by(snapshot: &str, backup: &str) -> bool {
+    origin(snapshot).is_some_and(|it| it.0 == format!("{backup:.NAME_MAX$}"))
+}
+
+/// Whether `given` names this snapshot, with or without its extension.
+pub fn is_named(snapshot: &str, given: &str) -> bool {
+    snapshot == given || (is_snapshot(snapshot) && stem(snapshot) == given)
+}
+
+/// Returns the file that `given` names among those of a folder; `None` if there is none, or more than one.
+pub fn find_file<'a>(names: &'a [String], given: &str) -> Option<&'a str> {
+    let named: Vec<_> = names.iter().filter(|it| is_named(it, given)).collect();
+    match named.as_slice() {
+        [one] => Some(one.as_str()),
+        several => several
+            .iter()
+            .find(|it| **it == given)
+            .map(|it| it.as_str()),
+    }
+}
+
+/// Fails if the backup of `newest` has taken a later snapshot, of which only the record is left. `names` are all files of the folder.
+pub fn check_none_skipped(names: &[String], newest: &str) -> Result<(), String> {
+    let Some((backup, time)) = origin(newest) else {
+        return Ok(());
+    };
+    let records = names.iter().filter_map(|it| it.strip_suffix(".json"));
+    let later = records.filter(|it| origin(it).is_some_and(|it| it.0 == backup && it.1 > time));
+    match later.max() {
+        Some(missing) => Err(format!(
+            "the newest snapshot, {missing}, is gone, and only its record is left. To use an older one: --snapshot {newest}"
+        )),
+        None => Ok(()),
+    }
+}
+
 impl File {
     /// Returns when it was taken. A copy of a store has other times, so they count last.
     pub fn taken_at(&self) -> Timestamp {
@@ -76,11 +113,7 @@ impl File {
 /// Returns the name of the newest snapshot, if there is no doubt that it is the one to use. `files` has the newest first, and `backup` is the one
 /// that was named.
 pub fn newest<'a>(files: &'a [File], backup: Option<&str>) -> Result<&'a str, String> {
-    let is_own = |file: &&File| {
-        backup.is_none_or(|name| {
-            origin(&file.name).is_some_and(|it| it.0 == format!("{name:.NAME_MAX$}"))
-        })
-    };
+    let is_own = |file: &&File| backup.is_none_or(|name| is_taken_by(&file.name, name));
     let own = files.iter().filter(is_own);
     let mut clusters = HashSet::new();
     let recorded = own.clone().filter(|it| {
@@ -128,10 +161,10 @@ pub fn expired<'a>(
     let Some((retention, new)) = backup.spec.retention.as_ref().zip(new) else {
         return Vec::new();
     };
-    let prefix = format!("{:.NAME_MAX$}", backup.name_any());
+    let name = backup.name_any();
     let is_own = |file: &&File| {
         let cluster = file.record.as_ref().map(|it| &it.cluster_id);
-        origin(&file.name).is_some_and(|it| it.0 == prefix) && cluster == Some(&newest.cluster_id)
+        is_taken_by(&file.name, &name) && cluster == Some(&newest.cluster_id)
     };
     let mut older: Vec<_> = files
         .iter()

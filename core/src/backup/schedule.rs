@@ -74,16 +74,18 @@ pub fn due(backup: &TalosEtcdBackup, now: Timestamp) -> Option<SnapshotCause> {
 pub enum Before<'a> {
     /// It needs no snapshot.
     Nothing,
-    /// It notes this snapshot in its status.
-    Taken(&'a str),
+    /// It notes this snapshot in its status, if the store of the backup has it.
+    Taken(&'a TalosEtcdBackup, &'a str),
     /// It requests a snapshot of these backups, and waits.
     Request(Vec<&'a TalosEtcdBackup>, Wait),
 }
 
-/// Decides whether an operation that is about to start machines needs a snapshot. One backup of its cluster that works is enough.
+/// Decides whether an operation that is about to start machines needs a snapshot. One backup of its cluster that works is enough. `absent` are the
+/// snapshots that were not found in their stores.
 pub fn before<'a>(
     operation: &TalosOperation,
     backups: &[&'a TalosEtcdBackup],
+    absent: &[&str],
     now: Timestamp,
 ) -> Before<'a> {
     let (spec, Some(status)) = (&operation.spec, &operation.status) else {
@@ -115,10 +117,11 @@ pub fn before<'a>(
     let taken = own.iter().find_map(|backup| {
         let status = backup.status.as_ref()?;
         let is_recent = elapsed(status.last_successful_time.as_ref()?.0, now) < RECENT;
-        status.snapshots.first().filter(|_| is_recent)
+        let name = status.snapshots.first()?.name.as_str();
+        (is_recent && !absent.contains(&name)).then_some(Before::Taken(backup, name))
     });
-    if let Some(snapshot) = taken {
-        return Before::Taken(&snapshot.name);
+    if let Some(taken) = taken {
+        return taken;
     }
     let failure = own
         .iter()

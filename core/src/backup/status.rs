@@ -4,7 +4,7 @@ use super::schedule::{after, is_suspended, stale_at};
 use crate::support::text::{LINE_MAX, shorten};
 use crate::support::time::elapsed;
 use crate::{Next, Notice};
-use ichor_crds::conditions::{READY, STALE, STORE_IN_CLUSTER, backup as reason};
+use ichor_crds::conditions::{READY, SNAPSHOT_MISSING, STALE, STORE_IN_CLUSTER, backup as reason};
 use ichor_crds::{TalosEtcdBackup, TalosEtcdBackupStatus, condition};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
@@ -144,13 +144,14 @@ pub fn notices(old: Option<&TalosEtcdBackupStatus>, new: &TalosEtcdBackupStatus)
     });
     let is_bad = |it: &&Condition| match it.type_.as_str() {
         READY => it.status != "True",
-        STALE | STORE_IN_CLUSTER => it.status == "True",
+        SNAPSHOT_MISSING | STALE | STORE_IN_CLUSTER => it.status == "True",
         _ => false,
     };
     let is_new = |new: &&Condition| {
         !old.iter()
             .flat_map(|it| &it.conditions)
             .filter(is_bad)
+            .filter(|it| it.type_ != SNAPSHOT_MISSING || it.message == new.message)
             .any(|it| it.reason == new.reason)
     };
     let problems = new.conditions.iter().filter(is_bad).filter(is_new);

@@ -350,6 +350,8 @@ fn record_0060_a_backup_is_tried_again_unless_it_is_suspended_or_has_no_schedule
 #[test]
 fn an_upgrade_waits_for_one_recent_snapshot_before_its_first_change() {
     let taken = |time| json!({"lastSuccessfulTime": at(time), "snapshots": [{"name": "s1"}]});
+    let deleted =
+        json!({"lastSuccessfulTime": at("03-05T11:55"), "snapshots": [{"name": "deleted"}]});
     let pending = json!({"machines": [{"name": "a"}]});
     for (kind, status, spec, of_backup, want) in [
         (
@@ -415,6 +417,7 @@ fn an_upgrade_waits_for_one_recent_snapshot_before_its_first_change() {
             json!({}),
             "request 1",
         ),
+        ("talosUpgrade", &pending, json!({}), deleted, "request 1"),
         ("rollingReboot", &pending, json!({}), json!({}), "nothing"),
     ] {
         let name = kind.replace("rollingReboot", "reboot");
@@ -423,10 +426,11 @@ fn an_upgrade_waits_for_one_recent_snapshot_before_its_first_change() {
         let got = match before(
             &serde_json::from_value(operation).expect("an operation"),
             &[&backup],
+            &["deleted"],
             at("03-05T12:00"),
         ) {
             Before::Nothing => "nothing".to_owned(),
-            Before::Taken(name) => name.to_owned(),
+            Before::Taken(_, name) => name.to_owned(),
             Before::Request(backups, _) => format!("request {}", backups.len()),
         };
         assert_eq!(got, want, "{kind} {status} {spec}");
@@ -478,4 +482,100 @@ fn the_newest_snapshot_is_chosen_only_without_doubt() {
         let got = newest(&files, named).map_or_else(|why| format!("! {why}"), str::to_owned);
         assert!(got.starts_with(want), "{got}");
     }
+}
+
+/// Lists snapshots such as `nightly-4`, which is from the 4th of March, and returns the backup with its new status.
+fn listed(mut backup: TalosEtcdBackup, location: &str, names: &str, now: &str) -> TalosEtcdBackup {
+    let file = |short: &str| {
+        let (backup, day) = short.split_once('-').expect("a name");
+        let (name, time) = (
+            format!("{backup}-2026030{day}T030000Z.snap.zst"),
+            at(&format!("03-0{day}T03:00")),
+        );
+        let record = Snapshot {
+            name: name.clone(),
+            taken_at: Some(Time(time)),
+            ..Snapshot::default()
+        };
+        File {
+            name,
+            size: 1,
+            stored_at: time,
+            record: Some(record),
+        }
+    };
+    let files: Vec<_> = names.split_whitespace().map(file).collect();
+    let listing = Listing {
+        location,
+        files: &files,
+        cluster_id: None,
+    };
+    let mut status = backup.status.clone().unwrap_or_default();
+    note_listing(&mut status, &backup, listing, at(now));
+    report(&mut status, &backup, (None, false), RECHECK, at(now));
+    backup.status = Some(status);
+    backup
+}
+
+#[test]
+fn a_backup_counts_only_its_own_snapshots() {
+    let others = json!({"lastSuccessfulTime": at("03-05T03:00"), "snapshots": [{"name": "other-20260305T030000Z.snap.zst"}]});
+    let backup = listed(
+        backup(&json!({}), &others),
+        "here",
+        "other-5",
+        "03-05T04:00",
+    );
+    assert_eq!(select_snapshot(&backup, None), Ok(None));
+    let status = backup.status.expect("a status");
+    let reasons: Vec<_> = status.conditions.iter().map(|it| &it.reason).collect();
+    assert_eq!(reasons, ["Scheduled", "Stale"]);
+    assert_eq!(status.last_successful_time, None);
+}
+
+#[test]
+#[rustfmt::skip]
+fn a_newest_snapshot_that_has_vanished_is_reported_replaced_and_not_skipped() {
+    let full = listed(backup(&json!({}), &json!({})), "here", "nightly-4 nightly-3", "03-04T04:00");
+    // Each row has the later listings, and then: whether it warns, whether a snapshot is due, and what a restore uses.
+    for (listings, want) in [
+        (&[("here", "nightly-4", "03-04T12:00")][..], (false, false, "nightly-20260304")),
+        (&[("there", "", "03-04T12:00")], (false, false, "none")),
+        (&[("here", "", "03-04T12:00")], (true, true, "snapshot nightly-20260304T030000Z.snap.zst has vanished")),
+        (&[("here", "nightly-3", "03-04T12:00")], (true, true, "older one: --snapshot nightly-20260303")),
+        (&[("here", "nightly-3", "03-04T12:00"), ("here", "nightly-3", "03-09T12:00")], (true, true, "has vanished")),
+        (&[("here", "", "03-04T12:00"), ("here", "nightly-5", "03-05T04:00")], (true, false, "nightly-20260305")),
+        (&[("here", "", "03-04T12:00"), ("here", "nightly-5", "03-05T13:00")], (false, false, "nightly-20260305")),
+        (&[("here", "", "03-04T12:00"), ("there", "", "03-04T13:00")], (false, false, "none")),
+    ] {
+        let backup = listings.iter().fold(full.clone(), |backup, it| listed(backup, it.0, it.1, it.2));
+        let status = backup.status.as_ref().expect("a status");
+        let warns = notices(full.status.as_ref(), status).iter().any(|it| it.reason == "SnapshotMissing");
+        assert_eq!((warns, needs_replacement(&backup, status)), (want.0, want.1), "{listings:?}");
+        let used = select_snapshot(&backup, None).map(|it| it.map_or("none", |it| &it.name).to_owned());
+        let used = used.unwrap_or_else(|why| why);
+        assert!(used.contains(want.2), "{listings:?}: {used}");
+        assert_eq!(status.last_successful_time, status.snapshots.first().and_then(|it| it.taken_at.clone()));
+    }
+}
+
+#[test]
+#[rustfmt::skip]
+fn a_snapshot_is_found_without_its_extension_and_a_record_shows_a_missing_one() {
+    let names = [
+        "a-20260301T030000Z.json", "a-20260301T030000Z.objects.json.age", "a-20260301T030000Z.snap.zst.age", "a-20260302T030000Z.json",
+        "b-20260301T030000Z.snap.zst", "twice.snap", "twice.snap.zst", "etcd",
+    ].map(str::to_owned);
+    for (given, want) in [
+        ("a-20260301T030000Z", Some("a-20260301T030000Z.snap.zst.age")),
+        ("twice.snap", Some("twice.snap")),
+        ("etcd", Some("etcd")),
+        ("twice", None),
+        ("a", None),
+    ] {
+        assert_eq!(find_file(&names, given), want, "{given}");
+    }
+    assert_eq!(check_none_skipped(&names, "b-20260301T030000Z.snap.zst"), Ok(()));
+    let why = check_none_skipped(&names, "a-20260301T030000Z.snap.zst.age").expect_err("a later record");
+    assert!(why.contains("a-20260302T030000Z, is gone"), "{why}");
 }

@@ -16,7 +16,7 @@ pub use versions::{add_versions, versions};
 
 use crate::Notice;
 use ichor_crds::conditions::{BOOTSTRAP_LOST, PAUSED, READY, cluster as reason};
-use ichor_crds::{TalosCluster, TalosClusterStatus, condition};
+use ichor_crds::{AccessMode, TalosCluster, TalosClusterStatus, condition};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 
@@ -74,6 +74,13 @@ pub fn report(cluster: &TalosCluster, secrets: Secrets, now: Timestamp) -> Talos
         conditions.retain(|one| one.type_ != PAUSED);
     }
     status
+}
+
+/// Whether Ichor runs in this cluster.
+pub fn runs_ichor(cluster: &TalosCluster) -> bool {
+    let status = cluster.status.as_ref();
+    cluster.spec.kubernetes_access == AccessMode::OwnCluster
+        || status.is_some_and(|it| it.controller_node.is_some())
 }
 
 /// Returns an Event if the Bootstrap of the cluster was lost since `old`.

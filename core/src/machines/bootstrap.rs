@@ -7,6 +7,7 @@ use super::hold::Hold;
 use super::identity::is_same;
 use super::order::{etcd_reason, is_joining, is_new, precedes};
 use super::rivals::named_node;
+use crate::backup::wiped::deleted_restore;
 use crate::node::address::addresses;
 use crate::node::health::Etcd;
 use crate::node::membership::{has_joined, is_running};
@@ -96,6 +97,14 @@ pub fn needs_evidence(facts: &Facts, settings: &Settings) -> bool {
 /// Returns the hold for a control plane without etcd; `None` if it must bootstrap etcd now.
 pub(super) fn wait(facts: &Facts, cluster: &TalosCluster, settings: &Settings) -> Option<Hold> {
     let soon = |reason, text: &str| Some(Hold::time(reason, text, settings.watch));
+    let state = state(facts, cluster, settings);
+    if let Some(wiped) = cluster.status.as_ref().and_then(deleted_restore)
+        && !has_retry(cluster)
+        && state != State::Recorded
+    {
+        let hold = Hold::person(reason::RESTORE_DELETED, wiped.message.clone());
+        return Some(hold.with_recheck(settings.recheck));
+    }
     if !cluster.spec.bootstrap {
         let text = format!(
             "etcd is not running on the machine yet. Ichor did not create cluster {}, so the machine must join its existing etcd",
@@ -103,7 +112,7 @@ pub(super) fn wait(facts: &Facts, cluster: &TalosCluster, settings: &Settings) -
         );
         return Some(Hold::time(reason::JOINING, text, settings.recheck));
     }
-    match state(facts, cluster, settings) {
+    match state {
         State::Due => obstacle(facts, cluster, settings),
         State::Recorded => soon(
             reason::BOOTSTRAPPING,

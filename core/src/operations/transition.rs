@@ -78,6 +78,8 @@ pub fn has_had_effect(entry: &MachineOperationStatus, presence: &Presence, etcd:
             let removed = entry.etcd_member_id.as_ref();
             is_known && etcd.members.iter().all(|it| Some(&it.id) != removed)
         }
+        // A Bootstrap stops no machine.
+        step if step == Step::Restore(Restore::Recover).id() => true,
         // A wiped control plane stays at stage booting until it has an etcd.
         step if step == Step::Restore(Restore::Wipe).id()
             || step == Step::Restore(Restore::WipeAgain).id() =>
@@ -170,6 +172,7 @@ mod tests {
             (Step::LeaveEtcd, remove, at("a", Stage::Running), "x", true),
             (wipe, "Reset", Presence::Silence, "x", false),
             (wipe, "Reset", at("b", Stage::Booting), "", true),
+            (Step::Restore(Restore::Recover), "Bootstrap", at("a", Stage::Booting), "", true),
         ] {
             let mut entry = begun(step.id());
             entry.recorded_request = Some(request.to_owned());

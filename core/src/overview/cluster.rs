@@ -2,6 +2,7 @@
 
 use super::machine::{Etcd, MachineDigest};
 use super::{Assessment, Level};
+use crate::backup::wiped::deleted_restore;
 use crate::support::text::{listed, namespace_flag};
 use ichor_crds::conditions::{
     BOOTSTRAP_LOST, CILIUM, MANIFESTS_DIFFER, PAUSED, READY, VERSIONS_DIFFER, cluster as reason,
@@ -55,6 +56,7 @@ impl ClusterDigest {
         let conditions = cluster.status.iter().flat_map(|it| &it.conditions);
         let find = |kind: &str| conditions.clone().find(|it| it.type_ == kind);
         let lost = find(BOOTSTRAP_LOST).filter(|it| it.status == "True");
+        let lost = cluster.status.as_ref().and_then(deleted_restore).or(lost);
         let own = match find(READY) {
             None => {
                 let text = "Ichor has not reported anything yet";

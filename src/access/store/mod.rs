@@ -2,17 +2,20 @@
 
 mod pack;
 mod s3;
+#[cfg(test)]
+mod tests;
 mod unpack;
 
 pub use pack::{Packing, encrypt};
 pub use s3::Bucket;
-pub use unpack::{Identities, Packed};
+pub use unpack::{Identities, Packed, WrongKey};
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use ichor_core::backup::{File, is_snapshot, objects_of, record_of};
+use ichor_core::backup::{File, find_file, is_snapshot, objects_of, record_of};
 use ichor_crds::Snapshot;
 use ichor_crds::text::bounded;
 use jiff::Timestamp;
+use object_store::aws::Checksum;
 use object_store::local::LocalFileSystem;
 use object_store::prefix::PrefixStore;
 use object_store::{ObjectStore, ObjectStoreExt as _, path::Path as Key};
@@ -20,6 +23,7 @@ use std::collections::HashSet;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio_util::io::{StreamReader, SyncIoBridge};
 
 /// Maximum size of a record, in bytes.
@@ -47,6 +51,10 @@ impl StoreError {
 #[derive(Clone, Debug)]
 pub struct Store {
     files: Arc<dyn ObjectStore>,
+    /// The same folder of a bucket, with a client that sends a checksum with each upload.
+    with_checksums: Option<Arc<dyn ObjectStore>>,
+    /// Whether the bucket has refused an upload for the lack of a checksum.
+    requires_checksums: Arc<AtomicBool>,
     /// Its URL or path, for messages.
     place: String,
     /// Its path, if it is on a disk.
@@ -58,8 +66,16 @@ impl Store {
     pub fn s3(bucket: &Bucket, prefix: &str) -> Result<Self, StoreError> {
         let key =
             Key::parse(prefix).map_err(|_| StoreError::new("the prefix is not a valid path"))?;
+        let open = |checksum| -> Result<Arc<dyn ObjectStore>, StoreError> {
+            Ok(Arc::new(PrefixStore::new(
+                bucket.client(checksum)?,
+                key.clone(),
+            )))
+        };
         Ok(Self {
-            files: Arc::new(PrefixStore::new(bucket.client()?, key)),
+            files: open(None)?,
+            with_checksums: Some(open(Some(Checksum::SHA256))?),
+            requires_checksums: Arc::default(),
             place: format!(
                 "{}/{}/{prefix}",
                 bucket.endpoint.trim_end_matches('/'),
@@ -76,6 +92,8 @@ impl Store {
             LocalFileSystem::new_with_prefix(path).map_err(|error| s3::describe(&place, &error))?;
         Ok(Self {
             files: Arc::new(files.with_fsync(true)),
+            with_checksums: None,
+            requires_checksums: Arc::default(),
             place,
             folder: Some(path.to_owned()),
         })
@@ -86,8 +104,56 @@ impl Store {
         &self.place
     }
 
-    /// Lists at most `limit` snapshots, the newest first. The records in `known` are not read again.
-    pub async fn list(&self, known: &[Snapshot], limit: usize) -> Result<Vec<File>, StoreError> {
+    /// Runs `write`, and runs it again with checksums if the bucket has asked for them. A bucket with Object Lock requires checksums, and some
+    /// other services refuse them.
+    pub async fn upload<T, F>(&self, write: impl Fn(Self) -> F) -> anyhow::Result<T>
+    where
+        F: Future<Output = anyhow::Result<T>>,
+    {
+        let written = write(self.clone()).await;
+        match &self.with_checksums {
+            Some(files) if written.is_err() && self.requires_checksums.load(Ordering::Relaxed) => {
+                let files = Arc::clone(files);
+                write(Self {
+                    files,
+                    ..self.clone()
+                })
+                .await
+            }
+            _ => written,
+        }
+    }
+
+    /// Lists the names of all files.
+    pub async fn names(&self) -> Result<Vec<String>, StoreError> {
+        let listed = self.files.list_with_delimiter(None).await;
+        let all = listed.map_err(|it| self.failed(&it))?.objects;
+        let names = all.iter().filter_map(|it| it.location.filename());
+        Ok(names.map(str::to_owned).collect())
+    }
+
+    /// Whether the folder has a snapshot and its record.
+    pub async fn has(&self, snapshot: &str) -> Result<bool, StoreError> {
+        let names = self.names().await?;
+        Ok(names.iter().any(|it| it == snapshot) && names.contains(&record_of(snapshot)))
+    }
+
+    /// Adds the extension to the name of a snapshot if it lacks one. A name that is not found stays, and reading it says why.
+    pub async fn find(&self, given: &str) -> String {
+        if is_snapshot(given) {
+            return given.to_owned();
+        }
+        let names = self.names().await.unwrap_or_default();
+        find_file(&names, given).unwrap_or(given).to_owned()
+    }
+
+    /// Lists at most `limit` snapshots whose names are wanted, the newest first. The records in `known` are not read again.
+    pub async fn list(
+        &self,
+        is_wanted: impl Fn(&str) -> bool,
+        known: &[Snapshot],
+        limit: usize,
+    ) -> Result<Vec<File>, StoreError> {
         let all = self
             .files
             .list_with_delimiter(None)
@@ -96,7 +162,10 @@ impl Store {
             .objects;
         let names: HashSet<_> = all.iter().filter_map(|it| it.location.filename()).collect();
         let files = all.iter().filter_map(|object| {
-            let name = object.location.filename().filter(|it| is_snapshot(it))?;
+            let name = object
+                .location
+                .filename()
+                .filter(|it| is_snapshot(it) && is_wanted(it))?;
             let stored_at =
                 Timestamp::from_millisecond(object.last_modified.timestamp_millis()).ok()?;
             Some(File {
@@ -229,6 +298,9 @@ impl Store {
     }
 
     fn failed(&self, error: &object_store::Error) -> StoreError {
+        if s3::asks_for_checksum(error) {
+            self.requires_checksums.store(true, Ordering::Relaxed);
+        }
         s3::describe(&self.place, error)
     }
 }

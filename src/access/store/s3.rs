@@ -3,10 +3,10 @@
 use super::StoreError;
 use crate::access::kubernetes::endpoint;
 use ichor_core::support::text::host_of;
-use ichor_crds::{S3_KEYS, S3Destination};
+use ichor_crds::{S3_KEYS, S3_TOKEN_KEY, S3Destination};
 use k8s_openapi::api::core::v1::Secret;
-use object_store::aws::{AmazonS3, AmazonS3Builder};
-use object_store::client::{HttpClient, HttpConnector};
+use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
+use object_store::client::{HttpClient, HttpConnector, HttpError, HttpErrorKind};
 use object_store::{ClientOptions, RetryConfig};
 use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 use std::error::Error;
@@ -27,6 +27,8 @@ pub struct Bucket {
     pub is_path_style: bool,
     /// The access key ID and the secret access key.
     pub keys: [String; 2],
+    /// The session token, if these are temporary credentials.
+    pub token: Option<String>,
     /// The CAs of the service in PEM, instead of the public ones.
     pub ca: Option<String>,
     /// Whether loopback and link-local addresses may be dialled.
@@ -47,7 +49,7 @@ impl Bucket {
                 S3_KEYS.join(" and ")
             )
         })?;
-        let [id, key] = S3_KEYS.map(|key| {
+        let read = |key: &str| {
             let value = secret.data.as_ref().and_then(|it| it.get(key));
             let value = value
                 .and_then(|it| ichor_certs::file::decode(&it.0).ok())
@@ -55,19 +57,21 @@ impl Bucket {
             value
                 .map(|it| it.trim().to_owned())
                 .ok_or_else(|| format!("Secret {name} has no key {key}"))
-        });
+        };
+        let [id, key] = S3_KEYS.map(read);
         Ok(Self {
             endpoint: s3.endpoint.clone(),
             name: s3.bucket.clone(),
             region: s3.region.clone(),
             is_path_style: s3.path_style == Some(true),
             keys: [id?, key?],
+            token: read(S3_TOKEN_KEY).ok(),
             ca: s3.ca_bundle.clone(),
             allow_local_addresses,
         })
     }
 
-    pub(super) fn client(&self) -> Result<AmazonS3, StoreError> {
+    pub(super) fn client(&self, checksum: Option<Checksum>) -> Result<AmazonS3, StoreError> {
         let (url, host) = (self.endpoint.trim_end_matches('/'), host_of(&self.endpoint));
         let region = self.region.as_deref().unwrap_or("us-east-1");
         if !endpoint::may_dial(host, self.allow_local_addresses) {
@@ -79,6 +83,7 @@ impl Bucket {
         if !self
             .keys
             .iter()
+            .chain(&self.token)
             .map(String::as_str)
             .chain([region])
             .all(|it| it.bytes().all(|it| it.is_ascii_graphic()))
@@ -106,7 +111,14 @@ impl Bucket {
             retry_timeout: READ,
             ..RetryConfig::default()
         };
-        AmazonS3Builder::new()
+        let mut builder = AmazonS3Builder::new();
+        if let Some(token) = &self.token {
+            builder = builder.with_token(token);
+        }
+        if let Some(checksum) = checksum {
+            builder = builder.with_checksum_algorithm(checksum);
+        }
+        builder
             .with_bucket_name(&self.name)
             .with_region(region)
             .with_access_key_id(&self.keys[0])
@@ -150,6 +162,12 @@ impl HttpConnector for Connector {
     }
 }
 
+/// Whether a service has refused an upload because it had no checksum. Amazon S3 names both headers, and others only the older one.
+pub(super) fn asks_for_checksum(error: &object_store::Error) -> bool {
+    let text = error.to_string().to_lowercase();
+    text.contains("content-md5") || text.contains("x-amz-checksum")
+}
+
 /// Describes a failure. The answer of a service may repeat the access key, so only the code of its error is kept [never-show-secrets].
 pub(super) fn describe(place: &str, error: &object_store::Error) -> StoreError {
     let first: &(dyn Error + 'static) = error;
@@ -170,6 +188,12 @@ pub(super) fn describe(place: &str, error: &object_store::Error) -> StoreError {
         it.downcast_ref::<reqwest::Error>()
             .is_some_and(reqwest::Error::is_connect)
     });
+    // A server that does not speak HTTP has not broken a connection.
+    let is_http = !causes().any(|it| it.downcast_ref().is_some_and(hyper::Error::is_parse));
+    let has_broken = causes().any(|it| {
+        it.downcast_ref::<HttpError>()
+            .is_some_and(|it| is_http && it.kind() != HttpErrorKind::Connect)
+    });
     let (text, is_unreachable) =
         match word("<Code>").or_else(|| Some(format!("HTTP status {}", word("status code: ")?))) {
             Some(code) => (
@@ -186,6 +210,10 @@ pub(super) fn describe(place: &str, error: &object_store::Error) -> StoreError {
             ),
             None if text.contains("redirect") => (
                 format!("{place} answered with a redirect; check the endpoint and the region"),
+                false,
+            ),
+            None if has_broken && !is_unreachable => (
+                format!("the connection to {place} broke: {root}. Check the store and the network"),
                 false,
             ),
             None if causes().any(<dyn Error>::is::<std::io::Error>) || is_unreachable => {
@@ -206,7 +234,13 @@ pub(super) fn describe(place: &str, error: &object_store::Error) -> StoreError {
 
 fn remedy(code: &str) -> &'static str {
     match code {
-        "InvalidAccessKeyId" | "SignatureDoesNotMatch" => "; check the credentials",
+        "InvalidAccessKeyId" => {
+            "; check the credentials. Temporary ones also need their session token"
+        }
+        "SignatureDoesNotMatch" => "; check the credentials",
+        "ExpiredToken" | "InvalidToken" => {
+            "; renew the temporary credentials, or remove a session token that belongs to others"
+        }
         "AccessDenied" | "HTTP status 403" => {
             "; the credentials must allow to list, read, write and delete"
         }

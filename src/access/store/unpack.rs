@@ -16,6 +16,11 @@ const PART: usize = 256 << 10;
 /// Maximum size of a snapshot, in bytes. A small file could expand without end.
 const SNAPSHOT_MAX: u64 = 16 << 30;
 
+/// No identity decrypts a file.
+#[derive(Debug, thiserror::Error)]
+#[error("it is encrypted for another key than the given identity")]
+pub struct WrongKey;
+
 /// The private keys of age. There is no `Debug`.
 #[derive(Clone, Default)]
 pub struct Identities(Arc<Vec<age::x25519::Identity>>);
@@ -45,6 +50,12 @@ impl Identities {
         Ok(Self(Arc::new(keys)))
     }
 
+    /// Whether one of these public keys belongs to an identity.
+    pub fn match_any(&self, recipients: &[String]) -> bool {
+        let mut public = self.0.iter().map(|it| it.to_public().to_string());
+        public.any(|it| recipients.contains(&it))
+    }
+
     /// Decrypts and decompresses a file, as far as that is needed.
     pub fn open<'a>(&self, file: impl Read + 'a) -> Result<Box<dyn Read + 'a>> {
         let mut file = BufReader::new(file);
@@ -56,9 +67,7 @@ impl Identities {
             let keys = self.0.iter().map(|it| it as &dyn age::Identity);
             match age::Decryptor::new_buffered(file).and_then(|it| it.decrypt(keys)) {
                 Ok(plain) => Box::new(plain),
-                Err(age::DecryptError::NoMatchingKeys) => {
-                    bail!("it is encrypted for another key than the given identity")
-                }
+                Err(age::DecryptError::NoMatchingKeys) => return Err(WrongKey.into()),
                 Err(age::DecryptError::Io(error)) => return Err(unreadable(error)),
                 Err(_) => bail!("it is corrupted: its header cannot be decrypted"),
             }
@@ -128,6 +137,13 @@ impl Packed {
         });
         read.await?
             .with_context(|| format!("snapshot {} cannot be used", self.name))
+    }
+
+    /// Reads only the beginning of the snapshot, which shows whether the identities decrypt it.
+    pub async fn try_identities(&self) -> Result<()> {
+        let (file, identities) = (self.store.open(&self.name).await?, self.identities.clone());
+        let opened = spawn_blocking(move || identities.open(file).map(drop)).await?;
+        opened.with_context(|| format!("snapshot {} cannot be used", self.name))
     }
 
     /// Returns a verified copy in `folder`, which is made unless it is there. It stays encrypted [verify-before-wiping].

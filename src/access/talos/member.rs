@@ -112,7 +112,10 @@ impl Machines {
     }
 }
 
-fn configuration(text: &str, known: Option<RunningConfiguration>) -> RunningConfiguration {
+pub(super) fn configuration(
+    text: &str,
+    known: Option<RunningConfiguration>,
+) -> RunningConfiguration {
     let hash = hash(text);
     if let Some(known) = known.filter(|known| known.hash == hash) {
         return known;

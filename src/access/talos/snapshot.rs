@@ -1,11 +1,13 @@
 //! Reads a snapshot of etcd from a healthy member.
 
 use super::etcd::address;
+use super::member::configuration;
 use super::{Machines, ReadError};
 use crate::access::Managed;
 use crate::kit::Key;
 use futures::future::join_all;
 use ichor_core::node::calls::Cause;
+use ichor_core::support::text::field;
 use ichor_crds::TalosMachine;
 use ichor_talos::Connection;
 use tokio::sync::mpsc;
@@ -62,5 +64,20 @@ impl Source {
     /// Sends the snapshot to `parts`.
     pub async fn read(&self, parts: mpsc::Sender<Vec<u8>>) -> Result<(), ReadError> {
         Ok(self.connection.etcd_snapshot(parts).await?)
+    }
+
+    /// Returns the versions of Talos and Kubernetes. The machine is asked if its status lacks them, as it does right after an adoption.
+    pub async fn versions(&self) -> (Option<String>, Option<String>) {
+        let status = self.machine.status.clone().unwrap_or_default();
+        let (mut talos, mut kubernetes) = (status.talos_version, status.kubernetes_version);
+        if talos.is_none() {
+            let version = self.connection.version().await.ok();
+            talos = version.and_then(|it| field(&it.tag, 64));
+        }
+        if kubernetes.is_none() {
+            let text = self.connection.configuration().await.ok().flatten();
+            kubernetes = text.and_then(|it| configuration(&it, None).kubernetes_version);
+        }
+        (talos, kubernetes)
     }
 }

@@ -1,12 +1,14 @@
 //! Requests and reads snapshots of etcd, and restores a cluster that has no API server (`recovery`).
 
 mod newcomer;
+mod preflight;
 mod recovery;
 mod request;
 mod saved;
 mod source;
 mod survey;
 
+pub use preflight::try_restore;
 pub use recovery::Recovery;
 pub use request::Request as RecoveryRequest;
 pub use saved::Saved;
@@ -17,8 +19,8 @@ use super::follow::{Follower, Update};
 use super::object;
 use super::text::ichor_command;
 use anyhow::{Context as _, Result, bail};
-use ichor_core::backup::is_requested;
-use ichor_crds::conditions::{READY, STALE, STORE_IN_CLUSTER};
+use ichor_core::backup::{is_requested, prefix};
+use ichor_crds::conditions::{READY, SNAPSHOT_MISSING, STALE, STORE_IN_CLUSTER};
 use ichor_crds::{BACKUP_NOW, Snapshot, TalosEtcdBackup, YES};
 use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
@@ -75,10 +77,34 @@ pub fn problem(backup: &TalosEtcdBackup) -> Option<&str> {
 /// Returns what is wrong with a backup.
 pub fn warnings(backup: &TalosEtcdBackup) -> impl Iterator<Item = &str> {
     let conditions = backup.status.as_ref().map_or(&[][..], |it| &it.conditions);
-    let others = [STALE, STORE_IN_CLUSTER]
+    let others = [SNAPSHOT_MISSING, STALE, STORE_IN_CLUSTER]
         .into_iter()
         .filter_map(|kind| super::conditions::if_true(conditions, kind));
     problem(backup)
         .into_iter()
         .chain(others.map(|it| it.message.as_str()))
+}
+
+/// Returns the size of a snapshot for people.
+pub fn in_units(bytes: u64) -> String {
+    match bytes {
+        ..1_000_000 => format!("{} kB", bytes.div_ceil(1000)),
+        _ => format!("{} MB", bytes.div_ceil(1_000_000)),
+    }
+}
+
+/// Returns the command that restores a snapshot of a backup without the controller. It lacks the flags for the snapshot and its key.
+pub fn direct_restore_command(backup: &TalosEtcdBackup) -> String {
+    let Some(s3) = &backup.spec.destination.s3 else {
+        return "ichor backup restore --from COPY_OF_THE_FOLDER".to_owned();
+    };
+    let endpoint = s3.endpoint.trim_end_matches('/');
+    let mut words = vec![format!(
+        "ichor backup restore --from {endpoint}/{}/{}",
+        s3.bucket,
+        prefix(backup)
+    )];
+    words.extend(s3.region.as_ref().map(|it| format!("--region {it}")));
+    words.extend(s3.ca_bundle.as_ref().map(|_| "--ca-file ca.crt".to_owned()));
+    words.join(" ")
 }

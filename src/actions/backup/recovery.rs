@@ -18,7 +18,7 @@ use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use futures::future::{join_all, try_join_all};
-use ichor_core::backup::objects_of;
+use ichor_core::backup::{is_named, objects_of};
 use ichor_core::node::calls::Answer;
 use ichor_core::operations::steps::Step;
 use ichor_core::operations::{self, Entry, Plan, Settings, Snapshot, Turn};
@@ -104,8 +104,11 @@ impl Recovery {
                     !state.is_completed(),
                     "an earlier run has restored {name}. To restore again, delete {path}/{STATE}"
                 );
-                let is_same =
-                    state.request == asked && request.snapshot.as_ref().is_none_or(|it| it == name);
+                let is_same = state.request == asked
+                    && request
+                        .snapshot
+                        .as_ref()
+                        .is_none_or(|it| is_named(name, it));
                 ensure!(
                     is_same,
                     "{path} has an unfinished restore of {name}. To continue it, use --from {}{}. {}",

@@ -4,7 +4,9 @@ use super::Saved;
 use crate::access::store::{Bucket, Identities, Packed, Store};
 use crate::actions::error::bounded;
 use anyhow::{Context as _, Result, bail, ensure};
-use ichor_core::backup::{File, SNAPSHOTS_MAX, is_snapshot, newest, objects_of, prefix};
+use ichor_core::backup::{
+    File, SNAPSHOTS_MAX, check_none_skipped, is_snapshot, newest, objects_of, prefix,
+};
 use ichor_crds::TalosEtcdBackup;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client, ResourceExt as _};
@@ -38,9 +40,17 @@ impl FromStr for Url {
             .split_once("://")
             .filter(|it| ["https", "http"].contains(&it.0))
             .ok_or_else(wrong)?;
-        let (host, path) = rest.split_once('/').ok_or_else(wrong)?;
+        let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
+        if text.contains(['@', '?', '#']) {
+            return Err(wrong());
+        }
+        if let Some((bucket, service)) = bucket_in_host(host) {
+            return Err(format!(
+                "has the bucket in the host name; write {scheme}://{service}/{bucket}/{path}"
+            ));
+        }
         let (bucket, prefix) = path.split_once('/').unwrap_or((path, ""));
-        if host.is_empty() || bucket.is_empty() || text.contains(['@', '?', '#']) {
+        if host.is_empty() || bucket.is_empty() {
             return Err(wrong());
         }
         Ok(Self {
@@ -49,6 +59,24 @@ impl FromStr for Url {
             prefix: prefix.trim_matches('/').to_owned(),
         })
     }
+}
+
+/// Splits a host such as `BUCKET.s3.REGION.amazonaws.com` into the bucket and the service. Only known services are split, because a private one may
+/// be called `minio.s3.example.com`.
+fn bucket_in_host(host: &str) -> Option<(&str, &str)> {
+    const SERVICES: [&str; 4] = [
+        ".amazonaws.com",
+        ".backblazeb2.com",
+        ".scw.cloud",
+        ".wasabisys.com",
+    ];
+    // The private endpoints of Amazon S3 begin with the word "bucket".
+    let is_known = SERVICES.iter().any(|it| host.ends_with(it)) && !host.contains(".vpce.");
+    let dot = host
+        .rfind(".s3.")
+        .max(host.rfind(".s3-"))
+        .filter(|_| is_known)?;
+    Some((&host[..dot], &host[dot + 1..]))
 }
 
 /// Where snapshots are, for somebody without an API server.
@@ -62,6 +90,8 @@ pub struct Location {
     pub ca: Option<String>,
     /// The access key ID and the secret access key.
     pub keys: [Option<String>; 2],
+    /// The session token of temporary credentials.
+    pub token: Option<String>,
 }
 
 /// A store, and the snapshot that was chosen in it.
@@ -137,6 +167,7 @@ impl Source {
             region: location.region.clone(),
             is_path_style: true,
             keys: [id.trim().to_owned(), key.trim().to_owned()],
+            token: location.token.as_ref().map(|it| it.trim().to_owned()),
             ca: location.ca.clone(),
             allow_local_addresses: true,
         };
@@ -157,7 +188,7 @@ impl Source {
 
     /// Lists the snapshots, the newest first. Fails if there is none.
     pub async fn list(&self) -> Result<Vec<File>> {
-        let mut files = self.store.list(&[], SNAPSHOTS_MAX).await?;
+        let mut files = self.store.list(|_| true, &[], SNAPSHOTS_MAX).await?;
         files.retain(|file| self.name.as_ref().is_none_or(|name| *name == file.name));
         let folders = if files.is_empty() {
             self.store.folders().await?
@@ -179,13 +210,21 @@ impl Source {
         Ok(files)
     }
 
+    /// Whether the store has a snapshot and its record.
+    pub(super) async fn has(&self, snapshot: &str) -> Result<bool> {
+        Ok(self.store.has(snapshot).await?)
+    }
+
     /// Returns the snapshot with this name, or else the newest.
     pub async fn snapshot(&self, name: Option<&str>, identities: Identities) -> Result<Packed> {
         let name = match name.or(self.name.as_deref()) {
-            Some(name) => name.to_owned(),
-            None => newest(&self.list().await?, self.backup.as_deref())
-                .map_err(anyhow::Error::msg)?
-                .to_owned(),
+            Some(name) => self.store.find(name).await,
+            None => {
+                let files = self.list().await?;
+                let name = newest(&files, self.backup.as_deref()).map_err(anyhow::Error::msg)?;
+                check_none_skipped(&self.store.names().await?, name).map_err(anyhow::Error::msg)?;
+                name.to_owned()
+            }
         };
         Ok(Packed {
             record: self.store.record(&name).await?,
@@ -218,5 +257,29 @@ impl Saved {
             .and_then(|it| Ok(it.take(OBJECTS_MAX).read_to_string(&mut text)?));
         read.with_context(|| format!("the objects of snapshot {} cannot be used", snapshot.name))?;
         Ok(Some(text))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[rustfmt::skip]
+    fn a_bucket_in_the_host_name_is_refused_with_the_right_form() {
+        for (text, want) in [
+            ("https://s3.eu-central-1.amazonaws.com/backups/prod", "bucket backups"),
+            ("https://minio.s3.example.com/backups", "bucket backups"),
+            ("https://bucket.vpce-1a.s3.us-east-1.vpce.amazonaws.com/backups", "bucket backups"),
+            ("https://backups.s3.eu-central-1.amazonaws.com/prod", "write https://s3.eu-central-1.amazonaws.com/backups/prod"),
+            ("https://my.backups.s3-eu-west-1.amazonaws.com/a/b", "write https://s3-eu-west-1.amazonaws.com/my.backups/a/b"),
+            ("https://backups.s3.amazonaws.com", "write https://s3.amazonaws.com/backups/"),
+            ("https://backups.s3.us-west-004.backblazeb2.com/prod", "write https://s3.us-west-004.backblazeb2.com/backups/prod"),
+            ("https://id:secret@backups.s3.amazonaws.com/prod", "must be the endpoint"),
+            ("https://s3.example.com", "must be the endpoint"),
+        ] {
+            let got = text.parse::<Url>().map_or_else(|why| why, |it| format!("bucket {}", it.bucket));
+            assert!(got.contains(want), "{text}: {got}");
+        }
     }
 }

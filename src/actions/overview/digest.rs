@@ -186,6 +186,9 @@ pub fn assess_backup(backup: &TalosEtcdBackup) -> Assessment {
     if let Some(stale) = if_true(conditions, STALE) {
         return Assessment::new(Level::Broken, STALE, &stale.message);
     }
+    if let Some(missing) = if_true(conditions, ichor_crds::conditions::SNAPSHOT_MISSING) {
+        return Assessment::new(Level::Waiting, &missing.reason, &missing.message);
+    }
     if backup.spec.suspend == Some(true) {
         return Assessment::new(Level::Inactive, &ready.reason, "");
     }

@@ -64,14 +64,16 @@ impl Plan {
         backup: &TalosEtcdBackup,
         snapshot: Option<&str>,
         identity: Option<&str>,
-    ) -> Result<Self, &'static str> {
-        let mut listed = backup.status.iter().flat_map(|it| &it.snapshots);
-        let listed = listed.find(|it| snapshot.is_none_or(|name| it.name == name));
-        let name = snapshot
-            .or(listed.map(|it| it.name.as_str()))
+    ) -> Result<Self, String> {
+        let listed = ichor_core::backup::select_snapshot(backup, snapshot)?;
+        let name = listed
+            .map(|it| it.name.as_str())
+            .or(snapshot)
             .ok_or("the backup lists no snapshot; ichor backup list says why")?;
         if identity.is_none() && listed.is_some_and(|it| it.encrypted) {
-            return Err("the snapshot is encrypted, so the restore needs an identity of age");
+            return Err(
+                "the snapshot is encrypted, so the restore needs an identity of age".to_owned(),
+            );
         }
         let (cluster, namespace) = (
             &backup.spec.cluster_ref.name,

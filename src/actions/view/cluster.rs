@@ -179,6 +179,10 @@ fn next(
         ),
         State::Trying(_) => TRYING.to_owned(),
         State::Waiting(_) => WAITING.to_owned(),
+        State::Ready if assessment.reason == reasons::RESTORE_DELETED => format!(
+            "Restore etcd again. To see the backups: {}",
+            ichor_command("backup list", &namespace)
+        ),
         State::Ready if if_true(conditions, BOOTSTRAP_LOST).is_some() => format!(
             "Start all approved control planes, then request another bootstrap: \
              kubectl annotate taloscluster {name} -n {namespace} {RETRY}={YES}"

@@ -67,8 +67,8 @@ pub struct CreateArgs {
     /// Number of snapshots that are always kept.
     #[arg(long, value_name = "NUMBER", default_value_t = 30, value_parser = clap::value_parser!(i32).range(1..=500))]
     keep: i32,
-    /// Also keep all snapshots up to this age, such as 90d. Less than 1h counts as 1h.
-    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    /// Also keep all snapshots up to this age, such as 90d. The minimum is 1h.
+    #[arg(long, value_name = "DURATION", value_parser = parse_max_age)]
     max_age: Option<Duration>,
     /// Only check and print the backup (client), or let the API server check it (server).
     #[arg(long, value_enum, value_name = "none|client|server", hide_possible_values = true, default_value_t = DryRun::None)]
@@ -145,7 +145,7 @@ impl CreateArgs {
             .iter()
             .map(|it| it.trim().to_owned())
             .collect();
-        let max_age = self.max_age.map(at_least).map(format_duration);
+        let max_age = self.max_age.map(format_duration);
         let spec = TalosEtcdBackupSpec {
             cluster_ref: LocalReference::new(cluster),
             schedule: self.schedule.clone(),
@@ -233,10 +233,17 @@ async fn snapshot(
     Ok(Outcome::Done)
 }
 
-/// Returns the shortest age that a spec can have, and that keeps all snapshots up to `age`.
-fn at_least(age: Duration) -> Duration {
-    let seconds = age.as_secs() + u64::from(age.subsec_nanos() > 0);
-    Duration::from_secs(seconds).max(Duration::from_hours(1))
+/// Parses an age, and rounds it up to the whole seconds of a spec.
+fn parse_max_age(text: &str) -> Result<Duration, String> {
+    let age = duration::parse(text)?;
+    if age < Duration::from_hours(1) {
+        return Err(
+            "must be at least 1h. The unit m means minutes; for three months, write 90d".to_owned(),
+        );
+    }
+    Ok(Duration::from_secs(
+        age.as_secs() + u64::from(age.subsec_nanos() > 0),
+    ))
 }
 
 #[cfg(test)]
@@ -258,8 +265,9 @@ mod tests {
     }
 
     #[test]
-    fn the_maximum_age_is_raised_only_to_what_a_spec_can_have() {
-        for (flag, want) in [("90m", "1h30m"), ("30m", "1h"), ("2h0.5s", "2h1s")] {
+    fn the_maximum_age_is_at_least_an_hour() {
+        assert!(parse_max_age("3m").is_err_and(|why| why.contains("90d")));
+        for (flag, want) in [("90m", "1h30m"), ("60m", "1h"), ("2h0.5s", "2h1s")] {
             let backup = parse(&format!("--max-age {flag}"))
                 .backup("prod")
                 .expect("a backup");

@@ -1,7 +1,7 @@
 //! `ichor backup list`, `download` and `verify`. They change nothing in a store or a cluster.
 
 use super::source::{SnapshotArgs, SourceArgs};
-use crate::actions::backup::{Saved, Source, find_backup, warnings};
+use crate::actions::backup::{Saved, Source, find_backup, in_units, warnings};
 use crate::actions::credentials::write_private;
 use crate::actions::object;
 use crate::actions::rows::visible;
@@ -132,13 +132,6 @@ fn warn(backups: &[TalosEtcdBackup]) {
             .map(|it| Line::step(Label::Warning, format!("{}: {it}", backup.name_any())))
     });
     Screen::new(true).print_last(&lines.collect::<Vec<_>>());
-}
-
-fn in_units(bytes: u64) -> String {
-    match bytes {
-        ..1_000_000 => format!("{} kB", bytes.div_ceil(1000)),
-        _ => format!("{} MB", bytes.div_ceil(1_000_000)),
-    }
 }
 
 /// Verifies a snapshot.

@@ -1,7 +1,7 @@
 //! `ichor backup restore`: starts an `etcdRestore`, or with `--from` does its work on this computer.
 
 use super::source::SnapshotArgs;
-use crate::actions::backup::{Location, Recovery, RecoveryRequest, find_backup};
+use crate::actions::backup::{Location, Recovery, RecoveryRequest, find_backup, try_restore};
 use crate::actions::init::InitError;
 use crate::actions::object::random_name;
 use crate::actions::operation::DataLoss;
@@ -85,7 +85,7 @@ pub async fn restore(args: &RestoreArgs) -> Result<Outcome> {
 }
 
 async fn by_operation(args: &RestoreArgs) -> Result<Outcome> {
-    let (kube, (identity, _)) = (&args.start.watch.end.kube, args.snapshot.identities()?);
+    let (kube, (identity, identities)) = (&args.start.watch.end.kube, args.snapshot.identities()?);
     let (client, namespace) = (kube.client().await?, kube.namespace());
     let backup = find_backup(
         &client,
@@ -108,6 +108,10 @@ async fn by_operation(args: &RestoreArgs) -> Result<Outcome> {
         .iter_mut()
         .for_each(|it| it.identity_secret_ref = None);
     let mut screen = Screen::new(args.start.watch.end.output.is_some());
+    let named = args.snapshot.snapshot.as_deref();
+    if let Some(warning) = try_restore(&client, &backup, named, identities).await? {
+        screen.print(&[Line::step(Label::Warning, warning)])?;
+    }
     if let Some(outcome) = Box::pin(operation::confirm(
         &client,
         &mut plan,

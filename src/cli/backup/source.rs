@@ -5,6 +5,7 @@ use crate::actions::backup::{Location, Source, find_backup};
 use crate::cli::connect::KubeArgs;
 use crate::runtime::{file, names};
 use anyhow::{Context as _, Result};
+use ichor_core::backup::select_snapshot;
 use std::path::PathBuf;
 
 /// Flags that name a store.
@@ -13,8 +14,8 @@ pub struct SourceArgs {
     /// Name of the TalosEtcdBackup.
     #[arg(value_name = "NAME", value_parser = names::object, conflicts_with = "from")]
     pub name: Option<String>,
-    /// Use no API server, but this file, folder or URL: https://HOST/BUCKET/PREFIX. The credentials are in AWS_ACCESS_KEY_ID and
-    /// AWS_SECRET_ACCESS_KEY.
+    /// Use no API server, but this file, folder or URL: https://HOST/BUCKET/PREFIX. The credentials are in AWS_ACCESS_KEY_ID,
+    /// AWS_SECRET_ACCESS_KEY and, if they are temporary, AWS_SESSION_TOKEN.
     #[arg(long, value_name = "URL|PATH")]
     #[allow(rustdoc::bare_urls, reason = "it is a help text")]
     pub from: Option<String>,
@@ -49,13 +50,13 @@ impl SourceArgs {
             .as_deref()
             .map(|path| file::input(path, "CA"))
             .transpose()?;
-        let keys = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"]
-            .map(|name| std::env::var(name).ok().filter(|it| !it.is_empty()));
+        let variable = |name: &str| std::env::var(name).ok().filter(|it| !it.is_empty());
         Ok(self.from.clone().map(|from| Location {
             from,
             region: self.region.clone(),
             ca,
-            keys,
+            keys: ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].map(variable),
+            token: variable("AWS_SESSION_TOKEN"),
         }))
     }
 }
@@ -80,21 +81,19 @@ impl SnapshotArgs {
         Ok((Some(text), identities))
     }
 
-    /// Finds the snapshot in its store.
+    /// Finds the snapshot that a restore with these flags would use.
     pub async fn find(&self, kube: &KubeArgs) -> Result<Packed> {
         let (_, identities) = self.identities()?;
-        let source = if let Some(location) = self.source.location()? {
-            Source::at(&location)?
-        } else {
-            let client = kube.client().await?;
-            let backup = find_backup(
-                &client,
-                kube.namespace(),
-                self.source.name.as_deref().unwrap_or_default(),
-            )
-            .await?;
-            Source::of_backup(&client, &backup).await?
-        };
-        source.snapshot(self.snapshot.as_deref(), identities).await
+        let named = self.snapshot.as_deref();
+        if let Some(location) = self.source.location()? {
+            return Source::at(&location)?.snapshot(named, identities).await;
+        }
+        let client = kube.client().await?;
+        let name = self.source.name.as_deref().unwrap_or_default();
+        let backup = find_backup(&client, kube.namespace(), name).await?;
+        let listed = select_snapshot(&backup, named).map_err(anyhow::Error::msg)?;
+        let snapshot = listed.map(|it| it.name.as_str()).or(named);
+        let source = Source::of_backup(&client, &backup).await?;
+        source.snapshot(snapshot, identities).await
     }
 }

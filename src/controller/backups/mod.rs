@@ -16,18 +16,19 @@ use crate::kit::{Key, Kind, Manager, Next, Reconciler, Store, spec_changed};
 use crate::runtime::clock;
 use ichor_core::Notice;
 use ichor_core::backup::{
-    self, File, Problem, SNAPSHOTS_MAX, due, expired, is_inside, is_requested,
+    self, File, Listing, Problem, SNAPSHOTS_MAX, due, expired, is_inside, is_requested,
+    is_taken_by, needs_replacement, note_listing,
 };
 use ichor_core::operations::is_restoring;
 use ichor_core::operations::steps::Halt;
 use ichor_crds::conditions::{backup as reason, machine::OPERATION_IN_PROGRESS};
 use ichor_crds::{
-    ActiveSnapshot, TalosConfigPatch, TalosEtcdBackup, TalosEtcdBackupStatus, TalosMachine,
-    TalosOperation, TalosStorage,
+    ActiveSnapshot, SnapshotCause, TalosConfigPatch, TalosEtcdBackup, TalosEtcdBackupStatus,
+    TalosMachine, TalosOperation, TalosStorage,
 };
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
-use kube::Api;
+use kube::{Api, ResourceExt as _};
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::Mutex;
@@ -219,7 +220,11 @@ impl Backups {
             },
         })?;
         let now = clock::now();
-        let Some(cause) = due(backup, now).or(interrupted.map(|it| it.cause)) else {
+        let replacement = needs_replacement(backup, status).then_some(SnapshotCause::Schedule);
+        let Some(cause) = due(backup, now)
+            .or(interrupted.map(|it| it.cause))
+            .or(replacement)
+        else {
             return Ok(());
         };
         if self
@@ -259,8 +264,11 @@ impl Backups {
             active: Some(active.clone()),
             ..status.clone()
         };
-        *backup = status::put(&snapshots.api, backup, begun).await?;
-        let taken = Box::pin(self.take(backup, &cluster, (&source, &store), &active)).await;
+        let written = status::put(&snapshots.api, backup, begun).await?;
+        status::publish(&self.events, &*backup, &written).await;
+        *backup = written;
+        let take = |store| Box::pin(self.take(backup, &cluster, (&source, store), &active));
+        let taken = store.upload(take).await;
         self.services
             .machines
             .still_leads()
@@ -293,7 +301,7 @@ impl Backups {
         Ok(())
     }
 
-    /// Lists the store, and puts the snapshots with a record into the status.
+    /// Lists the store, and puts the snapshots of the backup into the status.
     async fn list(
         &self,
         backup: &TalosEtcdBackup,
@@ -301,19 +309,20 @@ impl Backups {
         status: &mut TalosEtcdBackupStatus,
         limit: usize,
     ) -> Result<Vec<File>, Problem> {
+        let name = backup.name_any();
         let files = store
-            .list(&status.snapshots, limit)
+            .list(|it| is_taken_by(it, &name), &status.snapshots, limit)
             .await
             .map_err(|error| self.unavailable(backup, &error))?;
         // Another cluster may use the same folder.
         let cluster = self.services.clusters.named(&backup.spec.cluster_ref.name);
         let id = cluster.and_then(|it| it.status.as_ref()?.cluster_id.clone());
-        status.snapshots = files
-            .iter()
-            .filter_map(|it| it.record.clone())
-            .filter(|it| id.is_none() || it.cluster_id == id)
-            .take(SNAPSHOTS_MAX)
-            .collect();
+        let listing = Listing {
+            location: &ichor_crds::text::bounded(store.place(), 1024),
+            files: &files,
+            cluster_id: id.as_deref(),
+        };
+        note_listing(status, backup, listing, clock::now());
         Ok(files)
     }
 

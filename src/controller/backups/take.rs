@@ -15,7 +15,7 @@ impl Backups {
         &self,
         backup: &TalosEtcdBackup,
         cluster: &Managed,
-        (source, store): (&Source, &Store),
+        (source, store): (&Source, Store),
         active: &ActiveSnapshot,
     ) -> Result<Snapshot> {
         let (name, recipients) = (
@@ -44,7 +44,7 @@ impl Backups {
                 .write(&objects_of(name), encrypt(&objects, recipients)?)
                 .await?;
         }
-        let machine = source.machine.status.clone().unwrap_or_default();
+        let (talos_version, kubernetes_version) = source.versions().await;
         let impact = self
             .services
             .machines
@@ -61,8 +61,8 @@ impl Backups {
             encrypted: recipients.is_some(),
             cluster_id: Some(owner.cluster_id),
             encryption_key_hash: owner.key_hash,
-            talos_version: machine.talos_version,
-            kubernetes_version: machine.kubernetes_version,
+            talos_version,
+            kubernetes_version,
         };
         store
             .write(&record_of(name), serde_json::to_vec_pretty(&record)?)

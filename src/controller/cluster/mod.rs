@@ -15,6 +15,7 @@ use crate::kit::status::{self, Reported};
 use crate::kit::{Key, Kind, Manager, Next, Reconciler, Store, Stored};
 use crate::runtime::clock;
 use ichor_core::Notice;
+use ichor_core::backup::wiped::{self, EtcdState};
 use ichor_core::cilium::{self, ControlPlane, Found};
 use ichor_core::cluster::vip;
 use ichor_core::cluster::{Secrets, add_versions, notices, report, versions};
@@ -72,8 +73,10 @@ pub fn add(_: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc<Se
     let waker = manager.add(Arc::new(reconciler), WORKERS);
     manifests.waker.get_or_init(|| waker.clone());
     cilium.waker.get_or_init(|| waker.clone());
-    let has_ended = |before: &TalosOperation, now: &TalosOperation| is_over(before) != is_over(now);
-    manager.wake_on::<TalosOperation>(&waker, has_ended, |it| {
+    let has_advanced = |before: &TalosOperation, now: &TalosOperation| {
+        is_over(before) != is_over(now) || EtcdState::after(before) != EtcdState::after(now)
+    };
+    manager.wake_on::<TalosOperation>(&waker, has_advanced, |it| {
         vec![it.spec.cluster_ref.name.clone()]
     });
     manager.wake_on::<TalosMachine>(&waker, running_changed, |machine| {
@@ -194,6 +197,7 @@ impl ClusterReconciler {
         let operations: Vec<_> = operations
             .filter(|it| it.spec.cluster_ref.name == cluster.name_any())
             .collect();
+        wiped::report(&mut status, &cluster, &operations, &approved, now);
         let mut note = None;
         if is_usable {
             let decision = policy::decide(&cluster, &machines, &operations);
@@ -228,7 +232,7 @@ impl ClusterReconciler {
             .filter(|it| is_usable && cluster.is_managed() && is_running(it));
         self.add_objects(&mut status, &cluster, source, &operations)
             .await?;
-        if cilium::is_polled(&cluster, &status) {
+        if cilium::is_polled(&cluster, &status) || wiped::deleted_restore(&status).is_some() {
             next = Next::After(self.services.recheck);
         }
         status::write(&self.api, &self.events, &**cluster, status, next).await?;

@@ -13,9 +13,18 @@ pub async fn snapshot_first(
 ) -> Result<Option<Report>, kube::Error> {
     let all = context.services.snapshots.backups.all();
     let backups: Vec<_> = all.iter().map(|it| &***it).collect();
-    Ok(match before(&snapshot.operation, &backups, snapshot.now) {
+    let mut absent = Vec::new();
+    let decision = loop {
+        match before(&snapshot.operation, &backups, &absent, snapshot.now) {
+            Before::Taken(backup, name) if !context.services.snapshots.has(backup, name).await => {
+                absent.push(name);
+            }
+            decision => break decision,
+        }
+    };
+    Ok(match decision {
         Before::Nothing => None,
-        Before::Taken(name) => {
+        Before::Taken(_, name) => {
             let mut status = snapshot.status();
             status.snapshot = Some(name.to_owned());
             Some(Report {

@@ -102,7 +102,7 @@ impl Context {
         self.first_seen.forget(&uid);
         self.locked.forget(&uid);
         if Request::of(&operation.spec).restore().is_some() {
-            self.services.snapshots.forget(&uid).await;
+            self.services.snapshots.forget(operation).await;
         }
     }
 }

@@ -16,6 +16,7 @@ use connectrpc::{
     ConnectError, RequestContext, Response, ServiceRequest, ServiceResult, ServiceStream,
 };
 use ichor_api as api;
+use ichor_core::backup::wiped::EtcdState;
 use ichor_crds::{MachineReclaim, TalosConfigPatch, TalosOperation};
 use kube::ResourceExt as _;
 use kube::api::{DeleteParams, Preconditions};
@@ -76,6 +77,10 @@ impl api::ObjectService for Ui {
                 let found: TalosOperation = details::get(client, &self.namespace, &name).await?;
                 let mut dialog = Dialog::new(&found.uid());
                 dialog.show(&operation_view(&found, clock::now()).rows);
+                if EtcdState::after(&found) == EtcdState::Wiped {
+                    let warning = "This restore has wiped etcd. If you delete it, the cluster has no etcd until you restore again.";
+                    dialog.review.warnings.push(warning.to_owned());
+                }
                 if State::of(&found) != State::Completed {
                     dialog.say("Deleting an operation cancels what it has not begun. A call that was sent cannot be recalled, and nothing is rolled back.");
                     dialog.ask_name(Question::name(

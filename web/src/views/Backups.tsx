@@ -4,7 +4,7 @@ import { api, type Backup, type Snapshot } from "../api/client";
 import { useCall } from "../api/hooks";
 import { useLive } from "../api/live";
 import { Action, Guarded } from "../components/Action";
-import { Ago } from "../components/Details";
+import { Ago, Preformatted } from "../components/Details";
 import { useForm } from "../components/form";
 import { Empty, Failure, Note, Page, Row, Section, Status } from "../components/Page";
 import { Start } from "../dialogs/operations";
@@ -58,7 +58,7 @@ function One({ backup }: { backup: Backup }): JSX.Element {
               title={it.name}
               about={
                 <>
-                  <Ago time={it.time} /> · {it.megabytes} MB · {it.encrypted ? "encrypted" : "not encrypted"}
+                  <Ago time={it.time} /> · {it.size} · {it.encrypted ? "encrypted" : "not encrypted"}
                 </>
               }
             >
@@ -75,6 +75,8 @@ function One({ backup }: { backup: Backup }): JSX.Element {
 
 function Restore({ backup, snapshot }: { backup: Backup; snapshot: Snapshot }): JSX.Element {
   const form = useForm({ identitySecret: "" });
+  const { clusters } = useLive();
+  if (clusters.some((it) => it.name === backup.cluster && it.runsIchor)) return <RestoreCommand backup={backup} snapshot={snapshot} />;
   const request = { ...form.values, kind: "etcdRestore", cluster: backup.cluster, backup: backup.name, snapshot: snapshot.name };
   return (
     <Start verb="Restore" request={request}>
@@ -88,5 +90,15 @@ function Restore({ backup, snapshot }: { backup: Backup; snapshot: Snapshot }): 
         />
       ) : undefined}
     </Start>
+  );
+}
+
+function RestoreCommand({ backup, snapshot }: { backup: Backup; snapshot: Snapshot }): JSX.Element {
+  const secrets = snapshot.encrypted ? "--identity key.txt" : "--bundle secrets.yaml --control-planes ADDRESS,...";
+  return (
+    <Stack>
+      <Text size="sm">Ichor runs in this cluster, so an operation would be lost with etcd. Restore it from your computer:</Text>
+      <Preformatted label="Command" text={`${backup.restoreCommand} --snapshot ${snapshot.name} ${secrets}`} />
+    </Stack>
   );
 }

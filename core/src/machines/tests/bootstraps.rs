@@ -352,3 +352,21 @@ fn the_oldest_control_plane_bootstraps_unless_another_one_got_the_last_attempt()
     facts.cluster = Ok(cluster);
     assert!(matches!(plan(&facts), Plan::Bootstrap(_)));
 }
+
+#[test]
+fn a_control_plane_waits_for_a_person_after_a_restore_was_deleted() {
+    use ichor_crds::conditions::{
+        ETCD_WIPED,
+        cluster::{RESTORE_DELETED, RESTORING},
+    };
+    for (of_cluster, want) in [(RESTORING, false), (RESTORE_DELETED, true)] {
+        let (mut facts, mut cluster) = (without_etcd(), recorded(1, "boot-1", true));
+        let conditions = &mut cluster.status.get_or_insert_default().conditions;
+        ichor_crds::condition(
+            conditions, ETCD_WIPED, true, of_cluster, "", None, facts.now,
+        );
+        facts.cluster = Ok(cluster);
+        let waits = ready(&reported(&facts).status).1 == reason::RESTORE_DELETED;
+        assert_eq!(waits, want, "{of_cluster}");
+    }
+}

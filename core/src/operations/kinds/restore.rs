@@ -3,12 +3,12 @@
 use super::declaration::{Class, Holds, Kind, Verb};
 use super::rollout::{self, is_control_plane};
 use super::{Cluster, Planner};
-use crate::cluster::vip;
+use crate::cluster::{runs_ichor, vip};
 use crate::node::address::addresses;
 use crate::node::membership::{is_configured, is_in_maintenance};
 use crate::operations::steps::{Input, Restore, Step};
 use crate::support::text::host_of;
-use ichor_crds::{AccessMode, EtcdRestore, MachineOperationStatus, TalosMachine, TalosOperation};
+use ichor_crds::{EtcdRestore, MachineOperationStatus, TalosMachine, TalosOperation};
 
 /// Number of kubelets that are restarted at the same time.
 const KUBELETS: usize = 50;
@@ -65,13 +65,7 @@ impl Planner for Stage<'_> {
     }
 
     fn refusal(&self, cluster: &Cluster<'_>) -> Option<String> {
-        let object = cluster.object;
-        if object.spec.kubernetes_access == AccessMode::OwnCluster
-            || object
-                .status
-                .as_ref()
-                .is_some_and(|it| it.controller_node.is_some())
-        {
+        if runs_ichor(cluster.object) {
             return Some(Restore::OWN_CLUSTER.to_owned());
         }
         if !cluster.machines.iter().any(|it| is_control_plane(it)) {

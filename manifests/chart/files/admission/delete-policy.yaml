@@ -105,3 +105,82 @@ metadata:
 spec:
   policyName: ichor-deletions
   validationActions: [Deny, Audit]
+---
+# Deleting a restore after its wipe leaves the cluster without etcd, so it requires the verb that started it. The
+# namespace can still be deleted.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: ichor-restore-deletions
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: # the only namespace of Ichor
+      matchLabels:
+        kubernetes.io/metadata.name: ichor-system
+    objectSelector: {}
+    resourceRules:
+    - apiGroups: [ichor.maesh.dev]
+      apiVersions: ["*"]
+      resources: [talosoperations]
+      operations: [DELETE]
+      scope: Namespaced
+  matchConditions:
+  - name: unfinished-restore-after-its-check
+    expression: >-
+      oldObject.spec.kind == 'etcdRestore' && oldObject.?status.?stage.orValue('check') != 'check' &&
+      oldObject.?status.?phase.orValue('') != 'Completed'
+  validations:
+  - expression: >-
+      namespaceObject.metadata.?deletionTimestamp.hasValue() ||
+      authorizer.group('ichor.maesh.dev').resource('talosmachines').namespace(request.namespace).check('wipe').allowed()
+    reason: Forbidden
+    messageExpression: >-
+      'user "' + request.userInfo.username + '" cannot delete a restore that has begun to wipe etcd in namespace ' +
+      request.namespace + ': requires verb "wipe" on talosmachines.ichor.maesh.dev (granted by role ichor-admin)'
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: ichor-restore-deletions
+spec:
+  policyName: ichor-restore-deletions
+  validationActions: [Deny, Audit]
+---
+# Only warns about the same deletion. The webhook gets no deletions of operations, so that they work while it is down.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: ichor-restore-warning
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: # the only namespace of Ichor
+      matchLabels:
+        kubernetes.io/metadata.name: ichor-system
+    objectSelector: {}
+    resourceRules:
+    - apiGroups: [ichor.maesh.dev]
+      apiVersions: ["*"]
+      resources: [talosoperations]
+      operations: [DELETE]
+      scope: Namespaced
+  matchConditions:
+  - name: unfinished-restore-after-its-check
+    expression: >-
+      oldObject.spec.kind == 'etcdRestore' && oldObject.?status.?stage.orValue('check') != 'check' &&
+      oldObject.?status.?phase.orValue('') != 'Completed'
+  validations:
+  - expression: "false"
+    message: >-
+      this restore has begun to wipe etcd, and deleting it does not undo that. To finish it, run ichor backup restore again
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: ichor-restore-warning
+spec:
+  policyName: ichor-restore-warning
+  validationActions: [Warn]

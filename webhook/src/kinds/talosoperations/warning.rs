@@ -63,7 +63,7 @@ pub(super) fn snapshot(snapshot: &Snapshot) -> Option<String> {
     }
     let mut listed = backup.status.iter().flat_map(|status| &status.snapshots);
     let name = short(&restore.snapshot);
-    (!listed.any(|one| one.name == restore.snapshot)).then(|| {
+    (!listed.any(|one| ichor_core::backup::is_named(&one.name, &restore.snapshot))).then(|| {
         format!("status.snapshots of the TalosEtcdBackup does not list {name}: the restore pauses if the destination does not have it")
     })
 }

@@ -1,0 +1,183 @@
+//! Reports that a restore has left a cluster without etcd. The cluster keeps this in its own status, because the restore can be deleted
+//! [restore-outlives-deletion].
+
+use crate::node::membership::{is_ready, is_running};
+use crate::operations::steps::{Restore, Step};
+use crate::operations::{Class, Kind, is_over};
+use crate::support::text::namespace_flag;
+use crate::support::time::elapsed;
+use ichor_crds::conditions::{ETCD_WIPED, READY, cluster as reason};
+use ichor_crds::{
+    MachineOperationPhase, TalosCluster, TalosClusterStatus, TalosMachine, TalosOperation,
+    condition,
+};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt as _;
+use std::time::Duration;
+
+/// Time after which the status of a machine is certainly newer than its wipe.
+const REFRESHED: Duration = Duration::from_mins(15);
+
+/// What a restore has done to etcd so far.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EtcdState {
+    /// Nothing, or the operation is of another kind.
+    Untouched,
+    /// A wipe is recorded, and etcd does not run from the snapshot yet.
+    Wiped,
+    /// etcd has started from the snapshot.
+    Restored,
+}
+
+impl EtcdState {
+    /// Reads the status of an operation.
+    pub fn after(operation: &TalosOperation) -> Self {
+        let is_restore = Kind::of(&operation.spec).class == Class::Restore;
+        let Some(status) = operation.status.as_ref().filter(|_| is_restore) else {
+            return Self::Untouched;
+        };
+        let has_requested = status.machines.iter().any(|it| {
+            it.recorded_at.is_some()
+                || it.recorded_request.is_some()
+                || it.phase == MachineOperationPhase::Completed
+        });
+        let has_started = status.machines.iter().any(|it| {
+            it.step.as_deref() == Some(Step::Restore(Restore::Mark).id())
+                || it.phase == MachineOperationPhase::Completed
+        });
+        match status.stage.as_deref() {
+            None | Some("check") => Self::Untouched,
+            Some("wipe") if !has_requested => Self::Untouched,
+            Some("wipe" | "wipe again") => Self::Wiped,
+            Some("recover") if !has_started => Self::Wiped,
+            Some(_) => Self::Restored,
+        }
+    }
+}
+
+/// Sets or removes the condition `EtcdWiped`. `operations` and `control_planes` are those of the cluster.
+pub fn report(
+    status: &mut TalosClusterStatus,
+    cluster: &TalosCluster,
+    operations: &[&TalosOperation],
+    control_planes: &[&TalosMachine],
+    now: Timestamp,
+) {
+    let since = find(status).map(|it| it.last_transition_time.0);
+    let wiping = operations
+        .iter()
+        .find(|it| EtcdState::after(it) == EtcdState::Wiped && !is_over(it));
+    let is_back = |since| {
+        operations.iter().any(|it| has_restored(it, since))
+            || control_planes.iter().any(|it| runs_again(it, since, now))
+    };
+    let (reason, text) = match (wiping, since) {
+        (Some(restore), _) => (
+            reason::RESTORING,
+            format!(
+                "{} has wiped etcd, and has not started it from the snapshot yet",
+                restore.name_any()
+            ),
+        ),
+        (None, Some(since)) if !is_back(since) => (
+            reason::RESTORE_DELETED,
+            format!(
+                "etcd was wiped by a restore that was deleted; restore again: ichor backup restore BACKUP{}",
+                namespace_flag(cluster.metadata.namespace.as_deref())
+            ),
+        ),
+        (None, _) => return status.conditions.retain(|it| it.type_ != ETCD_WIPED),
+    };
+    let (conditions, generation) = (&mut status.conditions, cluster.metadata.generation);
+    condition(conditions, ETCD_WIPED, true, reason, &text, generation, now);
+}
+
+/// Returns the condition of a cluster whose etcd stays empty until a person restores it again.
+pub fn deleted_restore(status: &TalosClusterStatus) -> Option<&Condition> {
+    find(status).filter(|it| it.reason == reason::RESTORE_DELETED)
+}
+
+fn find(status: &TalosClusterStatus) -> Option<&Condition> {
+    status.conditions.iter().find(|it| it.type_ == ETCD_WIPED)
+}
+
+fn has_restored(operation: &TalosOperation, since: Timestamp) -> bool {
+    let status = operation.status.as_ref();
+    let ended = status.and_then(|it| it.completed_at.as_ref());
+    EtcdState::after(operation) == EtcdState::Restored && ended.is_none_or(|it| it.0 >= since)
+}
+
+/// Whether a control plane runs after the wipe, for example because talosctl has restored etcd. Its status may still be from before.
+fn runs_again(machine: &TalosMachine, since: Timestamp, now: Timestamp) -> bool {
+    let mut conditions = machine.status.iter().flat_map(|it| &it.conditions);
+    let has_changed = conditions.any(|it| it.type_ == READY && it.last_transition_time.0 > since);
+    (is_ready(machine) && has_changed) || (is_running(machine) && elapsed(since, now) > REFRESHED)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::operations::tests::{at, machine, snapshot};
+    use ichor_crds::OperationKind;
+    use serde_json::{Value, from_value, json};
+
+    fn restore(status: Value) -> TalosOperation {
+        let block = json!({"backupRef": {"name": "nightly"}, "snapshot": "s1", "confirm": "prod"});
+        let mut operation = snapshot(OperationKind::EtcdRestore).operation;
+        operation.spec.etcd_restore = from_value(block).ok();
+        operation.status = from_value(status).expect("a status");
+        operation
+    }
+
+    #[test]
+    #[rustfmt::skip]
+    fn etcd_is_wiped_from_the_first_record_until_it_runs_from_the_snapshot() {
+        for (stage, entry, want) in [
+            ("check", json!({"name": "a", "phase": "Completed"}), EtcdState::Untouched),
+            ("wipe", json!({"name": "a"}), EtcdState::Untouched),
+            ("wipe", json!({"name": "a", "recordedAt": at(1)}), EtcdState::Wiped),
+            ("wipe again", json!({"name": "a"}), EtcdState::Wiped),
+            ("recover", json!({"name": "a", "step": "restoring etcd"}), EtcdState::Wiped),
+            ("recover", json!({"name": "a", "step": "waiting for Kubernetes"}), EtcdState::Restored),
+            ("join", json!({"name": "a"}), EtcdState::Restored),
+        ] {
+            let operation = restore(json!({"stage": stage, "machines": [entry]}));
+            assert_eq!(EtcdState::after(&operation), want, "{stage} {entry}");
+        }
+    }
+
+    #[test]
+    #[rustfmt::skip]
+    fn a_cluster_reports_the_wipe_of_a_deleted_restore_until_etcd_runs_again() {
+        let cluster = snapshot(OperationKind::Reboot).cluster.expect("a cluster");
+        let wiping = restore(json!({"stage": "wipe again"}));
+        let mut wiped = TalosClusterStatus::default();
+        report(&mut wiped, &cluster, &[], &[], at(100));
+        assert_eq!(find(&wiped), None);
+        report(&mut wiped, &cluster, &[&wiping], &[], at(100));
+
+        let completed = |second| Some(restore(json!({"stage": "network", "phase": "Completed", "completedAt": at(second)})));
+        for (what, operation, ready_since, now, want) in [
+            ("it still exists", Some(wiping), None, 200, Some(reason::RESTORING)),
+            ("it was deleted", None, None, 9000, Some(reason::RESTORE_DELETED)),
+            ("a new one checks", Some(restore(json!({"stage": "check"}))), None, 200, Some(reason::RESTORE_DELETED)),
+            ("an earlier restore", completed(50), None, 200, Some(reason::RESTORE_DELETED)),
+            ("a later restore", completed(150), None, 200, None),
+            ("etcd has started", Some(restore(json!({"stage": "join"}))), None, 200, None),
+            ("a status from before the wipe", None, Some(50), 200, Some(reason::RESTORE_DELETED)),
+            ("restored by hand", None, Some(150), 200, None),
+            ("the wipe had no effect", None, Some(50), 9000, None),
+        ] {
+            let mut control_plane = machine("a", "cp-1", "controlplane");
+            if let Some(second) = ready_since {
+                let conditions = &mut control_plane.status.get_or_insert_default().conditions;
+                conditions.clear();
+                condition(conditions, READY, true, "Converged", "", None, at(second));
+            }
+            let (mut status, operations) = (wiped.clone(), Vec::from_iter(&operation));
+            report(&mut status, &cluster, &operations, &[&control_plane], at(now));
+            assert_eq!(find(&status).map(|it| it.reason.as_str()), want, "{what}");
+        }
+    }
+}

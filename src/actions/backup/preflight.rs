@@ -1,0 +1,56 @@
+//! Tries the snapshot and the key of a restore from the user's computer, before the confirmation. The controller verifies the whole snapshot later.
+
+use super::Source;
+use crate::access::store::{Identities, WrongKey};
+use anyhow::{Result, bail, ensure};
+use ichor_core::backup::select_snapshot;
+use ichor_crds::TalosEtcdBackup;
+use kube::Client;
+use std::time::Duration;
+
+/// Time limit for the store, which perhaps only the controller can reach.
+const LIMIT: Duration = Duration::from_secs(15);
+
+/// Fails if a restore of the snapshot that is `named`, or else of the newest, cannot work. Returns a warning if that is only likely.
+pub async fn try_restore(
+    client: &Client,
+    backup: &TalosEtcdBackup,
+    named: Option<&str>,
+    identities: Identities,
+) -> Result<Option<String>> {
+    let listed = select_snapshot(backup, named).map_err(anyhow::Error::msg)?;
+    let Some(name) = listed.map(|it| it.name.as_str()).or(named) else {
+        return Ok(None);
+    };
+    let read = async {
+        let source = Source::of_backup(client, backup).await?;
+        if named.is_none() && !source.has(name).await? {
+            return Ok(false);
+        }
+        let snapshot = source.snapshot(Some(name), identities.clone()).await?;
+        snapshot.try_identities().await.map(|()| true)
+    };
+    match tokio::time::timeout(LIMIT, Box::pin(read)).await {
+        Ok(Ok(true)) => return Ok(None),
+        Ok(Ok(false)) => bail!(
+            "the newest snapshot, {name}, has vanished from the destination. Take another one, or choose an older one with --snapshot"
+        ),
+        Ok(Err(error)) if error.is::<WrongKey>() => return Err(error),
+        // The controller may reach the store, or have a copy of the snapshot.
+        Ok(Err(_)) | Err(_) => {}
+    }
+
+    let encryption = backup.spec.encryption.as_ref();
+    let is_encrypted = listed.is_some_and(|it| it.encrypted);
+    if !is_encrypted || encryption.is_none_or(|it| identities.match_any(&it.recipients)) {
+        return Ok(None);
+    }
+    let mismatch = "the identity belongs to none of spec.encryption.recipients of the backup";
+    ensure!(
+        named.is_some(),
+        "{mismatch}. Use the right key. If the snapshot is older than these recipients, add --snapshot {name}"
+    );
+    Ok(Some(format!(
+        "{mismatch}. Unless the snapshot is older than these recipients, the restore stops before it wipes anything"
+    )))
+}
