@@ -78,6 +78,7 @@ async fn a_cluster_that_manages_itself_returns_on_a_new_machine_and_its_old_obje
         "spec": {"clusterRef": {"name": "own"}, "kind": "reboot", "rollingReboot": {}}});
     kubectl.apply(&reboot.to_string()).await?;
     let desk = Desk::new(&plane, "own").await?;
+    has_versions_without_a_status(&desk).await?;
     desk.ok(&format!("kubectl delete talosoperation old -n {NAMESPACE}"))
         .await?;
     check_output(
@@ -169,8 +170,9 @@ async fn a_cluster_that_manages_itself_returns_on_a_new_machine_and_its_old_obje
             "kubectl get lease ichor-restored -n {NAMESPACE} -o yaml --show-managed-fields"
         ))
         .await?;
+    // Two managers own the holder. From the second snapshot on, the API server no longer knows the name of the controller.
     ensure!(
-        marks.contains("manager: ichor-controller") && marks.contains("manager: ichor-restore"),
+        marks.matches("f:holderIdentity").count() == 2 && marks.contains("manager: ichor-restore"),
         "{marks}"
     );
     delete_leader_lease(&plane).await?;
@@ -289,5 +291,22 @@ async fn snapshots_of_talosctl_and_talos_backup_are_restored_on_the_old_machines
         (vec![1, 1, 0], vec![1, 0, 0], vec![1, 1, 1])
     );
     ensure_eq!(cluster.fleet.etcd_members("plain")?.len(), 2);
+    Ok(())
+}
+
+/// Takes a snapshot while the statuses of the machines have no versions, as right after an adoption.
+async fn has_versions_without_a_status(desk: &Desk) -> Result<()> {
+    let status = json!({"status": {"talosVersion": null, "kubernetesVersion": null}});
+    let controller = format!(
+        "--as=system:serviceaccount:{NAMESPACE}:ichor-controller --as-group=system:masters"
+    );
+    let machines = format!("$(kubectl get talosmachines -n {NAMESPACE} -o name)");
+    desk.ok(&format!("kubectl patch {machines} -n {NAMESPACE} --subresource=status --type=merge -p '{status}' {controller}")).await?;
+    check_output(&desk.now().await?, 0, &["stored"])?;
+    let newest = desk.status().await?.snapshots.remove(0);
+    ensure!(
+        newest.talos_version.is_some() && newest.kubernetes_version.is_some(),
+        "{newest:?}"
+    );
     Ok(())
 }

@@ -11,6 +11,9 @@ use ichor_ground::{
     ClusterSetup, ControlPlane, Controller, GroundCluster, World, ensure_eq, eventually, promptly,
 };
 use ichor_simulator::{Action, Bundle, Fault, NodeHandle};
+use serde_json::json;
+
+const WRONG_KEY: &str = "ichor backup restore far -i other.txt --dry-run";
 
 #[tokio::test]
 async fn record_0095_a_destroyed_etcd_is_restored_and_a_failed_restore_is_resumed() -> Result<()> {
@@ -50,40 +53,7 @@ async fn record_0095_a_destroyed_etcd_is_restored_and_a_failed_restore_is_resume
     let mut desk = outside(&plane).await?;
     run("create configmap after -n kube-system").await?;
 
-    let good = desk.listed().await?.remove(0);
-    let bytes = desk.s3.read(&format!("prod/{good}"))?;
-    let mut flipped = bytes.clone();
-    flipped[bytes.len() / 2] ^= 1;
-    desk.ok("ichor backup download far -i key.txt --file plain; age-keygen -o other.txt")
-        .await?;
-    let plain = std::fs::read(desk.path("plain"))?;
-    let foreign = std::fs::read(GeneratedSnapshot::new(&Bundle::generate()?)?.path()?)?;
-    for (content, want) in [
-        (&bytes[..bytes.len() - 100], "truncated"),
-        (&plain[..plain.len() - 4096], "corrupted"),
-        (&plain[..plain.len() - 100], "it is truncated"),
-        (&flipped, "corrupted"),
-        (&foreign, "belongs to another cluster"),
-    ] {
-        desk.s3.write("prod/bad.snap", content)?;
-        let refused = desk
-            .sh(
-                "ichor backup restore far --snapshot bad -i key.txt --yes --watch",
-                "",
-            )
-            .await?;
-        check_output(&refused, 3, &["snapshot bad.snap cannot be used", want])?;
-        desk.ok(&format!(
-            "kubectl delete talosoperations --all -n {NAMESPACE}"
-        ))
-        .await?;
-    }
-    let wrong_key = "ichor backup restore far -i other.txt --dry-run";
-    check_output(
-        &desk.sh(wrong_key, "").await?,
-        1,
-        &["encrypted for another key"],
-    )?;
+    refuses_bad_snapshots_and_keys(&desk).await?;
     ensure_eq!(cluster.resets(), 0);
 
     delete_after_the_wipe(&desk, &cluster)
@@ -92,7 +62,7 @@ async fn record_0095_a_destroyed_etcd_is_restored_and_a_failed_restore_is_resume
     // Only the copy of the deleted restore is left.
     desk.s3.kill().await?;
     check_output(
-        &desk.sh(wrong_key, "").await?,
+        &desk.sh(WRONG_KEY, "").await?,
         1,
         &["none of spec.encryption.recipients"],
     )?;
@@ -162,6 +132,66 @@ async fn record_0095_a_destroyed_etcd_is_restored_and_a_failed_restore_is_resume
             .contains("EtcdWiped")
     );
     cluster.settled().await
+}
+
+async fn refuses_bad_snapshots_and_keys(desk: &Desk) -> Result<()> {
+    let good = desk.listed().await?.remove(0);
+    let bytes = desk.s3.read(&format!("prod/{good}"))?;
+    let mut flipped = bytes.clone();
+    flipped[bytes.len() / 2] ^= 1;
+    desk.ok("ichor backup download far -i key.txt --file plain; age-keygen -o other.txt")
+        .await?;
+    let plain = std::fs::read(desk.path("plain"))?;
+    let foreign = std::fs::read(GeneratedSnapshot::new(&Bundle::generate()?)?.path()?)?;
+    for (content, want) in [
+        (&bytes[..bytes.len() - 100], "truncated"),
+        (&plain[..plain.len() - 4096], "corrupted"),
+        (&plain[..plain.len() - 100], "it is truncated"),
+        (&flipped, "corrupted"),
+        (&foreign, "belongs to another cluster"),
+    ] {
+        desk.s3.write("prod/bad.snap", content)?;
+        let refused = desk
+            .sh(
+                "ichor backup restore far --snapshot bad -i key.txt --yes --watch",
+                "",
+            )
+            .await?;
+        check_output(&refused, 3, &["snapshot bad.snap cannot be used", want])?;
+        desk.ok(&format!(
+            "kubectl delete talosoperations --all -n {NAMESPACE}"
+        ))
+        .await?;
+    }
+    check_output(
+        &desk.sh(WRONG_KEY, "").await?,
+        1,
+        &["encrypted for another key"],
+    )?;
+
+    // With kubectl, only the controller tries the key.
+    let operation = json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation", "metadata": {"name": "by-hand", "namespace": NAMESPACE},
+        "spec": {"clusterRef": {"name": "far"}, "kind": "etcdRestore", "etcdRestore": {
+            "backupRef": {"name": "far"}, "snapshot": good.replace(".snap.zst.age", ""), "identitySecretRef": {"name": "other"}, "confirm": "far",
+        }},
+    });
+    desk.ok(&format!(
+        "kubectl create secret generic other -n {NAMESPACE} --from-file=identity=other.txt"
+    ))
+    .await?;
+    desk.kubectl.apply(&operation.to_string()).await?;
+    let paused = desk.sh("ichor operation follow by-hand", "").await?;
+    check_output(
+        &paused,
+        3,
+        &["encrypted for another key", "Put the right key"],
+    )?;
+    desk.ok(&format!(
+        "kubectl delete talosoperation by-hand -n {NAMESPACE}"
+    ))
+    .await?;
+    Ok(())
 }
 
 /// Starts a restore, and deletes it when it has wiped etcd [restore-outlives-deletion].

@@ -261,7 +261,8 @@ async fn an_upload_that_is_interrupted_lists_no_file_and_deletes_none() -> Resul
     promptly("the first pause", || node.holds_snapshot()).await?;
     desk.s3.kill().await?;
     node.clear_faults();
-    desk.ready("SnapshotFailed").await?;
+    let why = desk.ready("SnapshotFailed").await?;
+    ensure!(why.to_lowercase().contains("connection"), "{why}");
     ensure_eq!(
         (desk.s3.keys()?, desk.listed().await?),
         (keys.clone(), first.clone())

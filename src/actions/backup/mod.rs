@@ -108,3 +108,13 @@ pub fn direct_restore_command(backup: &TalosEtcdBackup) -> String {
     words.extend(s3.ca_bundle.as_ref().map(|_| "--ca-file ca.crt".to_owned()));
     words.join(" ")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_small_snapshot_is_not_rounded_to_a_megabyte() {
+        assert_eq!([28_704, 2_500_000].map(in_units), ["29 kB", "3 MB"]);
+    }
+}
