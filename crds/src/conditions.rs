@@ -125,6 +125,8 @@ pub mod operation {
     pub const AWAITING_SNAPSHOT: &str = "AwaitingSnapshot";
     /// etcd is being restored.
     pub const RESTORING: &str = "Restoring";
+    /// etcd is being defragmented.
+    pub const DEFRAGMENTING: &str = "Defragmenting";
     /// The machine is powered off.
     pub const POWERING_OFF: &str = "PoweringOff";
     /// The machine is done. Its Kubernetes Node is uncordoned or deleted, and its TalosMachine may be deleted.

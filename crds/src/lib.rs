@@ -16,6 +16,7 @@ mod cidr;
 mod cluster;
 mod cni;
 pub mod conditions;
+mod etcd;
 mod hardware;
 mod identity;
 mod machine;
@@ -53,6 +54,7 @@ pub use cluster::{
 pub use cni::{
     CiliumSettings, CniHandover, CniHandoverPhase, CniHandoverStatus, CniProvider, CniSettings,
 };
+pub use etcd::{EtcdAlarm, EtcdDatabase};
 pub use hardware::{BootImage, Hardware, HardwareDisk, HardwareLink};
 pub use identity::{IdentityMatch, MachineIdentity};
 pub use machine::{

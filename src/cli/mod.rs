@@ -13,6 +13,7 @@ mod create;
 mod creation;
 mod dry_run;
 mod errors;
+mod etcd;
 mod follow;
 mod init;
 mod interrupt;
@@ -80,6 +81,9 @@ pub enum Command {
     /// Back up etcd, and restore it.
     #[command(subcommand)]
     Backup(Box<backup::BackupCommand>),
+    /// Defragment etcd.
+    #[command(subcommand)]
+    Etcd(Box<etcd::EtcdCommand>),
     /// Show, pause, resume and follow operations.
     #[command(subcommand)]
     Operation(Box<OperationCommand>),
@@ -215,6 +219,7 @@ fn execute(command: Command) -> ExitCode {
         }),
         Command::Upgrade(command) => exit_code(block_on(upgrade::run(&command))),
         Command::Backup(command) => exit_code(block_on(backup::run(&command))),
+        Command::Etcd(command) => exit_code(block_on(etcd::run(&command))),
         Command::Node(command) => exit_code(block_on(node::run(&command))),
         Command::Operation(command) => exit_code(match *command {
             OperationCommand::List(args) => block_on(objects::list_operations(&args)),

@@ -15,6 +15,9 @@ const LEAVE_TIMEOUT: Duration = Duration::from_mins(5);
 /// A healthy etcd changes its leader in much less than a second. Without quorum, the call hangs [talos-etcd].
 const FORFEIT_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// Talos answers when etcd has rewritten its whole database.
+const DEFRAGMENT_TIMEOUT: Duration = Duration::from_mins(5);
+
 /// Maximum size of the answer to a configuration, in bytes. It quotes all changes.
 const REPORT_LIMIT: usize = 256 << 10;
 
@@ -253,6 +256,26 @@ impl Connection {
         let mut machine = self.machine();
         self.call("EtcdForfeitLeadership", FORFEIT_TIMEOUT, async {
             machine.etcd_forfeit_leadership(()).await
+        })
+        .await
+        .map(|_| ())
+    }
+
+    /// Rewrites the database of the node's own member, which serves no requests meanwhile. Talos does not check the other members.
+    pub async fn etcd_defragment(&self) -> Result<(), TalosError> {
+        let mut machine = self.machine();
+        self.call("EtcdDefragment", DEFRAGMENT_TIMEOUT, async {
+            machine.etcd_defragment(()).await
+        })
+        .await
+        .map(|_| ())
+    }
+
+    /// Disarms all alarms of all members, CORRUPT too.
+    pub async fn etcd_disarm_alarms(&self) -> Result<(), TalosError> {
+        let mut machine = self.machine();
+        self.call("EtcdAlarmDisarm", self.usual(), async {
+            machine.etcd_alarm_disarm(()).await
         })
         .await
         .map(|_| ())

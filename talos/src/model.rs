@@ -336,11 +336,18 @@ pub struct EtcdStatus {
     pub errors: usize,
     /// Whether the member is a learner, which does not vote.
     pub learner: bool,
+    /// Size of its database file, in bytes.
+    pub db_size: i64,
+    /// Bytes of that file that are in use.
+    pub db_size_in_use: i64,
+    /// The errors that are alarms. Every member lists those of all members.
+    pub alarms: Vec<ichor_crds::EtcdAlarm>,
 }
 
 impl EtcdStatus {
-    /// Whether the member is part of a quorum, according to its own status.
+    /// Whether the member is part of a quorum, according to its own status. With the alarm NOSPACE, it still votes, and its data is current.
     pub fn is_healthy(&self) -> bool {
-        self.errors == 0 && self.leader != 0
+        let is_harmless = |it: &&ichor_crds::EtcdAlarm| **it == ichor_crds::EtcdAlarm::NoSpace;
+        self.errors == self.alarms.iter().filter(is_harmless).count() && self.leader != 0
     }
 }

@@ -1,6 +1,8 @@
 //! Decides what a TalosCluster reports about its secrets and versions, and builds its Events.
 
 pub mod access;
+pub mod database;
+pub mod defragment;
 pub mod disruption;
 pub mod drain;
 pub mod etcd;

@@ -194,6 +194,15 @@ pub enum Order<F> {
     Configure(F, Box<crate::config::configuration::Rendered>),
     /// Remove the member of this machine, with this ID as lower-case hex, from etcd through another member.
     RemoveMember(Box<ichor_crds::TalosMachine>, String),
+    /// Defragment the machine's member of etcd.
+    Defragment {
+        /// The proof.
+        fresh: F,
+        /// Whether it must first give up the leadership of etcd [talos-etcd].
+        forfeits: bool,
+    },
+    /// Disarm all alarms of etcd.
+    DisarmAlarms(F),
 }
 
 /// The call with which a machine installs an image.

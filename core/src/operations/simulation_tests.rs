@@ -4,6 +4,7 @@ use super::tests::{SETTINGS, at, machine, snapshot};
 use super::{
     Entry, Halt, Plan, Snapshot, Turn, answered, conclude, entry, halted, needed, needs_lock, next,
 };
+use crate::cluster::defragment::{Member, Members};
 use crate::cluster::disruption::Transition as _;
 use crate::cluster::drain::Drain;
 use crate::cluster::etcd::Etcd;
@@ -120,7 +121,8 @@ impl World {
         for _ in 0..=world.below(3) {
             let name = world.below(6).to_string();
             let node = json!({"name": name, "machine": name, "confirm": name});
-            let mut spec = match world.below(10) {
+            let mut spec = match world.below(11) {
+                10 => json!({"kind": "etcdDefragment"}),
                 9 if world
                     .operations
                     .iter()
@@ -361,6 +363,7 @@ impl World {
                         ..Components::default()
                     },
                     version: machine.version.to_owned(),
+                    members: self.members(),
                     ..Running::default()
                 };
                 Reading::Running(Box::new(running), index)
@@ -389,6 +392,21 @@ impl World {
                 is_gone: !machine.is_member,
             },
             (Visit::Nothing | Visit::Absence, _) => Reading::Nothing,
+        }
+    }
+
+    fn members(&self) -> Members {
+        let all = || self.machines.iter().filter(|it| it.is_member);
+        let member = |(machine, id): (&Machine, u64)| Member {
+            name: machine.object.name_any(),
+            id,
+            is_healthy: matches!(machine.life, Life::Up | Life::Stopping(_)),
+            listed: all().count(),
+            ..Member::default()
+        };
+        Members {
+            answers: all().zip(1..).map(member).collect(),
+            failures: Vec::new(),
         }
     }
 
@@ -438,6 +456,7 @@ impl World {
                 fresh, graceful, ..
             } => (fresh, Some(Life::Wiped), graceful),
             Order::RemoveMember(_, member) => (member.parse().expect("a number"), None, true),
+            Order::Defragment { fresh, .. } | Order::DisarmAlarms(fresh) => (fresh, None, false),
             Order::WipeEtcd(..) | Order::RecoverEtcd(_) => panic!("an order of a restore"),
         };
         let (seed, mut entries) = (self.seed, self.status(operation).machines.into_iter());

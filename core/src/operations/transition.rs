@@ -80,6 +80,10 @@ pub fn has_had_effect(entry: &MachineOperationStatus, presence: &Presence, etcd:
         }
         // A Bootstrap stops no machine.
         step if step == Step::Restore(Restore::Recover).id() => true,
+        // These calls reboot nothing, and Talos answers when they are done.
+        step if step == Step::Defragment.id() || step == Step::DisarmAlarms.id() => {
+            entry.accepted_at.is_some()
+        }
         // A wiped control plane stays at stage booting until it has an etcd.
         step if step == Step::Restore(Restore::Wipe).id()
             || step == Step::Restore(Restore::WipeAgain).id() =>

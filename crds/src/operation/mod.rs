@@ -84,7 +84,7 @@ use serde::{Deserialize, Serialize};
 pub struct TalosOperationSpec {
     /// Cluster of the operation. Immutable.
     pub cluster_ref: LocalReference,
-    /// Kind of the operation: talosUpgrade, kubernetesUpgrade, applyManifests, ciliumUpgrade, etcdRestore, replaceControlPlane or shutdown, and for one machine reboot, reset, remove or powerOff. Immutable.
+    /// Kind of the operation: talosUpgrade, kubernetesUpgrade, applyManifests, ciliumUpgrade, etcdRestore, etcdDefragment, replaceControlPlane or shutdown, and for one machine reboot, reset, remove or powerOff. Immutable.
     pub kind: OperationKind,
     /// Pauses the operation before its next request to a machine, such as an installation or a reboot. Set it to false to continue. A failed step runs again only with the annotation ichor.maesh.dev/retry=true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -144,6 +144,7 @@ impl TalosOperationSpec {
             || self.talos_upgrade.is_some()
             || self.kubernetes_upgrade.is_some()
             || self.cilium_upgrade.is_some()
+            || self.kind == OperationKind::EtcdDefragment
     }
 
     /// Returns the machines that a rollout selects; `None` for all.
@@ -185,6 +186,8 @@ pub enum OperationKind {
     PowerOff,
     /// Update the objects from the bootstrap manifests of Talos.
     ApplyManifests,
+    /// Release the unused space in the database of each member of etcd.
+    EtcdDefragment,
 }
 
 impl OperationKind {

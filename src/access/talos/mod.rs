@@ -4,6 +4,7 @@
 mod apply;
 mod components;
 mod control_planes;
+mod database;
 mod description;
 mod etcd;
 mod failure;

@@ -188,6 +188,19 @@ impl Machines {
             order @ (Order::WipeEtcd(..) | Order::RecoverEtcd(_)) => {
                 restore(order, &self.leader).await?
             }
+            Order::Defragment { fresh, forfeits } => {
+                if forfeits {
+                    fresh.forfeit_leadership(&self.leader).await?;
+                }
+                let connection = fresh.into_connection(&self.leader)?;
+                tracing::info!(address = %connection.address(), "defragmenting etcd");
+                answer(connection.etcd_defragment().await, "the defragmentation")
+            }
+            Order::DisarmAlarms(fresh) => {
+                let connection = fresh.into_connection(&self.leader)?;
+                let sent = connection.etcd_disarm_alarms().await;
+                answer(sent, "the disarming of the alarms")
+            }
             Order::RemoveMember(machine, member) => {
                 let cluster = machine.spec.cluster_ref.as_ref().map_or("", |it| &it.name);
                 let managed = self.managed(cluster).await;

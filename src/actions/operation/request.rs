@@ -136,6 +136,7 @@ impl ClusterRequest {
             OperationKind::CiliumUpgrade => spec.cilium_upgrade = Some(CiliumUpgrade { version }),
             OperationKind::ApplyManifests => spec.apply_manifests = Some(ApplyManifests { prune }),
             OperationKind::Shutdown
+            | OperationKind::EtcdDefragment
             | OperationKind::EtcdRestore
             | OperationKind::ReplaceControlPlane
             | OperationKind::Reset

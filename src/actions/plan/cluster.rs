@@ -112,6 +112,7 @@ impl Plan {
                 let prunes = block.is_some_and(|it| !it.prune.is_empty());
                 (manifests(cluster, prunes), "change these objects")
             }
+            Request::EtcdDefragment => (defragment(cluster), "defragment its etcd"),
             Request::RollingReboot(_) => return Self::reboot(operation),
             // These have plans of their own, which need more than the cluster.
             Request::Node(..)
@@ -207,6 +208,14 @@ fn manifests(cluster: &TalosCluster, prunes: bool) -> String {
     };
     format!(
         "Ichor updates the outdated objects of cluster {}, and creates the missing ones. {deletes} {list}",
+        cluster.name_any()
+    )
+}
+
+fn defragment(cluster: &TalosCluster) -> String {
+    format!(
+        "Ichor defragments the members of etcd of cluster {} in this order, after a snapshot if the cluster has a backup. A member does not answer \
+         meanwhile, so with fewer than three the Kubernetes API pauses. Each starts {GATE}.",
         cluster.name_any()
     )
 }

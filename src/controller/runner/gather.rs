@@ -5,6 +5,7 @@ use super::look::{address, not_ready};
 use crate::access::{AccessRefused, Fresh, Managed, ReadError, node_of};
 use crate::runtime::fence::Fence;
 use futures::future::join_all;
+use ichor_core::cluster::defragment::Members;
 use ichor_core::cluster::etcd::Etcd;
 use ichor_core::machines::addresses;
 use ichor_core::node::calls::{Cause, Stage};
@@ -151,6 +152,12 @@ impl Runner<'_> {
         if let Some(components) = &mut components {
             components.configuration = seen.configuration_text().await?;
         }
+        let members = match job.step() {
+            Some(Step::Defragment | Step::DisarmAlarms) => {
+                Box::pin(machines.etcd_databases(cluster)).await
+            }
+            _ => Members::default(),
+        };
         let said = &seen.description;
         let running = Running {
             node_name: said.node_name.clone(),
@@ -166,6 +173,7 @@ impl Runner<'_> {
             wiped_user_volumes,
             etcd,
             is_healthy,
+            members,
         };
         Ok(Reading::Running(Box::new(running), seen.into_fresh()))
     }

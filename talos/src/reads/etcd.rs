@@ -7,6 +7,7 @@ use crate::proto::machine::{EtcdMemberListRequest, FileInfo, ListRequest};
 use crate::proto::specs;
 use crate::resource::Type;
 use futures::TryStreamExt;
+use ichor_crds::EtcdAlarm;
 use tonic::Status;
 
 const LOCAL_MEMBER: Type = Type {
@@ -56,6 +57,9 @@ impl Connection {
             leader: status.leader,
             errors: status.errors.len(),
             learner: status.is_learner,
+            db_size: status.db_size.max(0),
+            db_size_in_use: status.db_size_in_use.max(0),
+            alarms: status.errors.iter().filter_map(|it| alarm(it)).collect(),
         })
     }
 
@@ -86,6 +90,14 @@ impl Connection {
         let spec: Option<specs::EtcdMember> = self.get(LOCAL_MEMBER, "local").await?;
         Ok(spec.and_then(|spec| u64::from_str_radix(spec.member_id.trim(), 16).ok()))
     }
+}
+
+/// Recognises an alarm among the errors of a member: `memberID:123 alarm:NOSPACE`. The spaces differ between versions of etcd.
+fn alarm(error: &str) -> Option<EtcdAlarm> {
+    let (_, name) = error.split_once("alarm:")?;
+    EtcdAlarm::ALL
+        .into_iter()
+        .find(|it| it.name() == name.trim())
 }
 
 fn is_root(item: &FileInfo) -> bool {

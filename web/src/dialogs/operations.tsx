@@ -39,6 +39,9 @@ export function ClusterActions({ cluster }: { cluster: Cluster }): JSX.Element {
       <Action label="Reboot" title={`Reboot ${name}`} needs={[CREATE]}>
         <Reboot cluster={name} />
       </Action>
+      <Action label="Defragment etcd" title={`Defragment etcd of ${name}`} needs={[CREATE]}>
+        <Start verb="Defragment" request={{ kind: "etcdDefragment", cluster: name }} />
+      </Action>
       <Action label="Shut down" title={`Shut down ${name}`} needs={[CREATE]} look="danger">
         <Start verb="Shut down" request={{ kind: "shutdown", cluster: name }} />
       </Action>

@@ -3,6 +3,7 @@
 
 mod cilium;
 mod declaration;
+mod defragment;
 mod kubernetes_upgrade;
 mod manifests;
 mod node;

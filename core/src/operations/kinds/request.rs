@@ -3,8 +3,8 @@
 use super::declaration::{Kind, Verb};
 use super::node::NodeAction;
 use super::{
-    Planner, cilium, kubernetes_upgrade, manifests, node, reboot, replace, restore, shutdown,
-    talos_upgrade,
+    Planner, cilium, defragment, kubernetes_upgrade, manifests, node, reboot, replace, restore,
+    shutdown, talos_upgrade,
 };
 use ichor_crds::{
     ApplyManifests, CiliumUpgrade, EtcdRestore, KubernetesUpgrade, NodeOperation, OperationKind,
@@ -32,6 +32,8 @@ pub enum Request<'a> {
     EtcdRestore(&'a EtcdRestore),
     /// Shut the cluster down.
     Shutdown,
+    /// Defragment etcd.
+    EtcdDefragment,
     /// Nothing, because this block is missing, or cannot be decoded. Admission refuses it, and it has no steps.
     Incomplete(&'static str),
 }
@@ -76,6 +78,7 @@ impl<'a> Request<'a> {
                 Self::EtcdRestore,
             ),
             OperationKind::Shutdown => Self::Shutdown,
+            OperationKind::EtcdDefragment => Self::EtcdDefragment,
         }
     }
 
@@ -91,6 +94,7 @@ impl<'a> Request<'a> {
             Self::ReplaceControlPlane(block) => replace::kind(block),
             Self::EtcdRestore(_) => restore::kind(),
             Self::Shutdown => shutdown::kind(),
+            Self::EtcdDefragment => defragment::kind(),
             Self::Incomplete(block) => Kind::direct(block, Verb::Create),
         }
     }
@@ -106,6 +110,7 @@ impl<'a> Request<'a> {
             Self::ApplyManifests(block) => vec![Box::new(block.cloned().unwrap_or_default())],
             Self::ReplaceControlPlane(block) => replace::stages(block),
             Self::EtcdRestore(block) => restore::stages(block),
+            Self::EtcdDefragment => defragment::stages(),
             Self::Shutdown | Self::Incomplete(_) => Vec::new(),
         }
     }

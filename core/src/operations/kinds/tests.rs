@@ -335,3 +335,24 @@ fn a_control_plane_is_replaced_in_the_order_that_etcd_allows() {
         assert!(found.contains(want), "{found}");
     }
 }
+
+#[test]
+fn a_defragmentation_takes_the_members_one_at_a_time_and_then_the_alarms() {
+    let machines = machines("cp-2 worker-1 cp-1 cp-3");
+    let spec = spec(json!({"kind": "etcdDefragment"}));
+    let plan = Procedure::of(&spec, &CLUSTER, &machines, None).expect("a plan");
+    let line = |it: &Batch<'_>| {
+        let names: Vec<_> = it.machines.iter().map(|it| it.name_any()).collect();
+        format!("{} {:?}", names.join(" "), it.steps)
+    };
+    let lines: Vec<_> = plan.batches.iter().map(line).collect();
+    assert_eq!(
+        lines[..3],
+        [
+            "cp-1 [Defragment]",
+            "cp-2 [Defragment]",
+            "cp-3 [Defragment]"
+        ]
+    );
+    assert!(lines.len() == 4 && lines[3].ends_with("[DisarmAlarms]"));
+}

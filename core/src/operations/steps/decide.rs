@@ -9,7 +9,7 @@ use super::members::{has_rejoined, leaves_by_itself, may_power_off, may_reboot, 
 use super::outcome::Outcome;
 use super::reading::{Reading, Running};
 use super::step::Step;
-use super::{install, join, kubernetes, volumes};
+use super::{defragment, install, join, kubernetes, volumes};
 use crate::cluster::etcd::Etcd;
 use crate::node::calls::{EtcdAnswer, Order, Power};
 use crate::node::halt::Halt;
@@ -36,6 +36,12 @@ fn action<F>(job: &Job, step: Step, reading: Reading<F>) -> Decided<F> {
         }
         Reading::Running(seen, fresh) if let Input::Kubernetes(version) = &job.input => {
             kubernetes::decide(job, step, version, &seen, fresh)
+        }
+        Reading::Running(seen, fresh) if step == Step::Defragment => {
+            defragment::defragment(job, &seen.members, fresh)
+        }
+        Reading::Running(seen, fresh) if step == Step::DisarmAlarms => {
+            defragment::disarm(job, &seen.members, fresh)
         }
         Reading::Nothing => Ok(Action::CleanUp(step)),
         // The request of an earlier attempt was carried out later than expected.

@@ -150,7 +150,13 @@ impl Job {
     pub fn needs_etcd(&self) -> bool {
         !matches!(
             self.step(),
-            Some(Step::Prepare | Step::Update(_) | Step::ApplyManifests)
+            Some(
+                Step::Prepare
+                    | Step::Update(_)
+                    | Step::ApplyManifests
+                    | Step::Defragment
+                    | Step::DisarmAlarms
+            )
         )
     }
 

@@ -9,6 +9,9 @@ mod action;
 pub mod check;
 mod cilium;
 mod decide;
+mod defragment;
+#[cfg(test)]
+mod defragment_tests;
 mod effect;
 mod input;
 mod install;

@@ -3,6 +3,7 @@
 use super::absence::Absence;
 use super::job::Job;
 use super::step::Step;
+use crate::cluster::defragment::Members;
 use crate::cluster::etcd::Etcd;
 use crate::config::configuration::{InstallSettings, Rendered};
 use crate::node::calls::ReadFailure;
@@ -46,6 +47,7 @@ pub fn visit(job: &Job) -> Visit {
             Visit::Member(job.entry.etcd_member_id.clone().unwrap_or_default())
         }
         Step::Install | Step::Update(_) if is_recorded => Visit::Installation,
+        Step::Defragment | Step::DisarmAlarms if is_recorded => Visit::Installation,
         Step::Verify => Visit::Installation,
         _ if is_recorded => Visit::Effect,
         Step::LeaveEtcd | Step::DeleteNode if job.terms.is_gone => Visit::Absence,
@@ -105,6 +107,8 @@ pub struct Running {
     pub wiped_user_volumes: Vec<String>,
     /// Whether it passes the health check.
     pub is_healthy: bool,
+    /// The databases of all members of etcd, if they are defragmented.
+    pub members: Members,
 }
 
 /// The result of a [`Visit`].

@@ -49,6 +49,10 @@ pub enum Step {
     Restore(Restore),
     /// For the whole cluster: a step for Cilium.
     Cilium(Cilium),
+    /// Release the unused space in the database of the machine's member of etcd.
+    Defragment,
+    /// For the whole cluster: disarm the alarm NOSPACE of etcd, if there is room again.
+    DisarmAlarms,
 }
 
 impl Step {
@@ -77,6 +81,7 @@ impl Step {
             .chain(Component::ALL.map(Self::Update))
             .chain(Restore::ALL.map(Self::Restore))
             .chain(Cilium::ALL.map(Self::Cilium))
+            .chain([Self::Defragment, Self::DisarmAlarms])
     }
 
     /// Says what the step does, for people. Better words belong here, because the identifier cannot change.
@@ -117,6 +122,8 @@ impl Step {
             Self::ApplyManifests => "applying the manifests",
             Self::Restore(step) => step.id(),
             Self::Cilium(step) => step.id(),
+            Self::Defragment => "defragmenting etcd",
+            Self::DisarmAlarms => "checking the alarms of etcd",
         }
     }
 
@@ -132,6 +139,7 @@ impl Step {
             | Self::CheckApis => reason::UPGRADING,
             Self::Join => machine::JOINING,
             Self::Restore(_) => reason::RESTORING,
+            Self::Defragment | Self::DisarmAlarms => reason::DEFRAGMENTING,
             Self::ApplyManifests => reason::APPLYING_MANIFESTS,
             Self::Evacuate => reason::EVACUATING,
             Self::Drain => machine::DRAINING,
@@ -153,6 +161,8 @@ impl Step {
             Self::Reset | Self::Restore(Restore::Wipe | Restore::WipeAgain) => Some("Reset"),
             Self::Restore(Restore::Recover) => Some("Bootstrap"),
             Self::Update(_) => Some("ApplyConfiguration"),
+            Self::Defragment => Some("EtcdDefragment"),
+            Self::DisarmAlarms => Some("EtcdAlarmDisarm"),
             _ => None,
         }
     }
@@ -187,7 +197,7 @@ mod tests {
             applying the manifests, updating kube-apiserver, updating kube-controller-manager, updating kube-scheduler, updating kube-proxy, \
             updating the kubelet, checking the snapshot, wiping etcd, checking that etcd is wiped, uploading the snapshot, restoring etcd, \
             waiting for Kubernetes, joining the restored etcd, restarting the kubelet, restarting the pod network, starting Helm, running Helm, \
-            waiting for Cilium";
+            waiting for Cilium, defragmenting etcd, checking the alarms of etcd";
         let ids: Vec<_> = Step::all().map(Step::id).collect();
         assert_eq!(ids.join(", "), stored);
     }

@@ -1,0 +1,68 @@
+//! Declares and plans the defragmentation of etcd: one member after the other, and then the alarms.
+
+use super::declaration::{Kind, SnapshotTime, Verb};
+use super::rollout::{self, is_control_plane};
+use super::{Cluster, Planner};
+use crate::operations::steps::Step;
+use ichor_crds::{MachineOperationStatus, TalosMachine};
+
+const MEMBERS: &str = "members";
+
+pub(super) fn kind() -> Kind<'static> {
+    Kind {
+        block: None,
+        snapshot: SnapshotTime::BeforeStage(MEMBERS),
+        ..Kind::rollout("", Verb::Create)
+    }
+}
+
+enum Stage {
+    Members,
+    Alarms,
+}
+
+pub(super) fn stages<'a>() -> Vec<Box<dyn Planner + 'a>> {
+    vec![Box::new(Stage::Members), Box::new(Stage::Alarms)]
+}
+
+impl Planner for Stage {
+    fn stage(&self) -> Option<&'static str> {
+        Some(match self {
+            Self::Members => MEMBERS,
+            Self::Alarms => "alarms",
+        })
+    }
+
+    fn title(&self) -> String {
+        let title = match self {
+            Self::Members => "defragment the members",
+            Self::Alarms => "check the alarms",
+        };
+        title.to_owned()
+    }
+
+    fn refusal(&self, cluster: &Cluster<'_>) -> Option<String> {
+        let text = "the cluster has no approved control plane; ichor adopt adds those of a running cluster";
+        self.batches(cluster).is_empty().then(|| text.to_owned())
+    }
+
+    fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
+        match self {
+            Self::Members => rollout::batches(cluster, None, is_control_plane),
+            Self::Alarms => rollout::one_control_plane(cluster),
+        }
+    }
+
+    fn steps(&self) -> Vec<Step> {
+        match self {
+            Self::Members => vec![Step::Defragment],
+            Self::Alarms => vec![Step::DisarmAlarms],
+        }
+    }
+
+    fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {
+        let mut done = machines.iter().filter(|it| it.batch.is_some());
+        let summary = done.next_back().and_then(|it| it.message.clone());
+        summary.unwrap_or_else(|| "etcd is defragmented".to_owned())
+    }
+}
