@@ -349,6 +349,9 @@ pub struct TalosClusterStatus {
     /// Bootstrap of etcd. It is recorded before the request is sent, and a recorded request is never sent again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<BootstrapRecord>,
+    /// Database of the etcd member that is closest to its quota, with the alarms of all members. The sizes are rounded to 1/64 of the quota.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub etcd: Option<crate::EtcdDatabase>,
     /// Version of Cilium that runs, as its Helm release or its image says. Only with the provider cilium.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]

@@ -115,6 +115,18 @@ var cases = map[string]struct{ fires, quiet []string }{
 		fires: []string{authority("etcd", "7000000") + authority("talos", "300000000"), authority("talos", "1")},
 		quiet: []string{authority("etcd", "7800000") + authority("talos", "300000000"), ""},
 	},
+	"IchorEtcdAlarm": {
+		fires: []string{`ichor_etcd_alarm{job="ichor", taloscluster="prod", alarm="NOSPACE"} 0x20 1x60`},
+		quiet: []string{`ichor_etcd_alarm{job="ichor", taloscluster="prod", alarm="NOSPACE"} 0x60`, ""},
+	},
+	"IchorEtcdNearlyFull": {
+		fires: []string{database("85x60", "80x60")},
+		quiet: []string{database("75x60", "70x60"), database("85x10 30x60", "30x60"), ""},
+	},
+	"IchorEtcdFragmented": {
+		fires: []string{database("40x60", "10x60")},
+		quiet: []string{database("20x60", "2x60"), database("70x60", "60x60"), database("40x20 10x60", "10x60"), ""},
+	},
 	"IchorBootstrapLost": {
 		fires: []string{clusters("BootstrapLost", "0x20 1x60")},
 		quiet: []string{clusters("BootstrapLost", "0x60"), clusters("Ready", "3x60")},
@@ -193,6 +205,12 @@ func waits(reason string, joined bool, values string) string {
 
 func authority(ca, ends string) string {
 	return fmt.Sprintf("ichor_cluster_ca_expiry_timestamp_seconds{job=\"ichor\", taloscluster=\"prod\", ca=%q} %sx60\n", ca, ends)
+}
+
+// database has a quota of 100.
+func database(size, used string) string {
+	const series = "ichor_etcd_%s_bytes{job=\"ichor\", taloscluster=\"prod\"} %s\n"
+	return fmt.Sprintf(series, "size", size) + fmt.Sprintf(series, "used", used) + fmt.Sprintf(series, "quota", "100x60")
 }
 
 func backup(gauge, name, instance, values string) string {

@@ -215,6 +215,8 @@ pub struct ControlPlaneSettings {
     pub virtual_addresses: Vec<String>,
     /// The port of the API server.
     pub api_server_port: u16,
+    /// The quota of etcd in bytes, unless it is switched off.
+    pub etcd_quota: Option<i64>,
 }
 
 impl Running {

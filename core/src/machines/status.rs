@@ -10,6 +10,7 @@ use super::rules::pending;
 use super::trial::Trial;
 use super::tries;
 use crate::Notice;
+use crate::cluster::database;
 use crate::config::image::{self, Upgrade};
 use crate::node::address::record_address;
 use crate::node::membership::{MAINTENANCE, ready};
@@ -183,6 +184,7 @@ fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
             status.keys_hash = None;
             status.cluster_settings.clear();
             status.virtual_addresses.clear();
+            status.etcd = None;
             status.pod_network_seen = None;
             status.ignores_roles = None;
             status.running_image = None;
@@ -207,6 +209,9 @@ fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
                 status.ignores_roles = (configuration.lacks_rbac && is_optional).then_some(true);
                 let settings = seen.control_plane().cloned().unwrap_or_default();
                 status.cluster_settings = settings.cluster_settings;
+                let exact = seen.health.database.as_deref();
+                let round = |it| database::round(it, settings.etcd_quota, status.etcd.as_deref());
+                status.etcd = exact.map(round).map(Box::new);
                 // Talos may revert a try, but the cluster would remember its VIP.
                 if status.network_try.is_none() {
                     status.virtual_addresses = settings.virtual_addresses;

@@ -1,7 +1,7 @@
 //! The health check of a running machine, which statuses, rollouts and operations all use [one-health-check].
 
 use crate::node::readyz::Probe;
-use ichor_crds::Acceptance;
+use ichor_crds::{Acceptance, EtcdAlarm, EtcdDatabase};
 
 /// The message of a control plane whose etcd has no quorum, or is cut off from it.
 pub const NO_LEADER: &str = "the etcd member on the machine has no leader";
@@ -11,6 +11,8 @@ pub const NO_LEADER: &str = "the etcd member on the machine has no leader";
 pub struct Health {
     /// Its etcd member.
     pub etcd: Etcd,
+    /// The database of that member, if it answers. It has exact sizes, and no quota.
+    pub database: Option<Box<EtcdDatabase>>,
     /// Its API server, as Talos reports it. Without probes in the Pod, this shows only that the process runs.
     pub api_server: ApiServer,
     /// What its API server says itself. It is asked after Talos, so that the answer comes from the process that Talos reports.
@@ -68,11 +70,14 @@ pub enum Node {
 impl Health {
     /// Says why the machine does not work as a control plane. Others must not rely on it then.
     pub fn outage(&self) -> Option<String> {
+        let mut alarms = self.database.iter().flat_map(|it| &it.alarms);
+        let is_corrupt = alarms.any(|it| *it == EtcdAlarm::Corrupt);
         let text = match (self.etcd, self.api_server) {
             (Etcd::Starting | Etcd::Absent, _) => "etcd is not running on the machine yet",
             (Etcd::Learner, _) => {
                 "the machine is copying etcd data before it becomes a voting member, which may take minutes"
             }
+            (Etcd::Unhealthy, _) if is_corrupt => "etcd has the alarm CORRUPT",
             (Etcd::Unhealthy, _) => NO_LEADER,
             (_, ApiServer::NotReady) => "the API server on the machine is not ready",
             (_, ApiServer::Outdated) => {

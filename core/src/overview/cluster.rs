@@ -3,16 +3,20 @@
 use super::machine::{Etcd, MachineDigest};
 use super::{Assessment, Level};
 use crate::backup::wiped::deleted_restore;
+use crate::cluster::database::{is_nearly_full, percent_of_quota};
+use crate::cluster::defragment::CORRUPT;
 use crate::support::text::{listed, namespace_flag};
 use ichor_crds::conditions::{
     BOOTSTRAP_LOST, CILIUM, MANIFESTS_DIFFER, PAUSED, READY, VERSIONS_DIFFER, cluster as reason,
 };
-use ichor_crds::{EXTERNAL_BACKUP, TalosCluster, YES};
+use ichor_crds::{EXTERNAL_BACKUP, EtcdAlarm, TalosCluster, YES};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
 
 /// The reason of a cluster whose etcd has no leader.
 pub const QUORUM_LOST: &str = "QuorumLost";
+/// The reason of a cluster whose etcd has the alarm NOSPACE.
+pub const ETCD_FULL: &str = "EtcdFull";
 /// The reason of a cluster in which only some machines are powered off.
 pub(super) const PARTLY_POWERED_OFF: &str = "PartlyPoweredOff";
 
@@ -34,7 +38,7 @@ pub struct ClusterDigest {
     has_external_backup: bool,
     /// The CA that ends first.
     first_end: Option<(Timestamp, String)>,
-    /// Its conditions that only an operation or an edit ends.
+    /// Its conditions that only an operation or an edit ends, and an etcd that is nearly full.
     differences: Vec<Assessment>,
     /// The flag of commands for its namespace.
     flag: String,
@@ -75,12 +79,13 @@ impl ClusterDigest {
         let ends = cluster.status.iter().flat_map(|it| &it.ca_expiry);
         let external = cluster.annotations().get(EXTERNAL_BACKUP);
         Self {
-            own,
+            own: own.or_else(|| etcd_alarm(cluster)),
             is_managed: cluster.is_managed(),
             has_external_backup: external.is_some_and(|it| it == YES),
             first_end: ends.map(|(name, end)| (end.0, name.clone())).min(),
             differences: differences
                 .map(|it| Assessment::new(Level::Waiting, &it.reason, &it.message))
+                .chain(etcd_nearly_full(cluster))
                 .collect(),
             flag: namespace_flag(cluster.metadata.namespace.as_deref()),
         }
@@ -194,6 +199,40 @@ impl ClusterDigest {
         }
         all
     }
+}
+
+fn etcd_alarm(cluster: &TalosCluster) -> Option<Assessment> {
+    let database = cluster.status.as_ref()?.etcd.as_ref()?;
+    Some(match database.alarms.iter().min()? {
+        EtcdAlarm::Corrupt => Assessment::new(Level::Broken, "EtcdCorrupt", CORRUPT),
+        EtcdAlarm::NoSpace => {
+            let text = format!(
+                "etcd has the alarm NOSPACE, so Kubernetes stores no changes. To repair it: {}",
+                defragment_command(cluster)
+            );
+            Assessment::new(Level::Broken, ETCD_FULL, text)
+        }
+    })
+}
+
+fn etcd_nearly_full(cluster: &TalosCluster) -> Option<Assessment> {
+    let database = cluster.status.as_ref()?.etcd.as_ref()?;
+    (is_nearly_full(database) && database.alarms.is_empty()).then(|| {
+        let text = format!(
+            "etcd has reached {}% of its quota, at which it refuses writes. To release unused space: {}",
+            percent_of_quota(database),
+            defragment_command(cluster)
+        );
+        Assessment::new(Level::Waiting, "EtcdNearlyFull", text)
+    })
+}
+
+fn defragment_command(cluster: &TalosCluster) -> String {
+    let flag = namespace_flag(cluster.metadata.namespace.as_deref());
+    format!(
+        "ichor etcd defragment --cluster {}{flag}",
+        cluster.name_any()
+    )
 }
 
 /// Gives a cluster the most urgent state of its machines.

@@ -13,7 +13,7 @@ mod machine;
 mod tests;
 
 pub use activities::Activities;
-pub use cluster::{ClusterDigest, QUORUM_LOST};
+pub use cluster::{ClusterDigest, ETCD_FULL, QUORUM_LOST};
 pub use controller::{LEADER_LEASE, controller, controller_not_known};
 pub use inventory::{Digest, Inventory};
 pub use machine::{MachineDigest, awaits_approval};

@@ -93,6 +93,9 @@ pub struct TalosMachineStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8), inner(length(max = 64)))]
     pub virtual_addresses: Vec<String>,
+    /// Database of the etcd member of a control plane. The sizes are rounded to 1/64 of the quota.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub etcd: Option<Box<crate::EtcdDatabase>>,
     /// Port at which the API server of a control plane must answer, because it has before. Without it, a missing answer is no fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub api_server_port: Option<i32>,

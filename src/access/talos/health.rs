@@ -16,7 +16,7 @@ impl Machine {
     pub async fn health(&self, is_control_plane: bool) -> Result<Health, ReadError> {
         let mut health = self.description.health.clone();
         if is_control_plane {
-            health.etcd = self.etcd_member().await?;
+            (health.etcd, health.database) = self.etcd_member().await?;
         }
         if health.etcd == Etcd::Member {
             let node = self.description.node_name.as_deref().unwrap_or_default();

@@ -1,5 +1,6 @@
 //! Reads how far a machine is on its way into its cluster, and bootstraps etcd.
 
+use super::database::database;
 use super::description::machine_identity;
 use super::failure::{ReadError, answer};
 use super::machines::{Machine, Machines};
@@ -8,6 +9,7 @@ use crate::access::clusters::Managed;
 use ichor_certs::Role;
 use ichor_core::Recorded;
 use ichor_core::cluster::access::lacks_rbac;
+use ichor_core::cluster::database::quota;
 use ichor_core::config::configuration::{hash, install_image, kubernetes_version};
 use ichor_core::config::risks::cluster_settings;
 use ichor_core::machines::{
@@ -16,9 +18,9 @@ use ichor_core::machines::{
 use ichor_core::node::calls::Answer;
 use ichor_core::node::health::Etcd;
 use ichor_core::support::text::field;
-use ichor_crds::{NodeAddress, TalosMachine};
+use ichor_crds::{EtcdDatabase, NodeAddress, TalosMachine};
 use ichor_machineconfig::{Config, network};
-use ichor_talos::{Connection, Kind, TalosError};
+use ichor_talos::{Connection, EtcdStatus, Kind, TalosError};
 use std::net::IpAddr;
 
 /// Maximum number of virtual IP addresses in a status.
@@ -50,9 +52,10 @@ impl Machine {
         !matches!(Box::pin(self.connection.is_etcd_empty()).await, Ok(true))
     }
 
-    /// Reads the machine's member of etcd.
-    pub(super) async fn etcd_member(&self) -> Result<Etcd, ReadError> {
-        Ok(Box::pin(member(&self.connection)).await?)
+    /// Reads the machine's member of etcd, and its database if it answers.
+    pub(super) async fn etcd_member(&self) -> Result<(Etcd, Option<Box<EtcdDatabase>>), ReadError> {
+        let (etcd, status) = Box::pin(member_with_status(&self.connection)).await?;
+        Ok((etcd, status.map(|it| Box::new(database(&it)))))
     }
 }
 
@@ -143,26 +146,34 @@ fn control_plane_settings(config: &Config) -> ControlPlaneSettings {
         cluster_settings: cluster_settings(config),
         virtual_addresses: vips.map(|it| it.to_string()).collect(),
         api_server_port: network::api_server_port(config),
+        etcd_quota: quota(config),
     }
 }
 
 pub async fn member(connection: &Connection) -> Result<Etcd, TalosError> {
+    Ok(member_with_status(connection).await?.0)
+}
+
+async fn member_with_status(
+    connection: &Connection,
+) -> Result<(Etcd, Option<EtcdStatus>), TalosError> {
     let (services, local) =
         tokio::try_join!(connection.services(), connection.etcd_local_member_id())?;
     let runs = |id: &str| services.iter().any(|service| service.id == id);
     if !runs("etcd") {
-        return Ok(match local {
+        let etcd = match local {
             // It was a member a moment ago.
             Some(_) => Etcd::Unhealthy,
             None if may_start_etcd(runs) => Etcd::Absent,
             None => Etcd::Starting,
-        });
+        };
+        return Ok((etcd, None));
     }
     match connection.etcd_status().await {
-        Ok(status) if status.learner => Ok(Etcd::Learner),
-        Ok(status) if status.is_healthy() => Ok(Etcd::Member),
+        Ok(status) if status.learner => Ok((Etcd::Learner, None)),
+        Ok(status) if status.is_healthy() => Ok((Etcd::Member, Some(status))),
         Err(error) if error.kind() == Kind::LeaseLost => Err(error),
-        Ok(_) | Err(_) => Ok(Etcd::Unhealthy),
+        answer => Ok((Etcd::Unhealthy, answer.ok())),
     }
 }
 

@@ -6,9 +6,10 @@ use super::{Machines, ReadError};
 use crate::access::Managed;
 use crate::kit::Key;
 use futures::future::join_all;
+use ichor_core::cluster::defragment::CORRUPT;
 use ichor_core::node::calls::Cause;
 use ichor_core::support::text::field;
-use ichor_crds::TalosMachine;
+use ichor_crds::{EtcdAlarm, TalosMachine};
 use ichor_talos::Connection;
 use tokio::sync::mpsc;
 
@@ -34,6 +35,9 @@ impl Machines {
                         .connect(address, &self.minted(cluster, address)?.credential)
                         .await?;
                     let status = connection.etcd_status().await?;
+                    if status.alarms.contains(&EtcdAlarm::Corrupt) {
+                        return Err(ReadError::new(Cause::NotReady, CORRUPT));
+                    }
                     if !status.is_healthy() || status.learner {
                         return Err(ReadError::new(
                             Cause::NotReady,

@@ -7,11 +7,13 @@ use super::{
 use crate::actions::conditions::if_true;
 use crate::actions::rows::{Row, paragraph, row, visible};
 use crate::actions::text::ichor_command;
-use ichor_core::overview::{Assessment, Inventory, Level, QUORUM_LOST};
+use ichor_core::cluster::database;
+use ichor_core::overview::{Assessment, ETCD_FULL, Inventory, Level, QUORUM_LOST};
 use ichor_core::{Parsed, setup::discovery};
 use ichor_crds::conditions::{BOOTSTRAP_LOST, cluster as reasons};
 use ichor_crds::{
-    Approval, BUNDLE_KEY, MachineRole, RETRY, TalosCluster, TalosMachine, UpgradePolicy, YES,
+    Approval, BUNDLE_KEY, EtcdDatabase, MachineRole, RETRY, TalosCluster, TalosMachine,
+    UpgradePolicy, YES,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
@@ -44,6 +46,7 @@ pub fn cluster_view(
         row("secrets", secret + &id.unwrap_or_default()),
         row("machines", counts.text()),
     ];
+    rows.extend(status.etcd.as_ref().map(etcd));
     let windows = spec.maintenance_windows.iter().map(|it| {
         let zone = it.time_zone.as_deref().unwrap_or("UTC");
         visible(&format!("{} ({zone}) for {}", it.schedule, it.duration))
@@ -82,6 +85,14 @@ pub fn cluster_view(
     );
     let next = next(cluster, &status.conditions, &counts, &assessment);
     View { rows, next }
+}
+
+/// `about 640 MiB of a quota of 2.0 GiB, 256 MiB in use, alarm NOSPACE`
+fn etcd(database: &EtcdDatabase) -> Row {
+    let mut parts = vec![format!("about {}", database::describe(database))];
+    let alarms = database.alarms.iter();
+    parts.extend(alarms.map(|it| format!("alarm {}", it.name())));
+    row("etcd", parts.join(", "))
 }
 
 /// Returns the versions that machines run, and that of the spec if it differs.
@@ -190,6 +201,10 @@ fn next(
         State::Ready if assessment.reason == QUORUM_LOST => format!(
             "Start the control planes that are down. If they are gone, restore etcd from a snapshot: {}",
             ichor_command("backup restore --help", &namespace)
+        ),
+        State::Ready if assessment.reason == ETCD_FULL => format!(
+            "Defragment etcd, which also disarms the alarm: {}",
+            ichor_command(&format!("etcd defragment --cluster {name}"), &namespace)
         ),
         State::Ready if counts.unaccepted > 0 => format!(
             "Revert the changes that the machines wait with, or show and accept them: {}",
@@ -314,6 +329,35 @@ mod tests {
             "                ichor machine list --cluster prod",
         ];
         assert_eq!(view.lines(), want);
+    }
+
+    #[test]
+    fn etcd_is_shown_with_what_it_needs() {
+        for (mib, alarms, want) in [
+            (
+                64,
+                json!([]),
+                "about 64 MiB of a quota of 2.0 GiB, 32 MiB in use\n",
+            ),
+            (1792, json!([]), "etcd has reached 87% of its quota"),
+            (
+                2048,
+                json!(["NOSPACE"]),
+                "Defragment etcd, which also disarms",
+            ),
+            (
+                64,
+                json!(["CORRUPT", "NOSPACE"]),
+                "no: etcd has the alarm CORRUPT",
+            ),
+        ] {
+            let mut cluster = cluster(&json!([condition("Ready", "True", "Ready", "")]));
+            let etcd = json!({"sizeBytes": mib * (1_i64 << 20), "usedBytes": 32 << 20, "quotaBytes": 2_i64 << 30, "alarms": alarms});
+            cluster.status.get_or_insert_default().etcd =
+                serde_json::from_value(etcd).expect("a database");
+            let text = view(&cluster, &[]).lines().join("\n");
+            assert!(text.contains(want), "{text}");
+        }
     }
 
     #[test]

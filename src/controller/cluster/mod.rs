@@ -1,5 +1,5 @@
-//! Reconciles TalosClusters: reports whether their secrets bundle is usable, their cluster ID, the versions that their machines run, and outdated
-//! manifests. Starts the operations of the upgrade policy and the reboot policy, and the installation or handover of Cilium.
+//! Reconciles TalosClusters: reports whether their secrets bundle is usable, their cluster ID, the versions that their machines run, the size of
+//! etcd, and outdated manifests. Starts the operations of the upgrade policy and the reboot policy, and the installation or handover of Cilium.
 
 mod looks;
 mod metrics;
@@ -17,8 +17,8 @@ use crate::runtime::clock;
 use ichor_core::Notice;
 use ichor_core::backup::wiped::{self, EtcdState};
 use ichor_core::cilium::{self, ControlPlane, Found};
-use ichor_core::cluster::vip;
 use ichor_core::cluster::{Secrets, add_versions, notices, report, versions};
+use ichor_core::cluster::{database, vip};
 use ichor_core::machines::{configures_machines, is_running, keys_differ, keys_hash};
 use ichor_core::operations::is_over;
 use ichor_core::operations::{policy, reboot_policy};
@@ -106,11 +106,13 @@ pub fn add(_: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc<Se
         .on_bundle_change(move |name| waker.wake(name));
 }
 
-/// Whether a machine runs other versions, keys, virtual addresses or manifests, or should run another image or reboot.
+/// Whether a machine runs other versions, keys, virtual addresses or manifests, should run another image or reboot, or reports another database of etcd.
 fn running_changed(before: &TalosMachine, now: &TalosMachine) -> bool {
     let [old_vips, new_vips] =
         [before, now].map(|it| it.status.iter().flat_map(|it| &it.virtual_addresses));
+    let [old_etcd, new_etcd] = [before, now].map(|it| database::of_cluster(&[it]));
     versions(before) != versions(now)
+        || old_etcd != new_etcd
         || reboot_policy::affects_policy(before, now)
         || old_vips.ne(new_vips)
         || keys_hash(before) != keys_hash(now)
@@ -192,6 +194,7 @@ impl ClusterReconciler {
         let approved: Vec<_> = control_planes.filter(|it| it.is_approved()).collect();
         status.control_planes = i32::try_from(approved.len()).ok().filter(|it| *it > 0);
         status.endpoint_vip = vip::observe(&cluster, &approved);
+        status.etcd = database::of_cluster(&approved);
         let operations = self.operations.all();
         let operations = operations.iter().map(|it| &***it);
         let operations: Vec<_> = operations

@@ -1,4 +1,4 @@
-//! Declares and plans the defragmentation of etcd: one member after the other, and then the alarms.
+//! Declares and plans the defragmentation of etcd: one member after the other, the leader last, and then the alarms.
 
 use super::declaration::{Kind, SnapshotTime, Verb};
 use super::rollout::{self, is_control_plane};
@@ -48,7 +48,12 @@ impl Planner for Stage {
 
     fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
         match self {
-            Self::Members => rollout::batches(cluster, None, is_control_plane),
+            Self::Members => {
+                let mut batches = rollout::batches(cluster, None, is_control_plane);
+                // If another member leads by then, that one hands over, too.
+                batches.sort_by_key(|batch| batch.iter().any(|it| is_leader(it)));
+                batches
+            }
             Self::Alarms => rollout::one_control_plane(cluster),
         }
     }
@@ -65,4 +70,9 @@ impl Planner for Stage {
         let summary = done.next_back().and_then(|it| it.message.clone());
         summary.unwrap_or_else(|| "etcd is defragmented".to_owned())
     }
+}
+
+fn is_leader(machine: &TalosMachine) -> bool {
+    let database = machine.status.as_ref().and_then(|it| it.etcd.as_ref());
+    database.is_some_and(|it| it.leader)
 }

@@ -337,8 +337,10 @@ fn a_control_plane_is_replaced_in_the_order_that_etcd_allows() {
 }
 
 #[test]
-fn a_defragmentation_takes_the_members_one_at_a_time_and_then_the_alarms() {
-    let machines = machines("cp-2 worker-1 cp-1 cp-3");
+fn a_defragmentation_takes_the_members_one_at_a_time_the_leader_last_and_then_the_alarms() {
+    let mut machines = machines("cp-2 worker-1 cp-1 cp-3");
+    let status = machines[0].status.get_or_insert_default();
+    status.etcd.get_or_insert_default().leader = true;
     let spec = spec(json!({"kind": "etcdDefragment"}));
     let plan = Procedure::of(&spec, &CLUSTER, &machines, None).expect("a plan");
     let line = |it: &Batch<'_>| {
@@ -350,8 +352,8 @@ fn a_defragmentation_takes_the_members_one_at_a_time_and_then_the_alarms() {
         lines[..3],
         [
             "cp-1 [Defragment]",
-            "cp-2 [Defragment]",
-            "cp-3 [Defragment]"
+            "cp-3 [Defragment]",
+            "cp-2 [Defragment]"
         ]
     );
     assert!(lines.len() == 4 && lines[3].ends_with("[DisarmAlarms]"));
