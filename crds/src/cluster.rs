@@ -153,6 +153,10 @@ pub struct TalosClusterSpec {
     pub manage: bool,
     /// Access of Ichor to the cluster's Kubernetes API: "self" (Ichor runs in this cluster) or "bundle" (Ichor uses the endpoint, with an administrator certificate issued from the secrets bundle).
     pub kubernetes_access: AccessMode,
+    /// Defragmentation of etcd: "manual" (default, started by a person) or "automatic" (started by Ichor inside a maintenance window, at most once a day, if half of the database and 1/16 of its quota are unused).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "crate::DefragmentPolicy")]
+    pub defragment_policy: Option<crate::DefragmentPolicy>,
 }
 
 impl TalosClusterSpec {
@@ -352,6 +356,9 @@ pub struct TalosClusterStatus {
     /// Database of the etcd member that is closest to its quota, with the alarms of all members. The sizes are rounded to 1/64 of the quota.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etcd: Option<crate::EtcdDatabase>,
+    /// Time when defragmentPolicy automatic last started an operation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_automatic_defragment: Option<Time>,
     /// Version of Cilium that runs, as its Helm release or its image says. Only with the provider cilium.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]

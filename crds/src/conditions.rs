@@ -121,7 +121,7 @@ pub mod operation {
     pub const UPGRADING: &str = "Upgrading";
     /// The bootstrap manifests are applied.
     pub const APPLYING_MANIFESTS: &str = "ApplyingManifests";
-    /// An upgrade waits for a snapshot of etcd.
+    /// An upgrade or a defragmentation waits for a snapshot of etcd.
     pub const AWAITING_SNAPSHOT: &str = "AwaitingSnapshot";
     /// etcd is being restored.
     pub const RESTORING: &str = "Restoring";

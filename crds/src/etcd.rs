@@ -1,4 +1,4 @@
-//! What statuses say about the database of etcd.
+//! What statuses say about the database of etcd, and the policy that defragments it.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -47,4 +47,14 @@ impl EtcdAlarm {
             Self::NoSpace => "NOSPACE",
         }
     }
+}
+
+/// Who starts a defragmentation of etcd.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum DefragmentPolicy {
+    /// A person.
+    Manual,
+    /// Ichor.
+    Automatic,
 }

@@ -54,7 +54,7 @@ pub use cluster::{
 pub use cni::{
     CiliumSettings, CniHandover, CniHandoverPhase, CniHandoverStatus, CniProvider, CniSettings,
 };
-pub use etcd::{EtcdAlarm, EtcdDatabase};
+pub use etcd::{DefragmentPolicy, EtcdAlarm, EtcdDatabase};
 pub use hardware::{BootImage, Hardware, HardwareDisk, HardwareLink};
 pub use identity::{IdentityMatch, MachineIdentity};
 pub use machine::{
@@ -67,7 +67,7 @@ pub use node_labels::{NODE_ROLE, is_worker_role, kubelet_may_set};
 pub use node_name::node_name;
 pub use object_name::{is_namespace_name, is_object_name};
 pub use operation::{
-    ApplyManifests, CiliumUpgrade, EtcdRestore, KubernetesUpgrade, MachineOperationPhase,
+    ApplyManifests, CiliumUpgrade, EtcdDefragment, EtcdRestore, KubernetesUpgrade, MachineOperationPhase,
     MachineOperationStatus, NodeOperation, OperationKind, OperationPhase, ReplaceControlPlane,
     RollingReboot, TalosOperation, TalosOperationSpec, TalosOperationStatus, TalosUpgrade,
     VolumeCheck,

@@ -1,13 +1,10 @@
 //! `ichor etcd`.
 
 use crate::actions::cluster::find_cluster;
-use crate::actions::operation::new_operation;
 use crate::actions::plan::Plan;
 use crate::cli::operation::{EXIT_CODES, StartArgs, start};
 use crate::cli::outcome::Outcome;
 use crate::runtime::names;
-use ichor_crds::OperationKind;
-use kube::ResourceExt as _;
 
 /// The subcommands for etcd.
 #[derive(Debug, clap::Subcommand)]
@@ -23,6 +20,9 @@ pub struct DefragmentArgs {
     /// Name of the cluster, if there are several.
     #[arg(long, value_name = "NAME", value_parser = names::object)]
     cluster: Option<String>,
+    /// Do not wait for a maintenance window, the health checks, or a paused rollout. This is the default if etcd is full.
+    #[arg(long)]
+    now: bool,
     /// Do not ask for the name of the cluster.
     #[arg(long)]
     yes: bool,
@@ -35,8 +35,6 @@ pub async fn run(EtcdCommand::Defragment(args): &EtcdCommand) -> anyhow::Result<
     let kube = &args.start.watch.end.kube;
     let (client, namespace) = (kube.client().await?, kube.namespace());
     let cluster = find_cluster(&client, namespace, args.cluster.as_deref()).await?;
-    let kind = OperationKind::EtcdDefragment;
-    let operation = new_operation(kind, &cluster.name_any(), namespace, None);
-    let plan = Plan::of_cluster(operation, &cluster).unless(args.yes);
+    let plan = Plan::defragment(&cluster, args.now).unless(args.yes);
     Box::pin(start(&client, &plan, &args.start)).await
 }

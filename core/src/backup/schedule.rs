@@ -128,9 +128,9 @@ pub fn before<'a>(
         .find_map(|it| Some((it.name_any(), &unready(it)?.message)));
     let message = match failure {
         Some((name, why)) => format!(
-            "the upgrade waits for a snapshot of etcd. To upgrade without one, set spec.suspend of TalosEtcdBackup {name}, which fails: {why}"
+            "the operation waits for a snapshot of etcd. To continue without one, set spec.suspend of TalosEtcdBackup {name}, which fails: {why}"
         ),
-        None => "the upgrade waits for a snapshot of etcd".to_owned(),
+        None => "the operation waits for a snapshot of etcd".to_owned(),
     };
     let is_idle = |it: &&TalosEtcdBackup| {
         !is_requested(it) && it.status.as_ref().is_none_or(|it| it.active.is_none())

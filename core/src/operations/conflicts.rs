@@ -81,8 +81,7 @@ pub fn lets_pass(other: &TalosOperation, new: &TalosOperationSpec) -> bool {
         .status
         .as_ref()
         .is_some_and(|it| it.phase == OperationPhase::Paused);
-    let passed_by = Kind::of(&other.spec).passed_by;
-    is_paused && (is_policy_reboot(other) || passed_by.contains(&Kind::of(new).class))
+    is_paused && (is_policy_reboot(other) || Kind::of(new).passes(Kind::of(&other.spec)))
 }
 
 fn is_completed(operation: &TalosOperation) -> bool {

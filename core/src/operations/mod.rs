@@ -7,6 +7,7 @@
 mod batch;
 mod conclude;
 mod conflicts;
+pub mod defragment_policy;
 mod entry;
 mod kinds;
 mod notices;
@@ -41,8 +42,8 @@ pub use conflicts::{
 pub(crate) use entry::interrupted;
 pub use entry::{Entry, entry, has_ended, is_old};
 pub use kinds::{
-    Batch, Class, Holds, Kind, NodeAction, Procedure, Request, Scope, SnapshotTime, Verb, blocks,
-    stage_titles,
+    Batch, Class, Holds, Kind, NodeAction, Procedure, Request, Scope, SnapshotTime, Start, Verb,
+    blocks, stage_titles,
 };
 pub use notices::{deletion, notices};
 pub use record::answered;

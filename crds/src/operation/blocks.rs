@@ -165,3 +165,12 @@ pub struct RollingReboot {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub no_drain: Option<bool>,
 }
+
+/// Defragmentation of etcd: one member at a time, the leader last.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct EtcdDefragment {
+    /// Starts without waiting for a maintenance window, the health checks, or a paused rollout (default false).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub now: Option<bool>,
+}

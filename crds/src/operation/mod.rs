@@ -4,7 +4,7 @@ mod blocks;
 mod status;
 
 pub use blocks::{
-    ApplyManifests, CiliumUpgrade, EtcdRestore, KubernetesUpgrade, NodeOperation,
+    ApplyManifests, CiliumUpgrade, EtcdDefragment, EtcdRestore, KubernetesUpgrade, NodeOperation,
     ReplaceControlPlane, RollingReboot, TalosUpgrade,
 };
 pub use status::{
@@ -60,6 +60,9 @@ use serde::{Deserialize, Serialize};
     validation = Rule::new("!has(self.applyManifests) || self.kind == 'applyManifests'")
         .message("applyManifests is only for kind applyManifests; remove it"),
     validation = crate::rules::immutable_block("applyManifests"),
+    validation = Rule::new("!has(self.etcdDefragment) || self.kind == 'etcdDefragment'")
+        .message("etcdDefragment is only for kind etcdDefragment; remove it"),
+    validation = crate::rules::immutable_block("etcdDefragment"),
     validation = Rule::new("!has(self.node) || !has(self.node.noDrain) || self.kind in ['reboot', 'powerOff']")
         .message("node.noDrain is only for reboot and powerOff; remove the field"),
     validation = Rule::new("!has(self.node) || !has(self.node.powerCycle) || self.kind == 'reboot'")
@@ -117,6 +120,9 @@ pub struct TalosOperationSpec {
     /// Optional for kind applyManifests. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub apply_manifests: Option<ApplyManifests>,
+    /// Optional for kind etcdDefragment. Immutable.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub etcd_defragment: Option<EtcdDefragment>,
 }
 
 impl TalosOperationSpec {
@@ -135,6 +141,7 @@ impl TalosOperationSpec {
             node: None,
             rolling_reboot: None,
             apply_manifests: None,
+            etcd_defragment: None,
         }
     }
 

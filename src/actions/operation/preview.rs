@@ -14,7 +14,7 @@ use futures::future::join_all;
 use ichor_core::cluster::versions;
 use ichor_core::machines::node_of;
 use ichor_core::operations::steps::{Step, always_drains, check, removed, window};
-use ichor_core::operations::{Kind, Procedure, Request, Scope};
+use ichor_core::operations::{Kind, Procedure, Request, Scope, Start};
 use ichor_core::support::text::listed;
 use ichor_core::support::version::{Minor, is_older};
 use ichor_crds::conditions::{READY, machine::CURRENT_CONFIG_UNAVAILABLE};
@@ -145,7 +145,7 @@ pub async fn preview(
         .extend(surprises(spec, &cluster, &machines));
     let left = super::left_patches::warning(client, operation).await;
     preview.warnings.extend(left);
-    if is_rollout {
+    if request.kind().start == Start::Gated {
         let closed = window::closed(&cluster.spec.maintenance_windows, clock::now());
         preview.warnings.extend(closed.map(|wait| wait.message));
     }

@@ -5,11 +5,11 @@ use crate::actions::operation::{new_operation, new_restore};
 use crate::actions::rows::{display_name, visible};
 use crate::actions::versions::Edit;
 use ichor_core::Parsed;
-use ichor_core::operations::Request;
+use ichor_core::operations::{Request, Start};
 use ichor_core::support::version::Minor;
 use ichor_crds::{
-    MachineRole, ManifestState, OperationKind, TalosCluster, TalosClusterSpec, TalosEtcdBackup,
-    TalosMachine, TalosOperation, TalosUpgrade,
+    EtcdAlarm, EtcdDefragment, MachineRole, ManifestState, OperationKind, TalosCluster,
+    TalosClusterSpec, TalosEtcdBackup, TalosMachine, TalosOperation, TalosUpgrade,
 };
 use kube::ResourceExt as _;
 
@@ -100,6 +100,17 @@ impl Plan {
         Self::cluster(operation, text, "restore it")
     }
 
+    /// Builds and describes a defragmentation of etcd. It starts at once with `now`, or if etcd is full.
+    pub fn defragment(cluster: &TalosCluster, now: bool) -> Self {
+        let database = cluster.status.as_ref().and_then(|it| it.etcd.as_ref());
+        let is_full = database.is_some_and(|it| it.alarms.contains(&EtcdAlarm::NoSpace));
+        let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
+        let mut operation = new_operation(OperationKind::EtcdDefragment, &name, &namespace, None);
+        let urgent = EtcdDefragment { now: Some(true) };
+        operation.spec.etcd_defragment = (now || is_full).then_some(urgent);
+        Self::of_cluster(operation, cluster)
+    }
+
     /// Describes the operation of a [`crate::actions::operation::ClusterRequest`].
     pub fn of_cluster(operation: TalosOperation, cluster: &TalosCluster) -> Self {
         let (text, action) = match Request::of(&operation.spec) {
@@ -112,7 +123,7 @@ impl Plan {
                 let prunes = block.is_some_and(|it| !it.prune.is_empty());
                 (manifests(cluster, prunes), "change these objects")
             }
-            Request::EtcdDefragment => (defragment(cluster), "defragment its etcd"),
+            Request::EtcdDefragment(_) => (defragment(&operation), "defragment its etcd"),
             Request::RollingReboot(_) => return Self::reboot(operation),
             // These have plans of their own, which need more than the cluster.
             Request::Node(..)
@@ -212,11 +223,15 @@ fn manifests(cluster: &TalosCluster, prunes: bool) -> String {
     )
 }
 
-fn defragment(cluster: &TalosCluster) -> String {
+fn defragment(operation: &TalosOperation) -> String {
+    let start = match Request::of(&operation.spec).kind().start {
+        Start::AtOnce => "at once, also outside a maintenance window",
+        Start::Gated => GATE,
+    };
     format!(
         "Ichor defragments the members of etcd of cluster {} in this order, after a snapshot if the cluster has a backup. A member does not answer \
-         meanwhile, so with fewer than three the Kubernetes API pauses. Each starts {GATE}.",
-        cluster.name_any()
+         meanwhile, so with fewer than three the Kubernetes API pauses. It starts {start}.",
+        operation.spec.cluster_ref.name
     )
 }
 

@@ -12,8 +12,8 @@ use ichor_core::overview::{Assessment, ETCD_FULL, Inventory, Level, QUORUM_LOST}
 use ichor_core::{Parsed, setup::discovery};
 use ichor_crds::conditions::{BOOTSTRAP_LOST, cluster as reasons};
 use ichor_crds::{
-    Approval, BUNDLE_KEY, EtcdDatabase, MachineRole, RETRY, TalosCluster, TalosMachine,
-    UpgradePolicy, YES,
+    Approval, BUNDLE_KEY, DefragmentPolicy, EtcdDatabase, MachineRole, RETRY, TalosCluster,
+    TalosMachine, UpgradePolicy, YES,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
@@ -57,7 +57,10 @@ pub fn cluster_view(
         .map(|it| visible(&format!("{}: {}", it.kind, it.expression)));
     let policy =
         (spec.upgrade_policy == Some(UpgradePolicy::Automatic)).then(|| "automatic".to_owned());
-    let rollouts: [(_, Vec<_>); 3] = [
+    let defragments = (spec.defragment_policy == Some(DefragmentPolicy::Automatic))
+        .then(|| "automatic".to_owned());
+    let rollouts: [(_, Vec<_>); 4] = [
+        ("defragment", defragments.into_iter().collect()),
         ("upgrades", policy.into_iter().collect()),
         ("windows", windows.collect()),
         ("checks", checks.collect()),

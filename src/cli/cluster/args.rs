@@ -261,6 +261,7 @@ impl SettingsArgs {
             drift_policy: None,
             reboot_policy: None,
             upgrade_policy: None,
+            defragment_policy: None,
             drain: Some(ichor_crds::DrainSettings::of_new_cluster()),
             paused: None,
             accept: Vec::new(),

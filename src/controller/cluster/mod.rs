@@ -1,5 +1,6 @@
 //! Reconciles TalosClusters: reports whether their secrets bundle is usable, their cluster ID, the versions that their machines run, the size of
-//! etcd, and outdated manifests. Starts the operations of the upgrade policy and the reboot policy, and the installation or handover of Cilium.
+//! etcd, and outdated manifests. Starts the operations of the policies for upgrades, reboots and defragmentation, and the installation or handover
+//! of Cilium.
 
 mod looks;
 mod metrics;
@@ -21,7 +22,7 @@ use ichor_core::cluster::{Secrets, add_versions, notices, report, versions};
 use ichor_core::cluster::{database, vip};
 use ichor_core::machines::{configures_machines, is_running, keys_differ, keys_hash};
 use ichor_core::operations::is_over;
-use ichor_core::operations::{policy, reboot_policy};
+use ichor_core::operations::{defragment_policy, policy, reboot_policy};
 use ichor_core::support::text::remote;
 use ichor_crds::{ManifestObject, TalosCluster, TalosClusterStatus, TalosMachine, TalosOperation};
 use ichor_machineconfig::Keys;
@@ -224,6 +225,14 @@ impl ClusterReconciler {
         {
             next = Next::After(self.services.recheck);
         }
+        if is_usable
+            && let Some(due) = self
+                .defragment(&mut status, &cluster, &approved, &operations)
+                .await?
+            && let Next::After(usual) = next
+        {
+            next = Next::After(usual.min(due));
+        }
         add_versions(
             &mut status,
             &cluster,
@@ -265,6 +274,32 @@ impl ClusterReconciler {
         };
         status.automatic_reboot.get_or_insert_default().refusal = Some(refusal);
         Ok(false)
+    }
+
+    /// Carries out the defragment policy. Returns the time after which it must decide again.
+    async fn defragment(
+        &self,
+        status: &mut TalosClusterStatus,
+        cluster: &TalosCluster,
+        control_planes: &[&TalosMachine],
+        operations: &[&TalosOperation],
+    ) -> Result<Option<Duration>, kube::Error> {
+        let now = clock::now();
+        let operation =
+            match defragment_policy::decide(cluster, status, control_planes, operations, now) {
+                defragment_policy::Decision::Nothing => return Ok(None),
+                defragment_policy::Decision::After(time) => return Ok(Some(time)),
+                defragment_policy::Decision::Start(operation) => operation,
+            };
+        if let Err(refusal) = self.start(Some(&operation)).await? {
+            tracing::warn!(
+                refusal,
+                "the defragment policy could not start its operation"
+            );
+            return Ok(Some(self.services.recheck));
+        }
+        status.last_automatic_defragment = Some(Time(now));
+        Ok(None)
     }
 
     /// Adds what is known about the manifests and about Cilium, which are read through the control plane `source`.

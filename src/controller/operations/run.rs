@@ -14,8 +14,8 @@ use ichor_core::cluster::disruption::Transition as _;
 use ichor_core::node::calls::ReadFailure;
 use ichor_core::operations::steps::{Job, Progress, State, Step, Visit, visit};
 use ichor_core::operations::{
-    Halt, Kind, Plan, Report, Request, Snapshot, Turn, conclude, halted, may_act_on, moved, next,
-    without_removal, worked_on,
+    Halt, Kind, Plan, Report, Request, Snapshot, Start, Turn, Wait, conclude, halted, may_act_on,
+    moved, next, without_removal, worked_on,
 };
 use ichor_crds::{MachineOperationPhase, TalosOperation};
 use std::time::Duration;
@@ -61,6 +61,7 @@ async fn before_batch(
 ) -> Result<Option<Report>, kube::Error> {
     let runner = context.runner(&snapshot.operation);
     if !jobs.is_empty()
+        && Kind::of(&snapshot.operation.spec).start != Start::AtOnce
         && let Some(wait) = runner.gate_for(snapshot.cluster.as_ref(), jobs).await
     {
         return Ok(Some(halted(snapshot, Halt::Wait(wait), &context.settings)));

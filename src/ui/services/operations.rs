@@ -184,6 +184,7 @@ async fn of_cluster(
                 Err(invalid("backup", "belongs to another cluster"))
             };
         }
+        OperationKind::EtcdDefragment => return Ok(Plan::defragment(&cluster, false)),
         _ => {}
     }
     let target = fields::role(&request.role)?.map(|role| MachineTarget {

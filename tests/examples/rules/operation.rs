@@ -314,6 +314,19 @@ fn rollouts() -> Vec<Case> {
         ),
         rule(
             "reboot-workers",
+            "etcdDefragment is only for kind etcdDefragment; remove it",
+            json!({"etcdDefragment": {}}),
+            json!({}),
+        ),
+        rule(
+            "defragment-etcd",
+            "etcdDefragment cannot be set, cleared or changed after creation; create another TalosOperation",
+            json!({"etcdDefragment": {"now": true}}),
+            json!({"paused": true}),
+        )
+        .of_stored(json!({}), Value::Null),
+        rule(
+            "reboot-workers",
             "applyManifests is only for kind applyManifests; remove it",
             json!({"applyManifests": {}}),
             json!({}),

@@ -11,6 +11,8 @@ pub struct Kind<'a> {
     pub verb: Verb,
     /// Its place in the queue of its cluster.
     pub class: Class,
+    /// Whether it waits for maintenance windows and health checks.
+    pub start: Start,
     /// The operations that may start while it is paused.
     pub passed_by: &'static [Class],
     /// What waits for it.
@@ -43,10 +45,19 @@ pub enum Verb {
 pub enum Class {
     /// It starts at once, and may be the repair that another operation waits for.
     Direct,
-    /// It rolls through machines inside maintenance windows, and while the health checks pass.
+    /// It rolls through machines in batches.
     Rollout,
     /// It repairs the whole cluster.
     Restore,
+}
+
+/// When the batches of a request start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Start {
+    /// Without a wait. A rollout that starts so is a repair, and passes the same operations as [`Class::Direct`].
+    AtOnce,
+    /// Inside a maintenance window, and while the health checks pass.
+    Gated,
 }
 
 /// The changes of configurations that wait for an operation.
@@ -89,6 +100,7 @@ impl<'a> Kind<'a> {
             block: Some(block),
             verb,
             class: Class::Direct,
+            start: Start::AtOnce,
             passed_by: &[Class::Restore],
             holds: Holds::OwnMachines,
             snapshot: SnapshotTime::Never,
@@ -104,6 +116,7 @@ impl<'a> Kind<'a> {
     pub(super) fn rollout(block: &'static str, verb: Verb) -> Self {
         Self {
             class: Class::Rollout,
+            start: Start::Gated,
             passed_by: &[Class::Direct, Class::Restore],
             ..Self::direct(block, verb)
         }
@@ -112,6 +125,15 @@ impl<'a> Kind<'a> {
     /// Whether it is of [`Class::Rollout`].
     pub fn is_rollout(self) -> bool {
         self.class == Class::Rollout
+    }
+
+    /// Whether it may start while an operation of the `other` kind is paused.
+    pub fn passes(self, other: Kind<'_>) -> bool {
+        let class = match (self.class, self.start) {
+            (Class::Rollout, Start::AtOnce) => Class::Direct,
+            (class, _) => class,
+        };
+        other.passed_by.contains(&class)
     }
 
     /// Whether it goes through the cluster in batches. It then skips a machine that leaves, and lets a person repair one that has failed.

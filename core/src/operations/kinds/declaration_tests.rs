@@ -72,3 +72,18 @@ fn the_released_methods_of_the_spec_agree_with_the_declarations() {
         assert_eq!(spec.target(), kind.target(), "{name}");
     }
 }
+
+#[test]
+fn only_an_urgent_defragmentation_passes_a_paused_rollout() {
+    let rollout = TalosOperationSpec::new("prod", OperationKind::EtcdDefragment);
+    let mut urgent = rollout.clone();
+    urgent.etcd_defragment.get_or_insert_default().now = Some(true);
+    let shutdown = TalosOperationSpec::new("prod", OperationKind::Shutdown);
+    for (new, paused, want) in [
+        (&rollout, &rollout, false),
+        (&urgent, &rollout, true),
+        (&urgent, &shutdown, false),
+    ] {
+        assert_eq!(Kind::of(new).passes(Kind::of(paused)), want, "{new:?}");
+    }
+}

@@ -1,18 +1,23 @@
 //! Declares and plans the defragmentation of etcd: one member after the other, the leader last, and then the alarms.
 
-use super::declaration::{Kind, SnapshotTime, Verb};
+use super::declaration::{Kind, SnapshotTime, Start, Verb};
 use super::rollout::{self, is_control_plane};
 use super::{Cluster, Planner};
 use crate::operations::steps::Step;
-use ichor_crds::{MachineOperationStatus, TalosMachine};
+use ichor_crds::{EtcdDefragment, MachineOperationStatus, TalosMachine};
 
 const MEMBERS: &str = "members";
 
-pub(super) fn kind() -> Kind<'static> {
+pub(super) fn kind(block: Option<&EtcdDefragment>) -> Kind<'static> {
+    let is_urgent = block.is_some_and(|it| it.now == Some(true));
     Kind {
-        block: None,
+        start: if is_urgent {
+            Start::AtOnce
+        } else {
+            Start::Gated
+        },
         snapshot: SnapshotTime::BeforeStage(MEMBERS),
-        ..Kind::rollout("", Verb::Create)
+        ..Kind::rollout("etcdDefragment", Verb::Create)
     }
 }
 

@@ -16,7 +16,7 @@ mod rollout;
 mod shutdown;
 mod talos_upgrade;
 
-pub use declaration::{Class, Holds, Kind, Scope, SnapshotTime, Verb};
+pub use declaration::{Class, Holds, Kind, Scope, SnapshotTime, Start, Verb};
 pub use node::NodeAction;
 pub(super) use plan::MACHINES_MAX;
 pub use plan::{Batch, Procedure};

@@ -7,8 +7,8 @@ use super::{
     shutdown, talos_upgrade,
 };
 use ichor_crds::{
-    ApplyManifests, CiliumUpgrade, EtcdRestore, KubernetesUpgrade, NodeOperation, OperationKind,
-    ReplaceControlPlane, RollingReboot, TalosOperationSpec, TalosUpgrade,
+    ApplyManifests, CiliumUpgrade, EtcdDefragment, EtcdRestore, KubernetesUpgrade, NodeOperation,
+    OperationKind, ReplaceControlPlane, RollingReboot, TalosOperationSpec, TalosUpgrade,
 };
 
 /// What an operation asks for.
@@ -32,8 +32,8 @@ pub enum Request<'a> {
     EtcdRestore(&'a EtcdRestore),
     /// Shut the cluster down.
     Shutdown,
-    /// Defragment etcd.
-    EtcdDefragment,
+    /// Defragment etcd. Its block is optional.
+    EtcdDefragment(Option<&'a EtcdDefragment>),
     /// Nothing, because this block is missing, or cannot be decoded. Admission refuses it, and it has no steps.
     Incomplete(&'static str),
 }
@@ -78,7 +78,7 @@ impl<'a> Request<'a> {
                 Self::EtcdRestore,
             ),
             OperationKind::Shutdown => Self::Shutdown,
-            OperationKind::EtcdDefragment => Self::EtcdDefragment,
+            OperationKind::EtcdDefragment => Self::EtcdDefragment(spec.etcd_defragment.as_ref()),
         }
     }
 
@@ -94,7 +94,7 @@ impl<'a> Request<'a> {
             Self::ReplaceControlPlane(block) => replace::kind(block),
             Self::EtcdRestore(_) => restore::kind(),
             Self::Shutdown => shutdown::kind(),
-            Self::EtcdDefragment => defragment::kind(),
+            Self::EtcdDefragment(block) => defragment::kind(block),
             Self::Incomplete(block) => Kind::direct(block, Verb::Create),
         }
     }
@@ -110,7 +110,7 @@ impl<'a> Request<'a> {
             Self::ApplyManifests(block) => vec![Box::new(block.cloned().unwrap_or_default())],
             Self::ReplaceControlPlane(block) => replace::stages(block),
             Self::EtcdRestore(block) => restore::stages(block),
-            Self::EtcdDefragment => defragment::stages(),
+            Self::EtcdDefragment(_) => defragment::stages(),
             Self::Shutdown | Self::Incomplete(_) => Vec::new(),
         }
     }

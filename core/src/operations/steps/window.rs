@@ -10,8 +10,7 @@ use jiff::{Timestamp, Zoned};
 
 /// Returns what a rollout waits for if the cluster has maintenance windows and none is open. A window that is not valid never opens.
 pub fn closed(windows: &[MaintenanceWindow], now: Timestamp) -> Option<Wait> {
-    let next = windows.iter().filter_map(|it| start(it, now)).min();
-    let message = match next {
+    let message = match next_start(windows, now) {
         _ if windows.is_empty() => return None,
         Some(start) if start.timestamp() <= now => return None,
         Some(start) => {
@@ -25,6 +24,11 @@ pub fn closed(windows: &[MaintenanceWindow], now: Timestamp) -> Option<Wait> {
     };
     let reason = OUTSIDE_WINDOW;
     Some(Wait { reason, message })
+}
+
+/// Returns the start of the window that is open, or else of the next one.
+pub fn next_start(windows: &[MaintenanceWindow], now: Timestamp) -> Option<Zoned> {
+    windows.iter().filter_map(|it| start(it, now)).min()
 }
 
 /// Returns the start of the first occurrence of a window that ends after `now`.
