@@ -15,6 +15,7 @@ pub mod conditions;
 pub mod config;
 pub mod creation;
 pub mod credentials;
+pub mod defragment;
 pub mod discovery;
 pub mod error;
 pub mod find;

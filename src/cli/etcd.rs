@@ -1,15 +1,38 @@
-//! `ichor etcd`.
+//! `ichor etcd defragment`: starts an `etcdDefragment`, or does its work on this computer if etcd is too full to store it.
 
 use crate::actions::cluster::find_cluster;
+use crate::actions::defragment::Repair;
 use crate::actions::plan::Plan;
+use crate::actions::rows::{self, visible};
+use crate::actions::text::{WIDTH, lay_out};
+use crate::cli::answers::Answers;
+use crate::cli::connect::dialer;
+use crate::cli::init::reporter;
 use crate::cli::operation::{EXIT_CODES, StartArgs, start};
 use crate::cli::outcome::Outcome;
-use crate::runtime::names;
+use crate::cli::screen::{Label, Line, Screen};
+use crate::runtime::{file, names};
+use anyhow::{Result, ensure};
+use ichor_core::cluster::database::describe;
+use ichor_crds::NodeAddress;
+use kube::ResourceExt as _;
+use std::path::PathBuf;
+
+const LONG_ABOUT: &str = "\
+Release the unused space in the database of etcd, and disarm the alarm NOSPACE.
+
+The command starts an operation, and the controller does the work.
+
+If the etcd of the cluster in which Ichor runs is full, it cannot store an operation. Then this computer saves a
+snapshot and does the work. That requires the right to read the secrets bundle, and a route to the control planes.";
+
+const DIRECT: &str = "If etcd is too full to store an operation";
 
 /// The subcommands for etcd.
 #[derive(Debug, clap::Subcommand)]
 pub enum EtcdCommand {
     /// Release the unused space in the database of etcd, and disarm the alarm NOSPACE.
+    #[command(long_about = LONG_ABOUT)]
     Defragment(DefragmentArgs),
 }
 
@@ -26,15 +49,82 @@ pub struct DefragmentArgs {
     /// Do not ask for the name of the cluster.
     #[arg(long)]
     yes: bool,
+    /// Folder in which the snapshot is saved.
+    #[arg(long, value_name = "FOLDER", default_value = ".", help_heading = DIRECT)]
+    snapshot_dir: PathBuf,
+    /// Use no API server, but this file with the secrets bundle.
+    #[arg(long, value_name = "FILE", requires = "control_planes", conflicts_with = "cluster", help_heading = DIRECT)]
+    bundle: Option<PathBuf>,
+    /// With --bundle: the addresses of all control planes.
+    #[arg(long, value_name = "ADDRESS,...", value_delimiter = ',', requires = "bundle", help_heading = DIRECT)]
+    control_planes: Vec<NodeAddress>,
     #[command(flatten)]
     start: StartArgs,
 }
 
 /// Runs the command.
-pub async fn run(EtcdCommand::Defragment(args): &EtcdCommand) -> anyhow::Result<Outcome> {
+pub async fn run(EtcdCommand::Defragment(args): &EtcdCommand) -> Result<Outcome> {
+    if let Some(path) = &args.bundle {
+        let bundle = file::input(path, "secrets bundle")?;
+        let repair = Box::pin(Repair::at(&args.control_planes, &bundle, dialer())).await?;
+        return Box::pin(directly(args, repair, "etcd")).await;
+    }
     let kube = &args.start.watch.end.kube;
-    let (client, namespace) = (kube.client().await?, kube.namespace());
-    let cluster = find_cluster(&client, namespace, args.cluster.as_deref()).await?;
+    let client = kube.client().await?;
+    let cluster = find_cluster(&client, kube.namespace(), args.cluster.as_deref()).await?;
+    if let Some(repair) = Box::pin(Repair::of_cluster(&client, &cluster, dialer())).await? {
+        return Box::pin(directly(args, repair, &cluster.name_any())).await;
+    }
     let plan = Plan::defragment(&cluster, args.now).unless(args.yes);
-    Box::pin(start(&client, &plan, &args.start)).await
+    let started = Box::pin(start(&client, &plan, &args.start)).await;
+    started.map_err(explain_full_etcd)
+}
+
+/// Adds the remedy to the error of an API server whose etcd is full.
+fn explain_full_etcd(error: anyhow::Error) -> anyhow::Error {
+    if !format!("{error:#}").contains("database space exceeded") {
+        return error;
+    }
+    anyhow::anyhow!(
+        "the etcd that stores Ichor's objects is full, so it stores no operation. Run the command for that cluster, with the right to read its \
+         secrets bundle and a route to its control planes, or with --bundle and --control-planes"
+    )
+}
+
+/// Does the work on this computer, after the person has typed `name`.
+async fn directly(args: &DefragmentArgs, mut repair: Repair, name: &str) -> Result<Outcome> {
+    ensure!(
+        args.start.watch.end.output.is_none(),
+        "etcd is full, so no object is created, and -o cannot be used"
+    );
+    repair.check()?;
+    let members = repair.members.answers.iter();
+    let members = members.map(|it| visible(&format!("{}: {}", it.name, describe(&it.database))));
+    let text = format!(
+        "etcd has the alarm NOSPACE, and cannot store an operation. So this command saves a snapshot below {}, defragments the members in this \
+         order, and disarms the alarm. The snapshot is NOT ENCRYPTED.",
+        args.snapshot_dir.display()
+    );
+    let mut lines = lay_out(&text, WIDTH);
+    lines.push(String::new());
+    lines.extend(rows::list("members", members).lines());
+    let mut screen = Screen::new(false);
+    screen.print(&lines.into_iter().map(Line::Plain).collect::<Vec<_>>())?;
+    if args.start.dry_run {
+        return Ok(Outcome::Done);
+    }
+    if !args.yes {
+        let (question, wrong) = (
+            format!("Type {name} to defragment it: "),
+            format!("that is not {name}"),
+        );
+        let mut answers = Answers::new();
+        let asked = answers.ask(&mut screen, &question, &wrong, |typed: &str| typed == name);
+        if let Some(outcome) = asked.await? {
+            return Ok(outcome);
+        }
+    }
+    let result = Box::pin(repair.run(&args.snapshot_dir, &mut reporter(&mut screen))).await?;
+    screen.print(&[Line::step(Label::Done, result)])?;
+    Ok(Outcome::Done)
 }

@@ -1,4 +1,4 @@
-//! The rules of a defragmentation of etcd [disarm-only-nospace].
+//! The rules of a defragmentation of etcd, which the controller and the command line share [disarm-only-nospace].
 
 use super::database::{describe, is_nearly_full, percent_of_quota};
 use crate::node::halt::Halt;
@@ -27,6 +27,13 @@ pub struct Member {
     pub listed: usize,
     /// Its database, with exact sizes.
     pub database: EtcdDatabase,
+}
+
+impl Member {
+    /// Whether another member must lead before this one is defragmented. A leader that does not answer would stall all writes.
+    pub fn must_hand_over(&self) -> bool {
+        self.database.leader && self.listed > 1
+    }
 }
 
 /// What all control planes of a cluster say.

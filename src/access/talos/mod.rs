@@ -5,6 +5,7 @@ mod apply;
 mod components;
 mod control_planes;
 mod database;
+mod defragmenter;
 mod description;
 mod etcd;
 mod failure;
@@ -25,6 +26,7 @@ mod volumes;
 
 pub use apply::Applied;
 pub use components::control_plane;
+pub use defragmenter::Defragmenter;
 pub use failure::ReadError;
 pub use ichor_core::machines::node_of;
 pub use machines::{Login, Machine, Machines};

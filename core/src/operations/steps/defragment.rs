@@ -14,7 +14,7 @@ pub(super) fn defragment<F>(job: &Job, members: &Members, fresh: F) -> Decided<F
     let step = Step::Defragment;
     let member = members.ready(&name(&job.machine))?;
     if !step.is_recorded(&job.entry) {
-        let forfeits = member.database.leader && member.listed > 1;
+        let forfeits = member.must_hand_over();
         let order = Order::Defragment { fresh, forfeits };
         return Ok(job.request(step, order).into());
     }
