@@ -20,6 +20,7 @@ var chapters = []chapter{
 	{name: "reboot", does: "reboots every machine", run: reboot},
 	{name: "upgrade-kubernetes", does: "upgrades Kubernetes", run: upgradeKubernetes, lacks: kubernetesVersion},
 	{name: "upgrade-talos", does: "upgrades Talos", run: upgradeTalos, lacks: talosVersion},
+	{name: "defragment", does: "defragments etcd, one member at a time", run: defragment},
 	{name: "restore", does: "takes a snapshot, WIPES etcd, and restores it", run: restore, stopsAll: true},
 	// This is last, because a load balancer may not know the new control plane.
 	{name: "replace", does: "installs Talos on the spare machine, and WIPES a control plane", run: replace, lacks: spareMachine},

@@ -1,5 +1,6 @@
 //! Tests backups and restores with a real etcd and a real S3 server. They run the commands of `docs/guides/back-up.md`.
 
+mod full_etcd;
 mod loss;
 mod restore;
 mod store;

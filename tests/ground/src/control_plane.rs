@@ -38,28 +38,41 @@ struct Ready {
     etcd: EtcdLocation,
 }
 
+/// How the programs of a control plane differ from the usual ones.
+#[derive(Clone, Copy)]
+enum Variant<'a> {
+    Plain,
+    Behind(&'a Path),
+    Quota(u64),
+}
+
 impl ControlPlane {
     /// Starts a control plane whose CA is `ca`, and waits until it is ready.
     pub async fn start(ca: KubernetesCa) -> Result<Self> {
-        Self::start_in(ca, audit_folder()?, None).await
+        Self::start_in(ca, audit_folder()?, Variant::Plain).await
     }
 
     /// Starts a control plane whose audit log is not kept. Tests use it if they act as the controller's account or remove its rights,
     /// because their requests do not show which rights the controller needs.
     pub async fn start_unaudited(ca: KubernetesCa) -> Result<Self> {
-        Self::start_in(ca, None, None).await
+        Self::start_in(ca, None, Variant::Plain).await
     }
 
     /// Starts a control plane whose API server dials Services through the HTTP CONNECT proxy at the socket `proxy`, like one outside the
     /// network of the Pods. Its audit log is not kept.
     pub async fn start_behind(ca: KubernetesCa, proxy: &Path) -> Result<Self> {
-        Self::start_in(ca, None, Some(proxy)).await
+        Self::start_in(ca, None, Variant::Behind(proxy)).await
+    }
+
+    /// Starts a control plane whose etcd has a quota of so many bytes. Its audit log is not kept.
+    pub async fn start_with_quota(ca: KubernetesCa, bytes: u64) -> Result<Self> {
+        Self::start_in(ca, None, Variant::Quota(bytes)).await
     }
 
     async fn start_in(
         ca: KubernetesCa,
         audit: Option<PathBuf>,
-        proxy: Option<&Path>,
+        variant: Variant<'_>,
     ) -> Result<Self> {
         let mut builder = tempfile::Builder::new();
         builder.prefix("ichor-ground-");
@@ -74,9 +87,15 @@ impl ControlPlane {
         let mut command = Command::new(paths::control_plane()?);
         // With their small heaps, the servers would spend much of their time collecting garbage.
         command.env("GOGC", "300");
-        if let Some(proxy) = proxy {
-            command.env("CONTROLPLANE_PROGRAMS", behind(folder.path(), proxy)?);
-        }
+        let programs = match variant {
+            Variant::Plain => None,
+            Variant::Behind(proxy) => Some(behind(folder.path(), proxy)?),
+            Variant::Quota(bytes) => {
+                let flag = format!("--quota-backend-bytes={bytes}");
+                Some(with_flag(folder.path(), "etcd", &flag)?)
+            }
+        };
+        command.envs(programs.map(|it| ("CONTROLPLANE_PROGRAMS", it)));
         let mut process = command
             .arg("start")
             .arg("--dir")
@@ -234,12 +253,6 @@ impl ControlPlane {
 
 /// Creates a folder with the four programs, in which kube-apiserver is configured for the proxy.
 fn behind(folder: &Path, proxy: &Path) -> Result<PathBuf> {
-    let programs = paths::kubernetes()?;
-    let bin = folder.join("bin");
-    std::fs::create_dir(&bin)?;
-    for name in ["etcd", "kube-controller-manager", "kubectl"] {
-        std::os::unix::fs::symlink(programs.join(name), bin.join(name))?;
-    }
     let config = folder.join("egress.json");
     let selection = serde_json::json!({
         "apiVersion": "apiserver.k8s.io/v1beta1", "kind": "EgressSelectorConfiguration",
@@ -247,11 +260,28 @@ fn behind(folder: &Path, proxy: &Path) -> Result<PathBuf> {
             "proxyProtocol": "HTTPConnect", "transport": {"uds": {"udsName": proxy}}}}],
     });
     std::fs::write(&config, selection.to_string())?;
-    let program = bin.join("kube-apiserver");
+    let flag = format!("--egress-selector-config-file={}", config.display());
+    with_flag(folder, "kube-apiserver", &flag)
+}
+
+/// Creates a folder with the four programs, one of which gets another flag.
+fn with_flag(folder: &Path, changed: &str, flag: &str) -> Result<PathBuf> {
+    let programs = paths::kubernetes()?;
+    let bin = folder.join("bin");
+    std::fs::create_dir(&bin)?;
+    let all = [
+        "etcd",
+        "kube-apiserver",
+        "kube-controller-manager",
+        "kubectl",
+    ];
+    for name in all.into_iter().filter(|it| *it != changed) {
+        std::os::unix::fs::symlink(programs.join(name), bin.join(name))?;
+    }
+    let program = bin.join(changed);
     let script = format!(
-        "#!/bin/sh\nexec '{}' --egress-selector-config-file='{}' \"$@\"\n",
-        programs.join("kube-apiserver").display(),
-        config.display()
+        "#!/bin/sh\nexec '{}' '{flag}' \"$@\"\n",
+        programs.join(changed).display()
     );
     std::fs::write(&program, script)?;
     std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755))?;

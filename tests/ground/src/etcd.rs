@@ -69,6 +69,10 @@ impl RealEtcd {
     fn supervisor(&self) -> Result<Arc<Supervisor>> {
         self.0.upgrade().context("the control plane has ended")
     }
+
+    pub(crate) fn url(&self) -> Result<String> {
+        Ok(self.supervisor()?.etcd.url.clone())
+    }
 }
 
 impl EtcdData for RealEtcd {

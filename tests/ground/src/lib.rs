@@ -20,6 +20,7 @@ pub mod oracle;
 pub mod paths;
 pub mod pki;
 pub mod proxy;
+pub mod quota;
 mod recorded;
 pub mod replicas;
 pub mod request;

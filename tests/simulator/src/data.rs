@@ -10,6 +10,17 @@ use sha2::{Digest, Sha256};
 /// The magic number and the version at offset 16 of a database.
 const MAGIC: [u8; 8] = [0xed, 0xda, 0x0c, 0xed, 2, 0, 0, 0];
 
+/// The sizes of a database in bytes, and the alarms of its cluster.
+#[derive(Clone, Debug, Default)]
+pub struct Database {
+    /// Size of the file.
+    pub size: i64,
+    /// The part of it that is in use.
+    pub size_in_use: i64,
+    /// The alarms as etcd lists them among the errors of a member, such as `memberID:1 alarm:NOSPACE`.
+    pub alarms: Vec<String>,
+}
+
 /// The data of a cluster's etcd. The methods may block.
 pub trait EtcdData: Send + Sync {
     /// Opens a snapshot: the database, followed by its SHA-256.
@@ -27,6 +38,21 @@ pub trait EtcdData: Send + Sync {
 
     /// Starts the servers unless they run, and waits until the Kubernetes API is ready.
     fn start(&self) -> Result<()> {
+        Ok(())
+    }
+
+    /// Returns the database, which all members share. Without one, the simulator invents sizes, and there are no alarms.
+    fn database(&self) -> Result<Option<Database>> {
+        Ok(None)
+    }
+
+    /// Defragments that database.
+    fn defragment(&self) -> Result<()> {
+        Ok(())
+    }
+
+    /// Disarms all its alarms.
+    fn disarm(&self) -> Result<()> {
         Ok(())
     }
 }

@@ -45,6 +45,8 @@ pub enum RemoveError {
 pub struct Etcd {
     /// Whether the Kubernetes API is still starting. No member joins meanwhile.
     pub awaits_kubernetes: bool,
+    /// The IDs of the members that were defragmented.
+    pub defragmented: std::collections::BTreeSet<u64>,
     members: Vec<Member>,
     leader: Option<u64>,
     last_leader: Option<u64>,

@@ -55,7 +55,7 @@ mod spec;
 pub use addresses::Subnet;
 pub use calls::{Action, Call, Fault};
 pub use control::{bind_control, serve_control};
-pub use data::EtcdData;
+pub use data::{Database, EtcdData};
 pub use etcd::Member;
 pub use factory::ImageFactory;
 pub use fleet::{Fleet, PORT};

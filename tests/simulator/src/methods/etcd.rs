@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use tonic::Status;
 
-use super::{empty, only_control_plane, snapshot};
+use super::{database, empty, only_control_plane, snapshot};
 use crate::etcd::RemoveError;
 use crate::node::Node;
-use crate::proto::{common, machine as pb};
+use crate::proto::machine as pb;
 use crate::serve::{Reply, Request};
 use crate::spec::ms;
 
@@ -22,8 +22,9 @@ pub async fn handle(node: &Arc<Node>, request: &Request) -> Result<Reply, Status
     }
     match method {
         "EtcdMemberList" => Ok(member_list(node)),
-        "EtcdStatus" => Ok(status(node, &[])),
-        "EtcdAlarmList" | "EtcdAlarmDisarm" => Ok(alarms()),
+        "EtcdStatus" => status(node, &[]).await,
+        "EtcdAlarmList" => database::list_alarms(node).await,
+        "EtcdAlarmDisarm" => database::disarm(node).await,
         "EtcdRemoveMemberByID" => remove(node, request),
         "EtcdLeaveCluster" => leave(node).await,
         "EtcdForfeitLeadership" => {
@@ -43,7 +44,7 @@ pub async fn handle(node: &Arc<Node>, request: &Request) -> Result<Reply, Status
             }))
         }
         "EtcdSnapshot" => snapshot::download(node).await,
-        _ => Ok(empty()),
+        _ => database::defragment(node).await,
     }
 }
 
@@ -86,10 +87,10 @@ async fn quorum_lost(
     let timings = &node.shared.timings;
     let fresh = ms(timings.quorum_hang).checked_sub(lost);
     match request.method() {
-        "EtcdStatus" if fresh.is_some() => Ok(status(node, &[])),
-        "EtcdStatus" => Ok(status(node, &[RemoveError::NoLeader.to_string()])),
+        "EtcdStatus" if fresh.is_some() => status(node, &[]).await,
+        "EtcdStatus" => status(node, &[RemoveError::NoLeader.to_string()]).await,
         "EtcdSnapshot" => snapshot::download(node).await,
-        "EtcdDefragment" => Ok(empty()),
+        "EtcdDefragment" => database::defragment(node).await,
         "EtcdMemberList" => {
             tokio::time::sleep(fresh.unwrap_or_default() + ms(timings.no_leader)).await;
             match node.with_etcd(|etcd| etcd.leader()) {
@@ -142,14 +143,16 @@ fn member_list(node: &Node) -> Reply {
     })
 }
 
-fn status(node: &Node, errors: &[String]) -> Reply {
+/// etcd lists the alarms of all members after the other errors (`v3rpc/maintenance.go`).
+async fn status(node: &Node, errors: &[String]) -> Result<Reply, Status> {
+    let database = database::read(node, "query etcd status").await?;
     let id = node.read(|state| state.member).unwrap_or_default();
     let status = node.with_etcd(|etcd| {
         let (raft_term, raft_index) = etcd.raft();
         pb::EtcdMemberStatus {
             protocol_version: "3.7.1".to_owned(),
-            db_size: 24_576,
-            db_size_in_use: 16_384,
+            db_size: database.size,
+            db_size_in_use: database.size_in_use,
             leader: if errors.is_empty() {
                 etcd.last_leader().unwrap_or_default()
             } else {
@@ -158,7 +161,7 @@ fn status(node: &Node, errors: &[String]) -> Reply {
             raft_index,
             raft_term,
             raft_applied_index: raft_index,
-            errors: errors.to_vec(),
+            errors: [errors, &database.alarms].concat(),
             is_learner: etcd.member(id).is_some_and(|member| member.learner),
             member_id: id,
             storage_version: "3.7.0".to_owned(),
@@ -168,15 +171,9 @@ fn status(node: &Node, errors: &[String]) -> Reply {
         metadata: None,
         member_status: Some(status),
     };
-    Reply::one(&pb::EtcdStatusResponse {
+    Ok(Reply::one(&pb::EtcdStatusResponse {
         messages: vec![message],
-    })
-}
-
-fn alarms() -> Reply {
-    Reply::one(&pb::EtcdAlarmResponse {
-        messages: vec![common::Empty::default()],
-    })
+    }))
 }
 
 fn remove(node: &Arc<Node>, request: &Request) -> Result<Reply, Status> {

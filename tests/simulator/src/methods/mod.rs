@@ -1,6 +1,7 @@
 //! The implementation of each method, after the call has been routed to a machine.
 
 mod cosi;
+mod database;
 mod etcd;
 mod info;
 mod kubeconfig;
