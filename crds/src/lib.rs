@@ -67,10 +67,10 @@ pub use node_labels::{NODE_ROLE, is_worker_role, kubelet_may_set};
 pub use node_name::node_name;
 pub use object_name::{is_namespace_name, is_object_name};
 pub use operation::{
-    ApplyManifests, CiliumUpgrade, EtcdDefragment, EtcdRestore, KubernetesUpgrade, MachineOperationPhase,
-    MachineOperationStatus, NodeOperation, OperationKind, OperationPhase, ReplaceControlPlane,
-    RollingReboot, TalosOperation, TalosOperationSpec, TalosOperationStatus, TalosUpgrade,
-    VolumeCheck,
+    ApplyManifests, CiliumUpgrade, EtcdDefragment, EtcdRestore, KubernetesUpgrade,
+    MachineOperationPhase, MachineOperationStatus, NodeOperation, OperationKind, OperationPhase,
+    ReplaceControlPlane, RollingReboot, TalosOperation, TalosOperationSpec, TalosOperationStatus,
+    TalosUpgrade, VolumeCheck,
 };
 pub use patch::{PatchSecretRef, TalosConfigPatch, TalosConfigPatchSpec, TalosConfigPatchStatus};
 pub use reclaim::{

@@ -14,8 +14,8 @@ use ichor_core::cluster::disruption::Transition as _;
 use ichor_core::node::calls::ReadFailure;
 use ichor_core::operations::steps::{Job, Progress, State, Step, Visit, visit};
 use ichor_core::operations::{
-    Halt, Kind, Plan, Report, Request, Snapshot, Start, Turn, Wait, conclude, halted, may_act_on,
-    moved, next, without_removal, worked_on,
+    Halt, Kind, Plan, Report, Request, Snapshot, Start, Turn, conclude, halted, may_act_on, moved,
+    next, without_removal, worked_on,
 };
 use ichor_crds::{MachineOperationPhase, TalosOperation};
 use std::time::Duration;
