@@ -477,6 +477,44 @@ spec:
                 description: Hash of the rendered configuration.
                 maxLength: 128
                 type: string
+              etcd:
+                description: >-
+                  Database of the etcd member of a control plane. The sizes are rounded to 1/64
+                  of the quota.
+                properties:
+                  alarms:
+                    description: "Active alarms: NOSPACE (etcd refuses writes) or CORRUPT (the data of members differs)."
+                    items:
+                      description: An alarm of etcd. It applies to all members until it is disarmed.
+                      enum:
+                      - CORRUPT
+                      - NOSPACE
+                      type: string
+                    maxItems: 8
+                    type: array
+                  leader:
+                    description: "For a machine: whether its member is the leader."
+                    type: boolean
+                  quotaBytes:
+                    description: >-
+                      Quota in bytes, from the configuration of the machine. Absent if it is switched
+                      off.
+                    format: int64
+                    type: integer
+                  sizeBytes:
+                    description: >-
+                      Size of the database file in bytes. etcd refuses writes when it reaches the
+                      quota.
+                    format: int64
+                    type: integer
+                  usedBytes:
+                    description: Bytes of the file that are in use. A defragmentation releases the rest.
+                    format: int64
+                    type: integer
+                required:
+                - sizeBytes
+                - usedBytes
+                type: object
               hardware:
                 description: Board, disks and links found by discovery, for the approval.
                 properties:

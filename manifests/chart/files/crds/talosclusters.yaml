@@ -154,8 +154,9 @@ spec:
                   etcdPartitionSize:
                     description: >-
                       Size of a separate partition for etcd, such as 10GiB, so that a restore wipes
-                      nothing else. It needs contract v1.14, and takes effect only when Talos is
-                      installed.
+                      nothing else. It needs contract v1.14, and applies only to control planes that are
+                      installed afterwards. Talos refuses to remove the partition from their
+                      configuration.
                     maxLength: 16
                     pattern: ^[1-9][0-9]*(Mi|Gi)B?$
                     type: string
@@ -166,6 +167,12 @@ spec:
                     minimum: 1.0
                     type: integer
                 type: object
+              defragmentPolicy:
+                description: "Defragmentation of etcd: \"manual\" (default, started by a person) or \"automatic\" (started by Ichor inside a maintenance window, at most once a day, if half of the database and 1/16 of its quota are unused)."
+                enum:
+                - manual
+                - automatic
+                type: string
               discovery:
                 description: Discovery of new machines.
                 properties:
@@ -704,6 +711,44 @@ spec:
                 required:
                 - address
                 type: object
+              etcd:
+                description: >-
+                  Database of the etcd member that is closest to its quota, with the alarms of
+                  all members. The sizes are rounded to 1/64 of the quota.
+                properties:
+                  alarms:
+                    description: "Active alarms: NOSPACE (etcd refuses writes) or CORRUPT (the data of members differs)."
+                    items:
+                      description: An alarm of etcd. It applies to all members until it is disarmed.
+                      enum:
+                      - CORRUPT
+                      - NOSPACE
+                      type: string
+                    maxItems: 8
+                    type: array
+                  leader:
+                    description: "For a machine: whether its member is the leader."
+                    type: boolean
+                  quotaBytes:
+                    description: >-
+                      Quota in bytes, from the configuration of the machine. Absent if it is switched
+                      off.
+                    format: int64
+                    type: integer
+                  sizeBytes:
+                    description: >-
+                      Size of the database file in bytes. etcd refuses writes when it reaches the
+                      quota.
+                    format: int64
+                    type: integer
+                  usedBytes:
+                    description: Bytes of the file that are in use. A defragmentation releases the rest.
+                    format: int64
+                    type: integer
+                required:
+                - sizeBytes
+                - usedBytes
+                type: object
               kubernetesVersions:
                 description: Kubernetes versions of the machines.
                 items:
@@ -711,6 +756,10 @@ spec:
                   type: string
                 maxItems: 16
                 type: array
+              lastAutomaticDefragment:
+                description: Time when defragmentPolicy automatic last started an operation.
+                format: date-time
+                type: string
               machines:
                 description: Number of approved machines.
                 format: int32

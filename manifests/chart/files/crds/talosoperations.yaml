@@ -99,6 +99,15 @@ spec:
                   type: string
                 maxItems: 1024
                 type: array
+              etcdDefragment:
+                description: Optional for kind etcdDefragment. Immutable.
+                properties:
+                  now:
+                    description: >-
+                      Starts without waiting for a maintenance window, the health checks, or a paused
+                      rollout (default false).
+                    type: boolean
+                type: object
               etcdRestore:
                 description: Required for kind etcdRestore. Immutable.
                 properties:
@@ -150,7 +159,7 @@ spec:
                 - snapshot
                 type: object
               kind:
-                description: "Kind of the operation: talosUpgrade, kubernetesUpgrade, applyManifests, ciliumUpgrade, etcdRestore, replaceControlPlane or shutdown, and for one machine reboot, reset, remove or powerOff. Immutable."
+                description: "Kind of the operation: talosUpgrade, kubernetesUpgrade, applyManifests, ciliumUpgrade, etcdRestore, etcdDefragment, replaceControlPlane or shutdown, and for one machine reboot, reset, remove or powerOff. Immutable."
                 enum:
                 - talosUpgrade
                 - kubernetesUpgrade
@@ -163,6 +172,7 @@ spec:
                 - remove
                 - powerOff
                 - applyManifests
+                - etcdDefragment
                 type: string
               kubernetesUpgrade:
                 description: Required for kind kubernetesUpgrade. Immutable.
@@ -535,6 +545,15 @@ spec:
               rule: >-
                 has(self.applyManifests) == has(oldSelf.applyManifests) &&
                 (!has(self.applyManifests) || self.applyManifests == oldSelf.applyManifests)
+            - message: etcdDefragment is only for kind etcdDefragment; remove it
+              rule: "!has(self.etcdDefragment) || self.kind == 'etcdDefragment'"
+            - fieldPath: .etcdDefragment
+              message: >-
+                etcdDefragment cannot be set, cleared or changed after creation; create another
+                TalosOperation
+              rule: >-
+                has(self.etcdDefragment) == has(oldSelf.etcdDefragment) &&
+                (!has(self.etcdDefragment) || self.etcdDefragment == oldSelf.etcdDefragment)
             - message: node.noDrain is only for reboot and powerOff; remove the field
               rule: "!has(self.node) || !has(self.node.noDrain) || self.kind in ['reboot', 'powerOff']"
             - message: node.powerCycle is only for reboot; remove the field
@@ -833,7 +852,7 @@ spec:
                 - Completed
                 type: string
               snapshot:
-                description: "For an upgrade: name of the snapshot of etcd that was taken before it."
+                description: "For an upgrade or a defragmentation: name of the snapshot of etcd that was taken before it."
                 maxLength: 253
                 type: string
               stage:

@@ -105,6 +105,28 @@ spec:
       annotations:
         summary: A CA of cluster {{ $labels.taloscluster }} has less than 90 days left
         description: When it expires, nothing accepts its certificates, and the cluster stops working. ichor cluster show NAME -n ichor-system shows the CA and the day. Ichor does not rotate it.
+    - alert: IchorEtcdAlarm
+      expr: max by (taloscluster, alarm) (ichor_etcd_alarm{job="ichor"}) > 0
+      labels: {severity: critical}
+      annotations:
+        summary: The etcd of cluster {{ $labels.taloscluster }} has the alarm {{ $labels.alarm }}
+        description: Kubernetes stores no changes. ichor cluster show NAME -n ichor-system explains the next step.
+    - alert: IchorEtcdNearlyFull
+      expr: max by (taloscluster) (ichor_etcd_size_bytes{job="ichor"} / ichor_etcd_quota_bytes{job="ichor"}) >= 0.8
+      for: 15m
+      labels: {severity: critical}
+      annotations:
+        summary: The etcd of cluster {{ $labels.taloscluster }} has reached {{ $value | humanizePercentage }} of its quota
+        description: At the quota, Kubernetes stores no changes. Release unused space with ichor etcd defragment --cluster NAME -n ichor-system, or raise the quota.
+    - alert: IchorEtcdFragmented
+      expr: >-
+        max by (taloscluster) ((ichor_etcd_size_bytes{job="ichor"} - ichor_etcd_used_bytes{job="ichor"})
+        / ichor_etcd_quota_bytes{job="ichor"}) >= 0.25
+      for: 30m
+      labels: {severity: warning}
+      annotations:
+        summary: Unused space takes {{ $value | humanizePercentage }} of the quota of etcd in cluster {{ $labels.taloscluster }}
+        description: Talos never releases it. ichor etcd defragment --cluster NAME -n ichor-system does.
     - alert: IchorBootstrapLost
       expr: max(ichor_clusters{job="ichor", reason="BootstrapLost"}) > 0
       labels: {severity: warning}
