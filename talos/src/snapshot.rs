@@ -83,13 +83,22 @@ impl Connection {
     }
 
     /// Wipes EPHEMERAL, and reboots the machine with its configuration. It does not leave etcd. Set `is_separate` if the data of etcd has its own
-    /// partition.
+    /// partition, to wipe that as well.
     pub async fn wipe_etcd(&self, is_separate: bool) -> Result<(), TalosError> {
         let labels = ["EPHEMERAL"]
             .into_iter()
             .chain(is_separate.then_some("ETCD"));
+        self.wipe_partitions(labels.collect()).await
+    }
+
+    /// Does the same to the partition ETCD alone, and keeps EPHEMERAL. Talos refuses if there is no such partition.
+    pub async fn wipe_etcd_partition(&self) -> Result<(), TalosError> {
+        self.wipe_partitions(vec!["ETCD"]).await
+    }
+
+    async fn wipe_partitions(&self, labels: Vec<&str>) -> Result<(), TalosError> {
         let request = machine::ResetRequest {
-            system_partitions_to_wipe: labels.map(crate::actions::wipe).collect(),
+            system_partitions_to_wipe: labels.into_iter().map(crate::actions::wipe).collect(),
             ..crate::ResetRequest { graceful: false }.into()
         };
         let mut machine = self.machine();

@@ -218,6 +218,11 @@ async fn snapshots_of_talosctl_and_talos_backup_are_restored_on_the_old_machines
     let setup = ClusterSetup {
         control_planes: 2,
         orphans: 1,
+        adjust: |node| {
+            let has_partition = node.name.ends_with('2');
+            node.separate_partitions
+                .extend(has_partition.then(|| "ETCD".to_owned()));
+        },
         ..ClusterSetup::new("plain")
     };
     let cluster = GroundCluster::start(&plane, &plane, &setup).await?;
@@ -282,6 +287,10 @@ async fn snapshots_of_talosctl_and_talos_backup_are_restored_on_the_old_machines
         0,
         &["etcd is restored from", name],
     )?;
+    ensure_eq!(
+        [nodes[0].wiped(), nodes[1].wiped()],
+        [["EPHEMERAL"], ["ETCD"]]
+    );
     ensure_eq!(
         (
             calls(nodes, "Reset"),

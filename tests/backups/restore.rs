@@ -107,7 +107,12 @@ async fn record_0095_a_destroyed_etcd_is_restored_and_a_failed_restore_is_resume
     let resumed = desk
         .sh(&format!("ichor operation resume {name} --watch"), "")
         .await?;
-    check_output(&resumed, 0, &["etcd is restored from"]).map_err(|it| controller.explain(&it))?;
+    check_output(
+        &resumed,
+        0,
+        &["etcd is restored from", "lost their data: shop/db"],
+    )
+    .map_err(|it| controller.explain(&it))?;
 
     ensure_eq!(
         run("get configmap before -n kube-system -o jsonpath={.data.answer}").await?,

@@ -58,7 +58,7 @@ impl Storage {
             json!([{"type": "Ready", "status": "True"}, {"type": "Schedulable", "status": "True"}]);
         let node = json!({
             "spec": {"allowScheduling": true, "disks": {"default": {"allowScheduling": true}}},
-            "status": {"conditions": ready, "diskStatus": {"default": {"conditions": ready, "storageAvailable": 1 << 30}}},
+            "status": {"conditions": ready, "diskStatus": {"default": {"conditions": ready, "storageAvailable": 1 << 30, "storageMaximum": 1 << 30}}},
         });
         self.put((LONGHORN, "Node"), name, node).await
     }

@@ -88,7 +88,11 @@ async fn wipe(target: &Target, storage: &Storage) -> Result<()> {
     check_output(
         &plan,
         0,
-        &["LAST COPY: shop/files warning", "moves the replicas", "shop/db"],
+        &[
+            "LAST COPY: shop/files warning",
+            "moves the replicas",
+            "shop/db",
+        ],
     )?;
 
     let reset = json!({"kind": "reset", "node": {"name": FIRST, "confirm": FIRST}});

@@ -7,9 +7,8 @@ use ichor_crds::{EtcdAlarm, EtcdDatabase, TalosMachine};
 use kube::ResourceExt as _;
 use std::collections::BTreeSet;
 
-/// What to do if a defragmentation releases too little.
-pub const RAISE_QUOTA: &str = "Delete objects that you do not need, or raise cluster.etcd.extraArgs.quota-backend-bytes on the control planes, \
-    and reboot them one at a time";
+/// What to do if a defragmentation releases too little. Deleting objects does not help a full etcd, because it is not compacted.
+pub const RAISE_QUOTA: &str = "Raise cluster.etcd.extraArgs.quota-backend-bytes on the control planes, and reboot them one at a time";
 /// What the alarm CORRUPT means, and its remedy.
 pub const CORRUPT: &str = "etcd has the alarm CORRUPT: the data of its members differs. Replace the member that talosctl etcd alarm list names, \
     or restore a snapshot";
@@ -90,7 +89,9 @@ impl Members {
         if let Some(Member { database, .. }) = self.fullest() {
             sentences.push(format!("Its database has {}", describe(database)));
             if is_nearly_full(database) {
-                sentences.push(format!("That is still nearly full. {RAISE_QUOTA}"));
+                sentences.push(format!(
+                    "That is still nearly full. {RAISE_QUOTA}, or delete objects now"
+                ));
             }
         }
         sentences.join(". ")

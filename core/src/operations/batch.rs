@@ -109,7 +109,11 @@ fn turn(snapshot: &Snapshot, settings: &Settings) -> Result<Turn, Halt> {
             .filter(|_| !is_rollout)
             .map_or(Ok(()), Err)?;
         let mut new = planned(snapshot, &*next)?;
-        // The result names the machines that were skipped.
+        // The result names the claims that were lost, and the machines that were skipped.
+        for entry in &mut new {
+            let earlier = entries.iter().find(|it| it.name == entry.name);
+            entry.volumes = earlier.and_then(|it| it.volumes.clone());
+        }
         entries.retain(|it| {
             (it.phase == Held || !is_rollout) && new.iter().all(|new| new.name != it.name)
         });

@@ -63,6 +63,12 @@ pub fn decide(
     })
 }
 
+/// Whether the policy has started an operation.
+pub(super) fn is_automatic(operation: &TalosOperation) -> bool {
+    operation.spec.kind == OperationKind::EtcdDefragment
+        && operation.labels().contains_key(AUTOMATIC)
+}
+
 /// Half is the usual limit of etcd's own alert. A small database is not worth the pause.
 fn is_due(database: &EtcdDatabase) -> bool {
     let least = database.quota_bytes.unwrap_or(DEFAULT_QUOTA) / 16;

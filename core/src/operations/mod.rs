@@ -146,9 +146,9 @@ impl Snapshot {
     fn limited(&self, halt: Halt) -> Halt {
         // The spec of the cluster is its consent. Only a machine that has got its request must not be waited for without end.
         let mut working = self.operation.status.iter().flat_map(in_progress);
-        if reboot_policy::is_policy_reboot(&self.operation)
-            && working.all(|it| it.recorded_request.is_none())
-        {
+        let is_by_policy = reboot_policy::is_policy_reboot(&self.operation)
+            || defragment_policy::is_automatic(&self.operation);
+        if is_by_policy && working.all(|it| it.recorded_request.is_none()) {
             return halt;
         }
         let status = self.operation.status.iter();

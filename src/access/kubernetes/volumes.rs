@@ -25,23 +25,43 @@ impl Nodes {
             return Ok(Impact::default());
         }
         let is_wiped = |it: &LocalVolume| it.nodes.iter().any(|node| wipe.has_node(node));
-        let keep = |it: PersistentVolume| it.into_local().filter(is_wiped);
+        let mut of_longhorn = Vec::new();
+        let keep = |it: PersistentVolume| {
+            of_longhorn.extend(it.claim_of_longhorn());
+            it.into_local().filter(is_wiped)
+        };
         let all = ListParams::default().limit(PAGE);
         let local = self.list("/api/v1/persistentvolumes", all, OBJECTS_MAX, keep);
         let daemons = ListParams::default().labels(CephDaemon::LABELS);
         let ceph = self.list("/apis/apps/v1/deployments", daemons, OBJECTS_MAX, Some);
-        let (local, ceph, replicas) = tokio::try_join!(local, ceph, self.longhorn("Replica"))?;
+        let replicas = async { Ok(self.replicas(wipe).await) };
+        let (local, ceph, replicas) = tokio::try_join!(local, ceph, replicas)?;
+        // Kubernetes has answered, so a fault of Longhorn must not make the loss unknown.
+        let mut inventory = replicas.unwrap_or_else(|error| {
+            tracing::warn!(%error, "Longhorn does not say where its replicas are");
+            Inventory {
+                unplaced: of_longhorn,
+                ..Inventory::default()
+            }
+        });
+        (inventory.local, inventory.ceph) = (local, ceph);
+        Ok(Impact::of(wipe, &inventory))
+    }
+
+    /// Reads the part of the inventory that Longhorn has.
+    async fn replicas(&self, wipe: &Wipe) -> Result<Inventory, AccessRefused> {
         let mut inventory = Inventory {
-            local,
-            ceph,
-            replicas,
+            replicas: self.longhorn("Replica").await?,
             ..Inventory::default()
         };
         if inventory.replicas.iter().any(|it| wipe.has_node(it.node())) {
-            (inventory.volumes, inventory.nodes) =
-                tokio::try_join!(self.longhorn("Volume"), self.longhorn("Node"))?;
+            (inventory.volumes, inventory.nodes, inventory.settings) = tokio::try_join!(
+                self.longhorn("Volume"),
+                self.longhorn("Node"),
+                self.longhorn("Setting")
+            )?;
         }
-        Ok(Impact::of(wipe, &inventory))
+        Ok(inventory)
     }
 
     /// Lists the objects of a kind of Longhorn, if that is installed.

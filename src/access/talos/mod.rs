@@ -35,6 +35,7 @@ pub use moved::endpoint_addresses;
 pub use orders::{Fresh, restoring};
 pub use restore::{Restorer, credential, owner};
 pub use snapshot::Source;
+pub use volumes::add_to_restore;
 
 // For `ichor init`, which has its own dialer.
 pub use {

@@ -1,11 +1,13 @@
 //! The Kubernetes Node of a machine.
 
 use super::machines::Machines;
+use super::volumes::add_to_restore;
 use crate::access::clusters::Managed;
 use crate::access::kubernetes::{AccessRefused, Nodes, OwnNode, SeenNode};
 use crate::kit::{Key, Stored};
 use crate::runtime::fence::Fence;
 use ichor_core::cluster::volumes::{Impact, Wipe};
+use ichor_core::machines::node_of;
 use ichor_core::operations::steps::Wait;
 use ichor_core::operations::steps::check::{Check, failed};
 use ichor_crds::{SystemUuid, TalosCluster};
@@ -113,10 +115,21 @@ impl Machines {
         read.await.inspect_err(failed).ok()
     }
 
-    /// Determines that for a restore.
+    /// Determines that for a restore. Of a control plane that does not answer, all data counts as wiped, unless its status knows better.
     pub async fn impact_of_restore(&self, cluster: &str) -> Option<Impact> {
         let control_planes = self.store.find(&Key::ControlPlane(cluster.to_owned()));
-        let wipe = Wipe::of_restore(control_planes.iter().map(|it| &***it));
+        let mut wipe = Wipe::of_restore(control_planes.iter().map(|it| &***it));
+        let managed = self.cluster(cluster).await.ok()?;
+        let approved = control_planes.iter().filter(|it| it.is_approved());
+        for (machine, node) in approved.filter_map(|it| Some((it, node_of(it)?))) {
+            let added = async {
+                let connection = self.as_reader(&managed, machine).await?;
+                add_to_restore(&mut wipe, node.clone(), &connection).await
+            };
+            if Box::pin(added).await.is_err() && wipe.nodes.contains(&node) {
+                wipe.add(node, Vec::new());
+            }
+        }
         self.impact(cluster, &wipe).await
     }
 

@@ -3,7 +3,7 @@
 use super::apply::Applied;
 use super::failure::{ReadError, answer};
 use super::machines::{Machine, Machines};
-use super::volumes::{lost_user_volumes, separate};
+use super::volumes::{left, mounts, separate};
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use ichor_core::Recorded;
@@ -36,10 +36,9 @@ impl Machine {
         Ok(separate(&volumes).map(str::to_owned).collect())
     }
 
-    /// Reads the names of the user volumes that a reset destroys.
-    pub async fn wiped_user_volumes(&self) -> Result<Vec<String>, ReadError> {
-        let volumes = self.connection.volumes().await?;
-        Ok(lost_user_volumes(&volumes).map(str::to_owned).collect())
+    /// Reads the names of the volumes under `/var/mnt` that a reset keeps.
+    pub async fn kept_mounts(&self) -> Result<Vec<String>, ReadError> {
+        Ok(mounts(left(&self.connection.volumes().await?)))
     }
 
     /// Reads which image the machine runs.
@@ -221,10 +220,15 @@ pub async fn restoring(order: Recorded<Order<Fresh>>, lease: &Fence) -> Answer {
 
 async fn restore(order: Order<Fresh>, lease: &Fence) -> Result<Answer, Answer> {
     Ok(match order {
-        Order::WipeEtcd(fresh, is_separate) => answer(
-            fresh.into_connection(lease)?.wipe_etcd(is_separate).await,
-            "the wipe of etcd",
-        ),
+        Order::WipeEtcd(fresh, is_separate) => {
+            let connection = fresh.into_connection(lease)?;
+            let wiped = if is_separate {
+                connection.wipe_etcd_partition().await
+            } else {
+                connection.wipe_etcd(false).await
+            };
+            answer(wiped, "the wipe of etcd")
+        }
         Order::RecoverEtcd(fresh) => answer(
             fresh.into_connection(lease)?.recover_etcd().await,
             "the Bootstrap from the snapshot",

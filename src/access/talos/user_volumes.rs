@@ -11,29 +11,40 @@ use ichor_core::machines::storages::Volume;
 use ichor_core::node::calls::Cause;
 use ichor_core::support::text::remote;
 use ichor_crds::TalosMachine;
+use ichor_talos::Connection;
 use std::collections::HashMap;
 
 /// The start of the name that Talos gives to a user volume.
 const PREFIX: &str = "u-";
 
 impl Machines {
-    /// Reads the user volumes of a machine in a cluster, with a certificate that permits only reading.
-    pub async fn user_volumes(
+    /// Connects to a machine in a cluster, with a certificate that permits only reading.
+    pub(super) async fn as_reader(
         &self,
         cluster: &Managed,
         machine: &TalosMachine,
-    ) -> Result<Vec<Volume>, ReadError> {
+    ) -> Result<Connection, ReadError> {
         let address = address(machine)
             .ok_or_else(|| ReadError::new(Cause::InvalidAddress, "its address is not known"))?;
         let credential = self.clusters.credential(cluster, address, Role::Reader);
         let credential =
             credential.map_err(|error| ReadError::credential(Cause::BundleUnavailable, error))?;
         let connection = self.dialer.connect(address, &credential).await?;
-        let (identity, volumes) = tokio::try_join!(connection.identity(), connection.volumes())?;
-        if !is_same(machine, &machine_identity(&identity)) {
+        if !is_same(machine, &machine_identity(&connection.identity().await?)) {
             let text = "another machine answers at its address";
             return Err(ReadError::new(Cause::NotReady, text));
         }
+        Ok(connection)
+    }
+
+    /// Reads the user volumes of a machine in a cluster.
+    pub async fn user_volumes(
+        &self,
+        cluster: &Managed,
+        machine: &TalosMachine,
+    ) -> Result<Vec<Volume>, ReadError> {
+        let connection = self.as_reader(cluster, machine).await?;
+        let volumes = connection.volumes().await?;
         let is_unexplained = volumes
             .iter()
             .any(|it| it.phase == "failed" && it.failure.is_none());

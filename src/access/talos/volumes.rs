@@ -1,6 +1,7 @@
 //! Determines what a reset wipes, and what it keeps.
 
 use super::failure::ReadError;
+use ichor_core::cluster::volumes::Wipe;
 use ichor_crds::text::{bounded, escape, quoted};
 use ichor_crds::{SEPARATE_PARTITIONS, VolumeView, WIPED_PARTITIONS};
 use ichor_talos::{Connection, Disk, Encryption, Volume};
@@ -42,12 +43,28 @@ pub(super) fn separate(volumes: &[Volume]) -> impl Iterator<Item = &'static str>
     SEPARATE_PARTITIONS.into_iter().filter(exists)
 }
 
-/// Selects the names of the user volumes that are lost with STATE and EPHEMERAL.
-pub(super) fn lost_user_volumes(volumes: &[Volume]) -> impl Iterator<Item = &str> {
-    let lost = volumes
-        .iter()
-        .filter(|it| is_lost(it) || it.location.is_empty());
-    lost.filter_map(|it| it.name.strip_prefix("u-"))
+/// Returns the names under which Talos mounts these volumes in `/var/mnt`: those of user volumes, existing volumes and external volumes.
+pub(super) fn mounts<'a>(volumes: impl Iterator<Item = &'a Volume>) -> Vec<String> {
+    let names = volumes.filter_map(|it| it.name.split_once('-'));
+    let mounted = names.filter(|(prefix, _)| ["u", "e", "x"].contains(prefix));
+    mounted.map(|(_, name)| name.to_owned()).collect()
+}
+
+/// Adds a control plane to the wipe of a restore, or takes it out if its etcd has a partition of its own.
+pub async fn add_to_restore(
+    wipe: &mut Wipe,
+    node: String,
+    connection: &Connection,
+) -> Result<(), ReadError> {
+    let volumes = connection.volumes().await?;
+    if separate(&volumes).any(|it| it == "ETCD") {
+        wipe.nodes.remove(&node);
+    } else {
+        // A restore keeps STATE, and so the keys of encrypted volumes.
+        let on_disks = volumes.iter().filter(|it| !it.location.is_empty());
+        wipe.add(node, mounts(on_disks));
+    }
+    Ok(())
 }
 
 fn judge(volumes: &[Volume], disks: &[Disk]) -> Volumes {
@@ -119,7 +136,7 @@ fn is_lost(volume: &Volume) -> bool {
 }
 
 /// Selects the volumes whose data is kept. A volume without a device is a directory on another volume, or does not exist.
-fn left(volumes: &[Volume]) -> impl Iterator<Item = &Volume> {
+pub(super) fn left(volumes: &[Volume]) -> impl Iterator<Item = &Volume> {
     let stays = |volume: &&Volume| !is_wiped(volume) && !is_lost(volume);
     let stays = volumes.iter().filter(stays);
     stays.filter(|volume| !volume.location.is_empty())

@@ -13,12 +13,13 @@ use crate::access::{Nodes, Restorer, pinned, restoring};
 use crate::actions::credentials::ClientConfig;
 use crate::actions::folder::StateFolder;
 use crate::actions::init::{Candidate, Event, InitError, Progress};
-use crate::actions::operation::new_restore;
+use crate::actions::operation::{DataLoss, new_restore};
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use futures::future::{join_all, try_join_all};
 use ichor_core::backup::{is_named, objects_of};
+use ichor_core::cluster::volumes::Wipe;
 use ichor_core::node::calls::Answer;
 use ichor_core::operations::steps::Step;
 use ichor_core::operations::{self, Entry, Plan, Settings, Snapshot, Turn};
@@ -74,6 +75,8 @@ pub struct Recovery {
     pub candidates: Vec<Candidate>,
     /// Whether an earlier run has begun.
     pub has_begun: bool,
+    /// What it wipes, unless it has begun.
+    wipe: Option<Wipe>,
     folder: StateFolder,
     /// Deletes a new copy unless the restore begins.
     unconfirmed: Option<TempDir>,
@@ -161,11 +164,12 @@ impl Recovery {
             (new.path().to_owned(), Some(new))
         };
         let (snapshot, _) = snapshot.keep(&copy).await?;
-        let (has_begun, mut candidates) = (earlier.is_some(), Vec::new());
+        let (has_begun, mut candidates, mut wipe) = (earlier.is_some(), Vec::new(), None);
         let state = if let Some(state) = earlier {
             state
         } else {
             let found = Box::pin(survey(&dialer, &saved, &request)).await?;
+            wipe = Some(found.wipe);
             let successions;
             (successions, candidates) = found.newcomers.into_iter().unzip();
             let operation = new_restore(&found.cluster.name_any(), "", ("", &snapshot.name), None);
@@ -187,6 +191,7 @@ impl Recovery {
             snapshot,
             candidates,
             has_begun,
+            wipe,
             folder,
             state,
             saved,
@@ -206,6 +211,31 @@ impl Recovery {
         )
     }
 
+    /// Says which claims the restore destroys: by the running cluster, or else by the record of the snapshot.
+    pub async fn data_loss(&self) -> DataLoss {
+        let impact = async {
+            let wipe = self.wipe.as_ref().context("the restore has begun")?;
+            let name = self.state.cluster.name_any();
+            let kubernetes = Nodes::new(self.client().await?, &name, Vec::new());
+            Ok(kubernetes.impact(wipe).await?)
+        };
+        let found = DataLoss::read(impact).await;
+        found.unwrap_or_else(|_| DataLoss::as_recorded(self.snapshot.record.as_slice()))
+    }
+
+    /// Returns an administrator's client for the endpoint of the cluster.
+    async fn client(&self) -> Result<kube::Client> {
+        let (cluster, now) = (&self.state.cluster, clock::now());
+        let config = ClientConfig::kubernetes(
+            self.saved.bundle.kubernetes_ca(now)?,
+            &cluster.name_any(),
+            &cluster.spec.endpoint,
+            SignedDuration::from_hours(24),
+            now,
+        );
+        config?.client().await
+    }
+
     /// Does the work. Returns the result, and the commands that bring the objects of the cluster up to date.
     pub async fn run(
         &mut self,
@@ -215,21 +245,9 @@ impl Recovery {
         self.unconfirmed.take().map(TempDir::keep);
         self.save()?;
         Box::pin(self.configure(&mut progress)).await?;
-        let (name, now, lease) = (self.state.cluster.name_any(), clock::now(), Fence::new());
+        let (name, lease) = (self.state.cluster.name_any(), Fence::new());
         lease.extend(clock::monotonic(), DAY);
-        let ca = self
-            .saved
-            .bundle
-            .kubernetes_ca(now)
-            .map_err(anyhow::Error::from)?;
-        let config = ClientConfig::kubernetes(
-            ca,
-            &name,
-            &self.state.cluster.spec.endpoint,
-            SignedDuration::from_hours(24),
-            now,
-        );
-        let client = config.map_err(anyhow::Error::from)?.client().await?;
+        let client = self.client().await?;
         let begun = clock::monotonic();
         if self.retry {
             let mut facts = self.facts(Duration::ZERO);

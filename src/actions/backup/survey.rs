@@ -3,13 +3,14 @@
 use super::Saved;
 use super::newcomer::{self, Succession, retargeted};
 use super::request::Request;
-use crate::access::{Maintenance, Probe, credential, machine_identity};
+use crate::access::{Maintenance, Probe, add_to_restore, credential, machine_identity};
 use crate::actions::config::ClusterObjects;
 use crate::actions::init::{Candidate, patiently};
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use futures::future::join_all;
 use ichor_core::cluster::vip;
-use ichor_core::machines::{addresses, is_same};
+use ichor_core::cluster::volumes::Wipe;
+use ichor_core::machines::{addresses, is_same, node_of};
 use ichor_core::support::text::host_of;
 use ichor_crds::{MachineIdentity, MachineRole, NodeAddress, TalosCluster, TalosMachine};
 use ichor_machineconfig::{Config, network};
@@ -26,6 +27,8 @@ pub(super) struct Survey {
     pub newcomers: Vec<(Succession, Candidate)>,
     /// The control planes in the objects that are not part of the restore.
     pub gone: Vec<String>,
+    /// What the restore wipes.
+    pub wipe: Wipe,
 }
 
 /// A machine that accepts the certificate of the cluster.
@@ -154,6 +157,7 @@ pub(super) async fn survey(dialer: &Dialer, saved: &Saved, request: &Request) ->
         ),
     };
     let mut machines = Vec::new();
+    let mut wipe = Wipe::of_restore([]);
     for (address, member) in &members {
         let known = old
             .iter()
@@ -164,6 +168,10 @@ pub(super) async fn survey(dialer: &Dialer, saved: &Saved, request: &Request) ->
             &mut machine,
             member.connection.configuration().await?.as_deref(),
         );
+        if let Some(node) = node_of(&machine) {
+            let added = add_to_restore(&mut wipe, node, &member.connection).await;
+            added.map_err(|it| anyhow!("{address}: {}", it.message()))?;
+        }
         machines.push(machine);
     }
     let newcomers = match &saved.objects {
@@ -203,6 +211,7 @@ pub(super) async fn survey(dialer: &Dialer, saved: &Saved, request: &Request) ->
         cluster,
         machines,
         newcomers,
+        wipe,
         gone: old.iter().map(TalosMachine::name_any).collect(),
     })
 }

@@ -35,20 +35,29 @@ impl DataLoss {
         }
     }
 
-    /// Describes a restore by the record of a snapshot. The controller looks again if Kubernetes answers by then.
-    pub fn as_recorded(snapshot: Option<&Snapshot>) -> Self {
-        let Some(claims) = snapshot.and_then(|it| it.lost_in_restore.as_ref()) else {
-            return Self::unknown("the snapshot has no record of them");
+    /// Describes an impact if it can be read in time, or says why not.
+    pub async fn read(
+        impact: impl Future<Output = anyhow::Result<Impact>>,
+    ) -> Result<Self, String> {
+        Ok(Self::of(&in_time(LIMIT, impact).await?))
+    }
+
+    /// Describes a restore by the newest record of these snapshots. The controller looks again if Kubernetes answers by then.
+    pub fn as_recorded(snapshots: &[Snapshot]) -> Self {
+        let newest = snapshots
+            .iter()
+            .find_map(|it| Some((&it.name, it.lost_in_restore.as_ref()?)));
+        let Some(((name, claims), impact)) = newest.zip(Impact::as_recorded(snapshots)) else {
+            return Self::unknown(
+                "Kubernetes does not answer, and no snapshot has a record of them",
+            );
         };
-        let warning =
-            lost(claims).map(|it| visible(&format!("as recorded with the snapshot, {it}")));
+        let loss = lost(claims).unwrap_or_else(|| "no claim loses its last copy".to_owned());
         Self {
-            confirmation: claims
-                .iter()
-                .filter(|it| it.contains('/'))
-                .cloned()
-                .collect(),
-            warnings: warning.into_iter().collect(),
+            confirmation: impact.confirmation(),
+            warnings: vec![visible(&format!(
+                "newer claims are not known. As recorded with the snapshot {name}, {loss}"
+            ))],
         }
     }
 
@@ -96,8 +105,8 @@ pub async fn data_loss(
             .impact(&wipe)
             .await?)
     };
-    let why = match in_time(LIMIT, impact).await {
-        Ok(impact) => return DataLoss::of(&impact),
+    let why = match DataLoss::read(impact).await {
+        Ok(loss) => return loss,
         Err(why) => why,
     };
     let Some(restore) = request.restore() else {
@@ -109,15 +118,8 @@ pub async fn data_loss(
         Ok(backups.get(&restore.backup_ref.name).await?)
     })
     .await;
-    let snapshots = backup
-        .iter()
-        .flat_map(|it| &it.status)
-        .flat_map(|it| &it.snapshots);
-    DataLoss::as_recorded(
-        snapshots
-            .into_iter()
-            .find(|it| it.lost_in_restore.is_some()),
-    )
+    let status = backup.ok().and_then(|it| it.status).unwrap_or_default();
+    DataLoss::as_recorded(&status.snapshots)
 }
 
 /// Returns the wipe of the machine whose Node a plan deletes.

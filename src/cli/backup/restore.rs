@@ -4,7 +4,6 @@ use super::source::SnapshotArgs;
 use crate::actions::backup::{Location, Recovery, RecoveryRequest, find_backup, try_restore};
 use crate::actions::init::InitError;
 use crate::actions::object::random_name;
-use crate::actions::operation::DataLoss;
 use crate::actions::plan::Plan;
 use crate::actions::rows::{self, display_name, row, visible};
 use crate::actions::stored_secret::StoredSecret;
@@ -243,7 +242,7 @@ async fn directly(args: &RestoreArgs, location: Location) -> Result<Outcome> {
             .to_owned()
     }));
     dialogue.screen.print(&operation::about(&plan))?;
-    let loss = DataLoss::as_recorded(recovery.snapshot.record.as_ref()).warnings;
+    let loss = Box::pin(recovery.data_loss()).await.warnings;
     let loss: Vec<_> = loss
         .into_iter()
         .map(|it| Line::step(Label::Warning, it))

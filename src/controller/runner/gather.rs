@@ -138,8 +138,8 @@ impl Runner<'_> {
         } else {
             Vec::new()
         };
-        let wiped_user_volumes = match job.step() {
-            Some(Step::Evacuate) => seen.wiped_user_volumes().await?,
+        let kept_mounts = match job.step() {
+            Some(Step::Evacuate) => seen.kept_mounts().await?,
             _ => Vec::new(),
         };
         let (image, settings) = match job.upgrade() {
@@ -170,7 +170,7 @@ impl Runner<'_> {
             components: components.unwrap_or_default(),
             is_control_plane: role == MachineRole::ControlPlane,
             partitions,
-            wiped_user_volumes,
+            kept_mounts,
             etcd,
             is_healthy,
             members,

@@ -3,11 +3,15 @@
 use super::Runner;
 use crate::access::{AccessRefused, Fresh, node_of};
 use crate::runtime::fence::Fence;
-use ichor_core::cluster::volumes::Wipe;
-use ichor_core::operations::steps::{Halt, Job, Progress, State, Step, volumes};
+use ichor_core::cluster::volumes::{Impact, Wipe};
+use ichor_core::operations::steps::{Halt, Input, Job, Progress, State, volumes};
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
 use ichor_crds::{MachineOperationStatus, TalosMachine};
 use jiff::Timestamp;
+use std::time::Duration;
+
+/// How often the deletion of a node of Longhorn is tried again.
+const DELETE_RETRIES: usize = 5;
 
 impl Runner<'_> {
     /// Makes the step `Evacuate`.
@@ -43,38 +47,48 @@ impl Runner<'_> {
     /// Checks the volumes before a request that wipes. Returns what the job waits for.
     pub(super) async fn recheck(&self, job: &mut Job) -> Option<Progress<Fresh>> {
         let machines = &self.services.machines;
-        let impact = match job.step()? {
-            Step::Restore(_) => machines.impact_of_restore(self.cluster).await,
-            _ => {
-                let wipe = volumes::wipe_of(job, &node_of(&job.machine)?, Vec::new());
-                let mut impact = machines.impact(self.cluster, &wipe).await;
-                // Only the first check has asked the machine about its user volumes.
-                if let Some(impact) = &mut impact {
-                    impact
-                        .lost
-                        .extend(job.entry.volumes.iter().flat_map(|it| it.lost.clone()));
-                    impact.lost.sort_unstable();
-                    impact.lost.dedup();
-                }
-                impact
-            }
+        let impact = if let Input::Restore(block) = &job.input {
+            let found = machines.impact_of_restore(self.cluster).await;
+            found.or_else(|| self.recorded_impact(job, &block.backup_ref.name))
+        } else {
+            let wipe = volumes::wipe_of(job, &node_of(&job.machine)?);
+            let found = machines.impact(self.cluster, &wipe).await;
+            found.map(|it| volumes::with_confirmed(job, it))
         };
         volumes::checked(job, impact.as_ref())
     }
 
+    /// Returns the claims that a backup has recorded, if the restore knows nothing newer.
+    fn recorded_impact(&self, job: &Job, backup: &str) -> Option<Impact> {
+        let backup = self.services.snapshots.backups.get(backup)?;
+        let recorded = Impact::as_recorded(&backup.status.as_ref()?.snapshots);
+        recorded.filter(|it| job.entry.volumes.is_none() && !it.lost.is_empty())
+    }
+
     /// Deletes Longhorn's node of a machine that was evacuated and wiped. Returns what is left to a person.
     pub(super) async fn forget_in_longhorn(&self, job: &Job) -> Option<String> {
-        let name = volumes::evacuation(&job.entry).and(node_of(&job.machine))?;
-        let deleted = async {
-            let access = self.services.machines.as_leader(self.cluster).await?;
-            match access.longhorn_node(&name).await? {
-                Some(node) => access.delete_longhorn_node(&node).await,
-                None => Ok(()),
+        job.entry.volumes.as_ref()?;
+        let (machines, name) = (&self.services.machines, node_of(&job.machine)?);
+        let access = machines.as_leader(self.cluster).await.ok()?;
+        let node = access.longhorn_node(&name).await.ok()??;
+        let left =
+            format!("Before it joins again, delete its replicas and the node {name} in Longhorn");
+        if volumes::evacuation(&job.entry).is_none() {
+            let wipe = volumes::wipe_of(job, &name);
+            let impact = Box::pin(machines.impact(self.cluster, &wipe)).await?;
+            return impact.has_replicas.then_some(left);
+        }
+        let mut deleted = access.delete_longhorn_node(&node).await;
+        // Longhorn refuses until it has noticed that the Node is gone.
+        for _ in 0..DELETE_RETRIES {
+            if deleted.is_err() {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+                deleted = access.delete_longhorn_node(&node).await;
             }
-        };
-        let why = Box::pin(deleted).await.err()?;
+        }
         Some(format!(
-            "Before it joins again, delete its replicas and the node {name} in Longhorn, which Ichor could not ({why})"
+            "{left}, which Ichor could not ({})",
+            deleted.err()?
         ))
     }
 

@@ -3,10 +3,13 @@
 use super::objects::{CephDaemon, LonghornVolume, Replica};
 use super::{Fate, Inventory, Wipe};
 use crate::support::text::listed;
+use ichor_crds::Snapshot;
 use std::collections::HashMap;
 
 /// Confirms, or stands for, all claims.
 pub const ALL: &str = "*";
+const GUESSED: &str =
+    "Longhorn does not say where its replicas are, so all its claims count as lost";
 /// Maximum number of claims in a spec or a status.
 const CLAIMS_MAX: usize = 1024;
 
@@ -25,12 +28,20 @@ pub struct Impact {
     pub ceph: Vec<String>,
     /// Whether Longhorn is building a replica for one of the claims that are moved.
     pub is_rebuilding: bool,
+    /// Whether Longhorn has a replica on what is wiped.
+    pub has_replicas: bool,
+    /// Whether Longhorn has not said where its replicas are, so that all its claims count as lost.
+    pub is_guessed: bool,
 }
 
 impl Impact {
     /// Determines the impact of a wipe.
     pub fn of(wipe: &Wipe, inventory: &Inventory) -> Self {
-        let mut impact = Self::default();
+        let mut impact = Self {
+            lost: inventory.unplaced.clone(),
+            is_guessed: !inventory.unplaced.is_empty(),
+            ..Self::default()
+        };
         for volume in &inventory.local {
             if volume
                 .nodes
@@ -85,14 +96,18 @@ impl Impact {
             .iter()
             .copied()
             .filter(|it| it.is_healthy() || (is_faulted && it.has_data()));
-        let (leaving, staying): (Vec<&Replica>, Vec<&Replica>) =
+        let (leaving, mut staying): (Vec<&Replica>, Vec<&Replica>) =
             copies.partition(|it| is_leaving(it));
+        // The replica of a detached volume still looks healthy after its machine was wiped.
+        staying.retain(|replica| inventory.nodes.iter().any(|it| it.has_disk_of(replica)));
+        self.has_replicas |= replicas.iter().any(|it| is_leaving(it));
         if leaving.is_empty() {
             return;
         }
         let has_place = inventory.nodes.iter().any(|node| {
             let name = &node.metadata.name;
-            !wipe.has_node(name) && staying.iter().all(|it| it.node() != name) && volume.fits(node)
+            let is_free = !wipe.has_node(name) && staying.iter().all(|it| it.node() != name);
+            is_free && volume.fits(node, &inventory.settings)
         });
         // Longhorn may count a disk as full because of the very replica that it builds there.
         let is_rebuilding = replicas
@@ -123,6 +138,18 @@ impl Impact {
             }
             self.ceph.push(daemon.name());
         }
+    }
+
+    /// Returns the impact of a restore as the newest of these snapshots has recorded it.
+    pub fn as_recorded(snapshots: &[Snapshot]) -> Option<Self> {
+        let record = snapshots
+            .iter()
+            .find_map(|it| it.lost_in_restore.as_ref())?;
+        let claims = record.iter().filter(|it| it.contains('/'));
+        Some(Self {
+            lost: claims.cloned().collect(),
+            ..Self::default()
+        })
     }
 
     /// Returns the lost claims for a spec or a status.
@@ -174,9 +201,9 @@ impl Impact {
             ),
         ];
         let notes = notes.into_iter().filter(|(names, _)| !names.is_empty());
-        notes
-            .map(|(names, text)| format!("{text}: {}", listed(names)))
-            .collect()
+        let notes = notes.map(|(names, text)| format!("{text}: {}", listed(names)));
+        let guessed = self.is_guessed.then(|| GUESSED.to_owned());
+        guessed.into_iter().chain(notes).collect()
     }
 }
 

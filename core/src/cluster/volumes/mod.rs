@@ -9,8 +9,8 @@ pub use impact::{ALL, Impact, unconfirmed};
 
 use crate::node::membership::node_of;
 use ichor_crds::{MachineRole, TalosMachine};
-use objects::{CephDaemon, LocalVolume, LonghornNode, LonghornVolume, Replica};
-use std::collections::BTreeSet;
+use objects::{CephDaemon, LocalVolume, LonghornNode, LonghornVolume, Replica, Setting};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Where Talos mounts user volumes.
 const USER_VOLUMES: &str = "/var/mnt/";
@@ -20,8 +20,8 @@ const USER_VOLUMES: &str = "/var/mnt/";
 pub struct Wipe {
     /// The Nodes whose EPHEMERAL is wiped.
     pub nodes: BTreeSet<String>,
-    /// The user volumes that are lost with it, such as directories. Only a machine itself says which.
-    pub user_volumes: Vec<String>,
+    /// For each of them that was asked, the volumes in `/var/mnt` that are kept. For the others, all there count as kept.
+    pub kept_mounts: BTreeMap<String, Vec<String>>,
     /// What becomes of the machines.
     pub fate: Fate,
 }
@@ -43,7 +43,7 @@ impl Wipe {
     pub fn of(node: &str, fate: Fate) -> Self {
         Self {
             nodes: [node.to_owned()].into(),
-            user_volumes: Vec::new(),
+            kept_mounts: BTreeMap::new(),
             fate,
         }
     }
@@ -63,33 +63,45 @@ impl Wipe {
                 .filter(is_wiped)
                 .filter_map(node_of)
                 .collect(),
-            user_volumes: Vec::new(),
+            kept_mounts: BTreeMap::new(),
             fate: Fate::Abrupt,
         }
     }
 
-    /// Whether a Node is wiped. Its label `kubernetes.io/hostname` may lack the domain of its name.
-    pub fn has_node(&self, name: &str) -> bool {
-        let mut nodes = self.nodes.iter();
-        nodes.any(|it| {
-            it == name
-                || it
-                    .strip_prefix(name)
-                    .is_some_and(|rest| rest.starts_with('.'))
+    /// Adds a Node whose machine has said which of its volumes in `/var/mnt` are kept.
+    pub fn add(&mut self, node: String, kept_mounts: Vec<String>) {
+        self.kept_mounts.insert(node.clone(), kept_mounts);
+        self.nodes.insert(node);
+    }
+
+    /// Finds a Node that is wiped. Its label `kubernetes.io/hostname` may lack the domain of its name.
+    fn node(&self, name: &str) -> Option<&String> {
+        self.nodes.iter().find(|it| {
+            let rest = it.strip_prefix(name);
+            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
         })
+    }
+
+    /// Whether a Node is wiped.
+    pub fn has_node(&self, name: &str) -> bool {
+        self.node(name).is_some()
     }
 
     /// Whether data on a Node is destroyed. An unknown place, which only a CSI driver knows, may be on EPHEMERAL.
     fn destroys(&self, node: &str, path: Option<&str>) -> bool {
-        let is_kept = path.is_some_and(|path| match path.strip_prefix(USER_VOLUMES) {
-            Some(rest) => !self
-                .user_volumes
-                .iter()
-                .any(|it| rest.split('/').next() == Some(it)),
+        let Some(node) = self.node(node) else {
+            return false;
+        };
+        let is_kept = |path: &str| match path.strip_prefix(USER_VOLUMES) {
+            Some(rest) => {
+                let has_it = |it: &String| rest.split('/').next() == Some(it);
+                let kept = self.kept_mounts.get(node);
+                kept.is_none_or(|all| all.iter().any(has_it))
+            }
             // A block device, or the PCI address of one.
             None => path.starts_with("/dev/") || (!path.is_empty() && !path.starts_with('/')),
-        });
-        self.has_node(node) && !is_kept
+        };
+        !path.is_some_and(is_kept)
     }
 }
 
@@ -104,6 +116,10 @@ pub struct Inventory {
     pub volumes: Vec<LonghornVolume>,
     /// The nodes of Longhorn.
     pub nodes: Vec<LonghornNode>,
+    /// The settings of Longhorn.
+    pub settings: Vec<Setting>,
+    /// The claims of Longhorn, if it does not say where their replicas are.
+    pub unplaced: Vec<String>,
     /// The monitors and OSDs of Rook.
     pub ceph: Vec<CephDaemon>,
 }

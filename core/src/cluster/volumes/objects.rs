@@ -86,6 +86,12 @@ pub struct LocalVolume {
 }
 
 impl PersistentVolume {
+    /// Returns its claim if Longhorn provides it.
+    pub fn claim_of_longhorn(&self) -> Option<String> {
+        let claim = self.spec.claim_ref.as_ref()?;
+        (self.spec.csi.driver == LONGHORN).then(|| qualified(&claim.namespace, &claim.name))
+    }
+
     /// Returns it if it is local. Provisioners name the Node with keys such as `kubernetes.io/hostname` and `openebs.io/nodename`.
     pub fn into_local(self) -> Option<LocalVolume> {
         let spec = self.spec;
@@ -125,6 +131,8 @@ pub(super) struct ReplicaSpec {
     #[serde(rename = "nodeID")]
     pub node: String,
     pub disk_path: String,
+    #[serde(rename = "diskID")]
+    disk: String,
     healthy_at: String,
     failed_at: String,
 }
@@ -165,6 +173,8 @@ pub struct LonghornVolume {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Placement {
+    /// A number of bytes.
+    size: String,
     data_locality: String,
     node_selector: Option<Vec<String>>,
     disk_selector: Option<Vec<String>>,
@@ -195,8 +205,24 @@ impl LonghornVolume {
         }
     }
 
+    /// Whether a disk has room for a replica, by the two limits of Longhorn's scheduler.
+    fn has_room(&self, (disk, status): (&Scheduling, &NodeStatus), settings: &[Setting]) -> bool {
+        let percent = |name: &str, default: i128| {
+            let setting = settings.iter().find(|it| it.metadata.name == name);
+            let value = setting.and_then(|it| it.value.parse::<u32>().ok());
+            value.map_or(default, i128::from)
+        };
+        let maximum = i128::from(status.storage_maximum);
+        let left = i128::from(status.storage_available) - i128::from(self.status.actual_size);
+        let size = self.spec.size.parse::<u64>().unwrap_or_default();
+        let promised = i128::from(size) + i128::from(status.storage_scheduled);
+        let usable = maximum - i128::from(disk.storage_reserved);
+        left * 100 > maximum * percent("storage-minimal-available-percentage", 25)
+            && promised * 100 <= usable * percent("storage-over-provisioning-percentage", 100)
+    }
+
     /// Whether Longhorn could build a replica on a node.
-    pub(super) fn fits(&self, node: &LonghornNode) -> bool {
+    pub(super) fn fits(&self, node: &LonghornNode, settings: &[Setting]) -> bool {
         let has_tags = |wanted: &Option<Vec<String>>, own: &Option<Vec<String>>| {
             wanted
                 .iter()
@@ -208,7 +234,7 @@ impl LonghornVolume {
             let status = node.status.disk_status.as_ref().and_then(|it| it.get(name));
             let has_room = status.is_some_and(|it| {
                 is_true(it.conditions.as_deref(), "Schedulable")
-                    && it.storage_available >= self.status.actual_size
+                    && self.has_room((disk, it), settings)
             });
             disk.allow_scheduling && has_room && has_tags(&self.spec.disk_selector, &disk.tags)
         });
@@ -237,6 +263,23 @@ impl LonghornNode {
     pub fn allows_scheduling(&self) -> bool {
         self.spec.allow_scheduling
     }
+
+    /// Whether it is ready, and so is the very disk on which a replica was built.
+    pub(super) fn has_disk_of(&self, replica: &Replica) -> bool {
+        let is_ready = |it: &NodeStatus| is_true(it.conditions.as_deref(), "Ready");
+        let mut disks = self.status.disk_status.iter().flatten();
+        self.metadata.name == replica.spec.node
+            && is_ready(&self.status)
+            && disks.any(|(_, it)| it.disk_uuid == replica.spec.disk && is_ready(it))
+    }
+}
+
+/// A Setting of Longhorn.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Setting {
+    metadata: Metadata,
+    value: String,
 }
 
 /// The spec of a node or of one of its disks.
@@ -244,6 +287,7 @@ impl LonghornNode {
 #[serde(default, rename_all = "camelCase")]
 struct Scheduling {
     allow_scheduling: bool,
+    storage_reserved: i64,
     tags: Option<Vec<String>>,
     disks: Option<BTreeMap<String, Scheduling>>,
 }
@@ -253,7 +297,11 @@ struct Scheduling {
 #[serde(default, rename_all = "camelCase")]
 struct NodeStatus {
     conditions: Option<Vec<Condition>>,
+    #[serde(rename = "diskUUID")]
+    disk_uuid: String,
     storage_available: i64,
+    storage_maximum: i64,
+    storage_scheduled: i64,
     disk_status: Option<BTreeMap<String, NodeStatus>>,
 }
 

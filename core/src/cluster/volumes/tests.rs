@@ -10,11 +10,17 @@ fn object<T: DeserializeOwned>(value: Value) -> T {
 }
 
 fn wipe(nodes: &[&str], fate: Fate) -> Wipe {
-    Wipe {
-        nodes: nodes.iter().map(|it| (*it).to_owned()).collect(),
-        user_volumes: vec!["directory".to_owned()],
+    let mut wipe = Wipe {
         fate,
+        ..Wipe::default()
+    };
+    for node in nodes {
+        wipe.add(
+            (*node).to_owned(),
+            vec!["data".to_owned(), "longhorn".to_owned()],
+        );
     }
+    wipe
 }
 
 /// Names the lists that have the claim.
@@ -52,10 +58,11 @@ fn a_local_volume_is_lost_unless_it_has_a_disk_of_its_own() {
         (
             hostname,
             "a",
-            local("/var/mnt/directory-2/x"),
+            local("/var/mnt/data-2/x"),
             Fate::Reset,
-            "",
+            "lost",
         ),
+        (hostname, "a", local("/var/mnt/data/x"), Fate::Reset, ""),
         (
             hostname,
             "a",
@@ -102,8 +109,8 @@ fn a_local_volume_is_lost_unless_it_has_a_disk_of_its_own() {
     }
 }
 
-/// Returns a cluster with the nodes `a`, `b` and `c`. A replica is its node, with `!` if it has failed, `?` while it is built, and `+` on a
-/// user volume.
+/// Returns a cluster with the nodes `a`, `b` and `c`. A replica is its node, with `!` if it has failed, `?` while it is built, `+` on a
+/// user volume, and `~` on a disk that was wiped.
 fn longhorn(replicas: &str, placement: &Value) -> Inventory {
     let replica = |text: &str| {
         let time = |is_set: bool| if is_set { "2026-01-01T00:00:00Z" } else { "" };
@@ -113,7 +120,7 @@ fn longhorn(replicas: &str, placement: &Value) -> Inventory {
             "/var/lib/longhorn/"
         };
         object(json!({"spec": {
-            "volumeName": "pvc-1", "nodeID": &text[..1], "diskPath": path,
+            "volumeName": "pvc-1", "nodeID": &text[..1], "diskPath": path, "diskID": if text.ends_with('~') { "old" } else { "new" },
             "healthyAt": time(!text.ends_with('?')), "failedAt": time(text.ends_with('!')),
         }}))
     };
@@ -123,12 +130,12 @@ fn longhorn(replicas: &str, placement: &Value) -> Inventory {
         object(json!({
             "metadata": {"name": name},
             "spec": {"allowScheduling": true, "tags": null, "disks": {"one": {"allowScheduling": true, "tags": ["ssd"]}}},
-            "status": {"conditions": ready, "diskStatus": {"one": {"conditions": ready, "storageAvailable": 100}}},
+            "status": {"conditions": ready, "diskStatus": {"one": {"conditions": ready, "diskUUID": "new", "storageAvailable": 100, "storageMaximum": 200, "storageScheduled": 100}}},
         }))
     };
     let volume = json!({
         "metadata": {"name": "pvc-1"}, "spec": placement,
-        "status": {"actualSize": placement["size"].as_i64().unwrap_or(10), "kubernetesStatus": {"namespace": "shop", "pvcName": "db"}},
+        "status": {"actualSize": placement["used"].as_i64().unwrap_or(10), "kubernetesStatus": {"namespace": "shop", "pvcName": "db"}},
     });
     Inventory {
         replicas: replicas.split(' ').map(replica).collect(),
@@ -176,9 +183,14 @@ fn a_replica_is_moved_if_it_has_somewhere_to_go() {
             Fate::Reset,
             "lost",
         ),
-        ("a", &json!({"size": 101}), one, Fate::Reset, "lost"),
-        ("a b?", &json!({"size": 101}), one, Fate::Reset, "moved"),
-        ("a+", &json!({"size": 101}), one, Fate::Removed, "stranded"),
+        ("a", &json!({"used": 50}), one, Fate::Reset, "lost"),
+        ("a b?", &json!({"used": 50}), one, Fate::Reset, "moved"),
+        ("a+", &json!({"used": 50}), one, Fate::Removed, "stranded"),
+        ("a", &json!({"used": 49}), one, Fate::Reset, "moved"),
+        ("a", &json!({"size": "100"}), one, Fate::Reset, "moved"),
+        ("a", &json!({"size": "101"}), one, Fate::Reset, "lost"),
+        ("a b~ c~", &any, one, Fate::Abrupt, "lost"),
+        ("a b~ c", &any, one, Fate::Abrupt, "weakened"),
         ("a!", &any, one, Fate::Reset, "lost"),
         ("a! b", &any, one, Fate::Reset, ""),
         ("a b?", &any, one, Fate::Abrupt, "lost"),
@@ -188,6 +200,31 @@ fn a_replica_is_moved_if_it_has_somewhere_to_go() {
         let impact = Impact::of(&wipe(nodes, fate), &longhorn(replicas, placement));
         assert_eq!(verdict(&impact), want, "{replicas} {placement} {fate:?}");
     }
+}
+
+#[test]
+fn the_settings_of_longhorn_say_whether_a_disk_has_room() {
+    let mut inventory = longhorn("a", &json!({"size": "300", "used": 70}));
+    let setting = |(name, value)| object(json!({"metadata": {"name": name}, "value": value}));
+    inventory.settings = [
+        ("storage-over-provisioning-percentage", "200"),
+        ("storage-minimal-available-percentage", "10"),
+    ]
+    .map(setting)
+    .into();
+    let impact = Impact::of(&wipe(&["a"], Fate::Reset), &inventory);
+    assert_eq!(verdict(&impact), "moved");
+}
+
+#[test]
+fn a_claim_whose_replicas_are_not_known_counts_as_lost() {
+    let inventory = Inventory {
+        unplaced: vec!["shop/db".to_owned()],
+        ..Inventory::default()
+    };
+    let impact = Impact::of(&wipe(&["a"], Fate::Reset), &inventory);
+    assert_eq!(verdict(&impact), "lost");
+    assert!(impact.notes()[0].starts_with("Longhorn does not say"));
 }
 
 #[test]

@@ -6,7 +6,7 @@ use super::{Cluster, Planner};
 use crate::cluster::{runs_ichor, vip};
 use crate::node::address::addresses;
 use crate::node::membership::{is_configured, is_in_maintenance};
-use crate::operations::steps::{Input, Restore, Step};
+use crate::operations::steps::{Input, Restore, Step, volumes};
 use crate::support::text::host_of;
 use ichor_crds::{EtcdRestore, MachineOperationStatus, TalosMachine, TalosOperation};
 
@@ -105,8 +105,12 @@ impl Planner for Stage<'_> {
     }
 
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {
+        let lost = machines
+            .iter()
+            .find_map(volumes::result)
+            .unwrap_or_default();
         rollout::with_notes(
-            format!("etcd is restored from {}", self.0.snapshot),
+            format!("etcd is restored from {}{lost}", self.0.snapshot),
             machines,
         )
     }

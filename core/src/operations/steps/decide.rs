@@ -210,7 +210,8 @@ fn running<F>(job: &Job, step: Step, seen: &Running, fresh: F) -> Decided<F> {
     }
     let order = match (step, &seen.node_name) {
         (Step::Evacuate, Some(name)) if !lacks_cluster(seen) => {
-            let wipe = volumes::wipe_of(job, name, seen.wiped_user_volumes.clone());
+            let mut wipe = volumes::wipe_of(job, name);
+            wipe.add(name.clone(), seen.kept_mounts.clone());
             return Ok(Action::Evacuate(wipe));
         }
         (Step::Drain, Some(name)) if !(job.wipes() && lacks_cluster(seen)) => {

@@ -103,8 +103,8 @@ pub struct Running {
     pub etcd: Option<Etcd>,
     /// The labels of its separate partitions, if the operation wipes it [name-what-is-wiped].
     pub partitions: Vec<String>,
-    /// The names of its user volumes that the wipe destroys.
-    pub wiped_user_volumes: Vec<String>,
+    /// The names of its volumes in `/var/mnt` that the wipe keeps.
+    pub kept_mounts: Vec<String>,
     /// Whether it passes the health check.
     pub is_healthy: bool,
     /// The databases of all members of etcd, if they are defragmented.

@@ -10,9 +10,10 @@ use crate::support::time::in_words;
 use ichor_crds::conditions::operation::DATA_LOSS_UNCONFIRMED;
 use ichor_crds::{MachineOperationStatus, VolumeCheck};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use std::slice::from_ref;
 
 /// Returns what the job of a Node wipes.
-pub fn wipe_of(job: &Job, node: &str, user_volumes: Vec<String>) -> Wipe {
+pub fn wipe_of(job: &Job, node: &str) -> Wipe {
     let fate = match job.entry.warned {
         // The replicas could not be moved, and a person has resumed the operation.
         Some(true) => Fate::Abrupt,
@@ -20,10 +21,7 @@ pub fn wipe_of(job: &Job, node: &str, user_volumes: Vec<String>) -> Wipe {
         _ if job.steps.contains(&Step::DeleteMachine) => Fate::Removed,
         _ => Fate::Reset,
     };
-    Wipe {
-        user_volumes,
-        ..Wipe::of(node, fate)
-    }
+    Wipe::of(node, fate)
 }
 
 /// Whether the volumes are checked before the request of the current step. Replicas may have failed since the first check. An operation that an
@@ -51,14 +49,31 @@ pub fn checked<F>(job: &mut Job, impact: Option<&Impact>) -> Option<Progress<F>>
     }
     let open = unconfirmed(&check.lost, &job.terms.confirmed_losses);
     let step = job.step().filter(|_| !open.is_empty())?;
+    let certainty = match impact {
+        Some(it) if it.is_guessed => {
+            "Longhorn does not say where its replicas are, so the wipe may"
+        }
+        _ => "the wipe would",
+    };
     let text = format!(
-        "the wipe would destroy the last copy of {}. Save the data, and then list the claims in spec.confirmDataLoss",
+        "{certainty} destroy the last copy of {}. Save the data, and then list the claims in spec.confirmDataLoss",
         listed(&open)
     );
     Some(Progress {
         entry: job.at(step, None),
         state: State::Halted(Halt::wait(DATA_LOSS_UNCONFIRMED, text)),
     })
+}
+
+/// Adds the claims that the first check has found, and a person has confirmed. Only that check asks the machine about its volumes.
+pub fn with_confirmed(job: &Job, mut impact: Impact) -> Impact {
+    let earlier = job.entry.volumes.iter().flat_map(|it| &it.lost);
+    let is_confirmed =
+        |it: &&String| unconfirmed(from_ref(*it), &job.terms.confirmed_losses).is_empty();
+    impact.lost.extend(earlier.filter(is_confirmed).cloned());
+    impact.lost.sort_unstable();
+    impact.lost.dedup();
+    impact
 }
 
 /// Decides about the step `Evacuate`. `is_schedulable` says whether Longhorn may put replicas on the machine now. If the step watches, Longhorn
@@ -213,7 +228,7 @@ mod tests {
         impact.is_rebuilding = false;
         assert_eq!(look(&mut job, Some(&impact)), "fails");
         assert_eq!(
-            wipe_of(&job, "worker-7", Vec::new()).fate,
+            wipe_of(&job, "worker-7").fate,
             Fate::Abrupt,
             "its last copies need a confirmation then"
         );

@@ -167,10 +167,8 @@ async fn facts(
     if let Some(own) = cluster {
         add_node(context, own, said.node_name.as_deref(), &mut facts).await;
         if let Some(node) = &said.node_name {
-            let wipe = Wipe {
-                user_volumes: machine.wiped_user_volumes().await?,
-                ..Wipe::of(node, Fate::Abrupt)
-            };
+            let mut wipe = Wipe::of(node, Fate::Abrupt);
+            wipe.add(node.clone(), machine.kept_mounts().await?);
             let impact =
                 tokio::time::timeout(VOLUMES, Box::pin(machines.impact(&own.name, &wipe))).await;
             facts.impact = Some(impact.ok().flatten().ok_or(()));
