@@ -99,9 +99,9 @@ async fn a_full_etcd_is_reported_backed_up_and_repaired() -> Result<()> {
         .map_err(|it| controller.explain(&it))?;
     ensure!(accepts_writes(&kubernetes.kubectl()).await?);
     let nodes = cluster.fleet.nodes();
-    ensure_eq!(calls(&nodes, "EtcdDefragment"), [1, 1, 1]);
-    ensure_eq!(calls(&nodes, "EtcdForfeitLeadership"), [1, 0, 0]);
-    ensure_eq!(calls(&nodes, "EtcdAlarmDisarm").iter().sum::<usize>(), 1);
+    ensure_eq!(calls(nodes, "EtcdDefragment"), [1, 1, 1]);
+    ensure_eq!(calls(nodes, "EtcdForfeitLeadership"), [1, 0, 0]);
+    ensure_eq!(calls(nodes, "EtcdAlarmDisarm").iter().sum::<usize>(), 1);
     let snapshots = format!(
         "kubectl get talosoperations -n {NAMESPACE} -o 'jsonpath={{.items[*].status.snapshot}}'"
     );
@@ -118,11 +118,11 @@ async fn a_full_etcd_is_reported_backed_up_and_repaired() -> Result<()> {
     let open = json!({"spec": {"maintenanceWindows": null}});
     ensure!(kubectl.merge("taloscluster", "full", &open, &[]).await?.ok);
     eventually("the policy to repair etcd", async || {
-        let disarmed: usize = calls(&nodes, "EtcdAlarmDisarm").iter().sum();
+        let disarmed: usize = calls(nodes, "EtcdAlarmDisarm").iter().sum();
         Ok((disarmed == 2).then_some(()))
     })
     .await?;
-    ensure_eq!(calls(&nodes, "EtcdDefragment"), [2, 2, 2]);
+    ensure_eq!(calls(nodes, "EtcdDefragment"), [2, 2, 2]);
     Ok(())
 }
 
@@ -179,7 +179,7 @@ async fn the_command_line_repairs_the_full_etcd_that_stores_the_objects() -> Res
         3,
         &["cannot store an operation"],
     )?;
-    ensure_eq!(calls(&nodes, "EtcdDefragment"), [0, 0, 0]);
+    ensure_eq!(calls(nodes, "EtcdDefragment"), [0, 0, 0]);
     let repaired = defragment(&[], "own\n").await?;
     check_output(
         &repaired,
@@ -187,8 +187,8 @@ async fn the_command_line_repairs_the_full_etcd_that_stores_the_objects() -> Res
         &["snapshot saved as", "The alarm NOSPACE is disarmed"],
     )?;
     ensure!(accepts_writes(&kubectl).await?);
-    ensure_eq!(calls(&nodes, "EtcdDefragment"), [1, 1, 1]);
-    ensure_eq!(calls(&nodes, "EtcdForfeitLeadership"), [1, 0, 0]);
+    ensure_eq!(calls(nodes, "EtcdDefragment"), [1, 1, 1]);
+    ensure_eq!(calls(nodes, "EtcdForfeitLeadership"), [1, 0, 0]);
     let saved = std::fs::read_dir(folder.path())?
         .next()
         .context("a folder")??;

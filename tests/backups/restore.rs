@@ -177,7 +177,7 @@ async fn refuses_bad_snapshots_and_keys(desk: &Desk) -> Result<()> {
     // With kubectl, only the controller tries the key.
     let operation = json!({
         "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation", "metadata": {"name": "by-hand", "namespace": NAMESPACE},
-        "spec": {"clusterRef": {"name": "far"}, "kind": "etcdRestore", "etcdRestore": {
+        "spec": {"clusterRef": {"name": "far"}, "kind": "etcdRestore", "confirmDataLoss": ["shop/db"], "etcdRestore": {
             "backupRef": {"name": "far"}, "snapshot": good.replace(".snap.zst.age", ""), "identitySecretRef": {"name": "other"}, "confirm": "far",
         }},
     });

@@ -72,8 +72,8 @@ pub fn is_named(snapshot: &str, given: &str) -> bool {
 
 /// Returns the file that `given` names among those of a folder; `None` if there is none, or more than one.
 pub fn find_file<'a>(names: &'a [String], given: &str) -> Option<&'a str> {
-    let named: Vec<_> = names.iter().filter(|it| is_named(it, given)).collect();
-    match named.as_slice() {
+    let found: Vec<_> = names.iter().filter(|it| is_named(it, given)).collect();
+    match found.as_slice() {
         [one] => Some(one.as_str()),
         several => several
             .iter()

@@ -219,7 +219,7 @@ impl Recovery {
             let kubernetes = Nodes::new(self.client().await?, &name, Vec::new());
             Ok(kubernetes.impact(wipe).await?)
         };
-        let found = DataLoss::read(impact).await;
+        let found = DataLoss::read(Box::pin(impact)).await;
         found.unwrap_or_else(|_| DataLoss::as_recorded(self.snapshot.record.as_slice()))
     }
 

@@ -217,14 +217,13 @@ impl Source {
 
     /// Returns the snapshot with this name, or else the newest.
     pub async fn snapshot(&self, name: Option<&str>, identities: Identities) -> Result<Packed> {
-        let name = match name.or(self.name.as_deref()) {
-            Some(name) => self.store.find(name).await,
-            None => {
-                let files = self.list().await?;
-                let name = newest(&files, self.backup.as_deref()).map_err(anyhow::Error::msg)?;
-                check_none_skipped(&self.store.names().await?, name).map_err(anyhow::Error::msg)?;
-                name.to_owned()
-            }
+        let name = if let Some(name) = name.or(self.name.as_deref()) {
+            self.store.find(name).await
+        } else {
+            let files = self.list().await?;
+            let name = newest(&files, self.backup.as_deref()).map_err(anyhow::Error::msg)?;
+            check_none_skipped(&self.store.names().await?, name).map_err(anyhow::Error::msg)?;
+            name.to_owned()
         };
         Ok(Packed {
             record: self.store.record(&name).await?,

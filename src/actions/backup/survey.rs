@@ -102,7 +102,7 @@ pub(super) async fn survey(dialer: &Dialer, saved: &Saved, request: &Request) ->
         !listed.is_empty(),
         "no objects say where the control planes are; add --control-planes ADDRESS,..."
     );
-    let (mut members, mut new, mut others) = (
+    let (mut members, mut new, others) = (
         Vec::new(),
         Vec::new(),
         old.iter().filter_map(address_of).collect::<Vec<_>>(),
@@ -116,38 +116,7 @@ pub(super) async fn survey(dialer: &Dialer, saved: &Saved, request: &Request) ->
             Found::New(seen) => new.push((*address, seen)),
         }
     }
-    for (_, member) in &members {
-        let discovered = member
-            .connection
-            .cluster_members()
-            .await
-            .unwrap_or_default()
-            .into_iter();
-        others.extend(
-            discovered
-                .filter(|it| it.control_plane)
-                .flat_map(|it| it.addresses)
-                .map(NodeAddress::from),
-        );
-    }
-    others.retain(|it| !listed.contains(it));
-    others.sort_unstable();
-    others.dedup();
-    for (address, other) in others
-        .iter()
-        .zip(join_all(others.iter().map(|it| Box::pin(member(dialer, saved, *it)))).await)
-    {
-        let is_left_out = |it: Member| {
-            it.role == MachineRole::ControlPlane
-                && members
-                    .iter()
-                    .all(|listed| listed.1.identity != it.identity)
-        };
-        ensure!(
-            !other.is_ok_and(is_left_out),
-            "control plane {address} still runs, and would keep the old etcd. Add it to --control-planes, or switch it off"
-        );
-    }
+    check_none_left_out(dialer, saved, (&listed, &members), others).await?;
 
     let cluster = match (&saved.objects, members.first()) {
         (Some(objects), _) => objects.cluster.clone(),
@@ -214,6 +183,48 @@ pub(super) async fn survey(dialer: &Dialer, saved: &Saved, request: &Request) ->
         wipe,
         gone: old.iter().map(TalosMachine::name_any).collect(),
     })
+}
+
+/// Fails if a control plane runs that is not `listed`. It may be one of the `others`, or one that the `members` have discovered.
+async fn check_none_left_out(
+    dialer: &Dialer,
+    saved: &Saved,
+    (listed, members): (&[NodeAddress], &[(NodeAddress, Member)]),
+    mut others: Vec<NodeAddress>,
+) -> Result<()> {
+    for (_, member) in members {
+        let discovered = member
+            .connection
+            .cluster_members()
+            .await
+            .unwrap_or_default()
+            .into_iter();
+        others.extend(
+            discovered
+                .filter(|it| it.control_plane)
+                .flat_map(|it| it.addresses)
+                .map(NodeAddress::from),
+        );
+    }
+    others.retain(|it| !listed.contains(it));
+    others.sort_unstable();
+    others.dedup();
+    for (address, other) in others
+        .iter()
+        .zip(join_all(others.iter().map(|it| Box::pin(member(dialer, saved, *it)))).await)
+    {
+        let is_left_out = |it: Member| {
+            it.role == MachineRole::ControlPlane
+                && members
+                    .iter()
+                    .all(|listed| listed.1.identity != it.identity)
+        };
+        ensure!(
+            !other.is_ok_and(is_left_out),
+            "control plane {address} still runs, and would keep the old etcd. Add it to --control-planes, or switch it off"
+        );
+    }
+    Ok(())
 }
 
 /// Fails if none of the control planes of the restore can answer at the endpoint [endpoint-survives].

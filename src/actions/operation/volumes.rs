@@ -105,7 +105,7 @@ pub async fn data_loss(
             .impact(&wipe)
             .await?)
     };
-    let why = match DataLoss::read(impact).await {
+    let why = match DataLoss::read(Box::pin(impact)).await {
         Ok(loss) => return loss,
         Err(why) => why,
     };

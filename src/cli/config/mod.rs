@@ -90,7 +90,8 @@ async fn diff(args: &DiffArgs) -> anyhow::Result<ExitCode> {
         (None, Some(cluster), Some(patch)) => preview(args, cluster, patch).await,
         (None, Some(cluster), None) => Box::pin(compare_all(args, cluster)).await,
         (name, cluster, _) => {
-            let differs = compare(name.unwrap_or_default(), cluster, &args.common).await?;
+            let differs =
+                Box::pin(compare(name.unwrap_or_default(), cluster, &args.common)).await?;
             Ok(ExitCode::from(u8::from(differs)))
         }
     }
@@ -109,7 +110,7 @@ async fn compare_all(args: &DiffArgs, cluster: &str) -> anyhow::Result<ExitCode>
         let name = machine.name_any();
         let shown = machine.spec.hostname.as_ref().unwrap_or(&name);
         print(&escape_lines(&format!("{shown}:\n")))?;
-        match compare(&name, Some(cluster), common).await {
+        match Box::pin(compare(&name, Some(cluster), common)).await {
             Ok(false) => print("in sync\n")?,
             Ok(true) => code = code.max(1),
             Err(error) => {

@@ -3,6 +3,7 @@
 use super::Runner;
 use crate::access::{AccessRefused, Fresh, node_of};
 use crate::runtime::fence::Fence;
+use ichor_core::cluster::volumes::objects::LonghornNode;
 use ichor_core::cluster::volumes::{Impact, Wipe};
 use ichor_core::operations::steps::{Halt, Input, Job, Progress, State, volumes};
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
@@ -33,7 +34,7 @@ impl Runner<'_> {
         let asked = async {
             let access = machines.administrator(self.cluster, lock).await?;
             let node = access.longhorn_node(name).await?;
-            let is_schedulable = node.as_ref().is_some_and(|it| it.allows_scheduling());
+            let is_schedulable = node.as_ref().is_some_and(LonghornNode::allows_scheduling);
             let progress = volumes::evacuated(job, impact.as_ref(), is_schedulable);
             if let Some(node) = node.filter(|_| matches!(progress.state, State::Watching)) {
                 access.evacuate(&node).await?;

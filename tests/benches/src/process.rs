@@ -150,6 +150,21 @@ fn mebibytes(status: &str, name: &str) -> Option<f64> {
     Some(f64::from(kibibytes) / 1024.0)
 }
 
+/// Runs a command, which must succeed. Returns its seconds and its peak memory.
+pub async fn time_and_peak(command: &mut Command) -> Result<(f64, f64)> {
+    const POLL: Duration = Duration::from_millis(10);
+    let begin = Instant::now();
+    let mut child = command.kill_on_drop(true).spawn()?;
+    let (pid, mut peak) = (child.id().context("a process")?, 0.0);
+    loop {
+        peak = memory(pid).map_or(peak, |it| it.peak);
+        if let Ok(status) = tokio::time::timeout(POLL, child.wait()).await {
+            ensure!(status?.success(), "{command:?} has failed");
+            return Ok((begin.elapsed().as_secs_f64(), peak));
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -167,20 +182,5 @@ mod tests {
     fn this_process_uses_memory() {
         let memory = memory(std::process::id()).expect("memory");
         assert!(memory.now > 0.0 && memory.peak >= memory.now);
-    }
-}
-
-/// Runs a command, which must succeed. Returns its seconds and its peak memory.
-pub async fn time_and_peak(command: &mut Command) -> Result<(f64, f64)> {
-    const POLL: Duration = Duration::from_millis(10);
-    let begin = Instant::now();
-    let mut child = command.kill_on_drop(true).spawn()?;
-    let (pid, mut peak) = (child.id().context("a process")?, 0.0);
-    loop {
-        peak = memory(pid).map_or(peak, |it| it.peak);
-        if let Ok(status) = tokio::time::timeout(POLL, child.wait()).await {
-            ensure!(status?.success(), "{command:?} has failed");
-            return Ok((begin.elapsed().as_secs_f64(), peak));
-        }
     }
 }

@@ -206,7 +206,7 @@ impl LonghornVolume {
     }
 
     /// Whether a disk has room for a replica, by the two limits of Longhorn's scheduler.
-    fn has_room(&self, (disk, status): (&Scheduling, &NodeStatus), settings: &[Setting]) -> bool {
+    fn has_room(&self, (disk, status): (&NodeSpec, &NodeStatus), settings: &[Setting]) -> bool {
         let percent = |name: &str, default: i128| {
             let setting = settings.iter().find(|it| it.metadata.name == name);
             let value = setting.and_then(|it| it.value.parse::<u32>().ok());
@@ -254,7 +254,7 @@ impl LonghornVolume {
 pub struct LonghornNode {
     /// Its name and namespace.
     pub metadata: Metadata,
-    spec: Scheduling,
+    spec: NodeSpec,
     status: NodeStatus,
 }
 
@@ -285,11 +285,11 @@ pub struct Setting {
 /// The spec of a node or of one of its disks.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-struct Scheduling {
+struct NodeSpec {
     allow_scheduling: bool,
     storage_reserved: i64,
     tags: Option<Vec<String>>,
-    disks: Option<BTreeMap<String, Scheduling>>,
+    disks: Option<BTreeMap<String, NodeSpec>>,
 }
 
 /// The status of a node or of one of its disks.

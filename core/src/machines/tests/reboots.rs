@@ -67,7 +67,7 @@ fn a_staged_machine_is_due_while_nothing_speaks_against_its_reboot() {
                     it,
                     MachineOperationStatus::default(),
                     Some(Wait::new(reason::DRAIN_BLOCKED, "a pod")),
-                )
+                );
             },
             true,
             reason::DRAIN_BLOCKED,
@@ -76,7 +76,7 @@ fn a_staged_machine_is_due_while_nothing_speaks_against_its_reboot() {
             "a closed window",
             |it| {
                 it.policy_reboot =
-                    RebootProgress::Queued(Wait::new(reason::OUTSIDE_WINDOW, "closed"))
+                    RebootProgress::Queued(Wait::new(reason::OUTSIDE_WINDOW, "closed"));
             },
             true,
             reason::OUTSIDE_WINDOW,

@@ -78,7 +78,7 @@ pub fn decide(
     let requested = requested_boots(&own);
     let is_owed = |machine: &&TalosMachine| {
         due(cluster, machine).is_some_and(|it| {
-            let was_requested = requested.contains(&it.boot_id.as_ref());
+            let was_requested = it.boot_id.as_ref().is_some_and(|id| requested.contains(id));
             !was_requested && !it.change.as_ref().is_some_and(is_dismissed)
         })
     };
@@ -102,12 +102,10 @@ pub(super) fn is_open(operation: &TalosOperation) -> bool {
 }
 
 /// Returns the boots on which these operations have requested a reboot. The status of a machine may not show that yet [at-most-once].
-fn requested_boots<'a>(operations: &[&'a TalosOperation]) -> BTreeSet<Option<&'a String>> {
+fn requested_boots<'a>(operations: &[&'a TalosOperation]) -> BTreeSet<&'a String> {
     let statuses = operations.iter().filter_map(|it| it.status.as_ref());
-    let boots = statuses
-        .flat_map(|it| &it.machines)
-        .map(|it| it.boot_id.as_ref());
-    boots.filter(Option::is_some).collect()
+    let entries = statuses.flat_map(|it| &it.machines);
+    entries.filter_map(|it| it.boot_id.as_ref()).collect()
 }
 
 /// Its name follows from that of the `last` one, so that two processes cannot create two.

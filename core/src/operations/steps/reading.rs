@@ -46,8 +46,9 @@ pub fn visit(job: &Job) -> Visit {
         Step::LeaveEtcd if is_recorded => {
             Visit::Member(job.entry.etcd_member_id.clone().unwrap_or_default())
         }
-        Step::Install | Step::Update(_) if is_recorded => Visit::Installation,
-        Step::Defragment | Step::DisarmAlarms if is_recorded => Visit::Installation,
+        Step::Install | Step::Update(_) | Step::Defragment | Step::DisarmAlarms if is_recorded => {
+            Visit::Installation
+        }
         Step::Verify => Visit::Installation,
         _ if is_recorded => Visit::Effect,
         Step::LeaveEtcd | Step::DeleteNode if job.terms.is_gone => Visit::Absence,
