@@ -106,6 +106,11 @@ async fn wipe(target: &Target, storage: &Storage) -> Result<()> {
         &["ichor operation confirm stored-reset"],
     )?;
     check_output(
+        &ichor("operation resume stored-reset").await?,
+        1,
+        &["waits for a confirmation"],
+    )?;
+    check_output(
         &ichor("operation confirm stored-reset").await?,
         0,
         &["shop/files", "confirmed"],

@@ -1,6 +1,7 @@
 //! Turns the progress of the machines of an operation into one status.
 
 use super::kinds::{Kind, next_stage, planner};
+use super::reboot_policy::{is_policy_reboot, is_rolling};
 use super::record::recorded;
 use super::status::Draft;
 use super::{Halt, Report, Settings, Snapshot};
@@ -160,7 +161,10 @@ pub(super) fn reported(snapshot: &Snapshot, mut draft: Draft, next: Next) -> Rep
     let namespace = operation.metadata.namespace.as_deref();
     let result =
         planner(&operation.spec, draft.stage()).map(|it| it.result(draft.machines(), namespace));
-    let result = shorten(&result.unwrap_or_default(), 2 * LINE_MAX);
+    let mut result = shorten(&result.unwrap_or_default(), 2 * LINE_MAX);
+    if is_policy_reboot(operation) && !snapshot.cluster.iter().all(is_rolling) {
+        result.push_str(". It has ended because rebootPolicy is no longer rolling, so other machines may still need a reboot");
+    }
     draft.completed(&result).report(Next::OnEvent)
 }
 

@@ -258,9 +258,10 @@ impl Store {
             .get(&key(snapshot))
             .await
             .map_err(|error| match error {
-                object_store::Error::NotFound { .. } => {
-                    StoreError::new(format!("{} has no file {snapshot}", self.place))
-                }
+                object_store::Error::NotFound { .. } => StoreError::new(format!(
+                    "{} has no file {snapshot}; ichor backup list shows the snapshots",
+                    self.place
+                )),
                 error => self.failed(&error),
             })?;
         let place = self.place.clone();

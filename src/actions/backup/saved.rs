@@ -45,6 +45,10 @@ impl Saved {
             (None, _) if texts.is_empty() => None,
             (Some(cluster), true) => Some(cluster),
             _ if names.is_empty() => bail!("the objects have no TalosCluster"),
+            (None, _) => bail!(
+                "the objects belong to another cluster: {}",
+                names.join(", ")
+            ),
             _ => bail!("choose a cluster with --cluster: {}", names.join(", ")),
         };
         let stored = cluster.as_ref().and_then(|it| {

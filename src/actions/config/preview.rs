@@ -10,6 +10,7 @@ use ichor_core::config::patch_text::concealed;
 use ichor_core::config::risks::Risks;
 use ichor_core::config::target::applies;
 use ichor_core::machines::patches::hostnames;
+use ichor_core::operations::reboot_policy::is_rolling;
 use ichor_core::support::version::too_old;
 use ichor_crds::{
     MachineRole, MachineTarget, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage,
@@ -19,6 +20,8 @@ use ichor_machineconfig::{
 };
 use kube::ResourceExt;
 use std::fmt;
+
+const REBOOTS: &str = "the cluster has rebootPolicy: rolling, so Ichor drains and reboots these machines by itself. ichor operation list shows the progress";
 
 /// The objects that determine the configurations of a cluster's machines.
 #[derive(Clone, Debug)]
@@ -250,7 +253,14 @@ fn compare(
         ),
         _ => format!("waits for this entry in spec.accept: {}", it.acceptance()),
     });
-    let warnings = verdict.notes().into_iter().chain(entries).collect();
+    let reboots = is_rolling(&after.cluster) && effect(&differences) == Effect::Reboot;
+    let reboot = reboots.then(|| REBOOTS.to_owned());
+    let warnings = verdict
+        .notes()
+        .into_iter()
+        .chain(entries)
+        .chain(reboot)
+        .collect();
     Ok((differences, warnings))
 }
 

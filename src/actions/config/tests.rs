@@ -230,6 +230,13 @@ fn a_preview_shows_what_a_patch_changes_and_where() {
         previews.iter().map(ToString::to_string).collect::<String>()
     };
     let sysctl = patch_of("machine: {sysctls: {vm.x: 1}}");
+    let mut rolling = cluster.clone();
+    rolling.cluster.spec.reboot_policy = Some(ichor_crds::RebootPolicy::Rolling);
+    assert!(!show(&rolling, &sysctl).contains("warning"));
+    assert!(
+        show(&rolling, &patch_of("machine: {env: {A: b}}"))
+            .contains("reboots these machines by itself")
+    );
     for (text, want) in [
         (
             "machine: {sysctls: {vm.x: 1}}",

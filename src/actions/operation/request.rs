@@ -5,7 +5,7 @@ use crate::actions::error::ActionError;
 use crate::actions::object::{self, of_cluster, random_name};
 use crate::actions::text::ichor_command;
 use ichor_core::Parsed;
-use ichor_core::operations::{Request, lets_pass};
+use ichor_core::operations::{Kind, Request, lets_pass};
 use ichor_crds::{
     ApplyManifests, CiliumUpgrade, KubernetesUpgrade, MachineTarget, NodeOperation, OperationKind,
     ReplaceControlPlane, RollingReboot, TalosOperation, TalosOperationSpec, TalosUpgrade,
@@ -214,7 +214,15 @@ pub async fn refusal(
     let first = others.iter().find(|other| {
         is_in_the_way(Request::of(&operation.spec), other) && !lets_pass(other, &operation.spec)
     });
-    Ok(first.map(|other| unfinished(other)))
+    Ok(first.map(|other| match Request::of(&operation.spec) {
+        Request::EtcdDefragment(_) if Kind::of(&other.spec).is_rollout() => {
+            format!(
+                "{}. With --now, a defragmentation passes a paused rollout",
+                unfinished(other)
+            )
+        }
+        _ => unfinished(other),
+    }))
 }
 
 /// Whether a new operation of this kind would have to wait for the other one. "A shutdown is blocked only by another shutdown that has

@@ -76,6 +76,7 @@ impl<'a> State<'a> {
                 "It comes from a backup or an export, so Ichor does not carry it out. To carry it out after all: \
                  kubectl annotate talosoperation {name} -n {namespace} {COPIED}-"
             ),
+            Self::Completed if has_notes(operation) => "Check what its result names.".to_owned(),
             Self::Completed => "Nothing to do.".to_owned(),
         }
     }
@@ -87,6 +88,11 @@ pub fn unconfirmed_claims(operation: &TalosOperation) -> Vec<String> {
     let checks = entries.flat_map(|it| &it.volumes);
     let lost: BTreeSet<_> = checks.flat_map(|it| it.lost.clone()).collect();
     unconfirmed(&Vec::from_iter(lost), &operation.spec.confirm_data_loss)
+}
+
+fn has_notes(operation: &TalosOperation) -> bool {
+    let mut entries = operation.status.iter().flat_map(|it| &it.machines);
+    entries.any(|it| it.message.is_some())
 }
 
 fn is_unreachable(operation: &TalosOperation) -> bool {

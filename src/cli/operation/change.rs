@@ -33,6 +33,12 @@ pub async fn resume(args: &ResumeArgs) -> anyhow::Result<Outcome> {
     let client = kube.client().await?;
     let found = find_operation(&client, kube.namespace(), &args.name).await?;
     refuse_completed(&found)?;
+    ensure!(
+        State::of(&found) != State::Unconfirmed || failure(&found).is_some(),
+        "{} is not paused, but waits for a confirmation. {}",
+        resource_name(&found),
+        State::Unconfirmed.next(&found)
+    );
     let resumed = operation::resume(&client, &found).await?;
     let waits = message(&found)
         .filter(|_| State::of(&found) == State::Working && Kind::of(&found.spec).is_rollout());
@@ -73,10 +79,11 @@ pub async fn confirm_loss(args: &ConfirmArgs) -> anyhow::Result<Outcome> {
         }
     }
     let confirmed = operation::confirm_loss(&client, &found, &claims).await?;
-    screen.print(&[Line::step(
-        Label::Request,
-        format!("{} confirmed", resource_name(&confirmed)),
-    )])?;
+    let mut text = format!("{} confirmed", resource_name(&confirmed));
+    if State::of(&confirmed) == State::Paused {
+        text = format!("{text}. {}", State::Paused.next(&confirmed));
+    }
+    screen.print(&[Line::step(Label::Request, text)])?;
     go_on(&client, confirmed, watch, screen).await
 }
 

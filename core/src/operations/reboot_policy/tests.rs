@@ -311,6 +311,11 @@ fn a_revert_the_manual_policy_and_a_closed_window_take_back_the_cordon() {
         site.run(times);
         assert!(site.cordoned.is_empty() && site.reboots.is_empty(), "{row}");
         assert_eq!(is_over(&site.snapshot.operation), has_ended, "{row}");
+        let conditions = site.snapshot.status().conditions;
+        let names_policy = conditions
+            .iter()
+            .any(|it| it.message.contains("no longer rolling"));
+        assert_eq!(names_policy, !super::is_rolling(site.cluster()), "{row}");
     }
 }
 

@@ -56,7 +56,7 @@ pub fn checked<F>(job: &mut Job, impact: Option<&Impact>) -> Option<Progress<F>>
         _ => "the wipe would",
     };
     let text = format!(
-        "{certainty} destroy the last copy of {}. Save the data, and then list the claims in spec.confirmDataLoss",
+        "{certainty} destroy the last copy of {}. Save the data, and then add these names to spec.confirmDataLoss",
         listed(&open)
     );
     Some(Progress {

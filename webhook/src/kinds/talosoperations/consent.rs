@@ -2,6 +2,7 @@
 
 use super::Facts;
 use crate::field::FieldError;
+use ichor_core::cluster::volumes::ALL;
 use ichor_core::operations::Request;
 
 /// Requires the name of the machine in `confirm`, as typed or resolved. A restore and `force` require the name of the
@@ -65,4 +66,20 @@ pub(super) fn confirmation(facts: &Facts) -> Vec<FieldError> {
         );
     }
     errors
+}
+
+/// Refuses an entry of `spec.confirmDataLoss` that can match no claim.
+pub(super) fn claim_names(facts: &Facts) -> Vec<FieldError> {
+    let is_name = |it: &str| !it.is_empty() && !it.contains(['/', '*', ',', ' ']);
+    let is_valid = |entry: &str| match entry.split_once('/') {
+        Some((namespace, name)) => is_name(namespace) && is_name(name),
+        None => entry == ALL,
+    };
+    let mut entries = facts
+        .spec()
+        .into_iter()
+        .flat_map(|it| &it.confirm_data_loss);
+    let why = "each entry must be one NAMESPACE/NAME, or \"*\" for all claims";
+    let wrong = entries.find(|it| !is_valid(it));
+    Vec::from_iter(wrong.map(|it| FieldError::invalid("spec.confirmDataLoss", it, why)))
 }

@@ -59,6 +59,7 @@ impl AdmissionKind for TalosOperation {
         shape::block_of_the_kind,
         blank::target,
         consent::confirmation,
+        consent::claim_names,
         immutable::only_paused_changes,
         immutable::started_restore_cannot_pause,
     ];

@@ -603,6 +603,12 @@ async fn confirming_a_loss_of_data_requires_the_verb_wipe() {
         &[("/spec/confirmDataLoss", json!(["shop/db"]))],
     );
     update(two(), &old, &confirmed).await.check("");
+    for entry in ["db", "shop/*", "shop/db, shop/files", "/db"] {
+        let wrong = with(old.clone(), &[("/spec/confirmDataLoss", json!([entry]))]);
+        update(two(), &old, &wrong)
+            .await
+            .check("one NAMESPACE/NAME");
+    }
     let operator = Stub {
         verb: Ok(Access::Denied),
         ..two()
