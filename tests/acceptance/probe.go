@@ -22,7 +22,13 @@ type probe struct {
 
 	mutex     sync.Mutex
 	addresses []string
-	seen      outages
+	current   *period
+}
+
+// period has the rounds that have started between two calls of take.
+type period struct {
+	rounds sync.WaitGroup
+	seen   outages
 }
 
 // round has the errors of requests that were sent at the same time, by address. A server that works has nil.
@@ -42,18 +48,21 @@ type outages struct {
 }
 
 func startProbe(ctx context.Context, c *cluster, interval time.Duration) *probe {
-	p := &probe{cluster: c, wanted: len(c.controlPlanes), addresses: slices.Clone(c.controlPlanes)}
+	p := &probe{cluster: c, wanted: len(c.controlPlanes), addresses: slices.Clone(c.controlPlanes), current: &period{}}
 	go func() {
 		// A round does not wait for the one before, which takes long if a machine is off.
 		for ticks := time.Tick(interval); ctx.Err() == nil; <-ticks {
-			go func() {
+			p.mutex.Lock()
+			current := p.current
+			current.rounds.Go(func() {
 				start, r := time.Now(), p.ask(ctx)
 				p.mutex.Lock()
 				defer p.mutex.Unlock()
 				if ctx.Err() == nil {
-					p.seen.add(r, p.wanted, start, interval)
+					current.seen.add(r, p.wanted, start, interval)
 				}
-			}()
+			})
+			p.mutex.Unlock()
 		}
 	}()
 	return p
@@ -72,13 +81,14 @@ func (p *probe) remove(address string) {
 	p.addresses = slices.DeleteFunc(p.addresses, func(it string) bool { return it == address })
 }
 
-// take returns the outages since the last call.
+// take returns the outages since the last call. It waits for the rounds that have started, so that a slow one does not count for the next chapter.
 func (p *probe) take() outages {
 	p.mutex.Lock()
-	defer p.mutex.Unlock()
-	seen := p.seen
-	p.seen = outages{}
-	return seen
+	ended := p.current
+	p.current = &period{}
+	p.mutex.Unlock()
+	ended.rounds.Wait()
+	return ended.seen
 }
 
 // allAnswer fails if anything is down now.
