@@ -5,14 +5,20 @@ use prost_types::field_descriptor_proto::Label;
 
 /// The lists that the client reads or sends. An empty element has two bytes on the wire and up to a hundred in memory,
 /// so all other lists are left out of its messages, and prost skips them.
-const LISTS: [&str; 11] = [
+const LISTS: [&str; 17] = [
     "addresses",
+    "cpu",
+    "details",
     "errors",
+    "events",
+    "ids",
     "keys",
     "members",
     "messages",
     "peer_urls",
     "secondary_disks",
+    "services",
+    "stats",
     "symlinks",
     "system_partitions_to_wipe",
     "unmet_conditions",

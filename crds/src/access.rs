@@ -61,6 +61,11 @@ use serde::{Deserialize, Serialize};
     validation = Rule::new("self.approval == oldSelf.approval || oldSelf.approval == 'Pending'")
         .message("a decision is final; create another TalosAccessRequest")
         .field_path(".approval"),
+    validation = Rule::new("(has(self.inspect) && self.inspect) == (has(oldSelf.inspect) && oldSelf.inspect)")
+        .message("only approval can change after creation; create another TalosAccessRequest"),
+    validation = Rule::new("!has(self.inspect) || !self.inspect || (self.role == 'os:reader' && self.duration.matches('^(1h|60m|[1-5][0-9]m)$'))")
+        .message("requires the role os:reader, and a duration of 10m to 60m or 1h; for more, leave it out and ask for an approval")
+        .field_path(".inspect"),
 )]
 pub struct TalosAccessRequestSpec {
     /// Cluster to access. Immutable.
@@ -82,6 +87,16 @@ pub struct TalosAccessRequestSpec {
     #[serde(default)]
     #[x_kube(validation = Rule::new("oldSelf.hasValue() || self == 'Pending'").message("must be Pending on create; another person approves or denies the request").optional_old_self(true))]
     pub approval: AccessApproval,
+    /// Whether the certificate is signed without an approval. Requires verb "inspect" on the TalosCluster, the role os:reader, and a duration of 10m to 60m or 1h. Immutable.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inspect: Option<bool>,
+}
+
+impl TalosAccessRequestSpec {
+    /// Whether the request relies on the verb "inspect" instead of an approval.
+    pub fn is_inspection(&self) -> bool {
+        self.inspect == Some(true)
+    }
 }
 
 /// A role in the Talos API.

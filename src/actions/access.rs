@@ -54,6 +54,7 @@ pub async fn create(
         duration: format_duration(life),
         csr: key.signing_request()?,
         approval: AccessApproval::Pending,
+        inspect: None,
     };
     let name = random_name("access-");
     let mut request = TalosAccessRequest::new(&name, spec);

@@ -101,7 +101,7 @@ pub fn volume(name: &str, size: Option<i64>, description: Option<&str>) -> Strin
 }
 
 /// Formats a size like disk vendors: with powers of 1000, and one decimal place below 100.
-fn size(bytes: u64) -> String {
+pub fn size(bytes: u64) -> String {
     let mut unit = 1_u64;
     let mut name = "B";
     for larger in ["kB", "MB", "GB", "TB", "PB"] {

@@ -2,11 +2,11 @@
 //! everything a command does.
 
 use super::warnings::Warnings;
-use crate::runtime::{api_server, clock, names};
+use crate::runtime::{api_server, names};
 use anyhow::Context as _;
 use http::HeaderValue;
 use http::header::USER_AGENT;
-use ichor_talos::{Dialer, DialerOptions};
+use ichor_talos::Dialer;
 use kube::{Client, Config};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -60,10 +60,7 @@ pub struct KubeArgs {
 
 /// Returns the dialer for machines. Any address is allowed, because the user dials from their own computer, with their own rights.
 pub fn dialer() -> Dialer {
-    Dialer::new(DialerOptions {
-        allow_local_addresses: true,
-        ..DialerOptions::new(Arc::new(clock::now))
-    })
+    crate::actions::live::dialer(true)
 }
 
 impl KubeArgs {

@@ -28,6 +28,7 @@ pub mod reference;
 mod screen;
 mod secret;
 mod status;
+mod support;
 mod ui;
 mod upgrade;
 mod warnings;
@@ -69,12 +70,12 @@ pub enum Command {
     /// Create clusters, show their state, reboot them, and shut them down.
     #[command(subcommand)]
     Cluster(Box<ClusterCommand>),
-    /// Find, approve and reclaim machines.
+    /// Find, approve, inspect, reboot and remove machines.
     #[command(subcommand)]
     Machine(Box<MachineCommand>),
-    /// Reboot, reset, remove, replace or power off the machines of a cluster.
+    /// The same as "machine".
     #[command(subcommand)]
-    Node(Box<node::NodeCommand>),
+    Node(Box<MachineCommand>),
     /// Upgrade Talos, Kubernetes, or the objects of the bootstrap manifests.
     #[command(subcommand)]
     Upgrade(Box<upgrade::UpgradeCommand>),
@@ -84,7 +85,7 @@ pub enum Command {
     /// Defragment etcd.
     #[command(subcommand)]
     Etcd(Box<etcd::EtcdCommand>),
-    /// Show, pause, resume and follow operations.
+    /// Show, pause, resume, cancel and follow operations.
     #[command(subcommand)]
     Operation(Box<OperationCommand>),
     /// Show the configurations of machines.
@@ -97,6 +98,9 @@ pub enum Command {
     /// List, approve and deny requests for access to the Talos API.
     #[command(subcommand)]
     Access(Box<access::AccessCommand>),
+    /// Write an archive for a bug report.
+    #[command(long_about = support::LONG_ABOUT)]
+    Support(Box<support::SupportArgs>),
     /// Serve the web page and its API.
     Ui(Box<ui::UiArgs>),
     /// Run the reconcilers and the admission webhook.
@@ -133,9 +137,11 @@ pub enum ClusterCommand {
 pub enum MachineCommand {
     /// List machines.
     List(objects::ClusterListArgs),
-    /// Show a machine, its state, and the next step.
+    /// Show a machine, its state, services and load, and the next step.
     #[command(mut_arg("name", |name| name.help("Name of the machine: its UUID, its host name, or the name or address of its Kubernetes Node")))]
     Show(objects::ShowMachineArgs),
+    /// Print the log of a service, or of the kernel.
+    Logs(machine::LogsArgs),
     /// Look for new machines in a cluster's discovery addresses and networks.
     Discover(Box<machine::DiscoverArgs>),
     /// Add an address to a cluster's discovery list, and look for a machine there.
@@ -148,6 +154,9 @@ pub enum MachineCommand {
     /// Wipe a machine, so that it comes back in maintenance mode.
     #[command(long_about = reclaim::LONG_ABOUT)]
     Reclaim(Box<reclaim::ReclaimArgs>),
+    /// The operations on one machine.
+    #[command(flatten)]
+    Operate(Box<node::NodeCommand>),
 }
 
 /// The subcommands for operations.
@@ -162,6 +171,8 @@ pub enum OperationCommand {
     Pause(operation::PauseArgs),
     /// Resume an operation. If a step has failed, it runs again.
     Resume(operation::ResumeArgs),
+    /// Cancel what an operation has not begun, and delete it.
+    Cancel(operation::CancelArgs),
     /// Confirm that a waiting operation may destroy the last copy of the claims that it names.
     Confirm(operation::ConfirmArgs),
     /// Follow an operation until it is completed or you have to act.
@@ -208,9 +219,11 @@ fn execute(command: Command) -> ExitCode {
             ClusterCommand::Reboot(args) => block_on(cluster::reboot(&args)),
             ClusterCommand::Shutdown(args) => block_on(cluster::shutdown(&args)),
         }),
-        Command::Machine(command) => exit_code(match *command {
+        Command::Machine(command) | Command::Node(command) => exit_code(match *command {
             MachineCommand::List(args) => block_on(objects::list_machines(&args)),
             MachineCommand::Show(args) => block_on(objects::show_machine(&args)),
+            MachineCommand::Logs(args) => block_on(machine::logs(&args)),
+            MachineCommand::Operate(command) => block_on(node::run(&command)),
             MachineCommand::Discover(args) => block_on(machine::discover(&args)),
             MachineCommand::Add(args) => block_on(machine::add(&args)),
             MachineCommand::Approve(args) => block_on(machine::approve(&args)),
@@ -220,12 +233,13 @@ fn execute(command: Command) -> ExitCode {
         Command::Upgrade(command) => exit_code(block_on(upgrade::run(&command))),
         Command::Backup(command) => exit_code(block_on(backup::run(&command))),
         Command::Etcd(command) => exit_code(block_on(etcd::run(&command))),
-        Command::Node(command) => exit_code(block_on(node::run(&command))),
+        Command::Support(args) => exit_code(block_on(support::run(&args))),
         Command::Operation(command) => exit_code(match *command {
             OperationCommand::List(args) => block_on(objects::list_operations(&args)),
             OperationCommand::Show(args) => block_on(objects::show_operation(&args)),
             OperationCommand::Pause(args) => block_on(operation::pause(&args)),
             OperationCommand::Resume(args) => block_on(operation::resume(&args)),
+            OperationCommand::Cancel(args) => block_on(operation::cancel(&args)),
             OperationCommand::Confirm(args) => block_on(operation::confirm_loss(&args)),
             OperationCommand::Follow(args) => block_on(operation::follow(&args)),
         }),
@@ -271,6 +285,16 @@ mod tests {
     fn the_command_line_is_well_formed() {
         Cli::command().debug_assert();
         create::CreateCli::command().debug_assert();
+    }
+
+    #[test]
+    fn machine_and_node_have_the_same_subcommands() {
+        for noun in ["machine", "node"] {
+            for verb in ["show", "logs", "reboot", "power-off"] {
+                let parsed = Cli::try_parse_from(["ichor", noun, verb, "worker-7"]);
+                assert!(parsed.is_ok(), "{noun} {verb}");
+            }
+        }
     }
 
     /// A credentials plugin may block such a thread.

@@ -3,8 +3,14 @@
 use super::login::Login;
 use super::mirror::Mirrors;
 use super::user::User;
+use crate::actions::live::Keyring;
 use connectrpc::{ConnectError, RequestContext};
 use kube::Client;
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+
+/// Maximum number of streams from machines. Each needs less than 1 MiB, however fast its log is.
+const STREAMS_MAX: usize = 64;
 
 /// What all calls share.
 pub struct Ui {
@@ -13,6 +19,8 @@ pub struct Ui {
     pub namespace: String,
     pub login: Login,
     pub mirrors: Mirrors,
+    pub keyring: Keyring,
+    pub streams: Arc<Semaphore>,
 }
 
 impl Ui {
@@ -22,10 +30,12 @@ impl Ui {
             namespace: namespace.to_owned(),
             login,
             mirrors: Mirrors::default(),
+            keyring: Keyring::default(),
+            streams: Arc::new(Semaphore::new(STREAMS_MAX)),
         }
     }
 
-    /// Whether an Image Factory may be on this machine. A server for other people must not dial its own machine for them [no-local-addresses].
+    /// Whether an Image Factory or a Talos machine may be on this machine. A server for other people must not dial its own machine for them [no-local-addresses].
     pub fn may_dial_local_addresses(&self) -> bool {
         matches!(self.login, Login::Link(_))
     }

@@ -120,11 +120,32 @@ pub fn cluster(cluster: &TalosCluster) -> Summary {
         kubernetes_version: visible(&cluster.spec.kubernetes_version),
         managed: cluster.is_managed(),
         runs_ichor: ichor_core::cluster::runs_ichor(cluster),
+        etcd: cluster
+            .status
+            .as_ref()
+            .and_then(|it| it.etcd.as_ref())
+            .map(etcd)
+            .into(),
+        has_cilium: ichor_core::cilium::settings(cluster).is_some(),
         ..api::Cluster::default()
     })
 }
 
 /// Its state depends on other objects, so the mirror adds it.
+fn etcd(database: &ichor_crds::EtcdDatabase) -> api::Etcd {
+    api::Etcd {
+        size: database.size_bytes.unsigned_abs(),
+        used: database.used_bytes.unsigned_abs(),
+        quota: database.quota_bytes.unwrap_or_default().unsigned_abs(),
+        alarms: database
+            .alarms
+            .iter()
+            .map(|it| it.name().to_owned())
+            .collect(),
+        ..api::Etcd::default()
+    }
+}
+
 pub fn machine(machine: &TalosMachine) -> Summary {
     let (spec, none) = (&machine.spec, ichor_crds::TalosMachineStatus::default());
     let status = machine.status.as_ref().unwrap_or(&none);

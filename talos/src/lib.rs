@@ -13,6 +13,7 @@ mod dialer;
 mod error;
 mod guard;
 mod handshake;
+mod log;
 mod meter;
 mod model;
 mod observer;
@@ -34,6 +35,7 @@ pub use dialer::Dialer;
 pub use error::{Class, Kind, Outcome, TalosError};
 pub use guard::{Guard, LeaseLost, Unguarded};
 pub use ichor_certs::pinned::Fingerprint;
+pub use log::Log;
 pub use meter::Budget;
 pub use model::{
     BootImage, ClusterInfo, ClusterMember, DiscoveredVolume, Disk, Encryption, EtcdMember,
@@ -42,7 +44,7 @@ pub use model::{
 };
 pub use observer::{Observer, Unobserved};
 pub use options::{Clock, DialerOptions, PORT};
-pub use reads::{Addresses, ApiServer, Readiness};
+pub use reads::{Addresses, ApiServer, Diagnostic, Load, Mount, Readiness, ServiceState};
 #[allow(deprecated)]
 pub use released::{Pool, RebootMode};
 pub use talosconfig::{Talosconfig, TalosconfigError};

@@ -8,9 +8,11 @@ mod identity;
 mod image;
 mod manifests;
 mod storage;
+mod vitals;
 
 pub use addresses::Addresses;
 pub use health::{ApiServer, Readiness};
+pub use vitals::{Diagnostic, Load, Mount, ServiceState};
 
 use crate::connection::Connection;
 use crate::error::{Class, Kind, TalosError};

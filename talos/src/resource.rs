@@ -95,6 +95,30 @@ impl Connection {
     where
         S: prost::Message + Default,
     {
+        let read = |resource| decode(resource).map(|(id, spec)| keep(id, spec));
+        self.list_with(kind, limit, read).await
+    }
+
+    /// Lists the ID and the YAML of each resource of a type, such as `Disks.block.talos.dev`; empty if the node does not know the type.
+    pub async fn resources_as_yaml(
+        &self,
+        namespace: &'static str,
+        name: &'static str,
+    ) -> Result<Vec<(String, String)>, TalosError> {
+        let read = |resource: Resource| {
+            let id = resource.metadata.unwrap_or_default().id;
+            Ok((id, resource.spec.unwrap_or_default().yaml_spec))
+        };
+        self.list_with(Type { namespace, name }, MESSAGE_LIMIT, read)
+            .await
+    }
+
+    async fn list_with<T>(
+        &self,
+        kind: Type,
+        limit: usize,
+        mut read: impl FnMut(Resource) -> Result<T, DecodeError>,
+    ) -> Result<Vec<T>, TalosError> {
         let request = ListRequest {
             namespace: kind.namespace.to_owned(),
             r#type: kind.name.to_owned(),
@@ -108,8 +132,8 @@ impl Connection {
             while kept.len() <= LIST_LIMIT
                 && let Some(item) = stream.try_next().await?
             {
-                match item.resource.map(decode).transpose() {
-                    Ok(resource) => kept.extend(resource.map(|(id, spec)| keep(id, spec))),
+                match item.resource.map(&mut read).transpose() {
+                    Ok(resource) => kept.extend(resource),
                     Err(fault) => return Ok(Err(fault)),
                 }
             }

@@ -1,7 +1,9 @@
 //! Shortens texts to the limits of a status, and formats parts of messages.
 
+mod log;
 mod remote;
 
+pub use log::LogLines;
 pub use remote::{Redactor, remote};
 
 use ichor_crds::text::{bounded, escape};

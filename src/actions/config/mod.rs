@@ -17,7 +17,7 @@ mod tests;
 
 pub use access::{Access, read_bundle};
 pub use error::ConfigError;
-pub use node::read_current;
+pub use node::{connect, read_current};
 pub use objects::{read, read_additions, read_cluster, read_for_preview};
 pub use overrides::overrides;
 pub use patch::{PatchError, items, parse_patches, replace_patches, test_patch};

@@ -3,16 +3,15 @@
 use super::error::ConfigError;
 use ichor_crds::{NodeAddress, TalosMachine};
 use ichor_machineconfig::Config;
-use ichor_talos::{Credential, Dialer};
+use ichor_talos::{Connection, Credential, Dialer};
 use kube::ResourceExt;
 
-/// Reads the current configuration of a machine. Another machine may have taken over its address, so the UUID is compared on the same
-/// connection [same-connection].
-pub async fn read_current(
+/// Connects to a machine. Another machine may have taken over its address, so the UUID is compared on the same connection [same-connection].
+pub async fn connect(
     machine: &TalosMachine,
     credential: &Credential,
     dialer: &Dialer,
-) -> Result<Config, ConfigError> {
+) -> Result<Connection, ConfigError> {
     let address = machine.dial_endpoint().map(str::parse::<NodeAddress>);
     let Some(Ok(address)) = address else {
         return Err(ConfigError::NoAddress(machine.name_any()));
@@ -24,7 +23,17 @@ pub async fn read_current(
     if !uuids.is_some_and(|(found, own)| found.same_board(own)) {
         return Err(ConfigError::OtherMachine(address));
     }
+    Ok(connection)
+}
+
+/// Reads the current configuration of a machine.
+pub async fn read_current(
+    machine: &TalosMachine,
+    credential: &Credential,
+    dialer: &Dialer,
+) -> Result<Config, ConfigError> {
+    let connection = connect(machine, credential, dialer).await?;
     let text = connection.configuration().await?;
-    let text = text.ok_or(ConfigError::NoConfiguration(address))?;
+    let text = text.ok_or(ConfigError::NoConfiguration(connection.address()))?;
     Ok(Config::parse(&text)?)
 }

@@ -1,12 +1,42 @@
-//! Pauses, resumes and confirms operations with the rights of the user.
+//! Pauses, resumes, confirms and deletes operations with the rights of the user.
 
 use super::state::failure;
 use crate::actions::error::{ActionError, bounded};
 use crate::actions::object::{patch_params, siblings};
+use ichor_core::backup::wiped::EtcdState;
 use ichor_crds::{RETRY, TalosOperation, YES};
-use kube::api::Patch;
+use kube::api::{DeleteParams, Patch, Preconditions};
 use kube::{Client, ResourceExt as _};
 use serde_json::{Value, json};
+
+/// What the deletion of an operation that is not completed does.
+pub const CANCELLING: &str = "Deleting an operation cancels what it has not begun. A call that was sent cannot be recalled, and nothing is rolled back.";
+
+/// Warns if the deletion of an operation leaves its cluster without etcd.
+pub fn deletion_warning(operation: &TalosOperation) -> Option<&'static str> {
+    (EtcdState::after(operation) == EtcdState::Wiped).then_some(
+        "This restore has wiped etcd. If you delete it, the cluster has no etcd until you restore again.",
+    )
+}
+
+/// Deletes the operation, but not another one with the same name. With `dry_run`, only admission checks that.
+pub async fn delete(
+    client: &Client,
+    operation: &TalosOperation,
+    dry_run: bool,
+) -> Result<(), ActionError> {
+    let params = DeleteParams {
+        dry_run,
+        preconditions: Some(Preconditions {
+            uid: operation.uid(),
+            ..Preconditions::default()
+        }),
+        ..DeleteParams::default()
+    };
+    let (operations, name) = (siblings(client, operation), operation.name_any());
+    bounded("deleting the operation", operations.delete(&name, &params)).await?;
+    Ok(())
+}
 
 /// Pauses an operation before its next request to a machine.
 pub async fn pause(

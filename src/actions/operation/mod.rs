@@ -9,7 +9,7 @@ mod request;
 mod state;
 mod volumes;
 
-pub use change::{confirm_loss, pause, resume};
+pub use change::{CANCELLING, confirm_loss, delete, deletion_warning, pause, resume};
 pub use preview::{MachineUpgrade, Preview, preview};
 pub use progress::{about, headline, progress, stages, steps, title};
 pub use request::{ClusterRequest, NodeRequest, new_operation, new_restore, refusal};

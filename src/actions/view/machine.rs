@@ -139,7 +139,10 @@ fn next(machine: &TalosMachine, state: State<'_>) -> String {
         State::Trying(reasons::CURRENT_CONFIG_UNAVAILABLE) => {
             format!("If the machine is off, for example after a shutdown, power it on. {TRYING}")
         }
-        State::Trying(_) => TRYING.to_owned(),
+        State::Trying(_) => format!(
+            "{TRYING} To see what the machine logs: {}",
+            command(&format!("machine logs {name} --tail 50"))
+        ),
         State::Waiting(_) => WAITING.to_owned(),
     }
 }

@@ -3,13 +3,17 @@
 mod authorities;
 mod change;
 mod cluster;
+mod history;
 mod machine;
 mod operation;
+mod vitals;
 
 pub use change::machine_view_with_change;
 pub use cluster::{cluster_view, versions_cell};
+pub use history::last_operations;
 pub use machine::machine_view;
 pub use operation::operation_view;
+pub use vitals::vitals_view;
 
 use super::conditions::{find, if_true};
 use super::rows::{Row, paragraph, row, visible};

@@ -5,14 +5,18 @@ mod table;
 
 pub use crate::actions::find::{find_machine, find_operation};
 
-use super::connect::KubeArgs;
+use super::connect::{KubeArgs, dialer};
 use super::outcome::Outcome;
 use super::output::{self, OutputFormat};
 use crate::actions::find::{check_cluster, find, machines_of, named, stored_machine};
+use crate::actions::live::{self, Keyring, Monitor, Vitals};
 use crate::actions::object::{self, Namespaced, of_cluster};
 use crate::actions::overview::{self, Assessed};
+use crate::actions::rows::{Row, paragraph};
 use crate::actions::text::ichor_command;
-use crate::actions::view::{View, cluster_view, machine_view_with_change, operation_view};
+use crate::actions::view::{
+    View, cluster_view, last_operations, machine_view_with_change, operation_view, vitals_view,
+};
 use crate::runtime::{clock, names};
 use ichor_core::Parsed;
 use ichor_core::overview::{Assessment, Level};
@@ -184,10 +188,34 @@ pub async fn show_machine(args: &ShowMachineArgs) -> anyhow::Result<Outcome> {
     let name = machine.name_any();
     let inventory = overview::of_machine(&client, &machine).await?;
     let assessment = inventory.machine(&name, clock::now());
-    describe(
-        &machine_view_with_change(&client, &machine, &assessment).await,
-        &inventory.controller,
-    )
+    let mut view = machine_view_with_change(&client, &machine, &assessment).await;
+    view.rows.extend(last_operations(&client, &machine).await);
+    if !machine.is_approved() || assessment.level == Level::PoweredOff {
+        return describe(&view, &inventory.controller);
+    }
+    // The machine may take seconds not to answer.
+    let lines: Vec<_> = view.rows.iter().flat_map(Row::lines).collect();
+    output::write(&(lines.join("\n") + "\n\n"))?;
+    view.rows = match Box::pin(read_vitals(&client, &machine)).await {
+        Ok(vitals) => {
+            let named = cluster.map_or(args.name.clone(), |it| {
+                format!("{} --cluster {it}", args.name)
+            });
+            let live = vitals_view(&vitals, &named, args.kube.namespace(), clock::now());
+            if !live.next.is_empty() {
+                view.next = live.next;
+            }
+            live.rows
+        }
+        Err(error) => vec![paragraph("not shown", &format!("{error:#}"))],
+    };
+    describe(&view, &inventory.controller)
+}
+
+async fn read_vitals(client: &Client, machine: &TalosMachine) -> anyhow::Result<Vitals> {
+    let access = live::access_to(client, machine, &Keyring::in_home()).await?;
+    let connection = access.connect(machine, &dialer()).await?;
+    Ok(Monitor::start(connection).await?.read().await?)
 }
 
 /// Shows an operation with the progress of its machines.

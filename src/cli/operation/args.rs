@@ -25,6 +25,16 @@ pub struct PauseArgs {
     pub kube: KubeArgs,
 }
 
+/// Arguments of `ichor operation cancel`.
+#[derive(Debug, clap::Args)]
+pub struct CancelArgs {
+    /// Do not ask for the name of the cluster.
+    #[arg(long)]
+    pub(super) yes: bool,
+    #[command(flatten)]
+    pub(super) operation: PauseArgs,
+}
+
 /// Arguments of `ichor operation resume`.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = EXIT_CODES)]

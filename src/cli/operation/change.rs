@@ -1,6 +1,6 @@
-//! `ichor operation pause`, `resume` and `confirm`.
+//! `ichor operation pause`, `resume`, `cancel` and `confirm`.
 
-use super::args::{ConfirmArgs, PauseArgs, ResumeArgs};
+use super::args::{CancelArgs, ConfirmArgs, PauseArgs, ResumeArgs};
 use super::follow::go_on;
 use crate::actions::operation::{self, State, failure, message};
 use crate::actions::rows::visible;
@@ -53,6 +53,41 @@ pub async fn resume(args: &ResumeArgs) -> anyhow::Result<Outcome> {
     let mut screen = Screen::new(args.watch.end.output.is_some());
     screen.print(&[Line::step(Label::Request, text)])?;
     go_on(&client, resumed, &args.watch, screen).await
+}
+
+/// Deletes an operation that is not completed.
+pub async fn cancel(args: &CancelArgs) -> anyhow::Result<Outcome> {
+    let kube = &args.operation.kube;
+    let client = kube.client().await?;
+    let found = find_operation(&client, kube.namespace(), &args.operation.name).await?;
+    refuse_completed(&found)?;
+    operation::delete(&client, &found, true).await?;
+    let mut screen = Screen::new(false);
+    let warnings = [
+        Some(operation::CANCELLING),
+        operation::deletion_warning(&found),
+    ];
+    for warning in warnings.into_iter().flatten() {
+        screen.print(&[Line::step(Label::Warning, warning)])?;
+    }
+    if !args.yes {
+        let cluster = &found.spec.cluster_ref.name;
+        let question = format!("Type {cluster} to cancel this operation on that cluster: ");
+        let wrong = format!("that is not {cluster}");
+        let mut answers = Answers::new();
+        let asked = answers.ask(&mut screen, &question, &wrong, |typed: &str| {
+            typed == cluster
+        });
+        if let Some(outcome) = asked.await? {
+            return Ok(outcome);
+        }
+    }
+    operation::delete(&client, &found, false).await?;
+    screen.print(&[Line::step(
+        Label::Done,
+        format!("{} cancelled", resource_name(&found)),
+    )])?;
+    Ok(Outcome::Done)
 }
 
 /// Confirms the claims for which a wipe waits.

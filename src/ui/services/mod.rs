@@ -7,8 +7,10 @@
 
 mod access;
 mod backups;
+mod configuration;
 mod details;
 mod fields;
+mod inspection;
 mod machines;
 mod objects;
 mod operations;
@@ -20,8 +22,8 @@ mod versions;
 use super::state::Ui;
 use connectrpc::Router;
 use ichor_api::{
-    AccessServiceExt, BackupServiceExt, MachineServiceExt, ObjectServiceExt, OperationServiceExt,
-    PatchServiceExt, ReclaimServiceExt, SessionServiceExt, VersionServiceExt,
+    AccessServiceExt, BackupServiceExt, InspectionServiceExt, MachineServiceExt, ObjectServiceExt,
+    OperationServiceExt, PatchServiceExt, ReclaimServiceExt, SessionServiceExt, VersionServiceExt,
 };
 use std::sync::Arc;
 
@@ -29,6 +31,7 @@ pub fn router(ui: Arc<Ui>) -> Router {
     let services = [
         AccessServiceExt::register,
         BackupServiceExt::register,
+        InspectionServiceExt::register,
         MachineServiceExt::register,
         ObjectServiceExt::register,
         OperationServiceExt::register,

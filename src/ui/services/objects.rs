@@ -3,7 +3,7 @@
 use super::{details, fields, patches, session};
 use crate::actions::error::bounded;
 use crate::actions::object::Namespaced;
-use crate::actions::operation::State;
+use crate::actions::operation::{CANCELLING, State, deletion_warning};
 use crate::actions::plan::Question;
 use crate::actions::view::operation_view;
 use crate::actions::{gitops, object};
@@ -16,7 +16,6 @@ use connectrpc::{
     ConnectError, RequestContext, Response, ServiceRequest, ServiceResult, ServiceStream,
 };
 use ichor_api as api;
-use ichor_core::backup::wiped::EtcdState;
 use ichor_crds::{MachineReclaim, TalosConfigPatch, TalosOperation};
 use kube::ResourceExt as _;
 use kube::api::{DeleteParams, Preconditions};
@@ -77,12 +76,10 @@ impl api::ObjectService for Ui {
                 let found: TalosOperation = details::get(client, &self.namespace, &name).await?;
                 let mut dialog = Dialog::new(&found.uid());
                 dialog.show(&operation_view(&found, clock::now()).rows);
-                if EtcdState::after(&found) == EtcdState::Wiped {
-                    let warning = "This restore has wiped etcd. If you delete it, the cluster has no etcd until you restore again.";
-                    dialog.review.warnings.push(warning.to_owned());
-                }
+                let warning = deletion_warning(&found).map(str::to_owned);
+                dialog.review.warnings.extend(warning);
                 if State::of(&found) != State::Completed {
-                    dialog.say("Deleting an operation cancels what it has not begun. A call that was sent cannot be recalled, and nothing is rolled back.");
+                    dialog.say(CANCELLING);
                     dialog.ask_name(Question::name(
                         &found.spec.cluster_ref.name,
                         "cancel this operation on that cluster",

@@ -9,7 +9,7 @@ use crate::{Next, Notice};
 use ichor_crds::conditions::{READY, access as reason};
 use ichor_crds::{
     AccessApproval, DECIDED_BY, DECISION_ID, MachineRole, REQUESTED_BY, TalosAccessRequest,
-    TalosAccessRequestStatus, TalosMachine, condition, request_id,
+    TalosAccessRequestStatus, TalosMachine, TalosRole, condition, request_id,
 };
 use ichor_machineconfig::Config;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -22,6 +22,8 @@ use std::time::Duration;
 const OPEN: SignedDuration = SignedDuration::from_hours(168);
 /// Maximum validity of a certificate.
 const LONGEST: SignedDuration = SignedDuration::from_hours(168);
+/// Time after its creation at which the access of an inspection ends, however late it is signed.
+pub const INSPECTION: SignedDuration = SignedDuration::from_hours(1);
 /// Maximum number of endpoints in a status.
 const ENDPOINTS: usize = 16;
 const AGAIN: &str = "create another request with ichor talosconfig";
@@ -60,6 +62,14 @@ pub fn state(request: &TalosAccessRequest, now: Timestamp) -> State {
     let life = parse_duration(&request.spec.duration).ok();
     let life = life.and_then(|life| SignedDuration::try_from(life).ok());
     let life = life.filter(|life| life.is_positive() && *life <= LONGEST);
+    if is_inspection(request) {
+        let left = created.map(|created| INSPECTION - now.duration_since(created));
+        return match (left.filter(SignedDuration::is_positive), life) {
+            (None, _) => ended(reason::EXPIRED, "the request was not signed within an hour"),
+            (_, None) => ended(reason::INVALID, "spec.duration is invalid"),
+            (Some(left), Some(life)) => State::Approved(life.min(left).min(INSPECTION)),
+        };
+    }
     match (request.spec.approval, closes.filter(|end| now < *end), life) {
         (AccessApproval::Denied, ..) => {
             let by = annotation(request, DECIDED_BY);
@@ -74,6 +84,22 @@ pub fn state(request: &TalosAccessRequest, now: Timestamp) -> State {
         (AccessApproval::Pending, Some(end), _) => State::Pending(end),
         (AccessApproval::Approved, _, Some(life)) => State::Approved(life),
     }
+}
+
+/// Whether the request needs no approval [inspect-only-reads]. Admission marks it like a decision when it checks the verb. So a request that
+/// was stored under the admission of an earlier version, or is a copy, waits for an approver.
+pub fn is_inspection(request: &TalosAccessRequest) -> bool {
+    let spec = &request.spec;
+    spec.is_inspection()
+        && spec.role == TalosRole::Reader
+        && spec.approval == AccessApproval::Pending
+        && is_binding(request)
+}
+
+/// Whether an inspection still gives access for some minutes, or may get its certificate.
+pub fn is_reusable(request: &TalosAccessRequest, now: Timestamp) -> bool {
+    let soon = now.checked_add(SignedDuration::from_mins(5)).unwrap_or(now);
+    is_inspection(request) && matches!(state(request, soon), State::Issued(_) | State::Approved(_))
 }
 
 /// Whether the approver knew that the approval has an effect [old-approvals-are-not-signed]. Earlier versions let a requester write any
@@ -151,12 +177,16 @@ pub fn report(
         State::Approved(_) => return Next::After(recheck),
         State::Blocked(reason, message) => (reason, message, Next::After(recheck)),
         State::Issued(end) => {
+            let grounds = if is_inspection(request) {
+                "with the verb inspect".to_owned()
+            } else {
+                format!("approved by {}", annotation(request, DECIDED_BY))
+            };
             let message = format!(
-                "{} has the role {} in cluster {} until {end}, approved by {}",
+                "{} has the role {} in cluster {} until {end}, {grounds}",
                 requester(request),
                 request.spec.role.as_str(),
                 request.spec.cluster_ref.name,
-                annotation(request, DECIDED_BY),
             );
             (reason::ISSUED, message, until(end))
         }

@@ -80,6 +80,54 @@ fn the_validity_is_that_of_the_request() {
 }
 
 #[test]
+fn an_inspection_gets_only_the_reader_until_an_hour_after_its_creation() {
+    use TalosRole::{Admin, Operator, Reader};
+    let minutes = |count| Some(SignedDuration::from_mins(count));
+    for (approval, mark, role, duration, minute, want) in [
+        ("Pending", Some(ID), Reader, "1h", 0, minutes(60)),
+        ("Pending", Some(ID), Reader, "10m", 5, minutes(10)),
+        ("Pending", Some(ID), Reader, "1h", 45, minutes(15)),
+        ("Pending", Some(ID), Reader, "168h", 0, minutes(60)),
+        ("Pending", Some(ID), Reader, "168h", -5, minutes(60)),
+        ("Pending", Some(ID), Reader, "1h", 60, None),
+        ("Pending", Some(ID), Operator, "1h", 0, None),
+        ("Pending", Some(ID), Admin, "1h", 0, None),
+        ("Pending", None, Reader, "1h", 0, None),
+        ("Denied", Some(ID), Reader, "1h", 0, None),
+    ] {
+        let mut request = request(approval, mark, &Value::Null);
+        request.spec.inspect = Some(true);
+        request.spec.role = role;
+        request.spec.duration = duration.to_owned();
+        let signed = match state(&request, at(minute * 60)) {
+            State::Approved(life) => Some(life),
+            _ => None,
+        };
+        assert_eq!(
+            signed, want,
+            "{approval} {mark:?} {role:?} {duration} {minute}"
+        );
+    }
+}
+
+#[test]
+fn an_inspection_is_reused_until_shortly_before_its_end() {
+    let signed = json!({"expiresAt": at(HOUR)});
+    for (approval, status, minute, want) in [
+        ("Pending", &signed, 54, true),
+        ("Pending", &signed, 56, false),
+        ("Denied", &signed, 1, false),
+        ("Pending", &Value::Null, 1, true),
+        ("Pending", &Value::Null, 56, false),
+    ] {
+        let mut request = request(approval, Some(ID), status);
+        request.spec.inspect = Some(true);
+        let found = is_reusable(&request, at(minute * 60));
+        assert_eq!(found, want, "{approval} {status} {minute}");
+    }
+}
+
+#[test]
 fn a_certificate_gets_one_event_with_both_names() {
     let signed = json!({"certificate": "PEM", "expiresAt": at(HOUR)});
     let mut request = request("Approved", Some(ID), &signed);

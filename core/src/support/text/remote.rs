@@ -2,7 +2,10 @@
 //! [never-show-secrets].
 
 use super::shorten;
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use ichor_machineconfig::{Config, hidden_texts};
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -34,25 +37,55 @@ impl Redactor {
     pub fn of(configuration: &str) -> Option<Self> {
         let mut redactor = Self::default();
         for (field, text) in hidden_texts(&Config::parse(configuration).ok()?) {
-            for line in text.lines() {
-                redactor.add(field, line);
-                // With `/`, `?` or `#` in the password of a URL, an error quotes only a part of it.
-                let login = line
-                    .split_once("://")
-                    .and_then(|(_, rest)| rest.rsplit_once('@'));
-                for part in login
-                    .iter()
-                    .flat_map(|(login, _)| login.split([':', '/', '?', '#']))
-                {
-                    redactor.add("password", part);
-                }
-                // Such as `PASSWORD=value` or `user:password`.
-                if let Some((name, value)) = line.split_once(['=', ':']) {
-                    redactor.add(if is_credential(name) { name } else { field }, value);
-                }
-            }
+            redactor.add_lines(field, &text);
         }
         Some(redactor)
+    }
+
+    /// Treats the values of a document from a Secret as secrets, whatever their fields are called.
+    pub fn add_secret(&mut self, document: &Value) {
+        for (field, text) in leaves("", document) {
+            // A shorter text is also a part of many harmless lines.
+            let field = if text.len() < 6 { field } else { "secret" };
+            self.add_spellings(field, &text);
+        }
+    }
+
+    /// Treats those values of a document as secrets whose fields are named like credentials.
+    pub fn add_credentials(&mut self, document: &Value) {
+        for (field, text) in leaves("", document) {
+            if is_credential(field) {
+                self.add_spellings(field, &text);
+            }
+        }
+    }
+
+    fn add_spellings(&mut self, field: &str, text: &str) {
+        self.add_lines(field, text);
+        self.add(field, &BASE64_STANDARD.encode(text));
+        if let Ok(Ok(decoded)) = BASE64_STANDARD.decode(text).map(String::from_utf8) {
+            self.add_lines(field, &decoded);
+        }
+    }
+
+    fn add_lines(&mut self, field: &str, text: &str) {
+        for line in text.lines() {
+            self.add(field, line);
+            // With `/`, `?` or `#` in the password of a URL, an error quotes only a part of it.
+            let login = line
+                .split_once("://")
+                .and_then(|(_, rest)| rest.rsplit_once('@'));
+            for part in login
+                .iter()
+                .flat_map(|(login, _)| login.split([':', '/', '?', '#']))
+            {
+                self.add("password", part);
+            }
+            // Such as `PASSWORD=value` or `user:password`.
+            if let Some((name, value)) = line.split_once(['=', ':']) {
+                self.add(if is_credential(name) { name } else { field }, value);
+            }
+        }
     }
 
     fn add(&mut self, field: &str, text: &str) {
@@ -69,19 +102,22 @@ impl Redactor {
         let text = beginning(text);
         let mut secrets = self.find(text);
         secrets.extend(blocks(text).chain(keys(text)).chain(values(text)));
-        secrets.sort_by_key(|secret| secret.start);
-        let (mut shown, mut end) = (String::new(), 0);
-        for secret in secrets.into_iter().filter(|secret| !secret.is_empty()) {
-            if secret.start >= end {
-                shown.push_str(&text[end..secret.start]);
-                shown.push_str(HIDDEN);
-            }
-            end = end.max(secret.end);
-        }
-        shown.push_str(&text[end..]);
+        let shown = hide(text, secrets);
         let line = shown.split_whitespace().collect::<Vec<_>>().join(" ");
         // Talos wraps even a single error in lists.
         shorten(&line.replace("1 error occurred: * ", ""), REMOTE_MAX)
+    }
+
+    /// Returns a whole file without the known secrets, and without what looks like one. Its lines stay.
+    pub fn scrub(&self, text: &str) -> String {
+        let (mut secrets, mut start) = (self.find(text), 0);
+        for whole in text.split_inclusive('\n') {
+            let line = whole.trim_end();
+            let found = blocks(line).chain(keys(line)).chain(values(line));
+            secrets.extend(found.map(|it| start + it.start..start + it.end));
+            start += whole.len();
+        }
+        hide(text, secrets)
     }
 
     /// Finds the known secrets. Only letters and digits are compared, because a peer may quote, escape, indent or wrap a value.
@@ -112,6 +148,40 @@ impl Redactor {
 impl std::fmt::Debug for Redactor {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Redactor")
+    }
+}
+
+/// Hides what looks like a key or a token. Assignments stay, because services log many that are harmless.
+pub(super) fn without_keys(line: &str) -> String {
+    hide(line, blocks(line).chain(keys(line)).collect())
+}
+
+fn hide(text: &str, mut secrets: Vec<Range<usize>>) -> String {
+    secrets.sort_by_key(|secret| secret.start);
+    let (mut shown, mut end) = (String::new(), 0);
+    for secret in secrets.into_iter().filter(|secret| !secret.is_empty()) {
+        if secret.start >= end {
+            shown.push_str(&text[end..secret.start]);
+            shown.push_str(HIDDEN);
+        }
+        end = end.max(secret.end);
+    }
+    shown.push_str(&text[end..]);
+    shown
+}
+
+/// Returns the texts and numbers of a document with the names of their fields, except those that say what kind of document it is.
+fn leaves<'a>(field: &'a str, value: &'a Value) -> Vec<(&'a str, String)> {
+    match value {
+        _ if ["apiVersion", "kind", "op"].contains(&field) => Vec::new(),
+        Value::String(text) => vec![(field, text.clone())],
+        Value::Number(number) => vec![(field, number.to_string())],
+        Value::Array(items) => items.iter().flat_map(|it| leaves(field, it)).collect(),
+        Value::Object(fields) => fields
+            .iter()
+            .flat_map(|(name, it)| leaves(name, it))
+            .collect(),
+        Value::Null | Value::Bool(_) => Vec::new(),
     }
 }
 

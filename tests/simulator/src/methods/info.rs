@@ -29,27 +29,29 @@ pub fn handle(node: &Arc<Node>, request: &Request) -> Result<Reply, Status> {
                 }],
             })
         }
-        "SystemStat" => {
-            let boot_time = node.read(|state| u64::try_from(state.boot_time).unwrap_or_default());
-            Reply::one(&pb::SystemStatResponse {
-                messages: vec![pb::SystemStat {
-                    metadata: None,
-                    boot_time,
-                }],
-            })
-        }
+        "SystemStat" => system_stat(node),
+        "Memory" => Reply::one(&pb::MemoryResponse {
+            messages: vec![pb::Memory {
+                metadata: None,
+                meminfo: Some(pb::MemInfo {
+                    memtotal: 8 << 20,
+                    memavailable: 5 << 20,
+                }),
+            }],
+        }),
         "ServiceList" => service_list(node),
         "Mounts" => {
-            let stat = |filesystem: &str, mounted_on: &str| pb::MountStat {
+            let stat = |filesystem: &str, mounted_on: &str, size, available| pb::MountStat {
                 filesystem: filesystem.to_owned(),
-                size: 20 << 30,
-                available: 16 << 30,
+                size,
+                available,
                 mounted_on: mounted_on.to_owned(),
             };
+            let free = node.read(|state| if state.disk_full { 0 } else { 16 << 30 });
             let stats = vec![
-                stat("overlay", "/"),
-                stat("/dev/sda5", "/system/state"),
-                stat("/dev/sda6", "/var"),
+                stat("overlay", "/", 20 << 30, 16 << 30),
+                stat("/dev/sda5", "/system/state", 100 << 20, 94 << 20),
+                stat("/dev/sda6", "/var", 20 << 30, free),
             ];
             Reply::one(&pb::MountsResponse {
                 messages: vec![pb::Mounts {
@@ -62,6 +64,26 @@ pub fn handle(node: &Arc<Node>, request: &Request) -> Result<Reply, Status> {
         "List" => return list(node, &request.message()?),
         "Read" => return read(node, &request.message()?),
         action => return service_action(node, action, &request.message()?),
+    })
+}
+
+/// Four processors, whose use swings between 10% and 30%.
+fn system_stat(node: &Node) -> Reply {
+    let boot_time = node.read(|state| state.boot_time);
+    let seconds = crate::clock::now().as_duration() - jiff::SignedDuration::from_secs(boot_time);
+    let seconds = seconds.as_secs_f64();
+    let user = 0.8 * seconds + 2.0 * (seconds / 5.0).sin();
+    Reply::one(&pb::SystemStatResponse {
+        messages: vec![pb::SystemStat {
+            metadata: None,
+            boot_time: u64::try_from(boot_time).unwrap_or_default(),
+            cpu_total: Some(pb::CpuStat {
+                user,
+                idle: 4.0 * seconds - user,
+                ..pb::CpuStat::default()
+            }),
+            cpu: vec![pb::OneCpu {}; 4],
+        }],
     })
 }
 

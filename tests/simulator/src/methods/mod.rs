@@ -6,6 +6,7 @@ mod etcd;
 mod info;
 mod kubeconfig;
 mod lifecycle;
+mod logs;
 mod older;
 mod snapshot;
 mod storage;
@@ -79,8 +80,11 @@ const DAEMON_GONE: &str = "connection error: desc = \"transport: Error while dia
 
 async fn machine_service(node: &Arc<Node>, request: &Request) -> Result<Reply, Status> {
     match request.method() {
-        "Version" | "Hostname" | "SystemStat" | "ServiceList" | "Mounts" | "DiskUsage" | "List"
-        | "Read" | "ServiceStart" | "ServiceStop" | "ServiceRestart" => info::handle(node, request),
+        "Logs" | "LogsContainers" | "Dmesg" => logs::handle(node, request),
+        "Version" | "Hostname" | "SystemStat" | "Memory" | "ServiceList" | "Mounts"
+        | "DiskUsage" | "List" | "Read" | "ServiceStart" | "ServiceStop" | "ServiceRestart" => {
+            info::handle(node, request)
+        }
         "EtcdMemberList"
         | "EtcdStatus"
         | "EtcdAlarmList"

@@ -67,6 +67,7 @@ impl Node {
             state.installing = false;
             state.bootstrap = None;
             state.kubelet_restart = None;
+            state.logs = super::logs::Logs::default();
             // The files of a failed recovery keep etcd from starting.
             state.etcd_failure = state.etcd_failure.filter(|_| state.etcd_files);
         });

@@ -379,6 +379,29 @@ impl NodeHandle {
             .collect()
     }
 
+    /// Appends to the log of a service, or to `kernel`.
+    pub fn write_log(&self, id: &str, text: &str) {
+        self.node
+            .change(|state| state.logs.write(id, text.as_bytes()));
+    }
+
+    /// Returns the number of calls that follow one of its logs.
+    pub fn log_followers(&self) -> usize {
+        self.node.read(|state| state.logs.followers())
+    }
+
+    /// Fills EPHEMERAL, or frees it. While it is full, the kubelet fails, and its log says why.
+    pub fn set_disk_full(&self, is_full: bool) {
+        self.node.change(|state| state.disk_full = is_full);
+        if is_full {
+            let now = crate::clock::now();
+            let line = format!(
+                "{now:.0} error: writing /var/lib/kubelet/checkpoint: no space left on device\n"
+            );
+            self.write_log("kubelet", &line);
+        }
+    }
+
     /// Stops or starts the CNI. Without it, the Node is not ready.
     pub fn set_pod_network(&self, runs: bool) {
         self.node.change(|state| state.lacks_pod_network = !runs);

@@ -9,6 +9,7 @@ mod images;
 mod install;
 mod installer;
 mod listener;
+mod logs;
 mod readyz;
 mod recover;
 mod sequence;

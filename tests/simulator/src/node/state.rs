@@ -11,6 +11,7 @@ use time::{Duration, OffsetDateTime};
 use super::activate::Rollback;
 use super::api_server::ApiServer;
 use super::images::Images;
+use super::logs::Logs;
 use super::slots::Slots;
 use crate::config::{MachineConfig, Partial};
 use crate::data::Upload;
@@ -171,6 +172,10 @@ pub struct State {
     pub etcd_failure: Option<&'static str>,
     /// The time of the last ServiceRestart of the kubelet on this boot.
     pub kubelet_restart: Option<prost_types::Timestamp>,
+    /// The logs of this boot.
+    pub logs: Logs,
+    /// Whether EPHEMERAL has no space left, so that the kubelet fails.
+    pub disk_full: bool,
     /// Whether etcd cannot start, as if its image could not be pulled.
     pub etcd_held: bool,
     /// Whether the data directory of etcd has files that belong to no member.
@@ -258,6 +263,8 @@ impl State {
             upload: None,
             etcd_failure: None,
             kubelet_restart: None,
+            logs: Logs::default(),
+            disk_full: false,
             etcd_held: false,
             etcd_files: false,
             promotion_held: false,

@@ -59,6 +59,9 @@ fn machine_status(node: &Node) -> Draft {
     if stage == Stage::Running && etcd_unhealthy(node) {
         unmet.push(("services".to_owned(), "etcd not healthy".to_owned()));
     }
+    if stage == Stage::Running && node.read(|state| state.disk_full) {
+        unmet.push(("services".to_owned(), "kubelet not healthy".to_owned()));
+    }
     if node.read(|state| state.lacks_pod_network)
         && matches!(stage, Stage::Booting | Stage::Running)
     {
@@ -324,7 +327,13 @@ pub fn services(node: &Node) -> Vec<Service> {
         });
     }
     if configured {
-        services.push(if runtime {
+        services.push(if runtime && node.read(|state| state.disk_full) {
+            Service {
+                message: "Health check failed: connection refused",
+                last_message: "connection refused",
+                ..Service::unhealthy("kubelet")
+            }
+        } else if runtime {
             Service::running("kubelet")
         } else {
             Service::preparing("kubelet")

@@ -18,7 +18,7 @@ pub struct Reason {
 pub const REASONS: &[Reason] = &[
     Reason {
         when: &[" SystemStat "],
-        why: "kernel counters are not simulated, except for the boot time",
+        why: "the counters of the kernel are invented",
     },
     Reason {
         when: &["tail events"],

@@ -2,7 +2,6 @@
 //! cannot approve their own request [no-self-approval].
 
 use crate::field::FieldError;
-use crate::request::AdmissionKind;
 use ichor_crds::{
     AccessApproval, REQUESTED_BY, REQUESTED_BY_UID, TalosAccessRequest, TalosAccessRequestSpec,
 };
@@ -10,6 +9,11 @@ use ichor_crds::{
 type Facts = crate::request::Facts<TalosAccessRequest>;
 
 const AGAIN: &str = "create another TalosAccessRequest";
+
+pub(super) fn changes_approval(facts: &Facts) -> bool {
+    let change = facts.change_of_spec();
+    change.is_some_and(|(spec, old)| spec.approval != old.approval)
+}
 
 pub(super) fn only_approval_changes(facts: &Facts) -> Vec<FieldError> {
     let Some((spec, old)) = facts.change_of_spec() else {
@@ -22,6 +26,7 @@ pub(super) fn only_approval_changes(facts: &Facts) -> Vec<FieldError> {
         reason,
         duration,
         csr,
+        inspect,
         approval: _,
     } = spec;
     [
@@ -30,6 +35,10 @@ pub(super) fn only_approval_changes(facts: &Facts) -> Vec<FieldError> {
         ("spec.reason", *reason == old.reason),
         ("spec.duration", *duration == old.duration),
         ("spec.csr", *csr == old.csr),
+        (
+            "spec.inspect",
+            (*inspect == Some(true)) == old.is_inspection(),
+        ),
     ]
     .into_iter()
     .filter(|(_, same)| !same)
@@ -62,7 +71,7 @@ pub(super) fn is_final(facts: &Facts) -> Vec<FieldError> {
 /// Compares the caller with the requester that admission recorded on create. An equal UID is enough: a renamed account
 /// is still the same account.
 pub(super) fn no_self_approval(facts: &Facts) -> Vec<FieldError> {
-    if !TalosAccessRequest::decides(facts) {
+    if !changes_approval(facts) {
         return Vec::new();
     }
     let refuse = |why: String| vec![FieldError::forbidden("spec.approval", why)];

@@ -1,4 +1,5 @@
-//! Admission of talosaccessrequests: one person requests access, another one approves it [no-self-approval].
+//! Admission of talosaccessrequests: one person requests access, another one approves it [no-self-approval]. The verb
+//! `inspect` replaces the approval of a short request for `os:reader` [inspect-only-reads].
 
 mod decision;
 mod shape;
@@ -25,6 +26,7 @@ impl AdmissionKind for TalosAccessRequest {
         shape::reason,
         shape::duration,
         shape::csr,
+        shape::inspection,
         decision::only_approval_changes,
         decision::begins_pending,
         decision::is_final,
@@ -33,7 +35,16 @@ impl AdmissionKind for TalosAccessRequest {
     const WARNINGS: &'static [Warning<Self>] = &[shape::admin, cluster_missing];
 
     fn permission(facts: &Facts) -> Option<Permission> {
-        Self::decides(facts).then(|| Permission {
+        if let Some(spec) = facts.created().filter(|spec| spec.is_inspection()) {
+            return Some(Permission {
+                verb: "inspect",
+                resource: "talosclusters",
+                name: spec.cluster_ref.name.clone(),
+                action: "inspect machines",
+                role: "ichor-inspector",
+            });
+        }
+        decision::changes_approval(facts).then(|| Permission {
             verb: "approve",
             resource: Self::RESOURCE,
             name: facts.name.clone(),
@@ -52,8 +63,9 @@ impl AdmissionKind for TalosAccessRequest {
     }
 
     fn decides(facts: &Facts) -> bool {
-        let change = facts.change_of_spec();
-        change.is_some_and(|(spec, old)| spec.approval != old.approval)
+        // A copy would give new access to whoever has kept the old key.
+        let inspects = facts.created().is_some_and(|spec| spec.is_inspection());
+        decision::changes_approval(facts) || inspects && !facts.is_restored
     }
 
     fn audit(facts: &Facts) -> Vec<(&'static str, String)> {

@@ -3,6 +3,7 @@
 use crate::common::readable_text;
 use crate::field::FieldError;
 use crate::object_names::validate_reference;
+use ichor_core::cluster::access::INSPECTION;
 use ichor_core::support::time::parse_duration;
 use ichor_crds::text::is_hidden;
 use ichor_crds::{TalosAccessRequest, TalosRole};
@@ -50,6 +51,18 @@ pub(super) fn duration(facts: &Facts) -> Vec<FieldError> {
     }
     let why = "must be a duration from 10m to 168h in days, hours, minutes and seconds, such as 8h";
     vec![FieldError::invalid("spec.duration", text, why)]
+}
+
+pub(super) fn inspection(facts: &Facts) -> Vec<FieldError> {
+    let Some(spec) = facts.created().filter(|spec| spec.is_inspection()) else {
+        return Vec::new();
+    };
+    let is_short = parse_duration(&spec.duration).is_ok_and(|it| it <= INSPECTION.unsigned_abs());
+    if spec.role == TalosRole::Reader && is_short {
+        return Vec::new();
+    }
+    let why = "requires the role os:reader, and a duration of 10m to 60m or 1h; for more, leave it out and ask for an approval";
+    vec![FieldError::forbidden("spec.inspect", why)]
 }
 
 /// Requires one certificate signing request, signed with its own key. Errors do not repeat its text, which may contain

@@ -99,6 +99,39 @@ async fn another_person_with_the_verb_decides_once() {
 }
 
 #[tokio::test]
+async fn an_inspection_requires_its_verb_and_gets_only_the_reader() {
+    let inspection = |role: &str, duration: &str| {
+        request(&[
+            ("/spec/inspect", json!(true)),
+            ("/spec/role", json!(role)),
+            ("/spec/duration", json!(duration)),
+        ])
+    };
+    let create = async |stub, new: Value| send(stub, "CREATE", &new, &Value::Null, "alice").await;
+    let response = create(Stub::default(), inspection("os:reader", "1h")).await;
+    response.check("");
+    let review = "inspect ichor.maesh.dev talosclusters ichor-system prod";
+    assert_eq!(response.access_reviews, [review]);
+    let annotations = &response.object["metadata"]["annotations"];
+    let mark = &annotations["ichor.maesh.dev/decision-id"];
+    assert!(mark.is_string() && *mark == annotations["ichor.maesh.dev/request-id"]);
+    for (role, duration) in [
+        ("os:operator", "1h"),
+        ("os:admin", "1h"),
+        ("os:reader", "61m"),
+    ] {
+        let response = create(Stub::default(), inspection(role, duration)).await;
+        response.check("spec.inspect: Forbidden: requires the role os:reader");
+    }
+    let denied = Stub {
+        verb: Ok(Access::Denied),
+        ..Stub::default()
+    };
+    let response = create(denied, inspection("os:reader", "1h")).await;
+    response.check("requires verb \"inspect\" on talosclusters.ichor.maesh.dev");
+}
+
+#[tokio::test]
 async fn only_the_decision_can_change() {
     let old = stored(&[]);
     for (change_of, path) in [
@@ -106,6 +139,7 @@ async fn only_the_decision_can_change() {
         (("/spec/duration", json!("9h")), "spec.duration"),
         (("/spec/reason", json!("other")), "spec.reason"),
         (("/spec/csr", json!(csr())), "spec.csr"),
+        (("/spec/inspect", json!(true)), "spec.inspect"),
         (("/spec/clusterRef/name", json!("test")), "spec.clusterRef"),
     ] {
         let both = [change_of, ("/spec/approval", json!("Approved"))];

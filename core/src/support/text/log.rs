@@ -1,0 +1,83 @@
+//! Turns the bytes of a log into lines that may be shown. Talos sends chunks that end anywhere, even inside a character.
+
+use super::remote::without_keys;
+use ichor_crds::text::escape;
+
+/// Maximum length of a line, in bytes. The rest is dropped, so that a log without line breaks needs no more memory.
+const LINE_MAX: usize = 16 << 10;
+
+/// Splits one log into lines, without hidden characters, and without what looks like a key or a token.
+#[derive(Debug, Default)]
+pub struct LogLines {
+    line: Vec<u8>,
+    is_cut: bool,
+}
+
+impl LogLines {
+    /// Returns the lines that this chunk completes.
+    pub fn push(&mut self, chunk: &[u8]) -> Vec<String> {
+        let mut lines = Vec::new();
+        for part in chunk.split_inclusive(|byte| *byte == b'\n') {
+            let text = part.strip_suffix(b"\n").unwrap_or(part);
+            let room = LINE_MAX - self.line.len();
+            self.is_cut |= text.len() > room;
+            self.line.extend_from_slice(&text[..text.len().min(room)]);
+            if text.len() < part.len() {
+                lines.push(self.take());
+            }
+        }
+        lines
+    }
+
+    /// Returns the last line of a log that has ended without a line break.
+    pub fn finish(&mut self) -> Option<String> {
+        (!self.line.is_empty()).then(|| self.take())
+    }
+
+    fn take(&mut self) -> String {
+        let Self { line, is_cut } = std::mem::take(self);
+        let text = String::from_utf8_lossy(&line);
+        let text = text.trim_end_matches('\r').replace('\t', "  ");
+        let mark = if is_cut { "…" } else { "" };
+        format!("{}{mark}", escape(&without_keys(&text)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn chunks_become_lines_of_plain_text() {
+        let cases: [(&[&[u8]], &[&str]); 6] = [
+            (&[b"one\ntw", b"o\r\n\nthree"], &["one", "two", "", "three"]),
+            (&[b"gr\xc3", b"\xbcn\n\xff\n"], &["grün", "\u{fffd}"]),
+            (&[b"\x1b[2J\x07a\rb\n"], &[r"\u{1b}[2J\u{7}a\u{d}b"]),
+            (
+                &[b"INFO\t<b>up</b> key=pod/a\n"],
+                &["INFO  <b>up</b> key=pod/a"],
+            ),
+            (
+                &[b"joined with abcdef.01234", b"56789abcdef\n"],
+                &["joined with (hidden)"],
+            ),
+            (&[b""], &[]),
+        ];
+        for (chunks, want) in cases {
+            let mut log = LogLines::default();
+            let mut lines: Vec<_> = chunks.iter().flat_map(|it| log.push(it)).collect();
+            lines.extend(log.finish());
+            assert_eq!(lines, want);
+        }
+    }
+
+    #[test]
+    fn an_endless_line_is_cut() {
+        let mut log = LogLines::default();
+        for _ in 0..100 {
+            assert!(log.push(&[b'x'; 1000]).is_empty());
+        }
+        let want = ["x".repeat(LINE_MAX) + "…", "next".to_owned()];
+        assert_eq!(log.push(b"\nnext\n"), want);
+    }
+}

@@ -1,0 +1,77 @@
+//! Writes a compressed tar file. Every text in it passes the redactor [never-show-secrets].
+
+use crate::runtime::clock;
+use anyhow::{Context as _, ensure};
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use ichor_core::support::text::Redactor;
+use ichor_crds::text::escape_lines;
+use std::path::{Path, PathBuf};
+use tempfile::NamedTempFile;
+
+/// An archive that is being written. Only its owner can read it, and it has its name only once it is complete.
+pub struct Archive {
+    path: PathBuf,
+    files: tar::Builder<GzEncoder<NamedTempFile>>,
+    pub(super) redactor: Redactor,
+}
+
+impl Archive {
+    /// Starts an archive. It replaces no file.
+    pub fn create(path: &Path) -> anyhow::Result<Self> {
+        let name = path.display();
+        ensure!(
+            !path.exists(),
+            "{name} already exists; delete it, or name another file with --file"
+        );
+        let path = std::path::absolute(path)?;
+        let file = NamedTempFile::with_prefix_in(".ichor-support-", path.parent().unwrap_or(&path));
+        let file = file
+            .with_context(|| format!("{name} cannot be written; name another file with --file"))?;
+        Ok(Self {
+            files: tar::Builder::new(GzEncoder::new(file, Compression::default())),
+            path,
+            redactor: Redactor::default(),
+        })
+    }
+
+    pub(super) fn add(&mut self, path: &str, text: &str) -> anyhow::Result<()> {
+        let text = self.redactor.scrub(text).replace('\t', "  ");
+        let text = escape_lines(&text);
+        let mut header = tar::Header::new_gnu();
+        header.set_mode(0o600);
+        header.set_mtime(clock::now().as_second().unsigned_abs());
+        header.set_size(text.len() as u64);
+        let path = format!("ichor-support/{path}");
+        let added = self.files.append_data(&mut header, path, text.as_bytes());
+        added.with_context(|| format!("writing {}", self.path.display()))
+    }
+
+    /// Completes the file.
+    pub fn finish(self) -> anyhow::Result<()> {
+        let Self { path, files, .. } = self;
+        let finish = || anyhow::Ok(files.into_inner()?.finish()?.persist_noclobber(&path)?);
+        finish().with_context(|| format!("writing {}", path.display()))?;
+        Ok(())
+    }
+}
+
+/// Makes one part of a path from a name that a machine may have chosen.
+pub(super) fn file_name(name: &str) -> String {
+    let plain = |it: char| {
+        if it.is_ascii_alphanumeric() || it == '-' {
+            it
+        } else {
+            '_'
+        }
+    };
+    name.chars().take(100).map(plain).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_name_from_a_machine_stays_in_its_folder() {
+        assert_eq!(super::file_name("../ext-a/\u{1b}"), "___ext-a__");
+    }
+}

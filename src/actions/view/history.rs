@@ -1,0 +1,79 @@
+//! The last operations on a machine, and who asked for them.
+
+use crate::actions::object::{self, of_cluster};
+use crate::actions::operation::about;
+use crate::actions::rows::{Row, Values, visible};
+use ichor_core::overview::minute;
+use ichor_crds::{MachineOperationPhase, REQUESTED_BY, TalosMachine, TalosOperation};
+use kube::{Client, ResourceExt as _};
+
+/// Number of operations that are shown.
+const SHOWN: usize = 5;
+
+/// Returns the row with the last operations on a machine; `None` if there are none, or the user may not list them.
+pub async fn last_operations(client: &Client, machine: &TalosMachine) -> Option<Row> {
+    let selector = of_cluster(&machine.spec.cluster_ref.as_ref()?.name);
+    let stored = object::list::<TalosOperation>(client, &machine.namespace()?, &selector).await;
+    let all = stored
+        .ok()?
+        .into_iter()
+        .filter_map(|it| it.try_parse().ok());
+    history(&machine.name_any(), all.collect())
+}
+
+fn history(machine: &str, mut operations: Vec<TalosOperation>) -> Option<Row> {
+    operations.sort_by_key(|it| std::cmp::Reverse(it.creation_timestamp()));
+    let entries = operations.iter().filter_map(|it| entry(machine, it));
+    let entries: Vec<_> = entries.take(SHOWN).collect();
+    (!entries.is_empty()).then_some(Row {
+        label: "operations",
+        values: Values::Described(entries),
+    })
+}
+
+fn entry(machine: &str, operation: &TalosOperation) -> Option<(String, String)> {
+    let status = operation.status.clone().unwrap_or_default();
+    let own = status.machines.iter().find(|it| it.name == machine);
+    let is_skipped = own.is_some_and(|it| it.phase == MachineOperationPhase::Held);
+    if is_skipped || own.is_none() && about(operation) != Some(machine) {
+        return None;
+    }
+    let started = own.and_then(|it| it.started_at.clone());
+    let time = minute(started.or(operation.creation_timestamp())?.0);
+    let user = operation.annotations().get(REQUESTED_BY);
+    let user = user.map_or("an unknown user", String::as_str);
+    let text = format!("{time}, by {user}, {:?}", status.phase);
+    Some((operation.name_any(), visible(&text)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn the_operations_of_a_machine_are_listed_with_their_requesters() {
+        let operations = [
+            ("old", 1, "mine", "Completed"),
+            ("other", 2, "other", "Completed"),
+            ("held", 3, "mine", "Held"),
+            ("newest", 4, "mine", "Completed"),
+        ];
+        let operations = operations.map(|(name, day, machine, phase)| {
+            let operation = json!({
+                "metadata": {"name": name, "creationTimestamp": format!("2026-12-0{day}T08:00:00Z"), "annotations": {REQUESTED_BY: "alice"}},
+                "spec": {"clusterRef": {"name": "prod"}, "kind": "reboot", "rollingReboot": {}},
+                "status": {"phase": "Completed", "machines": [{"name": machine, "phase": phase}]},
+            });
+            serde_json::from_value(operation).expect("an operation")
+        });
+        let want = [
+            "  operations  newest   2026-12-04 08:00 UTC, by alice, Completed",
+            "              old      2026-12-01 08:00 UTC, by alice, Completed",
+        ];
+        assert_eq!(
+            history("mine", operations.into()).expect("a row").lines(),
+            want
+        );
+    }
+}

@@ -1,0 +1,88 @@
+//! The view of what a machine reports about itself.
+
+use super::View;
+use crate::actions::live::{Vitals, is_failing};
+use crate::actions::rows::{Row, Values, list, paragraph, row, size};
+use crate::actions::text::ichor_command;
+use ichor_core::overview::minute;
+use ichor_talos::ServiceState;
+use jiff::Timestamp;
+
+/// Creates the view of the machine with this name. It has a next step only if a service fails.
+pub fn vitals_view(vitals: &Vitals, name: &str, namespace: &str, now: Timestamp) -> View {
+    let load = &vitals.load;
+    let mut rows = Vec::new();
+    rows.extend(load.booted_at.map(|boot| row("uptime", uptime(boot, now))));
+    rows.push(row(
+        "cpu",
+        format!("{:.0}% of {} CPUs", vitals.cpu_percent, load.cpus),
+    ));
+    let memory = usage(load.memory, load.memory_available, binary_size);
+    rows.push(row("memory", memory));
+    let disks = vitals.disks.iter().map(|it| {
+        let usage = usage(it.size, it.available, size);
+        (it.path.clone(), format!("{usage} on {}", it.device))
+    });
+    rows.push(Row {
+        label: "disk use",
+        values: Values::Described(disks.collect()),
+    });
+    let (failing, others): (Vec<_>, Vec<_>) = vitals.services.iter().partition(|it| is_failing(it));
+    rows.push(list("services", others.into_iter().map(service)));
+    for service in &failing {
+        let text = format!("{} ({}): {}", service.id, service.state, service.event);
+        rows.push(paragraph("failing", &text));
+    }
+    for found in &vitals.diagnostics {
+        let text = format!("{}\n{}", found.message, found.details.join("\n"));
+        rows.push(paragraph("diagnostic", text.trim_end()));
+    }
+    rows.extend(vitals.missing.iter().map(|it| paragraph("warning", it)));
+    // The name of a service comes from the machine, and must not add anything to a command that people copy.
+    let is_plain = |id: &str| {
+        id.chars()
+            .all(|it| it.is_ascii_alphanumeric() || "-_".contains(it))
+    };
+    let next = failing.iter().find(|it| is_plain(&it.id)).map(|service| {
+        let logs = format!("machine logs {name} {} --tail 50", service.id);
+        format!(
+            "To see why {} fails: {}",
+            service.id,
+            ichor_command(&logs, namespace)
+        )
+    });
+    View {
+        rows,
+        next: next.unwrap_or_default(),
+    }
+}
+
+fn service(service: &ServiceState) -> String {
+    match service.state.as_str() {
+        "Running" => service.id.clone(),
+        state => format!("{} ({state})", service.id),
+    }
+}
+
+/// `3d 4h, since 2026-12-01 08:00 UTC`
+fn uptime(boot: Timestamp, now: Timestamp) -> String {
+    let minutes = now.duration_since(boot).as_mins().max(0);
+    let time = match (minutes / 1440, minutes / 60 % 24, minutes % 60) {
+        (0, 0, minutes) => format!("{minutes}m"),
+        (0, hours, minutes) => format!("{hours}h {minutes}m"),
+        (days, hours, _) => format!("{days}d {hours}h"),
+    };
+    format!("{time}, since {}", minute(boot))
+}
+
+/// `20% of 21.4 GB`
+fn usage(all: u64, available: u64, in_units: fn(u64) -> String) -> String {
+    let used = u128::from(all.saturating_sub(available));
+    let percent = (used * 100).checked_div(all.into()).unwrap_or_default();
+    format!("{percent}% of {}", in_units(all))
+}
+
+fn binary_size(bytes: u64) -> String {
+    let tenths = (u128::from(bytes) * 10) >> 30;
+    format!("{}.{} GiB", tenths / 10, tenths % 10)
+}

@@ -1,0 +1,56 @@
+//! `ichor machine logs`.
+
+use crate::actions::live::{self, KERNEL, Keyring, LogReader};
+use crate::cli::connect::{KubeArgs, dialer};
+use crate::cli::objects::{find_machine, machine_name};
+use crate::cli::outcome::Outcome;
+use crate::runtime::names;
+use anyhow::{Context as _, ensure};
+use std::io::{ErrorKind, Write as _};
+
+/// Arguments of `ichor machine logs`.
+#[derive(Debug, clap::Args)]
+#[command(after_long_help = "\
+It requires the role ichor-inspector or the right to read the cluster's secrets bundle, and a route to port 50000 of the machine.
+Talos loses its logs at a reboot.")]
+pub struct LogsArgs {
+    /// Name of the machine: its UUID, its host name, or the name or address of its Kubernetes Node.
+    #[arg(value_name = "NAME", value_parser = machine_name)]
+    name: String,
+    /// Service of Talos, such as kubelet, etcd or controller-runtime.
+    #[arg(value_name = "SERVICE", default_value = KERNEL)]
+    service: String,
+    /// Keep printing new lines.
+    #[arg(short, long)]
+    follow: bool,
+    /// Start with this number of the last lines [default: all].
+    #[arg(long, value_name = "LINES")]
+    tail: Option<u32>,
+    /// Cluster of the machine, if several clusters have a machine with this name.
+    #[arg(long, value_name = "NAME", value_parser = names::object)]
+    cluster: Option<String>,
+    #[command(flatten)]
+    kube: KubeArgs,
+}
+
+/// Prints a log of a machine.
+pub async fn logs(args: &LogsArgs) -> anyhow::Result<Outcome> {
+    let (client, namespace) = (args.kube.client().await?, args.kube.namespace());
+    let machine = find_machine(&client, namespace, args.cluster.as_deref(), &args.name).await?;
+    let access = live::access_to(&client, &machine, &Keyring::in_home()).await?;
+    let connection = access.connect(&machine, &dialer()).await?;
+    let mut log = LogReader::open(&connection, &args.service, args.tail, args.follow).await?;
+    while let Some(lines) = log.lines().await? {
+        let text: String = lines.iter().flat_map(|line| [line, "\n"]).collect();
+        match std::io::stdout().write_all(text.as_bytes()) {
+            // The reader may not need the rest, like head.
+            Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(Outcome::Done),
+            written => written.context("writing to standard output")?,
+        }
+    }
+    ensure!(
+        !args.follow,
+        "the machine has ended the log, as it does when it reboots; run the command again"
+    );
+    Ok(Outcome::Done)
+}
