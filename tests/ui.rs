@@ -108,12 +108,34 @@ fn console(node: &NodeHandle, action: &str) -> Value {
     match action {
         "power-on" => node.power_on(),
         "fail-next-boot" => node.fail_next_boot(),
+        "fill-disk" => {
+            node.set_disk_full(true);
+            node.write_log("kubelet", "\x1b[2J<img src=x onerror=alert(1)>\n");
+        }
+        "free-disk" => node.set_disk_full(false),
+        "flood" => drop(tokio::spawn(flood(node.clone()))),
         _ => {}
     }
     json!({
+        "followers": node.log_followers(),
         "uuid": node.uuid().to_lowercase(), "address": node.address(), "fingerprint": node.fingerprint(), "on": node.is_on(),
         "disk": node.disks().first().map(|it| &it.serial), "version": node.talos_version(), "resets": node.calls_of("Reset").len(),
     })
+}
+
+/// Logs 10,000 lines a second, for five seconds.
+async fn flood(node: NodeHandle) {
+    let mut ticks = tokio::time::interval(std::time::Duration::from_millis(100));
+    for tick in 0..50 {
+        ticks.tick().await;
+        let lines = (0..1000).map(|at| {
+            format!(
+                "info: the status of pod default/web was synchronized, number {}\n",
+                tick * 1000 + at
+            )
+        });
+        node.write_log("kubelet", &lines.collect::<Vec<_>>().concat());
+    }
 }
 
 #[tokio::test]

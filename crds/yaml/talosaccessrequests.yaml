@@ -95,6 +95,12 @@ spec:
                     must be a duration from 10m to 168h in days, hours, minutes and seconds, such
                     as 8h
                   rule: "self.matches('^(([0-9]{1,4}d)?([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?|[0-9]{1,6}[.][0-9]{1,2}h|[0-9]{1,6}[.][0-9]m)$') && self != '' && [(self.contains('d') ? int(self.substring(0, self.indexOf('d'))) * 86400 : 0) + (self.endsWith('d') ? 0 : duration(self.substring(self.indexOf('d') + 1)).getSeconds())].all(s, s >= duration('10m').getSeconds() && s <= duration('168h').getSeconds())"
+              inspect:
+                description: >-
+                  Whether the certificate is signed without an approval. Requires verb "inspect"
+                  on the TalosCluster, the role os:reader, and a duration of 10m to 60m or 1h.
+                  Immutable.
+                type: boolean
               reason:
                 description: Reason for the access, for the approver. Immutable.
                 maxLength: 1024
@@ -130,6 +136,13 @@ spec:
             - fieldPath: .approval
               message: a decision is final; create another TalosAccessRequest
               rule: self.approval == oldSelf.approval || oldSelf.approval == 'Pending'
+            - message: only approval can change after creation; create another TalosAccessRequest
+              rule: (has(self.inspect) && self.inspect) == (has(oldSelf.inspect) && oldSelf.inspect)
+            - fieldPath: .inspect
+              message: >-
+                requires the role os:reader, and a duration of 10m to 60m or 1h; for more,
+                leave it out and ask for an approval
+              rule: "!has(self.inspect) || !self.inspect || (self.role == 'os:reader' && self.duration.matches('^(1h|60m|[1-5][0-9]m)$'))"
           status:
             description: Observed state of a request.
             properties:

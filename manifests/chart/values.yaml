@@ -39,7 +39,7 @@ crds:
   # Keeps the CRDs, and with them all objects, when the release is uninstalled.
   keep: true
 
-# Creates the cluster roles for users: ichor-viewer, ichor-operator, ichor-approver, ichor-admin.
+# Creates the cluster roles for users: ichor-viewer, ichor-inspector, ichor-operator, ichor-approver, ichor-admin.
 roles:
   create: true
 

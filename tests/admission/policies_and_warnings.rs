@@ -65,6 +65,11 @@ const POLICIES: &[Policy] = &[
         message: "requires verb \"approve\" on talosaccessrequests.ichor.maesh.dev (granted by role ichor-approver)",
     },
     Policy {
+        name: "ichor-inspect",
+        rule: "creating a TalosAccessRequest with `inspect` requires verb `inspect` on its TalosCluster",
+        message: "requires verb \"inspect\" on talosclusters.ichor.maesh.dev (granted by role ichor-inspector)",
+    },
+    Policy {
         name: "ichor-wipe",
         rule: "creating a TalosOperation of kind reset, remove, replaceControlPlane or etcdRestore, or starting a copy of one, requires verb `wipe` on talosmachines",
         message: "requires verb \"wipe\" on talosmachines.ichor.maesh.dev (granted by role ichor-admin)",

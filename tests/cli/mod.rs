@@ -10,6 +10,7 @@ mod endings;
 mod files;
 mod hidden;
 mod init;
+mod inspect;
 mod kubeconfigs;
 mod leftovers;
 mod machines;

@@ -86,16 +86,17 @@ fn every_link_and_every_named_page_exists() -> Result<()> {
 }
 
 #[test]
-fn the_readme_lists_every_page_and_released_paths_remain() -> Result<()> {
-    let (root, readme) = (workspace(), read("README.md")?);
+fn the_index_lists_every_page_and_released_paths_remain() -> Result<()> {
+    let (root, index) = (workspace(), read("docs/README.md")?);
     for path in RELEASED {
         ensure!(root.join(path).exists(), "a release names {path}");
     }
-    let listed = links(&readme).chain(RELEASED).chain(["README.md"]);
-    let listed: Vec<_> = listed.map(|path| root.join(path)).collect();
+    let listed = links(&index).map(|path| root.join("docs").join(path));
+    let others = RELEASED.into_iter().chain(["README.md", "docs/README.md"]);
+    let listed: Vec<_> = listed.chain(others.map(|path| root.join(path))).collect();
     let mut missing = pages()?;
     missing.retain(|page| !listed.contains(page));
-    ensure!(missing.is_empty(), "README.md lacks {missing:?}");
+    ensure!(missing.is_empty(), "docs/README.md lacks {missing:?}");
     Ok(())
 }
 

@@ -89,10 +89,11 @@ fn every_limit_is_that_of_its_constant() -> Result<()> {
     let page = read("docs/reference/limits.md")?;
     ensure!(rows(&page).count() > 10, "the table was not found");
     for cells in rows(&page) {
-        let [limit, value, _, constant] = cells[..] else {
-            anyhow::bail!("a row needs four cells: {cells:?}");
+        let [limit, value, effect] = cells[..] else {
+            anyhow::bail!("a row needs three cells: {cells:?}");
         };
-        let names = constant.trim_matches('`').split_once("` in `");
+        let comment = effect.trim_end_matches("` -->").split_once("<!-- `");
+        let names = comment.and_then(|(_, constant)| constant.split_once("` in `"));
         let (name, file) = names.with_context(|| format!("{limit}: no constant"))?;
         let source = read(file)?;
         let definition = source.split(&format!("const {name}: ")).nth(1);

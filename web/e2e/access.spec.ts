@@ -39,6 +39,7 @@ test("a viewer can change nothing, and signs in again when the token has ended",
     await expect(page.getByRole("button", { name })).toBeDisabled();
     await expect(page.getByRole("button", { name })).toHaveAccessibleDescription(/You may not .* The role ichor-/);
   }
+  await expect(page.getByText("Ask an administrator for the role ichor-inspector")).toBeVisible();
   await page.getByRole("button", { name: "Reboot" }).hover();
   await expect(page.getByRole("tooltip")).toContainText("You may not create talosoperations");
   await follow(page, "Patches");

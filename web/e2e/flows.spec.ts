@@ -117,7 +117,7 @@ test("a patch shows its diff, and a stale form overwrites nothing", async ({ ali
   await press(page, "Review and save");
   await expect(page.getByRole("alert")).toContainText("Somebody changed or deleted tuning");
   await press(page, "Cancel");
-  await expect(page.getByLabel("Patch", { exact: true })).toHaveValue(text(30));
+  await expect(page.getByLabel("Patch", { exact: true })).toContainText('vm.swappiness: "30"');
   expect(stored()).toContain('"40"');
   await press(page, "Delete");
   await expect(page.getByLabel("Differences")).toContainText("vm.swappiness");
@@ -161,7 +161,10 @@ test("HTML from a machine or an Event stays text, also on a phone", async ({ ali
   await page.reload();
   await expect(page.getByLabel("Search")).toHaveValue("onerror");
   await follow(page, html("host"));
-  for (const place of ["product", "label", "event\\u{202e}"]) await expect(page.getByRole("main")).toContainText(html(place));
+  for (const place of ["product", "label"]) await expect(page.getByRole("main")).toContainText(html(place));
+  await expect(page.getByRole("main").locator("img")).toHaveCount(0);
+  await follow(page, "History");
+  await expect(page.getByRole("main")).toContainText(html("event\\u{202e}"));
   await expect(page.getByRole("main").locator("img")).toHaveCount(0);
   kubectl(`delete talosmachine ${name}`);
 

@@ -78,7 +78,7 @@ function Views(): JSX.Element {
       <Route path="/" component={Overview} />
       <Route path="/clusters/:name">{({ name }) => <ClusterPage key={name} name={name} />}</Route>
       <Route path="/nodes" component={Nodes} />
-      <Route path="/nodes/:name">{({ name }) => <NodePage key={name} name={name} />}</Route>
+      <Route path="/nodes/:name/:tab?">{({ name, tab }) => <NodePage key={name} name={name} tab={tab} />}</Route>
       <Route path="/add" component={AddNode} />
       <Route path="/add/:name">{({ name }) => <ReclaimPage key={name} name={name} />}</Route>
       <Route path="/operations" component={Operations} />
@@ -115,7 +115,7 @@ function Side(): JSX.Element {
       <div className="brand">
         <img src={logo} alt="" width={26} height={26} /> Ichor
       </div>
-      <nav>
+      <nav aria-label="Sections">
         {SECTIONS.map(([href, label, Icon]) => (
           <Link key={href} href={href} aria-current={href === section ? "page" : undefined}>
             <Icon size={18} aria-hidden /> {label}

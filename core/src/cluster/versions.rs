@@ -7,10 +7,13 @@ use ichor_crds::{TalosCluster, TalosClusterStatus, TalosMachine, UpgradePolicy, 
 use ichor_machineconfig::without_variant;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of versions in the CRD.
 const VERSIONS_MAX: usize = 16;
+
+/// The names of the machines that run each version.
+type Running<'a> = BTreeMap<&'a str, BTreeSet<&'a str>>;
 
 /// Returns what a machine reports that has joined its cluster: its versions of Talos and Kubernetes, and how its installer image differs from that
 /// of the specs.
@@ -40,14 +43,23 @@ pub fn add_versions<'a>(
     if !cluster.is_managed() && cluster.spec.upgrade_policy.is_none() {
         return;
     }
-    let mut talos: BTreeSet<&str> = BTreeSet::new();
-    let mut kubernetes: BTreeSet<&str> = BTreeSet::new();
-    let mut images: BTreeSet<(String, &str)> = BTreeSet::new();
+    let (mut talos, mut kubernetes) = (Running::new(), Running::new());
+    let mut images: BTreeSet<(&str, &str)> = BTreeSet::new();
     for machine in machines.filter(|machine| machine.is_approved()) {
         let [talos_version, kubernetes_version, image] = versions(machine);
-        talos.extend(talos_version);
-        kubernetes.extend(kubernetes_version);
-        images.extend(image.map(|image| (machine.name_any(), image)));
+        let name = machine
+            .spec
+            .hostname
+            .as_ref()
+            .or(machine.metadata.name.as_ref());
+        let name = name.map_or("", String::as_str);
+        if let Some(version) = talos_version {
+            talos.entry(version).or_default().insert(name);
+        }
+        if let Some(version) = kubernetes_version {
+            kubernetes.entry(version).or_default().insert(name);
+        }
+        images.extend(image.map(|image| (name, image)));
     }
     let text = difference(
         cluster,
@@ -56,11 +68,11 @@ pub fn add_versions<'a>(
         images.first(),
         policy.is_some(),
     );
-    let lead = policy.unwrap_or(match cluster.spec.upgrade_policy {
+    let why = policy.unwrap_or(match cluster.spec.upgrade_policy {
         Some(UpgradePolicy::Automatic) => "the upgrade policy starts nothing for this",
         _ => "editing the TalosCluster does not upgrade its machines",
     });
-    let text = text.map(|text| format!("{lead}: {text}"));
+    let text = text.map(|text| format!("{text}; {why}"));
     status.talos_versions = listed(talos);
     status.kubernetes_versions = listed(kubernetes);
     let conditions = &mut status.conditions;
@@ -80,17 +92,17 @@ pub fn add_versions<'a>(
     );
 }
 
-fn listed(versions: BTreeSet<&str>) -> Vec<String> {
-    let versions = versions.into_iter().take(VERSIONS_MAX);
+fn listed(versions: Running<'_>) -> Vec<String> {
+    let versions = versions.into_keys().take(VERSIONS_MAX);
     versions.map(str::to_owned).collect()
 }
 
 /// Returns what differs, and the commands that upgrade it. `image` is the name of a machine with another installer image, and what it reports.
 fn difference(
     cluster: &TalosCluster,
-    talos: &BTreeSet<&str>,
-    kubernetes: &BTreeSet<&str>,
-    image: Option<&(String, &str)>,
+    talos: &Running<'_>,
+    kubernetes: &Running<'_>,
+    image: Option<&(&str, &str)>,
     has_policy: bool,
 ) -> Option<String> {
     let spec = &cluster.spec;
@@ -99,35 +111,40 @@ fn difference(
         cluster.name_any(),
         namespace_flag(cluster.metadata.namespace.as_deref()),
     );
-    let describe = |what: &str, running: &BTreeSet<&str>, wanted: &str| {
+    let describe = |what: &str, running: &Running<'_>, wanted: &str| {
         let word = what.to_lowercase();
-        let remedy = match running.iter().find(|it| is_older(wanted, it)) {
+        let remedy = match running.keys().find(|it| is_older(wanted, it)) {
             Some(newer) => format!(" (set spec.{word}Version to {newer})"),
             None if has_policy => String::new(),
             None => format!(" (ichor upgrade {word} {wanted} --cluster {name}{namespace})"),
         };
         Some(format!(
-            "machines run {what} {} instead of {wanted}{remedy}",
-            others(running, wanted)?
+            "{}, not {wanted}{remedy}",
+            others(what, running, wanted)?
         ))
     };
     let talos = describe("Talos", talos, talos_version);
     // This upgrade also installs another image.
     let talos = talos.or_else(|| {
         let (machine, text) = image?;
-        Some(format!(
-            "machines have other installer images, such as TalosMachine {machine}: {text}"
-        ))
+        Some(format!("{machine} has another installer image: {text}"))
     });
     let kubernetes = describe("Kubernetes", kubernetes, kubernetes_version);
     let all: Vec<String> = talos.into_iter().chain(kubernetes).collect();
     (!all.is_empty()).then(|| all.join(", and "))
 }
 
-/// Lists the versions other than the wanted one.
-fn others(versions: &BTreeSet<&str>, wanted: &str) -> Option<String> {
-    let others = versions.iter().copied();
-    let others: Vec<&str> = others.filter(|version| *version != wanted).collect();
+/// Says who runs other versions than the wanted one: `worker-2 and 3 more run Talos v1.12.11`
+fn others(product: &str, running: &Running<'_>, wanted: &str) -> Option<String> {
+    let others = running.iter().filter(|(version, _)| **version != wanted);
+    let others = others.take(VERSIONS_MAX).filter_map(|(version, machines)| {
+        let first = machines.first()?;
+        Some(match machines.len() - 1 {
+            0 => format!("{first} runs {product} {version}"),
+            more => format!("{first} and {more} more run {product} {version}"),
+        })
+    });
+    let others: Vec<_> = others.collect();
     (!others.is_empty()).then(|| others.join(", "))
 }
 
@@ -137,7 +154,7 @@ mod tests {
     use serde_json::{Value, json};
 
     fn machine(approval: &str, status: Value) -> TalosMachine {
-        let spec = json!({"approval": approval, "identity": {"uuid": ""}});
+        let spec = json!({"approval": approval, "hostname": "worker-2", "identity": {"uuid": ""}});
         let mut machine = TalosMachine::new("a", serde_json::from_value(spec).expect("a spec"));
         machine.status = serde_json::from_value(status).expect("a status");
         machine
@@ -177,7 +194,7 @@ mod tests {
                 "another Talos",
                 vec![current.clone(), runs("v1.13.4", "v1.37.2")],
                 vec![
-                    "Talos v1.13.4 instead of v1.14.0",
+                    "worker-2 runs Talos v1.13.4, not v1.14.0",
                     "(ichor upgrade talos v1.14.0 --cluster prod)",
                 ],
             ),
@@ -190,20 +207,18 @@ mod tests {
                 "another Kubernetes",
                 vec![runs("v1.14.0", "v1.36.1")],
                 vec![
-                    "Kubernetes v1.36.1 instead of v1.37.2 (ichor upgrade kubernetes v1.37.2 --cluster prod)",
+                    "Kubernetes v1.36.1, not v1.37.2 (ichor upgrade kubernetes v1.37.2 --cluster prod)",
                 ],
             ),
             (
                 "another installer image",
                 vec![current.clone(), has_other_image(current.clone())],
-                vec!["such as TalosMachine a: the specs have another image"],
+                vec!["worker-2 has another installer image: the specs have another image"],
             ),
             (
                 "another Talos, whose upgrade installs the image",
                 vec![has_other_image(runs("v1.13.4", "v1.37.2"))],
-                vec![
-                    "machines: machines run Talos v1.13.4 instead of v1.14.0 (ichor upgrade talos v1.14.0",
-                ],
+                vec!["worker-2 runs Talos v1.13.4, not v1.14.0 (ichor upgrade talos v1.14.0"],
             ),
             // It was only booted with this version.
             (
@@ -227,7 +242,7 @@ mod tests {
             for words in words {
                 assert!(message.contains(words), "{what}: {message}");
             }
-            let names_image = message.contains("other installer images");
+            let names_image = message.contains("another installer image");
             assert_eq!(names_image, what == "another installer image");
             cluster.status = Some(status);
         }

@@ -13,9 +13,6 @@ use ichor_crds::{
 };
 use kube::ResourceExt as _;
 
-/// When a batch of a rollout starts.
-const GATE: &str = "inside a maintenance window, and while the health checks of the cluster pass";
-
 impl Plan {
     fn cluster(operation: TalosOperation, text: String, action: &str) -> Self {
         Self {
@@ -28,10 +25,11 @@ impl Plan {
     }
 
     /// Describes a rolling reboot.
-    pub fn reboot(operation: TalosOperation) -> Self {
+    fn reboot(operation: TalosOperation, cluster: &TalosCluster) -> Self {
         let name = &operation.spec.cluster_ref.name;
         let text = format!(
-            "Ichor reboots machines of cluster {name} in this order. A batch starts when the one before it is back, {GATE}."
+            "Ichor reboots machines of cluster {name} in this order. A batch starts when the one before it is back{}.",
+            gates(cluster)
         );
         Self::cluster(operation, text, "reboot them")
     }
@@ -123,8 +121,8 @@ impl Plan {
                 let prunes = block.is_some_and(|it| !it.prune.is_empty());
                 (manifests(cluster, prunes), "change these objects")
             }
-            Request::EtcdDefragment(_) => (defragment(&operation), "defragment its etcd"),
-            Request::RollingReboot(_) => return Self::reboot(operation),
+            Request::EtcdDefragment(_) => (defragment(&operation, cluster), "defragment its etcd"),
+            Request::RollingReboot(_) => return Self::reboot(operation, cluster),
             // These have plans of their own, which need more than the cluster.
             Request::Node(..)
             | Request::ReplaceControlPlane(_)
@@ -152,11 +150,28 @@ pub fn obsolete(cluster: &TalosCluster) -> Vec<String> {
     obsolete.map(|it| it.name.clone()).collect()
 }
 
+/// Says what else a batch waits for in this cluster.
+fn gates(cluster: &TalosCluster) -> &'static str {
+    let spec = &cluster.spec;
+    match (
+        spec.maintenance_windows.is_empty(),
+        spec.health_checks.is_empty(),
+    ) {
+        (true, true) => "",
+        (false, true) => ", inside a maintenance window",
+        (true, false) => ", while the health checks of the cluster pass",
+        (false, false) => {
+            ", inside a maintenance window, and while the health checks of the cluster pass"
+        }
+    }
+}
+
 fn talos(cluster: &TalosCluster, block: &TalosUpgrade) -> String {
     format!(
-        "Ichor upgrades machines of cluster {} to Talos {} in this order. A batch starts when the one before it is back, {GATE}.{}",
+        "Ichor upgrades machines of cluster {} to Talos {} in this order. A batch starts when the one before it is back{}.{}",
         cluster.name_any(),
         block.version,
+        gates(cluster),
         spec_change(&cluster.spec, block)
     )
 }
@@ -175,8 +190,9 @@ fn kubernetes(cluster: &TalosCluster, version: &str) -> String {
     );
     format!(
         "Ichor upgrades cluster {} to Kubernetes {version} in this order, without a drain or a reboot. A batch starts when the one before it is \
-         healthy, {GATE}.{}",
+         healthy{}.{}",
         cluster.name_any(),
+        gates(cluster),
         if cluster.spec.kubernetes_version == version {
             ""
         } else {
@@ -223,10 +239,11 @@ fn manifests(cluster: &TalosCluster, prunes: bool) -> String {
     )
 }
 
-fn defragment(operation: &TalosOperation) -> String {
+fn defragment(operation: &TalosOperation, cluster: &TalosCluster) -> String {
     let start = match Request::of(&operation.spec).kind().start {
-        Start::AtOnce => "at once, also outside a maintenance window",
-        Start::Gated => GATE,
+        Start::AtOnce if cluster.spec.maintenance_windows.is_empty() => "at once".to_owned(),
+        Start::AtOnce => "at once, also outside a maintenance window".to_owned(),
+        Start::Gated => format!("as soon as it can{}", gates(cluster)),
     };
     format!(
         "Ichor defragments the members of etcd of cluster {} in this order, after a snapshot if the cluster has a backup. A member does not answer \
@@ -285,6 +302,23 @@ mod tests {
             let args = json!({"version": "v1.13.9", "image": "r.example/board", "target": target});
             let text = spec_change(&spec, &serde_json::from_value(args).expect("an upgrade"));
             assert!(text.ends_with(&format!("{want}.")), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_plan_names_only_the_windows_and_checks_that_its_cluster_has() {
+        let window = json!([{"schedule": "0 3 * * *", "duration": "2h"}]);
+        let check = json!([{"apiVersion": "v1", "kind": "Node", "expression": "true"}]);
+        for (windows, checks) in [(false, false), (true, false), (false, true), (true, true)] {
+            let spec = json!({
+                "endpoint": "https://a:6443", "talosVersion": "v1.13.9", "kubernetesVersion": "v1.35.1", "secretsBundleRef": {"name": "a"}, "kubernetesAccess": "bundle",
+                "maintenanceWindows": if windows { window.clone() } else { json!([]) }, "healthChecks": if checks { check.clone() } else { json!([]) },
+            });
+            let cluster = TalosCluster::new("prod", serde_json::from_value(spec).expect("a spec"));
+            let operation = new_operation(OperationKind::Reboot, "prod", "ichor-system", None);
+            let text = Plan::reboot(operation, &cluster).texts.concat();
+            let named = (text.contains("window"), text.contains("checks"));
+            assert_eq!(named, (windows, checks), "{text}");
         }
     }
 

@@ -1,5 +1,6 @@
 //! `ichor cluster reboot`.
 
+use crate::actions::cluster::find_cluster;
 use crate::actions::operation::ClusterRequest;
 use crate::actions::plan::Plan;
 use crate::cli::operation::{EXIT_CODES, RolloutArgs, StartArgs, start};
@@ -38,6 +39,7 @@ pub async fn reboot(args: &RebootArgs) -> anyhow::Result<Outcome> {
             .await?
     };
     let operation = request.build(OperationKind::Reboot, name, kube.namespace());
-    let plan = Plan::reboot(operation).unless(args.yes);
+    let cluster = find_cluster(&client, kube.namespace(), Some(name)).await?;
+    let plan = Plan::of_cluster(operation, &cluster).unless(args.yes);
     Box::pin(start(&client, &plan, &args.start)).await
 }

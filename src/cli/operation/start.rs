@@ -119,10 +119,18 @@ pub fn about(plan: &Plan) -> Vec<Line> {
 /// Lists the batches with their steps, and the warnings.
 fn described(preview: &Preview, is_dry_run: bool) -> Vec<Line> {
     let mut lines = vec![Line::Plain(String::new())];
-    for ((machines, steps), number) in preview.batches.iter().zip(1..) {
-        let steps: Vec<_> = steps.iter().map(|step| step.label()).collect();
-        let (machines, steps) = (visible(&machines.join(", ")), steps.join(", "));
-        lines.push(Line::Plain(format!("  {number}. {machines}: {steps}")));
+    if !preview.batches.is_empty() {
+        let batches = preview.batches.iter().zip(1_usize..);
+        let rows = batches.map(|((machines, steps), number)| {
+            let steps: Vec<_> = steps.iter().map(|step| step.label()).collect();
+            [
+                number.to_string(),
+                visible(&machines.join(", ")),
+                steps.join(", "),
+            ]
+        });
+        let table = Table::new(["batch", "machines", "steps"], rows).lines(false);
+        lines.extend(table.iter().map(|it| Line::Plain(format!("  {it}"))));
     }
     if !preview.upgrades.is_empty() {
         let rows = preview.upgrades.iter().map(MachineUpgrade::cells);

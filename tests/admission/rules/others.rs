@@ -127,6 +127,21 @@ fn requests() -> Vec<Row> {
         ),
         row(
             kind,
+            "a request with inspect requires verb inspect on its cluster",
+            create(json!({"inspect": true, "duration": "1h"})),
+            by_editor(create(json!({"inspect": true, "duration": "1h"}))),
+            "user \"editor\" cannot inspect machines in namespace ichor-system: requires verb \"inspect\" on talosclusters.ichor.maesh.dev (granted by role ichor-inspector)",
+        ),
+        row(
+            kind,
+            "a request with inspect gets only os:reader, for at most an hour",
+            create(json!({"inspect": true, "duration": "10m"})),
+            create(json!({"inspect": true, "duration": "1h", "role": "os:operator"})),
+            "spec.inspect: Forbidden: requires the role os:reader, and a duration of 10m to 60m or 1h; for more, leave it out and ask for an approval",
+        )
+        .first("requires the role os:reader, and a duration of 10m to 60m or 1h"),
+        row(
+            kind,
             "the requester cannot approve the request",
             bobs(Attempt::Patch("asked", approve())),
             Attempt::Patch("asked", approve()),

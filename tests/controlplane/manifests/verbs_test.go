@@ -169,6 +169,7 @@ func TestAccessRequestsWithoutWebhook(t *testing.T) {
 	asUID := func(who []string, uid string) []string { return append([]string{"--as-uid=" + uid}, who...) }
 	inForce(t, plane, byHand, access("name: probe, "+by("requested-by: mallory")), append(create, olga...)...)
 	attempts(t, plane, []attempt{
+		{"without an approval and without the verb", ada, create, strings.Replace(access("name: a"), "8h", "1h, inspect: true", 1), `requires verb "inspect"`},
 		{"without a recorded requester", olga, create, access("name: nameless"), ""},
 		{"with another requester", olga, create, access("name: a, " + by("requested-by: mallory")), "requested-by" + byHand},
 		{"with the uid of another user", asUID(olga, "1"), create, access("name: a, " + by("requested-by: olga,requested-by-uid: \"2\"")), "requested-by-uid" + byHand},

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 const FIXED: &str = "only approval can change after creation; create another TalosAccessRequest";
 const FINAL: &str = "a decision is final; create another TalosAccessRequest";
 const PEM: &str = "must be one certificate signing request in PEM (-----BEGIN CERTIFICATE REQUEST-----), not a private key";
+const INSPECT: &str = "requires the role os:reader, and a duration of 10m to 60m or 1h; for more, leave it out and ask for an approval";
 const REQUEST: &str = "worker-7-disk";
 
 pub fn cases() -> Vec<Case> {
@@ -43,6 +44,24 @@ pub fn cases() -> Vec<Case> {
             json!({}),
         ),
     ];
+    let inspection = |role, duration| json!({"inspect": true, "role": role, "duration": duration});
+    for (role, duration) in [
+        ("os:operator", "1h"),
+        ("os:admin", "1h"),
+        ("os:reader", "1h1s"),
+        ("os:reader", "61m"),
+    ] {
+        cases.push(rule(
+            REQUEST,
+            INSPECT,
+            inspection(role, duration),
+            inspection("os:reader", "1h"),
+        ));
+    }
+    let short = json!({"role": "os:reader", "duration": "1h"});
+    cases.push(
+        rule(REQUEST, FIXED, json!({"inspect": true}), approved()).of_stored(short, Value::Null),
+    );
     for change in [
         json!({"clusterRef": {"name": "other"}}),
         json!({"role": "os:admin"}),

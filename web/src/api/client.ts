@@ -2,6 +2,7 @@ import { Code, ConnectError, createClient, type Interceptor } from "@connectrpc/
 import { createConnectTransport } from "@connectrpc/connect-web";
 import { AccessService } from "./generated/ichor/v1alpha1/access_pb";
 import { BackupService } from "./generated/ichor/v1alpha1/backups_pb";
+import { InspectionService } from "./generated/ichor/v1alpha1/inspection_pb";
 import { MachineService } from "./generated/ichor/v1alpha1/machines_pb";
 import { ObjectService } from "./generated/ichor/v1alpha1/objects_pb";
 import { OperationService } from "./generated/ichor/v1alpha1/operations_pb";
@@ -10,6 +11,7 @@ import { ReclaimService } from "./generated/ichor/v1alpha1/reclaims_pb";
 import { SessionService } from "./generated/ichor/v1alpha1/session_pb";
 import { VersionService } from "./generated/ichor/v1alpha1/versions_pb";
 
+export * from "./generated/ichor/v1alpha1/inspection_pb";
 export * from "./generated/ichor/v1alpha1/objects_pb";
 export * from "./generated/ichor/v1alpha1/review_pb";
 export type { GetSessionResponse } from "./generated/ichor/v1alpha1/session_pb";
@@ -47,6 +49,7 @@ const transport = createConnectTransport({ baseUrl: "/", useBinaryFormat: true, 
 export const api = {
   access: createClient(AccessService, transport),
   backups: createClient(BackupService, transport),
+  inspection: createClient(InspectionService, transport),
   machines: createClient(MachineService, transport),
   objects: createClient(ObjectService, transport),
   operations: createClient(OperationService, transport),

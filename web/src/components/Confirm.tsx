@@ -5,7 +5,7 @@ import type { Review } from "../api/client";
 import { useCall } from "../api/hooks";
 import { count } from "../text";
 import { Buttons, useClose } from "./Action";
-import { Facts, Preformatted, Yaml } from "./Details";
+import { Diff, Facts, Yaml } from "./Details";
 import { Failure, Loading, Note } from "./Page";
 
 const BATCHES_SHOWN = 100;
@@ -105,7 +105,7 @@ function Reviewed({ review }: { review: Review }): JSX.Element {
         </List>
       )}
       {more > 0 && <Text size="sm">And {count(more, "more step")}.</Text>}
-      {review.diff && <Preformatted label="Differences" text={review.diff} />}
+      {review.diff && <Diff text={review.diff} />}
       {review.warnings.map((text, at) => (
         <Note key={at} tone="waiting">
           {text}

@@ -1,7 +1,8 @@
-import { Button, CopyButton, Group, Stack, Table, Text } from "@mantine/core";
+import { Button, Code, CopyButton, Group, Stack, Table, Text } from "@mantine/core";
 import { Fragment, type JSX, type ReactNode } from "react";
 import type { Fact, GetObjectResponse } from "../api/client";
 import { useNow } from "../api/hooks";
+import { useLive } from "../api/live";
 import { duration, words } from "../text";
 import { Row, Section } from "./Page";
 
@@ -29,6 +30,57 @@ export function Preformatted({ label, text }: { label: string; text: string }): 
   );
 }
 
+/** Colours the values in lines such as `path: old -> new`. */
+export function Diff({ text }: { text: string }): JSX.Element {
+  return (
+    <pre className="text" tabIndex={0} role="group" aria-label="Differences">
+      {text.split(/(?<=\n)/).map((line, at) => {
+        const [start, arrow] = [line.indexOf(": ") + 2, line.indexOf(" -> ")];
+        if (start < 2 || arrow < start) return line;
+        return (
+          <Fragment key={at}>
+            {line.slice(0, start)}
+            <span className="tone failed">{line.slice(start, arrow)}</span>
+            {" -> "}
+            <span className="tone good">{line.slice(arrow + 4)}</span>
+          </Fragment>
+        );
+      })}
+    </pre>
+  );
+}
+
+export function Copy({ text, label = "Copy" }: { text: string; label?: string }): JSX.Element {
+  return (
+    <CopyButton value={text}>
+      {({ copied, copy }) => (
+        <Button variant="default" size="xs" onClick={copy} aria-label={label} style={{ flex: "none" }}>
+          {copied ? "Copied" : "Copy"}
+        </Button>
+      )}
+    </CopyButton>
+  );
+}
+
+/** A command of ichor, for what the page cannot do. */
+export function Command({ label, args }: { label: string; args: string }): JSX.Element {
+  const namespace = useLive().session?.namespace;
+  const text = `ichor ${args}${namespace && namespace !== "ichor-system" ? ` -n ${namespace}` : ""}`;
+  return (
+    <div>
+      <Text size="sm" c="dimmed" mb={2}>
+        {label}
+      </Text>
+      <Group gap="xs" wrap="nowrap">
+        <Code flex={1} py={6}>
+          {text}
+        </Code>
+        <Copy text={text} label={`Copy: ${label}`} />
+      </Group>
+    </div>
+  );
+}
+
 export function Yaml({ text }: { text: string }): ReactNode {
   return (
     text && (
@@ -37,13 +89,7 @@ export function Yaml({ text }: { text: string }): ReactNode {
         <Stack gap="xs" mt="xs">
           <Preformatted label="YAML" text={text} />
           <Group>
-            <CopyButton value={text}>
-              {({ copied, copy }) => (
-                <Button variant="default" size="xs" onClick={copy}>
-                  {copied ? "Copied" : "Copy"}
-                </Button>
-              )}
-            </CopyButton>
+            <Copy text={text} />
           </Group>
         </Stack>
       </details>
@@ -106,7 +152,7 @@ export function Conditions({ details }: { details: GetObjectResponse }): JSX.Ele
           <Row
             key={it.type}
             tone={it.type !== "Ready" ? "inactive" : it.status === "True" ? "good" : "waiting"}
-            title={`${it.type}: ${it.status}`}
+            title={it.status === "True" ? words(it.type) : `${words(it.type)}: ${it.status === "False" ? "no" : "not known"}`}
             about={it.message || words(it.reason)}
             whole
           >

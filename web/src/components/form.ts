@@ -7,6 +7,8 @@ export interface Form<T> {
   values: T;
   /** Drops the draft. */
   forget: () => void;
+  /** Replaces all values. */
+  reset: (values: T) => void;
   /** Fills in a text. */
   set: (key: Keys<T, string>, value: string) => void;
   /** Returns the properties of an input. */
@@ -27,6 +29,7 @@ export function useForm<T extends Record<string, string | boolean>>(initial: T, 
   return {
     forget: () => void drafts.delete(draft),
     values,
+    reset: setValues,
     set: (key, value) => setValues({ ...values, [key]: value }),
     text: (key) => ({ value: String(values[key]), onChange: (event) => setValues({ ...values, [key]: event.target.value }) }),
     flag: (key) => ({ checked: Boolean(values[key]), onChange: (event) => setValues({ ...values, [key]: event.target.checked }) }),

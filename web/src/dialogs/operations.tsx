@@ -86,7 +86,12 @@ function Upgrade({ cluster }: { cluster: Cluster }): JSX.Element {
   const inSpec = `The spec has ${isTalos ? cluster.talosVersion : cluster.kubernetesVersion}.`;
   return (
     <Start verb="Upgrade" request={{ ...values, cluster: cluster.name, maxUnavailable: Number(batch) }}>
-      <NativeSelect label="What to upgrade" data={UPGRADES} {...form.text("kind")} />
+      <NativeSelect
+        label="What to upgrade"
+        data={UPGRADES.filter((it) => it.value !== "ciliumUpgrade" || cluster.hasCilium)}
+        value={values.kind}
+        onChange={(event) => form.reset({ ...ROLLOUT, kind: event.target.value })}
+      />
       {values.kind === "applyManifests" ? (
         <Checkbox label="Prune: also delete obsolete objects" {...form.flag("prune")} />
       ) : (

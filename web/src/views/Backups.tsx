@@ -12,7 +12,7 @@ import { Start } from "../dialogs/operations";
 export function Backups(): JSX.Element {
   const { backups } = useLive();
   return (
-    <Page title="Backups" kind="TalosEtcdBackup" about="Verified snapshots of etcd.">
+    <Page title="Backups" kind="TalosEtcdBackup" about="Snapshots of etcd. To check that one can be restored, run ichor backup verify.">
       {backups.length === 0 && (
         <Empty title="No backups">
           Schedule one with <Code>ichor backup create</Code>.

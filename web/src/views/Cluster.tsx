@@ -1,9 +1,13 @@
+import { Stack, Text } from "@mantine/core";
 import type { JSX } from "react";
+import type { Cluster } from "../api/client";
 import { useDetails } from "../api/hooks";
 import { useLive } from "../api/live";
-import { Events, Facts } from "../components/Details";
-import { Failure, Loading, Page, Section } from "../components/Page";
+import { Ago, Command, Events, Facts } from "../components/Details";
+import { Meter } from "../components/Meter";
+import { Failure, Loading, Note, Page, Section, Status, To } from "../components/Page";
 import { ClusterActions } from "../dialogs/operations";
+import { percent, size } from "../text";
 import { ClusterCard } from "./Overview";
 
 export function ClusterPage({ name }: { name: string }): JSX.Element {
@@ -14,6 +18,18 @@ export function ClusterPage({ name }: { name: string }): JSX.Element {
   return (
     <Page title={name} about={cluster?.endpoint} state={cluster?.state} actions={cluster && <ClusterActions cluster={cluster} />}>
       {cluster && <ClusterCard cluster={cluster} title="Machines" />}
+      {cluster && (
+        <div className="cards">
+          <Database cluster={cluster} />
+          <Backups cluster={name} />
+          <Section title="Connect">
+            <Stack gap="sm">
+              <Command label="Get a kubeconfig" args={`kubeconfig --cluster ${name}`} />
+              <Command label="Get a talosconfig" args={`talosconfig --cluster ${name}`} />
+            </Stack>
+          </Section>
+        </div>
+      )}
       {details ? (
         <div className="columns">
           <Section title="Details">
@@ -27,5 +43,53 @@ export function ClusterPage({ name }: { name: string }): JSX.Element {
         <Loading />
       )}
     </Page>
+  );
+}
+
+function Database({ cluster: { etcd } }: { cluster: Cluster }): JSX.Element {
+  return (
+    <Section title="etcd">
+      <Stack gap="sm">
+        {etcd?.alarms.map((it) => (
+          <Note key={it} tone="failed">
+            Alarm {it}
+          </Note>
+        ))}
+        {etcd && etcd.quota > 0 && (
+          <Meter label="Size" percent={percent(etcd.size, etcd.quota)} about={`${size(etcd.size, 1024)} of ${size(etcd.quota, 1024)}`} />
+        )}
+        {etcd ? (
+          <Meter label="In use" percent={percent(etcd.used, etcd.quota || etcd.size)} about={size(etcd.used, 1024)} />
+        ) : (
+          <Text size="sm" c="dimmed">
+            No member has reported its size.
+          </Text>
+        )}
+      </Stack>
+    </Section>
+  );
+}
+
+function Backups({ cluster }: { cluster: string }): JSX.Element {
+  const backups = useLive().backups.filter((it) => it.cluster === cluster);
+  return (
+    <Section title="Backups">
+      <Stack gap="sm">
+        {backups.length === 0 && <Command label="There is none. To see how to schedule one" args="backup create --help" />}
+        {backups.map(({ name, state, snapshots: [newest] }) => (
+          <Stack key={name} gap="sm">
+            <Text size="sm">
+              <To href="/backups">{name}</To> <Status state={state} /> {newest ? <Ago time={newest.time} /> : "no snapshot yet"}
+            </Text>
+            {newest && (
+              <Command
+                label={`Check that ${name} can be restored`}
+                args={`backup verify ${name}${newest.encrypted ? " --identity key.txt" : ""}`}
+              />
+            )}
+          </Stack>
+        ))}
+      </Stack>
+    </Section>
   );
 }

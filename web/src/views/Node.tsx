@@ -1,21 +1,33 @@
-import { Stack } from "@mantine/core";
-import type { JSX } from "react";
-import { Redirect } from "wouter";
+import { lazy, Suspense, type JSX } from "react";
+import { Link, Redirect } from "wouter";
 import { Health } from "../api/client";
 import { useDetails } from "../api/hooks";
 import { useLive } from "../api/live";
-import { Conditions, Events, Facts } from "../components/Details";
+import { Conditions, Facts } from "../components/Details";
 import { Failure, Loading, Note, Page, Section, To } from "../components/Page";
 import { Decide } from "../dialogs/machines";
 import { NodeActions } from "../dialogs/operations";
-import { nameOf, roleOf } from "../text";
+import { nameOf, roleOf, words } from "../text";
+import { Configuration } from "./machine/Configuration";
+import { History } from "./machine/History";
+import { Load } from "./machine/Load";
+import { Services } from "./machine/Services";
+import { useVitals } from "./machine/vitals";
 
-export function NodePage({ name }: { name: string }): JSX.Element {
+const Logs = lazy(() => import("./machine/Logs"));
+
+export function NodePage({ name, tab: wanted }: { name: string; tab?: string }): JSX.Element {
   const machine = useLive().machines.find((it) => it.name === name);
   const { details, error } = useDetails("TalosMachine", name, machine);
-  // The address may have another name of the machine.
-  if (details && details.name !== name) return <Redirect to={`/nodes/${details.name}`} replace />;
   const isMember = machine?.approval === "Approved";
+  const isLive = isMember && !machine.awaitsApproval && machine.state?.health !== Health.POWERED_OFF;
+  const tabs = isLive ? ["overview", "services", "logs", "configuration", "history"] : ["overview", "history"];
+  const tab = tabs.find((it) => it === wanted) ?? "overview";
+  // A browser has few connections to one server, so a tab reads only one stream.
+  const vitals = useVitals(isLive && tab !== "logs" ? name : "");
+  // The address may have another name of the machine.
+  if (details && details.name !== name)
+    return <Redirect to={`/nodes/${details.name}${wanted ? `/${wanted}${location.search}` : ""}`} replace />;
   return (
     <Page
       title={machine ? nameOf(machine) : name}
@@ -40,16 +52,33 @@ export function NodePage({ name }: { name: string }): JSX.Element {
         <Failure error={error} />
       ) : details ? (
         <>
-          {isMember && machine.state?.health !== Health.GOOD && <Note tone="inactive">{details.next}</Note>}
-          <div className="columns">
-            <Section title="Details">
-              <Facts facts={details.facts} />
-            </Section>
-            <Stack>
-              <Conditions details={details} />
-              <Events details={details} />
-            </Stack>
-          </div>
+          <nav className="tabs" aria-label="Machine">
+            {tabs.map((it) => (
+              <Link key={it} href={`/nodes/${name}/${it}`} aria-current={it === tab ? "page" : undefined}>
+                {words(it)}
+              </Link>
+            ))}
+          </nav>
+          {tab === "overview" && (
+            <>
+              {isLive && <Load name={name} vitals={vitals} />}
+              {isMember && machine.state?.health !== Health.GOOD && <Note tone="inactive">{details.next}</Note>}
+              <div className="columns">
+                <Section title="Details">
+                  <Facts facts={details.facts} />
+                </Section>
+                <Conditions details={details} />
+              </div>
+            </>
+          )}
+          {tab === "services" && <Services name={name} vitals={vitals} />}
+          {tab === "logs" && (
+            <Suspense fallback={<Loading />}>
+              <Logs name={name} />
+            </Suspense>
+          )}
+          {tab === "configuration" && machine && <Configuration machine={machine} />}
+          {tab === "history" && <History details={details} bootTime={vitals.latest?.bootTime} />}
         </>
       ) : (
         <Loading />

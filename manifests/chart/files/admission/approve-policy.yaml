@@ -244,3 +244,43 @@ metadata:
 spec:
   policyName: ichor-access
   validationActions: [Deny, Audit]
+---
+# A request for access that needs no approval requires the verb "inspect" on its cluster. The CRD limits its role and its
+# duration, and makes the field immutable.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: ichor-inspect
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector:
+      matchLabels:
+        kubernetes.io/metadata.name: ichor-system
+    objectSelector: {}
+    resourceRules:
+    - apiGroups: [ichor.maesh.dev]
+      apiVersions: ["*"]
+      resources: [talosaccessrequests]
+      operations: [CREATE]
+      scope: Namespaced
+  matchConditions:
+  - name: inspects
+    expression: object.spec.?inspect.orValue(false)
+  validations:
+  - expression: >-
+      authorizer.group('ichor.maesh.dev').resource('talosclusters')
+      .namespace(request.namespace).name(object.spec.clusterRef.name).check('inspect').allowed()
+    reason: Forbidden
+    messageExpression: >-
+      'user "' + request.userInfo.username + '" cannot inspect machines in namespace ' + request.namespace +
+      ': requires verb "inspect" on talosclusters.ichor.maesh.dev (granted by role ichor-inspector)'
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: ichor-inspect
+spec:
+  policyName: ichor-inspect
+  validationActions: [Deny, Audit]

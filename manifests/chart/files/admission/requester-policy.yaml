@@ -29,7 +29,9 @@ spec:
   - name: byUID
     expression: "variables.created ? request.userInfo.?uid : variables.was[?'ichor.maesh.dev/requested-by-uid']"
   - name: decides
-    expression: request.resource.resource == 'talosaccessrequests' && !variables.created && object.spec.approval != oldObject.spec.approval
+    expression: >-
+      request.resource.resource == 'talosaccessrequests' &&
+      (variables.created ? object.spec.?inspect.orValue(false) : object.spec.approval != oldObject.spec.approval)
   - name: starts # a copy
     expression: "'ichor.maesh.dev/copied' in variables.was && !('ichor.maesh.dev/copied' in variables.now)"
   - name: forged # they may be missing in a new object, if the webhook did not run

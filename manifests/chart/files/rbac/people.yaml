@@ -2,8 +2,8 @@
 #   kubectl create rolebinding NAME -n ichor-system --clusterrole=ichor-operator --user=USER
 # Users may have several roles: each contains only the rules for its own tasks. The roles "admin" and "edit" of a
 # namespace contain none of them; "view" contains ichor-viewer. Rules for single fields and kinds of operations, which
-# RBAC does not support, use verbs: policies and the webhook check "reclaim", "approve" and "wipe", and the policy
-# ichor-owners checks "update".
+# RBAC does not support, use verbs: policies and the webhook check "reclaim", "approve", "wipe" and "inspect", and
+# the policy ichor-owners checks "update".
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -24,6 +24,30 @@ rules:
   resources: [leases]
   resourceNames: [ichor-controller]
   verbs: [get]
+---
+# Reads the logs, services and load of machines, without an approval. Its certificates have the role os:reader, which
+# includes the logs of all Pods, so no other role contains the verb "inspect".
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: ichor-inspector
+rules:
+- apiGroups: [ichor.maesh.dev]
+  resources: [talosclusters, talosmachines, talosoperations, talosetcdbackups, talosstorages, talosaccessrequests, machinereclaims]
+  verbs: [get, list, watch]
+- apiGroups: ["", events.k8s.io]
+  resources: [events]
+  verbs: [get, list, watch]
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  resourceNames: [ichor-controller]
+  verbs: [get]
+- apiGroups: [ichor.maesh.dev]
+  resources: [talosclusters]
+  verbs: [inspect]
+- apiGroups: [ichor.maesh.dev]
+  resources: [talosaccessrequests]
+  verbs: [create]
 ---
 # Daily tasks: reclaim machines that no cluster uses (which wipes them), upgrade, reboot, pause, back up.
 apiVersion: rbac.authorization.k8s.io/v1

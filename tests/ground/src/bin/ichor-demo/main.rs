@@ -167,6 +167,7 @@ async fn show(world: &World, ichor: &Path, start: Instant) -> Result<Stage> {
     operations::run(&alice, &edge).await?;
     let prod = reclaim::run(&alice, world).await?;
     result::run(&alice, &edge, &prod).await?;
+    result::leave_a_fault(&alice, &home.fleet).await?;
     print(&format!("\nThe demo took {} s.", start.elapsed().as_secs()));
     Ok(Stage {
         alice,
@@ -199,6 +200,7 @@ impl Stage {
             print(&format!("  ichor machine reclaim {address} --cluster prod"));
         }
         print("  ichor machine list");
+        print("  ichor machine show home-worker-1");
         for node in self.edge.nodes().iter().filter(|it| it.in_maintenance()) {
             let (address, fingerprint) = (node.address(), node.fingerprint());
             print(&format!(

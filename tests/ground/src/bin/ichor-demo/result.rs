@@ -56,3 +56,17 @@ pub(crate) async fn run(alice: &Person, edge: &Fleet, prod: &GroundCluster) -> R
         .await?;
     alice.run_unseen(PAUSED).await.map(drop)
 }
+
+/// Fills the disk of a worker, and checks that the commands of "Getting started" find that.
+pub(crate) async fn leave_a_fault(alice: &Person, home: &Fleet) -> Result<()> {
+    home.node("home-worker-1")?.set_disk_full(true);
+    let shown = alice.run_unseen("ichor machine show home-worker-1").await?;
+    let logs = "ichor machine logs home-worker-1 kubelet --tail 50";
+    ensure!(shown.contains(logs), "{shown}");
+    let log = alice.run_unseen(logs).await?;
+    ensure!(log.contains("no space left"), "{log}");
+    print(
+        "A service of home-worker-1 has just begun to fail. Find out why, on the page or with ichor machine show.",
+    );
+    Ok(())
+}

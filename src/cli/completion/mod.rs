@@ -1,0 +1,72 @@
+//! `ichor completion SHELL`.
+
+mod names;
+
+use super::Cli;
+use clap::CommandFactory;
+use clap_complete::Shell;
+use std::io::{ErrorKind, Write as _};
+use std::process::ExitCode;
+
+/// These ask the program for the names that fit the words before the cursor.
+const BASH: &str = r#"
+_ichor_with_names() {
+    local names=
+    [[ $2 == -* ]] || names=$(ichor completion bash --names -- "${COMP_WORDS[@]:1:COMP_CWORD-1}" 2>/dev/null </dev/null)
+    if [[ -n $names ]]; then COMPREPLY=($(compgen -W "$names" -- "$2")); else _ichor "$@"; fi
+}
+complete -F _ichor_with_names -o bashdefault -o default ichor
+"#;
+const ZSH: &str = r#"_ichor() {
+    local -a names
+    [[ $PREFIX == -* ]] || names=($(ichor completion zsh --names -- "${(@)words[2,CURRENT-1]}" 2>/dev/null </dev/null))
+    if (( $#names )); then compadd -a names; return; fi
+"#;
+const FISH: &str = "complete -c ichor -a '(ichor completion fish --names -- (commandline -opc)[2..] 2>/dev/null </dev/null)'\n";
+
+/// Arguments of `ichor completion`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  source <(ichor completion bash)
+  ichor completion zsh > \"${fpath[1]}/_ichor\"
+  ichor completion fish | source")]
+pub struct CompletionArgs {
+    /// The shell for which the script is made.
+    shell: Shell,
+    /// Print the names that can follow the words, instead of the script.
+    #[arg(long, hide = true)]
+    names: bool,
+    /// The words before the cursor, without the program.
+    #[arg(last = true, hide = true, requires = "names")]
+    words: Vec<String>,
+}
+
+/// Prints the completion script.
+pub fn main(args: &CompletionArgs) -> ExitCode {
+    let text = if args.names {
+        // An error would only disturb the person who types.
+        super::block_on(names::after(Cli::command(), &args.words)).unwrap_or_default()
+    } else {
+        script(args.shell)
+    };
+    match std::io::stdout().write_all(text.as_bytes()) {
+        // A closed pipe is no error: the reader may not need the rest, like head.
+        Err(error) if error.kind() != ErrorKind::BrokenPipe => {
+            eprintln!("ichor completion: {error}");
+            ExitCode::FAILURE
+        }
+        _ => ExitCode::SUCCESS,
+    }
+}
+
+fn script(shell: Shell) -> String {
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut Cli::command(), "ichor", &mut script);
+    let script = String::from_utf8_lossy(&script).into_owned();
+    match shell {
+        Shell::Bash => script + BASH,
+        Shell::Zsh => script.replacen("_ichor() {\n", ZSH, 1),
+        Shell::Fish => script + FISH,
+        _ => script,
+    }
+}

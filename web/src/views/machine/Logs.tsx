@@ -1,0 +1,92 @@
+import { Checkbox, Group, NativeSelect, Text, TextInput } from "@mantine/core";
+import { IconSearch } from "@tabler/icons-react";
+import { useVirtualizer } from "@tanstack/react-virtual";
+import { useLayoutEffect, useMemo, useRef, useState, type JSX } from "react";
+import { useSearchParams } from "wouter";
+import { api } from "../../api/client";
+import { useStream } from "../../api/stream";
+import { count } from "../../text";
+import { Interrupted } from "./vitals";
+
+const TAIL = 10_000;
+/** Older lines are dropped. */
+const LINES_MAX = 20_000;
+const LINE_HEIGHT = 20;
+
+export default function Logs({ name }: { name: string }): JSX.Element {
+  const [query, setQuery] = useSearchParams();
+  const log = query.get("log") ?? "kernel";
+  const [logs, setLogs] = useState(["kernel"]);
+  const [received, setReceived] = useState({ log, lines: [] as string[] });
+  // The lines that stay in place while a person reads them.
+  const [held, setHeld] = useState<string[]>();
+  const [search, setSearch] = useState("");
+  const interruption = useStream(
+    `${name} ${log}`,
+    (signal) => api.inspection.followLog({ machine: name, log, tail: TAIL }, { signal }),
+    (message, isFirst) => {
+      if (isFirst) setLogs(message.logs);
+      setReceived((old) => ({ log, lines: (isFirst ? [] : old.lines).concat(message.lines).slice(-LINES_MAX) }));
+    },
+  );
+  const all = useMemo(() => held ?? (received.log === log ? received.lines : []), [held, received, log]);
+  const found = useMemo(() => {
+    const term = search.toLowerCase();
+    return term ? all.filter((it) => it.toLowerCase().includes(term)) : all;
+  }, [all, search]);
+  const choose = (other: string): void => {
+    setHeld(undefined);
+    setQuery({ log: other }, { replace: true });
+  };
+  return (
+    <>
+      <Group gap="sm">
+        <NativeSelect aria-label="Log" data={[...new Set([...logs, log])]} value={log} onChange={(event) => choose(event.target.value)} />
+        <TextInput
+          type="search"
+          aria-label="Search"
+          placeholder="Search"
+          leftSection={<IconSearch size={16} />}
+          flex="1 1 10rem"
+          value={search}
+          onChange={(event) => setSearch(event.target.value)}
+        />
+        <Checkbox label="Follow" checked={!held} onChange={() => setHeld(held ? undefined : all)} />
+        <Text size="sm" c="dimmed">
+          {search && `${found.length.toLocaleString("en")} of `}
+          {count(all.length, "line")}
+        </Text>
+      </Group>
+      <Interrupted by={interruption} />
+      {!interruption?.refused && <Lines lines={found} follows={!held} hold={() => setHeld(all)} />}
+    </>
+  );
+}
+
+/** Renders only the visible lines. Scrolling up calls `hold`. */
+function Lines({ lines, follows, hold }: { lines: string[]; follows: boolean; hold: () => void }): JSX.Element {
+  const box = useRef<HTMLDivElement>(null);
+  // eslint-disable-next-line react-hooks/incompatible-library -- The page is not built with React's compiler.
+  const list = useVirtualizer({ count: lines.length, getScrollElement: () => box.current, estimateSize: () => LINE_HEIGHT, overscan: 20 });
+  useLayoutEffect(() => {
+    if (follows) box.current?.scrollTo({ top: box.current.scrollHeight });
+  }, [lines, follows]);
+  return (
+    <div
+      ref={box}
+      className="log"
+      tabIndex={0}
+      role="group"
+      aria-label="Lines"
+      onScroll={({ currentTarget: it }) => follows && it.scrollHeight - it.scrollTop - it.clientHeight > 2 * LINE_HEIGHT && hold()}
+    >
+      <div style={{ height: list.getTotalSize() }}>
+        {list.getVirtualItems().map(({ index, start }) => (
+          <div key={index} style={{ top: start, lineHeight: `${LINE_HEIGHT}px` }}>
+            {lines[index]}
+          </div>
+        ))}
+      </div>
+    </div>
+  );
+}

@@ -1,0 +1,31 @@
+import { Card } from "@mantine/core";
+import type { JSX } from "react";
+import type { Service } from "../../api/client";
+import { Ago, List } from "../../components/Details";
+import { Badge, Loading, To, type Tone } from "../../components/Page";
+import { Interrupted, type Vitals } from "./vitals";
+
+const TONES: Record<string, Tone> = { Running: "good", Finished: "inactive", Skipped: "inactive" };
+
+function state(service: Service): JSX.Element {
+  if (!service.failing) return <Badge tone={TONES[service.state] ?? "working"}>{service.state}</Badge>;
+  return <Badge tone="failed">{service.state === "Running" ? "Unhealthy" : "Failing"}</Badge>;
+}
+
+export function Services({ name, vitals }: { name: string; vitals: Vitals }): JSX.Element {
+  if (vitals.interruption) return <Interrupted by={vitals.interruption} />;
+  if (!vitals.latest) return <Loading />;
+  return (
+    <Card p="xs">
+      <List
+        rows={vitals.latest.services}
+        columns={[
+          ["Service", (it) => <To href={`/nodes/${name}/logs?log=${encodeURIComponent(it.name)}`}>{it.name}</To>],
+          ["State", state],
+          ["Last event", (it) => it.event],
+          ["Changed", (it) => <Ago time={it.time} />, "wide"],
+        ]}
+      />
+    </Card>
+  );
+}
