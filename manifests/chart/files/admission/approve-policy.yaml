@@ -267,7 +267,7 @@ spec:
       scope: Namespaced
   matchConditions:
   - name: inspects
-    expression: object.spec.?inspect.orValue(false)
+    expression: object.spec.?inspect.orValue(false) == true
   validations:
   - expression: >-
       authorizer.group('ichor.maesh.dev').resource('talosclusters')
