@@ -106,11 +106,8 @@ async fn a_sick_machine_is_read_with_the_rights_of_each_person() -> Result<()> {
     .await?;
     worker.write_log("kernel", "a new line\n");
     following.wait_for_output("a new line").await?;
-    ensure!(
-        following.output().lines().count() == 2,
-        "{}",
-        following.output()
-    );
+    let shown = following.output();
+    ensure!(shown.matches("kern:").count() == 1, "{shown}");
     drop(following);
     eventually("its end", async || {
         Ok((worker.log_followers() == 0).then_some(()))
