@@ -5,7 +5,7 @@ use super::outcome::Outcome;
 use super::output::{self, OutputFormat};
 use crate::actions::overview;
 use crate::actions::rows::visible;
-use crate::actions::text::{WIDTH, lay_out};
+use crate::actions::text::{WIDTH, ichor_command, lay_out};
 use crate::runtime::clock;
 use ichor_core::overview::{Assessment, Item, Level};
 use serde_json::json;
@@ -56,7 +56,7 @@ pub async fn run(args: &StatusArgs) -> anyhow::Result<Outcome> {
         };
         output::print(&all, format)?;
     } else {
-        let mut lines = lines(&items);
+        let mut lines = lines(&items, args.kube.namespace());
         lines.extend(clusters.iter().map(|(name, it)| summary(name, it, &items)));
         let is_known = items
             .iter()
@@ -94,7 +94,7 @@ fn summary(name: &str, cluster: &Assessment, items: &[Item]) -> String {
 }
 
 /// Returns a section for each state, with an empty line after it.
-fn lines(items: &[Item]) -> Vec<String> {
+fn lines(items: &[Item], namespace: &str) -> Vec<String> {
     let mut lines = Vec::new();
     for section in items.chunk_by(|one, other| one.assessment.level == other.assessment.level) {
         lines.push(section[0].assessment.level.in_words().to_uppercase());
@@ -111,6 +111,11 @@ fn lines(items: &[Item]) -> Vec<String> {
             )));
             let message = lay_out(&item.assessment.message, WIDTH - 4);
             lines.extend(message.iter().map(|line| format!("    {line}")));
+            let is_sick = item.kind == "TalosMachine" && item.assessment.level == Level::Broken;
+            if let Some(name) = item.names.first().filter(|_| is_sick) {
+                let show = ichor_command(&format!("machine show {name}"), namespace);
+                lines.push(visible(&format!("    To see why: {show}")));
+            }
         }
         lines.push(String::new());
     }
@@ -125,7 +130,7 @@ mod tests {
     fn items_are_grouped_by_state_and_stay_text() {
         let item = |kind, subject: &str, level, message: &str| Item {
             kind,
-            names: Vec::new(),
+            names: vec!["4c4c4544".to_owned()],
             cluster: "prod".to_owned(),
             subject: subject.to_owned(),
             assessment: Assessment::new(level, "Why", message),
@@ -149,6 +154,7 @@ mod tests {
             "BROKEN",
             r"  cp-\u{1b}1 in cluster prod: Why",
             r"    no \u{1b}route",
+            "    To see why: ichor machine show 4c4c4544",
             "  Backup nightly in cluster prod: Why",
             "",
             "WAITING FOR A PERSON",
@@ -156,7 +162,7 @@ mod tests {
             "    it has no backup",
             "",
         ];
-        assert_eq!(lines(&items), want);
+        assert_eq!(lines(&items, "ichor-system"), want);
         let working = Assessment::new(Level::Working, "Ready", "every machine is ready");
         assert!(summary("prod", &working, &items).contains("is working, but needs you"));
         assert!(summary("lab", &working, &items).contains("is working: every"));

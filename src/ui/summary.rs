@@ -131,7 +131,6 @@ pub fn cluster(cluster: &TalosCluster) -> Summary {
     })
 }
 
-/// Its state depends on other objects, so the mirror adds it.
 fn etcd(database: &ichor_crds::EtcdDatabase) -> api::Etcd {
     api::Etcd {
         size: database.size_bytes.unsigned_abs(),
@@ -146,6 +145,7 @@ fn etcd(database: &ichor_crds::EtcdDatabase) -> api::Etcd {
     }
 }
 
+/// Its state depends on other objects, so the mirror adds it.
 pub fn machine(machine: &TalosMachine) -> Summary {
     let (spec, none) = (&machine.spec, ichor_crds::TalosMachineStatus::default());
     let status = machine.status.as_ref().unwrap_or(&none);
@@ -160,8 +160,28 @@ pub fn machine(machine: &TalosMachine) -> Summary {
         kubernetes_version: text(status.kubernetes_version.as_ref()),
         awaits_approval: awaits_approval(machine),
         awaits_acceptance: !status.awaiting_acceptance.is_empty(),
+        hardware: if awaits_approval(machine) {
+            hardware(machine)
+        } else {
+            String::new()
+        },
         ..api::Machine::default()
     })
+}
+
+/// `Dell PowerEdge R640, serial 5B5RF13, /dev/sda (1.9 TB)`
+fn hardware(machine: &TalosMachine) -> String {
+    let Some(hardware) = machine.status.as_ref().and_then(|it| it.hardware.as_ref()) else {
+        return String::new();
+    };
+    let board = [&hardware.manufacturer, &hardware.product].map(|it| text(it.as_ref()));
+    let serial = Some(&machine.spec.identity.serial).filter(|it| !it.is_empty());
+    let disks = hardware.disks.iter().take(4);
+    let mut parts = vec![board.join(" ").trim().to_owned()];
+    parts.extend(serial.map(|it| format!("serial {}", visible(it))));
+    parts.extend(disks.map(|it| crate::actions::rows::volume(&it.path, it.size, None)));
+    parts.retain(|it| !it.is_empty());
+    parts.join(", ")
 }
 
 pub fn operation(operation: &TalosOperation) -> Summary {
@@ -247,6 +267,7 @@ pub fn backup(object: &ichor_crds::TalosEtcdBackup) -> Summary {
         warnings: backup::warnings(object).map(visible).collect(),
         snapshots: snapshots.collect(),
         restore_command: visible(&backup::direct_restore_command(object)),
+        next_time: time(status.next_schedule_time.as_ref()),
         ..api::Backup::default()
     })
 }

@@ -85,7 +85,7 @@ test("a patch shows its diff, and a stale form overwrites nothing", async ({ ali
     `machine:\n  sysctls:\n    vm.swappiness: "${value}"\n  registries:\n    config:\n      registry.example.com:\n        auth: {username: a, password: hunter2}\n`;
   const stored = () => kubectl("get talosconfigpatch tuning -o jsonpath={.spec.patch}");
   const save = async () => {
-    await page.getByLabel("Type tuning").fill("tuning");
+    await expect(page.getByLabel("Differences")).toContainText("no reboot required");
     await press(page, "Save");
     await expect(page.getByRole("heading", { name: "Patches" })).toBeVisible();
   };
@@ -104,6 +104,8 @@ test("a patch shows its diff, and a stale form overwrites nothing", async ({ ali
   await page.getByLabel("Patch", { exact: true }).fill(text(20));
   await follow(page, "Nodes");
   await page.goBack();
+  await page.reload();
+  await expect(page.getByLabel("Patch", { exact: true })).toContainText('"20"');
   await inspect(page, "patch");
   kubectl("label talosconfigpatch tuning kustomize.toolkit.fluxcd.io/name=apps");
   await press(page, "Review and save");
@@ -121,7 +123,6 @@ test("a patch shows its diff, and a stale form overwrites nothing", async ({ ali
   expect(stored()).toContain('"40"');
   await press(page, "Delete");
   await expect(page.getByLabel("Differences")).toContainText("vm.swappiness");
-  await page.getByLabel("Type tuning").fill("tuning");
   await press(dialog(page), "Delete");
   await expect(page.getByText("No patches yet")).toBeVisible();
 });

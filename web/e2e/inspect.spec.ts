@@ -10,6 +10,8 @@ test("a sick machine shows its cause, and a fast log stays usable", async ({ ali
   await expect(page.getByText("kubelet is failing")).toBeVisible();
   await expect(page.getByText("100% of 21.5 GB")).toBeVisible();
   await expect(page.getByRole("img", { name: "Use of CPU" }).locator("canvas")).toBeVisible();
+  // The picture of the README needs a minute of readings.
+  if (process.env.SCREENSHOTS) await page.waitForTimeout(60_000);
   await inspect(page, "machine");
   await follow(page, "Services");
   await expect(page.getByRole("row", { name: "kubelet" })).toContainText("Unhealthy");
@@ -33,6 +35,7 @@ test("a sick machine shows its cause, and a fast log stays usable", async ({ ali
   expect(peak).toBeLessThan(128 * 1024);
   await page.setViewportSize({ width: 360, height: 740 });
   expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(360);
+  await inspect(page, "log-phone");
 
   expect((await machine("worker-1")).followers).toBe(1);
   await page.close();

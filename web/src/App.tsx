@@ -9,6 +9,7 @@ import {
   IconProgress,
   IconServer,
   IconSquarePlus,
+  IconStack2,
   IconSun,
 } from "@tabler/icons-react";
 import type { JSX } from "react";
@@ -25,7 +26,7 @@ import { NodePage } from "./views/Node";
 import { Nodes } from "./views/Nodes";
 import { OperationPage } from "./views/Operation";
 import { Operations } from "./views/Operations";
-import { Overview } from "./views/Overview";
+import { Clusters, Overview } from "./views/Overview";
 import { PatchPage } from "./views/Patch";
 import { Patches } from "./views/Patches";
 import { ReclaimPage } from "./views/Reclaim";
@@ -34,6 +35,7 @@ import { tasks } from "./views/tasks";
 
 const SECTIONS = [
   ["/", "Overview", IconLayoutDashboard],
+  ["/clusters", "Clusters", IconStack2],
   ["/nodes", "Nodes", IconServer],
   ["/add", "Add node", IconSquarePlus],
   ["/operations", "Operations", IconProgress],
@@ -76,6 +78,7 @@ function Views(): JSX.Element {
   return (
     <Switch>
       <Route path="/" component={Overview} />
+      <Route path="/clusters" component={Clusters} />
       <Route path="/clusters/:name">{({ name }) => <ClusterPage key={name} name={name} />}</Route>
       <Route path="/nodes" component={Nodes} />
       <Route path="/nodes/:name/:tab?">{({ name, tab }) => <NodePage key={name} name={name} tab={tab} />}</Route>
@@ -105,9 +108,11 @@ function Side(): JSX.Element {
   const { setColorScheme } = useMantineColorScheme({ keepTransitions: true });
   const other = useComputedColorScheme() === "dark" ? "light" : "dark";
   const waiting = tasks(live).length;
-  const section = `/${path.replace(/^\/clusters.*/, "/").split("/")[1]}`;
+  const section = `/${path.split("/")[1]}`;
   const signOut = (): void => {
     token.forget();
+    // The drafts of forms.
+    sessionStorage.clear();
     location.reload();
   };
   return (

@@ -264,6 +264,14 @@ fn compare(
     Ok((differences, warnings))
 }
 
+impl Preview {
+    /// Whether the change needs no reboot and no acceptance, and has no warning.
+    pub fn is_harmless(&self) -> bool {
+        let is_immediate = |found: &Vec<Difference>| effect(found) == Effect::Immediate;
+        self.warnings.is_empty() && self.result.as_ref().is_ok_and(is_immediate)
+    }
+}
+
 impl fmt::Display for Preview {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: ", self.machines.join(", "))?;

@@ -271,6 +271,9 @@ async fn print_table<K: Assessed + Namespaced>(
     if K::kind(&()) == TalosMachine::kind(&()) {
         table.sort_by(&["Cluster", "Hostname", "Address"]);
         table.show_if_different("Cluster");
+        if format == Format::Wide {
+            states::add_versions(&mut table, client, namespace, selector).await?;
+        }
     }
     let lines = table.lines(format == Format::Wide);
     output::write(&(lines.join("\n") + "\n"))?;

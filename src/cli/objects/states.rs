@@ -2,14 +2,15 @@
 
 use super::Table;
 use crate::actions::error::ActionError;
-use crate::actions::object::Namespaced;
+use crate::actions::object::{self, Namespaced};
 use crate::actions::overview::{self, Assessed};
 use crate::actions::view::versions_cell;
 use crate::runtime::clock;
 use ichor_core::overview::{Assessment, Level};
 use ichor_crds::{TalosCluster, TalosMachine};
-use kube::Client;
 use kube::api::ListParams;
+use kube::{Client, ResourceExt as _};
+use std::collections::HashMap;
 
 /// Completes a table of this kind. Returns how the controller is.
 pub(super) async fn add<K: Assessed + Namespaced>(
@@ -36,6 +37,30 @@ pub(super) async fn add<K: Assessed + Namespaced>(
         });
     }
     Ok(inventory.controller)
+}
+
+/// Adds the versions that machines run.
+pub(super) async fn add_versions(
+    table: &mut Table,
+    client: &Client,
+    namespace: &str,
+    selector: &ListParams,
+) -> Result<(), ActionError> {
+    let machines = object::list::<TalosMachine>(client, namespace, selector).await?;
+    let by_name: HashMap<_, _> = machines
+        .iter()
+        .map(|it| (it.name_any(), &it.data["status"]))
+        .collect();
+    for (column, field) in [
+        ("Talos", "talosVersion"),
+        ("Kubernetes", "kubernetesVersion"),
+    ] {
+        table.set(column, |name, _| {
+            let version = by_name.get(name).and_then(|status| status[field].as_str());
+            version.unwrap_or_default().to_owned()
+        });
+    }
+    Ok(())
 }
 
 /// Sets the column `Ready`, and adds `State`. Each cell is one word, for scripts that split lines.

@@ -56,7 +56,7 @@ async fn until_ended(
             screen.print(&[line])?;
             return end(&operation, args, outcome);
         }
-        screen.show_spinner("waiting for Ichor");
+        screen.show_spinner(&awaited(&operation));
         let Ok(update) = timeout_at(deadline, follower.next()).await else {
             let follow = follow_command(&operation);
             let text = format!("Timed out; the operation continues. To follow it again: {follow}");
@@ -85,6 +85,19 @@ fn end(operation: &TalosOperation, args: &EndArgs, outcome: Outcome) -> anyhow::
         output::print(operation, format)?;
     }
     Ok(outcome)
+}
+
+/// Names the machines that an operation works on.
+fn awaited(operation: &TalosOperation) -> String {
+    let entries = operation.status.iter().flat_map(|it| &it.machines);
+    let active = entries.filter(|it| it.phase == ichor_crds::MachineOperationPhase::InProgress);
+    let names =
+        active.map(|it| crate::actions::rows::visible(it.hostname.as_ref().unwrap_or(&it.name)));
+    match names.collect::<Vec<_>>().as_slice() {
+        [] => "waiting for the next step to start".to_owned(),
+        [one] => format!("waiting for {one}"),
+        [first, others @ ..] => format!("waiting for {first} and {} more", others.len()),
+    }
 }
 
 /// Returns the last line and the outcome, if the operation is completed or needs a person. While it waits for something else, it continues by

@@ -154,7 +154,7 @@ impl Screen {
     }
 
     /// Shows a spinner on a terminal while the command waits.
-    pub fn show_spinner(&mut self, what: &'static str) {
+    pub fn show_spinner(&mut self, what: &str) {
         let Some(spinner) = &mut self.spinner else {
             return;
         };
@@ -164,7 +164,7 @@ impl Screen {
                 .with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()));
             spinner.enable_steady_tick(Duration::from_millis(200));
         }
-        spinner.set_message(what);
+        spinner.set_message(what.to_owned());
     }
 
     /// Removes the spinner.

@@ -184,6 +184,8 @@ async fn effect(
         "Some machines would get no configuration.".clone_into(&mut dialog.review.refusal);
     }
     dialog.review.diff = escape_lines(&diff).into_owned();
-    dialog.ask_name(question);
+    if !previews.iter().all(config::Preview::is_harmless) {
+        dialog.ask_name(question);
+    }
     Ok(dialog)
 }

@@ -58,13 +58,10 @@ pub fn cases() -> Vec<Case> {
             inspection("os:reader", "1h"),
         ));
     }
-    let short = json!({"role": "os:reader", "duration": "1h"});
-    cases.push(
-        rule(REQUEST, FIXED, json!({"inspect": true}), approved()).of_stored(short, Value::Null),
-    );
     for change in [
         json!({"clusterRef": {"name": "other"}}),
         json!({"role": "os:admin"}),
+        json!({"inspect": true}),
         json!({"reason": "another"}),
         json!({"duration": "9h"}),
         json!({"csr": "-----BEGIN CERTIFICATE REQUEST-----"}),

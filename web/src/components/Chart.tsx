@@ -8,6 +8,11 @@ const HEIGHT = 140;
 /** The shortest time that is shown, in seconds. */
 const SPAN = 60;
 
+function span(times: ArrayLike<number>): [number, number] {
+  const last = times[times.length - 1] ?? 0;
+  return [Math.min(times[0] ?? 0, last - SPAN), last];
+}
+
 /** Percentages over time. `times` are in seconds. */
 export default function Chart({ label, times, values }: { label: string; times: number[]; values: number[] }): JSX.Element {
   const { ref, width } = useElementSize<HTMLDivElement>();
@@ -25,7 +30,7 @@ export default function Chart({ label, times, values }: { label: string; times: 
       padding: [8, 8, 0, 0],
       legend: { show: false },
       cursor: { show: false },
-      scales: { x: { range: (_, first, last) => [Math.min(first, last - SPAN), last] }, y: { range: [0, 100] } },
+      scales: { x: { range: ({ data }) => span(data[0]) }, y: { range: [0, 100] } },
       axes: [
         { ...axis, size: 24, space: 110, values: (_, all) => all.map(clock) },
         { ...axis, size: 44, splits: [0, 50, 100], values: (_, all) => all.map((it) => `${it}%`) },

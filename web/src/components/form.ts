@@ -17,17 +17,15 @@ export interface Form<T> {
   flag: (key: Keys<T, boolean>) => { checked: boolean; onChange: (event: ChangeEvent<HTMLInputElement>) => void };
 }
 
-const drafts = new Map<string, unknown>();
-
-/** With the name of a `draft`, the values stay while the person looks at other views. */
+/** With the name of a `draft`, the values stay in this tab, also across a reload. */
 export function useForm<T extends Record<string, string | boolean>>(initial: T, draft = ""): Form<T> {
-  const [values, setState] = useState((drafts.get(draft) as T | undefined) ?? initial);
+  const [values, setState] = useState<T>(() => ({ ...initial, ...(JSON.parse(sessionStorage.getItem(`draft ${draft}`) ?? "{}") as T) }));
   const setValues = (next: T): void => {
-    if (draft) drafts.set(draft, next);
     setState(next);
+    if (draft) sessionStorage.setItem(`draft ${draft}`, JSON.stringify(next));
   };
   return {
-    forget: () => void drafts.delete(draft),
+    forget: () => sessionStorage.removeItem(`draft ${draft}`),
     values,
     reset: setValues,
     set: (key, value) => setValues({ ...values, [key]: value }),

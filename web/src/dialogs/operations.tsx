@@ -129,30 +129,31 @@ function Reboot({ cluster }: { cluster: string }): JSX.Element {
   );
 }
 
-const NODE_ACTIONS = [
+const POWER_ACTIONS = [
   ["reboot", "Reboot"],
   ["powerOff", "Power off"],
+] as const;
+const WIPES = [
   ["reset", "Reset"],
   ["replaceControlPlane", "Replace"],
   ["remove", "Remove"],
 ] as const;
 
-export function NodeActions({ machine }: { machine: Machine }): ReactNode {
-  return NODE_ACTIONS.filter(([kind]) => kind !== "replaceControlPlane" || machine.role === "controlplane").map(([kind, verb], at) => {
-    const wipes = at > 1;
-    return (
-      <Action
-        key={kind}
-        label={verb}
-        title={`${verb} ${nameOf(machine)}`}
-        needs={wipes ? ["wipe talosmachines", CREATE] : [CREATE]}
-        look={wipes ? "danger" : undefined}
-        unless={kind === "powerOff" && machine.state?.health === Health.POWERED_OFF && "The machine is powered off."}
-      >
-        <NodeAction machine={machine} kind={kind} verb={verb} />
-      </Action>
-    );
-  });
+/** The buttons that keep the data of a machine, or those that wipe it. */
+export function NodeActions({ machine, wipes }: { machine: Machine; wipes?: boolean }): ReactNode {
+  const all = wipes ? WIPES.filter(([kind]) => kind !== "replaceControlPlane" || machine.role === "controlplane") : POWER_ACTIONS;
+  return all.map(([kind, verb]) => (
+    <Action
+      key={kind}
+      label={verb}
+      title={`${verb} ${nameOf(machine)}`}
+      needs={wipes ? ["wipe talosmachines", CREATE] : [CREATE]}
+      look={wipes ? "danger" : undefined}
+      unless={kind === "powerOff" && machine.state?.health === Health.POWERED_OFF && "The machine is powered off."}
+    >
+      <NodeAction machine={machine} kind={kind} verb={verb} />
+    </Action>
+  ));
 }
 
 function NodeAction({ machine, kind, verb }: { machine: Machine; kind: string; verb: string }): JSX.Element {

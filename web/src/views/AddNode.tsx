@@ -52,7 +52,7 @@ export function AddNode(): JSX.Element {
                 key={it.name}
                 tone="waiting"
                 title={<To href={`/nodes/${it.name}`}>{nameOf(it)}</To>}
-                about={[it.name, it.cluster && `found by ${it.cluster}`].filter(Boolean).join(" · ")}
+                about={[it.hardware, it.name, it.cluster && `found by ${it.cluster}`].filter(Boolean).join(" · ")}
               >
                 <Decide machine={it} />
               </Row>

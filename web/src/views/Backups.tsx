@@ -41,7 +41,9 @@ function One({ backup }: { backup: Backup }): JSX.Element {
     >
       <Stack gap="sm">
         <Text size="sm" c="dimmed">
-          Cluster {cluster} · {schedule} · {destination}
+          Cluster {cluster} · {schedule}
+          {backup.nextTime &&
+            `, next at ${new Date(backup.nextTime).toLocaleString([], { dateStyle: "medium", timeStyle: "short" })}`} · {destination}
         </Text>
         <Failure error={error} />
         {warnings.map((it) => (

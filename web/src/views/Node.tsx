@@ -1,3 +1,4 @@
+import { Group, Stack } from "@mantine/core";
 import { lazy, Suspense, type JSX } from "react";
 import { Link, Redirect } from "wouter";
 import { Health } from "../api/client";
@@ -67,7 +68,16 @@ export function NodePage({ name, tab: wanted }: { name: string; tab?: string }):
                 <Section title="Details">
                   <Facts facts={details.facts} />
                 </Section>
-                <Conditions details={details} />
+                <Stack>
+                  <Conditions details={details} />
+                  {isMember && (
+                    <Section title="Wipe this machine">
+                      <Group gap="xs">
+                        <NodeActions machine={machine} wipes />
+                      </Group>
+                    </Section>
+                  )}
+                </Stack>
               </div>
             </>
           )}

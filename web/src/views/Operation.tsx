@@ -1,9 +1,9 @@
-import { Group, Text } from "@mantine/core";
+import { Group, Stack, Text } from "@mantine/core";
 import type { JSX } from "react";
 import { api, Health, type Operation, type OperationMachine } from "../api/client";
 import { useCall, useDetails, useNow } from "../api/hooks";
 import { useLive } from "../api/live";
-import { Action, Guarded } from "../components/Action";
+import { Action, Buttons, Guarded, useClose } from "../components/Action";
 import { Confirm } from "../components/Confirm";
 import { Ago, Events, List } from "../components/Details";
 import { Badge, Failure, Loading, Page, Section, To, toneOf, type Tone } from "../components/Page";
@@ -27,12 +27,7 @@ export function OperationPage({ name }: { name: string }): JSX.Element {
   const { cluster, requester, createTime, state, paused, failureReason } = operation;
   const stage = operation.stages.find((it) => it.phase === "InProgress");
   const needs = ["patch talosoperations"];
-  const toggle = (): void =>
-    pausing.run(async () => {
-      await api.operations.setOperationPaused({ name, paused: !paused });
-      // The opposite button takes its place, and must not get the rest of a double click.
-      await new Promise((resolve) => setTimeout(resolve, 1000));
-    });
+  const pause = (): void => pausing.run(() => api.operations.setOperationPaused({ name, paused: true }));
   return (
     <Page
       title={titleOf(operation, machines)}
@@ -53,16 +48,18 @@ export function OperationPage({ name }: { name: string }): JSX.Element {
                 call={(confirmation) => api.operations.setOperationPaused({ name, paused: false, confirmation })}
               />
             </Action>
+          ) : operation.phase === "Completed" ? null : paused ? (
+            <Action label="Resume" title="Resume the operation" needs={needs} look="primary">
+              <Resume operation={operation} />
+            </Action>
           ) : (
-            operation.phase !== "Completed" &&
-            (paused || state?.health === Health.WORKING) && (
+            state?.health === Health.WORKING && (
               <Guarded
-                label={paused ? "Resume" : "Pause"}
+                label="Pause"
                 needs={needs}
-                look={paused ? "primary" : undefined}
-                unless={!paused && operation.kind === "etcdRestore" && "A restore cannot be paused."}
+                unless={operation.kind === "etcdRestore" && "A restore cannot be paused."}
                 busy={pausing.busy}
-                onClick={toggle}
+                onClick={pause}
               />
             )
           )}
@@ -151,5 +148,28 @@ function Timeline({ operation }: { operation: Operation }): JSX.Element {
         ["When", bar, "wide"],
       ]}
     />
+  );
+}
+
+function Resume({ operation }: { operation: Operation }): JSX.Element {
+  const [{ busy, error, run }, close, { machines }] = [useCall(), useClose(), useLive()];
+  const left = operation.machines.filter((it) => ["Pending", "InProgress"].includes(it.phase)).map((it) => it.hostname || it.name);
+  const names = left.slice(0, 20).join(", ") + (left.length > 20 ? ` and ${left.length - 20} more` : "");
+  return (
+    <form
+      onSubmit={(event) => {
+        event.preventDefault();
+        run(() => api.operations.setOperationPaused({ name: operation.name, paused: false }).then(close));
+      }}
+    >
+      <Stack>
+        <Text size="sm">
+          {titleOf(operation, machines)} in cluster {operation.cluster}{" "}
+          {names ? `continues with ${names}.` : "has not begun. It starts with the machines that its spec selects."}
+        </Text>
+        <Failure error={error} />
+        <Buttons label="Resume" busy={busy} danger />
+      </Stack>
+    </form>
   );
 }

@@ -24,6 +24,23 @@ export function Overview(): JSX.Element {
       <Items title="Waiting for you" items={urgent} />
       <Items title="In progress" items={withHealth(Health.WORKING)} />
       <Items title="Powered off" items={withHealth(Health.POWERED_OFF)} />
+      <ClusterCards />
+    </Page>
+  );
+}
+
+export function Clusters(): JSX.Element {
+  return (
+    <Page title="Clusters" kind="TalosCluster">
+      <ClusterCards />
+    </Page>
+  );
+}
+
+function ClusterCards(): JSX.Element {
+  const live = useLive();
+  return (
+    <>
       <div className="columns">
         {live.clusters.map((it) => (
           <ClusterCard key={it.name} cluster={it} title={<To href={`/clusters/${it.name}`}>{it.name}</To>} />
@@ -34,7 +51,7 @@ export function Overview(): JSX.Element {
           Bring one with <Code>ichor adopt</Code>, or make one with <Code>ichor cluster create</Code>.
         </Empty>
       )}
-    </Page>
+    </>
   );
 }
 
