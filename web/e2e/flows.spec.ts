@@ -85,13 +85,18 @@ test("a patch shows its diff, and a stale form overwrites nothing", async ({ ali
     `machine:\n  sysctls:\n    vm.swappiness: "${value}"\n  registries:\n    config:\n      registry.example.com:\n        auth: {username: a, password: hunter2}\n`;
   const stored = () => kubectl("get talosconfigpatch tuning -o jsonpath={.spec.patch}");
   const save = async () => {
-    await expect(page.getByLabel("Differences")).toContainText("no reboot required");
+    await page.getByLabel("Type tuning").fill("tuning");
     await press(page, "Save");
     await expect(page.getByRole("heading", { name: "Patches" })).toBeVisible();
   };
   await follow(page, "Patches");
   await press(page, "New patch");
   await page.getByLabel("Name").fill("tuning");
+  await page.getByLabel("Patch", { exact: true }).fill('machine: {sysctls: {vm.swappiness: "10"}}');
+  await press(page, "Review and save");
+  // Without a reboot, no name is typed.
+  await expect(dialog(page).getByRole("button", { name: "Save", exact: true })).toBeEnabled();
+  await press(page, "Cancel");
   await page.getByLabel("Patch", { exact: true }).fill(text(10));
   await press(page, "Review and save");
   await expect(page.getByLabel("Differences")).toContainText("vm.swappiness");
@@ -123,6 +128,7 @@ test("a patch shows its diff, and a stale form overwrites nothing", async ({ ali
   expect(stored()).toContain('"40"');
   await press(page, "Delete");
   await expect(page.getByLabel("Differences")).toContainText("vm.swappiness");
+  await page.getByLabel("Type tuning").fill("tuning");
   await press(dialog(page), "Delete");
   await expect(page.getByText("No patches yet")).toBeVisible();
 });
