@@ -193,9 +193,9 @@ async fn check_archive(cluster: &GroundCluster, admin: &Person) -> Result<()> {
             "{name}: {found:?}"
         );
     }
-    let values = bundle
-        .lines()
-        .filter_map(|line| Some(line.split_once(": ")?.1.trim_matches('"')));
+    // A long value is on a line of its own, after a sign such as `>-`.
+    let words = bundle.split_whitespace().map(|it| it.trim_matches('"'));
+    let values = words.filter(|it| it.len() > 8 && !it.ends_with(':'));
     let values: Vec<_> = values.chain(["marmalade", "\x1b"]).collect();
     ensure!(values.len() > 12, "the bundle has too few values");
     for (path, text) in &files {
