@@ -85,23 +85,18 @@ test("a patch shows its diff, and a stale form overwrites nothing", async ({ ali
     `machine:\n  sysctls:\n    vm.swappiness: "${value}"\n  registries:\n    config:\n      registry.example.com:\n        auth: {username: a, password: hunter2}\n`;
   const stored = () => kubectl("get talosconfigpatch tuning -o jsonpath={.spec.patch}");
   const save = async () => {
-    await page.getByLabel("Type tuning").fill("tuning");
     await press(page, "Save");
     await expect(page.getByRole("heading", { name: "Patches" })).toBeVisible();
   };
   await follow(page, "Patches");
   await press(page, "New patch");
   await page.getByLabel("Name").fill("tuning");
-  await page.getByLabel("Patch", { exact: true }).fill('machine: {sysctls: {vm.swappiness: "10"}}');
-  await press(page, "Review and save");
-  // Without a reboot, no name is typed.
-  await expect(dialog(page).getByRole("button", { name: "Save", exact: true })).toBeEnabled();
-  await press(page, "Cancel");
   await page.getByLabel("Patch", { exact: true }).fill(text(10));
   await press(page, "Review and save");
   await expect(page.getByLabel("Differences")).toContainText("vm.swappiness");
   await expect(page.getByLabel("Differences")).not.toContainText("hunter2");
   await inspect(page, "diff");
+  await page.getByLabel("Type tuning").fill("tuning");
   await save();
   await inspect(page, "patches");
 
@@ -110,11 +105,12 @@ test("a patch shows its diff, and a stale form overwrites nothing", async ({ ali
   await follow(page, "Nodes");
   await page.goBack();
   await page.reload();
-  await expect(page.getByLabel("Patch", { exact: true })).toContainText('"20"');
+  await expect(page.getByLabel("Patch", { exact: true })).toHaveValue(text(20));
   await inspect(page, "patch");
   kubectl("label talosconfigpatch tuning kustomize.toolkit.fluxcd.io/name=apps");
   await press(page, "Review and save");
   await expect(dialog(page)).toContainText("Flux manages this TalosConfigPatch");
+  // This change needs no reboot, so no name is typed.
   await save();
   expect(stored()).toContain('"20"');
 
@@ -124,7 +120,7 @@ test("a patch shows its diff, and a stale form overwrites nothing", async ({ ali
   await press(page, "Review and save");
   await expect(page.getByRole("alert")).toContainText("Somebody changed or deleted tuning");
   await press(page, "Cancel");
-  await expect(page.getByLabel("Patch", { exact: true })).toContainText('vm.swappiness: "30"');
+  await expect(page.getByLabel("Patch", { exact: true })).toHaveValue(text(30));
   expect(stored()).toContain('"40"');
   await press(page, "Delete");
   await expect(page.getByLabel("Differences")).toContainText("vm.swappiness");
