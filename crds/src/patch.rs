@@ -55,6 +55,11 @@ pub struct TalosConfigPatchSpec {
     #[serde(default)]
     #[schemars(range(min = -1000, max = 1000))]
     pub priority: i32,
+    /// Contract for which the patch is written, such as v1.14. Admission judges the patch under it. While spec.versionContract of the cluster differs, the target machines keep their configuration. Workers do not get the documents of such a patch that are only for control planes. If absent, the patch is used with any contract.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 16))]
+    #[x_kube(validation = Rule::new("self.matches('^v[0-9]+[.][0-9]+$')").message("must be a contract such as v1.14"))]
+    pub contract: Option<String>,
     /// Patch as text: a strategic merge patch of Talos (with one or more YAML documents) or an RFC 6902 JSON patch. Patches over 200 kB require "kubectl apply --server-side".
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(length(min = 1, max = 524_288))]

@@ -60,6 +60,17 @@ spec:
                 required:
                 - name
                 type: object
+              contract:
+                description: >-
+                  Contract for which the patch is written, such as v1.14. Admission judges the
+                  patch under it. While spec.versionContract of the cluster differs, the target
+                  machines keep their configuration. Workers do not get the documents of such a patch
+                  that are only for control planes. If absent, the patch is used with any contract.
+                maxLength: 16
+                type: string
+                x-kubernetes-validations:
+                - message: must be a contract such as v1.14
+                  rule: self.matches('^v[0-9]+[.][0-9]+$')
               patch:
                 description: "Patch as text: a strategic merge patch of Talos (with one or more YAML documents) or an RFC 6902 JSON patch. Patches over 200 kB require \"kubectl apply --server-side\"."
                 maxLength: 524288

@@ -45,7 +45,8 @@ pub use reject::{
     Finding, Rejection, Weight, findings, is_label_key, is_label_value, size_in_bytes, size_problem,
 };
 pub use render::{
-    Input, RankedPatch, RenderError, Running, Skipped, kubernetes_version, render, render_noting,
+    Input, RankedPatch, RenderError, Running, Skipped, disk_expression, kubernetes_version, render,
+    render_noting,
 };
 pub use sample::{CONTRACTS, sample};
 pub use secrets::{Secrets, SecretsError};

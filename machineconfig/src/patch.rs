@@ -6,6 +6,7 @@ use crate::config::{Config, Document, Id};
 use crate::delete::{self, Delete, Missing};
 use crate::limits::{MAX_DELETES, MAX_PATCH_NODES};
 use crate::merge::merge;
+use crate::reject::CONTROL_PLANE_ONLY;
 use crate::schema::{self, Type};
 use crate::yaml::{self, Data, Node};
 use crate::{Error, Typos};
@@ -31,6 +32,13 @@ enum Step {
 }
 
 impl Step {
+    fn id(&self) -> &Id {
+        match self {
+            Self::Merge(document) => &document.id,
+            Self::Delete(id, _) => id,
+        }
+    }
+
     /// Talos applies the deletions in the main document first, then the main document, and then the others in their
     /// order (`Documents` in `pkg/machinery/config/container`).
     fn rank(&self) -> u8 {
@@ -102,6 +110,16 @@ impl Patch {
         })
     }
 
+    /// The patch without the documents that Talos rejects on a worker.
+    #[must_use]
+    pub fn for_workers(&self) -> Self {
+        let mut patch = self.clone();
+        if let Form::Merge(steps) = &mut patch.0 {
+            steps.retain(|step| !CONTROL_PLANE_ONLY.contains(&step.id().kind.as_str()));
+        }
+        patch
+    }
+
     /// The values that the patch writes, without the fields that identify its documents.
     pub(crate) fn values(&self) -> Vec<&Value> {
         let steps = match &self.0 {
@@ -171,10 +189,7 @@ fn take_step(
     documents: &mut Vec<Document>,
     missing: &mut Vec<Missing>,
 ) -> Result<(), Error> {
-    let id = match step {
-        Step::Merge(document) => &document.id,
-        Step::Delete(id, _) => id,
-    };
+    let id = step.id();
     let position = documents.iter().position(|it| it.id == *id);
     match (step, position) {
         (Step::Merge(document), None) => documents.push(document.clone()),

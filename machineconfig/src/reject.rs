@@ -299,7 +299,7 @@ const VOLUME_STATE: &str = "VolumeConfig STATE with encryption";
 const VOLUME_EPHEMERAL: &str = "VolumeConfig EPHEMERAL with encryption";
 
 /// Kinds with `ControlplaneOnlyDocument`, all in `pkg/machinery/config/types/k8s`.
-const CONTROL_PLANE_ONLY: [&str; 14] = [
+pub(crate) const CONTROL_PLANE_ONLY: [&str; 14] = [
     "KubeAPIServerConfig",
     "KubeAdmissionControlConfig",
     "KubeAggregatorCAConfig",

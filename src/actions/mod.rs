@@ -26,6 +26,7 @@ pub mod images;
 pub mod init;
 pub mod inspection;
 pub mod live;
+pub mod migrate;
 pub mod object;
 pub mod operation;
 pub mod overview;

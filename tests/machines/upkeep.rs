@@ -4,6 +4,8 @@
 mod addresses;
 #[path = "upkeep_conflicts.rs"]
 mod conflicts;
+#[path = "upkeep_contract.rs"]
+mod contract;
 #[path = "upkeep_health.rs"]
 mod health;
 #[path = "upkeep_mistakes.rs"]

@@ -55,7 +55,8 @@ pub(crate) async fn machines(
 /// The cluster to render with.
 pub(crate) struct Cluster<'a> {
     pub(crate) object: Cow<'a, TalosCluster>,
-    exists: bool,
+    /// Whether the other objects can be expected to fit it.
+    is_settled: bool,
 }
 
 impl<'a> Cluster<'a> {
@@ -74,8 +75,14 @@ impl<'a> Cluster<'a> {
             });
             Cow::Owned(TalosCluster::new(name, serde_json::from_value(spec).ok()?))
         };
-        let exists = found.is_some();
-        Some(Self { object, exists })
+        let is_settled = found.is_some();
+        Some(Self { object, is_settled })
+    }
+
+    /// Assumes that the cluster changes to this contract, and that its other patches may follow later [contract-with-patches].
+    pub(crate) fn move_to(&mut self, contract: &str) {
+        self.object.to_mut().spec.version_contract = Some(contract.to_owned());
+        self.is_settled = false;
     }
 
     /// Judges a change for these machines. Before the cluster exists, other objects are still missing too, so only wrong
@@ -85,7 +92,7 @@ impl<'a> Cluster<'a> {
         [old, new]: [&Fleet<'f>; 2],
         machines: impl IntoIterator<Item = (&'m TalosMachine, &'m TalosMachine)>,
     ) -> Verdict {
-        if self.exists {
+        if self.is_settled {
             return new.judge_change(old, machines, Weight::Incomplete);
         }
         // The other objects may be written for another contract.

@@ -13,6 +13,7 @@ use ichor_machineconfig::{
 };
 use kube::ResourceExt;
 use serde_json::Value;
+use std::borrow::Cow;
 use std::collections::HashSet;
 use std::fmt;
 use std::net::IpAddr;
@@ -326,7 +327,13 @@ impl Objects {
                 let name = stored.name_any();
                 self.conceal(ConfigurationError::Patch { name, reason })
             };
-            let patch = patch_text::parse(&stored.spec).map_err(rejected)?;
+            if let Some(reason) = patch_text::other_contract(&stored.spec, spec) {
+                return Err(rejected(reason));
+            }
+            let mut patch = patch_text::parse(&stored.spec).map_err(rejected)?;
+            if let Cow::Owned(part) = patch_text::for_role(&stored.spec, &patch, control_plane) {
+                patch = part;
+            }
             let trial = patch.try_after(parsed.iter().map(|it| &it.1), contract, control_plane);
             let trial = trial.ok_or_else(|| RenderError::Contract {
                 contract: contract.clone(),

@@ -297,3 +297,21 @@ fn kernel_arguments_count_unless_the_image_brings_its_own() {
         );
     }
 }
+
+/// [contract-with-patches]
+#[test]
+fn a_patch_with_a_contract_is_used_only_under_that() {
+    let mut named = patch("{apiVersion: v1alpha1, kind: KubeProxyConfig, mode: ipvs}");
+    named.spec.contract = Some("v1.14".to_owned());
+    let render = |contract, role| {
+        let mut objects = objects(contract, role);
+        objects.set_patch(named.clone());
+        let config = objects.render_complete(None, &secrets());
+        config.map(|it| it.to_yaml().contains("mode: ipvs"))
+    };
+    assert_eq!(render("v1.14", "controlplane"), Ok(true));
+    assert_eq!(render("v1.14", "worker"), Ok(false));
+    let error = render("v1.13", "worker").expect_err("no configuration");
+    let want = "TalosConfigPatch p is rejected: it is written for contract v1.14, but the cluster has v1.13";
+    assert!(error.to_string().starts_with(want), "{error}");
+}

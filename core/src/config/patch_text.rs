@@ -1,8 +1,9 @@
 //! The text of a patch. For one with `secretRef`, the reader of the Secret puts the text into `spec.patch` of its own copy, which is never stored
 //! or printed. Without this, the patch cannot be parsed, so an unread Secret never counts as "no patch".
 
-use ichor_crds::TalosConfigPatchSpec;
+use ichor_crds::{TalosClusterSpec, TalosConfigPatchSpec};
 use ichor_machineconfig::{Concealed, Patch, Typos};
+use std::borrow::Cow;
 
 /// Whether the text of the patch is in a Secret that was not read.
 pub fn is_unread(spec: &TalosConfigPatchSpec) -> bool {
@@ -15,6 +16,37 @@ pub fn parse(spec: &TalosConfigPatchSpec) -> Result<Patch, String> {
         None => error.to_string(),
         Some(secret) if is_unread(spec) => format!("Secret {} was not read", secret.name),
         Some(secret) => format!("Secret {}: {}", secret.name, error.without_names()),
+    })
+}
+
+/// Returns the part of a patch that a machine gets. The main document may have settings for control planes on a worker, so a patch that names its
+/// contract may have their documents, too [contract-with-patches].
+pub fn for_role<'a>(
+    spec: &TalosConfigPatchSpec,
+    patch: &'a Patch,
+    control_plane: bool,
+) -> Cow<'a, Patch> {
+    if control_plane || spec.contract.is_none() {
+        return Cow::Borrowed(patch);
+    }
+    Cow::Owned(patch.for_workers())
+}
+
+/// Returns the contract of a cluster, such as v1.14.
+pub fn contract_of(cluster: &TalosClusterSpec) -> &str {
+    let version = &cluster.talos_version;
+    let minor = version.match_indices('.').nth(1);
+    let minor = minor.map_or(version.as_str(), |(end, _)| &version[..end]);
+    cluster.version_contract.as_deref().unwrap_or(minor)
+}
+
+/// Describes that a patch names another contract than its cluster [contract-with-patches].
+pub fn other_contract(spec: &TalosConfigPatchSpec, cluster: &TalosClusterSpec) -> Option<String> {
+    let (own, clusters) = (spec.contract.as_ref()?, contract_of(cluster));
+    (own != clusters).then(|| {
+        format!(
+            "it is written for contract {own}, but the cluster has {clusters}. Its machines keep their configuration until spec.contract of the patch equals spec.versionContract of the cluster"
+        )
     })
 }
 

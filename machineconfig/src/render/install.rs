@@ -19,7 +19,7 @@ pub(super) fn fill(draft: &mut Draft, input: &Input<'_>) -> Result<(), RenderErr
         .as_ref()
         .or(input.cluster.spec.install_image.as_ref());
     let image = input.running.installer(specs.map(String::as_str));
-    let disk = expression(install)?;
+    let disk = disk_expression(install)?;
     if draft.is_kubernetes_in_main() {
         if let Some(image) = image {
             draft.set(MAIN, "/machine/install", "image", image);
@@ -40,8 +40,8 @@ pub(super) fn fill(draft: &mut Draft, input: &Input<'_>) -> Result<(), RenderErr
     Ok(())
 }
 
-/// The disk as a CEL expression.
-fn expression(install: &Install) -> Result<String, RenderError> {
+/// The disk to install Talos on, as the CEL expression of an `UnattendedInstallConfig`.
+pub fn disk_expression(install: &Install) -> Result<String, RenderError> {
     match (&install.disk, &install.disk_selector) {
         // `dev_path` is the name that the kernel gave the disk, and all other names are links to it.
         (Some(disk), _) if disk.starts_with("/dev/disk/") => {

@@ -10,6 +10,7 @@ mod network;
 mod running;
 
 pub use error::RenderError;
+pub use install::disk_expression;
 pub use running::{Running, kubernetes_version};
 
 use crate::{Config, Patch, Secrets, sample};

@@ -212,6 +212,7 @@ fn unnamed(text: String, name: &str, cluster: &str, machines: &[TalosMachine]) -
             ..MachineTarget::default()
         }),
         priority: LAST,
+        contract: None,
         patch: text,
         secret_ref: None,
     };

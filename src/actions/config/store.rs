@@ -67,6 +67,7 @@ impl Wanted {
             cluster_ref: LocalReference::new(self.cluster),
             target: self.target.or_else(|| old?.target.clone()),
             priority: self.priority.or(old.map(|it| it.priority)).unwrap_or(0),
+            contract: old.and_then(|it| it.contract.clone()),
             patch: self.text,
             secret_ref: None,
         };

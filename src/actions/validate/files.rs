@@ -29,6 +29,19 @@ pub struct Source {
 /// Reads these files, and the YAML and JSON files in these folders. Other entries of the folders are returned if they need a warning. Hidden
 /// folders are skipped.
 pub fn read(paths: &[PathBuf]) -> Result<Vec<Source>> {
+    let (files, others) = find_files(paths)?;
+    let seen = files.iter().map(|it| canonical(it)).collect();
+    let mut sources = Vec::new();
+    for path in &files {
+        let text = read_text(path).with_context(|| format!("reading {}", name(path)))?;
+        sources.push(source(path, text));
+    }
+    sources.extend(others.iter().filter_map(|it| inspect_other(it, &seen)));
+    Ok(sources)
+}
+
+/// Returns these files and the YAML and JSON files in these folders, each once, and then the other entries of the folders.
+pub fn find_files(paths: &[PathBuf]) -> Result<(Vec<PathBuf>, Vec<PathBuf>)> {
     let (mut files, mut others) = (Vec::new(), Vec::new());
     for path in paths {
         if !path.is_dir() {
@@ -50,13 +63,7 @@ pub fn read(paths: &[PathBuf]) -> Result<Vec<Source>> {
     }
     let mut seen = HashSet::new();
     files.retain(|it| seen.insert(canonical(it)));
-    let mut sources = Vec::new();
-    for path in &files {
-        let text = read_text(path).with_context(|| format!("reading {}", name(path)))?;
-        sources.push(source(path, text));
-    }
-    sources.extend(others.iter().filter_map(|it| inspect_other(it, &seen)));
-    Ok(sources)
+    Ok((files, others))
 }
 
 fn walk(folder: WalkDir) -> impl Iterator<Item = walkdir::Result<DirEntry>> {

@@ -10,7 +10,7 @@ mod skipped;
 #[cfg(test)]
 mod tests;
 
-pub use files::{Source, read};
+pub use files::{Source, find_files, read};
 pub use report::{Finding, Problem, Report, Severity};
 pub use single::check_object;
 

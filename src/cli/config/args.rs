@@ -5,6 +5,7 @@ use crate::cli::machine::role;
 use crate::runtime::names;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{Args, Subcommand, ValueEnum};
+use ichor_core::config::migrate::{CONTRACT, PARTS};
 use ichor_core::support::version::{Minor, NEWEST_TALOS, OLDEST_TALOS};
 use ichor_crds::MachineRole;
 use std::path::PathBuf;
@@ -73,6 +74,56 @@ Exit codes:
   1  there are errors, or with --strict warnings
   2  wrong usage, a path that cannot be read, or no object of Ichor")]
     Validate(ValidateArgs),
+    /// Move patches to the configuration format of Talos 1.14, and prove that no machine's settings change.
+    ///
+    /// The files may have TalosConfigPatches, with their TalosCluster and TalosMachines, or plain Talos patches. No cluster and no secret is
+    /// needed. The output is a diff that hides comments and values that may be secret.
+    ///
+    /// A new patch switches off what the contract would switch on. If anything is refused, nothing is written.
+    #[command(after_long_help = "Examples:
+  ichor config migrate --contract v1.14 clusters/prod
+  ichor config migrate --contract v1.14 clusters/prod --keep-old kubelet --write
+
+  # The stored patches and their cluster
+  ichor config migrate --contract v1.14 --cluster prod --write
+
+Exit codes:
+  0  all patches can be moved, or were moved
+  1  something is refused
+  2  wrong usage, or an error")]
+    Migrate(MigrateArgs),
+}
+
+/// Arguments of `ichor config migrate`.
+#[derive(Debug, Args)]
+pub struct MigrateArgs {
+    /// Files, or folders with all their .yaml, .yml and .json files.
+    #[arg(value_name = "PATH", required_unless_present = "cluster")]
+    pub paths: Vec<PathBuf>,
+    /// Contract to move to: v1.14.
+    #[arg(long, value_name = "VERSION", value_parser = new_contract)]
+    pub contract: String,
+    /// Move the stored patches of this cluster instead of files.
+    #[arg(long, value_name = "NAME", value_parser = names::object, conflicts_with_all = ["paths", "role", "kubernetes_version"])]
+    pub cluster: Option<String>,
+    /// Change the files or the stored objects.
+    #[arg(long)]
+    pub write: bool,
+    /// Keep this part in the old format, for a field without a successor; may be given several times.
+    #[arg(long, value_name = "PART", value_delimiter = ',', value_parser = PARTS.each_ref().map(|it| it.name))]
+    pub keep_old: Vec<String>,
+    /// Contract for which the patches are written, if no TalosCluster says so.
+    #[arg(long, value_name = "VERSION", default_value = "v1.13", value_parser = old_contract)]
+    pub from: String,
+    /// Role of the machines that get the plain patches [default: both].
+    #[arg(long, value_name = "controlplane|worker", value_parser = role)]
+    pub role: Option<MachineRole>,
+    /// Version of Kubernetes for the images of --keep-old, if no TalosCluster says so.
+    #[arg(long, value_name = "VERSION", value_parser = kubernetes_version)]
+    pub kubernetes_version: Option<String>,
+    /// Flags of the connection.
+    #[command(flatten)]
+    pub kube: KubeArgs,
 }
 
 /// Arguments of `ichor config validate`.
@@ -212,6 +263,22 @@ fn contract(text: &str) -> Result<String, String> {
         .ok_or_else(|| format!("must be a release of Talos from {OLDEST_TALOS} to {NEWEST_TALOS}"))
 }
 
+fn new_contract(text: &str) -> Result<String, String> {
+    let known = contract(text).ok().filter(|it| it == CONTRACT);
+    known.ok_or_else(|| format!("patches can be moved only to {CONTRACT}"))
+}
+
+fn old_contract(text: &str) -> Result<String, String> {
+    let older = Some(contract(text)?).filter(|it| it != CONTRACT);
+    older.ok_or_else(|| format!("must be older than {CONTRACT}"))
+}
+
+fn kubernetes_version(text: &str) -> Result<String, &'static str> {
+    let version = format!("v{}", text.trim().trim_start_matches('v'));
+    Minor::of(&version).ok_or("must be a version such as v1.36.1")?;
+    Ok(version)
+}
+
 /// Parses the path of a patch. Users of talosctl write `@FILE`.
 pub fn patch_file() -> impl TypedValueParser<Value = PathBuf> {
     PathBufValueParser::new().map(
@@ -250,6 +317,20 @@ mod tests {
             ("patch a a.yaml --role worker --priority -5 --yes", None),
             ("patch a", Some(ErrorKind::MissingRequiredArgument)),
             ("patch a - --yes --print", Some(ErrorKind::ArgumentConflict)),
+            ("migrate --contract 1.14 a b --keep-old kubelet,proxy", None),
+            ("migrate --contract v1.14 --cluster prod --write", None),
+            (
+                "migrate --contract v1.13 a",
+                Some(ErrorKind::ValueValidation),
+            ),
+            (
+                "migrate --contract v1.14",
+                Some(ErrorKind::MissingRequiredArgument),
+            ),
+            (
+                "migrate --contract v1.14 a --cluster prod",
+                Some(ErrorKind::ArgumentConflict),
+            ),
             ("render", Some(ErrorKind::MissingRequiredArgument)),
             ("render worker-7 -o json", Some(ErrorKind::InvalidValue)),
             ("render a/status", Some(ErrorKind::ValueValidation)),

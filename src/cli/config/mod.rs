@@ -2,6 +2,7 @@
 //! and `ichor config patch` makes one change at its end, so a signal ends them directly.
 
 mod args;
+mod migrate;
 mod patch;
 mod validate;
 
@@ -24,12 +25,13 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-/// Runs the command. An error of `diff` or `validate` has its own exit code, because 1 means that they found something [scriptable-exit-codes].
+/// Runs the command. An error of `diff`, `validate` or `migrate` has its own exit code, because 1 means that they found something [scriptable-exit-codes].
 pub fn main(command: &ConfigCommand) -> ExitCode {
     let (ended, failure) = match command {
         ConfigCommand::Render(args) => (super::block_on(render(args)), 1),
         ConfigCommand::Diff(args) => (super::block_on(diff(args)), 2),
         ConfigCommand::Validate(args) => (super::block_on(validate::validate(args)), 2),
+        ConfigCommand::Migrate(args) => (super::block_on(migrate::migrate(args)), 2),
         ConfigCommand::Patch(args) => (super::block_on(patch::patch(args)).map(Into::into), 1),
     };
     ended.unwrap_or_else(|error| {
@@ -276,6 +278,10 @@ fn of_cluster(
 /// Reads the configuration that the machine runs.
 async fn read_current(objects: &Objects, access: &Access) -> Result<Config, ConfigError> {
     config::read_current(&objects.machine, &access.credential, &dialer()).await
+}
+
+fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 fn print(text: &str) -> anyhow::Result<()> {

@@ -1,7 +1,7 @@
 //! `ichor config validate`.
 
 use super::args::ValidateArgs;
-use super::print;
+use super::{counted, print};
 use crate::actions::validate::{self, Finding, Report, Severity};
 use ichor_crds::text::escape;
 use ichor_webhook::Settings;
@@ -38,8 +38,6 @@ fn line(finding: &Finding) -> String {
 }
 
 fn summary(report: &Report) -> String {
-    let counted =
-        |count: usize, noun: &str| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
     let unchecked = match report.secret_patches {
         0 => String::new(),
         1 => " The patch in a Secret was not checked.".to_owned(),

@@ -13,6 +13,7 @@ pub use verdict::Verdict;
 
 use crate::config::claims::{Usage, is_declared, is_in_spec};
 use crate::config::configuration::ConfigurationError;
+use crate::config::patch_text::for_role;
 use crate::config::target::applies;
 use ichor_crds::{MachineTarget, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
 use ichor_machineconfig::{
@@ -235,11 +236,17 @@ impl<'a> Fleet<'a> {
         self.spend(RENDER + patches.iter().map(|it| it.text().len()).sum::<usize>())?;
         let patches = patches.into_iter().filter_map(|entry| {
             let parsed = entry.parsed.get_or_init(|| Patch::parse(entry.text()).ok());
-            Some(RankedPatch {
-                priority: entry.object.spec.priority,
-                name: entry.name(),
-                patch: parsed.as_ref()?,
-            })
+            let spec = &entry.object.spec;
+            Some((
+                entry,
+                for_role(spec, parsed.as_ref()?, is_control_plane(machine)),
+            ))
+        });
+        let patches: Vec<_> = patches.collect();
+        let patches = patches.iter().map(|(entry, patch)| RankedPatch {
+            priority: entry.object.spec.priority,
+            name: entry.name(),
+            patch,
         });
         let volumes = self.storages_of(machine).flat_map(|it| &it.spec.volumes);
         Some(render_noting(&Input {

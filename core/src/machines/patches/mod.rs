@@ -4,7 +4,7 @@ pub mod hostnames;
 #[cfg(test)]
 mod tests;
 
-use crate::config::patch_text::typo_warning;
+use crate::config::patch_text::{other_contract, typo_warning};
 use crate::config::target::applies;
 use crate::machines::{Stored, configures_machines};
 use crate::support::text::listed;
@@ -94,7 +94,9 @@ pub fn report(
     // The report of the previous leader stays until this one has compared the machines [steady-state-writes-nothing].
     let is_current = status.observed_generation == generation && status.machines == machines;
     let is_unread = |one: &Seen| one.verified.is_none() && is_ready(&one.machine);
-    if is_current && cluster.is_some_and(configures_machines) && seen.iter().any(is_unread) {
+    let other_contract = cluster.and_then(|it| other_contract(&patch.spec, &it.spec));
+    let is_used = cluster.is_some_and(configures_machines) && other_contract.is_none();
+    if is_current && is_used && seen.iter().any(is_unread) {
         return status;
     }
     let pending = seen.iter().filter(|one| !has_patch(one, patch));
@@ -109,6 +111,10 @@ pub fn report(
         Some(false) => (
             reason::EXISTING_CLUSTER,
             format!("the patch has no effect until ichor adopt takes over cluster {name}"),
+        ),
+        Some(true) if !is_used => (
+            reason::RENDER_FAILED,
+            format!("the patch waits: {}", other_contract.unwrap_or_default()),
         ),
         Some(true) if seen.is_empty() => {
             (READY, "no approved machine matches the target".to_owned())

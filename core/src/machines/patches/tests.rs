@@ -161,3 +161,14 @@ fn a_host_name_is_unique_wherever_it_is_set() {
         assert_eq!(error.is_empty(), want.is_empty(), "{hostname}: {error}");
     }
 }
+
+/// [contract-with-patches]
+#[test]
+fn a_patch_for_another_contract_is_not_ready() {
+    for (contract, want) in [("v1.13", reason::RENDER_FAILED), ("v1.14", READY)] {
+        let mut patch = patch("p", 1);
+        patch.spec.contract = Some(contract.to_owned());
+        let status = report(&patch, Some(&cluster(true)), &[], NOW);
+        assert_eq!(status.conditions[0].reason, want);
+    }
+}

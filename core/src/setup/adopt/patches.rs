@@ -217,6 +217,7 @@ impl Writer<'_> {
             cluster_ref: LocalReference::new(input.cluster),
             target: (key.scope != Scope::Cluster).then_some(target),
             priority: (self.first + key.level).min(PRIORITY_MAX),
+            contract: None,
             patch: if key.is_secret { String::new() } else { text },
             secret_ref: key.is_secret.then(|| PatchSecretRef::new(&name)),
         };
@@ -269,6 +270,7 @@ pub(super) fn trial(
             ..MachineTarget::default()
         }),
         priority: i32::MAX,
+        contract: None,
         patch: text,
         secret_ref: None,
     };

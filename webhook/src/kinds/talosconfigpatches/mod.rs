@@ -22,6 +22,7 @@ use crate::target::labels;
 use ichor_core::config::fleet::{Verdict, may_delete};
 use ichor_core::machines::patches::hostnames;
 use ichor_crds::{LocalReference, MachineTarget, TalosConfigPatch, TalosConfigPatchSpec};
+use ichor_machineconfig::CONTRACTS;
 use std::sync::OnceLock;
 use tokio::try_join;
 
@@ -48,12 +49,13 @@ impl AdmissionKind for TalosConfigPatch {
     const IS_SLOW: bool = true;
     type Findings = Findings;
 
-    const FIELDS: &'static [FieldRule<Self>] = &[references, target, blank::target];
+    const FIELDS: &'static [FieldRule<Self>] = &[references, contract, target, blank::target];
     const RULES: &'static [Rule<Self>] = &[secret::readable, render::patch];
     const WARNINGS: &'static [Warning<Self>] = &[
         existing_cluster,
         blank::wide_target,
         secret::missing,
+        trial::waits_for_contract,
         trial::still_broken,
         trial::api_access,
         trial::worker_taint,
@@ -147,6 +149,14 @@ fn references(facts: &Facts) -> Vec<FieldError> {
     let mut errors = immutable_cluster(facts, |spec| &spec.cluster_ref);
     errors.extend(validate_reference("spec.secretRef.name", secret.as_ref()));
     errors
+}
+
+fn contract(facts: &Facts) -> Vec<FieldError> {
+    let named = facts.spec().and_then(|spec| spec.contract.as_ref());
+    let unknown = named.filter(|it| !CONTRACTS.contains(&it.as_str()));
+    let why = format!("Ichor supports the contracts {}", CONTRACTS.join(", "));
+    let error = unknown.map(|it| FieldError::invalid("spec.contract", it, why));
+    error.into_iter().collect()
 }
 
 /// The field of errors about the text of a patch.

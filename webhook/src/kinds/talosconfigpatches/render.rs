@@ -7,6 +7,7 @@ use crate::lookups::ClusterLookup;
 use crate::rendered::{self, Cluster};
 use crate::target::{Overlap, Target};
 use ichor_core::config::fleet::{Fleet, Verdict};
+use ichor_core::config::patch_text::other_contract;
 use ichor_core::machines::patches::hostnames;
 use ichor_crds::{
     MachineRole, MachineTarget, TalosConfigPatch, TalosConfigPatchSpec, TalosMachine,
@@ -81,7 +82,12 @@ fn judge(snapshot: &Snapshot, spec: &TalosConfigPatchSpec, contract: &str) -> Op
     let (facts, findings) = (&snapshot.facts, &snapshot.findings);
     let name = facts.name.as_str();
     let found = findings.cluster.as_ref().and_then(ClusterLookup::found);
-    let cluster = Cluster::of(found, &spec.cluster_ref.name, Some(contract))?;
+    let mut cluster = Cluster::of(found, &spec.cluster_ref.name, Some(contract))?;
+    let is_moved = facts.old().is_some_and(|old| old.contract != spec.contract);
+    let is_ahead = found.is_some_and(|it| other_contract(spec, &it.spec).is_some());
+    if spec.contract.is_some() && (is_moved || is_ahead) {
+        cluster.move_to(contract);
+    }
     let object = |spec: &TalosConfigPatchSpec| TalosConfigPatch::new(name, spec.clone());
     let (stored, patch) = (findings.source.old(facts).map(object), object(spec));
     let fleet = findings.sources.fleet(&cluster.object);

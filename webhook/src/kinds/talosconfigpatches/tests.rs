@@ -549,3 +549,29 @@ async fn other_requests_do_not_wait_behind_a_large_patch() {
     }
     large.await.check("");
 }
+
+/// The cluster has contract v1.13 [contract-with-patches].
+#[tokio::test]
+async fn a_patch_is_judged_under_the_contract_that_it_names() {
+    let named = |object, contract: &str| with(object, &[("/spec/contract", json!(contract))]);
+    let old = "cluster: {proxy: {mode: ipvs}}";
+    let new = "{apiVersion: v1alpha1, kind: KubeProxyConfig, mode: ipvs}";
+    let waits = "the patch waits: it is written for contract v1.14, but the cluster has v1.13";
+    let conflict = "use only the document KubeProxyConfig";
+    let response = create(Stub::default(), &named(patch(new), "v1.14")).await;
+    response.check_warning(waits);
+    for (text, contract, want) in [
+        (old, "v1.13", ""),
+        (old, "v1.14", conflict),
+        (new, "v1.13", "remove one of them"),
+        (GOOD, "v1.99", "Ichor supports the contracts"),
+    ] {
+        let response = create(Stub::default(), &named(patch(text), contract)).await;
+        response.check(want);
+    }
+    for (text, want) in [(new, ""), (old, conflict)] {
+        let changed = named(stored(text), "v1.14");
+        let response = update(Stub::default(), &stored(old), &changed).await;
+        response.check(want);
+    }
+}

@@ -6,7 +6,7 @@ use super::text_field;
 use crate::field::FieldError;
 use crate::lookups::ClusterLookup;
 use crate::target::{Overlap, Target};
-use ichor_core::config::patch_text::{concealed, is_unread, parse};
+use ichor_core::config::patch_text::{concealed, for_role, is_unread, other_contract, parse};
 use ichor_crds::text::bounded_bytes;
 use ichor_crds::{MachineRole, TalosClusterSpec, TalosConfigPatch, TalosConfigPatchSpec};
 use ichor_machineconfig::{CONTRACTS, Circumstances, Forbidden, Patch, Rejection, Trial};
@@ -196,7 +196,12 @@ fn new_defects(
     let Some(old) = old.filter(|_| !defects.is_empty()) else {
         return (defects, trials);
     };
-    let (before, old_trials) = trial(contract, old);
+    // What a patch had wrong for its former contract is no excuse under another one.
+    let (stored, named) = (old.circumstances.patch, &new.circumstances.patch.contract);
+    let clusters = old.circumstances.cluster.map(contract_of);
+    let former = stored.contract.as_deref().or(clusters);
+    let former = former.filter(|_| stored.contract != *named);
+    let (before, old_trials) = trial(former.unwrap_or(contract), old);
     let both = trials.iter().flat_map(|(role, new)| {
         let old = old_trials.iter().filter(move |(it, _)| it == role);
         old.flat_map(move |(_, old)| {
@@ -236,11 +241,9 @@ fn trial(contract: &str, candidate: &Candidate<'_>) -> (Vec<Defect>, Trials) {
         if candidate.role.is_some_and(|only| only != role) {
             continue;
         }
-        let Some(result) = patch.try_after(
-            candidate.earlier(role),
-            contract,
-            role == MachineRole::ControlPlane,
-        ) else {
+        let control_plane = role == MachineRole::ControlPlane;
+        let patch = for_role(candidate.circumstances.patch, patch, control_plane);
+        let Some(result) = patch.try_after(candidate.earlier(role), contract, control_plane) else {
             return (vec![Defect::NoSample(contract.to_owned())], Vec::new());
         };
         let trial = match result {
@@ -260,7 +263,7 @@ fn trial(contract: &str, candidate: &Candidate<'_>) -> (Vec<Defect>, Trials) {
             Rejection::ControlPlaneOnly { .. } => true,
         });
         let rejections = rejections.map(|it| format!("contract {contract}: {it}"));
-        for text in rejections.chain(trial.node.problems(role == MachineRole::ControlPlane)) {
+        for text in rejections.chain(trial.node.problems(control_plane)) {
             let defect = Defect::Rejected(text);
             if !defects.contains(&defect) {
                 defects.push(defect);
@@ -272,8 +275,18 @@ fn trial(contract: &str, candidate: &Candidate<'_>) -> (Vec<Defect>, Trials) {
     (defects, trials)
 }
 
-/// The contract of the patch's cluster, if the cluster exists.
+/// Warns that machines wait for the cluster to get the contract of the patch [contract-with-patches].
+pub(super) fn waits_for_contract(snapshot: &Snapshot) -> Option<String> {
+    let cluster = snapshot.findings.cluster.as_ref()?.found()?;
+    let why = other_contract(snapshot.facts.spec()?, &cluster.spec)?;
+    Some(format!("the patch waits: {why}"))
+}
+
+/// The contract that the patch names, or else that of its cluster if the cluster exists.
 pub(super) fn contract(snapshot: &Snapshot) -> Option<&str> {
+    if let Some(named) = &snapshot.facts.spec()?.contract {
+        return Some(named);
+    }
     let cluster = snapshot.findings.cluster.as_ref()?.found()?;
     Some(contract_of(&cluster.spec))
 }
@@ -290,7 +303,11 @@ pub(crate) fn broken_by(
     new: &TalosClusterSpec,
     old: Option<&TalosClusterSpec>,
 ) -> Option<String> {
-    if is_unread(patch) {
+    if let Some(why) = other_contract(patch, new) {
+        return Some(why);
+    }
+    // Admission has judged a patch under the contract that it names.
+    if is_unread(patch) || patch.contract.is_some() {
         return None;
     }
     let mut candidate = Candidate::read(patch, Some(new));

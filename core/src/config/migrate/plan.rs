@@ -1,0 +1,468 @@
+//! Plans the move of the patches of one cluster.
+
+use super::generated;
+use super::proof::{self, Pair, Prover};
+use super::report::Report;
+use super::rewrite::{Rewritten, Usage, keeps, named_documents, rewrite};
+use super::table::{CONTRACT, PARTS, Part, is_new, kind_and_name};
+use super::variables;
+use crate::config::patch_text::{concealed, contract_of, is_unread};
+use crate::support::text::listed;
+use crate::support::version::Minor;
+use ichor_crds::{MachineRole, TalosCluster, TalosConfigPatch, TalosMachine};
+use ichor_machineconfig::{Error, Patch};
+use kube::ResourceExt as _;
+use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+
+/// The search for failures ends after so many, because each takes several renders.
+const FAILURES_MAX: usize = 20;
+/// Maximum number of machines in a target.
+const TARGET_MAX: usize = 256;
+
+/// What a person has chosen.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// The old contract, unless the cluster has one.
+    pub from: String,
+    /// The parts that stay in the old format.
+    pub keep_old: Vec<&'static Part>,
+    /// The role of the machines that get plain files; `None` for both.
+    pub role: Option<MachineRole>,
+    /// The version of Kubernetes, unless the cluster has one.
+    pub kubernetes_version: Option<String>,
+}
+
+/// The patches to move.
+pub struct Subject<'a> {
+    /// The name of the cluster; empty for plain files.
+    pub name: &'a str,
+    /// The cluster, if it is known.
+    pub cluster: Option<&'a TalosCluster>,
+    /// Its approved machines.
+    pub machines: &'a [TalosMachine],
+    /// Its patches, each with what messages call it.
+    pub patches: &'a [(String, TalosConfigPatch)],
+}
+
+/// What a move changes. It may be carried out if the report has neither refusals nor obstacles.
+#[derive(Debug, Default)]
+pub struct Plan {
+    /// The patches with a new text. Each must also name the new contract.
+    pub changes: Vec<Change>,
+    /// The new patches.
+    pub added: Vec<TalosConfigPatch>,
+    /// Whether the cluster gets the new contract.
+    pub raises_contract: bool,
+}
+
+/// The new text of a patch.
+#[derive(Debug)]
+pub struct Change {
+    /// Its index in [`Subject::patches`].
+    pub index: usize,
+    /// The text.
+    pub text: String,
+    /// The documents of a plain file that only control planes may get.
+    pub for_control_planes: Option<String>,
+}
+
+/// Plans a move, and adds what a person must know to the report.
+pub fn plan(subject: &Subject<'_>, options: &Options, report: &mut Report) -> Plan {
+    let Some(cluster) = subject.cluster.cloned().or_else(|| example(options)) else {
+        return Plan::default();
+    };
+    let own = contract_of(&cluster.spec);
+    let is_raised = cluster.spec.version_contract.as_deref() == Some(CONTRACT);
+    let is_known = subject.cluster.is_some() && own != CONTRACT;
+    let from = if is_known { own } else { &options.from };
+    let is_kept = |part: &&'static Part| {
+        let mut texts = subject.patches.iter().map(|it| &it.1.spec.patch);
+        options.keep_old.contains(part) || texts.any(|it| keeps(it, part))
+    };
+    let mut planner = Planner {
+        subject,
+        options,
+        keep: PARTS.iter().filter(is_kept).collect(),
+        prover: Prover::new(&cluster, from),
+        report,
+        refused: BTreeSet::new(),
+    };
+    let mut moves = Vec::new();
+    for index in 0..subject.patches.len() {
+        moves.extend(planner.read(index));
+    }
+    let is_done = is_raised && planner.refused.is_empty() && !moves.iter().any(Move::is_change);
+    if is_done {
+        planner.report.unchanged += moves.len();
+        return Plan::default();
+    }
+    let mut added = planner.add_patches(from);
+    planner.prove(&moves, &added);
+    let changes = planner.count(moves);
+    let existing: HashSet<_> = subject.patches.iter().map(|it| it.1.name_any()).collect();
+    added.retain(|it| !existing.contains(&it.name_any()));
+    planner.describe(&added);
+    let raises_contract = subject.cluster.is_some() && !is_raised;
+    if raises_contract {
+        planner.raise(&cluster, from);
+    }
+    Plan {
+        changes,
+        added,
+        raises_contract,
+    }
+}
+
+/// Returns a cluster that has nothing but a version.
+fn example(options: &Options) -> Option<TalosCluster> {
+    let version = options.kubernetes_version.as_deref().unwrap_or("v1.36.0");
+    let spec = json!({
+        "endpoint": "https://unknown:6443", "talosVersion": "v1.14.0", "kubernetesVersion": version,
+        "secretsBundleRef": {"name": "unknown"}, "kubernetesAccess": "bundle",
+    });
+    Some(TalosCluster::new(
+        "unknown",
+        serde_json::from_value(spec).ok()?,
+    ))
+}
+
+/// A patch that was written for the old contract.
+struct Move<'a> {
+    index: usize,
+    object: &'a TalosConfigPatch,
+    rewritten: Rewritten,
+    /// Before and after.
+    parsed: [Patch; 2],
+}
+
+impl Move<'_> {
+    fn is_change(&self) -> bool {
+        let spec = &self.object.spec;
+        self.rewritten.text != spec.patch || spec.contract.is_some()
+    }
+}
+
+struct Planner<'a, 'r> {
+    subject: &'a Subject<'a>,
+    options: &'a Options,
+    keep: Vec<&'static Part>,
+    prover: Prover,
+    report: &'r mut Report,
+    refused: BTreeSet<usize>,
+}
+
+impl<'a> Planner<'a, '_> {
+    fn usage(&self) -> Usage {
+        match self.options.role {
+            _ if !self.subject.name.is_empty() => Usage::Object,
+            Some(MachineRole::ControlPlane) => Usage::ControlPlaneFile,
+            _ => Usage::SharedFile,
+        }
+    }
+
+    fn refuse(&mut self, index: usize, why: &str) {
+        self.refused.insert(index);
+        let text = format!("{}: {why}", self.subject.patches[index].0);
+        if !self.report.refusals.contains(&text) {
+            self.report.refusals.push(text);
+        }
+    }
+
+    /// Rewrites a patch. `None` if it is refused, or takes no part in the proof.
+    fn read(&mut self, index: usize) -> Option<Move<'a>> {
+        let (label, object) = &self.subject.patches[index];
+        let spec = &object.spec;
+        if spec.contract.as_deref() == Some(CONTRACT) {
+            self.report.unchanged += 1;
+            return None;
+        }
+        if is_unread(spec) {
+            self.report.note(format!("{label} is in a Secret, and is neither moved nor part of the proof; check it with --cluster"));
+            return None;
+        }
+        let rewritten = rewrite(&spec.patch, &self.keep, self.usage());
+        let is_same = rewritten.text == spec.patch;
+        let mut whole = rewritten.text.clone();
+        whole.extend(
+            rewritten
+                .for_control_planes
+                .as_ref()
+                .map(|it| format!("\n---\n{it}")),
+        );
+        let parsed = variables::parse([&spec.patch, &whole]);
+        let refusals = match &parsed {
+            Err((0, error)) => vec![format!("it is not a valid patch: {}", error.without_names())],
+            _ if !rewritten.refusals.is_empty() => rewritten.refusals.clone(),
+            Err((_, error)) => vec![unreadable(error)],
+            Ok(_) if !is_same && spec.secret_ref.is_some() => vec![
+                "its text is in a Secret; save that as a file, move it with --role controlplane, put it back, and set spec.contract of the patch".to_owned(),
+            ],
+            Ok(_) => Vec::new(),
+        };
+        for why in &refusals {
+            self.refuse(index, why);
+        }
+        let parsed = parsed.ok().filter(|_| refusals.is_empty())?;
+        let documents = named_documents(&spec.patch);
+        let has_new = documents.iter().any(|it| is_new(kind_and_name(&it.0).0));
+        if is_same && has_new && spec.contract.is_none() {
+            self.report.unchanged += 1;
+            return None;
+        }
+        Some(Move {
+            index,
+            object,
+            rewritten,
+            parsed,
+        })
+    }
+
+    /// Returns the patches that keep the old behaviour, and the parts in the old format.
+    fn add_patches(&self, from: &str) -> Vec<TalosConfigPatch> {
+        let object = |name: &str, text, role, machines| {
+            generated::object(self.subject.name, name, text, role, machines)
+        };
+        let control_planes = Some(MachineRole::ControlPlane);
+        let (mut all, mut probes) = generated::old_behaviour(&self.keep);
+        if self.usage() != Usage::SharedFile {
+            all.extend(probes.take().map(|it| format!("---\n{it}")));
+        }
+        let mut added = vec![object(&format!("keep-{from}"), all, None, Vec::new())];
+        let name = format!("keep-{from}-controlplane");
+        added.extend(probes.map(|it| object(&name, it, control_planes, Vec::new())));
+        let groups = proof::groups(self.subject.machines);
+        for part in &self.keep {
+            let role = control_planes.filter(|_| part.is_for_control_planes());
+            let fields = |machine: &TalosMachine| {
+                let config = self.prover.unpatched(machine).ok()?;
+                Some(generated::fields_of(part, &config))
+            };
+            let common = proof::example(MachineRole::ControlPlane).and_then(|it| fields(&it));
+            let common = common.unwrap_or_default();
+            let suffix = role.filter(|_| self.usage() == Usage::SharedFile);
+            let name = format!(
+                "old-{}{}",
+                part.name,
+                suffix.map_or("", |_| "-controlplane")
+            );
+            added.push(object(
+                &name,
+                generated::old_format(part, &common),
+                role,
+                Vec::new(),
+            ));
+            // The spec of a machine may add to the documents, as the taints of a worker do.
+            let mut special = BTreeMap::<String, Vec<String>>::new();
+            for group in &groups {
+                let mut own = fields(group.machine).unwrap_or_default();
+                own.retain(|key, value| common.get(key) != Some(value));
+                if !own.is_empty() {
+                    let names = special.entry(generated::old_format(part, &own));
+                    names.or_default().extend(group.names.iter().cloned());
+                }
+            }
+            let lists = special.iter().flat_map(|(text, machines)| {
+                machines
+                    .chunks(TARGET_MAX)
+                    .map(move |it| (text.clone(), it.to_vec()))
+            });
+            for (number, (text, machines)) in (1..).zip(lists) {
+                added.push(object(&format!("{name}-{number}"), text, None, machines));
+            }
+        }
+        added
+    }
+
+    fn prove(&mut self, moves: &[Move<'_>], added: &[TalosConfigPatch]) {
+        let pair = |object, before, after: Patch| Pair {
+            object,
+            before,
+            after_for_workers: after.for_workers(),
+            after,
+        };
+        let own = moves
+            .iter()
+            .map(|it| pair(it.object, Some(it.parsed[0].clone()), it.parsed[1].clone()));
+        let new = added
+            .iter()
+            .filter_map(|it| Some(pair(it, None, Patch::parse(&it.spec.patch).ok()?)));
+        let pairs: Vec<_> = own.chain(new).collect();
+        let is_plain = self.usage() != Usage::Object;
+        let roles = [MachineRole::ControlPlane, MachineRole::Worker].into_iter();
+        let roles =
+            roles.filter(|role| !is_plain || self.options.role.is_none_or(|it| it == *role));
+        let examples: Vec<_> = roles.filter_map(proof::example).collect();
+        let machines = self.subject.machines;
+        let (mut changed, mut failures) = (BTreeSet::new(), 0);
+        for (machine, indices) in cases(machines, &examples, &pairs, is_plain) {
+            match self.prover.prove(machine, &pairs, &indices) {
+                Ok(settings) => changed.extend(settings),
+                Err(failure) => {
+                    let text =
+                        concealed(moves.iter().map(|it| &it.object.spec)).message(&failure.text);
+                    match failure.patch {
+                        Some(pair) => self.refuse(moves[pair].index, &text),
+                        None => self
+                            .report
+                            .refusals
+                            .push(format!("machine {}: {text}", machine.name_any())),
+                    }
+                    failures += 1;
+                }
+            }
+            if failures == FAILURES_MAX {
+                break;
+            }
+        }
+        self.report.machines += machines.len();
+        let is_empty =
+            |role: &&TalosMachine| machines.iter().all(|it| it.spec.role != role.spec.role);
+        self.report.roles += examples.iter().filter(is_empty).count();
+        if !changed.is_empty() {
+            let changed = Vec::from_iter(changed).join(", ");
+            self.report.note(format!(
+                "the contract itself changes these settings, which no patch sets: {changed}"
+            ));
+        }
+    }
+
+    /// Reports each patch, and returns those that change.
+    fn count(&mut self, mut moves: Vec<Move<'_>>) -> Vec<Change> {
+        moves.retain(|it| !self.refused.contains(&it.index));
+        self.report.refused += self.refused.len();
+        let is_object = self.usage() == Usage::Object;
+        let fields = if is_object {
+            " (spec.contract: v1.14)"
+        } else {
+            ""
+        };
+        let (mut changes, mut staying) = (Vec::new(), BTreeSet::new());
+        for mut one in moves {
+            staying.append(&mut one.rewritten.staying);
+            let is_change = one.is_change();
+            *match (one.rewritten.kept.is_empty(), is_change) {
+                (false, _) => &mut self.report.kept,
+                (true, true) => &mut self.report.converted,
+                (true, false) => &mut self.report.unchanged,
+            } += 1;
+            if !is_change {
+                continue;
+            }
+            let (label, spec) = (&self.subject.patches[one.index].0, &one.object.spec);
+            if spec.secret_ref.is_some() {
+                self.report.show(label, fields, "", "");
+            } else {
+                self.report
+                    .show(label, fields, &spec.patch, &one.rewritten.text);
+            }
+            if one.rewritten.is_for_control_planes {
+                self.report.note(format!("{label} now has only documents that Talos rejects on a worker; give it to control planes only"));
+            }
+            changes.push(Change {
+                index: one.index,
+                text: one.rewritten.text,
+                for_control_planes: one.rewritten.for_control_planes,
+            });
+        }
+        if !staying.is_empty() {
+            let staying = Vec::from_iter(staying).join(", ");
+            self.report.note(format!("these fields are deprecated, but work under contract {CONTRACT} and stay: {staying}"));
+        }
+        changes
+    }
+
+    /// Reports the new patches, and what the contract changes.
+    fn describe(&mut self, added: &[TalosConfigPatch]) {
+        if self.usage() == Usage::Object {
+            for patch in added {
+                let label = format!("TalosConfigPatch {}", patch.name_any());
+                self.report.show(&label, " (new)", "", &patch.spec.patch);
+            }
+        }
+        let names = added.iter().map(|it| it.name_any());
+        let names: Vec<_> = names.filter(|it| it.contains("-keep-v")).collect();
+        if !names.is_empty() {
+            let switches = generated::switches(&self.keep).join("; ");
+            self.report
+                .note(format!("contract {CONTRACT} switches on: {switches}"));
+            self.report.note(format!(
+                "to get these, remove their documents from {} later",
+                listed(&names)
+            ));
+        }
+        for (part, what) in [
+            (
+                "api-server",
+                "the API server reads its authentication from a file, and sees the CA certificates of the machine",
+            ),
+            ("proxy", "kube-proxy reads its settings from a file"),
+        ] {
+            if !names.is_empty() && self.keep.iter().all(|it| it.name != part) {
+                self.report
+                    .note(format!("{what}, unless you add --keep-old {part}"));
+            }
+        }
+    }
+
+    fn raise(&mut self, cluster: &TalosCluster, from: &str) {
+        let name = cluster.name_any();
+        self.report.diff.extend([
+            format!("--- TalosCluster {name}\n+++ TalosCluster {name}\n@@ -1 +1 @@\n"),
+            format!("-versionContract: {from}\n+versionContract: {CONTRACT}\n"),
+        ]);
+        let statuses = self.subject.machines.iter().flat_map(|it| &it.status);
+        let running = statuses.filter_map(|it| it.talos_version.as_ref());
+        let versions = running.chain([&cluster.spec.talos_version]);
+        let oldest = versions.filter_map(|it| Minor::of(it)).min();
+        if let Some(oldest) = oldest.filter(|it| *it < Minor::new(1, 14)) {
+            self.report.obstacles.push(format!(
+                "cluster {name} has Talos {oldest}, which rejects contract {CONTRACT}; upgrade all its machines and set spec.talosVersion first"
+            ));
+        }
+    }
+}
+
+fn unreadable(error: &Error) -> String {
+    format!(
+        "the result would not be valid ({}); write out anchors and aliases, and set only one of disk and diskSelector",
+        error.without_names()
+    )
+}
+
+/// Returns the machines to prove, each with the indices of its patches. An example stands in for a role without machines, and for the machines of a
+/// patch that has none. Nobody knows which plain files are used together, so each is also proved alone.
+fn cases<'m>(
+    machines: &'m [TalosMachine],
+    examples: &'m [TalosMachine],
+    pairs: &[Pair<'_>],
+    is_plain: bool,
+) -> Vec<(&'m TalosMachine, Vec<usize>)> {
+    let (mut cases, mut seen) = (Vec::new(), HashSet::new());
+    let mut is_used = vec![false; pairs.len()];
+    for machine in machines {
+        let indices = proof::targeting(pairs, machine);
+        for index in &indices {
+            is_used[*index] = true;
+        }
+        if seen.insert((proof::shape(machine), indices.clone())) {
+            cases.push((machine, indices));
+        }
+    }
+    for example in examples {
+        let all = proof::targeting(pairs, example);
+        let mut common = all.clone();
+        common.retain(|it| !is_plain || pairs[*it].before.is_none());
+        for (index, pair) in pairs.iter().enumerate() {
+            let role = pair.object.spec.target.as_ref().and_then(|it| it.role);
+            let is_open = !is_used[index] && pair.before.is_some() && !common.contains(&index);
+            if is_open && role.is_none_or(|it| Some(it) == example.spec.role) {
+                cases.push((example, [common.as_slice(), &[index]].concat()));
+            }
+        }
+        if machines.iter().all(|it| it.spec.role != example.spec.role) {
+            cases.push((example, all));
+        }
+    }
+    cases
+}

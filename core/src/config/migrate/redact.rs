@@ -1,0 +1,116 @@
+//! Hides what may be secret in the text of a patch [never-show-secrets]. Comments are hidden too, because they may have former passwords.
+
+use super::outline::indent_of;
+use super::variables::blanked;
+use ichor_machineconfig::{Concealed, Typos};
+use serde_saphyr::granit_parser::{Event, Parser};
+
+/// The fields at the top of a document whose values are shown.
+const TOP: [&str; 8] = [
+    "apiVersion",
+    "auto",
+    "backendPort",
+    "backendType",
+    "kind",
+    "name",
+    "type",
+    "version",
+];
+/// The fields whose values are shown, with everything below them.
+#[rustfmt::skip]
+const SHOWN: [&str; 22] = [
+    "apiPort", "certExtraSANs", "certSANs", "clusterDNS", "disk", "diskSelector", "dnsDomain", "hostname", "image", "labels", "localAPIServerPort",
+    "nameservers", "nodeIP", "nodeLabels", "nodeTaints", "podSubnets", "port", "searchDomains", "servers", "serviceSubnets", "sysctls", "taints",
+];
+/// The fields with keys of the user's choice, below which [`SHOWN`] does not apply.
+#[rustfmt::skip]
+const FREE_FORM: [&str; 14] = [
+    "annotations", "config", "configuration", "credentialProviderConfig", "env", "extraArgs", "extraConfig", "extraManifestHeaders", "headers",
+    "nodeAnnotations", "pods", "registries", "variables", "webhook",
+];
+
+/// An open map or list.
+enum Open {
+    /// A map, with the key whose value comes next.
+    Map(Option<String>),
+    List,
+}
+
+/// Returns the text with the same lines, but only with keys, booleans, and the values of fields that are never secret.
+pub(super) fn redacted(text: &str) -> String {
+    // A typo may turn a part of a password into a key.
+    let has_typo = Typos::of(text).first().is_some();
+    let shown = (!has_typo).then(|| hide_values(text)).flatten();
+    let mut shown = shown.unwrap_or_else(|| hide(text));
+    if !shown.is_empty() && !shown.ends_with('\n') {
+        shown.push('\n');
+    }
+    shown
+}
+
+fn hide_values(text: &str) -> Option<String> {
+    let (mut result, mut end, mut open) = (String::new(), 0, Vec::new());
+    for next in Parser::new_from_str(&blanked(text)) {
+        let (event, span) = next.ok()?;
+        match event {
+            Event::MappingStart(..) => open.push(Open::Map(None)),
+            Event::SequenceStart(..) => open.push(Open::List),
+            Event::MappingEnd | Event::SequenceEnd => {
+                open.pop();
+                end_value(&mut open);
+            }
+            Event::Alias(_) => end_value(&mut open),
+            Event::Scalar(value, ..) => {
+                if let Some(Open::Map(key @ None)) = open.last_mut() {
+                    *key = Some(value.into_owned());
+                    continue;
+                }
+                let place = span.byte_range()?;
+                if !place.is_empty() && !is_shown(&open, &value) {
+                    result.push_str(&hide_comments(text.get(end..place.start)?));
+                    end = place.end;
+                    result.push_str(&hide(text.get(place)?));
+                }
+                end_value(&mut open);
+            }
+            _ => {}
+        }
+    }
+    Some(result + &hide_comments(text.get(end..)?))
+}
+
+fn end_value(open: &mut [Open]) {
+    if let Some(Open::Map(key)) = open.last_mut() {
+        *key = None;
+    }
+}
+
+fn is_shown(open: &[Open], value: &str) -> bool {
+    let keys = open.iter().filter_map(|it| match it {
+        Open::Map(key) => key.as_deref(),
+        Open::List => None,
+    });
+    let keys: Vec<_> = keys.collect();
+    let mut fixed = keys.iter().take_while(|it| !FREE_FORM.contains(it));
+    matches!(value, "true" | "false")
+        || (keys.last() == Some(&"$patch") && value == "delete")
+        || matches!(keys.as_slice(), [key] if TOP.contains(key))
+        || fixed.any(|it| SHOWN.contains(it))
+}
+
+/// Hides each line, and keeps its indentation.
+fn hide(text: &str) -> String {
+    let lines = text.split('\n').map(|line| match line.trim() {
+        "" => line.to_owned(),
+        _ => " ".repeat(indent_of(line)) + Concealed::HIDDEN,
+    });
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+fn hide_comments(text: &str) -> String {
+    let lines = text.split('\n').map(|line| match line.split_once('#') {
+        Some((before, _)) => format!("{before}# {}", Concealed::HIDDEN),
+        None => line.to_owned(),
+    });
+    lines.collect::<Vec<_>>().join("\n")
+}

@@ -1,0 +1,47 @@
+//! What a person is told about a move.
+
+use super::redact::redacted;
+use similar::TextDiff;
+
+/// The changes, remarks and refusals of a move. Nothing in it is secret.
+#[derive(Debug, Default)]
+pub struct Report {
+    /// The changes, in the unified format, without values that may be secret.
+    pub diff: String,
+    /// What a person should know.
+    pub notes: Vec<String>,
+    /// What cannot be moved, with the remedy.
+    pub refusals: Vec<String>,
+    /// Why a correct move may not be written yet.
+    pub obstacles: Vec<String>,
+    /// The number of patches that are now in the new format.
+    pub converted: usize,
+    /// The number of patches with a part that stays in the old format.
+    pub kept: usize,
+    /// The number of patches that need no change.
+    pub unchanged: usize,
+    /// The number of patches that cannot be moved.
+    pub refused: usize,
+    /// The number of machines that keep their settings.
+    pub machines: usize,
+    /// The number of roles without machines for which the settings stay the same.
+    pub roles: usize,
+}
+
+impl Report {
+    /// Adds the change of a patch. `fields` are the other changes of its object.
+    pub(super) fn show(&mut self, label: &str, fields: &str, before: &str, after: &str) {
+        let [before, after] = [before, after].map(redacted);
+        let lines = TextDiff::from_lines(&before, &after);
+        let hunks = lines.unified_diff().to_string();
+        let parts = ["--- ", label, "\n+++ ", label, fields, "\n", &hunks];
+        self.diff.extend(parts);
+    }
+
+    /// Adds a remark once.
+    pub(super) fn note(&mut self, text: String) {
+        if !self.notes.contains(&text) {
+            self.notes.push(text);
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! Translates one field, as the table says. If its value cannot keep its text, that stays as a comment.
+
+use super::document::{Documents, Piece, commented};
+use crate::config::migrate::effective::disk_match;
+use crate::config::migrate::outline::{Block, Entry, comments_in};
+use crate::config::migrate::table::{
+    ADMISSION, API_SERVER, AUTHORIZER, CONTROL_PLANE, DENIED_ARGUMENTS, FLANNEL, Fate, HOSTNAME,
+    INSTALL, NODE, POD_SECURITY, RESOLVER,
+};
+use serde_json::Value;
+
+const NO_SUCCESSOR: &str = "has no successor in contract v1.14";
+const UNREADABLE: &str =
+    "becomes another form, so it cannot be a variable, an alias or a deletion; write its value";
+
+/// Adds the lines for a field to the documents. The error continues a sentence that starts with the path.
+pub(super) fn translate(
+    path: &str,
+    fate: Fate,
+    entry: &Entry,
+    moved: &mut Documents,
+) -> Result<(), String> {
+    let above = comments_in(&entry.above);
+    let former = above.clone() + &commented(&entry.with_start(&format!("was {path}:")));
+    let value = || entry.value().ok_or(UNREADABLE);
+    let flag = || value()?.as_bool().ok_or(UNREADABLE);
+    let piece = match fate {
+        Fate::Stays => return Ok(()),
+        Fate::Moves(document, to) => renamed(entry, document, to),
+        Fate::Inverts(document) => Piece::new(document, format!("{former}enabled: {}\n", !flag()?)),
+        Fate::Switch(document, on) if flag()? == on => Piece::new(document, former),
+        Fate::Switch(document, _) => Piece::deletion(document, &former),
+        Fate::Implied(document, only, _) if flag() == Ok(only) => Piece::new(document, former),
+        Fate::Implied(_, only, remedy) => {
+            return Err(format!("is always {only} in contract v1.14; {remedy}"));
+        }
+        Fate::Lost(remedy) => return Err(format!("{NO_SUCCESSOR}; {remedy}")),
+        Fate::Owned => {
+            return Err("belongs to the secrets of the cluster; remove it from the patch".into());
+        }
+        Fate::Named(kind) => return named(kind, entry, &former, moved),
+        Fate::Addresses => addresses(entry)?,
+        Fate::Arguments => arguments(entry, &value()?)?,
+        Fate::Cni => match value()?.as_str() {
+            Some("flannel") => {
+                Piece::new(FLANNEL, former + "backendType: vxlan\nbackendPort: 4789\n")
+            }
+            Some("none" | "custom") => Piece::deletion(FLANNEL, &former),
+            _ => return Err(UNREADABLE.into()),
+        },
+        Fate::Disk => disk(&value()?, &former)?,
+        Fate::Hostname => {
+            let mut piece = renamed(entry, HOSTNAME, "hostname");
+            piece.text.push_str("auto: \"off\"\n");
+            piece
+        }
+        Fate::Scheduling => {
+            let deletion = format!("taints:\n  {CONTROL_PLANE}:\n    $patch: delete\n");
+            let text = former + if flag()? { &deletion } else { "" };
+            Piece {
+                is_for_control_planes: true,
+                ..Piece::new(NODE, text)
+            }
+        }
+    };
+    moved.push(piece);
+    Ok(())
+}
+
+/// The lines of a field under another path.
+fn renamed(entry: &Entry, document: &str, to: &'static str) -> Piece {
+    let mut parents: Vec<_> = to.split('.').collect();
+    let key = parents.pop().unwrap_or_default();
+    let text = comments_in(&entry.above) + &entry.with_start(&format!("{key}:"));
+    Piece {
+        parents,
+        ..Piece::new(document, text)
+    }
+}
+
+fn arguments(entry: &Entry, value: &Value) -> Result<Piece, String> {
+    let names = value.as_object().into_iter().flatten().map(|it| it.0);
+    let mut denied = names.filter_map(|name| {
+        let mut starts = DENIED_ARGUMENTS.iter();
+        starts.find(|it| name.starts_with(**it))
+    });
+    match denied.next() {
+        None => Ok(renamed(entry, API_SERVER, "extraArgs")),
+        Some(start) => Err(format!(
+            "may not have {start}* in contract v1.14; write these settings as a KubeAuthenticationConfig or a KubeAuthorizerConfig"
+        )),
+    }
+}
+
+fn addresses(entry: &Entry) -> Result<Piece, String> {
+    let items = entry.children().ok_or(UNREADABLE)?;
+    if items.entries.iter().all(|it| it.key.is_some()) {
+        return Ok(renamed(entry, RESOLVER, "nameservers"));
+    }
+    let mut text = comments_before(entry) + "nameservers:\n";
+    for item in &items.entries {
+        let lines = comments_in(&item.above) + &item.with_start("- address:");
+        text.extend(lines.lines().flat_map(|it| ["  ", it, "\n"]));
+    }
+    Ok(Piece::new(RESOLVER, text + &comments_in(&items.below)))
+}
+
+fn disk(value: &Value, former: &str) -> Result<Piece, String> {
+    // A path and a link to it need different expressions.
+    let expression = disk_match(value).filter(|it| !it.contains("${"));
+    let expression = expression.ok_or(
+        "cannot be written as an expression; use spec.install of the TalosMachine, or a disk or selector without a variable or a name",
+    )?;
+    let text = format!("{former}match: '{}'\n", expression.replace('\'', "''"));
+    Ok(Piece {
+        parents: vec!["provisioning", "diskSelector"],
+        ..Piece::new(INSTALL, text)
+    })
+}
+
+/// Turns the admission plugins or the authorizers into documents.
+fn named(kind: &str, entry: &Entry, former: &str, moved: &mut Documents) -> Result<(), String> {
+    let list = entry.children().ok_or(UNREADABLE)?;
+    if list.get("$patch").is_some() && kind == ADMISSION {
+        moved.push(Piece::deletion(POD_SECURITY, former));
+        return Ok(());
+    }
+    let items = list.entries.iter().map(|it| Some((it, it.children()?)));
+    let items: Vec<_> = items.collect::<Option<_>>().ok_or(UNREADABLE)?;
+    let start = moved.len();
+    // Talos added these two only if the list had none of their type.
+    for (own, default) in [("Node", "node"), ("RBAC", "rbac")] {
+        let has_type = |it: &(_, Block)| text_of(&it.1, "type").as_deref() == Some(own);
+        if kind == AUTHORIZER && items.iter().any(has_type) {
+            moved.push(Piece::deletion(&format!("{kind} {default}"), ""));
+        }
+    }
+    for (item, fields) in &items {
+        let name = text_of(fields, "name").ok_or("has an item without a name; add one")?;
+        let mut text = comments_in(&item.above);
+        for field in &fields.entries {
+            text.push_str(&comments_in(&field.above));
+            if field.key.as_deref() == Some("name") {
+                text.push_str(&comments_in(&field.text));
+            } else {
+                text.push_str(&field.outdented());
+            }
+        }
+        text.push_str(&comments_in(&fields.below));
+        moved.push(Piece::new(&format!("{kind} {name}"), text));
+    }
+    if items.is_empty() {
+        moved.push(Piece::new(API_SERVER, former.to_owned()));
+    } else {
+        moved.comment(start, &(comments_before(entry) + &comments_in(&list.below)));
+    }
+    Ok(())
+}
+
+fn text_of(fields: &Block, key: &str) -> Option<String> {
+    Some(fields.get(key)?.value()?.as_str()?.to_owned())
+}
+
+/// The comments above a field, and after its key.
+fn comments_before(entry: &Entry) -> String {
+    comments_in(&entry.above) + &comments_in(entry.comment().unwrap_or_default())
+}

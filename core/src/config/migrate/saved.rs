@@ -1,0 +1,77 @@
+//! A file as an editor has saved it: with its encoding, its byte order marks and its line ends.
+
+use similar::{ChangeTag, TextDiff};
+
+const MARK: char = '\u{feff}';
+
+/// The text of a file, and how to save a new one in the same way.
+pub struct Saved {
+    original: String,
+    encoding: Encoding,
+}
+
+#[derive(Clone, Copy)]
+enum Encoding {
+    Utf8,
+    Utf16Big,
+    Utf16Little,
+}
+
+impl Saved {
+    /// Decodes UTF-8 or UTF-16 (YAML 1.2.2, section 5.2); `None` for anything else.
+    pub fn read(bytes: &[u8]) -> Option<Self> {
+        let utf16 = |unit: fn([u8; 2]) -> u16| {
+            let (pairs, rest) = bytes.as_chunks();
+            let units: Vec<_> = pairs.iter().copied().map(unit).collect();
+            String::from_utf16(&units).ok().filter(|_| rest.is_empty())
+        };
+        let (original, encoding) = match bytes {
+            [0xfe, 0xff, ..] | [0, _, ..] => (utf16(u16::from_be_bytes)?, Encoding::Utf16Big),
+            [0xff, 0xfe, ..] | [_, 0, ..] => (utf16(u16::from_le_bytes)?, Encoding::Utf16Little),
+            _ => (String::from_utf8(bytes.to_vec()).ok()?, Encoding::Utf8),
+        };
+        Some(Self { original, encoding })
+    }
+
+    /// Returns the text with Unix line ends, and without byte order marks.
+    pub fn text(&self) -> String {
+        // Files that were joined have a mark at the start of each part.
+        let lines = self.original.split_inclusive('\n');
+        let text: String = lines.map(|it| it.trim_start_matches(MARK)).collect();
+        text.replace("\r\n", "\n")
+    }
+
+    /// Encodes a new text. Lines that the file has keep their bytes, and the others get its usual line end.
+    pub fn write(&self, text: &str) -> Vec<u8> {
+        let old = self.text();
+        let saved: Vec<_> = self
+            .original
+            .trim_start_matches(MARK)
+            .split_inclusive('\n')
+            .collect();
+        let is_windows = old.matches('\n').count() < 2 * self.original.matches("\r\n").count();
+        let end = if is_windows { "\r\n" } else { "\n" };
+        let mut result = String::from_iter(self.original.chars().next().filter(|it| *it == MARK));
+        let [old, new] = [&old, text].map(|it| it.split_inclusive('\n').collect::<Vec<_>>());
+        let is_uniform = saved
+            .iter()
+            .zip(&old)
+            .all(|(saved, line)| *saved == line.replace('\n', end));
+        if is_uniform {
+            result.push_str(&text.replace('\n', end));
+        } else {
+            for line in TextDiff::from_slices(&old, &new).iter_all_changes() {
+                match (line.tag(), line.old_index()) {
+                    (ChangeTag::Equal, Some(index)) => result.push_str(saved[index]),
+                    (ChangeTag::Insert, _) => result.push_str(&line.value().replace('\n', end)),
+                    _ => {}
+                }
+            }
+        }
+        match self.encoding {
+            Encoding::Utf8 => result.into_bytes(),
+            Encoding::Utf16Big => result.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+            Encoding::Utf16Little => result.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        }
+    }
+}

@@ -1,0 +1,351 @@
+//! What becomes of each deprecated field of the main document under contract v1.14. The meanings are those of Talos v1.14.0-rc.1
+//! (`pkg/machinery/config/types/v1alpha1/v1alpha1_*_bridge.go`).
+
+use Fate::{
+    Addresses, Arguments, Cni, Disk, Hostname, Implied, Inverts, Lost, Moves, Named, Owned,
+    Scheduling, Stays, Switch,
+};
+
+/// The contract to which patches are moved.
+pub const CONTRACT: &str = "v1.14";
+/// Stands for the main document, which has no kind.
+pub(super) const MAIN: &str = "v1alpha1";
+/// The label and the taint of a control plane.
+pub(super) const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
+
+// A document is its kind, and its name if it has one.
+pub(super) const ADMISSION: &str = "KubeAdmissionControlConfig";
+pub(super) const API_ACCESS: &str = "KubeTalosAPIAccessConfig";
+pub(super) const API_SERVER: &str = "KubeAPIServerConfig";
+pub(super) const AUTHENTICATION: &str = "KubeAuthenticationConfig";
+pub(super) const AUTHORIZER: &str = "KubeAuthorizerConfig";
+pub(super) const CLUSTER: &str = "KubeClusterConfig";
+pub(super) const DISCOVERY: &str = "DiscoveryServiceConfig default";
+pub(super) const DNS: &str = "KubeCoreDNSConfig";
+pub(super) const FLANNEL: &str = "KubeFlannelCNIConfig";
+pub(super) const HOSTNAME: &str = "HostnameConfig";
+pub(super) const INSTALL: &str = "UnattendedInstallConfig";
+pub(super) const MANAGER: &str = "KubeControllerManagerConfig";
+pub(super) const NODE: &str = "KubeNodeConfig";
+pub(super) const POD_SECURITY: &str = "KubeAdmissionControlConfig PodSecurity";
+pub(super) const PRISM: &str = "KubePrismConfig";
+pub(super) const PROXY: &str = "KubeProxyConfig";
+pub(super) const RESOLVER: &str = "ResolverConfig";
+pub(super) const SCHEDULER: &str = "KubeSchedulerConfig";
+const AUDIT: &str = "KubeAuditPolicyConfig";
+const KUBELET: &str = "KubeletConfig";
+const NETWORK: &str = "KubeNetworkConfig";
+
+/// What becomes of a field.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fate {
+    /// It works beside the documents of contract v1.14.
+    Stays,
+    /// Its value goes to this document and path.
+    Moves(&'static str, &'static str),
+    /// `disabled` becomes `enabled` in this document.
+    Inverts(&'static str),
+    /// The document exists if the field has this value, and is deleted otherwise.
+    Switch(&'static str, bool),
+    /// The document always acts as if the field had this value. Any other needs this remedy.
+    Implied(&'static str, bool, &'static str),
+    /// Each item becomes a document of this kind.
+    Named(&'static str),
+    /// It has no successor, and needs this remedy.
+    Lost(&'static str),
+    /// It is a key or the identity of the cluster, which the secrets bundle sets.
+    Owned,
+    /// The name servers, each of which becomes a map.
+    Addresses,
+    /// The arguments of the API server, of which the document rejects [`DENIED_ARGUMENTS`].
+    Arguments,
+    /// The name of the pod network, which becomes the presence of a document.
+    Cni,
+    /// The disk to install Talos on, which becomes an expression.
+    Disk,
+    /// The host name, which also turns the automatic one off.
+    Hostname,
+    /// Workloads on control planes, which becomes the deletion of their taint.
+    Scheduling,
+}
+
+const NO_EFFECT: &str = "remove it, because Talos 1.14 ignores it";
+const IN_IMAGE: &str = "put kernel arguments and extensions into the installer image: spec.schematic of the TalosCluster, or a schematic of the Image Factory";
+const NO_VOLUMES: &str = "do without the files that it mounts";
+
+/// The fields by their paths. A field that is neither listed nor above a listed one is not deprecated.
+#[rustfmt::skip]
+pub(super) const TABLE: &[(&str, Fate)] = &[
+    ("persist", Stays),
+    ("machine.baseRuntimeSpecOverrides", Stays),
+    ("machine.controlPlane.controllerManager.disabled", Inverts(MANAGER)),
+    ("machine.controlPlane.scheduler.disabled", Inverts(SCHEDULER)),
+    ("machine.disks", Stays),
+    ("machine.env", Stays),
+    ("machine.features.hostDNS", Moves(RESOLVER, "hostDNS")),
+    ("machine.features.imageCache", Stays),
+    ("machine.features.kubePrism.enabled", Switch(PRISM, true)),
+    ("machine.features.kubePrism.port", Moves(PRISM, "port")),
+    ("machine.features.kubernetesTalosAPIAccess.allowedKubernetesNamespaces", Moves(API_ACCESS, "allowedKubernetesNamespaces")),
+    ("machine.features.kubernetesTalosAPIAccess.allowedRoles", Moves(API_ACCESS, "allowedRoles")),
+    ("machine.features.kubernetesTalosAPIAccess.enabled", Switch(API_ACCESS, true)),
+    ("machine.features.stableHostname", Implied(HOSTNAME, true, "give each machine a host name, and remove the field")),
+    ("machine.files", Stays),
+    ("machine.install.bootloader", Implied(INSTALL, true, NO_EFFECT)),
+    ("machine.install.disk", Disk),
+    ("machine.install.diskSelector", Disk),
+    ("machine.install.extensions", Lost(IN_IMAGE)),
+    ("machine.install.extraKernelArgs", Lost(IN_IMAGE)),
+    ("machine.install.grubUseUKICmdline", Implied(INSTALL, true, IN_IMAGE)),
+    ("machine.install.image", Moves(INSTALL, "installer.image")),
+    ("machine.install.legacyBIOSSupport", Implied(INSTALL, false, "it matters only for an installation, so remove it once the machines are installed")),
+    ("machine.install.wipe", Moves(INSTALL, "provisioning.wipe")),
+    ("machine.kernel", Stays),
+    ("machine.kubelet.clusterDNS", Moves(KUBELET, "clusterDNS")),
+    ("machine.kubelet.credentialProviderConfig", Moves("KubeCredentialProviderConfig", "configuration")),
+    ("machine.kubelet.defaultRuntimeSeccompProfileEnabled", Moves(KUBELET, "defaultRuntimeSeccompProfileEnabled")),
+    ("machine.kubelet.disableManifestsDirectory", Implied(KUBELET, true, "declare static Pods in machine.pods, and remove the field")),
+    ("machine.kubelet.extraArgs", Moves(KUBELET, "extraArgs")),
+    ("machine.kubelet.extraConfig", Moves(KUBELET, "config")),
+    ("machine.kubelet.extraMounts", Lost("move the data to a user volume, which the kubelet sees below /var/mnt")),
+    ("machine.kubelet.image", Moves(KUBELET, "image")),
+    ("machine.kubelet.nodeIP", Moves(NODE, "nodeIP")),
+    ("machine.kubelet.registerWithFQDN", Moves(NODE, "registerWithFQDN")),
+    ("machine.kubelet.skipNodeRegistration", Moves(NODE, "skipNodeRegistration")),
+    ("machine.network.disableSearchDomain", Moves(RESOLVER, "searchDomains.disableDefault")),
+    ("machine.network.extraHostEntries", Stays),
+    ("machine.network.hostname", Hostname),
+    ("machine.network.interfaces", Stays),
+    ("machine.network.kubespan", Stays),
+    ("machine.network.nameservers", Addresses),
+    ("machine.network.searchDomains", Moves(RESOLVER, "searchDomains.domains")),
+    ("machine.nodeAnnotations", Moves(NODE, "annotations")),
+    ("machine.nodeLabels", Moves(NODE, "labels")),
+    ("machine.nodeTaints", Moves(NODE, "taints")),
+    ("machine.pods", Stays),
+    ("machine.registries", Stays),
+    ("machine.sysctls", Stays),
+    ("machine.sysfs", Stays),
+    ("machine.systemDiskEncryption", Stays),
+    ("machine.time", Stays),
+    ("machine.udev", Stays),
+    ("cluster.acceptedCAs", Owned),
+    ("cluster.aescbcEncryptionSecret", Owned),
+    ("cluster.aggregatorCA", Owned),
+    ("cluster.allowSchedulingOnControlPlanes", Scheduling),
+    ("cluster.allowSchedulingOnMasters", Scheduling),
+    ("cluster.apiServer.admissionControl", Named(ADMISSION)),
+    ("cluster.apiServer.auditPolicy", Moves(AUDIT, "configuration")),
+    ("cluster.apiServer.authorizationConfig", Named(AUTHORIZER)),
+    ("cluster.apiServer.certSANs", Moves(API_SERVER, "certExtraSANs")),
+    ("cluster.apiServer.disablePodSecurityPolicy", Implied(API_SERVER, true, NO_EFFECT)),
+    ("cluster.apiServer.env", Moves(API_SERVER, "env")),
+    ("cluster.apiServer.extraArgs", Arguments),
+    ("cluster.apiServer.extraVolumes", Lost(NO_VOLUMES)),
+    ("cluster.apiServer.image", Moves(API_SERVER, "image")),
+    ("cluster.apiServer.resources", Moves(API_SERVER, "resources")),
+    ("cluster.ca", Owned),
+    ("cluster.clusterName", Moves(CLUSTER, "clusterName")),
+    ("cluster.controlPlane.endpoint", Moves(CLUSTER, "endpoint")),
+    ("cluster.controlPlane.localAPIServerPort", Moves(API_SERVER, "apiPort")),
+    ("cluster.controllerManager.env", Moves(MANAGER, "env")),
+    ("cluster.controllerManager.extraArgs", Moves(MANAGER, "extraArgs")),
+    ("cluster.controllerManager.extraVolumes", Lost(NO_VOLUMES)),
+    ("cluster.controllerManager.image", Moves(MANAGER, "image")),
+    ("cluster.controllerManager.resources", Moves(MANAGER, "resources")),
+    ("cluster.coreDNS.disabled", Inverts(DNS)),
+    ("cluster.coreDNS.image", Moves(DNS, "image")),
+    ("cluster.discovery.enabled", Switch(DISCOVERY, true)),
+    ("cluster.discovery.registries.kubernetes.disabled", Implied(DISCOVERY, true, "use the discovery service instead of the Kubernetes registry")),
+    ("cluster.discovery.registries.service.disabled", Switch(DISCOVERY, false)),
+    ("cluster.discovery.registries.service.endpoint", Moves(DISCOVERY, "endpoint")),
+    ("cluster.etcd.subnet", Stays),
+    ("cluster.extraManifestHeaders", Stays),
+    ("cluster.extraManifests", Stays),
+    ("cluster.id", Owned),
+    ("cluster.inlineManifests", Stays),
+    ("cluster.network.cni.flannel.extraArgs", Moves(FLANNEL, "extraArgs")),
+    ("cluster.network.cni.flannel.kubeNetworkPoliciesEnabled", Moves(FLANNEL, "kubeNetworkPoliciesEnabled")),
+    ("cluster.network.cni.name", Cni),
+    ("cluster.network.cni.urls", Moves(MAIN, "cluster.extraManifests")),
+    ("cluster.network.dnsDomain", Moves(NETWORK, "dnsDomain")),
+    ("cluster.network.podSubnets", Moves(NETWORK, "podSubnets")),
+    ("cluster.network.serviceSubnets", Moves(NETWORK, "serviceSubnets")),
+    ("cluster.proxy.disabled", Inverts(PROXY)),
+    ("cluster.proxy.extraArgs", Lost("kube-proxy now reads a file and ignores most arguments, so write them as config of a KubeProxyConfig")),
+    ("cluster.proxy.image", Moves(PROXY, "image")),
+    ("cluster.proxy.mode", Moves(PROXY, "mode")),
+    ("cluster.scheduler.config", Moves(SCHEDULER, "config")),
+    ("cluster.scheduler.env", Moves(SCHEDULER, "env")),
+    ("cluster.scheduler.extraArgs", Moves(SCHEDULER, "extraArgs")),
+    ("cluster.scheduler.extraVolumes", Lost(NO_VOLUMES)),
+    ("cluster.scheduler.image", Moves(SCHEDULER, "image")),
+    ("cluster.scheduler.resources", Moves(SCHEDULER, "resources")),
+    ("cluster.secret", Owned),
+    ("cluster.secretboxEncryptionSecret", Owned),
+    ("cluster.serviceAccount", Owned),
+];
+
+/// The parents of listed fields that contract v1.14 still allows. Talos rejects each other one, even if it is empty.
+pub(super) const REMAINING: [&str; 5] = [
+    "machine",
+    "machine.features",
+    "machine.network",
+    "cluster",
+    "cluster.etcd",
+];
+
+/// The starts of the arguments that a `KubeAPIServerConfig` may not have (`types/k8s/apiserver.go`).
+pub(super) const DENIED_ARGUMENTS: [&str; 6] = [
+    "anonymous-auth",
+    "authentication-config",
+    "authorization-config",
+    "authorization-mode",
+    "authorization-webhook-",
+    "oidc-",
+];
+
+/// A part of the configuration that can stay in the old format, because Talos 1.14 reads it if its documents are deleted.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Part {
+    /// Its name on the command line.
+    pub name: &'static str,
+    pub(super) field: &'static str,
+    pub(super) documents: &'static [&'static str],
+}
+
+/// The parts that can stay in the old format. Discovery cannot, because `cluster.discovery` requires `cluster.id` and `cluster.secret`.
+#[rustfmt::skip]
+pub static PARTS: [Part; 5] = [
+    Part { name: "api-server", field: "cluster.apiServer", documents: &[API_SERVER, POD_SECURITY, AUDIT, AUTHENTICATION, "KubeAuthorizerConfig node", "KubeAuthorizerConfig rbac"] },
+    Part { name: "controller-manager", field: "cluster.controllerManager", documents: &[MANAGER] },
+    Part { name: "kubelet", field: "machine.kubelet", documents: &[KUBELET] },
+    Part { name: "proxy", field: "cluster.proxy", documents: &[PROXY] },
+    Part { name: "scheduler", field: "cluster.scheduler", documents: &[SCHEDULER] },
+];
+
+impl Part {
+    /// Returns the part to which a field belongs. What goes to the `KubeNodeConfig` belongs to none, because that document always exists.
+    pub(super) fn of(path: &str) -> Option<&'static Self> {
+        let document = match fate(path) {
+            Some(Moves(NODE, _)) => return None,
+            Some(Moves(document, _) | Inverts(document)) => document,
+            _ => "",
+        };
+        PARTS.iter().find(|it| {
+            path == it.field || is_below(path, it.field) || it.documents.contains(&document)
+        })
+    }
+
+    pub(super) fn is_for_control_planes(&self) -> bool {
+        self.documents.iter().all(|it| is_for_control_planes(it))
+    }
+}
+
+pub(super) fn fate(path: &str) -> Option<Fate> {
+    TABLE.iter().find(|row| row.0 == path).map(|row| row.1)
+}
+
+/// Whether fields below this one are listed.
+pub(super) fn is_parent(path: &str) -> bool {
+    TABLE.iter().any(|row| is_below(row.0, path))
+}
+
+pub(super) fn is_below(path: &str, parent: &str) -> bool {
+    let rest = path.strip_prefix(parent);
+    rest.is_some_and(|it| it.starts_with('.'))
+}
+
+/// Splits a document into its kind and its name.
+pub(super) fn kind_and_name(document: &str) -> (&str, Option<&str>) {
+    let named = document.split_once(' ');
+    named.map_or((document, None), |(kind, name)| (kind, Some(name)))
+}
+
+/// Whether Talos rejects this document of the table on a worker.
+pub(super) fn is_for_control_planes(document: &str) -> bool {
+    let kinds = [
+        ADMISSION,
+        API_ACCESS,
+        API_SERVER,
+        AUDIT,
+        AUTHENTICATION,
+        AUTHORIZER,
+        DNS,
+        FLANNEL,
+        MANAGER,
+        PROXY,
+        SCHEDULER,
+    ];
+    kinds.contains(&kind_and_name(document).0)
+}
+
+/// Whether a patch with this kind of document is already written for contract v1.14.
+pub(super) fn is_new(kind: &str) -> bool {
+    let others = [
+        INSTALL,
+        "DiscoveryServiceConfig",
+        "FilesystemTrimConfig",
+        "SecurityProfileConfig",
+    ];
+    let is_kubespan = kind.to_lowercase().starts_with("kubespan");
+    others.contains(&kind) || (kind.starts_with("Kube") && !is_kubespan)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::Value;
+
+    fn types() -> Value {
+        let table = include_str!("../../../../machineconfig/data/talos.json");
+        serde_json::from_str(table).expect("the types of Talos")
+    }
+
+    /// Returns the type at a path in a document.
+    fn type_at<'a>(types: &'a Value, kind: &str, path: &str) -> Option<&'a str> {
+        let top = types["kinds"][kind]["type"].as_str()?;
+        path.split('.').try_fold(top, |name, key| {
+            types["structs"][name.trim_start_matches('*')][key].as_str()
+        })
+    }
+
+    #[test]
+    fn every_deprecated_field_has_a_row() {
+        let lines = include_str!("tests/deprecated.txt").lines();
+        for path in lines.filter(|it| !it.starts_with('#')) {
+            let is_covered = TABLE
+                .iter()
+                .any(|row| row.0 == path || is_below(path, row.0));
+            assert!(is_covered || is_parent(path), "{path}");
+        }
+    }
+
+    #[test]
+    fn every_field_of_a_section_that_ends_has_a_row() {
+        let types = types();
+        for (path, _) in TABLE {
+            let parents = path.match_indices('.').map(|it| &path[..it.0]);
+            for parent in parents.filter(|it| !REMAINING.contains(it)) {
+                let name = type_at(&types, MAIN, parent).expect(parent);
+                let fields = types["structs"][name.trim_start_matches('*')].as_object();
+                for key in fields.expect(parent).keys() {
+                    let field = format!("{parent}.{key}");
+                    assert!(fate(&field).is_some() || is_parent(&field), "{field}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn every_row_names_fields_that_exist() {
+        let types = types();
+        for (path, fate) in TABLE {
+            assert!(type_at(&types, MAIN, path).is_some(), "{path}");
+            if let Moves(document, to) = fate {
+                let kind = kind_and_name(document).0;
+                assert!(type_at(&types, kind, to).is_some(), "{kind}: {to}");
+            }
+        }
+    }
+}

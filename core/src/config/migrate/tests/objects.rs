@@ -1,0 +1,99 @@
+//! Ichor's objects in files.
+
+use super::{cluster_file, file, moved, options};
+
+const LABELS: &str = "machine:\n  nodeLabels:\n    rack: r7 # upstairs\n";
+const MOUNTS: &str =
+    "machine:\n  kubelet:\n    extraMounts:\n      - {source: /var/a, destination: /var/a}\n";
+
+#[test]
+fn only_the_contracts_and_the_moved_patches_change() {
+    let other = "---\napiVersion: v1\nkind:    Secret\nstringData: {a: hunter2}\n";
+    let before = cluster_file("v1.13", &[LABELS, "machine: {sysctls: {a: b}}"]) + other;
+    let (files, report) = moved(&[file("all.yaml", &before)], &options(&[]));
+    let counts = (report.converted, report.unchanged, report.machines);
+    assert_eq!((counts, report.refusals.len()), ((1, 1, 2), 0));
+    assert!(!report.diff.contains("hunter2"));
+    let (added, rest) = files[0].text.split_once("\n---\n").expect("documents");
+    assert!(added.contains("name: 00-demo-keep-v1.13"), "{added}");
+    let want = before
+        .replace("v1.13 # the format", "v1.14 # the format")
+        .replace("p0\nspec:\n", "p0\nspec:\n  contract: v1.14\n")
+        .replace(
+            "    machine:\n      nodeLabels:\n        rack",
+            "    apiVersion: v1alpha1\n    kind: KubeNodeConfig\n    labels:\n      rack",
+        );
+    assert_eq!(rest, want);
+}
+
+#[test]
+fn a_patch_is_found_however_it_is_written() {
+    let start =
+        "apiVersion: ichor.maesh.dev/v1alpha1\nkind: TalosConfigPatch\nmetadata: {name: a}\n";
+    let patch = r#""machine: {nodeLabels: {a: b}}""#;
+    let json = format!(
+        r#"{{"apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosConfigPatch", "metadata": {{"name": "a"}}, "spec": {{"clusterRef": {{"name": "demo"}}, "patch": {patch}}}}}"#
+    );
+    let block =
+        |rest: &str| format!("{start}spec: # here\n    clusterRef: {{name: demo}}\n    {rest}");
+    for text in [
+        block(&format!("patch: {patch} # quoted\n    contract: 'v1.13'\n")),
+        block(r#"patch: "machine:\r\n  nodeLabels:\r\n    a: b\r\n""#),
+        block("patch: |- # stripped\n        machine: {nodeLabels: {a: b}}\n\n    priority: 3\n"),
+        block("patch: >\n        machine: {nodeLabels: {a: b}}"),
+        format!("apiVersion: v1\nkind: List\nitems:\n- {json}\n"),
+        json,
+    ] {
+        let cluster = file("cluster.yaml", &cluster_file("v1.13", &[]));
+        let (files, report) = moved(&[file("a.yaml", &text), cluster], &options(&[]));
+        assert_eq!((report.converted, report.refusals), (1, vec![]), "{text}");
+        let after = &files[0].text;
+        assert!(after.contains("KubeNodeConfig") && after.contains("v1.14"));
+        assert_eq!(after.matches('#').count(), text.matches('#').count());
+    }
+}
+
+#[test]
+fn a_part_in_the_old_format_keeps_what_the_specs_set() {
+    let files = [file("all.yaml", &cluster_file("v1.13", &[MOUNTS]))];
+    let (files, report) = moved(&files, &options(&["kubelet", "api-server"]));
+    assert_eq!((report.kept, report.refusals), (1, vec![]));
+    for part in [
+        "kubelet:v1.35.2",
+        "name: 00-demo-old-kubelet-1",
+        "registerWithTaints",
+        "- api.example.com",
+    ] {
+        assert!(files[0].text.contains(part), "{part}: {}", files[0].text);
+    }
+}
+
+#[test]
+fn an_older_contract_reports_what_it_changes_itself() {
+    let patch = "machine: {network: {hostname: one}}\ncluster: {apiServer: {certSANs: [b]}}";
+    let files = [file("all.yaml", &cluster_file("v1.10", &[patch]))];
+    let (files, report) = moved(&files, &options(&[]));
+    assert_eq!(report.refusals, [""; 0]);
+    assert!(files[0].text.contains("kind: HostnameConfig"));
+    let mut notes = report.notes.iter();
+    assert!(notes.any(|it| it.contains("itself changes") && it.contains("grubUseUKICmdline")));
+}
+
+#[test]
+fn a_patch_without_machines_is_proved_too() {
+    let text = cluster_file("v1.13", &["machine: {nodeLabels: {$patch: delete}}"]);
+    let text = text.replace("  patch: |", "  target: {machines: [absent]}\n  patch: |");
+    let (_, report) = moved(&[file("all.yaml", &text)], &options(&[]));
+    assert!(
+        report.refusals[0]
+            .starts_with("all.yaml (TalosConfigPatch p0): these settings would change")
+    );
+}
+
+#[test]
+fn an_older_talos_allows_only_a_preview() {
+    let text = cluster_file("v1.13", &[LABELS]).replace("v1.14.0", "v1.13.5");
+    let (_, report) = moved(&[file("all.yaml", &text)], &options(&[]));
+    assert_eq!((report.converted, report.refusals.len()), (1, 0));
+    assert!(report.obstacles[0].contains("has Talos v1.13"));
+}

@@ -1,0 +1,94 @@
+//! Moves the patches in files.
+
+use crate::actions::validate::find_files;
+use crate::runtime::file::{input_bytes, is_standard_input, name};
+use anyhow::{Context as _, Result, ensure};
+use ichor_certs::file::{self, FileError};
+use ichor_core::config::migrate::{File, Options, Report, Saved, plan_files};
+use std::fs;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use tempfile::NamedTempFile;
+
+/// The files that a move writes.
+pub struct Files(Vec<Output>);
+
+struct Output {
+    path: PathBuf,
+    /// The file whose permissions it gets.
+    model: PathBuf,
+    bytes: Vec<u8>,
+}
+
+impl Files {
+    /// Reads these files and folders, and plans the move.
+    pub fn plan(paths: &[PathBuf], options: &Options, report: &mut Report) -> Result<Self> {
+        ensure!(
+            !paths.iter().any(|it| is_standard_input(it)),
+            "standard input cannot be rewritten; save it as a file"
+        );
+        let (mut files, mut saved) = (Vec::new(), Vec::new());
+        for path in find_files(paths)?.0 {
+            let bytes = input_bytes(&path).with_context(|| format!("reading {}", name(&path)))?;
+            let path = path.strip_prefix(".").unwrap_or(&path).to_owned();
+            match file::read(&bytes).map(|_| Saved::read(&bytes)) {
+                Ok(Some(one)) => {
+                    let text = one.text();
+                    files.push(File { path, text });
+                    saved.push(one);
+                }
+                Err(FileError::Encrypted) => report.notes.push(format!(
+                    "{} is encrypted with SOPS, and is neither moved nor part of the proof; if it has a patch, decrypt it first",
+                    name(&path)
+                )),
+                Ok(None) => report.refusals.push(format!("{}: save it as UTF-8", name(&path))),
+                Err(error) => report.refusals.push(format!("{}: {error}", name(&path))),
+            }
+        }
+        let mut outputs = Vec::new();
+        for (index, File { path, text }) in plan_files(&files, options, report) {
+            let model = files[index].path.clone();
+            if path != model && path.symlink_metadata().is_ok() {
+                report.refusals.push(format!(
+                    "{} exists; add it to the paths if an earlier move has written it, and otherwise rename it",
+                    name(&path)
+                ));
+            }
+            let bytes = saved[index].write(&text);
+            outputs.push(Output { path, model, bytes });
+        }
+        let patches = report.converted + report.kept + report.unchanged;
+        ensure!(
+            patches > 0 || !outputs.is_empty() || !report.refusals.is_empty(),
+            "no patch was found; check the path, and that the names of the files end with .yaml, .yml or .json"
+        );
+        Ok(Self(outputs))
+    }
+
+    /// Writes all files beside their places first, so that a full disk or a missing right changes none. Returns their number.
+    pub fn write(&self) -> Result<usize> {
+        let failed = |path: &Path| format!("writing {}", name(path));
+        let mut prepared = Vec::new();
+        for output in &self.0 {
+            // A link stays a link.
+            let path = output.path.canonicalize();
+            let path = path.or_else(|_| std::path::absolute(&output.path))?;
+            let temporary = output.prepare(&path).with_context(|| failed(&path))?;
+            prepared.push((temporary.into_temp_path(), path));
+        }
+        for (temporary, path) in prepared {
+            temporary.persist(&path).with_context(|| failed(&path))?;
+        }
+        Ok(self.0.len())
+    }
+}
+
+impl Output {
+    fn prepare(&self, path: &Path) -> std::io::Result<NamedTempFile> {
+        let mut temporary = NamedTempFile::new_in(path.parent().unwrap_or(path))?;
+        temporary.write_all(&self.bytes)?;
+        let permissions = fs::metadata(&self.model)?.permissions();
+        temporary.as_file().set_permissions(permissions)?;
+        Ok(temporary)
+    }
+}

@@ -1,0 +1,7 @@
+//! Reads patches from files or from the API server, and writes them in the format of contract v1.14 [migrate-with-proof].
+
+mod files;
+mod stored;
+
+pub use files::Files;
+pub use stored::Stored;

@@ -1,0 +1,85 @@
+//! `ichor config migrate`.
+
+use super::args::MigrateArgs;
+use super::{counted, print};
+use crate::actions::migrate;
+use ichor_core::config::migrate::{Options, PARTS, Report};
+use ichor_crds::text::escape_lines;
+use std::process::ExitCode;
+
+/// Prints the changes, and writes them if that is asked for and nothing is refused.
+pub(super) async fn migrate(args: &MigrateArgs) -> anyhow::Result<ExitCode> {
+    let is_kept = |name: &str| args.keep_old.iter().any(|it| it == name);
+    let options = Options {
+        from: args.from.clone(),
+        keep_old: PARTS.iter().filter(|it| is_kept(it.name)).collect(),
+        role: args.role,
+        kubernetes_version: args.kubernetes_version.clone(),
+    };
+    let mut report = Report::default();
+    let written = if let Some(cluster) = &args.cluster {
+        let (client, namespace) = (args.kube.client().await?, args.kube.namespace());
+        let stored =
+            migrate::Stored::plan(&client, namespace, cluster, &options, &mut report).await?;
+        if !show(&report, args.write)? {
+            return Ok(ExitCode::FAILURE);
+        }
+        if args.write {
+            Some(counted(stored.write(&client).await?, "object"))
+        } else {
+            None
+        }
+    } else {
+        let files = migrate::Files::plan(&args.paths, &options, &mut report)?;
+        if !show(&report, args.write)? {
+            return Ok(ExitCode::FAILURE);
+        }
+        let written = args.write.then(|| files.write()).transpose()?;
+        written.map(|count| counted(count, "file"))
+    };
+    print(&match written {
+        _ if report.diff.is_empty() => "Nothing to change.\n".to_owned(),
+        Some(written) => format!("Wrote {written}.\n"),
+        None => "Nothing was changed; add --write.\n".to_owned(),
+    })?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Prints the report. Returns whether the command may go on.
+fn show(report: &Report, writes: bool) -> anyhow::Result<bool> {
+    let mut text = report.diff.clone();
+    let obstacle = if writes {
+        "refused: "
+    } else {
+        "before --write: "
+    };
+    for (label, lines) in [
+        ("note: ", &report.notes),
+        ("refused: ", &report.refusals),
+        (obstacle, &report.obstacles),
+    ] {
+        text.extend(lines.iter().flat_map(|it| [label, it, "\n"]));
+    }
+    let Report {
+        converted,
+        kept,
+        unchanged,
+        refused,
+        ..
+    } = report;
+    let counts = format!(
+        "Patches: {converted} converted, {kept} kept in the old format, {unchanged} unchanged, {refused} refused.\n"
+    );
+    let may_go_on = report.refusals.is_empty() && (!writes || report.obstacles.is_empty());
+    let result = match (report.machines, report.roles) {
+        _ if !may_go_on => "Nothing was changed.\n".to_owned(),
+        (0, 0) => String::new(),
+        (machines, roles) => format!(
+            "The settings stay the same for {}, and for {} without machines.\n",
+            counted(machines, "machine"),
+            counted(roles, "role")
+        ),
+    };
+    print(&escape_lines(&[text, counts, result].concat()))?;
+    Ok(may_go_on)
+}

@@ -1,0 +1,131 @@
+//! Tests that a cluster and its patches get a new contract together [contract-with-patches] [migrate-with-proof].
+
+use super::{NewCluster, ground};
+use crate::cli::terminal::{check_output, run};
+use anyhow::{Context as _, Result, ensure};
+use ichor_crds::conditions::machine::CONVERGED;
+use ichor_ground::controller::NAMESPACE;
+use ichor_ground::{ensure_eq, eventually};
+use serde_json::json;
+
+const PATCHES: [&str; 10] = [
+    "machine: {kubelet: {extraConfig: {maxPods: 211}}}",
+    "machine: {kubelet: {extraArgs: {rotate-server-certificates: 'true'}}}",
+    "machine: {nodeLabels: {rack: r7}}",
+    "machine: {network: {searchDomains: [example.com]}}",
+    "machine: {sysctls: {vm.swappiness: '1'}}",
+    "machine: {features: {hostDNS: {resolveMemberNames: true}}}",
+    "cluster: {allowSchedulingOnControlPlanes: true}",
+    "cluster: {apiServer: {certSANs: [api.example.com]}}",
+    "cluster: {scheduler: {extraArgs: {bind-address: 127.0.0.1}}}",
+    "cluster: {proxy: {disabled: true}}",
+];
+
+/// How the new objects get into the cluster.
+#[derive(Clone, Copy, PartialEq)]
+enum Way {
+    PatchesFirst,
+    ClusterFirst,
+    Command,
+}
+
+#[tokio::test]
+async fn a_contract_changes_with_its_patches() -> Result<()> {
+    change_contract("contract", Way::ClusterFirst).await
+}
+
+#[tokio::test]
+#[ignore = "runs in make test-more"]
+async fn a_contract_changes_after_its_patches() -> Result<()> {
+    change_contract("contract-last", Way::PatchesFirst).await
+}
+
+#[tokio::test]
+#[ignore = "runs in make test-more"]
+async fn a_contract_changes_with_its_stored_patches() -> Result<()> {
+    change_contract("contract-stored", Way::Command).await
+}
+
+async fn change_contract(name: &'static str, way: Way) -> Result<()> {
+    let hosts = ["cp", "worker"].map(|it| format!("{name}-{it}"));
+    let cluster = NewCluster::start(name, &[&hosts[0], &hosts[1]]).await?;
+    let kubectl = ground().await?.plane.kubectl();
+    let patches = PATCHES.iter().enumerate().map(|(number, text)| {
+        let patch = json!({
+            "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosConfigPatch",
+            "metadata": {"name": format!("{name}-{number}"), "namespace": NAMESPACE},
+            "spec": {"clusterRef": {"name": name}, "patch": text},
+        });
+        Ok(serde_saphyr::to_string(&patch)?)
+    });
+    let patches = patches.collect::<Result<Vec<_>>>()?.join("---\n");
+    kubectl.apply(&patches).await?;
+    let older =
+        json!({"bootstrap": true, "versionContract": "v1.13", "kubernetesVersion": "v1.36.1"});
+    cluster.approve_in(&older).await?;
+    cluster.joined().await?;
+
+    let folder = tempfile::tempdir()?;
+    let stored = json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosCluster",
+        "metadata": {"name": name, "namespace": NAMESPACE}, "spec": cluster.clusters.get(name).await?.spec,
+    });
+    let paths = ["cluster.yaml", "patches.yaml"].map(|it| folder.path().join(it));
+    std::fs::write(&paths[0], serde_saphyr::to_string(&stored)?)?;
+    std::fs::write(&paths[1], patches)?;
+    let mut command = vec!["config", "migrate", "--contract", "v1.14", "--write"];
+    match way {
+        Way::Command => command.extend(["--cluster", name]),
+        _ => command.push(folder.path().to_str().context("a path")?),
+    }
+    let output = run(&kubectl, &command, "").await?;
+    check_output(&output, 0, &["9 converted", "1 unchanged", "Wrote"])?;
+    check_output(
+        &run(&kubectl, &command, "").await?,
+        0,
+        &["Nothing to change"],
+    )?;
+
+    if way != Way::Command {
+        let mut texts = [
+            std::fs::read_to_string(&paths[0])?,
+            std::fs::read_to_string(&paths[1])?,
+        ];
+        if way == Way::PatchesFirst {
+            texts.reverse();
+        }
+        let all = texts.join("---\n");
+        let tried = kubectl
+            .pipe(&["apply", "--dry-run=server", "-f", "-"], &all)
+            .await?;
+        ensure!(tried.ok, "{tried:?}");
+        // However long the second half takes, no machine gets a mixture.
+        kubectl.apply(&texts[0]).await?;
+        for node in cluster.fleet.nodes() {
+            cluster
+                .wait_for_message(node, &format!("TalosConfigPatch {name}-"))
+                .await?;
+        }
+        ensure_eq!(cluster.calls("ApplyConfiguration"), [1, 1]);
+        kubectl.apply(&all).await?;
+    }
+    for node in cluster.fleet.nodes() {
+        eventually("the configuration in the new format", async || {
+            let config = node.config().context("a configuration")?;
+            ensure!(
+                config.contains("kind: KubeletConfig"),
+                "{:?}",
+                cluster.ready(node).await?
+            );
+            ensure!(config.contains("maxPods: 211") && !config.contains("workloadIsolation"));
+            ensure_eq!(
+                config.contains("api.example.com"),
+                node.name().ends_with("cp")
+            );
+            Ok(Some(()))
+        })
+        .await?;
+        cluster.reports(node, CONVERGED).await?;
+    }
+    Ok(())
+}
