@@ -1,13 +1,32 @@
-//! Writes a plan as files for Git.
+//! Reads a person's patch files, and writes a plan as files for Git.
 
 use super::Adoption;
 use super::write::patch_secret;
 use crate::actions::credentials::write_private;
-use crate::runtime::encode;
+use crate::actions::validate::find_files;
+use crate::runtime::{encode, file};
 use anyhow::{Context as _, ensure};
+use ichor_core::setup::adopt::OwnFile;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
+
+/// Reads the YAML and JSON files below a folder, in the order of their paths.
+pub fn read_patches(folder: &Path) -> anyhow::Result<Vec<OwnFile>> {
+    ensure!(folder.is_dir(), "{} is not a folder", folder.display());
+    let (paths, _) = find_files(&[folder.to_owned()])?;
+    ensure!(
+        !paths.is_empty(),
+        "{} has no file whose name ends with .yaml, .yml or .json",
+        folder.display()
+    );
+    let files = paths.iter().map(|path| {
+        let text = file::input(path, "patch")?;
+        let path = file::name(path.strip_prefix(folder).unwrap_or(path));
+        Ok(OwnFile { path, text })
+    });
+    files.collect()
+}
 
 /// Writes the objects into a folder, and the Secrets into its folder `secrets`, which only the owner can read and Git ignores. Returns the
 /// files. A file with other content is never replaced, because it may have objects that the plan does not repeat.

@@ -8,13 +8,13 @@ mod stored;
 mod write;
 
 pub use error::AdoptError;
-pub use files::{documents, write_files};
+pub use files::{documents, read_patches, write_files};
 pub use stored::check_installed;
 pub use write::write;
 
 use crate::runtime::clock;
 use ichor_certs::SecretsBundle;
-use ichor_core::setup::adopt::{self, Input, Member, Plan, Stored};
+use ichor_core::setup::adopt::{self, Input, Member, OwnFile, Plan, Stored};
 use ichor_crds::{AccessMode, MachineRole};
 use ichor_machineconfig::{Keys, Secrets};
 use ichor_talos::{Credential, Dialer};
@@ -38,6 +38,8 @@ pub struct Request {
     pub bundle: Option<String>,
     /// `kubernetesAccess` of the cluster. By default, it is detected.
     pub access: Option<AccessMode>,
+    /// The patch files to keep where they explain what machines run.
+    pub files: Vec<OwnFile>,
 }
 
 impl fmt::Debug for Request {
@@ -139,6 +141,7 @@ pub async fn plan(
         access: access.unwrap_or(own.map_or(AccessMode::Bundle, |_| AccessMode::OwnCluster)),
         members: &members,
         stored: &stored,
+        files: &request.files,
         only_adds,
     });
     let mut plan = planned.map_err(|mut blocked| {

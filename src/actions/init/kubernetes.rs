@@ -68,6 +68,7 @@ impl Init {
                 members: Members::Only(addresses.clone().collect()),
                 bundle: Some(self.keys.text.clone()),
                 access: Some(AccessMode::OwnCluster),
+                files: Vec::new(),
             };
             match Box::pin(adopt::adopt(client, &self.dialer, &request)).await {
                 Ok(plan) => break plan,

@@ -59,6 +59,9 @@ pub struct AdoptArgs {
     /// Adopt only this machine, if the stored objects give its configuration. Otherwise, print the patch that it needs.
     #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["nodes", "bundle", "kubernetes_access"])]
     pub add_machine: Option<IpAddr>,
+    /// Keep the Talos patch files below this folder, with their names and comments, for the machines whose configurations they explain.
+    #[arg(long, value_name = "DIR", conflicts_with = "add_machine")]
+    pub patches: Option<PathBuf>,
     /// Only show the plan.
     #[arg(long)]
     pub dry_run: bool,

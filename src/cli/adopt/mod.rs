@@ -140,7 +140,9 @@ async fn request(args: &AdoptArgs, client: Option<&Client>) -> anyhow::Result<Re
     };
     let bundle = args.bundle.as_deref();
     let bundle = bundle.map(|path| file::input(path, "secrets bundle"));
+    let files = args.patches.as_deref().map(adopt::read_patches);
     Ok(Request {
+        files: files.transpose()?.unwrap_or_default(),
         cluster: args.cluster.clone(),
         namespace: args.connect.namespace.clone(),
         credential,

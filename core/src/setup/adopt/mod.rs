@@ -6,6 +6,7 @@
 mod blocked;
 mod cluster;
 mod image;
+mod own;
 mod patches;
 mod render;
 mod specs;
@@ -14,6 +15,7 @@ mod tests;
 mod topics;
 
 pub use blocked::{Blocked, Cause};
+pub use own::OwnFile;
 pub use patches::Derived;
 
 use crate::support::version::Minor;
@@ -79,6 +81,8 @@ pub struct Input<'a> {
     pub members: &'a [Member],
     /// The objects that exist.
     pub stored: &'a Stored,
+    /// The patch files of a person, in the order in which they were applied.
+    pub files: &'a [OwnFile],
     /// Whether the stored objects must already describe the members, as for `--add-machine` (record 0136).
     pub only_adds: bool,
 }
@@ -145,6 +149,12 @@ pub fn plan(input: &Input<'_>) -> Result<Plan, Vec<Blocked>> {
     let Some(cluster) = cluster.or_else(|| cluster::choose(input, &renderer, &members)) else {
         return Err(blocked);
     };
+    let (mut patches, mut notes) = own::keep(input, &renderer, &cluster, &members, fixed.is_none());
+    notes.extend(unknown_kinds(input));
+    // The settings that are derived are those that the files leave over.
+    let files: Vec<_> = patches.iter().map(Derived::with_text).collect();
+    let kept: Vec<_> = kept.iter().copied().chain(&files).collect();
+    let renderer = Renderer::new(input, &kept);
     let (mut described, mut known) = (Vec::new(), Vec::new());
     for member in members {
         if fixed.is_some() && renderer.is_known(&cluster, member) {
@@ -156,8 +166,8 @@ pub fn plan(input: &Input<'_>) -> Result<Plan, Vec<Blocked>> {
             Err(cause) => blocked.push(Blocked::of(member, cause)),
         }
     }
-    let mut patches = patches::share(input, &kept, &mut described, fixed.is_none());
-    let own = patches::by_machine(&patches);
+    let derived = patches::share(input, &kept, &mut described, fixed.is_none());
+    let own = patches::by_machine(&derived);
     let mut machines = Vec::new();
     for Described {
         member, machine, ..
@@ -179,6 +189,7 @@ pub fn plan(input: &Input<'_>) -> Result<Plan, Vec<Blocked>> {
             }),
         }
     }
+    patches.extend(derived);
     let taken: HashSet<_> = machines.iter().map(|it| it.object.name_any()).collect();
     patches.retain(|patch| patch.machines.iter().any(|it| taken.contains(it)));
     let names: HashSet<_> = patches.iter().map(|it| it.object.name_any()).collect();
@@ -190,7 +201,7 @@ pub fn plan(input: &Input<'_>) -> Result<Plan, Vec<Blocked>> {
     });
     let plan = Plan {
         approved: approved.map(ResourceExt::name_any).collect(),
-        notes: notes(input),
+        notes,
         takes_over: fixed.is_none(),
         stale: stale.cloned().collect(),
         cluster,
@@ -345,7 +356,7 @@ fn obstacle(
     })
 }
 
-fn notes(input: &Input<'_>) -> Vec<String> {
+fn unknown_kinds(input: &Input<'_>) -> Vec<String> {
     let unknown = input.members.iter();
     let unknown = unknown.flat_map(|it| it.config.unknown_kinds());
     let unknown: std::collections::BTreeSet<_> = unknown.collect();

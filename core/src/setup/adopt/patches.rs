@@ -15,7 +15,7 @@ use std::fmt;
 /// The priority of the first patches. Those that a person adds later have 0 by default, and override them.
 const FIRST_PRIORITY: i32 = -100;
 /// The highest priority in the CRD.
-const PRIORITY_MAX: i32 = 1000;
+pub(super) const PRIORITY_MAX: i32 = 1000;
 /// Maximum number of machines in a target.
 const TARGET_MAX: usize = 256;
 
@@ -51,11 +51,28 @@ impl fmt::Debug for Derived {
 
 /// The machines that a patch is for, as indexes of the described ones.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Scope {
+pub(super) enum Scope {
     Cluster,
     ControlPlanes,
     Workers,
     Machines(Vec<usize>),
+}
+
+impl Scope {
+    /// Returns the target for the scope, whose machines have these object names.
+    pub(super) fn target(&self, machines: &[String]) -> Option<MachineTarget> {
+        let (role, machines) = match self {
+            Self::Cluster => return None,
+            Self::ControlPlanes => (Some(MachineRole::ControlPlane), Vec::new()),
+            Self::Workers => (Some(MachineRole::Worker), Vec::new()),
+            Self::Machines(_) => (None, machines.to_vec()),
+        };
+        Some(MachineTarget {
+            role,
+            machines,
+            selector: None,
+        })
+    }
 }
 
 /// What distinguishes patches, in the order in which they are applied. Deletions come first, because Talos rejects some settings while a
@@ -115,13 +132,10 @@ pub(super) fn share(
             group.1.extend_from_slice(&unit);
         }
     }
-    let own = kept.iter().map(|it| &it.spec);
-    let own = own.filter(|it| it.cluster_ref.name == input.cluster);
-    let first = own.map(|it| it.priority + 1).max();
     let mut writer = Writer {
         input,
         described,
-        first: first.unwrap_or(FIRST_PRIORITY),
+        first: next_priority(input, kept).unwrap_or(FIRST_PRIORITY),
         names: kept.iter().map(|it| it.name_any()).collect(),
     };
     let groups = groups.into_iter();
@@ -130,8 +144,15 @@ pub(super) fn share(
         .collect()
 }
 
+/// Returns the priority after those of the cluster's patches that stay.
+pub(super) fn next_priority(input: &Input<'_>, kept: &[&TalosConfigPatch]) -> Option<i32> {
+    let own = kept.iter().map(|it| &it.spec);
+    let own = own.filter(|it| it.cluster_ref.name == input.cluster);
+    own.map(|it| it.priority + 1).max()
+}
+
 /// Returns the scopes that cover exactly these machines, each with its machines.
-fn scopes(
+pub(super) fn scopes(
     machines: &[usize],
     reach: Reach,
     [control_planes, workers]: &[Vec<usize>; 2],
@@ -184,11 +205,11 @@ impl Writer<'_> {
         let machines = machines.iter().filter_map(|it| described.get(*it));
         let host = machines.clone().next().map(|it| &it.member.name);
         let machines: Vec<_> = machines.map(|it| it.machine.name_any()).collect();
-        let (role, listed, word) = match key.scope {
-            Scope::Cluster => (None, false, None),
-            Scope::ControlPlanes => (Some(MachineRole::ControlPlane), false, Some("controlplane")),
-            Scope::Workers => (Some(MachineRole::Worker), false, Some("worker")),
-            Scope::Machines(_) => (None, true, None),
+        let (listed, word) = match key.scope {
+            Scope::Cluster => (false, None),
+            Scope::ControlPlanes => (false, Some("controlplane")),
+            Scope::Workers => (false, Some("worker")),
+            Scope::Machines(_) => (true, None),
         };
         let host = host.filter(|_| key.topic.is_empty()).map(|name| {
             let is_address = name.parse::<std::net::IpAddr>().is_ok();
@@ -206,25 +227,11 @@ impl Writer<'_> {
             Some(&key.topic),
             key.is_secret.then_some("secret"),
         ]);
-        let target = MachineTarget {
-            role,
-            machines: if listed { machines.clone() } else { Vec::new() },
-            selector: None,
-        };
         let text = patch_text(&settings);
         let secret = key.is_secret.then(|| text.clone());
-        let spec = TalosConfigPatchSpec {
-            cluster_ref: LocalReference::new(input.cluster),
-            target: (key.scope != Scope::Cluster).then_some(target),
-            priority: (self.first + key.level).min(PRIORITY_MAX),
-            contract: None,
-            patch: if key.is_secret { String::new() } else { text },
-            secret_ref: key.is_secret.then(|| PatchSecretRef::new(&name)),
-        };
-        let mut object = TalosConfigPatch::new(&name, spec);
-        object.metadata.namespace = Some(input.namespace.to_owned());
-        let label = (ADOPTED.to_owned(), input.cluster.to_owned());
-        object.labels_mut().extend([label]);
+        let priority = (self.first + key.level).min(PRIORITY_MAX);
+        let text = (!key.is_secret).then_some(text);
+        let object = object(input, &name, key.scope.target(&machines), priority, text);
         Derived {
             object,
             secret,
@@ -237,13 +244,41 @@ impl Writer<'_> {
     fn name(&mut self, words: &[Option<&str>]) -> String {
         let words = words.iter().flatten().filter(|it| !it.is_empty());
         let plain = words.copied().collect::<Vec<_>>().join("-");
-        let (mut name, mut number) = (plain.clone(), 1);
-        while !self.names.insert(name.clone()) {
-            number += 1;
-            name = format!("{plain}-{number}");
-        }
-        name
+        free_name(&mut self.names, &plain)
     }
+}
+
+/// Takes a name, with a number if it is taken.
+pub(super) fn free_name(names: &mut HashSet<String>, plain: &str) -> String {
+    let (mut name, mut number) = (plain.to_owned(), 1);
+    while !names.insert(name.clone()) {
+        number += 1;
+        name = format!("{plain}-{number}");
+    }
+    name
+}
+
+/// Makes an adopted patch. Without a text, it refers to the Secret with its name.
+pub(super) fn object(
+    input: &Input<'_>,
+    name: &str,
+    target: Option<MachineTarget>,
+    priority: i32,
+    text: Option<String>,
+) -> TalosConfigPatch {
+    let spec = TalosConfigPatchSpec {
+        cluster_ref: LocalReference::new(input.cluster),
+        target,
+        priority,
+        contract: None,
+        secret_ref: text.is_none().then(|| PatchSecretRef::new(name)),
+        patch: text.unwrap_or_default(),
+    };
+    let mut object = TalosConfigPatch::new(name, spec);
+    object.metadata.namespace = Some(input.namespace.to_owned());
+    let label = (ADOPTED.to_owned(), input.cluster.to_owned());
+    object.labels_mut().extend([label]);
+    object
 }
 
 /// Returns the patches of each machine, by the name of its object.

@@ -40,6 +40,17 @@ impl<'a> Renderer<'a> {
         self.machines.get(member.identity.uuid.as_str()).copied()
     }
 
+    /// Returns the patches that stay.
+    pub(super) fn kept(&self) -> &'a [&'a TalosConfigPatch] {
+        self.kept
+    }
+
+    /// Returns the objects of a member whose spec has only what it must have.
+    pub(super) fn plain_objects(&self, cluster: &TalosCluster, member: &Member) -> Option<Objects> {
+        let machine = specs::machine(self.input, cluster, member, self.stored(member));
+        Some(self.objects(cluster, &machine.ok()?))
+    }
+
     /// Whether the member has an approved object that is known to describe it. Then any difference is a change that a person wants, or drift.
     pub(super) fn is_known(&self, cluster: &TalosCluster, member: &Member) -> bool {
         self.stored(member).is_some_and(|machine| {

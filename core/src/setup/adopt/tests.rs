@@ -64,6 +64,7 @@ fn try_plan(
         access: AccessMode::Bundle,
         members,
         stored,
+        files: &[],
         only_adds,
     })
 }
@@ -498,4 +499,66 @@ fn the_specs_describe_the_images_that_run() {
     // No spec names a secret schematic, and its machine inherits no other.
     members[3] = runs(4, WORKER, quiet, true);
     assert_eq!(names(&members), [None, text.clone(), text, None, None]);
+}
+
+#[test]
+fn own_files_are_kept_for_the_machines_that_they_explain() {
+    let time = format!("# The clock in the basement.\n{NTP}\n");
+    let pods = "machine: {kubelet: {extraConfig: {maxPods: 200}}}";
+    let rest = "machine: {sysctls: {vm.swappiness: '1'}}";
+    let members = [
+        member(1, "v1.13", CP, &[NTP, PASSWORD, rest]),
+        member(2, "v1.13", WORKER, &[NTP, PASSWORD, rest, pods]),
+        member(3, "v1.13", WORKER, &[NTP, PASSWORD, rest]),
+    ];
+    let files = [
+        ("all/Time.yaml", time.as_str()),
+        ("all/registry.yaml", PASSWORD),
+        ("big.yaml", pods),
+        ("other.yaml", "machine: {sysctls: {vm.swappiness: '2'}}"),
+        ("template.yaml", "machine: {{ .hunter2 }}"),
+    ];
+    let files = files.map(|(path, text)| OwnFile {
+        path: path.to_owned(),
+        text: text.to_owned(),
+    });
+    let input = Input {
+        cluster: "demo",
+        namespace: "ichor-system",
+        bundle: "demo-bundle",
+        secrets: &secrets(&members),
+        access: AccessMode::Bundle,
+        members: &members,
+        stored: &Stored::default(),
+        files: &files,
+        only_adds: false,
+    };
+    let plan = plan(&input).expect("a plan");
+    assert_eq!(plan.machines.len(), 3, "{:?}", plan.blocked);
+    let want = [
+        "demo-all-time",
+        "demo-all-registry",
+        "demo-big",
+        "demo-sysctls",
+    ];
+    assert_eq!(names(&plan), want);
+    let [all, secret, big] = [0, 1, 2].map(|it| &plan.patches[it]);
+    assert_eq!(
+        (&all.object.spec.patch, &all.object.spec.target),
+        (&time, &None)
+    );
+    assert_eq!(secret.secret.as_deref(), Some(PASSWORD));
+    assert_eq!(secret.object.spec.patch, "");
+    assert_eq!(
+        big.object.spec.only_machine(),
+        Some(members[1].identity.uuid.as_str())
+    );
+    assert_eq!(
+        plan.notes[0],
+        "other.yaml is not kept: it matches no machine"
+    );
+    assert!(
+        plan.notes[1].starts_with("template.yaml is not kept")
+            && !plan.notes[1].contains("hunter2")
+    );
 }

@@ -7,8 +7,8 @@ pub(super) const ABSENT: &str = "without-defaults";
 /// The topic of links, addresses and routes. They refer to each other, so they stay together.
 pub(super) const LINKS: &str = "links";
 
-/// The machines for which a setting is meant, if all known ones have it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The machines for which a setting is meant, if all known ones have it. The narrowest comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Reach {
     /// Only those that have it. It would override the spec of another machine.
     Own,
