@@ -19,6 +19,12 @@ pub fn cases() -> Vec<Case> {
     ));
     cases.push(rule(
         "worker-kubelet",
+        "must be a contract such as v1.14",
+        json!({"contract": "v1.14.3"}),
+        json!({"contract": "v1.14"}),
+    ));
+    cases.push(rule(
+        "worker-kubelet",
         "exactly one of patch and secretRef is required",
         json!({"secretRef": {"name": "registry"}}),
         json!({"patch": null, "secretRef": {"name": "registry"}}),
