@@ -270,8 +270,8 @@ impl Objects {
         for (name, cluster) in &self.0 {
             cluster.plan(name, options, report, &mut changes);
         }
-        let changed: BTreeSet<_> = changes.keys().map(|it| it.0).collect();
-        let written = changed.into_iter().map(|index| {
+        let indices: BTreeSet<_> = changes.keys().map(|it| it.0).collect();
+        let written = indices.into_iter().map(|index| {
             let File { path, text } = &files[index];
             let documents = documents(text).into_iter().enumerate();
             let texts = documents.map(|(number, text)| match changes.get(&(index, number)) {

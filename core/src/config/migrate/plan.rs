@@ -11,7 +11,7 @@ use crate::support::text::listed;
 use crate::support::version::Minor;
 use ichor_crds::{MachineRole, TalosCluster, TalosConfigPatch, TalosMachine};
 use ichor_machineconfig::{Error, Patch};
-use kube::ResourceExt as _;
+use kube::ResourceExt;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -380,7 +380,7 @@ impl<'a> Planner<'a, '_> {
                 self.report.show(&label, " (new)", "", &patch.spec.patch);
             }
         }
-        let names = added.iter().map(|it| it.name_any());
+        let names = added.iter().map(ResourceExt::name_any);
         let names: Vec<_> = names.filter(|it| it.contains("-keep-v")).collect();
         if !names.is_empty() {
             let switches = generated::switches(&self.keep).join("; ");

@@ -42,11 +42,11 @@ pub(super) fn keep(
     let candidates = candidates.filter(|it| is_whole || !renderer.is_known(cluster, it));
     let candidates = candidates.filter_map(|&member| {
         let objects = renderer.plain_objects(cluster, member)?;
-        let rendered = objects.render(Some(&member.config), input.secrets).ok()?;
+        let config = objects.render(Some(&member.config), input.secrets).ok()?;
         Some(Candidate {
             member,
             objects,
-            rendered,
+            rendered: config,
         })
     });
     let mut keeper = Keeper {
