@@ -9,7 +9,7 @@ use kube::Client;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
-/// Maximum number of streams from machines. Each needs less than 1 MiB, however fast its log is.
+/// Maximum number of streams from machines. Each keeps about 1 MiB at most, however fast its log is.
 const STREAMS_MAX: usize = 64;
 
 /// What all calls share.

@@ -17,6 +17,7 @@ use crate::tls::{self, SeenLeaf};
 use errors::Attempt;
 use ichor_certs::pinned::Fingerprint;
 use rustls::ClientConfig;
+use socket2::{SockRef, TcpKeepalive};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -32,6 +33,8 @@ const ATTEMPTS: usize = 6;
 const PAUSE: Duration = Duration::from_millis(20);
 /// Maximum number of bytes to read before HTTP/2 starts. Larger reads bypass this buffer.
 const READ_BUFFER: usize = 256;
+/// Time without data after which TCP asks whether the machine is still there.
+const QUIET: Duration = Duration::from_secs(15);
 
 /// Connects to a configured node.
 pub(crate) async fn configured(
@@ -151,6 +154,11 @@ async fn open(
         .map_err(|fault| Ended::Explained(attempt.tcp(&fault)))?;
     // Nagle's algorithm only delays small frames. Errors are harmless.
     tcp.set_nodelay(true).ok();
+    // A client that only reads a log would never learn that the machine has lost its power.
+    let probes = TcpKeepalive::new()
+        .with_time(QUIET)
+        .with_interval(QUIET / 3);
+    SockRef::from(&tcp).set_tcp_keepalive(&probes).ok();
     let connector = TlsConnector::from(Arc::new(config));
     let stream =
         tokio::time::timeout_at(deadline, connector.connect(tls::server_name(address), tcp))

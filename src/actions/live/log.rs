@@ -2,13 +2,17 @@
 
 use crate::actions::config::ConfigError;
 use crate::actions::rows::visible;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use ichor_core::support::text::LogLines;
 use ichor_talos::{Connection, Log};
 use std::collections::VecDeque;
+use std::time::Duration;
 
 /// The name of the kernel's log.
 pub const KERNEL: &str = "kernel";
+/// Maximum size of the end of that log, and the time to read it. A machine may send anything.
+const PAST_MAX: usize = 1 << 20;
+const PAST_LIMIT: Duration = Duration::from_mins(1);
 
 /// Lists the logs of a machine, that of the kernel first.
 pub async fn log_names(connection: &Connection) -> Result<Vec<String>, ConfigError> {
@@ -49,8 +53,9 @@ impl LogReader {
         };
         // Talos cannot send only the end of the kernel's log.
         let past = Self::of(Some(connection.kernel_log(true, false)));
+        let past = tokio::time::timeout(PAST_LIMIT, past.last(usize::try_from(tail)?)).await;
         Ok(Self {
-            past: past.last(usize::try_from(tail)?).await?,
+            past: past.context("the log of the kernel does not end")??,
             ..Self::of(follow.then(|| connection.kernel_log(false, true)))
         })
     }
@@ -64,10 +69,13 @@ impl LogReader {
     }
 
     async fn last(mut self, count: usize) -> Result<Vec<String>, ConfigError> {
-        let mut kept = VecDeque::new();
+        let (mut kept, mut bytes) = (VecDeque::new(), 0);
         while let Some(lines) = self.lines().await? {
+            bytes += lines.iter().map(String::len).sum::<usize>();
             kept.extend(lines);
-            kept.drain(..kept.len().saturating_sub(count));
+            while kept.len() > count || bytes > PAST_MAX {
+                bytes -= kept.pop_front().map_or(0, |it| it.len());
+            }
         }
         Ok(kept.into())
     }

@@ -45,13 +45,20 @@ impl Files {
                 Err(error) => report.refusals.push(format!("{}: {error}", name(&path))),
             }
         }
-        let mut outputs = Vec::new();
+        let mut outputs = Vec::<Output>::new();
         for (index, File { path, text }) in plan_files(&files, options, report) {
             let model = files[index].path.clone();
             if path != model && path.symlink_metadata().is_ok() {
                 report.refusals.push(format!(
-                    "{} exists; add it to the paths if an earlier move has written it, and otherwise rename it",
+                    "{} exists, and the move needs this name; rename it, or if an earlier move has written it, add it to the paths",
                     name(&path)
+                ));
+            }
+            if outputs.iter().any(|it| it.path == path) {
+                report.refusals.push(format!(
+                    "two files would be split into {}; rename {}",
+                    name(&path),
+                    name(&model)
                 ));
             }
             let bytes = saved[index].write(&text);

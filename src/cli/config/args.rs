@@ -112,9 +112,9 @@ pub struct MigrateArgs {
     /// Keep this part in the old format, for a field without a successor; may be given several times.
     #[arg(long, value_name = "PART", value_delimiter = ',', value_parser = PARTS.each_ref().map(|it| it.name))]
     pub keep_old: Vec<String>,
-    /// Contract for which the patches are written, if no TalosCluster says so.
-    #[arg(long, value_name = "VERSION", default_value = "v1.13", value_parser = old_contract)]
-    pub from: String,
+    /// Contract for which the patches are written, if no TalosCluster says so [default for plain files: v1.13].
+    #[arg(long, value_name = "VERSION", value_parser = old_contract)]
+    pub from: Option<String>,
     /// Role of the machines that get the plain patches [default: both].
     #[arg(long, value_name = "controlplane|worker", value_parser = role)]
     pub role: Option<MachineRole>,

@@ -74,6 +74,14 @@ fn show(report: &Report, writes: bool) -> anyhow::Result<bool> {
     let result = match (report.machines, report.roles) {
         _ if !may_go_on => "Nothing was changed.\n".to_owned(),
         (0, 0) => String::new(),
+        (0, roles) => format!(
+            "The settings stay the same for a sample machine of {}.\n",
+            counted(roles, "role")
+        ),
+        (machines, 0) => format!(
+            "The settings stay the same for {}.\n",
+            counted(machines, "machine")
+        ),
         (machines, roles) => format!(
             "The settings stay the same for {}, and for {} without machines.\n",
             counted(machines, "machine"),

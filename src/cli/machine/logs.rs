@@ -4,9 +4,13 @@ use crate::actions::live::{self, KERNEL, Keyring, LogReader};
 use crate::cli::connect::{KubeArgs, dialer};
 use crate::cli::objects::{find_machine, machine_name};
 use crate::cli::outcome::Outcome;
-use crate::runtime::names;
+use crate::runtime::{clock, names};
 use anyhow::{Context as _, ensure};
 use std::io::{ErrorKind, Write as _};
+use std::time::Duration;
+
+/// Minimum time between two certificates, whatever the clocks say.
+const RENEWAL_MIN: Duration = Duration::from_mins(1);
 
 /// Arguments of `ichor machine logs`.
 #[derive(Debug, clap::Args)]
@@ -37,9 +41,24 @@ pub struct LogsArgs {
 pub async fn logs(args: &LogsArgs) -> anyhow::Result<Outcome> {
     let (client, namespace) = (args.kube.client().await?, args.kube.namespace());
     let machine = find_machine(&client, namespace, args.cluster.as_deref(), &args.name).await?;
-    let access = live::access_to(&client, &machine, &Keyring::in_home()).await?;
-    let connection = access.connect(&machine, &dialer()).await?;
-    let mut log = LogReader::open(&connection, &args.service, args.tail, args.follow).await?;
+    let mut tail = args.tail;
+    loop {
+        let access = live::access_to(&client, &machine, &Keyring::in_home()).await?;
+        let connection = access.connect(&machine, &dialer()).await?;
+        let log = LogReader::open(&connection, &args.service, tail, args.follow).await?;
+        if !args.follow {
+            return print(log, false).await;
+        }
+        // Talos keeps the connection open, so the rights of the caller are checked again here.
+        let left = clock::elapsed(clock::now(), access.expires_at).max(RENEWAL_MIN);
+        if let Ok(ended) = tokio::time::timeout(left, print(log, true)).await {
+            return ended;
+        }
+        tail = Some(0);
+    }
+}
+
+async fn print(mut log: LogReader, follows: bool) -> anyhow::Result<Outcome> {
     while let Some(lines) = log.lines().await? {
         let text: String = lines.iter().flat_map(|line| [line, "\n"]).collect();
         match std::io::stdout().write_all(text.as_bytes()) {
@@ -49,7 +68,7 @@ pub async fn logs(args: &LogsArgs) -> anyhow::Result<Outcome> {
         }
     }
     ensure!(
-        !args.follow,
+        !follows,
         "the machine has ended the log, as it does when it reboots; run the command again"
     );
     Ok(Outcome::Done)

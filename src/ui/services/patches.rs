@@ -62,7 +62,13 @@ impl api::PatchService for Ui {
         let mut patch = wanted.object(stored.as_ref()).map_err(failed)?;
         patch.metadata.namespace = Some(self.namespace.clone());
         config::test_patch(client, &patch).await.map_err(failed)?;
-        let mut dialog = effect(objects, patch.clone(), "store the patch").await?;
+        let mut dialog = effect(
+            objects,
+            patch.clone(),
+            "store the patch",
+            left_out.is_empty(),
+        )
+        .await?;
         dialog.writes(&patch);
         dialog.review.warnings.extend(left_out);
         dialog
@@ -153,18 +159,19 @@ pub async fn deletion(client: &Client, stored: &TalosConfigPatch) -> Result<Dial
         };
     let mut for_nobody = stored.clone();
     for_nobody.spec.cluster_ref.name.clear();
-    let mut dialog = effect(objects, for_nobody, "delete the patch").await?;
+    let mut dialog = effect(objects, for_nobody, "delete the patch", false).await?;
     // Somebody may have to delete a patch while another one is broken.
     dialog.review.refusal.clear();
     dialog.review.warnings.extend(left_out);
     Ok(dialog)
 }
 
-/// Shows what changes if the patch replaces the stored one.
+/// Shows what changes if the patch replaces the stored one. With `may_skip_name`, a harmless change needs no typed name.
 async fn effect(
     objects: ClusterObjects,
     patch: TalosConfigPatch,
     action: &str,
+    may_skip_name: bool,
 ) -> Result<Dialog, ConnectError> {
     let (question, spec) = (
         Question::name(&patch.name_any(), action),
@@ -184,7 +191,7 @@ async fn effect(
         "Some machines would get no configuration.".clone_into(&mut dialog.review.refusal);
     }
     dialog.review.diff = escape_lines(&diff).into_owned();
-    if !previews.iter().all(config::Preview::is_harmless) {
+    if !(may_skip_name && previews.iter().all(config::Preview::is_harmless)) {
         dialog.ask_name(question);
     }
     Ok(dialog)

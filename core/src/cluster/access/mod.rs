@@ -99,7 +99,12 @@ pub fn is_inspection(request: &TalosAccessRequest) -> bool {
 /// Whether an inspection still gives access for some minutes, or may get its certificate.
 pub fn is_reusable(request: &TalosAccessRequest, now: Timestamp) -> bool {
     let soon = now.checked_add(SignedDuration::from_mins(5)).unwrap_or(now);
-    is_inspection(request) && matches!(state(request, soon), State::Issued(_) | State::Approved(_))
+    match state(request, soon) {
+        State::Issued(_) | State::Approved(_) => is_inspection(request),
+        // Without the webhook, it is not signed at once. A new one would fare no better.
+        State::Pending(_) => request.spec.is_inspection(),
+        State::Blocked(..) | State::Ended(..) => false,
+    }
 }
 
 /// Whether the approver knew that the approval has an effect [old-approvals-are-not-signed]. Earlier versions let a requester write any

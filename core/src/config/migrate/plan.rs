@@ -20,11 +20,14 @@ const FAILURES_MAX: usize = 20;
 /// Maximum number of machines in a target.
 const TARGET_MAX: usize = 256;
 
+/// A part of the names of the patches that keep the old behaviour.
+const KEEP: &str = "-keep-v";
+
 /// What a person has chosen.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The old contract, unless the cluster has one.
-    pub from: String,
+    /// The old contract, unless the cluster has one. For plain files, the default is v1.13.
+    pub from: Option<String>,
     /// The parts that stay in the old format.
     pub keep_old: Vec<&'static Part>,
     /// The role of the machines that get plain files; `None` for both.
@@ -75,7 +78,18 @@ pub fn plan(subject: &Subject<'_>, options: &Options, report: &mut Report) -> Pl
     let own = contract_of(&cluster.spec);
     let is_raised = cluster.spec.version_contract.as_deref() == Some(CONTRACT);
     let is_known = subject.cluster.is_some() && own != CONTRACT;
-    let from = if is_known { own } else { &options.from };
+    let is_named = cluster.spec.version_contract.is_some();
+    let from = match &options.from {
+        Some(from) if !(is_known && is_named) => from,
+        _ if is_known => own,
+        _ => "v1.13",
+    };
+    if subject.cluster.is_some() && !is_named && options.from.is_none() {
+        report.obstacles.push(format!(
+            "TalosCluster {} has no spec.versionContract; copy it from the stored object, or add --from",
+            subject.name
+        ));
+    }
     let is_kept = |part: &&'static Part| {
         let mut texts = subject.patches.iter().map(|it| &it.1.spec.patch);
         options.keep_old.contains(part) || texts.any(|it| keeps(it, part))
@@ -102,6 +116,14 @@ pub fn plan(subject: &Subject<'_>, options: &Options, report: &mut Report) -> Pl
     let changes = planner.count(moves);
     let existing: HashSet<_> = subject.patches.iter().map(|it| it.1.name_any()).collect();
     added.retain(|it| !existing.contains(&it.name_any()));
+    if is_raised && options.from.is_none() {
+        // The machines may run with all that the contract switches on.
+        added.retain(|it| !it.name_any().contains(KEEP));
+        planner.report.note(format!(
+            "cluster {} has contract {CONTRACT} already, so nothing is switched off. If its machines still run an older one, add --from",
+            subject.name
+        ));
+    }
     planner.describe(&added);
     let raises_contract = subject.cluster.is_some() && !is_raised;
     if raises_contract {
@@ -173,6 +195,16 @@ impl<'a> Planner<'a, '_> {
     fn read(&mut self, index: usize) -> Option<Move<'a>> {
         let (label, object) = &self.subject.patches[index];
         let spec = &object.spec;
+        let documents = named_documents(&spec.patch);
+        let mut kept = self.options.keep_old.iter();
+        if let Some(part) = kept.find(|it| sets_document_of(&documents, it)) {
+            let why = format!(
+                "it has the new format of {0} already, so --keep-old {0} is too late; restore the files from before the move, and move them together",
+                part.name
+            );
+            self.refuse(index, &why);
+            return None;
+        }
         if spec.contract.as_deref() == Some(CONTRACT) {
             self.report.unchanged += 1;
             return None;
@@ -204,8 +236,10 @@ impl<'a> Planner<'a, '_> {
             self.refuse(index, why);
         }
         let parsed = parsed.ok().filter(|_| refusals.is_empty())?;
-        let documents = named_documents(&spec.patch);
-        let has_new = documents.iter().any(|it| is_new(kind_and_name(&it.0).0));
+        // Older contracts have a ResolverConfig, too, but not this field of it.
+        let has_host_dns = |kind| kind == "ResolverConfig" && spec.patch.contains("hostDNS");
+        let mut kinds = documents.iter().map(|it| kind_and_name(&it.0).0);
+        let has_new = kinds.any(|it| is_new(it) || has_host_dns(it));
         if is_same && has_new && spec.contract.is_none() {
             self.report.unchanged += 1;
             return None;
@@ -381,7 +415,7 @@ impl<'a> Planner<'a, '_> {
             }
         }
         let names = added.iter().map(ResourceExt::name_any);
-        let names: Vec<_> = names.filter(|it| it.contains("-keep-v")).collect();
+        let names: Vec<_> = names.filter(|it| it.contains(KEEP)).collect();
         if !names.is_empty() {
             let switches = generated::switches(&self.keep).join("; ");
             self.report
@@ -411,6 +445,9 @@ impl<'a> Planner<'a, '_> {
             format!("--- TalosCluster {name}\n+++ TalosCluster {name}\n@@ -1 +1 @@\n"),
             format!("-versionContract: {from}\n+versionContract: {CONTRACT}\n"),
         ]);
+        self.report.note(format!(
+            "apply the patches before TalosCluster {name}. Otherwise, a machine that waits for none of them may run without them for a moment"
+        ));
         let statuses = self.subject.machines.iter().flat_map(|it| &it.status);
         let running = statuses.filter_map(|it| it.talos_version.as_ref());
         let versions = running.chain([&cluster.spec.talos_version]);
@@ -423,9 +460,15 @@ impl<'a> Planner<'a, '_> {
     }
 }
 
+/// Whether one of the documents of a patch is new for a part, and is not deleted.
+fn sets_document_of(documents: &[(String, bool)], part: &Part) -> bool {
+    let mut set = documents.iter().filter(|(_, is_deleted)| !is_deleted);
+    set.any(|(id, _)| part.documents.contains(&id.as_str()))
+}
+
 fn unreadable(error: &Error) -> String {
     format!(
-        "the result would not be valid ({}); write out anchors and aliases, and set only one of disk and diskSelector",
+        "write out anchors and aliases (&name and *name), and set at most one of disk and diskSelector. Otherwise the result is not valid: in it, {}",
         error.without_names()
     )
 }

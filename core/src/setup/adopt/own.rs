@@ -80,7 +80,7 @@ impl Keeper<'_> {
     /// Returns the patches for a file: usually one, and more if its machines are no single target.
     fn keep(&mut self, file: &OwnFile, priority: i32) -> Result<Vec<Derived>, String> {
         let patch = Patch::parse(&file.text).map_err(|it| it.without_names())?;
-        let is_secret = self.may_be_secret(&patch);
+        let is_secret = self.may_be_secret(&patch) || has_secret_comment(&file.text);
         let (mut matched, mut settings) = (Vec::new(), HashSet::<Setting>::new());
         let mut why = "it matches no machine".to_owned();
         for (index, candidate) in self.candidates.iter_mut().enumerate() {
@@ -151,6 +151,16 @@ impl Keeper<'_> {
     }
 }
 
+/// Whether a comment may hold a credential, such as a setting that is commented out. The file is stored with its comments.
+fn has_secret_comment(text: &str) -> bool {
+    const SIGNS: [&str; 7] = ["pass", "secret", "token", "key", "auth", "-----begin", "@"];
+    let mut comments = text.lines().filter_map(|it| Some(it.split_once('#')?.1));
+    comments.any(|comment| {
+        let comment = comment.to_lowercase();
+        comment.contains([':', '=', '-']) && SIGNS.iter().any(|it| comment.contains(it))
+    })
+}
+
 /// Whether a machine runs all that a file has changed between `before` and `after`. Later files may add more.
 fn agrees(before: &Config, after: &Config, running: &Config) -> bool {
     let remaining = diff(after, running);
@@ -174,4 +184,19 @@ fn name(cluster: &str, path: &str) -> String {
         .into_iter()
         .chain(words.filter(|it| !it.is_empty()));
     words.collect::<Vec<_>>().join("-")
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_credential_in_a_comment_makes_a_file_secret() {
+        for (text, want) in [
+            ("a: b\n  # password: hunter2\n", true),
+            ("a: b # was https://me:pw@example.com\n", true),
+            ("# -----BEGIN RSA\n", true),
+            ("# For the big machines: more Pods.\nkey: b\n", false),
+        ] {
+            assert_eq!(super::has_secret_comment(text), want, "{text}");
+        }
+    }
 }

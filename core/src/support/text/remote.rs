@@ -63,6 +63,12 @@ impl Redactor {
     fn add_spellings(&mut self, field: &str, text: &str) {
         self.add_lines(field, text);
         self.add(field, &BASE64_STANDARD.encode(text));
+        // The JSON encoder of Go, and URLs.
+        let in_json = escaped(text, |it| "&<>".contains(it), |it| format!("\\u{it:04x}"));
+        let in_url = escaped(text, |it| !"-._~".contains(it), |it| format!("%{it:02X}"));
+        for spelling in [in_json, in_url].iter().filter(|it| *it != text) {
+            self.add_lines(field, spelling);
+        }
         if let Ok(Ok(decoded)) = BASE64_STANDARD.decode(text).map(String::from_utf8) {
             self.add_lines(field, &decoded);
         }
@@ -183,6 +189,18 @@ fn leaves<'a>(field: &'a str, value: &'a Value) -> Vec<(&'a str, String)> {
             .collect(),
         Value::Null | Value::Bool(_) => Vec::new(),
     }
+}
+
+/// Replaces the ASCII signs that an encoder escapes.
+fn escaped(text: &str, is_escaped: fn(char) -> bool, escape: fn(u32) -> String) -> String {
+    let spelling = |it: char| {
+        if it.is_ascii_punctuation() && is_escaped(it) {
+            escape(it.into())
+        } else {
+            it.to_string()
+        }
+    };
+    text.chars().map(spelling).collect()
 }
 
 fn is_credential(name: &str) -> bool {

@@ -114,13 +114,15 @@ fn a_text_is_one_bounded_line_without_control_characters() {
 fn a_file_loses_the_values_of_secrets_and_keeps_its_other_lines() {
     let mut redactor = Redactor::default();
     redactor.add_secret(&serde_json::json!({
-        "kind": "ExtensionServiceConfig", "name": "vpn", "environment": ["LOGIN=marmalade"], "motto": "tangerine", "pin": 48_151_623,
+        "kind": "ExtensionServiceConfig", "name": "vpn", "environment": ["LOGIN=marmalade"], "motto": "tangerine", "phrase": "Tr0ub&dor3", "pin": 48_151_623,
         "pem": BASE64_STANDARD.encode("first0123456789\nsecond0123456789"),
     }));
     redactor.add_credentials(&serde_json::json!({"password": "hunter", "hostname": "worker-7"}));
     for (line, want) in [
         ("signing in as marmalade now", "signing in as (hidden) now"),
         ("a tangerine for 48151623", "a (hidden) for (hidden)"),
+        ("tried Tr0ub\\u0026dor3 once", "tried (hidden) once"),
+        ("tried Tr0ub%26dor3 once", "tried (hidden) once"),
         ("sent dGFuZ2VyaW5l", "sent (hidden)"),
         ("read second0123456789", "read (hidden)"),
         ("worker-7 rejects hunter", "worker-7 rejects (hidden)"),

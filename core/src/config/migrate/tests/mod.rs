@@ -10,7 +10,7 @@ use ichor_crds::MachineRole;
 
 fn options(keep: &[&str]) -> Options {
     Options {
-        from: "v1.13".to_owned(),
+        from: None,
         keep_old: PARTS.iter().filter(|it| keep.contains(&it.name)).collect(),
         role: Some(MachineRole::ControlPlane),
         kubernetes_version: Some("v1.36.0".to_owned()),

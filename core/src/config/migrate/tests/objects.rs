@@ -97,3 +97,33 @@ fn an_older_talos_allows_only_a_preview() {
     assert_eq!((report.converted, report.refusals.len()), (1, 0));
     assert!(report.obstacles[0].contains("has Talos v1.13"));
 }
+
+#[test]
+fn a_cluster_with_the_new_contract_gets_nothing_switched_off_unasked() {
+    let files = [file("all.yaml", &cluster_file("v1.14", &[LABELS]))];
+    for (from, is_kept) in [(None, false), (Some("v1.13".to_owned()), true)] {
+        let mut options = options(&[]);
+        options.from = from;
+        let (after, report) = moved(&files, &options);
+        assert_eq!((report.converted, report.refusals), (1, vec![]));
+        assert_eq!(after[0].text.contains("keep-v1.13"), is_kept);
+    }
+}
+
+#[test]
+fn the_contract_of_a_cluster_is_not_guessed() {
+    let text = cluster_file("v1.13", &[LABELS]).replace("versionContract", "# versionContract");
+    let (_, report) = moved(&[file("all.yaml", &text)], &options(&[]));
+    assert!(report.obstacles[0].contains("has no spec.versionContract"));
+}
+
+#[test]
+fn a_part_that_has_moved_cannot_be_kept_afterwards() {
+    let patch = "machine: {kubelet: {extraArgs: {a: b}}}";
+    let (files, _) = moved(
+        &[file("all.yaml", &cluster_file("v1.13", &[patch]))],
+        &options(&[]),
+    );
+    let (_, report) = moved(&files, &options(&["kubelet"]));
+    assert!(report.refusals[0].contains("--keep-old kubelet is too late"));
+}

@@ -200,3 +200,9 @@ fn the_report_has_no_secrets() {
         assert!(report.diff.contains(line), "{}", report.diff);
     }
 }
+
+#[test]
+fn a_second_run_accepts_the_settings_of_host_dns() {
+    let patch = "machine: {features: {hostDNS: {forwardKubeDNSToHost: false}}}\n";
+    assert!(text_after(patch, &[]).contains("kind: ResolverConfig"));
+}
