@@ -343,6 +343,12 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     ),
     (
         "TalosConfigPatch",
+        "waits_for_contract",
+        "a patch for another contract than that of its cluster",
+        "the patch waits: …",
+    ),
+    (
+        "TalosConfigPatch",
         "missing",
         "a Secret that does not exist yet, or lacks the key",
         "spec.secretRef: …. Until then, the target machines get no configuration",
