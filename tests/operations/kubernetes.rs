@@ -300,14 +300,13 @@ impl Home {
 
 /// Returns the machines of a plan that have this step, in order.
 fn planned(plan: &CommandOutput, step: &str) -> Vec<String> {
-    let lines = plan
-        .out
-        .lines()
-        .filter_map(|it| it.split_once(". ")?.1.split_once(": "));
-    lines
-        .filter(|it| it.1.contains(step))
-        .map(|it| it.0.to_owned())
-        .collect()
+    let rows = plan.out.lines().filter_map(|line| {
+        let mut cells = line.split("  ").map(str::trim).filter(|it| !it.is_empty());
+        cells.next()?.parse::<u32>().ok()?;
+        let (machines, steps) = (cells.next()?, cells.next()?);
+        steps.contains(step).then(|| machines.to_owned())
+    });
+    rows.collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

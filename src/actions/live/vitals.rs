@@ -62,7 +62,7 @@ impl Monitor {
         Ok(Vitals {
             load,
             cpu_percent: cpu_percent(&before, &load),
-            services: services.into_iter().map(service).collect(),
+            services: services.iter().map(service).collect(),
             disks: disks(mounts),
             diagnostics: diagnostics.iter().map(diagnostic).collect(),
             missing,
@@ -99,12 +99,12 @@ fn cpu_percent(before: &Load, now: &Load) -> f64 {
     }
 }
 
-fn service(service: ServiceState) -> ServiceState {
+fn service(service: &ServiceState) -> ServiceState {
     ServiceState {
         id: remote(&service.id),
         state: remote(&service.state),
         event: remote(&service.event),
-        ..service
+        ..*service
     }
 }
 

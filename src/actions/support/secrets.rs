@@ -32,7 +32,7 @@ pub(super) async fn known(
                 match &patch.spec.secret_ref {
                     None => documents.iter().for_each(|it| redactor.add_credentials(it)),
                     Some(secret) if patch.spec.patch.is_empty() => {
-                        unknown.push(format!("Secret {}", secret.name))
+                        unknown.push(format!("Secret {}", secret.name));
                     }
                     Some(_) => documents.iter().for_each(|it| redactor.add_secret(it)),
                 }

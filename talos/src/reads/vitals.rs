@@ -95,14 +95,14 @@ impl Connection {
         let answer = self.call("ServiceList", self.usual(), client.service_list(()));
         let list = self.message("ServiceList", answer.await?.into_inner().messages)?;
         let state = |service: machine::ServiceInfo| {
-            let last = service.events.and_then(|mut it| it.events.pop());
-            let last = last.unwrap_or_default();
+            let event = service.events.and_then(|mut it| it.events.pop());
+            let event = event.unwrap_or_default();
             ServiceState {
                 id: service.id,
                 state: service.state,
                 healthy: service.health.filter(|it| !it.unknown).map(|it| it.healthy),
-                event: last.msg,
-                changed_at: last.ts.and_then(|it| time(it.seconds)),
+                event: event.msg,
+                changed_at: event.ts.and_then(|it| time(it.seconds)),
             }
         };
         Ok(list.services.into_iter().map(state).collect())

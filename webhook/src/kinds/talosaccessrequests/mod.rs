@@ -11,7 +11,7 @@ use crate::denial::FailedLookup;
 use crate::lookups::{ClusterLookup, Lookups, Permission};
 use crate::paths::{Paths, paths};
 use crate::request::{AdmissionKind, FieldRule, Warning};
-use ichor_crds::{REQUESTED_BY, TalosAccessRequest};
+use ichor_crds::{REQUESTED_BY, TalosAccessRequest, TalosAccessRequestSpec};
 
 type Facts = crate::request::Facts<TalosAccessRequest>;
 
@@ -64,7 +64,9 @@ impl AdmissionKind for TalosAccessRequest {
 
     fn decides(facts: &Facts) -> bool {
         // A copy would give new access to whoever has kept the old key.
-        let inspects = facts.created().is_some_and(|spec| spec.is_inspection());
+        let inspects = facts
+            .created()
+            .is_some_and(TalosAccessRequestSpec::is_inspection);
         decision::changes_approval(facts) || inspects && !facts.is_restored
     }
 

@@ -116,7 +116,10 @@ fn talos_accepts_the_results_and_reads_the_same_values() {
             let differences = answer["differences"].as_array().expect("a list");
             check(
                 &name,
-                &Vec::from_iter(differences.iter().filter_map(Value::as_str)),
+                &differences
+                    .iter()
+                    .filter_map(Value::as_str)
+                    .collect::<Vec<_>>(),
             );
         }
     }
