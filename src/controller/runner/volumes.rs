@@ -70,27 +70,32 @@ impl Runner<'_> {
     pub(super) async fn forget_in_longhorn(&self, job: &Job) -> Option<String> {
         job.entry.volumes.as_ref()?;
         let (machines, name) = (&self.services.machines, node_of(&job.machine)?);
-        let access = machines.as_leader(self.cluster).await.ok()?;
-        let node = access.longhorn_node(&name).await.ok()??;
         let left =
             format!("Before it joins again, delete its replicas and the node {name} in Longhorn");
-        if volumes::evacuation(&job.entry).is_none() {
-            let wipe = volumes::wipe_of(job, &name);
-            let impact = Box::pin(machines.impact(self.cluster, &wipe)).await?;
-            return impact.has_replicas.then_some(left);
+        if volumes::evacuation(&job.entry).is_some() {
+            let why = Box::pin(self.delete_longhorn_node(&name)).await.err()?;
+            return Some(format!("{left}, which Ichor could not ({why})"));
         }
-        let mut deleted = access.delete_longhorn_node(&node).await;
-        // Longhorn refuses until it has noticed that the Node is gone.
+        let access = machines.as_leader(self.cluster).await.ok()?;
+        access.longhorn_node(&name).await.ok()??;
+        let wipe = volumes::wipe_of(job, &name);
+        let impact = Box::pin(machines.impact(self.cluster, &wipe)).await?;
+        impact.has_replicas.then_some(left)
+    }
+
+    /// Longhorn refuses this until it has noticed that the Node is gone.
+    async fn delete_longhorn_node(&self, name: &str) -> Result<(), AccessRefused> {
+        let access = self.services.machines.as_leader(self.cluster).await?;
+        let Some(node) = access.longhorn_node(name).await? else {
+            return Ok(());
+        };
         for _ in 0..DELETE_RETRIES {
-            if deleted.is_err() {
-                tokio::time::sleep(Duration::from_secs(1)).await;
-                deleted = access.delete_longhorn_node(&node).await;
+            if access.delete_longhorn_node(&node).await.is_ok() {
+                return Ok(());
             }
+            tokio::time::sleep(Duration::from_secs(1)).await;
         }
-        Some(format!(
-            "{left}, which Ichor could not ({})",
-            deleted.err()?
-        ))
+        access.delete_longhorn_node(&node).await
     }
 
     /// Takes back the evacuation of a machine whose operation was deleted.
