@@ -306,7 +306,10 @@ async fn ichor_reboots_its_own_machine_last_and_does_not_evict_itself() -> Resul
     let kubectl = target.cluster.kubectl();
     let plan =
         crate::cli::terminal::run(kubectl, &["cluster", "reboot", "home", "--dry-run"], "").await?;
-    crate::cli::terminal::check_order(&plan, &["1 home-worker-1", "2 home-cp-1"])?;
+    crate::cli::terminal::check_order(
+        &plan,
+        &["1 home-worker-1 draining", "2 home-cp-1 draining"],
+    )?;
     target
         .request("home", json!({"kind": "reboot", "rollingReboot": {}}))
         .await?;

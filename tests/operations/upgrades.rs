@@ -55,7 +55,7 @@ async fn a_cluster_is_upgraded_in_the_order_of_its_plan_and_a_fallback_pauses_it
     let words = [
         "spec.talosVersion to v1.14.3",
         "1 newer-cp-1 pulling the image, draining, installing, rebooting, checking the version, uncordoning",
-        "5 newer-worker-2",
+        "5 newer-worker-2 pulling",
         "factory.talos.dev/metal-installer/",
         "newer-worker-3 is skipped: upgradeHold: a disk fails",
     ];
