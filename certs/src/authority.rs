@@ -48,6 +48,8 @@ pub struct CertificateAuthority {
     key: SigningKey,
     validity: Validity,
     key_identifier: Option<Vec<u8>>,
+    /// During a rotation, the certificate of the other CA.
+    accepted: Vec<CertificateDer<'static>>,
 }
 
 struct SigningKey(KeyPair);
@@ -90,7 +92,26 @@ impl CertificateAuthority {
             key,
             validity,
             key_identifier,
+            accepted: Vec::new(),
         })
+    }
+
+    /// Adds the certificates in a PEM text to those that verify servers.
+    pub(crate) fn accepting(mut self, text: &[u8]) -> Self {
+        let all = keys::certificates(text).into_iter();
+        self.accepted.extend(all.map(CertificateDer::from));
+        self
+    }
+
+    /// The certificates that verify servers: its own, and during a rotation that of the other CA.
+    pub fn trusted_der(&self) -> impl Iterator<Item = &CertificateDer<'static>> {
+        std::iter::once(&self.certificate).chain(&self.accepted)
+    }
+
+    /// The same as PEM.
+    pub fn trusted_pem(&self) -> String {
+        let all = self.trusted_der();
+        all.map(|it| keys::certificate_pem(it)).collect()
     }
 
     /// The certificate as DER.

@@ -3,9 +3,11 @@
 
 pub(crate) mod create;
 mod layout;
+mod pair;
 mod values;
 
 pub use create::{CreateError, create};
+pub use pair::CaPair;
 pub use values::ValueError;
 
 use crate::authority::{AuthorityError, CertificateAuthority};
@@ -24,6 +26,16 @@ pub enum Part {
     TalosApi,
     /// The Kubernetes CA, `certs.k8s`.
     Kubernetes,
+}
+
+impl Part {
+    /// Returns the path of one of its fields, such as `crt`.
+    fn field(self, name: &str) -> String {
+        match self {
+            Self::TalosApi => format!("certs.os.{name}"),
+            Self::Kubernetes => format!("certs.k8s.{name}"),
+        }
+    }
 }
 
 impl fmt::Display for Part {
@@ -221,21 +233,25 @@ fn ca_expiry(layout: &Layout) -> Vec<(&'static str, Timestamp)> {
     fields.into_iter().filter_map(end).collect()
 }
 
+/// Reads a CA. The field `accepted` is Ichor's own: see [`CaPair::put_into`].
 fn authority(part: Part, layout: &Layout) -> Result<CertificateAuthority, BundleError> {
-    let fields = match part {
-        Part::TalosApi => ["certs.os.crt", "certs.os.key"],
-        Part::Kubernetes => ["certs.k8s.crt", "certs.k8s.key"],
-    };
-    let (crt, key) = match fields.map(|field| layout.value(field)) {
-        [None, None] => return Err(BundleError::NoAuthority(part)),
-        [Some(_), None] => return Err(BundleError::NoKey(part)),
-        [None, Some(_)] => return Err(BundleError::NoCertificate(part)),
-        [Some(crt), Some(key)] => (crt, key),
-    };
-    let crt = decode(part, "crt", crt)?;
-    let key = decode(part, "key", key)?;
-    CertificateAuthority::from_pem(&crt, &key)
-        .map_err(|defect| BundleError::Authority { part, defect })
+    let [crt, key] = pem_pair(part, layout)?;
+    let ca = CertificateAuthority::from_pem(&crt, &key);
+    let ca = ca.map_err(|defect| BundleError::Authority { part, defect })?;
+    match layout.value(&part.field("accepted")) {
+        Some(value) => Ok(ca.accepting(&decode(part, "accepted", value)?)),
+        None => Ok(ca),
+    }
+}
+
+/// Reads the certificate and the key of a CA.
+fn pem_pair(part: Part, layout: &Layout) -> Result<[Zeroizing<Vec<u8>>; 2], BundleError> {
+    match ["crt", "key"].map(|name| layout.value(&part.field(name))) {
+        [None, None] => Err(BundleError::NoAuthority(part)),
+        [Some(_), None] => Err(BundleError::NoKey(part)),
+        [None, Some(_)] => Err(BundleError::NoCertificate(part)),
+        [Some(crt), Some(key)] => Ok([decode(part, "crt", crt)?, decode(part, "key", key)?]),
+    }
 }
 
 fn decode(part: Part, field: &'static str, value: &str) -> Result<Zeroizing<Vec<u8>>, BundleError> {

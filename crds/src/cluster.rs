@@ -69,6 +69,10 @@ pub struct TalosClusterSpec {
     #[schemars(length(max = 16))]
     #[x_kube(validation = Rule::new("self.matches('^v[0-9]+[.][0-9]+$')").message("must be a contract such as v1.14"))]
     pub version_contract: Option<String>,
+    /// Number of patches that name contract v1.14. A machine keeps the format of an older contract until so many exist. Set by ichor config migrate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub contract_patches: Option<i32>,
     /// Kubernetes version of the cluster, such as v1.36.1.
     #[serde(deserialize_with = "crate::rules::version::required")]
     #[schemars(length(max = 64))]
@@ -170,6 +174,18 @@ impl TalosCluster {
     /// See [`TalosClusterSpec::is_managed`].
     pub fn is_managed(&self) -> bool {
         self.spec.is_managed()
+    }
+
+    /// Returns the CAs that take the place of those in its secrets bundle.
+    pub fn rotated_cas(&self) -> &crate::RotatedCas {
+        static NONE: crate::RotatedCas = crate::RotatedCas {
+            talos: None,
+            kubernetes: None,
+        };
+        let status = self.status.as_ref();
+        status
+            .and_then(|it| it.rotated_cas.as_deref())
+            .unwrap_or(&NONE)
     }
 }
 
@@ -308,6 +324,13 @@ pub struct TalosClusterStatus {
     #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 8))]
     pub ca_expiry: std::collections::BTreeMap<String, Time>,
+    /// CAs that Ichor has rotated. They take the place of those in the secrets bundle, whatever that contains.
+    #[serde(
+        default,
+        rename = "rotatedCAs",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub rotated_cas: Option<Box<crate::RotatedCas>>,
     /// Number of approved machines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machines: Option<i32>,

@@ -127,6 +127,8 @@ pub mod operation {
     pub const RESTORING: &str = "Restoring";
     /// etcd is being defragmented.
     pub const DEFRAGMENTING: &str = "Defragmenting";
+    /// A CA is being rotated.
+    pub const ROTATING: &str = "Rotating";
     /// The machine is powered off.
     pub const POWERING_OFF: &str = "PoweringOff";
     /// The machine is done. Its Kubernetes Node is uncordoned or deleted, and its TalosMachine may be deleted.

@@ -29,6 +29,7 @@ mod patch;
 mod reclaim;
 mod released;
 mod rollout;
+mod rotation;
 mod rules;
 mod selectable;
 mod storage;
@@ -67,7 +68,7 @@ pub use node_labels::{NODE_ROLE, is_worker_role, kubelet_may_set};
 pub use node_name::node_name;
 pub use object_name::{is_namespace_name, is_object_name};
 pub use operation::{
-    ApplyManifests, CiliumUpgrade, EtcdDefragment, EtcdRestore, KubernetesUpgrade,
+    ApplyManifests, CaRotation, CiliumUpgrade, EtcdDefragment, EtcdRestore, KubernetesUpgrade,
     MachineOperationPhase, MachineOperationStatus, NodeOperation, OperationKind, OperationPhase,
     ReplaceControlPlane, RollingReboot, TalosOperation, TalosOperationSpec, TalosOperationStatus,
     TalosUpgrade, VolumeCheck,
@@ -78,6 +79,7 @@ pub use reclaim::{
     ReclaimInspection, ReclaimPhase, ReclaimProgress, ResetRecord, ResetTries, VolumeView,
 };
 pub use rollout::{HealthCheck, MaintenanceWindow};
+pub use rotation::{ClusterCa, RotatedCa, RotatedCas, RotationPass};
 pub use selectable::Selectable;
 pub use storage::{
     MachineVolume, MachineVolumes, TalosStorage, TalosStorageSpec, TalosStorageStatus, UserVolume,

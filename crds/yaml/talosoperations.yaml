@@ -63,6 +63,45 @@ spec:
                     maxItems: 256
                     type: array
                 type: object
+              caRotation:
+                description: Required for kind caRotation. Immutable.
+                properties:
+                  kubernetes:
+                    description: Rotates the CA of the Kubernetes API (default false).
+                    type: boolean
+                  maxUnavailable:
+                    description: Maximum number of workers whose kubelet restarts at the same time (default 1).
+                    format: int32
+                    maximum: 100.0
+                    minimum: 1.0
+                    type: integer
+                  secretRef:
+                    description: >-
+                      Secret in the same namespace whose key "bundle" contains the new CAs, in the
+                      format of "talosctl gen secrets". Its other values are not used. It must stay after
+                      the operation.
+                    properties:
+                      name:
+                        description: Name of the object.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - message: "must be an object name: at most 253 lower-case letters, digits, \"-\" and \".\""
+                          rule: >-
+                            self.matches('^[a-z0-9]([a-z0-9-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)*$')
+                    required:
+                    - name
+                    type: object
+                  talos:
+                    description: Rotates the CA of the Talos API (default false).
+                    type: boolean
+                required:
+                - secretRef
+                type: object
+                x-kubernetes-validations:
+                - message: set talos, kubernetes or both to true
+                  rule: self.?talos.orValue(false) || self.?kubernetes.orValue(false)
               ciliumUpgrade:
                 description: Required for kind ciliumUpgrade. Immutable.
                 properties:
@@ -159,7 +198,7 @@ spec:
                 - snapshot
                 type: object
               kind:
-                description: "Kind of the operation: talosUpgrade, kubernetesUpgrade, applyManifests, ciliumUpgrade, etcdRestore, etcdDefragment, replaceControlPlane or shutdown, and for one machine reboot, reset, remove or powerOff. Immutable."
+                description: "Kind of the operation: talosUpgrade, kubernetesUpgrade, applyManifests, ciliumUpgrade, etcdRestore, etcdDefragment, caRotation, replaceControlPlane or shutdown, and for one machine reboot, reset, remove or powerOff. Immutable."
                 enum:
                 - talosUpgrade
                 - kubernetesUpgrade
@@ -173,6 +212,7 @@ spec:
                 - powerOff
                 - applyManifests
                 - etcdDefragment
+                - caRotation
                 type: string
               kubernetesUpgrade:
                 description: Required for kind kubernetesUpgrade. Immutable.
@@ -554,6 +594,15 @@ spec:
               rule: >-
                 has(self.etcdDefragment) == has(oldSelf.etcdDefragment) &&
                 (!has(self.etcdDefragment) || self.etcdDefragment == oldSelf.etcdDefragment)
+            - message: caRotation is required for kind caRotation, and may not be set for other kinds
+              rule: (self.kind == 'caRotation') == has(self.caRotation)
+            - fieldPath: .caRotation
+              message: >-
+                caRotation cannot be set, cleared or changed after creation; create another
+                TalosOperation
+              rule: >-
+                has(self.caRotation) == has(oldSelf.caRotation) && (!has(self.caRotation) ||
+                self.caRotation == oldSelf.caRotation)
             - message: node.noDrain is only for reboot and powerOff; remove the field
               rule: "!has(self.node) || !has(self.node.noDrain) || self.kind in ['reboot', 'powerOff']"
             - message: node.powerCycle is only for reboot; remove the field
@@ -852,7 +901,7 @@ spec:
                 - Completed
                 type: string
               snapshot:
-                description: "For an upgrade or a defragmentation: name of the snapshot of etcd that was taken before it."
+                description: "For an upgrade, a defragmentation or a rotation: name of the snapshot of etcd that was taken before it."
                 maxLength: 253
                 type: string
               stage:

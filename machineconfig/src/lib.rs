@@ -27,6 +27,7 @@ mod render;
 mod sample;
 mod schema;
 mod secrets;
+mod trust;
 mod typos;
 mod yaml;
 
@@ -50,4 +51,5 @@ pub use render::{
 };
 pub use sample::{CONTRACTS, sample};
 pub use secrets::{Secrets, SecretsError};
+pub use trust::{Trust, is_same_pem};
 pub use typos::Typos;

@@ -32,6 +32,8 @@ pub struct Secrets {
 pub(crate) struct Authority {
     pub crt: Pem,
     pub key: Pem,
+    /// During a rotation, the certificate of the other CA.
+    pub accepted: Option<Pem>,
 }
 
 /// A certificate or a key. Configurations contain some as text and others as base64 of it.
@@ -81,8 +83,14 @@ impl Secrets {
             bootstrap_token: bundle.required("secrets.bootstraptoken")?,
             secretbox: secretbox.map(str::to_owned),
             aescbc: aescbc.map(str::to_owned),
-            talos: bundle.authority("certs.os.crt", "certs.os.key")?,
-            kubernetes: bundle.authority("certs.k8s.crt", "certs.k8s.key")?,
+            talos: Authority {
+                accepted: bundle.optional_pem("certs.os.accepted")?,
+                ..bundle.authority("certs.os.crt", "certs.os.key")?
+            },
+            kubernetes: Authority {
+                accepted: bundle.optional_pem("certs.k8s.accepted")?,
+                ..bundle.authority("certs.k8s.crt", "certs.k8s.key")?
+            },
             aggregator: bundle.authority("certs.k8saggregator.crt", "certs.k8saggregator.key")?,
             etcd: bundle.authority("certs.etcd.crt", "certs.etcd.key")?,
             service_account: bundle.pem("certs.k8sserviceaccount.key")?,
@@ -99,6 +107,7 @@ impl Secrets {
         let authority = || Authority {
             crt: pem.clone(),
             key: pem.clone(),
+            accepted: None,
         };
         Self {
             cluster_id: text.to_owned(),
@@ -140,7 +149,12 @@ impl Bundle {
         Ok(Authority {
             crt: self.pem(crt)?,
             key: self.pem(key)?,
+            accepted: None,
         })
+    }
+
+    fn optional_pem(&self, field: &'static str) -> Result<Option<Pem>, SecretsError> {
+        self.text(field).map(|_| self.pem(field)).transpose()
     }
 
     fn pem(&self, field: &'static str) -> Result<Pem, SecretsError> {

@@ -7,6 +7,7 @@ mod kubernetes;
 pub mod store;
 mod talos;
 
+pub use clusters::keychain;
 pub(crate) use clusters::{CheckedSecrets, Clusters, CredentialUnavailable, Managed};
 pub use factory::{Factory, FactoryError};
 pub use kubernetes::{AccessRefused, Nodes, OwnNode};

@@ -33,6 +33,7 @@ pub mod overview;
 pub mod plan;
 pub mod reclaim;
 pub mod register;
+pub mod rotation;
 pub mod rows;
 pub mod stored_secret;
 pub mod support;

@@ -128,6 +128,8 @@ pub enum ClusterCommand {
     Media(cluster::MediaArgs),
     /// Reboot the machines of a cluster, one batch after the other.
     Reboot(Box<cluster::RebootArgs>),
+    /// Replace the Talos CA or the Kubernetes CA of a cluster, which ends all credentials from the old one.
+    RotateCa(Box<cluster::RotateArgs>),
     /// Shut down all machines of a cluster.
     Shutdown(cluster::ShutdownArgs),
 }
@@ -217,6 +219,7 @@ fn execute(command: Command) -> ExitCode {
             ClusterCommand::Accept(args) => block_on(cluster::accept(&args)),
             ClusterCommand::Media(args) => block_on(cluster::media(&args)),
             ClusterCommand::Reboot(args) => block_on(cluster::reboot(&args)),
+            ClusterCommand::RotateCa(args) => block_on(cluster::rotate(&args)),
             ClusterCommand::Shutdown(args) => block_on(cluster::shutdown(&args)),
         }),
         Command::Machine(command) | Command::Node(command) => exit_code(match *command {

@@ -14,6 +14,7 @@ mod reclaim;
 mod reconcilers;
 mod registrations;
 mod restored;
+mod roots;
 mod run;
 mod runner;
 mod services;

@@ -4,11 +4,12 @@
 use crate::kit::live;
 use crate::kit::status::{self, Reported};
 use crate::runtime::clock;
-use ichor_core::backup::restored::{self, MARK};
+use ichor_core::backup::restored::{self, MARK, NEWER_CAS_KEY, NewerCas, newer_cas_secret};
 use ichor_core::{InPart, Parsed};
 use ichor_crds::{MachineReclaim, RETRY, TalosCluster, TalosMachine, TalosOperation};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::Secret;
 use kube::api::{Patch, PatchParams, PostParams};
 use kube::{Api, Client, Resource, ResourceExt as _};
 use serde_json::json;
@@ -77,7 +78,25 @@ async fn hold_all(client: &Client, namespace: &str) -> Result<(), kube::Error> {
         restored::cluster(cluster, &its.collect::<Vec<_>>())
     };
     rewrite(client, namespace, of_cluster).await?;
+    take_newer_cas(client, namespace).await?;
     mark(&leases, false).await
+}
+
+/// Records the CAs that were rotated after the snapshot, which the restore has left in a Secret.
+async fn take_newer_cas(client: &Client, namespace: &str) -> Result<(), kube::Error> {
+    let secrets: Api<Secret> = Api::namespaced(client.clone(), namespace);
+    let api: Api<TalosCluster> = Api::namespaced(client.clone(), namespace);
+    for cluster in rewrite::<TalosCluster>(client, namespace, |_| None).await? {
+        let secret = secrets
+            .get_opt(&newer_cas_secret(&cluster.name_any()))
+            .await?;
+        let record = secret.and_then(|it| it.data?.remove(NEWER_CAS_KEY));
+        let newer = record.and_then(|it| serde_json::from_slice::<NewerCas>(&it.0).ok());
+        if let Some(new) = newer.and_then(|it| it.status(&cluster)) {
+            status::put(&api, &cluster, new).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Writes the new statuses of all objects of a kind, and returns the objects. No reconciler acts on one that cannot be decoded.

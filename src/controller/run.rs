@@ -4,8 +4,9 @@ use crate::controller::reconcilers::{GRACE, ReconcilerMetrics, Reconcilers};
 use crate::controller::services::Settings;
 use crate::controller::serving::{self, Certificates, Webhook};
 use crate::controller::{ControllerArgs, WebhookArgs};
-use crate::kit::{Stores, WATCH_SECONDS};
+use crate::kit::{Stores, WATCH_SECONDS, Watched as _};
 use crate::runtime::admin::{self, Admin};
+use crate::runtime::api_server::Roots;
 use crate::runtime::dedicated::DedicatedRuntime;
 use crate::runtime::elector::Holder;
 use crate::runtime::listen::listen;
@@ -17,6 +18,7 @@ use anyhow::Context as _;
 use http::HeaderValue;
 use http::header::USER_AGENT;
 use ichor_core::overview::LEADER_LEASE;
+use ichor_crds::TalosCluster;
 use kube::{Api, Client, Config};
 use prometheus_client::registry::Registry;
 use std::net::SocketAddr;
@@ -45,11 +47,12 @@ pub async fn run(
     let mut registry = Registry::default();
     let metrics = Metrics::register(&mut registry);
     let own_metrics = ReconcilerMetrics::register(&mut registry, &metrics);
-    let (config, roots) = config(args).await?;
+    let (config, roots) = (config(args).await?, Roots::default());
+    roots.update(&config, Vec::new())?;
     // Reconcilers, certificates and leases have their own retries. Those of kube would repeat a request for minutes without a log line.
     let mut once = config.clone();
     once.default_retry = false;
-    let client = client(once.clone(), &metrics)?;
+    let client = client(once.clone(), &roots, &metrics)?;
     let webhook_metrics = ichor_webhook::Metrics::register(&mut registry);
     let mut supervisor = Supervisor::default();
     let stop = supervisor.stop();
@@ -66,13 +69,16 @@ pub async fn run(
         &mut supervisor,
         &served,
     );
+    let clusters = TalosCluster::store(&stores).clone();
+    let trusted = super::roots::follow(roots.clone(), once.clone(), clusters, served.clone());
+    supervisor.spawn("roots", trusted);
     supervisor.spawn(
         "webhook",
         serving::serve(
             listener,
             {
-                let metrics = metrics.clone();
-                move || self::client(config, &metrics)
+                let (roots, metrics) = (roots.clone(), metrics.clone());
+                move || self::client(config, &roots, &metrics)
             },
             Webhook {
                 args: args.clone(),
@@ -102,7 +108,7 @@ pub async fn run(
             .context("the thread for the lease cannot be started")?;
         let leases = {
             let _entered = runtime.enter();
-            self::client(once, &metrics)?
+            self::client(once, &roots, &metrics)?
         };
         let leases = Api::namespaced(leases, &args.namespace);
         let holder = Holder::new(leases, LEADER_LEASE.to_owned(), process.clone(), lease)
@@ -134,25 +140,23 @@ pub async fn run(
     supervisor.run(shutdown::requested()?, GRACE).await
 }
 
-/// Returns the configuration of the client for the API server that stores Ichor's objects, and the CAs that verify this server.
-async fn config(args: &WebhookArgs) -> anyhow::Result<(Config, Vec<Vec<u8>>)> {
+/// Returns the configuration of the client for the API server that stores Ichor's objects.
+async fn config(args: &WebhookArgs) -> anyhow::Result<Config> {
     let mut config = api_server::config(args.kubeconfig.as_deref(), None).await?;
     let program = HeaderValue::from_static(PROGRAM);
     config.headers.push((USER_AGENT, program));
     config.read_timeout = Some(Duration::from_secs(u64::from(WATCH_SECONDS)) + READ_TIMEOUT_MARGIN);
-    let roots = match (&config.root_cert, &config.root_cert_file) {
-        (Some(roots), _) => roots.clone(),
-        (None, Some(file)) => ichor_certs::keys::certificates(&std::fs::read(file)?),
-        (None, None) => Vec::new(),
-    };
-    Ok((config, roots))
+    Ok(config)
 }
 
 /// Builds a client whose requests are counted. Build it on the runtime that uses it, because that runtime drives its connections.
-fn client(config: Config, metrics: &Metrics) -> anyhow::Result<Client> {
-    let builder = api_server::builder(config).map_err(api_server::explain_client)?;
-    let logged = builder.with_layer(&MapErrLayer::new(api_server::without_credentials));
-    Ok(logged.with_layer(&metrics.requests()).build())
+fn client(config: Config, roots: &Roots, metrics: &Metrics) -> anyhow::Result<Client> {
+    let metrics = metrics.clone();
+    roots.client(config, move |config| {
+        let builder = api_server::builder(config).map_err(api_server::explain_client)?;
+        let logged = builder.with_layer(&MapErrLayer::new(api_server::without_credentials));
+        Ok(logged.with_layer(&metrics.requests()).build())
+    })
 }
 
 fn bind(address: SocketAddr, flag: &str) -> anyhow::Result<TcpListener> {

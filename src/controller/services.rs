@@ -7,10 +7,11 @@ use crate::controller::registrations::Registrations;
 use crate::kit::Manager;
 use crate::kit::first_seen::FirstSeen;
 use crate::kit::memory::Memory;
+use crate::runtime::api_server::Roots;
 use crate::runtime::fence::Fence;
 use ichor_core::machines::patches::Verified;
 use ichor_core::operations::steps::Wait;
-use ichor_crds::TalosMachine;
+use ichor_crds::{TalosCluster, TalosMachine};
 use kube::Api;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -33,6 +34,8 @@ pub struct Services {
     pub verified: Memory<Verified>,
     /// Writes the statuses of machines, and deletes them.
     pub machine_objects: Api<TalosMachine>,
+    /// Writes the rotations in the statuses of clusters.
+    pub cluster_objects: Api<TalosCluster>,
     /// Measures for how long machines have not answered, by request and machine.
     pub silences: FirstSeen,
     /// The last failed health check of each cluster, with its time and the generation of the cluster.
@@ -50,8 +53,8 @@ pub struct Services {
 /// Settings of the services.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// The CAs that verify the API server that stores Ichor's objects, DER.
-    pub roots: Vec<Vec<u8>>,
+    /// The CAs that verify the API server that stores Ichor's objects.
+    pub roots: Roots,
     /// The lease of the leader.
     pub leader: Fence,
     /// Time after which a disruption lock expires if it is not renewed.
@@ -97,6 +100,7 @@ impl Services {
             registrations: Registrations::default(),
             verified: Memory::default(),
             machine_objects: manager.api(),
+            cluster_objects: manager.api(),
             silences: FirstSeen::default(),
             failed_checks: Memory::default(),
             own_node: own_node.filter(|name| !name.is_empty()),

@@ -180,10 +180,12 @@ impl Snapshots {
             }
             None => Identities::default(),
         };
-        let owner = owner(
+        let mut owner = owner(
             &cluster.bundle,
             &*self.clusters.secrets(&cluster.object).await?,
         )?;
+        let rotation = cluster.object.rotated_cas().kubernetes.iter();
+        owner.ca.extend(rotation.map(|it| it.previous.as_str()));
         let name = store.find(&restore.snapshot).await;
         let packed = Packed {
             record: store.record(&name).await?,

@@ -7,6 +7,7 @@ use crate::kit::{Kind, Manager, Store, live};
 use ichor_core::Parsed;
 use ichor_core::config::configuration::{ConfigurationError, Objects, Rendered, Update};
 use ichor_core::config::fleet::{Claim, Fleet, are_contested};
+use ichor_core::config::patch_text;
 use ichor_core::config::target::applies;
 use ichor_core::machines::Facts;
 use ichor_core::machines::patches::hostnames;
@@ -171,6 +172,12 @@ impl Sources {
         let objects = self.objects(machine).await?;
         let update = objects.update(current, &self.secrets);
         let mut update = update.map_err(|error| error.to_string())?;
+        let (name, specs) = (
+            self.cluster.name_any(),
+            self.patches.iter().map(|it| &it.spec),
+        );
+        let specs = specs.filter(|it| it.cluster_ref.name == name);
+        patch_text::awaited(&self.cluster.spec, specs, current).map_or(Ok(()), Err)?;
         if !update.differences.is_empty() {
             self.check_hostname(&objects, network::hostname(current))?;
         }

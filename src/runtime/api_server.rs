@@ -5,9 +5,11 @@ mod kubeconfig;
 mod login;
 mod oidc;
 mod proxy;
+mod roots;
 mod warnings;
 
 pub use login::builder;
+pub use roots::Roots;
 pub use warnings::warnings;
 
 use anyhow::anyhow;

@@ -159,7 +159,7 @@ impl Connection {
     pub fn peer_verified_by(&self, ca: &CertificateAuthority) -> bool {
         let mut roots = RootCertStore::empty();
         let now = (self.0.options.clock)();
-        roots.add(ca.certificate_der().clone()).is_ok()
+        ca.trusted_der().all(|it| roots.add(it.clone()).is_ok())
             && tls::verifies(&self.0.peer.leaf, roots, self.0.address, now)
     }
 

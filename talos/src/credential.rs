@@ -55,7 +55,7 @@ impl Credential {
         client: &ClientCertificate,
     ) -> Result<Self, CredentialError> {
         let credential = Self::build(
-            vec![ca.certificate_der().clone()],
+            ca.trusted_der().cloned().collect(),
             vec![client.certificate_der().clone()],
             client.key_der(),
         )?;

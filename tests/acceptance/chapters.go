@@ -21,6 +21,8 @@ var chapters = []chapter{
 	{name: "upgrade-kubernetes", does: "upgrades Kubernetes", run: upgradeKubernetes, lacks: kubernetesVersion},
 	{name: "upgrade-talos", does: "upgrades Talos", run: upgradeTalos, lacks: talosVersion},
 	{name: "defragment", does: "defragments etcd, one member at a time", run: defragment},
+	{name: "rotate-talos-ca", does: "rotates the Talos CA, which ENDS your talosconfig", run: rotateTalosCA},
+	{name: "rotate-kubernetes-ca", does: "rotates the Kubernetes CA, which ENDS your kubeconfig", run: rotateKubernetesCA},
 	{name: "restore", does: "takes a snapshot, WIPES etcd, and restores it", run: restore, stopsAll: true},
 	// This is last, because a load balancer may not know the new control plane.
 	{name: "replace", does: "installs Talos on the spare machine, and WIPES a control plane", run: replace, lacks: spareMachine},

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	cosi "github.com/cosi-project/runtime/api/v1alpha1"
 	"github.com/siderolabs/talos/pkg/machinery/api/machine"
@@ -35,7 +36,9 @@ type cluster struct {
 	// hasVIP is set if the endpoint is a virtual address of Talos.
 	hasVIP      bool
 	talosconfig *clientconfig.Config
-	kubernetes  *api
+	// rotated is a talosconfig from the new Talos CA, from the start of its rotation.
+	rotated    atomic.Pointer[clientconfig.Config]
+	kubernetes *api
 }
 
 var (
@@ -114,12 +117,26 @@ func (c *cluster) add(ctx context.Context, n node) error {
 	return nil
 }
 
-// call sends one request to Talos, on a new connection.
+// call sends one request to Talos, on a new connection. During a rotation, a machine may accept only the old talosconfig.
 func call[T any](ctx context.Context, c *cluster, request func(*client.Client, context.Context) (T, error), addresses ...string) (T, error) {
+	rotated := c.rotated.Load()
+	if rotated == nil {
+		return callWith(ctx, c.talosconfig, request, addresses...)
+	}
+	answer, err := callWith(ctx, rotated, request, addresses...)
+	if status.Code(err) == codes.Unavailable {
+		if earlier, refused := callWith(ctx, c.talosconfig, request, addresses...); refused == nil {
+			return earlier, nil
+		}
+	}
+	return answer, err
+}
+
+func callWith[T any](ctx context.Context, config *clientconfig.Config, request func(*client.Client, context.Context) (T, error), addresses ...string) (T, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	var answer T
-	talos, err := client.New(ctx, client.WithConfig(c.talosconfig), client.WithEndpoints(addresses...))
+	talos, err := client.New(ctx, client.WithConfig(config), client.WithEndpoints(addresses...))
 	if err == nil {
 		defer talos.Close()
 		answer, err = request(talos, ctx)

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -125,6 +126,22 @@ func (i *ichor) machines(ctx context.Context) ([]talosMachine, error) {
 	var list struct{ Items []talosMachine }
 	err := i.api.get(ctx, objects+"/talosmachines", &list)
 	return list.Items, err
+}
+
+func (i *ichor) unfinishedOperation(ctx context.Context) (string, error) {
+	var list struct {
+		Items []struct {
+			metav1.ObjectMeta `json:"metadata"`
+			Status            struct{ Phase string }
+		}
+	}
+	err := i.api.get(ctx, objects+"/talosoperations", &list)
+	for _, it := range list.Items {
+		if it.Status.Phase != "Completed" {
+			return it.Name, nil
+		}
+	}
+	return "", errors.Join(err, errors.New("no operation is unfinished"))
 }
 
 // find returns the first machine that passes a test. `what` describes it.

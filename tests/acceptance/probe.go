@@ -45,6 +45,8 @@ type outages struct {
 	worst string
 	// endpoint is the total time without the endpoint.
 	endpoint time.Duration
+	// requests is the number of requests to the endpoint, and failed that of those without a good answer.
+	requests, failed int
 }
 
 func startProbe(ctx context.Context, c *cluster, interval time.Duration) *probe {
@@ -168,7 +170,9 @@ func (o *outages) add(r round, wanted int, at time.Time, interval time.Duration)
 		o.worst = fmt.Sprintf("at %s:\n%v", at.Format(time.TimeOnly), r.causes())
 	}
 	o.apiServers, o.members = max(o.apiServers, apiServers), max(o.members, members)
+	o.requests++
 	if r.endpoint != nil {
+		o.failed++
 		o.endpoint += interval
 	}
 }

@@ -43,10 +43,10 @@ func (r *report) passed() bool {
 
 func (r *report) String() string {
 	var table, failures strings.Builder
-	table.WriteString("| chapter | result | time | most API servers down | most etcd members down | endpoint down |\n|---|---|---|---|---|---|\n")
+	table.WriteString("| chapter | result | time | most API servers down | most etcd members down | endpoint down | failed requests |\n|---|---|---|---|---|---|---|\n")
 	for _, it := range r.results {
 		if it.skipped != "" {
-			fmt.Fprintf(&table, "| %s | skipped: %s | | | | |\n", it.name, it.skipped)
+			fmt.Fprintf(&table, "| %s | skipped: %s | | | | | |\n", it.name, it.skipped)
 			continue
 		}
 		verdict := "passed"
@@ -54,8 +54,9 @@ func (r *report) String() string {
 			verdict = "**failed**"
 			fmt.Fprintf(&failures, "\n## %s\n\n    %s\n", it.name, strings.ReplaceAll(it.err.Error(), "\n", "\n    "))
 		}
-		fmt.Fprintf(&table, "| %s | %s | %s | %d | %d | %s |\n",
-			it.name, verdict, it.took.Round(time.Second), it.seen.apiServers, it.seen.members, it.seen.endpoint.Round(time.Second))
+		fmt.Fprintf(&table, "| %s | %s | %s | %d | %d | %s | %d of %d |\n",
+			it.name, verdict, it.took.Round(time.Second), it.seen.apiServers, it.seen.members, it.seen.endpoint.Round(time.Second),
+			it.seen.failed, it.seen.requests)
 	}
 	return printable(fmt.Sprintf("# Acceptance of Ichor\n\n%s\n\n%s%s", r.subject, &table, &failures))
 }

@@ -3,6 +3,7 @@
 mod full_etcd;
 mod loss;
 mod restore;
+mod rotation;
 mod store;
 
 use crate::cli::terminal::{check_output, plugins};

@@ -148,6 +148,46 @@ async fn clusters_of_every_contract_are_adopted_without_a_change() -> Result<()>
     Ok(())
 }
 
+#[tokio::test]
+async fn own_patch_files_keep_their_names_and_comments() -> Result<()> {
+    let (cluster, folder) = (
+        pair("filed", "v1.13", "v1.13.9").await?,
+        tempfile::tempdir()?,
+    );
+    std::fs::create_dir(folder.path().join("all"))?;
+    for (name, text) in [
+        (
+            "all/time.yaml",
+            "# the clock in the basement\r\nmachine:\r\n  time:\r\n    servers: [time.example.com]\r\n",
+        ),
+        ("all/mirror.yaml", SHARED[1]),
+        (
+            "all/unused.yaml",
+            "machine: {sysctls: {vm.swappiness: '99'}}",
+        ),
+    ] {
+        std::fs::write(folder.path().join(name), text)?;
+    }
+    let patches = format!("--patches={}", folder.path().display());
+    let output = adopt(&cluster, &[&patches, "--yes"], "").await?;
+    check_output(
+        &output,
+        0,
+        &["filed-all-time", "all/unused.yaml", "manages 2 machines"],
+    )?;
+    unchanged(&cluster).await?;
+    let stored = derived(&cluster, "talosconfigpatches", "yaml").await?;
+    ensure!(
+        stored.contains("# the clock in the basement") && stored.contains("filed-all-mirror"),
+        "{stored}"
+    );
+    ensure!(
+        !stored.contains(PASSWORD) && !stored.contains("filed-all-unused"),
+        "{stored}"
+    );
+    Ok(())
+}
+
 /// [never-show-secrets]
 #[tokio::test]
 async fn an_upgraded_cluster_is_adopted_and_then_fully_managed() -> Result<()> {

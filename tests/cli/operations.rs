@@ -124,6 +124,55 @@ async fn record_0095_a_failed_operation_is_shown_and_resumed() -> Result<()> {
     check_output(&output, 1, &["is already completed"])
 }
 
+#[tokio::test]
+async fn an_operation_is_completed_by_the_shell_and_cancelled_after_a_confirmation() -> Result<()> {
+    let alice = alice().await?;
+    planned("cancelled").await?;
+    let waiting = json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation",
+        "metadata": {"name": "cancel-me", "namespace": NAMESPACE},
+        "spec": {
+            "clusterRef": {"name": "cancelled"}, "kind": "ciliumUpgrade", "paused": true,
+            "ciliumUpgrade": {"version": "v1.18.3"},
+        },
+    });
+    alice.apply(&waiting.to_string()).await?;
+
+    for (before, typed, want) in [
+        ("operation cancel", "cancel-", "cancel-me"),
+        ("cluster show", "cancel", "cancelled"),
+        ("operation", "canc", "cancel"),
+    ] {
+        let script = format!(
+            r#"ichor() {{ "$ICHOR" "$@"; }}; eval "$(ichor completion bash)"
+            COMP_WORDS=(ichor {before} {typed}); COMP_CWORD=$((${{#COMP_WORDS[@]}} - 1))
+            _ichor_with_names ichor {typed} "${{COMP_WORDS[COMP_CWORD-1]}}"; echo "${{COMPREPLY[*]}}""#
+        );
+        let mut bash = tokio::process::Command::new("bash");
+        bash.args(["-c", &script]).env("ICHOR", ichor());
+        let output = alice.exec(bash, &[], "").await?;
+        ensure!(output.out.trim() == want, "{before} {typed}: {output:?}");
+    }
+
+    let cancel = "operation cancel cancel-me";
+    check_output(
+        &try_line(&alice, cancel, "").await?,
+        3,
+        &["Type cancelled to cancel"],
+    )?;
+    ensure!(operation("cancel-me").await?["metadata"]["deletionTimestamp"].is_null());
+    check_output(
+        &try_line(&alice, cancel, "cancelled\n").await?,
+        0,
+        &["cancel-me cancelled"],
+    )?;
+    eventually("the deletion", async || {
+        let shown = try_line(&alice, "operation show cancel-me", "").await?;
+        Ok((!shown.ok).then_some(()))
+    })
+    .await
+}
+
 /// An API server goes away with its cluster. When it starts again, it refuses everybody for a while.
 #[tokio::test]
 async fn an_operation_is_followed_while_the_api_server_is_away() -> Result<()> {

@@ -100,11 +100,23 @@ async fn change_contract(name: &'static str, way: Way) -> Result<()> {
             .await?;
         ensure!(tried.ok, "{tried:?}");
         // However long the second half takes, no machine gets a mixture.
-        kubectl.apply(&texts[0]).await?;
+        let first = texts[0]
+            .split_once("\n---\n")
+            .filter(|_| way == Way::ClusterFirst);
+        kubectl.apply(first.map_or(&texts[0], |it| it.1)).await?;
         for node in cluster.fleet.nodes() {
             cluster
                 .wait_for_message(node, &format!("TalosConfigPatch {name}-"))
                 .await?;
+        }
+        if way == Way::ClusterFirst {
+            // Now no patch is of the old contract, but the one that keeps the old behaviour is still missing.
+            kubectl.apply(&texts[1]).await?;
+            for node in cluster.fleet.nodes() {
+                cluster
+                    .wait_for_message(node, "9 of 10 patches for contract v1.14 exist")
+                    .await?;
+            }
         }
         ensure_eq!(cluster.calls("ApplyConfiguration"), [1, 1]);
         kubectl.apply(&all).await?;

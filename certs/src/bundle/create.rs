@@ -1,5 +1,6 @@
 //! Creates the secrets of a new cluster: the same keys, formats and lifetimes as `talosctl gen secrets` of Talos v1.14.
 
+use super::Part;
 use crate::keys;
 use crate::x509::{datetime, serial};
 use base64::Engine;
@@ -32,13 +33,33 @@ const P256: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.3.1.7
 /// A key or a certificate could not be created.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the secrets of the cluster could not be created: {0}")]
-pub struct CreateError(String);
+pub struct CreateError(pub(super) String);
 
 type Created<T> = Result<T, Box<dyn Error + Send + Sync>>;
 
 /// Creates a bundle, as YAML. This takes several seconds, because of the RSA key.
 pub fn create(now: Timestamp) -> Result<Zeroizing<String>, CreateError> {
     bundle(now).map_err(|cause| CreateError(cause.to_string()))
+}
+
+/// Creates a file with only one CA. It is valid at once on a machine whose clock is slow [tolerate-clock-skew].
+pub(super) fn ca_file(part: Part, now: Timestamp) -> Result<Zeroizing<String>, CreateError> {
+    let file = || -> Created<Zeroizing<String>> {
+        let (field, organization, key) = match part {
+            Part::TalosApi => ("os", "talos", ed25519_key()?),
+            Part::Kubernetes => ("k8s", "kubernetes", ecdsa_key()?),
+        };
+        let lines = authority(
+            Some(organization),
+            &key,
+            now.checked_sub(crate::mint::BACKDATE)?,
+        )?;
+        Ok(Zeroizing::new(format!(
+            "certs:\n    {field}:{}\n",
+            lines.as_str()
+        )))
+    };
+    file().map_err(|cause| CreateError(cause.to_string()))
 }
 
 fn bundle(now: Timestamp) -> Created<Zeroizing<String>> {

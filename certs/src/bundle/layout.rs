@@ -7,7 +7,7 @@ use crate::file;
 use serde::Deserialize;
 use serde::de::{Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use std::collections::BTreeMap;
-use std::fmt;
+use std::fmt::{self, Write as _};
 use zeroize::Zeroizing;
 
 /// The values of a bundle.
@@ -37,6 +37,18 @@ impl Layout {
             Tree::Map(_) | Tree::Nothing => None,
         }
     }
+
+    /// Replaces or removes the text of a field.
+    pub(super) fn set(&mut self, field: &str, value: Option<Zeroizing<String>>) {
+        *field.split('.').fold(&mut self.0, Tree::entry) = value.map_or(Tree::Nothing, Tree::Text);
+    }
+
+    /// Returns the file, with the spelling of `talosctl gen secrets`.
+    pub(super) fn text(&self) -> Zeroizing<String> {
+        let mut text = Zeroizing::new(String::new());
+        self.0.write(&mut text, 0);
+        text
+    }
 }
 
 /// A YAML value. Only maps and strings are kept.
@@ -51,8 +63,34 @@ impl Tree {
         let Self::Map(entries) = self else {
             return None;
         };
-        let other_name = || entries.get("cert").filter(|_| key == "crt");
-        entries.get(key).or_else(other_name)
+        entries.get(key)
+    }
+
+    /// Returns an entry, which is added if it is missing. Another value becomes a map.
+    fn entry<'a>(&'a mut self, key: &str) -> &'a mut Tree {
+        if let Self::Map(entries) = self {
+            return entries.entry(key.to_owned()).or_insert(Self::Nothing);
+        }
+        *self = Self::Map(BTreeMap::new());
+        self.entry(key)
+    }
+
+    fn write(&self, text: &mut String, depth: usize) {
+        let Self::Map(entries) = self else {
+            return;
+        };
+        let indent = "    ".repeat(depth);
+        let is_plain = |key: &str| key.bytes().all(|it| it.is_ascii_alphanumeric());
+        for (key, value) in entries.iter().filter(|(key, _)| is_plain(key)) {
+            match value {
+                // A token can look like a number. No value of a bundle needs an escape that YAML lacks.
+                Self::Text(value) => writeln!(text, "{indent}{key}: {:?}", value.as_str()),
+                Self::Map(_) => writeln!(text, "{indent}{key}:"),
+                Self::Nothing => Ok(()),
+            }
+            .ok();
+            value.write(text, depth + 1);
+        }
     }
 }
 
@@ -83,6 +121,9 @@ impl<'de> Visitor<'de> for TreeVisitor {
                 map.next_value()?
             };
             entries.insert(key, value);
+        }
+        if let Some(certificate) = entries.remove("cert") {
+            entries.entry("crt".to_owned()).or_insert(certificate);
         }
         Ok(Tree::Map(entries))
     }

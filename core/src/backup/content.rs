@@ -32,7 +32,9 @@ pub enum Defect {
     )]
     Replaced,
     /// It is of another cluster.
-    #[error("it belongs to another cluster, or is older than a rotation of the Kubernetes CA")]
+    #[error(
+        "it belongs to another cluster, or has no record and is older than a rotation of the Kubernetes CA"
+    )]
     Foreign,
     /// Nothing shows its cluster.
     #[error(
@@ -51,7 +53,7 @@ pub enum Defect {
 pub struct Owner {
     /// Its ID.
     pub cluster_id: String,
-    /// The certificate of its Kubernetes CA, in PEM.
+    /// The certificate of its Kubernetes CA, in PEM, and of an earlier one.
     pub ca: String,
     /// Hash of the key that encrypts its Secrets.
     pub key_hash: Option<String>,
@@ -73,8 +75,8 @@ pub struct Content {
 /// Reads a snapshot part by part.
 #[derive(Debug, Default)]
 pub struct Checker {
-    /// A line of the owner's CA that no other certificate has.
-    line: Option<String>,
+    /// For each CA of the owner, a line that no other certificate has.
+    lines: Vec<String>,
     /// The bytes that were not hashed and searched yet.
     rest: Vec<u8>,
     hasher: Sha256,
@@ -86,9 +88,10 @@ impl Checker {
     /// Creates a checker that also looks for the CA of `owner`.
     pub fn new(owner: Option<&Owner>) -> Self {
         // The last whole line is a part of the signature.
-        let line = owner.and_then(|it| it.ca.lines().rfind(|line| line.len() == 64));
+        let cas = owner.into_iter().flat_map(|it| it.ca.split("-----END"));
+        let lines = cas.filter_map(|ca| ca.lines().rfind(|line| line.len() == 64));
         Self {
-            line: line.map(str::to_owned),
+            lines: lines.map(str::to_owned).collect(),
             ..Self::default()
         }
     }
@@ -127,14 +130,15 @@ impl Checker {
         let rest = &self.rest;
         let magic = rest.get(MAGIC.1..MAGIC.1 + MAGIC.0.len());
         self.is_database = self.is_database.or(magic.map(|it| it == MAGIC.0));
-        if let Some(line) = &self.line {
+        if !self.lines.is_empty() {
             for at in Finder::new(CA_KEY)
                 .find_iter(rest)
                 .take_while(|at| *at < length)
             {
                 let value = &rest[at..rest.len().min(at + VALUE)];
                 let has = |text: &str| memmem::find(value, text.as_bytes()).is_some();
-                let found = has("-----BEGIN CERTIFICATE-----").then(|| has(line));
+                let found =
+                    has("-----BEGIN CERTIFICATE-----").then(|| self.lines.iter().any(|it| has(it)));
                 self.content.has_ca = self.content.has_ca.max(found);
             }
         }
@@ -161,7 +165,8 @@ impl Content {
         };
         let is_own = record.map(|it| it.cluster_id.as_ref() == Some(&owner.cluster_id));
         match (self.has_ca, is_own) {
-            (Some(false), _) | (_, Some(false)) => Err(Defect::Foreign),
+            // With its record, a snapshot may have a CA that was rotated since.
+            (Some(false), None) | (_, Some(false)) => Err(Defect::Foreign),
             (None, None) => Err(Defect::Unattributed),
             _ if record.is_some_and(|it| it.encryption_key_hash != owner.key_hash) => {
                 Err(Defect::OtherKey)

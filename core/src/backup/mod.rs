@@ -19,5 +19,5 @@ pub use files::{
 };
 pub use listing::{Listing, needs_replacement, note_listing, select_snapshot};
 pub use place::{is_inside, prefix};
-pub use schedule::{Before, before, due, is_requested};
+pub use schedule::{Before, afterwards, before, due, is_requested};
 pub use status::{Problem, SNAPSHOTS_MAX, notices, report};

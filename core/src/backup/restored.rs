@@ -5,10 +5,11 @@ use crate::operations::{interrupted, policy};
 use crate::reclaim::{Draft, Ending};
 use ichor_crds::conditions::reclaim::COPIED;
 use ichor_crds::{
-    MachineReclaim, MachineReclaimStatus, ReclaimPhase, TalosCluster, TalosClusterStatus,
-    TalosMachine, TalosMachineStatus, TalosOperation, TalosOperationStatus,
+    MachineReclaim, MachineReclaimStatus, ReclaimPhase, RotatedCas, TalosCluster,
+    TalosClusterStatus, TalosMachine, TalosMachineStatus, TalosOperation, TalosOperationStatus,
 };
 use k8s_openapi::jiff::Timestamp;
+use serde::{Deserialize, Serialize};
 
 /// Name of the Lease that marks a restore while it has a holder. It is in each snapshot that Ichor takes of its own cluster, and is written
 /// again after each restore.
@@ -56,4 +57,36 @@ pub fn cluster(cluster: &TalosCluster, machines: &[&TalosMachine]) -> Option<Tal
         automatic_upgrades: policy::all_handled(cluster, machines)?,
         ..cluster.status.clone().unwrap_or_default()
     })
+}
+
+/// Key of a [`NewerCas`] in the Secret that [`newer_cas_secret`] names.
+pub const NEWER_CAS_KEY: &str = "record";
+
+/// What a restore from the command line tells the controller about CAs that are newer than the snapshot. It is in a Secret with their keys,
+/// because only the controller writes a status, and only administrators write Secrets.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NewerCas {
+    /// The UID of the TalosCluster.
+    pub uid: String,
+    /// What its restored status says. The Secret has no effect on any other status.
+    pub restored: RotatedCas,
+    /// What the status must say.
+    pub current: RotatedCas,
+}
+
+/// Returns the name of that Secret.
+pub fn newer_cas_secret(cluster: &str) -> String {
+    format!("{cluster}-restored-cas")
+}
+
+impl NewerCas {
+    /// Returns the status of the restored cluster with these CAs; `None` if they are not for it.
+    pub fn status(self, cluster: &TalosCluster) -> Option<TalosClusterStatus> {
+        let is_own =
+            cluster.metadata.uid == Some(self.uid) && *cluster.rotated_cas() == self.restored;
+        is_own.then(|| TalosClusterStatus {
+            rotated_cas: Some(Box::new(self.current)),
+            ..cluster.status.clone().unwrap_or_default()
+        })
+    }
 }

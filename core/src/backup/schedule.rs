@@ -102,11 +102,7 @@ pub fn before<'a>(
             MachineOperationPhase::Pending | MachineOperationPhase::Held
         )
     };
-    let own = backups
-        .iter()
-        .copied()
-        .filter(|it| it.spec.cluster_ref == spec.cluster_ref && !is_suspended(it));
-    let own: Vec<_> = own.collect();
+    let own = active(&spec.cluster_ref.name, backups);
     if !changes
         || own.is_empty()
         || status.snapshot.is_some()
@@ -120,9 +116,36 @@ pub fn before<'a>(
         let name = status.snapshots.first()?.name.as_str();
         (is_recent && !absent.contains(&name)).then_some(Before::Taken(backup, name))
     });
-    if let Some(taken) = taken {
-        return taken;
+    taken.unwrap_or_else(|| requested(own))
+}
+
+/// Decides whether the end of an operation on a cluster needs a snapshot: one that was begun `since` then.
+pub fn afterwards<'a>(
+    cluster: &str,
+    backups: &[&'a TalosEtcdBackup],
+    since: Timestamp,
+) -> Before<'a> {
+    let own = active(cluster, backups);
+    let taken = own.iter().find_map(|backup| {
+        let newest = backup.status.as_ref()?.snapshots.first()?;
+        (newest.taken_at.as_ref()?.0 >= since).then_some(Before::Taken(backup, &newest.name))
+    });
+    match taken {
+        Some(taken) => taken,
+        None if own.is_empty() => Before::Nothing,
+        None => requested(own),
     }
+}
+
+/// Returns the backups of a cluster that are not suspended.
+fn active<'a>(cluster: &str, backups: &[&'a TalosEtcdBackup]) -> Vec<&'a TalosEtcdBackup> {
+    let all = backups.iter().copied();
+    all.filter(|it| it.spec.cluster_ref.name == cluster && !is_suspended(it))
+        .collect()
+}
+
+/// Requests a snapshot of the backups that are not taking one.
+fn requested(own: Vec<&TalosEtcdBackup>) -> Before<'_> {
     let failure = own
         .iter()
         .find_map(|it| Some((it.name_any(), &unready(it)?.message)));

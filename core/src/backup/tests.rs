@@ -103,7 +103,8 @@ fn a_snapshot_belongs_to_a_cluster_by_its_ca_and_its_record() {
         (String::new(), Some(("id", "key", true)), Ok(())),
         (String::new(), None, Err(Defect::Unattributed)),
         (ca("B"), None, Err(Defect::Foreign)),
-        (ca("B"), Some(("id", "key", true)), Err(Defect::Foreign)),
+        // The Kubernetes CA was rotated since.
+        (ca("B"), Some(("id", "key", true)), Ok(())),
         (ca("A"), Some(("other", "key", true)), Err(Defect::Foreign)),
         (
             ca("A"),

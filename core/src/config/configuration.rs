@@ -3,6 +3,7 @@
 pub use crate::support::text::hash;
 pub use ichor_machineconfig::kubernetes_version;
 
+use crate::cluster::rotation;
 use crate::config::claims::{Claim, Conflict, claims};
 use crate::config::patch_text;
 use crate::config::risks::Risks;
@@ -208,7 +209,9 @@ impl Objects {
         // An acceptance of a hidden value must not cover another one [accept-risky-changes].
         let keyed = concealed.clone().with_digests(secrets);
         let differences = keyed.diff(current, &config);
-        let risks = Risks::of(&self.machine, current, &config, &differences, &keyed);
+        let mut risks = Risks::of(&self.machine, current, &config, &differences, &keyed);
+        let rotated = rotation::replaceable(&self.cluster, current);
+        risks.keys.retain(|it| !rotated.contains(it));
         Ok(Update {
             rendered: Rendered::new(&config, concealed),
             risks,

@@ -1,8 +1,9 @@
 //! The text of a patch. For one with `secretRef`, the reader of the Secret puts the text into `spec.patch` of its own copy, which is never stored
 //! or printed. Without this, the patch cannot be parsed, so an unread Secret never counts as "no patch".
 
+use super::migrate::CONTRACT;
 use ichor_crds::{TalosClusterSpec, TalosConfigPatchSpec};
-use ichor_machineconfig::{Concealed, Patch, Typos};
+use ichor_machineconfig::{Concealed, Config, Patch, Typos};
 use std::borrow::Cow;
 
 /// Whether the text of the patch is in a Secret that was not read.
@@ -46,6 +47,30 @@ pub fn other_contract(spec: &TalosConfigPatchSpec, cluster: &TalosClusterSpec) -
     (own != clusters).then(|| {
         format!(
             "it is written for contract {own}, but the cluster has {clusters}. Its machines keep their configuration until spec.contract of the patch equals spec.versionContract of the cluster"
+        )
+    })
+}
+
+/// Describes that a machine would get the format of contract v1.14 before all patches for it exist. `patches` are those of the cluster
+/// [contract-with-patches].
+pub fn awaited<'a>(
+    cluster: &TalosClusterSpec,
+    patches: impl Iterator<Item = &'a TalosConfigPatchSpec>,
+    current: &Config,
+) -> Option<String> {
+    let (wanted, contract) = (
+        usize::try_from(cluster.contract_patches?).ok()?,
+        contract_of(cluster),
+    );
+    if contract != CONTRACT || current.has_split_format() {
+        return None;
+    }
+    let found = patches
+        .filter(|it| it.contract.as_deref() == Some(contract))
+        .count();
+    (found < wanted).then(|| {
+        format!(
+            "{found} of {wanted} patches for contract {contract} exist, and the machine keeps its configuration until all do. Apply the others, or lower spec.contractPatches of the TalosCluster"
         )
     })
 }

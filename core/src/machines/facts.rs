@@ -270,13 +270,17 @@ impl Facts {
     pub(super) fn paused(&self) -> Option<String> {
         let machine = &self.machine;
         if machine.spec.paused == Some(true) {
-            let name = machine.name_any();
-            return Some(format!("spec.paused of TalosMachine {name} is set"));
+            let name = machine
+                .spec
+                .hostname
+                .clone()
+                .unwrap_or_else(|| machine.name_any());
+            return Some(format!("machine {name} is paused (spec.paused)"));
         }
         let cluster = self.cluster.as_ref().ok()?;
         let name = cluster.name_any();
         let is_paused = cluster.spec.paused == Some(true);
-        is_paused.then(|| format!("spec.paused of TalosCluster {name} is set"))
+        is_paused.then(|| format!("cluster {name} is paused (spec.paused)"))
     }
 }
 

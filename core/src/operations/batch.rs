@@ -104,6 +104,9 @@ fn turn(snapshot: &Snapshot, settings: &Settings) -> Result<Turn, Halt> {
             return Ok(stored(snapshot, None, revised.unwrap_or_default()));
         }
     }
+    if current(&entries).is_empty() && add_latecomers(snapshot, stage, &mut entries)? {
+        return Ok(stored(snapshot, stage, entries));
+    }
     if let Some(next) = next_stage(spec, stage).filter(|_| current(&entries).is_empty()) {
         obstacle(snapshot)
             .filter(|_| !is_rollout)
@@ -225,6 +228,30 @@ fn planned(
             ..MachineOperationStatus::default()
         });
     Ok(entries.chain(held).collect())
+}
+
+/// Adds the machines that were approved during a stage that must not end without them. Returns whether there was one.
+fn add_latecomers(
+    snapshot: &Snapshot,
+    stage: Option<&str>,
+    entries: &mut Vec<MachineOperationStatus>,
+) -> Result<bool, Halt> {
+    let Some(planner) =
+        planner(&snapshot.operation.spec, stage).filter(|it| it.includes_latecomers())
+    else {
+        return Ok(false);
+    };
+    let done: BTreeSet<_> = entries
+        .iter()
+        .filter(|it| it.phase == Completed)
+        .map(|it| &it.name)
+        .collect();
+    let mut late = planned(snapshot, &*planner)?;
+    late.retain(|it| !done.contains(&it.name));
+    entries.retain(|it| late.iter().all(|late| late.name != it.name));
+    let has_any = !late.is_empty();
+    entries.append(&mut late);
+    Ok(has_any)
 }
 
 /// Ends the current entries whose machines have left the cluster, and returns whether there was one. For a removal, this is its last step, and

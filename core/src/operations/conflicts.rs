@@ -1,6 +1,6 @@
 //! Determines what waits for an operation: its machines [one-actor-per-machine], the configurations of its cluster, and other operations.
 
-use super::kinds::{Class, Holds, Kind, Scope};
+use super::kinds::{Class, Holds, Kind, Request, Scope};
 use super::reboot_policy::is_policy_reboot;
 use crate::Parsed;
 use crate::operations::steps::{Restore, Step};
@@ -81,7 +81,12 @@ pub fn lets_pass(other: &TalosOperation, new: &TalosOperationSpec) -> bool {
         .status
         .as_ref()
         .is_some_and(|it| it.phase == OperationPhase::Paused);
-    is_paused && (is_policy_reboot(other) || Kind::of(new).passes(Kind::of(&other.spec)))
+    let are_rotations = [new, &other.spec]
+        .iter()
+        .all(|it| Request::of(it).rotation().is_some());
+    is_paused
+        && !are_rotations
+        && (is_policy_reboot(other) || Kind::of(new).passes(Kind::of(&other.spec)))
 }
 
 fn is_completed(operation: &TalosOperation) -> bool {

@@ -218,7 +218,7 @@ pub fn decide(
                 .to_owned(),
         ),
         (Some(_), None) if cluster.spec.paused == Some(true) => {
-            Some("the upgrade policy waits, because spec.paused is set".to_owned())
+            Some("the upgrade policy waits, because the cluster is paused".to_owned())
         }
         (Some(wish), None) => {
             let operation = operation(cluster, wish, &handled);

@@ -91,9 +91,14 @@ fn is_paused(snapshot: &Snapshot) -> Option<Halt> {
         .iter()
         .filter(|it| it.spec.paused == Some(true) && !is_policy_reboot(&snapshot.operation));
     let mut paused = cluster
-        .map(|it| format!("TalosCluster {}", it.name_any()))
-        .chain(machines.map(|it| format!("TalosMachine {}", it.name_any())));
-    let text = format!("spec.paused of {} is set", paused.next()?);
+        .map(|it| format!("cluster {}", it.name_any()))
+        .chain(machines.map(|it| {
+            format!(
+                "machine {}",
+                it.spec.hostname.clone().unwrap_or_else(|| it.name_any())
+            )
+        }));
+    let text = format!("{} is paused (spec.paused)", paused.next()?);
     let has_begun = snapshot
         .operation
         .status

@@ -21,7 +21,7 @@ const AFTER_EFFECT: [Step; 5] = [
 
 impl Transition for TalosOperation {
     /// Returns the cluster from the record of a request until the machine has done what was requested, or until the operation pauses because it
-    /// did not [dead-machines-do-not-block]. A shutdown has its own mark (record 0067, decision 3), and an upgrade of Kubernetes stops no machine.
+    /// did not [dead-machines-do-not-block]. A shutdown has its own mark (record 0067, decision 3), and neither an upgrade of Kubernetes nor a rotation stops a machine.
     fn cluster(&self) -> Option<String> {
         let status = self.status.as_ref()?;
         let is_active = status.failure_reason.is_none() && !is_copied(self);
@@ -29,7 +29,7 @@ impl Transition for TalosOperation {
             in_progress(status).any(|it| it.recorded_at.is_some() && it.failed.is_none());
         let is_exempt = matches!(
             Request::of(&self.spec),
-            Request::Shutdown | Request::KubernetesUpgrade(_)
+            Request::Shutdown | Request::KubernetesUpgrade(_) | Request::CaRotation(_)
         );
         let is_leaving = is_active && is_recorded && !is_exempt;
         is_leaving.then(|| self.spec.cluster_ref.name.clone())

@@ -170,8 +170,9 @@ impl ClusterDigest {
             all.push(waiting(
                 "MachinesPaused",
                 format!(
-                    "Ichor changes nothing on {} while spec.paused is set",
-                    listed(&paused)
+                    "{} {} paused (spec.paused), so Ichor changes nothing there",
+                    listed(&paused),
+                    if paused.len() == 1 { "is" } else { "are" }
                 ),
             ));
         }

@@ -1,6 +1,6 @@
 //! The parameters of each kind of operation.
 
-use crate::{LocalReference, MachineTarget};
+use crate::{ClusterCa, LocalReference, MachineTarget};
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
@@ -173,4 +173,33 @@ pub struct EtcdDefragment {
     /// Starts without waiting for a maintenance window, the health checks, or a paused rollout (default false).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub now: Option<bool>,
+}
+
+/// Rotation of CAs in three passes each: accept the new CA, issue from it, drop the old one. Credentials from the old CA then stop working.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+#[x_kube(validation = Rule::new("self.?talos.orValue(false) || self.?kubernetes.orValue(false)").message("set talos, kubernetes or both to true"))]
+pub struct CaRotation {
+    /// Secret in the same namespace whose key "bundle" contains the new CAs, in the format of "talosctl gen secrets". Its other values are not used. It must stay after the operation.
+    pub secret_ref: LocalReference,
+    /// Rotates the CA of the Talos API (default false).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub talos: Option<bool>,
+    /// Rotates the CA of the Kubernetes API (default false).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kubernetes: Option<bool>,
+    /// Maximum number of workers whose kubelet restarts at the same time (default 1).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 100))]
+    pub max_unavailable: Option<i32>,
+}
+
+impl CaRotation {
+    /// Returns the CAs to rotate, in order.
+    pub fn cas(&self) -> impl Iterator<Item = ClusterCa> + use<> {
+        let all = ClusterCa::ALL
+            .into_iter()
+            .zip([self.talos, self.kubernetes]);
+        all.filter_map(|(ca, is_set)| (is_set == Some(true)).then_some(ca))
+    }
 }

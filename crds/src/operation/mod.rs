@@ -4,8 +4,8 @@ mod blocks;
 mod status;
 
 pub use blocks::{
-    ApplyManifests, CiliumUpgrade, EtcdDefragment, EtcdRestore, KubernetesUpgrade, NodeOperation,
-    ReplaceControlPlane, RollingReboot, TalosUpgrade,
+    ApplyManifests, CaRotation, CiliumUpgrade, EtcdDefragment, EtcdRestore, KubernetesUpgrade,
+    NodeOperation, ReplaceControlPlane, RollingReboot, TalosUpgrade,
 };
 pub use status::{
     MachineOperationPhase, MachineOperationStatus, OperationPhase, TalosOperationStatus,
@@ -63,6 +63,8 @@ use serde::{Deserialize, Serialize};
     validation = Rule::new("!has(self.etcdDefragment) || self.kind == 'etcdDefragment'")
         .message("etcdDefragment is only for kind etcdDefragment; remove it"),
     validation = crate::rules::immutable_block("etcdDefragment"),
+    validation = crate::rules::block_of("caRotation"),
+    validation = crate::rules::immutable_block("caRotation"),
     validation = Rule::new("!has(self.node) || !has(self.node.noDrain) || self.kind in ['reboot', 'powerOff']")
         .message("node.noDrain is only for reboot and powerOff; remove the field"),
     validation = Rule::new("!has(self.node) || !has(self.node.powerCycle) || self.kind == 'reboot'")
@@ -87,7 +89,7 @@ use serde::{Deserialize, Serialize};
 pub struct TalosOperationSpec {
     /// Cluster of the operation. Immutable.
     pub cluster_ref: LocalReference,
-    /// Kind of the operation: talosUpgrade, kubernetesUpgrade, applyManifests, ciliumUpgrade, etcdRestore, etcdDefragment, replaceControlPlane or shutdown, and for one machine reboot, reset, remove or powerOff. Immutable.
+    /// Kind of the operation: talosUpgrade, kubernetesUpgrade, applyManifests, ciliumUpgrade, etcdRestore, etcdDefragment, caRotation, replaceControlPlane or shutdown, and for one machine reboot, reset, remove or powerOff. Immutable.
     pub kind: OperationKind,
     /// Pauses the operation before its next request to a machine, such as an installation or a reboot. Set it to false to continue. A failed step runs again only with the annotation ichor.maesh.dev/retry=true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -123,6 +125,9 @@ pub struct TalosOperationSpec {
     /// Optional for kind etcdDefragment. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etcd_defragment: Option<EtcdDefragment>,
+    /// Required for kind caRotation. Immutable.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca_rotation: Option<CaRotation>,
 }
 
 impl TalosOperationSpec {
@@ -142,16 +147,18 @@ impl TalosOperationSpec {
             rolling_reboot: None,
             apply_manifests: None,
             etcd_defragment: None,
+            ca_rotation: None,
         }
     }
 
-    /// Whether the operation rolls through many machines. It then honours the maintenance windows and health checks of its cluster.
+    /// Whether the operation rolls through many machines. Most of these honour the maintenance windows and health checks of their cluster.
     pub fn is_rollout(&self) -> bool {
         self.rolling_reboot.is_some()
             || self.talos_upgrade.is_some()
             || self.kubernetes_upgrade.is_some()
             || self.cilium_upgrade.is_some()
             || self.kind == OperationKind::EtcdDefragment
+            || self.ca_rotation.is_some()
     }
 
     /// Returns the machines that a rollout selects; `None` for all.
@@ -195,6 +202,8 @@ pub enum OperationKind {
     ApplyManifests,
     /// Release the unused space in the database of each member of etcd.
     EtcdDefragment,
+    /// Replace the CA of the Talos API, that of the Kubernetes API, or both.
+    CaRotation,
 }
 
 impl OperationKind {

@@ -42,7 +42,7 @@ pub struct TalosOperationStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub from_version: Option<String>,
-    /// For an upgrade or a defragmentation: name of the snapshot of etcd that was taken before it.
+    /// For an upgrade, a defragmentation or a rotation: name of the snapshot of etcd that was taken before it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub snapshot: Option<String>,

@@ -4,8 +4,8 @@ use super::Input;
 use super::draft::Draft;
 use crate::leaf::host;
 use crate::schema::{MAIN, SAFEGUARDS};
-use crate::{Component, Config, Secrets};
-use ichor_crds::{CniHandover, CniProvider, TalosCluster, TalosClusterSpec};
+use crate::{Component, Config, Secrets, Trust};
+use ichor_crds::{ClusterCa, CniHandover, CniProvider, TalosCluster, TalosClusterSpec};
 use serde_json::json;
 
 const ACCOUNTS: &str = "KubeServiceAccountConfig";
@@ -75,6 +75,22 @@ fn secrets(secrets: &Secrets) -> [(&'static str, &'static str, &str); 21] {
         (AGGREGATOR_CA, "/issuingCA/key", &aggregator.key.text),
         (ACCOUNTS, "/issuer/privateKey", &service_account.text),
     ]
+}
+
+/// During a rotation, a machine accepts the other CA, too.
+pub(super) fn accept_cas(config: &mut Config, secrets: &Secrets) {
+    for (ca, own) in ClusterCa::ALL
+        .into_iter()
+        .zip([&secrets.talos, &secrets.kubernetes])
+    {
+        if let Some(other) = &own.accepted {
+            let trust = Trust {
+                issuing: own.crt.text.clone(),
+                accepted: vec![other.text.clone()],
+            };
+            config.set_trust(ca, &trust, &own.key.text);
+        }
+    }
 }
 
 fn identity<'a>(name: &'a str, endpoint: &'a str) -> [(&'static str, &'static str, &'a str); 5] {

@@ -80,6 +80,7 @@ pub fn render_noting(input: &Input<'_>) -> Result<(Config, Vec<Skipped>), Render
     let mut patches: Vec<_> = input.patches.iter().collect();
     patches.sort_by_key(|it| (it.priority, it.name));
     let (mut config, mut skipped) = (draft.finish()?, Vec::new());
+    cluster::accept_cas(&mut config, input.secrets);
     for RankedPatch { name, patch, .. } in patches {
         let mut missing = Vec::new();
         let changed = patch.change(config, &mut missing);

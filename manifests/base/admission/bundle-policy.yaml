@@ -1,6 +1,6 @@
-# The secrets bundle of a cluster cannot be deleted: without its keys, no machine can be reached or added. The policy is
-# evaluated for each TalosCluster. It does not protect a bundle that the cluster reports as unusable, because an immutable
-# Secret can only be repaired by deleting it.
+# The secrets bundle of a cluster and the Secrets of its rotated CAs cannot be deleted: without their keys, no machine can
+# be reached or added. The policy is evaluated for each TalosCluster. It does not protect the Secrets of a cluster that is
+# not ready, because an immutable Secret can only be repaired by deleting it.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -24,9 +24,14 @@ spec:
       operations: [DELETE]
       scope: Namespaced
   variables:
+  - name: hasRotatedKeys
+    expression: >-
+      [params.?status.?rotatedCAs.?talos, params.?status.?rotatedCAs.?kubernetes].exists(ca,
+      oldObject.metadata.name in [ca.?secret.orValue(''), ca.?previousSecret.orValue('')])
   - name: inUse
     expression: >-
-      params.spec.secretsBundleRef.name == oldObject.metadata.name && !params.metadata.?deletionTimestamp.hasValue() &&
+      (params.spec.secretsBundleRef.name == oldObject.metadata.name || variables.hasRotatedKeys) &&
+      !params.metadata.?deletionTimestamp.hasValue() &&
       params.metadata.?annotations[?'ichor.maesh.dev/abandon'].orValue('') != 'true' &&
       !params.?status.?conditions.orValue([]).exists(it, it.type == 'Ready' && it.status == 'False')
   validations:

@@ -1,6 +1,6 @@
 # Checks the verb "wipe" in the API server itself, so that it also applies without the webhook: it is required for
-# operations that wipe a machine in use or replace the data of etcd. The rule and the message are those of the webhook
-# (webhook/src/kinds/talosoperations).
+# operations that wipe a machine in use or replace the data of etcd or a CA. The rule and the message are those of the
+# webhook (webhook/src/kinds/talosoperations).
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -29,7 +29,8 @@ spec:
   variables:
   - name: doing # empty if nothing is wiped
     expression: >-
-      {'reset': 'reset machines', 'remove': 'remove machines', 'replaceControlPlane': 'replace control planes', 'etcdRestore': 'restore etcd'}[?object.spec.kind].orValue('')
+      {'reset': 'reset machines', 'remove': 'remove machines', 'replaceControlPlane': 'replace control planes', 'etcdRestore': 'restore etcd',
+      'caRotation': 'rotate CAs'}[?object.spec.kind].orValue('')
   - name: machine # as set by admission; an empty name requires the verb for any machine
     expression: object.spec.?node.?machine.or(object.spec.?replaceControlPlane.?machine).orValue('')
   validations:

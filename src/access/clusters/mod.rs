@@ -1,9 +1,11 @@
 //! Managed clusters. Their secrets bundles are read when they are needed and never stored. Each credential is made for one node
 //! [short-lived-credentials].
 
+pub mod keychain;
 mod secrets;
 mod shared;
 
+use self::keychain::{Keychain, MissingCa};
 use self::secrets::{Identified, before, earlier, id_of, replaced};
 use self::shared::Shared;
 use crate::kit::{Store, Stored, live};
@@ -12,6 +14,7 @@ use ichor_certs::bundle::ValueError;
 use ichor_certs::file::{self, FileError};
 use ichor_certs::{BundleError, CertificateCache, MintError, Role, SecretsBundle};
 use ichor_core::Parsed;
+use ichor_core::cluster::rotation;
 use ichor_crds::{BUNDLE_KEY, TALOSCONFIG_KEY, TALOSCONFIG_SECRET_TYPE, TalosCluster};
 use ichor_machineconfig::{Secrets, SecretsError};
 use ichor_talos::{Credential, CredentialError, Talosconfig, TalosconfigError};
@@ -86,6 +89,9 @@ pub enum CredentialUnavailable {
         /// The recorded ID of the cluster.
         id: String,
     },
+    /// The key of a rotated CA is missing.
+    #[error(transparent)]
+    Rotated(#[from] MissingCa),
     /// The talosconfig is defective.
     #[error("Secret {secret}: {defect}")]
     Talosconfig {
@@ -158,7 +164,7 @@ pub struct Clusters {
     live: Api<Parsed<TalosCluster>>,
     store: Store<TalosCluster>,
     certificates: CertificateCache,
-    /// The bundles of visits that take place now, by the name of the Secret.
+    /// The bundles of visits that take place now, by the name of the Secret and the rotations of its cluster.
     visits: Shared<SecretsBundle>,
     /// The secrets for configurations that these visits render, by the name of the cluster and the fingerprint of its bundle.
     renderings: Shared<CheckedSecrets>,
@@ -233,7 +239,11 @@ impl Clusters {
         cluster: Stored<TalosCluster>,
     ) -> Result<Managed, CredentialUnavailable> {
         let secret = &cluster.spec.secrets_bundle_ref.name;
-        let bundle = self.visits.get(secret, self.bundle(&cluster)).await?;
+        let rotations = cluster.rotated_cas().all();
+        let name = rotations.fold(secret.clone(), |name, (ca, it)| {
+            format!("{name} {ca} {} {:?}", it.certificate, it.pass)
+        });
+        let bundle = self.visits.get(&name, self.bundle(&cluster)).await?;
         self.check(&cluster, &bundle).await?;
         Ok(Managed::new(cluster, bundle))
     }
@@ -318,10 +328,43 @@ impl Clusters {
         parse(cluster, &self.bundle_text(cluster).await?)
     }
 
+    /// Reads the bundle of a cluster, with its rotated CAs.
     async fn bundle_text(
         &self,
         cluster: &TalosCluster,
     ) -> Result<ByteString, CredentialUnavailable> {
+        let keychain = self.keychain(cluster).await?;
+        Ok(ByteString(keychain.bundle(cluster.rotated_cas())?))
+    }
+
+    /// Reads a cluster from the API server [read-live-before-acting].
+    pub async fn latest(&self, name: &str) -> Result<Option<TalosCluster>, kube::Error> {
+        Ok(self
+            .live
+            .get_opt(name)
+            .await?
+            .and_then(Parsed::into_complete))
+    }
+
+    /// Returns a cluster with the CAs that its status names, which need not be stored yet.
+    pub async fn with_keychain(
+        &self,
+        cluster: TalosCluster,
+        keychain: &Keychain,
+    ) -> Result<Managed, CredentialUnavailable> {
+        let bundle = parse(
+            &cluster,
+            &ByteString(keychain.bundle(cluster.rotated_cas())?),
+        )?;
+        self.check(&cluster, &bundle).await?;
+        Ok(Managed::new(Arc::new(cluster.into()), bundle.into()))
+    }
+
+    /// Reads the bundle of a cluster, and the Secrets of its rotations.
+    pub async fn keychain(
+        &self,
+        cluster: &TalosCluster,
+    ) -> Result<Keychain, CredentialUnavailable> {
         let secret = cluster.spec.secrets_bundle_ref.name.clone();
         let read = self.find_secret(&secret).await?;
         let version = read.as_ref().and_then(ResourceExt::resource_version);
@@ -332,7 +375,11 @@ impl Clusters {
             changed(name);
         }
         let read = read.ok_or_else(|| CredentialUnavailable::NoSecret(secret.clone()))?;
-        value(&read, &secret, BUNDLE_KEY)
+        let mut keychain = Keychain::new(&secret, value(&read, &secret, BUNDLE_KEY)?.0);
+        for name in rotation::secret_names(cluster) {
+            keychain.add(self.find_secret(name).await?.as_ref());
+        }
+        Ok(keychain)
     }
 
     /// Makes a credential for one node from the bundle of its cluster. It is only kept in memory.

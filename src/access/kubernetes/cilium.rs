@@ -342,7 +342,7 @@ fn kubeconfig(bundle: &SecretsBundle, endpoint: &str) -> anyhow::Result<String> 
     let user = json!({"client-certificate-data": STANDARD.encode(admin.certificate_pem()), "client-key-data": STANDARD.encode(admin.key_pem().as_bytes())});
     let config = json!({
         "apiVersion": "v1", "kind": "Config", "current-context": "job", "users": [{"name": "job", "user": user}],
-        "clusters": [{"name": "job", "cluster": {"server": endpoint, "certificate-authority-data": STANDARD.encode(ca.certificate_pem())}}],
+        "clusters": [{"name": "job", "cluster": {"server": endpoint, "certificate-authority-data": STANDARD.encode(ca.trusted_pem())}}],
         "contexts": [{"name": "job", "context": {"cluster": "job", "user": "job"}}],
     });
     Ok(config.to_string())

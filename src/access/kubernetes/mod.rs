@@ -14,6 +14,7 @@ mod readyz;
 mod removed;
 mod request;
 mod restore;
+mod rotation;
 mod settings;
 mod twins;
 mod volumes;
@@ -25,6 +26,7 @@ pub use own::OwnNode;
 use self::clients::{Clients, Known};
 use self::twins::Searches;
 use crate::access::clusters::Managed;
+use crate::runtime::api_server::Roots;
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use base64::Engine;
@@ -141,8 +143,8 @@ enum Route {
 /// Gives access to the Kubernetes APIs of clusters.
 pub struct KubernetesAccess {
     own: Client,
-    /// The root CAs that verify the API server of this process, DER.
-    roots: Vec<Vec<u8>>,
+    /// The root CAs that verify the API server of this process.
+    roots: Roots,
     allow_local_addresses: bool,
     /// The clients for other clusters.
     clients: Clients<Client>,
@@ -158,7 +160,7 @@ impl std::fmt::Debug for KubernetesAccess {
 
 impl KubernetesAccess {
     /// Uses the client of this process, and the CAs of its configuration.
-    pub fn new(own: Client, roots: Vec<Vec<u8>>, allow_local_addresses: bool) -> Self {
+    pub fn new(own: Client, roots: Roots, allow_local_addresses: bool) -> Self {
         Self {
             own,
             roots,
@@ -204,8 +206,10 @@ impl KubernetesAccess {
     /// `self` is rejected if the root CA of the API server is not the one in the bundle [right-kubernetes-api]. Otherwise Ichor would read
     /// a Node of another cluster that has the same name.
     fn own_cluster(&self, cluster: &Managed) -> Result<Client, AccessRefused> {
-        let ca = kubernetes_ca(cluster)?;
-        if self.roots.iter().any(|root| root.as_slice() == ca) {
+        if kubernetes_cas(cluster)?
+            .iter()
+            .any(|ca| self.roots.contains(ca))
+        {
             Ok(self.own.clone())
         } else {
             Err(AccessRefused::NotThisCluster(cluster.name.clone()))
@@ -242,7 +246,7 @@ impl KubernetesAccess {
             return Err(refused());
         }
         let mut config = Config::new(url);
-        config.root_cert = Some(vec![ca.certificate_der().to_vec()]);
+        config.root_cert = Some(kubernetes_cas(cluster)?);
         if let Route::MachineProbe(_) = route {
             // The certificate always has this name, but no address that a router translates.
             config.tls_server_name = Some("kubernetes".to_owned());
@@ -271,10 +275,10 @@ impl KubernetesAccess {
     }
 }
 
-/// Returns the Kubernetes CA in the bundle of a cluster, DER.
-fn kubernetes_ca(cluster: &Managed) -> Result<Vec<u8>, AccessRefused> {
+/// Returns the Kubernetes CA of a cluster, and during a rotation the other one, DER.
+fn kubernetes_cas(cluster: &Managed) -> Result<Vec<Vec<u8>>, AccessRefused> {
     let ca = cluster.bundle.kubernetes_ca(clock::now());
-    ca.map(|ca| ca.certificate_der().to_vec())
+    ca.map(|ca| ca.trusted_der().map(|it| it.to_vec()).collect())
         .map_err(|error| AccessRefused::Bundle {
             cluster: cluster.name.clone(),
             why: error.to_string(),

@@ -12,11 +12,18 @@ use serde_json::json;
 
 /// The Pods of Ichor's controller.
 const CONTROLLER: &str = "app.kubernetes.io/name=ichor,app.kubernetes.io/component=controller";
-/// The Pods of kube-proxy, the usual pod networks and the cluster's DNS.
-const NETWORK: &str =
-    "k8s-app in (kube-proxy,flannel,cilium,calico-node,canal,kube-router,kube-dns)";
+/// The values of the label `k8s-app` of kube-proxy, the usual pod networks and the cluster's DNS. Each needs those before it.
+pub(super) const NETWORK: [&str; 7] = [
+    "kube-proxy",
+    "flannel",
+    "cilium",
+    "calico-node",
+    "canal",
+    "kube-router",
+    "kube-dns",
+];
 /// Maximum number of objects that are changed.
-const OBJECTS_MAX: usize = 50_000;
+pub(super) const OBJECTS_MAX: usize = 50_000;
 
 impl Nodes {
     /// Marks the restore for each Ichor that runs in the cluster, and replaces its Pods, which read the mark when they start to lead.
@@ -55,7 +62,8 @@ impl Nodes {
 
     /// Deletes the Pods of the network, so that their controllers replace them.
     pub async fn restart_network(&self) -> Result<(), AccessRefused> {
-        self.delete_pods(NETWORK).await
+        self.delete_pods(&format!("k8s-app in ({})", NETWORK.join(",")))
+            .await
     }
 
     async fn delete_pods(&self, labels: &str) -> Result<(), AccessRefused> {

@@ -2,6 +2,7 @@
 
 use super::failure::ReadError;
 use super::machines::{Machine, Machines};
+use crate::access::AccessRefused;
 use crate::access::clusters::Managed;
 use crate::kit::Key;
 use crate::runtime::clock;
@@ -9,6 +10,7 @@ use futures::future::join_all;
 use ichor_core::node::health::{ApiServer, Etcd, Health, Node};
 use ichor_core::node::readyz::{Probe, Question};
 use ichor_crds::{MachineRole, TalosMachine};
+use jiff::Timestamp;
 use std::net::{IpAddr, SocketAddr};
 
 impl Machine {
@@ -52,6 +54,31 @@ impl Machines {
         );
         health.readyz = Some(own);
         health.endpoint = Some(endpoint);
+    }
+
+    /// Says why the API server of a control plane does not work with the credentials of `cluster`, if it has ever answered.
+    pub async fn refuses(
+        &self,
+        cluster: &Managed,
+        stored: &TalosMachine,
+        address: IpAddr,
+    ) -> Option<String> {
+        let question = Question::known_machine(&cluster.object, stored, address)?;
+        Box::pin(self.kubernetes.ask(cluster, question))
+            .await
+            .problem()
+    }
+
+    /// Returns the last heartbeat of a kubelet, through the endpoint and with the credentials of `cluster`.
+    pub async fn heartbeat(
+        &self,
+        cluster: &Managed,
+        node: &str,
+    ) -> Result<Option<Timestamp>, AccessRefused> {
+        self.kubernetes
+            .as_administrator(cluster)?
+            .heartbeat(node)
+            .await
     }
 
     /// Names a server that must work before an operation disrupts this machine, and does not.

@@ -174,15 +174,10 @@ impl Machines {
             }
             Order::Configure(fresh, configuration) => {
                 let connection = fresh.into_connection(&self.leader)?;
-                tracing::info!(address = %connection.address(), "changing an image of Kubernetes");
+                tracing::info!(address = %connection.address(), "changing a part of the configuration");
                 let sent = connection
                     .apply_configuration(configuration.text().as_bytes(), ApplyMode::NoReboot);
-                Applied::new(
-                    sent.await,
-                    &configuration,
-                    "the configuration with the new image",
-                )
-                .answer
+                Applied::new(sent.await, &configuration, "the changed configuration").answer
             }
             order @ (Order::WipeEtcd(..) | Order::RecoverEtcd(_)) => {
                 restore(order, &self.leader).await?

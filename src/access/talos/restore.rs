@@ -30,7 +30,7 @@ use tokio::sync::mpsc;
 pub fn owner(bundle: &SecretsBundle, secrets: &Secrets) -> anyhow::Result<Owner> {
     Ok(Owner {
         cluster_id: bundle.cluster_id().to_owned(),
-        ca: bundle.kubernetes_ca(clock::now())?.certificate_pem(),
+        ca: bundle.kubernetes_ca(clock::now())?.trusted_pem(),
         key_hash: Keys::of_bundle(secrets).encryption_hash(),
     })
 }

@@ -1,6 +1,7 @@
 //! Reads the objects that exist before an adoption.
 
 use super::{AdoptError, Request};
+use crate::actions::config::read_bundle;
 use crate::actions::error::{ActionError, bounded};
 use crate::actions::object::{self, Namespaced};
 use ichor_core::InPart;
@@ -50,7 +51,18 @@ pub(super) async fn read(
             .remove(BUNDLE_KEY)
             .unwrap_or_default()
     });
-    let bundle = bundle.map(|bytes| ichor_certs::file::decode(&bytes.0).map(|it| it.to_string()));
+    let mut bundle = bundle.map(|it| it.0);
+    if let Some(cluster) = cluster
+        .as_ref()
+        .filter(|it| it.rotated_cas().all().next().is_some())
+    {
+        bundle = Some(
+            read_bundle(client, cluster)
+                .await
+                .map_err(AdoptError::bundle)?,
+        );
+    }
+    let bundle = bundle.map(|bytes| ichor_certs::file::decode(&bytes).map(|it| it.to_string()));
     let stored = Stored {
         cluster,
         machines: list(client, namespace).await?,

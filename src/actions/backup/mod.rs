@@ -1,6 +1,7 @@
 //! Requests and reads snapshots of etcd, and restores a cluster that has no API server (`recovery`).
 
 mod newcomer;
+mod newer_cas;
 mod preflight;
 mod recovery;
 mod request;

@@ -4,6 +4,7 @@
 //! killed continues from the state folder, and no longer needs the store.
 
 use super::newcomer::{Succession, changes, retargeted};
+use super::newer_cas::hand_over;
 use super::request::Request;
 use super::source::stored_objects;
 use super::survey::survey;
@@ -21,7 +22,8 @@ use futures::future::{join_all, try_join_all};
 use ichor_core::backup::{is_named, objects_of};
 use ichor_core::cluster::volumes::Wipe;
 use ichor_core::node::calls::Answer;
-use ichor_core::operations::steps::Step;
+use ichor_core::operations::steps::restore::made;
+use ichor_core::operations::steps::{Restore, Step};
 use ichor_core::operations::{self, Entry, Plan, Settings, Snapshot, Turn};
 use ichor_core::support::text::namespace_flag;
 use ichor_crds::conditions::COMPLETE;
@@ -282,7 +284,12 @@ impl Recovery {
                 return Ok((message, self.follow_up()?));
             }
             let kubernetes = Nodes::new(client.clone(), &name, vec![lease.clone()]);
-            Box::pin(self.step(self.facts(clock::monotonic() - begun), kubernetes, &lease)).await?;
+            Box::pin(self.step(
+                self.facts(clock::monotonic() - begun),
+                (&client, kubernetes),
+                &lease,
+            ))
+            .await?;
             let after = self.status();
             match before
                 .stage
@@ -296,7 +303,12 @@ impl Recovery {
     }
 
     /// Makes one step for each machine, as the controller does. Requests are sent after their records are on the disk [at-most-once].
-    async fn step(&mut self, mut facts: Snapshot, kubernetes: Nodes, lease: &Fence) -> Result<()> {
+    async fn step(
+        &mut self,
+        mut facts: Snapshot,
+        (client, kubernetes): (&kube::Client, Nodes),
+        lease: &Fence,
+    ) -> Result<()> {
         let jobs = match operations::next(&facts, &SETTINGS) {
             Turn::Report(report) => return self.set(report.status),
             Turn::Start(jobs) | Turn::Continue(jobs) => jobs,
@@ -311,12 +323,19 @@ impl Recovery {
             api_server: None,
         };
         let steps = jobs.into_iter().map(async |mut job| match job.step() {
+            // The Pods of Ichor read its Secret after the mark has restarted them.
+            Some(Step::Restore(Restore::Mark))
+                if let Err(error) =
+                    Box::pin(hand_over(client, &self.dialer, &self.saved, &job.machine)).await =>
+            {
+                Ok(made(&job, Restore::Mark, Err(format!("{error:#}"))))
+            }
             Some(Step::Restore(step)) => restorer.step(&mut job, step).await,
             _ => Err(anyhow!("{STATE} has a step that is not part of a restore")),
         });
-        let made = try_join_all(steps).await?;
+        let progress = try_join_all(steps).await?;
         facts.now = clock::now();
-        let plan = match operations::conclude(&facts, made, &SETTINGS) {
+        let plan = match operations::conclude(&facts, progress, &SETTINGS) {
             Plan::Report(report) => return self.set(report.status),
             Plan::Request(plan) => plan,
         };

@@ -1,11 +1,15 @@
 //! The secrets and objects of a cluster, from the file beside a snapshot or from the files of a user.
 
+use crate::access::keychain::{Keychain, part};
 use crate::access::owner;
 use crate::actions::config::{ClusterObjects, items};
 use anyhow::{Context as _, Result, anyhow, bail};
-use ichor_certs::bundle::SecretsBundle;
+use ichor_certs::bundle::{CaPair, SecretsBundle};
 use ichor_core::backup::Owner;
-use ichor_crds::{BUNDLE_KEY, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
+use ichor_core::cluster::rotation;
+use ichor_crds::{
+    BUNDLE_KEY, ClusterCa, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage,
+};
 use ichor_machineconfig::Secrets;
 use ichor_webhook::patch_text;
 use k8s_openapi::api::core::v1::Secret;
@@ -17,6 +21,8 @@ use serde_json::Value;
 pub struct Saved {
     /// Its secrets bundle.
     pub bundle: SecretsBundle,
+    /// The text of that bundle.
+    pub(super) text: Vec<u8>,
     /// The same, for configurations.
     pub secrets: Secrets,
     /// Its objects, if they were saved. Patches have the texts of their Secrets.
@@ -51,18 +57,17 @@ impl Saved {
             ),
             _ => bail!("choose a cluster with --cluster: {}", names.join(", ")),
         };
-        let stored = cluster.as_ref().and_then(|it| {
-            secret(&it.spec.secrets_bundle_ref.name)?
-                .data
-                .as_ref()?
-                .get(BUNDLE_KEY)
-        });
-        let bundle = bundle
-            .map(str::as_bytes)
-            .or(stored.map(|it| it.0.as_slice()));
-        let bundle = ichor_certs::file::read(bundle.context(
-            "the secrets bundle of the cluster is not stored with this snapshot; add --bundle FILE",
-        )?)?;
+        let stored = cluster
+            .as_ref()
+            .and_then(|it| stored_bundle(it, &secrets).transpose());
+        let (bundle, older) = match (bundle, stored) {
+            (Some(given), stored) => (given.as_bytes().to_vec(), stored.and_then(Result::ok)),
+            (None, Some(stored)) => (stored?, None),
+            (None, None) => bail!(
+                "the secrets bundle of the cluster is not stored with this snapshot; add --bundle FILE"
+            ),
+        };
+        let bundle = ichor_certs::file::read(&bundle)?;
         let objects = cluster.map(|cluster| {
             let name = cluster.name_any();
             let mut machines: Vec<TalosMachine> = of_kind(&all, "TalosMachine")?;
@@ -93,7 +98,8 @@ impl Saved {
         });
         let unusable = "the secrets bundle cannot be used";
         Ok(Self {
-            bundle: SecretsBundle::parse(bundle.as_bytes()).context(unusable)?,
+            bundle: SecretsBundle::parse(&trusting(&bundle, older.as_deref())).context(unusable)?,
+            text: bundle.as_bytes().to_vec(),
             secrets: Secrets::parse(&bundle).context(unusable)?,
             objects: objects.transpose()?,
         })
@@ -103,6 +109,39 @@ impl Saved {
     pub fn owner(&self) -> Result<Owner> {
         owner(&self.bundle, &self.secrets)
     }
+}
+
+/// Returns the bundle among the objects, with the CAs that were rotated before they were saved.
+fn stored_bundle(cluster: &TalosCluster, secrets: &[Secret]) -> Result<Option<Vec<u8>>> {
+    let secret = |name: &str| secrets.iter().find(|it| it.name_any() == name);
+    let name = &cluster.spec.secrets_bundle_ref.name;
+    let Some(bundle) = secret(name).and_then(|it| it.data.as_ref()?.get(BUNDLE_KEY)) else {
+        return Ok(None);
+    };
+    let mut keychain = Keychain::new(name, bundle.0.clone());
+    for name in rotation::secret_names(cluster) {
+        keychain.add(secret(name));
+    }
+    let bundle = keychain.bundle(cluster.rotated_cas());
+    bundle
+        .context("the objects lack a rotated CA; add --bundle FILE")
+        .map(Some)
+}
+
+/// Returns a bundle that also trusts the CAs of an `older` one. A rotation may be unfinished, and the snapshot has the older Kubernetes CA.
+fn trusting(bundle: &str, older: Option<&[u8]>) -> Vec<u8> {
+    ClusterCa::ALL
+        .into_iter()
+        .fold(bundle.as_bytes().to_vec(), |text, ca| {
+            let both = older.and_then(|older| {
+                let (own, old) = (
+                    CaPair::read(&text, part(ca)).ok()?,
+                    CaPair::read(older, part(ca)).ok()?,
+                );
+                own.put_into(&text, Some(old.certificate())).ok()
+            });
+            both.map_or(text, |it| it.as_bytes().to_vec())
+        })
 }
 
 fn line(error: &serde_saphyr::Error) -> String {

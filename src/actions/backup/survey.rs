@@ -2,6 +2,7 @@
 
 use super::Saved;
 use super::newcomer::{self, Succession, retargeted};
+use super::newer_cas::{self, REMEDY};
 use super::request::Request;
 use crate::access::{Maintenance, Probe, add_to_restore, credential, machine_identity};
 use crate::actions::config::ClusterObjects;
@@ -79,7 +80,7 @@ async fn find(dialer: &Dialer, saved: &Saved, address: NodeAddress) -> Result<Fo
         Err(error) => match patiently(dialer, address).await {
             Probe::Maintenance(seen) => Ok(Found::New(seen)),
             Probe::Configured => Err(error.context(format!(
-                "{address} does not accept the secrets of this cluster"
+                "{address} does not accept the secrets of this cluster. {REMEDY}"
             ))),
             _ => bail!(
                 "control plane {address} does not answer. List the ones that remain, or new machines, in --control-planes"
@@ -117,6 +118,11 @@ pub(super) async fn survey(dialer: &Dialer, saved: &Saved, request: &Request) ->
         }
     }
     check_none_left_out(dialer, saved, (&listed, &members), others).await?;
+    let witnesses = workers
+        .iter()
+        .filter_map(address_of)
+        .chain(request.workers.iter().copied());
+    check_cas(dialer, saved, &members, witnesses.collect()).await?;
 
     let cluster = match (&saved.objects, members.first()) {
         (Some(objects), _) => objects.cluster.clone(),
@@ -183,6 +189,42 @@ pub(super) async fn survey(dialer: &Dialer, saved: &Saved, request: &Request) ->
         wipe,
         gone: old.iter().map(TalosMachine::name_any).collect(),
     })
+}
+
+/// Fails if the cluster has other CAs than the restore. If no control plane is left, the workers show that.
+async fn check_cas(
+    dialer: &Dialer,
+    saved: &Saved,
+    members: &[(NodeAddress, Member)],
+    workers: Vec<NodeAddress>,
+) -> Result<()> {
+    for (address, member) in members {
+        newer_cas::check(saved, *address, &member.connection).await?;
+    }
+    if !members.is_empty() {
+        return Ok(());
+    }
+    let read = join_all(
+        workers
+            .iter()
+            .map(|it| Box::pin(member(dialer, saved, *it))),
+    )
+    .await;
+    let mut read = workers.iter().zip(read);
+    if let Some((address, worker)) = read.find_map(|(address, it)| Some((address, it.ok()?))) {
+        return newer_cas::check(saved, *address, &worker.connection).await;
+    }
+    let probes = join_all(workers.iter().map(|it| Box::pin(patiently(dialer, *it)))).await;
+    match workers
+        .iter()
+        .zip(probes)
+        .find(|it| matches!(it.1, Probe::Configured))
+    {
+        Some((address, _)) => bail!(
+            "worker {address} does not accept the secrets of this cluster. {REMEDY}. If it has left the cluster, switch it off"
+        ),
+        None => Ok(()),
+    }
 }
 
 /// Fails if a control plane runs that is not `listed`. It may be one of the `others`, or one that the `members` have discovered.

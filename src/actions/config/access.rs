@@ -1,9 +1,11 @@
 //! Access to configurations. A user needs either permission to get the cluster's secrets bundle, or a talosconfig.
 
 use super::error::ConfigError;
+use crate::access::keychain::Keychain;
 use crate::actions::error::{ActionError, bounded};
 use ichor_certs::bundle::ValueError;
 use ichor_certs::{MintError, Role, SecretsBundle, file, mint};
+use ichor_core::cluster::rotation;
 use ichor_crds::{BUNDLE_KEY, TalosCluster};
 use ichor_machineconfig::Secrets;
 use ichor_talos::{Credential, Talosconfig};
@@ -54,23 +56,41 @@ impl Access {
     }
 }
 
-/// Reads the secrets bundle, which is empty if the Secret does not contain it.
+/// Reads the secrets bundle with the rotated CAs of its cluster. It is empty if the Secret does not contain it.
 pub async fn read_bundle(client: &Client, cluster: &TalosCluster) -> Result<Vec<u8>, ConfigError> {
+    Ok(read_keychain(client, cluster)
+        .await?
+        .bundle(cluster.rotated_cas())?)
+}
+
+/// Reads the secrets bundle, and the Secrets of the rotations of its cluster.
+pub async fn read_keychain(
+    client: &Client,
+    cluster: &TalosCluster,
+) -> Result<Keychain, ConfigError> {
     let namespace = cluster.namespace().unwrap_or_default();
     let name = &cluster.spec.secrets_bundle_ref.name;
     let secrets: Api<Secret> = Api::namespaced(client.clone(), &namespace);
-    match bounded("reading the secrets bundle", secrets.get(name)).await {
-        Ok(secret) => {
-            let bundle = secret.data.unwrap_or_default().remove(BUNDLE_KEY);
-            Ok(bundle.unwrap_or_default().0)
-        }
-        Err(ActionError::Kube(kube::Error::Api(status))) if status.is_forbidden() => {
-            Err(ConfigError::NoAccess {
-                secret: name.clone(),
-                namespace,
+    let refused = |name: &str, error| match error {
+        ActionError::Kube(kube::Error::Api(status)) if status.is_forbidden() => {
+            ConfigError::NoAccess {
+                secret: name.to_owned(),
+                namespace: namespace.clone(),
                 cluster: cluster.name_any(),
-            })
+            }
         }
-        Err(error) => Err(error.into()),
+        error => error.into(),
+    };
+    let secret = bounded("reading the secrets bundle", secrets.get(name)).await;
+    let bundle = secret
+        .map_err(|it| refused(name, it))?
+        .data
+        .unwrap_or_default()
+        .remove(BUNDLE_KEY);
+    let mut keychain = Keychain::new(name, bundle.unwrap_or_default().0);
+    for name in rotation::secret_names(cluster) {
+        let secret = bounded("reading the rotated CAs", secrets.get_opt(name)).await;
+        keychain.add(secret.map_err(|it| refused(name, it))?.as_ref());
     }
+    Ok(keychain)
 }

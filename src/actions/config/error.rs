@@ -45,6 +45,9 @@ pub enum ConfigError {
     /// The secrets bundle cannot be read.
     #[error(transparent)]
     Bundle(#[from] ValueError),
+    /// The key of a rotated CA is missing.
+    #[error(transparent)]
+    Rotated(#[from] crate::access::keychain::MissingCa),
     /// No certificate can be made from the secrets bundle.
     #[error(transparent)]
     Mint(#[from] MintError),

@@ -15,7 +15,7 @@ mod store;
 #[cfg(test)]
 mod tests;
 
-pub use access::{Access, read_bundle};
+pub use access::{Access, read_bundle, read_keychain};
 pub use error::ConfigError;
 pub use node::{connect, read_current};
 pub use objects::{read, read_additions, read_cluster, read_for_preview};

@@ -107,7 +107,7 @@ impl ClientConfig {
         Ok(Self {
             cluster: cluster.to_owned(),
             server,
-            ca: ca.certificate_pem(),
+            ca: ca.trusted_pem(),
             signed: access::sign(ca, &key.signing_request()?, grant, now)?,
             key,
         })

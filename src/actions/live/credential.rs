@@ -11,6 +11,7 @@ use anyhow::{Context as _, bail, ensure};
 use ichor_certs::access::PrivateKey;
 use ichor_certs::{Role, mint};
 use ichor_core::cluster::access::{State, is_reusable, ready, state};
+use ichor_core::cluster::rotation::in_use;
 use ichor_crds::{
     AccessApproval, LocalReference, TalosAccessRequest, TalosAccessRequestSpec, TalosCluster,
     TalosRole,
@@ -111,7 +112,20 @@ async fn reusable(
     };
     let requests = Api::namespaced(client.clone(), &cluster.namespace().unwrap_or_default());
     let found = bounded("reading the request", requests.get_opt(name)).await?;
-    let found = found.filter(|request| is_reusable(request, clock::now()));
+    // A certificate from before a rotation does not trust the new CA.
+    let knows_ca = |request: &TalosAccessRequest| {
+        let known = request.status.as_ref().and_then(|it| it.ca.as_deref());
+        let own = cluster.rotated_cas().talos.as_ref().map(|it| in_use(it).0);
+        let first = |pem: &str| {
+            ichor_certs::keys::certificates(pem.as_bytes())
+                .into_iter()
+                .next()
+        };
+        known
+            .zip(own)
+            .is_none_or(|(known, own)| first(known) == first(own))
+    };
+    let found = found.filter(|request| is_reusable(request, clock::now()) && knows_ca(request));
     Ok(found.map(|request| (request, key)))
 }
 

@@ -59,7 +59,7 @@ impl Stored {
         });
         Ok(Self {
             patches: added.chain(changed).collect(),
-            cluster: plan.raises_contract.then_some(objects.cluster),
+            cluster: plan.raises_contract.map(|_| objects.cluster),
         })
     }
 

@@ -2,6 +2,7 @@
 
 use crate::access::{KubernetesAccess, Managed, Nodes};
 use crate::actions::credentials::bundle;
+use crate::runtime::api_server::Roots;
 use anyhow::Context as _;
 use ichor_crds::TalosCluster;
 use kube::{Client, ResourceExt as _};
@@ -19,6 +20,6 @@ pub async fn as_administrator(client: &Client, cluster: &TalosCluster) -> anyhow
         object: Arc::new(cluster.clone().into()),
         bundle: Arc::new(bundle.context("you may not read the secrets bundle of the cluster")?),
     };
-    let access = KubernetesAccess::new(client.clone(), Vec::new(), true);
+    let access = KubernetesAccess::new(client.clone(), Roots::default(), true);
     Ok(access.as_administrator(&managed)?)
 }

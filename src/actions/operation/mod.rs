@@ -2,6 +2,7 @@
 
 mod access;
 mod change;
+mod left_out;
 mod left_patches;
 mod preview;
 mod progress;

@@ -143,6 +143,11 @@ pub async fn preview(
     preview
         .warnings
         .extend(surprises(spec, &cluster, &machines));
+    if request.rotation().is_some() {
+        preview
+            .warnings
+            .extend(Box::pin(super::left_out::warnings(client, &cluster, &machines)).await);
+    }
     let left = super::left_patches::warning(client, operation).await;
     preview.warnings.extend(left);
     if request.kind().start == Start::Gated {
@@ -361,7 +366,7 @@ fn surprises(
         all.push("no object differed at the last comparison".to_owned());
     }
     if kind.is_rollout() && cluster.spec.paused == Some(true) {
-        all.push("the operation waits while the TalosCluster has spec.paused".to_owned());
+        all.push("the operation waits while the cluster is paused".to_owned());
     }
     all
 }

@@ -92,7 +92,7 @@ pub struct ClusterRequest {
 }
 
 impl ClusterRequest {
-    /// Builds the operation. A kind for one machine, and a restore, stay without their block, so admission refuses them.
+    /// Builds the operation. A kind for one machine, a restore and a rotation stay without their block, so admission refuses them.
     pub fn build(self, kind: OperationKind, cluster: &str, namespace: &str) -> TalosOperation {
         let Self {
             version,
@@ -138,6 +138,7 @@ impl ClusterRequest {
             OperationKind::Shutdown
             | OperationKind::EtcdDefragment
             | OperationKind::EtcdRestore
+            | OperationKind::CaRotation
             | OperationKind::ReplaceControlPlane
             | OperationKind::Reset
             | OperationKind::Remove

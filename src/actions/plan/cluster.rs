@@ -8,8 +8,8 @@ use ichor_core::Parsed;
 use ichor_core::operations::{Request, Start};
 use ichor_core::support::version::Minor;
 use ichor_crds::{
-    EtcdAlarm, EtcdDefragment, MachineRole, ManifestState, OperationKind, TalosCluster,
-    TalosClusterSpec, TalosEtcdBackup, TalosMachine, TalosOperation, TalosUpgrade,
+    CaRotation, ClusterCa, EtcdAlarm, EtcdDefragment, MachineRole, ManifestState, OperationKind,
+    TalosCluster, TalosClusterSpec, TalosEtcdBackup, TalosMachine, TalosOperation, TalosUpgrade,
 };
 use kube::ResourceExt as _;
 
@@ -122,6 +122,7 @@ impl Plan {
                 (manifests(cluster, prunes), "change these objects")
             }
             Request::EtcdDefragment(_) => (defragment(&operation, cluster), "defragment its etcd"),
+            Request::CaRotation(block) => (rotation(block, cluster), "rotate its CAs"),
             Request::RollingReboot(_) => return Self::reboot(operation, cluster),
             // These have plans of their own, which need more than the cluster.
             Request::Node(..)
@@ -249,6 +250,24 @@ fn defragment(operation: &TalosOperation, cluster: &TalosCluster) -> String {
         "Ichor defragments the members of etcd of cluster {} in this order, after a snapshot if the cluster has a backup. A member does not answer \
          meanwhile, so with fewer than three the Kubernetes API pauses. It starts {start}.",
         operation.spec.cluster_ref.name
+    )
+}
+
+fn rotation(block: &CaRotation, cluster: &TalosCluster) -> String {
+    let names: Vec<_> = block.cas().map(|it| format!("the {it}")).collect();
+    let ends = block.cas().map(|ca| match ca {
+        ClusterCa::Talos => "Every talosconfig of the cluster STOPS WORKING, also those from access requests.",
+        ClusterCa::Kubernetes => {
+            "Every kubeconfig of the cluster STOPS WORKING. Kubelets and API servers restart three times. From the second pass, a Pod reaches \
+             the Kubernetes API only after it has read the new CA: Ichor restarts kube-proxy, the pod network and CoreDNS, and you restart the others."
+        }
+    });
+    format!(
+        "Ichor rotates {} of cluster {} in this order, at once and without a reboot. If the cluster has a backup, it takes a snapshot before and \
+         after. {}",
+        names.join(" and "),
+        cluster.name_any(),
+        ends.collect::<Vec<_>>().join(" ")
     )
 }
 

@@ -1,6 +1,7 @@
 //! Reads the secrets that a log could quote, as far as the user may.
 
-use crate::actions::config::{read_bundle, read_secrets};
+use crate::access::keychain::Keychain;
+use crate::actions::config::{read_keychain, read_secrets};
 use crate::actions::object;
 use ichor_core::support::text::Redactor;
 use ichor_crds::{TalosCluster, TalosConfigPatch};
@@ -17,12 +18,16 @@ pub(super) async fn known(
 ) -> Redactor {
     let (mut redactor, mut unknown) = (Redactor::default(), Vec::new());
     for cluster in clusters {
-        let bundle = read_bundle(client, cluster).await.ok();
-        match bundle.and_then(|it| ichor_certs::file::decode(&it).ok()) {
-            Some(text) => documents(&text)
-                .iter()
-                .for_each(|it| redactor.add_secret(it)),
-            None => unknown.push(format!("the bundle of cluster {}", cluster.name_any())),
+        let keychain = read_keychain(client, cluster).await.ok();
+        let files = keychain.iter().flat_map(Keychain::files);
+        let texts: Vec<_> = files
+            .filter_map(|it| ichor_certs::file::decode(it).ok())
+            .collect();
+        if texts.is_empty() {
+            unknown.push(format!("the bundle of cluster {}", cluster.name_any()));
+        }
+        for document in texts.iter().flat_map(|it| documents(it)) {
+            redactor.add_secret(&document);
         }
     }
     match patches(client, namespace).await {

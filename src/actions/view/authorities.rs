@@ -1,7 +1,10 @@
-//! Shows when the CAs of a cluster expire.
+//! Shows when the CAs of a cluster expire, and which were rotated.
 
 use crate::actions::rows::{Row, visible};
+use crate::actions::text::ichor_command;
+use ichor_crds::TalosCluster;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::ResourceExt as _;
 use std::collections::BTreeMap;
 
 /// Returns a line for each day on which CAs expire, the earliest first.
@@ -15,6 +18,27 @@ pub(super) fn expiry(authorities: &BTreeMap<String, Time>) -> Option<Row> {
     (!days.is_empty()).then(|| Row {
         label: "CAs expire",
         values: days.into_iter().map(line).collect(),
+    })
+}
+
+/// Returns a line for each rotated CA, with the way to finish its rotation.
+pub(super) fn rotated(cluster: &TalosCluster) -> Option<Row> {
+    let lines = cluster.rotated_cas().all().map(|(ca, rotation)| {
+        let unfinished = rotation.pass.map(|pass| {
+            let command = format!("cluster rotate-ca {} --{}", cluster.name_any(), ca.field());
+            let command = ichor_command(&command, &cluster.namespace().unwrap_or_default());
+            format!(", unfinished at pass {pass:?}. Without an operation, continue it: {command}")
+        });
+        visible(&format!(
+            "{ca} in Secret {}{}",
+            rotation.secret,
+            unfinished.unwrap_or_default()
+        ))
+    });
+    let lines: Vec<_> = lines.collect();
+    (!lines.is_empty()).then(|| Row {
+        label: "rotated",
+        values: lines.into_iter().collect(),
     })
 }
 

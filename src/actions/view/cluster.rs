@@ -71,6 +71,7 @@ pub fn cluster_view(
         values: all.into_iter().collect(),
     }));
     rows.extend(super::authorities::expiry(&status.ca_expiry));
+    rows.extend(super::authorities::rotated(cluster));
     let assessment = inventory.cluster(&cluster.name_any(), now);
     rows.extend(state_rows(&assessment));
     rows.extend(other_conditions(&status.conditions));

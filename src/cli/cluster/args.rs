@@ -239,6 +239,7 @@ impl SettingsArgs {
             endpoint,
             talos_version: version(&self.talos_version),
             version_contract: None,
+            contract_patches: None,
             maintenance_windows: Vec::new(),
             health_checks: Vec::new(),
             kubernetes_version: version(&self.kubernetes_version),

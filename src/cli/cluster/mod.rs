@@ -1,10 +1,11 @@
-//! `ichor cluster create|accept|media|reboot|shutdown`.
+//! `ichor cluster create|accept|media|reboot|rotate-ca|shutdown`.
 
 mod accept;
 mod args;
 mod create;
 mod media;
 mod reboot;
+mod rotate;
 mod shutdown;
 
 pub use accept::{AcceptArgs, accept};
@@ -12,4 +13,5 @@ pub use args::{Access, CreateArgs, LONG_ABOUT, SettingsArgs};
 pub use create::create;
 pub use media::{MediaArgs, media};
 pub use reboot::{RebootArgs, reboot};
+pub use rotate::{RotateArgs, rotate};
 pub use shutdown::{ShutdownArgs, shutdown};

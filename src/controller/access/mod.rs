@@ -126,7 +126,7 @@ impl AccessReconciler {
         };
         let machines = self.machines.find(&Key::ControlPlane(name.clone()));
         status.endpoints = endpoints(machines.iter().map(|machine| &***machine));
-        status.ca = Some(ca.certificate_pem());
+        status.ca = Some(ca.trusted_pem());
         status.certificate = Some(signed.certificate);
         status.issued_at = Some(Time(now));
         status.expires_at = Some(Time(signed.not_after));

@@ -4,13 +4,14 @@ use super::Backups;
 use crate::access::Managed;
 use crate::kit::Key;
 use anyhow::Result;
+use ichor_core::cluster::rotation;
 use ichor_crds::TalosEtcdBackup;
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 impl Backups {
-    /// Returns the secrets bundle, the Secrets of patches, and the objects of the cluster.
+    /// Returns the secrets bundle, the Secrets of patches and rotations, and the objects of the cluster.
     pub(super) async fn objects(
         &self,
         backup: &TalosEtcdBackup,
@@ -21,9 +22,10 @@ impl Backups {
         storages.retain(|it| it.spec.cluster_ref.name == cluster.name);
         let secrets = patches
             .iter()
-            .filter_map(|it| Some(&it.spec.secret_ref.as_ref()?.name));
+            .filter_map(|it| Some(it.spec.secret_ref.as_ref()?.name.as_str()));
         let secrets: BTreeSet<_> = secrets
-            .chain([&cluster.object.spec.secrets_bundle_ref.name])
+            .chain([cluster.object.spec.secrets_bundle_ref.name.as_str()])
+            .chain(rotation::secret_names(&cluster.object))
             .collect();
         let mut items = Vec::new();
         for name in secrets {
@@ -64,7 +66,7 @@ fn item(object: &impl Serialize) -> Value {
     });
     keep("status", |name| {
         name.starts_with("observedEndpoint")
-            || ["talosVersion", "kubernetesVersion"].contains(&name)
+            || ["talosVersion", "kubernetesVersion", "rotatedCAs"].contains(&name)
     });
     value
 }

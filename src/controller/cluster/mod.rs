@@ -13,13 +13,13 @@ use crate::kit::digest::digest;
 use crate::kit::events::Events;
 use crate::kit::memory::Memory;
 use crate::kit::status::{self, Reported};
-use crate::kit::{Key, Kind, Manager, Next, Reconciler, Store, Stored};
+use crate::kit::{Key, Kind, Manager, Next, Reconciler, Store, Stored, spec_changed};
 use crate::runtime::clock;
 use ichor_core::Notice;
 use ichor_core::backup::wiped::{self, EtcdState};
 use ichor_core::cilium::{self, ControlPlane, Found};
 use ichor_core::cluster::{Secrets, add_versions, notices, report, versions};
-use ichor_core::cluster::{database, vip};
+use ichor_core::cluster::{database, rotation, vip};
 use ichor_core::machines::{configures_machines, is_running, keys_differ, keys_hash};
 use ichor_core::operations::is_over;
 use ichor_core::operations::{defragment_policy, policy, reboot_policy};
@@ -151,6 +151,10 @@ struct ClusterReconciler {
 
 impl Reconciler for ClusterReconciler {
     type Kind = TalosCluster;
+
+    fn wakes_on(before: &TalosCluster, now: &TalosCluster) -> bool {
+        spec_changed(before, now) || before.rotated_cas() != now.rotated_cas()
+    }
 
     async fn reconcile(&self, name: &str) -> anyhow::Result<Next> {
         let Some(cluster) = self.services.clusters.named(name) else {
@@ -427,7 +431,8 @@ impl ClusterReconciler {
 
     /// Whether the bundle has other keys than the control planes. If it is incomplete, the machines report that.
     async fn has_other_keys(&self, cluster: &Managed) -> bool {
-        if !configures_machines(&cluster.object) {
+        // A pass of a rotation is recorded before the first control plane gets it.
+        if !configures_machines(&cluster.object) || rotation::is_unfinished(&cluster.object) {
             return false;
         }
         let secrets = self.services.clusters.visited_secrets(cluster).await;

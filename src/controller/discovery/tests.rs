@@ -249,7 +249,7 @@ fn leader(server: &Server, supervisor: &mut Supervisor) -> Context {
     let lease = Fence::new();
     lease.extend(clock::monotonic(), Duration::from_hours(1));
     let settings = Settings {
-        roots: Vec::new(),
+        roots: crate::runtime::api_server::Roots::default(),
         leader: lease,
         lock: Duration::from_mins(1),
         recheck: Duration::from_secs(30),

@@ -6,6 +6,7 @@ mod execute;
 mod gather;
 mod look;
 mod restore;
+mod rotation;
 mod send;
 mod volumes;
 
@@ -155,6 +156,7 @@ impl<'a> Runner<'a> {
         match job.step() {
             Some(Step::Restore(step)) => return Box::pin(self.restore(job, step, lock)).await,
             Some(Step::Cilium(step)) => return Box::pin(self.cilium(job, step, lock)).await,
+            Some(Step::Rotate(step)) => return Box::pin(self.rotate(job, step, lock)).await,
             _ => {}
         }
         Ok(match self.decide(job, lock).await? {

@@ -106,14 +106,40 @@ func (c *ControlPlane) startAll(ctx context.Context) error {
 	return nil
 }
 
-// destroy kills the processes and deletes the data of etcd. The ports stay reserved.
-func (c *ControlPlane) destroy() error {
+// kill ends the processes at once. The ports stay reserved.
+func (c *ControlPlane) kill() {
 	for _, p := range slices.Backward(c.processes) {
 		_ = p.cmd.Process.Kill() // fails only if the child has ended
 		<-p.done
 	}
 	c.processes, c.exited = nil, nil
+}
+
+// destroy kills the processes and deletes the data of etcd.
+func (c *ControlPlane) destroy() error {
+	c.kill()
 	return os.RemoveAll(c.Info.EtcdData)
+}
+
+// trust restarts the processes with the CA in next.crt and next.key. They accept the clients of all CAs in next-accepted.crt.
+func (c *ControlPlane) trust(ctx context.Context) error {
+	ca, err := loadOrMakeCA(c.layout.file("next.crt"), c.layout.file("next.key"))
+	if err != nil {
+		return err
+	}
+	accepted, err := os.ReadFile(c.layout.file("next-accepted.crt"))
+	if err != nil {
+		return err
+	}
+	c.kill()
+	credentials, err := c.layout.issueFrom(ca, accepted)
+	if err != nil {
+		return err
+	}
+	if c.client, err = newClient(c.layout.url(), credentials); err != nil {
+		return err
+	}
+	return c.startAll(ctx)
 }
 
 func (c *ControlPlane) start(dir, bin, name string, args []string) error {
@@ -141,7 +167,7 @@ func (c *ControlPlane) waitFor(ctx context.Context, client *client, path string)
 	}
 }
 
-// Serve runs the commands "destroy" and "start", and prints a line after each. It returns after ctx has ended and all processes are
+// Serve runs the commands "destroy", "start" and "trust", and prints a line after each. It returns after ctx has ended and all processes are
 // stopped, or with an error if a command failed or a process ended unexpectedly. It must be called from the main thread (see Main).
 func (c *ControlPlane) Serve(ctx context.Context, commands <-chan string, out io.Writer) error {
 	for {
@@ -157,6 +183,8 @@ func (c *ControlPlane) Serve(ctx context.Context, commands <-chan string, out io
 				err = c.destroy()
 			case "start":
 				err = c.startAll(ctx)
+			case "trust":
+				err = c.trust(ctx)
 			}
 			if err != nil {
 				return errors.Join(err, c.stop(stopCrippled))

@@ -126,7 +126,7 @@ func (l layout) controllerManager() []string {
 		"--leader-elect=false",
 		"--controllers=" + strings.Join(controllers, ","),
 		"--use-service-account-credentials",
-		"--root-ca-file=" + l.file("ca.crt"),
+		"--root-ca-file=" + l.file("issuing.crt"), // as in Talos, Pods get only the issuing CA
 		"--service-account-private-key-file=" + l.file("service-accounts.key"),
 		"--profiling=false",
 	}
@@ -138,6 +138,28 @@ func (l layout) write(caCert, caKey string) (*pair, error) {
 	if err != nil {
 		return nil, err
 	}
+	webhooks, err := ca.issueClient("kube-apiserver-webhooks", "")
+	if err != nil {
+		return nil, err
+	}
+	signer, err := newKeyPEM()
+	if err != nil {
+		return nil, err
+	}
+	err = l.writeFiles(map[string][]byte{
+		"service-accounts.key": signer,
+		"audit-policy.yaml":    []byte(auditPolicy),
+		"admission.yaml":       fmt.Appendf(nil, admission, l.file("webhooks.kubeconfig")),
+		"webhooks.kubeconfig":  webhookKubeconfig(webhooks),
+	})
+	if err != nil {
+		return nil, err
+	}
+	return l.issueFrom(ca, ca.certPEM)
+}
+
+// issueFrom writes the files that depend on the CAs, and returns the administrator's credentials. accepted includes the issuing CA.
+func (l layout) issueFrom(ca *authority, accepted []byte) (*pair, error) {
 	server, err := ca.issueServer("kube-apiserver", "kubernetes", "kubernetes.default", "kubernetes.default.svc",
 		"kubernetes.default.svc.cluster.local", "localhost", "127.0.0.1", "127.96.0.1")
 	if err != nil {
@@ -151,31 +173,24 @@ func (l layout) write(caCert, caKey string) (*pair, error) {
 	if err != nil {
 		return nil, err
 	}
-	webhooks, err := ca.issueClient("kube-apiserver-webhooks", "")
-	if err != nil {
-		return nil, err
-	}
-	signer, err := newKeyPEM()
-	if err != nil {
-		return nil, err
-	}
-	for name, content := range map[string][]byte{
-		"ca.crt":                        ca.certPEM,
+	admin.issuer = ca
+	return admin, l.writeFiles(map[string][]byte{
+		"ca.crt":                        accepted,
+		"issuing.crt":                   ca.certPEM,
 		"apiserver.crt":                 server.certPEM,
 		"apiserver.key":                 server.keyPEM,
-		"service-accounts.key":          signer,
-		"audit-policy.yaml":             []byte(auditPolicy),
-		"admission.yaml":                fmt.Appendf(nil, admission, l.file("webhooks.kubeconfig")),
-		"webhooks.kubeconfig":           webhookKubeconfig(webhooks),
 		"admin.kubeconfig":              l.kubeconfig(ca, admin),
 		"controller-manager.kubeconfig": l.kubeconfig(ca, manager),
-	} {
+	})
+}
+
+func (l layout) writeFiles(files map[string][]byte) error {
+	for name, content := range files {
 		if err := os.WriteFile(l.file(name), content, 0o600); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	admin.issuer = ca
-	return admin, nil
+	return nil
 }
 
 func (l layout) kubeconfig(ca *authority, user *pair) []byte {

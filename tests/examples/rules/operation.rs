@@ -60,6 +60,12 @@ fn shape() -> Vec<Case> {
             json!({"etcdRestore": {"backupRef": {"name": "nightly-1"}}}),
         ),
         rule(
+            "rotate-cas",
+            "must be an object name: at most 253 lower-case letters, digits, \"-\" and \".\"",
+            json!({"caRotation": {"secretRef": {"name": "ca/1"}}}),
+            json!({"caRotation": {"secretRef": {"name": "ca-1"}}}),
+        ),
+        rule(
             "restore-etcd",
             "must be an object name: at most 253 lower-case letters, digits, \"-\" and \".\"",
             json!({"etcdRestore": {"identitySecretRef": {"name": "age/1"}}}),
@@ -318,6 +324,25 @@ fn rollouts() -> Vec<Case> {
             json!({"etcdDefragment": {}}),
             json!({}),
         ),
+        rule(
+            "rotate-cas",
+            "caRotation is required for kind caRotation, and may not be set for other kinds",
+            json!({"caRotation": null}),
+            json!({"kind": "shutdown", "caRotation": null}),
+        ),
+        rule(
+            "rotate-cas",
+            "set talos, kubernetes or both to true",
+            json!({"caRotation": {"talos": false}}),
+            json!({"caRotation": {"talos": null, "kubernetes": true}}),
+        ),
+        rule(
+            "rotate-cas",
+            "caRotation cannot be set, cleared or changed after creation; create another TalosOperation",
+            json!({"caRotation": {"kubernetes": true}}),
+            json!({"paused": true}),
+        )
+        .of_stored(json!({}), Value::Null),
         rule(
             "defragment-etcd",
             "etcdDefragment cannot be set, cleared or changed after creation; create another TalosOperation",

@@ -155,6 +155,26 @@ impl ControlPlane {
         RealEtcd(Arc::downgrade(&self.supervisor))
     }
 
+    /// Restarts the servers if a simulated control plane has other Kubernetes CAs than they have. Clients from before may stop working, but the
+    /// administrator's kubeconfig is replaced. No other test may use this control plane.
+    pub async fn follow_cas(&self, node: &ichor_simulator::NodeHandle) -> Result<()> {
+        let Some((issuing, accepted)) = node.kubernetes_cas() else {
+            return Ok(());
+        };
+        let (file, accepted) = (
+            |name| self.ready.kubeconfig.with_file_name(name),
+            accepted.concat(),
+        );
+        if std::fs::read_to_string(file("ca.crt"))? == accepted {
+            return Ok(());
+        }
+        std::fs::write(file("next.crt"), issuing.certificate)?;
+        std::fs::write(file("next.key"), issuing.key)?;
+        std::fs::write(file("next-accepted.crt"), accepted)?;
+        let supervisor = Arc::clone(&self.supervisor);
+        tokio::task::spawn_blocking(move || supervisor.command("trust")).await?
+    }
+
     /// Returns the ID of the process that starts and stops the others.
     pub(crate) fn pid(&self) -> Result<i32> {
         let pid = self.process.id().context("the control plane has ended")?;
@@ -230,10 +250,11 @@ impl ControlPlane {
         auth: &serde_json::Value,
         server: &str,
     ) -> Result<()> {
+        let issuing = std::fs::read_to_string(self.ready.kubeconfig.with_file_name("issuing.crt"))?;
         let config = serde_json::json!({
             "apiVersion": "v1", "kind": "Config", "current-context": "ground",
             "clusters": [{"name": "ground", "cluster": {
-                "server": server, "certificate-authority-data": base64(&self.ca.certificate)}}],
+                "server": server, "certificate-authority-data": base64(&issuing)}}],
             "users": [{"name": user, "user": auth}],
             "contexts": [{"name": "ground", "context": {
                 "cluster": "ground", "user": user, "namespace": "ichor-system"}}],

@@ -126,7 +126,7 @@ impl Supervisor {
         Ok(Self { pipes, etcd })
     }
 
-    fn command(&self, command: &str) -> Result<()> {
+    pub(crate) fn command(&self, command: &str) -> Result<()> {
         let mut pipes = self.pipes.lock().unwrap_or_else(PoisonError::into_inner);
         writeln!(pipes.0, "{command}")?;
         let read = pipes.1.read_line(&mut String::new())?;

@@ -39,7 +39,7 @@ pub struct ExistingMachine {
 impl ExistingMachine {
     /// Returns a machine whose host name is set in the form of its contract.
     pub fn new(name: &str, contract: &'static str, talos: &'static str, patches: &[&str]) -> Self {
-        let hostname = if ["v1.12", "v1.13"].contains(&contract) {
+        let hostname = if ["v1.12", "v1.13", "v1.14"].contains(&contract) {
             format!("{{apiVersion: v1alpha1, kind: HostnameConfig, auto: 'off', hostname: {name}}}")
         } else {
             format!("machine: {{network: {{hostname: {name}}}}}")
@@ -120,6 +120,17 @@ impl ExistingCluster {
         machines: &[ExistingMachine],
     ) -> Result<Self> {
         Self::start_from(Setup::inside(Source::Recording, plane), name, machines).await
+    }
+
+    /// Does the same with kubelets that send a heartbeat every second, for steps that wait for one.
+    pub async fn start_beating(
+        plane: &ControlPlane,
+        name: &str,
+        machines: &[ExistingMachine],
+    ) -> Result<Self> {
+        let mut setup = Setup::inside(Source::Recording, plane);
+        setup.timings.heartbeat = 1000;
+        Self::start_from(setup, name, machines).await
     }
 
     /// Starts a cluster that Ichor manages from outside. Its endpoint is a VIP of all control planes, which hold the data of the real etcd of

@@ -25,6 +25,7 @@ mod recorded;
 pub mod replicas;
 pub mod request;
 pub mod s3;
+pub mod scheduler;
 pub mod sentinels;
 pub mod service;
 mod shared;

@@ -39,8 +39,8 @@ pub struct Shared {
     nodes: Mutex<Vec<WeakNode>>,
     /// The secrets of the clusters that were bootstrapped before the fleet started.
     bundles: Vec<Bundle>,
-    /// The Kubernetes CA of each cluster, by its ID.
-    pub(crate) kubernetes_cas: HashMap<String, Authority>,
+    /// The first Kubernetes CA of each cluster, by its ID.
+    kubernetes_cas: HashMap<String, Authority>,
 }
 
 impl Shared {
@@ -84,6 +84,33 @@ impl Shared {
         authorities
             .into_iter()
             .find(|authority| authority.certificate == ca.certificate)
+    }
+
+    /// Returns the CAs of the clients that a node accepts. A worker gets them from trustd, with its certificate (`controllers/secrets/api.go`).
+    pub(crate) fn accepted_by(&self, config: &MachineConfig) -> Vec<String> {
+        let is_worker = config.ca.as_ref().is_some_and(|it| it.key.is_empty());
+        let of_trustd = |node: Arc<Node>| {
+            node.read(|state| {
+                let other = state
+                    .config
+                    .as_ref()
+                    .filter(|_| state.serving && state.runtime)?;
+                let signs = other.ca.as_ref().is_some_and(|it| {
+                    !it.key.is_empty() && config.accepted_cas.contains(&it.certificate)
+                });
+                signs.then(|| other.accepted_cas.clone())
+            })
+        };
+        let learned = is_worker.then(|| self.nodes().into_iter().find_map(of_trustd));
+        learned
+            .flatten()
+            .unwrap_or_else(|| config.accepted_cas.clone())
+    }
+
+    /// Returns the CA with which a control plane issues certificates for Kubernetes; `None` unless its cluster is one of the fleet.
+    pub(crate) fn kubernetes_ca(&self, config: &MachineConfig) -> Option<Authority> {
+        let first = self.kubernetes_cas.get(&config.cluster_id)?;
+        Some(config.kubernetes_ca.as_ref().unwrap_or(first).clone())
     }
 
     /// Returns whether the Kubernetes API of a cluster can run: its etcd has members, or its control planes are elsewhere.

@@ -36,28 +36,38 @@ pub(crate) async fn maintain_nodes(
     file: &str,
     bundle: &Bundle,
 ) -> Result<()> {
-    let kubeconfig =
-        Kubeconfig::read_from(file).with_context(|| format!("reading kubeconfig {file}"))?;
-    let config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?;
-    let client =
-        Client::try_from(config.clone()).with_context(|| format!("using kubeconfig {file}"))?;
+    let (text, config, client) = connect(file).await?;
     let ca = bundle.kubernetes_ca()?;
     let id = bundle.cluster_id();
     lock(&shared.kubernetes).insert(id.to_owned(), KubernetesApi { config, ca });
-    keep(shared, client, id);
+    keep(
+        shared,
+        NodeUpdater {
+            client,
+            kubeconfig: (file.to_owned(), text),
+            cluster_id: id.to_owned(),
+            registered: HashMap::new(),
+            reported: HashMap::new(),
+        },
+    );
     Ok(())
 }
 
-fn keep(shared: &Arc<Shared>, client: Client, cluster_id: &str) {
+/// Returns the text of a kubeconfig, its settings, and a client.
+async fn connect(file: &str) -> Result<(String, Config, Client)> {
+    let reading = || format!("reading kubeconfig {file}");
+    let text = std::fs::read_to_string(file).with_context(reading)?;
+    let kubeconfig = Kubeconfig::read_from(file).with_context(reading)?;
+    let config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?;
+    let client =
+        Client::try_from(config.clone()).with_context(|| format!("using kubeconfig {file}"))?;
+    Ok((text, config, client))
+}
+
+fn keep(shared: &Arc<Shared>, mut updater: NodeUpdater) {
     let root = shared.root.clone();
     let heartbeat = ms(shared.timings.heartbeat);
     let kubelets = Arc::clone(&shared.kubelets);
-    let mut updater = NodeUpdater {
-        client,
-        cluster_id: cluster_id.to_owned(),
-        registered: HashMap::new(),
-        reported: HashMap::new(),
-    };
     let shared: Weak<Shared> = Arc::downgrade(shared);
     tokio::spawn(async move {
         let run = async {
@@ -81,6 +91,8 @@ fn keep(shared: &Arc<Shared>, client: Client, cluster_id: &str) {
 
 struct NodeUpdater {
     client: Client,
+    /// The path and the text of the kubeconfig of the client.
+    kubeconfig: (String, String),
     cluster_id: String,
     /// Start of the kubelet and Node name of the last registration of each machine.
     registered: HashMap<String, (String, String)>,
@@ -89,10 +101,32 @@ struct NodeUpdater {
 }
 
 impl NodeUpdater {
+    /// Follows a kubeconfig that was replaced after a rotation of the Kubernetes CA.
+    async fn reconnect(&mut self, shared: &Shared) -> Result<()> {
+        if std::fs::read_to_string(&self.kubeconfig.0)? == self.kubeconfig.1 {
+            return Ok(());
+        }
+        let config;
+        (self.kubeconfig.1, config, self.client) = connect(&self.kubeconfig.0).await?;
+        let configs = shared
+            .nodes()
+            .into_iter()
+            .filter_map(|it| it.read(|state| state.config.clone()));
+        let ca = configs
+            .filter(|it| it.cluster_id == self.cluster_id)
+            .find_map(|it| it.kubernetes_ca);
+        let ca = ca.context("no control plane has the Kubernetes CA")?;
+        lock(&shared.kubernetes).insert(self.cluster_id.clone(), KubernetesApi { config, ca });
+        Ok(())
+    }
+
     /// Between two heartbeats, only the kubelets report whose state has changed.
     async fn round(&mut self, shared: &Shared, is_heartbeat: bool) {
         if !shared.is_bootstrapped(&self.cluster_id) {
             return;
+        }
+        if let Err(error) = self.reconnect(shared).await {
+            debug!(%error, "the kubeconfig could not be read again");
         }
         let mut ready = Vec::new();
         for node in shared.nodes() {

@@ -311,20 +311,21 @@ impl Cluster {
             patches: &self.patches,
         };
         let plan = plan(&subject, options, report);
-        let mut edit = |place: &Place, field, value: &str| {
-            let (spec, value) = (place.spec.clone(), value.to_owned());
+        let mut edit = |place: &Place, field, value: Value| {
+            let spec = place.spec.clone();
             let document = changes.entry((place.file, place.document)).or_default();
             document.edits.push(Edit { spec, field, value });
         };
         for change in &plan.changes {
             let place = &self.places[change.index];
-            edit(place, "contract", CONTRACT);
+            edit(place, "contract", CONTRACT.into());
             if change.text != self.patches[change.index].1.spec.patch {
-                edit(place, "patch", &change.text);
+                edit(place, "patch", change.text.as_str().into());
             }
         }
-        if plan.raises_contract {
-            edit(first, "versionContract", CONTRACT);
+        if let Some(patches) = plan.raises_contract {
+            edit(first, "versionContract", CONTRACT.into());
+            edit(first, "contractPatches", patches.into());
         }
         let model = cluster.map(|it| &it.metadata);
         let model = model.or(self.patches.first().map(|it| &it.1.metadata));

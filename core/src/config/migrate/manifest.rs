@@ -13,7 +13,8 @@ pub(super) struct Edit {
     /// The JSON pointer of the spec, such as `/items/3/spec`.
     pub spec: String,
     pub field: &'static str,
-    pub value: String,
+    /// A text or a number.
+    pub value: Value,
 }
 
 /// Where a field is written.
@@ -43,7 +44,7 @@ pub(super) fn edit(document: &str, edits: &[Edit]) -> Option<String> {
             None => insert(document, places.get(&edit.spec)?, edit)?,
         });
         let spec = wanted.pointer_mut(&edit.spec)?.as_object_mut()?;
-        spec.insert(edit.field.to_owned(), edit.value.as_str().into());
+        spec.insert(edit.field.to_owned(), edit.value.clone());
     }
     replacements.sort_by_key(|it| it.0.start);
     let (mut text, mut end) = (String::new(), 0);
@@ -56,15 +57,20 @@ pub(super) fn edit(document: &str, edits: &[Edit]) -> Option<String> {
     for edit in edits {
         // The header of a block decides about the line ends after its last line.
         let field = written.pointer_mut(&edit.spec)?.get_mut(edit.field)?;
-        if field.as_str()?.trim_end_matches('\n') == edit.value.trim_end_matches('\n') {
-            *field = edit.value.as_str().into();
+        if let (Some(is), Some(should)) = (field.as_str(), edit.value.as_str())
+            && is.trim_end_matches('\n') == should.trim_end_matches('\n')
+        {
+            *field = edit.value.clone();
         }
     }
     (written == wanted).then_some(text)
 }
 
-fn replace(document: &str, place: &Place, value: &str) -> Option<(Range<usize>, String)> {
+fn replace(document: &str, place: &Place, value: &Value) -> Option<(Range<usize>, String)> {
     let (range, style) = place.value.clone()?;
+    let Some(value) = value.as_str() else {
+        return Some((range, value.to_string()));
+    };
     match style {
         ScalarStyle::Literal | ScalarStyle::Folded => {}
         ScalarStyle::Plain if !value.contains([' ', '\n']) => return Some((range, value.into())),
@@ -87,11 +93,14 @@ fn insert(document: &str, spec: &Place, edit: &Edit) -> Option<(Range<usize>, St
     let rest = document[spec.key.end..].trim_start_matches([':', ' ', '\n']);
     if rest.starts_with('{') {
         let at = document.len() - rest.len() + 1;
-        return Some((at..at, format!("\"{field}\": \"{value}\", ")));
+        return Some((at..at, format!("\"{field}\": {value}, ")));
     }
     let at = line_end(document, spec.key.end)?;
     let mut lines = document[at..].lines();
     let first = lines.find(|it| !it.trim().is_empty() && !it.trim_start().starts_with('#'))?;
+    let value = value
+        .as_str()
+        .map_or_else(|| value.to_string(), str::to_owned);
     let line = indented(&format!("{field}: {value}\n"), indent_of(first));
     Some((at..at, line))
 }

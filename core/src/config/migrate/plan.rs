@@ -55,8 +55,8 @@ pub struct Plan {
     pub changes: Vec<Change>,
     /// The new patches.
     pub added: Vec<TalosConfigPatch>,
-    /// Whether the cluster gets the new contract.
-    pub raises_contract: bool,
+    /// If the cluster gets the new contract, the number of patches that name it afterwards.
+    pub raises_contract: Option<usize>,
 }
 
 /// The new text of a patch.
@@ -125,9 +125,14 @@ pub fn plan(subject: &Subject<'_>, options: &Options, report: &mut Report) -> Pl
         ));
     }
     planner.describe(&added);
-    let raises_contract = subject.cluster.is_some() && !is_raised;
-    if raises_contract {
-        planner.raise(&cluster, from);
+    let named = subject
+        .patches
+        .iter()
+        .filter(|it| it.1.spec.contract.as_deref() == Some(CONTRACT));
+    let count = named.count() + changes.len() + added.len();
+    let raises_contract = (subject.cluster.is_some() && !is_raised).then_some(count);
+    if raises_contract.is_some() {
+        planner.raise(&cluster, from, count);
     }
     Plan {
         changes,
@@ -439,15 +444,12 @@ impl<'a> Planner<'a, '_> {
         }
     }
 
-    fn raise(&mut self, cluster: &TalosCluster, from: &str) {
+    fn raise(&mut self, cluster: &TalosCluster, from: &str, patches: usize) {
         let name = cluster.name_any();
         self.report.diff.extend([
-            format!("--- TalosCluster {name}\n+++ TalosCluster {name}\n@@ -1 +1 @@\n"),
-            format!("-versionContract: {from}\n+versionContract: {CONTRACT}\n"),
+            format!("--- TalosCluster {name}\n+++ TalosCluster {name}\n@@ -1 +1,2 @@\n"),
+            format!("-versionContract: {from}\n+versionContract: {CONTRACT}\n+contractPatches: {patches}\n"),
         ]);
-        self.report.note(format!(
-            "apply the patches before TalosCluster {name}. Otherwise, a machine that waits for none of them may run without them for a moment"
-        ));
         let statuses = self.subject.machines.iter().flat_map(|it| &it.status);
         let running = statuses.filter_map(|it| it.talos_version.as_ref());
         let versions = running.chain([&cluster.spec.talos_version]);

@@ -144,7 +144,7 @@ impl<'a> Kind<'a> {
         }
     }
 
-    /// Whether it wipes a machine, or the data of etcd.
+    /// Whether it wipes a machine or the data of etcd, or replaces the keys that allow this.
     pub fn wipes(self) -> bool {
         matches!(self.verb, Verb::Wipe(_))
     }

@@ -18,7 +18,7 @@ fn requests() -> Vec<(String, TalosOperationSpec)> {
         .expect("kinds");
     let block = json!({
         "name": "a", "machine": "a", "replacement": "b", "confirm": "a", "version": "v1.14.3", "snapshot": "s", "backupRef": {"name": "b"},
-        "target": {"role": "worker"},
+        "target": {"role": "worker"}, "secretRef": {"name": "s"}, "talos": true,
     });
     let request = |kind: &Value, field: &str| {
         let spec = json!({"clusterRef": {"name": "prod"}, "kind": kind, field: block});
@@ -35,12 +35,17 @@ fn requests() -> Vec<(String, TalosOperationSpec)> {
 }
 
 #[test]
-fn a_kind_needs_the_verb_wipe_exactly_if_a_step_wipes() {
+fn a_kind_needs_the_verb_wipe_exactly_if_a_step_wipes_or_replaces_keys() {
     for (name, spec) in requests() {
         let request = Request::of(&spec);
         assert!(!matches!(request, Request::Incomplete(_)), "{name}");
         let mut steps = request.stages().into_iter().flat_map(|it| it.steps());
-        let wipes = steps.any(|it| matches!(it, Step::Reset | Step::Restore(Restore::Wipe)));
+        let wipes = steps.any(|it| {
+            matches!(
+                it,
+                Step::Reset | Step::Restore(Restore::Wipe) | Step::Rotate(_)
+            )
+        });
         assert_eq!(request.kind().wipes(), wipes, "{name}");
     }
 }

@@ -13,6 +13,7 @@ mod replace;
 mod request;
 mod restore;
 mod rollout;
+mod rotation;
 mod shutdown;
 mod talos_upgrade;
 
@@ -49,6 +50,11 @@ pub(super) trait Planner {
 
     /// Selects machines from the approved ones of the cluster, and puts them in batches. The status keeps the result.
     fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>>;
+
+    /// Whether the stage ends only after the machines that were approved since its start.
+    fn includes_latecomers(&self) -> bool {
+        false
+    }
 
     /// Returns the steps of each machine.
     fn steps(&self) -> Vec<Step>;

@@ -4,11 +4,12 @@ use super::declaration::{Kind, Verb};
 use super::node::NodeAction;
 use super::{
     Planner, cilium, defragment, kubernetes_upgrade, manifests, node, reboot, replace, restore,
-    shutdown, talos_upgrade,
+    rotation, shutdown, talos_upgrade,
 };
 use ichor_crds::{
-    ApplyManifests, CiliumUpgrade, EtcdDefragment, EtcdRestore, KubernetesUpgrade, NodeOperation,
-    OperationKind, ReplaceControlPlane, RollingReboot, TalosOperationSpec, TalosUpgrade,
+    ApplyManifests, CaRotation, CiliumUpgrade, EtcdDefragment, EtcdRestore, KubernetesUpgrade,
+    NodeOperation, OperationKind, ReplaceControlPlane, RollingReboot, TalosOperationSpec,
+    TalosUpgrade,
 };
 
 /// What an operation asks for.
@@ -34,6 +35,8 @@ pub enum Request<'a> {
     Shutdown,
     /// Defragment etcd. Its block is optional.
     EtcdDefragment(Option<&'a EtcdDefragment>),
+    /// Rotate CAs.
+    CaRotation(&'a CaRotation),
     /// Nothing, because this block is missing, or cannot be decoded. Admission refuses it, and it has no steps.
     Incomplete(&'static str),
 }
@@ -79,6 +82,9 @@ impl<'a> Request<'a> {
             ),
             OperationKind::Shutdown => Self::Shutdown,
             OperationKind::EtcdDefragment => Self::EtcdDefragment(spec.etcd_defragment.as_ref()),
+            OperationKind::CaRotation => {
+                required(rotation::BLOCK, spec.ca_rotation.as_ref(), Self::CaRotation)
+            }
         }
     }
 
@@ -95,6 +101,7 @@ impl<'a> Request<'a> {
             Self::EtcdRestore(_) => restore::kind(),
             Self::Shutdown => shutdown::kind(),
             Self::EtcdDefragment(block) => defragment::kind(block),
+            Self::CaRotation(block) => rotation::kind(block),
             Self::Incomplete(block) => Kind::direct(block, Verb::Create),
         }
     }
@@ -111,6 +118,7 @@ impl<'a> Request<'a> {
             Self::ReplaceControlPlane(block) => replace::stages(block),
             Self::EtcdRestore(block) => restore::stages(block),
             Self::EtcdDefragment(_) => defragment::stages(),
+            Self::CaRotation(block) => rotation::stages(block),
             Self::Shutdown | Self::Incomplete(_) => Vec::new(),
         }
     }
@@ -119,6 +127,14 @@ impl<'a> Request<'a> {
     pub fn restore(self) -> Option<&'a EtcdRestore> {
         match self {
             Self::EtcdRestore(block) => Some(block),
+            _ => None,
+        }
+    }
+
+    /// Returns the parameters of a rotation.
+    pub fn rotation(self) -> Option<&'a CaRotation> {
+        match self {
+            Self::CaRotation(block) => Some(block),
             _ => None,
         }
     }

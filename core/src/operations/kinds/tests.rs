@@ -358,3 +358,32 @@ fn a_defragmentation_takes_the_members_one_at_a_time_the_leader_last_and_then_th
     );
     assert!(lines.len() == 4 && lines[3].ends_with("[DisarmAlarms]"));
 }
+
+#[test]
+fn a_rotation_takes_the_control_planes_first_except_when_kubelets_lose_their_certificates() {
+    let machines = machines("cp-1 worker-1 worker-2");
+    let block = json!({"secretRef": {"name": "new"}, "talos": true, "kubernetes": true});
+    let spec = spec(json!({"kind": "caRotation", "caRotation": block}));
+    let plan = Procedure::of(&spec, &CLUSTER, &machines, Some("cp-1")).expect("a plan");
+    let names = |it: &Batch<'_>| {
+        let names: Vec<_> = it.machines.iter().map(|it| it.name_any()).collect();
+        names.join("+")
+    };
+    let stages = plan.batches.chunk_by(|one, other| one.steps == other.steps);
+    let stages = stages.map(|it| it.iter().map(names).collect::<Vec<_>>().join(" "));
+    let (talos, kubernetes) = ("cp-1 worker-1+worker-2", "cp-1 worker-1 worker-2");
+    assert_eq!(
+        stages.collect::<Vec<_>>(),
+        [
+            "cp-1",
+            talos,
+            talos,
+            talos,
+            kubernetes,
+            kubernetes,
+            "cp-1",
+            "worker-1 worker-2 cp-1",
+            "cp-1"
+        ]
+    );
+}

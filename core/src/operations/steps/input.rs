@@ -1,7 +1,7 @@
 //! What the steps of a job need from their request.
 
 use crate::config::image::{Registration, Upgrade};
-use ichor_crds::EtcdRestore;
+use ichor_crds::{CaRotation, EtcdRestore};
 
 /// The data of the steps of one job.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,4 +33,6 @@ pub enum Input {
     },
     /// The snapshot to restore.
     Restore(Box<EtcdRestore>),
+    /// The CAs to rotate.
+    Rotation(Box<CaRotation>),
 }

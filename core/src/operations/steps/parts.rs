@@ -1,4 +1,7 @@
-//! The steps of a restore, and those for Cilium.
+//! The steps of a restore, those for Cilium, and those of a rotation.
+
+use ichor_crds::ClusterCa::{self, Kubernetes, Talos};
+use ichor_crds::RotationPass::{self, Accept, Drop, Issue};
 
 /// A step of a restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,6 +77,42 @@ impl Cilium {
             Self::Start => "starting Helm",
             Self::Helm => "running Helm",
             Self::Rollout => "waiting for Cilium",
+        }
+    }
+}
+
+/// A step of the rotation of CAs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rotate {
+    /// For the whole cluster: check the new CAs, and take over those that a control plane has already.
+    Check,
+    /// Give the machine the CAs of a pass, and reach it with the credentials of the next one.
+    Pass(ClusterCa, RotationPass),
+    /// For the whole cluster: wait until Pods get the new Kubernetes CA, and restart those of the network.
+    RestartPods,
+    /// For the whole cluster: record the end, and take a snapshot.
+    Finish,
+}
+
+impl Rotate {
+    pub(super) fn all() -> impl Iterator<Item = Self> {
+        let passes = ClusterCa::ALL.map(|ca| RotationPass::ALL.map(|pass| Self::Pass(ca, pass)));
+        [Self::Check, Self::RestartPods, Self::Finish]
+            .into_iter()
+            .chain(passes.concat())
+    }
+
+    pub(super) fn id(self) -> &'static str {
+        match self {
+            Self::Check => "checking the new CAs",
+            Self::Pass(Talos, Accept) => "accepting the new Talos CA",
+            Self::Pass(Talos, Issue) => "issuing from the new Talos CA",
+            Self::Pass(Talos, Drop) => "dropping the old Talos CA",
+            Self::Pass(Kubernetes, Accept) => "accepting the new Kubernetes CA",
+            Self::Pass(Kubernetes, Issue) => "issuing from the new Kubernetes CA",
+            Self::Pass(Kubernetes, Drop) => "dropping the old Kubernetes CA",
+            Self::RestartPods => "restarting kube-proxy, the pod network and CoreDNS",
+            Self::Finish => "finishing the rotation",
         }
     }
 }

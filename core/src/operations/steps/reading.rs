@@ -50,6 +50,7 @@ pub fn visit(job: &Job) -> Visit {
             Visit::Installation
         }
         Step::Verify => Visit::Installation,
+        Step::Rotate(_) => Visit::Machine,
         _ if is_recorded => Visit::Effect,
         Step::LeaveEtcd | Step::DeleteNode if job.terms.is_gone => Visit::Absence,
         Step::Uncordon | Step::DeleteNode | Step::DeleteMachine => Visit::Nothing,

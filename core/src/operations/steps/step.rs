@@ -1,6 +1,6 @@
 //! The steps that the runner knows.
 
-use super::{Cilium, Restore};
+use super::{Cilium, Restore, Rotate};
 use ichor_crds::conditions::{machine, operation as reason, reclaim};
 use ichor_crds::{MachineOperationStatus, MachineRole, TalosMachine};
 use ichor_machineconfig::Component;
@@ -53,6 +53,8 @@ pub enum Step {
     Defragment,
     /// For the whole cluster: disarm the alarm NOSPACE of etcd, if there is room again.
     DisarmAlarms,
+    /// A step of the rotation of CAs.
+    Rotate(Rotate),
 }
 
 impl Step {
@@ -82,6 +84,7 @@ impl Step {
             .chain(Restore::ALL.map(Self::Restore))
             .chain(Cilium::ALL.map(Self::Cilium))
             .chain([Self::Defragment, Self::DisarmAlarms])
+            .chain(Rotate::all().map(Self::Rotate))
     }
 
     /// Says what the step does, for people. Better words belong here, because the identifier cannot change.
@@ -124,6 +127,7 @@ impl Step {
             Self::Cilium(step) => step.id(),
             Self::Defragment => "defragmenting etcd",
             Self::DisarmAlarms => "checking the alarms of etcd",
+            Self::Rotate(step) => step.id(),
         }
     }
 
@@ -140,6 +144,7 @@ impl Step {
             Self::Join => machine::JOINING,
             Self::Restore(_) => reason::RESTORING,
             Self::Defragment | Self::DisarmAlarms => reason::DEFRAGMENTING,
+            Self::Rotate(_) => reason::ROTATING,
             Self::ApplyManifests => reason::APPLYING_MANIFESTS,
             Self::Evacuate => reason::EVACUATING,
             Self::Drain => machine::DRAINING,
@@ -160,7 +165,7 @@ impl Step {
             Self::PowerOff => Some("Shutdown"),
             Self::Reset | Self::Restore(Restore::Wipe | Restore::WipeAgain) => Some("Reset"),
             Self::Restore(Restore::Recover) => Some("Bootstrap"),
-            Self::Update(_) => Some("ApplyConfiguration"),
+            Self::Update(_) | Self::Rotate(Rotate::Pass(..)) => Some("ApplyConfiguration"),
             Self::Defragment => Some("EtcdDefragment"),
             Self::DisarmAlarms => Some("EtcdAlarmDisarm"),
             _ => None,
@@ -197,7 +202,9 @@ mod tests {
             applying the manifests, updating kube-apiserver, updating kube-controller-manager, updating kube-scheduler, updating kube-proxy, \
             updating the kubelet, checking the snapshot, wiping etcd, checking that etcd is wiped, uploading the snapshot, restoring etcd, \
             waiting for Kubernetes, joining the restored etcd, restarting the kubelet, restarting the pod network, starting Helm, running Helm, \
-            waiting for Cilium, defragmenting etcd, checking the alarms of etcd";
+            waiting for Cilium, defragmenting etcd, checking the alarms of etcd, checking the new CAs, \
+            restarting kube-proxy, the pod network and CoreDNS, finishing the rotation, accepting the new Talos CA, issuing from the new Talos CA, \
+            dropping the old Talos CA, accepting the new Kubernetes CA, issuing from the new Kubernetes CA, dropping the old Kubernetes CA";
         let ids: Vec<_> = Step::all().map(Step::id).collect();
         assert_eq!(ids.join(", "), stored);
     }

@@ -46,7 +46,7 @@ spec:
   - name: needsUpdate
     expression: >-
       'ichor.maesh.dev/copied' in variables.was && !variables.marked && request.resource.resource == 'talosoperations' &&
-      !(variables.kind in ['reset', 'remove', 'replaceControlPlane', 'etcdRestore'])
+      !(variables.kind in ['reset', 'remove', 'replaceControlPlane', 'etcdRestore', 'caRotation'])
   validations:
   - expression: "!variables.copied"
     reason: Forbidden

@@ -1,8 +1,8 @@
 # If the controller reads a Secret for the caller, the caller must be allowed to get it (confused deputy), with or
 # without the webhook. This is checked for the same requests as in the webhook: for the talosconfig of a reclaim and
-# the text of a patch on every change of their spec, for the bundle of a cluster and the identity of a restore on create,
-# and for the credentials of backups when their destination changes. The check requires only the name, so it also applies
-# to a Secret that does not exist yet: later, a reconciler has no caller to check.
+# the text of a patch on every change of their spec, for the bundle of a cluster, the identity of a restore and the CAs of a
+# rotation on create, and for the credentials of backups when their destination changes. The check requires only the name,
+# so it also applies to a Secret that does not exist yet: later, a reconciler has no caller to check.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -34,7 +34,8 @@ spec:
   - name: secret # each kind has one of these fields; empty if none is set
     expression: >-
       variables.new.?credentialSecretRef.?name.or(variables.new.?secretsBundleRef.?name).or(variables.new.?secretRef.?name)
-      .or(variables.new.?destination.?s3.?credentialsSecretRef.?name).or(variables.new.?etcdRestore.?identitySecretRef.?name).orValue('')
+      .or(variables.new.?destination.?s3.?credentialsSecretRef.?name).or(variables.new.?etcdRestore.?identitySecretRef.?name)
+      .or(variables.new.?caRotation.?secretRef.?name).orValue('')
   validations:
   - expression: >-
       !variables.asks || variables.secret == '' ||

@@ -148,6 +148,13 @@ spec:
                   rule: "!has(self.handover) || self.handover == 'disabled' || (has(self.provider) && self.provider == 'cilium')"
                 - message: "provider cilium requires cilium.version: the version to install, such as v1.18.2"
                   rule: "!has(self.provider) || self.provider != 'cilium' || (has(self.cilium) && has(self.cilium.version))"
+              contractPatches:
+                description: >-
+                  Number of patches that name contract v1.14. A machine keeps the format of an
+                  older contract until so many exist. Set by ichor config migrate.
+                format: int32
+                minimum: 0.0
+                type: integer
               controlPlane:
                 description: Limits of the control plane.
                 properties:
@@ -803,6 +810,78 @@ spec:
                 description: Number of approved machines that are ready.
                 format: int32
                 type: integer
+              rotatedCAs:
+                description: >-
+                  CAs that Ichor has rotated. They take the place of those in the secrets bundle,
+                  whatever that contains.
+                properties:
+                  kubernetes:
+                    description: CA of the Kubernetes API.
+                    properties:
+                      certificate:
+                        description: Certificate of the new CA, as PEM.
+                        maxLength: 8192
+                        type: string
+                      pass:
+                        description: "Pass that the machines get now: Accept (the new CA), Issue (from it) or Drop (the old one). Absent when the rotation is finished."
+                        enum:
+                        - Accept
+                        - Issue
+                        - Drop
+                        type: string
+                      previous:
+                        description: Certificate of the old CA, as PEM.
+                        maxLength: 8192
+                        type: string
+                      previousSecret:
+                        description: >-
+                          Secret with the key of the old CA, while the first pass needs it. Absent for
+                          the secrets bundle.
+                        maxLength: 253
+                        type: string
+                      secret:
+                        description: Secret with the key of the new CA.
+                        maxLength: 253
+                        type: string
+                    required:
+                    - certificate
+                    - previous
+                    - secret
+                    type: object
+                  talos:
+                    description: CA of the Talos API.
+                    properties:
+                      certificate:
+                        description: Certificate of the new CA, as PEM.
+                        maxLength: 8192
+                        type: string
+                      pass:
+                        description: "Pass that the machines get now: Accept (the new CA), Issue (from it) or Drop (the old one). Absent when the rotation is finished."
+                        enum:
+                        - Accept
+                        - Issue
+                        - Drop
+                        type: string
+                      previous:
+                        description: Certificate of the old CA, as PEM.
+                        maxLength: 8192
+                        type: string
+                      previousSecret:
+                        description: >-
+                          Secret with the key of the old CA, while the first pass needs it. Absent for
+                          the secrets bundle.
+                        maxLength: 253
+                        type: string
+                      secret:
+                        description: Secret with the key of the new CA.
+                        maxLength: 253
+                        type: string
+                    required:
+                    - certificate
+                    - previous
+                    - secret
+                    type: object
+                type: object
               talosVersions:
                 description: Talos versions of the machines.
                 items:

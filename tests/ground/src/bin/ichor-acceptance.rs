@@ -5,14 +5,16 @@
 
 use anyhow::{Context as _, Result, ensure};
 use ichor_ground::pki::KubernetesCa;
+use ichor_ground::scheduler::bind_daemons;
 use ichor_ground::{
     ControlPlane, Controller, ControllerOptions, ExistingCluster, ExistingMachine, World,
     eventually, paths,
 };
-use ichor_simulator::{NodeSpec, Timings};
+use ichor_simulator::{NodeHandle, NodeSpec, Timings};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{ExitCode, Stdio};
+use std::time::Duration;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
@@ -174,8 +176,25 @@ async fn simulate(mut suite: Command, plane: &ControlPlane) -> Result<bool> {
     )?;
     let mut input = suite.stdin.take().context("the suite has no input")?;
     input.write_all(format!("{SIMULATED}\n").as_bytes()).await?;
-    let passed = suite.wait().await?.success();
+    let passed = tokio::select! {
+        status = suite.wait() => status?.success(),
+        error = serve_endpoint(&kubernetes, cluster.fleet.nodes()) => return Err(error),
+    };
     drop(cluster);
     kubernetes.stop().await?;
     Ok(passed)
+}
+
+/// Gives the real API server behind the endpoint the CAs of the first simulated control plane, and runs its DaemonSets.
+async fn serve_endpoint(kubernetes: &ControlPlane, nodes: &[NodeHandle]) -> anyhow::Error {
+    loop {
+        if let Some(first) = nodes.iter().find(|it| it.kubernetes_cas().is_some())
+            && let Err(error) = kubernetes.follow_cas(first).await
+        {
+            return error;
+        }
+        // The API server is down during a restore.
+        bind_daemons(kubernetes).await.ok();
+        tokio::time::sleep(Duration::from_millis(500)).await;
+    }
 }

@@ -24,6 +24,10 @@ pub struct MachineConfig {
     pub ca: Option<Authority>,
     /// `machine.ca.crt` and `machine.acceptedCAs`, PEM.
     pub accepted_cas: Vec<String>,
+    /// The issuing CA of Kubernetes. Only control planes have it.
+    pub kubernetes_ca: Option<Authority>,
+    /// The certificates of all Kubernetes CAs that it accepts, PEM.
+    pub accepted_kubernetes_cas: Vec<String>,
     /// `machine.certSANs`.
     pub cert_sans: Vec<String>,
     /// Hostname, if one is set.
@@ -83,6 +87,8 @@ impl MachineConfig {
             Role::ControlPlane
         };
         let node = kind("KubeNodeConfig");
+        let (kubernetes_ca, accepted_kubernetes_cas) =
+            kubernetes_cas(&main["cluster"], kind("KubeAPIServerCAConfig"));
         Some(Self {
             text: text.into(),
             role,
@@ -91,6 +97,8 @@ impl MachineConfig {
                 key: pem(&machine["ca"]["key"]).unwrap_or_default(),
             }),
             accepted_cas: ca_certificate.into_iter().chain(accepted).collect(),
+            kubernetes_ca,
+            accepted_kubernetes_cas,
             cert_sans: strings(&machine["certSANs"]),
             hostname: first_text(&[
                 &machine["network"]["hostname"],
@@ -133,6 +141,24 @@ impl MachineConfig {
             install: Install::read(&machine["install"], kind("UnattendedInstallConfig")),
         })
     }
+}
+
+/// Returns the issuing CA if it has its key, and all accepted certificates (`controllers/secrets/root.go` of Talos).
+fn kubernetes_cas(cluster: &Value, document: &Value) -> (Option<Authority>, Vec<String>) {
+    let (old, new) = (&cluster["ca"], &document["issuingCA"]);
+    let certificate = pem(&old["crt"]).or_else(|| pem(&new["cert"]));
+    let key = pem(&old["key"]).or_else(|| pem(&new["key"]));
+    let accepted = list(&cluster["acceptedCAs"])
+        .map(|it| &it["crt"])
+        .chain(list(&document["acceptedCAs"]));
+    let all = certificate
+        .clone()
+        .into_iter()
+        .chain(accepted.filter_map(pem));
+    let issuing = certificate
+        .zip(key)
+        .map(|(certificate, key)| Authority { certificate, key });
+    (issuing, all.collect())
 }
 
 /// The registry in Kubernetes is not simulated.

@@ -25,8 +25,8 @@ fn kubeconfig(node: &Node) -> Result<String> {
     let config = node.read(|state| state.config.clone());
     let config = config.context("the machine has no configuration")?;
     // The fleet knows only the CAs of its own clusters.
-    let ca = match node.shared.kubernetes_cas.get(&config.cluster_id) {
-        Some(ca) => ca.clone(),
+    let ca = match node.shared.kubernetes_ca(&config) {
+        Some(ca) => ca,
         None => Authority::new(Algorithm::Ed25519, Some("kubernetes"))?,
     };
     let options = ClientOptions::with_roles(&["system:masters"]);

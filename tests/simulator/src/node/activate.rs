@@ -23,15 +23,23 @@ impl Node {
         let Some(before) = self.change(|state| state.config.replace(config.clone())) else {
             return;
         };
-        // If certSANs change, the server gets a new key and certificate at once.
-        if before.cert_sans != config.cert_sans
+        // If certSANs or CAs change, the server gets a new key and certificate at once.
+        if (before.cert_sans != config.cert_sans || before.accepted_cas != config.accepted_cas)
             && let Err(error) = self.renew_tls()
         {
             tracing::warn!(node = self.machine.name, %error, "certificate was not renewed");
         }
+        // The kubelet and the static Pods restart with their secrets.
+        let has_other_secrets = before.accepted_kubernetes_cas != config.accepted_kubernetes_cas;
+        if has_other_secrets {
+            self.change(|state| state.kubelet_restart = Some(timestamp()));
+        }
         if self.read(|state| state.etcd_running) {
             let (old, new) = (&before.kubernetes, &config.kubernetes);
-            if before.api_server != config.api_server || old.defines_other_api_server(new) {
+            if has_other_secrets
+                || before.api_server != config.api_server
+                || old.defines_other_api_server(new)
+            {
                 self.define_api_server();
             } else if old.has_other_kubelet_release(new) {
                 self.restart_api_server();

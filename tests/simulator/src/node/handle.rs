@@ -289,6 +289,17 @@ impl NodeHandle {
         config.map(|config| config.to_string())
     }
 
+    /// Returns the issuing Kubernetes CA of a control plane, and the certificates of all that it accepts.
+    pub fn kubernetes_cas(&self) -> Option<(crate::pki::Authority, Vec<String>)> {
+        self.node.read(|state| {
+            let config = state.config.as_ref()?;
+            Some((
+                config.kubernetes_ca.clone()?,
+                config.accepted_kubernetes_cas.clone(),
+            ))
+        })
+    }
+
     /// Returns the configuration on disk, with which the machine boots the next time.
     pub fn persistent_config(&self) -> Option<String> {
         self.node

@@ -110,7 +110,7 @@ impl Node {
             .signer_for(&config)
             .context("no control plane has signed this worker's certificate yet")?;
         let leaf = tls::configured_leaf(&authority, &names, now)?;
-        let config = tls::configured(&leaf, &config.accepted_cas, offset)?;
+        let config = tls::configured(&leaf, &self.shared.accepted_by(&config), offset)?;
         Ok((leaf, config))
     }
 }

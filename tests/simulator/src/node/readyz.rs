@@ -43,9 +43,16 @@ impl Node {
     }
 
     async fn listen(self: &Arc<Self>, address: SocketAddr) -> Result<()> {
-        let (cluster, now) = self.read(|state| (state.cluster_id(), state.now()));
-        let authority = self.shared.kubernetes_cas.get(&cluster).context("no CA")?;
-        let acceptor = TlsAcceptor::from(Arc::new(tls::api_server(authority, address.ip(), now)?));
+        let (config, now) = self.read(|state| (state.config.clone(), state.now()));
+        let config = config.context("no configuration")?;
+        let authority = self.shared.kubernetes_ca(&config).context("no CA")?;
+        let accepted = &config.accepted_kubernetes_cas;
+        let acceptor = TlsAcceptor::from(Arc::new(tls::api_server(
+            &authority,
+            accepted,
+            address.ip(),
+            now,
+        )?));
         let listener = bind(address).await?;
         let mut connections = JoinSet::new();
         loop {

@@ -119,7 +119,12 @@ pub fn configured(leaf: &Leaf, accepted: &[String], clock_offset: i64) -> Result
 }
 
 /// Returns the TLS settings of an API server. A client certificate is optional in the handshake.
-pub fn api_server(ca: &Authority, address: IpAddr, now: OffsetDateTime) -> Result<ServerConfig> {
+pub fn api_server(
+    ca: &Authority,
+    accepted: &[String],
+    address: IpAddr,
+    now: OffsetDateTime,
+) -> Result<ServerConfig> {
     let names = Names {
         hostname: "kubernetes".to_owned(),
         address,
@@ -127,7 +132,9 @@ pub fn api_server(ca: &Authority, address: IpAddr, now: OffsetDateTime) -> Resul
     };
     let leaf = leaf(ca, "kube-apiserver", &names, &[], now)?;
     let mut roots = RootCertStore::empty();
-    roots.add(certificate(&ca.certificate)?)?;
+    for pem in accepted.iter().chain([&ca.certificate]) {
+        roots.add(certificate(pem)?)?;
+    }
     let provider = Arc::new(ring::default_provider());
     let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider);
     let verifier = verifier.allow_unauthenticated().build()?;

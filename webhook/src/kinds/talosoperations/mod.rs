@@ -46,6 +46,8 @@ pub(crate) struct Findings {
     backup: Option<TalosEtcdBackup>,
     /// The Secret with the identity that decrypts the snapshot, and its type.
     identity: Option<Secret<Option<String>>>,
+    /// The Secret with new CAs, and its type.
+    new_cas: Option<Secret<Option<String>>>,
 }
 
 impl AdmissionKind for TalosOperation {
@@ -72,6 +74,7 @@ impl AdmissionKind for TalosOperation {
         reference::control_planes,
         reference::backup,
         reference::identity,
+        reference::new_cas,
     ];
     const WARNINGS: &'static [Warning<Self>] = &[
         blank::wide_target,
@@ -112,13 +115,14 @@ impl AdmissionKind for TalosOperation {
         };
         let restore = Request::of(spec).restore();
         let identity = restore.and_then(|restore| restore.identity_secret_ref.as_ref());
-        let (cluster, machines, candidates, operations, backup, identity) = try_join!(
+        let (cluster, machines, candidates, operations, backup, identity, new_cas) = try_join!(
             lookups.cluster(Some(&spec.cluster_ref)),
             lookups.list("which machines the cluster has", machines(spec)),
             candidates::find(spec, lookups),
             lookups.list("whether a TalosOperation is under way", of_cluster(spec)),
             reference::look_up_backup(spec, lookups),
             lookups.secret_type(identity),
+            lookups.secret_type(Request::of(spec).rotation().map(|it| &it.secret_ref)),
         )?;
         Ok(Findings {
             cluster,
@@ -127,6 +131,7 @@ impl AdmissionKind for TalosOperation {
             operations,
             backup,
             identity,
+            new_cas,
         })
     }
 
@@ -186,6 +191,11 @@ impl AdmissionKind for TalosOperation {
                 format!("{}/{}", restore.backup_ref.name, restore.snapshot),
             ));
         }
+        audit.extend(
+            request
+                .rotation()
+                .map(|it| ("secret", it.secret_ref.name.clone())),
+        );
         audit
     }
 }

@@ -100,3 +100,12 @@ pub(super) fn identity(snapshot: &Snapshot) -> Vec<FieldError> {
     };
     error.into_iter().collect()
 }
+
+/// Requires that the caller may `get` the Secret with new CAs. It may be created later [declare-in-any-order].
+pub(super) fn new_cas(snapshot: &Snapshot) -> Vec<FieldError> {
+    let (path, secret) = (
+        "spec.caRotation.secretRef.name",
+        snapshot.findings.new_cas.as_ref(),
+    );
+    Vec::from_iter(caller_may_read_secret(&snapshot.facts, path, secret))
+}

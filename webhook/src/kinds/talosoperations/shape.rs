@@ -16,6 +16,10 @@ pub(super) fn reference_names(facts: &Facts) -> Vec<FieldError> {
         validate_reference("spec.clusterRef.name", Some(&spec.cluster_ref)),
         validate_reference("spec.etcdRestore.backupRef.name", backup),
         validate_reference("spec.etcdRestore.identitySecretRef.name", identity),
+        validate_reference(
+            "spec.caRotation.secretRef.name",
+            Request::of(spec).rotation().map(|it| &it.secret_ref),
+        ),
     ];
     names.into_iter().flatten().collect()
 }

@@ -18,6 +18,7 @@ fn only_the_contracts_and_the_moved_patches_change() {
     assert!(added.contains("name: 00-demo-keep-v1.13"), "{added}");
     let want = before
         .replace("v1.13 # the format", "v1.14 # the format")
+        .replacen("spec:\n", "spec:\n  contractPatches: 2\n", 1)
         .replace("p0\nspec:\n", "p0\nspec:\n  contract: v1.14\n")
         .replace(
             "    machine:\n      nodeLabels:\n        rack",

@@ -1,0 +1,130 @@
+//! Declares and plans the rotation of CAs: a stage for each pass of each CA, in the order of talosctl.
+
+use super::declaration::{Class, Holds, Kind, SnapshotTime, Start, Verb};
+use super::rollout::{self, is_control_plane};
+use super::{Cluster, Planner};
+use crate::operations::steps::{Input, Rotate, Step};
+use ichor_crds::ClusterCa::{Kubernetes, Talos};
+use ichor_crds::RotationPass::{Accept, Drop, Issue};
+use ichor_crds::{CaRotation, MachineOperationStatus, RotationPass, TalosMachine, TalosOperation};
+
+/// Number of workers whose Talos CA changes at the same time. This restarts nothing.
+const AT_ONCE: i32 = 20;
+
+pub(super) const BLOCK: &str = "caRotation";
+
+/// Whoever has the new keys can wipe every machine. It waits for no window or health check, because Pods fail until its second pass is over.
+pub(super) fn kind(block: &CaRotation) -> Kind<'_> {
+    let first = block.cas().next().unwrap_or(Talos);
+    Kind {
+        start: Start::AtOnce,
+        passed_by: &[Class::Direct, Class::Rollout, Class::Restore],
+        holds: Holds::Cluster,
+        snapshot: SnapshotTime::BeforeStage(name(Rotate::Pass(first, Accept))),
+        ..Kind::rollout(BLOCK, Verb::Wipe("rotate CAs"))
+    }
+}
+
+struct Stage<'a>(&'a CaRotation, Rotate);
+
+pub(super) fn stages(block: &CaRotation) -> Vec<Box<dyn Planner + '_>> {
+    let mut steps = vec![Rotate::Check];
+    for ca in block.cas() {
+        for pass in RotationPass::ALL {
+            steps.push(Rotate::Pass(ca, pass));
+            steps.extend(((ca, pass) == (Kubernetes, Issue)).then_some(Rotate::RestartPods));
+        }
+    }
+    steps.push(Rotate::Finish);
+    let stage = |step| Box::new(Stage(block, step)) as _;
+    steps.into_iter().map(stage).collect()
+}
+
+fn name(step: Rotate) -> &'static str {
+    match step {
+        Rotate::Check => "check",
+        Rotate::Pass(Talos, Accept) => "talos-accept",
+        Rotate::Pass(Talos, Issue) => "talos-issue",
+        Rotate::Pass(Talos, Drop) => "talos-drop",
+        Rotate::Pass(Kubernetes, Accept) => "kubernetes-accept",
+        Rotate::Pass(Kubernetes, Issue) => "kubernetes-issue",
+        Rotate::Pass(Kubernetes, Drop) => "kubernetes-drop",
+        Rotate::RestartPods => "pods",
+        Rotate::Finish => "finish",
+    }
+}
+
+impl Planner for Stage<'_> {
+    fn stage(&self) -> Option<&'static str> {
+        Some(name(self.1))
+    }
+
+    fn title(&self) -> String {
+        match self.1 {
+            Rotate::Check => "check the new CAs".to_owned(),
+            Rotate::Pass(ca, Accept) => format!("accept the new {ca}"),
+            Rotate::Pass(ca, Issue) => format!("issue from the new {ca}"),
+            Rotate::Pass(ca, Drop) => format!("drop the old {ca}"),
+            Rotate::RestartPods => "restart kube-proxy, the pod network and CoreDNS".to_owned(),
+            Rotate::Finish => "finish the rotation".to_owned(),
+        }
+    }
+
+    fn refusal(&self, cluster: &Cluster<'_>) -> Option<String> {
+        let text = "the cluster has no approved control plane; ichor adopt adds those of a running cluster";
+        let has_one = cluster.machines.iter().any(|it| is_control_plane(it));
+        (!has_one).then(|| text.to_owned())
+    }
+
+    fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
+        let Rotate::Pass(ca, pass) = self.1 else {
+            return rollout::one_control_plane(cluster);
+        };
+        let size = if ca == Talos {
+            Some(AT_ONCE)
+        } else {
+            self.0.max_unavailable
+        };
+        let control_planes = rollout::batches(cluster, None, is_control_plane);
+        let workers = rollout::batches(cluster, size, |it| !is_control_plane(it));
+        // A worker learns from a control plane which Talos CAs it accepts. But its kubelet keeps a certificate of the old Kubernetes CA
+        // until the worker drops that, and the API servers must accept it until then.
+        if (ca, pass) == (Kubernetes, Drop) {
+            [workers, control_planes].concat()
+        } else {
+            [control_planes, workers].concat()
+        }
+    }
+
+    fn includes_latecomers(&self) -> bool {
+        matches!(self.1, Rotate::Pass(..))
+    }
+
+    fn steps(&self) -> Vec<Step> {
+        vec![Step::Rotate(self.1)]
+    }
+
+    fn input(&self, _: &TalosOperation) -> Input {
+        Input::Rotation(Box::new(self.0.clone()))
+    }
+
+    fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {
+        let each = self.0.cas().map(|ca| match ca {
+            Talos => "The Talos CA is rotated; get a new talosconfig with ichor talosconfig.",
+            Kubernetes => {
+                "The Kubernetes CA is rotated; get a new kubeconfig with ichor kubeconfig, and restart your Pods that use the Kubernetes API."
+            }
+        });
+        let each: Vec<_> = each.collect();
+        let secret = &self.0.secret_ref.name;
+        let result = format!(
+            "{} Keep Secret {secret}, which has the new keys",
+            each.join(" ")
+        );
+        let mut noted = machines.iter().filter(|it| it.batch.is_some());
+        match noted.find_map(|it| it.message.as_ref()) {
+            Some(note) => format!("{result}; {note}"),
+            None => result,
+        }
+    }
+}

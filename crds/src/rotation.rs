@@ -1,0 +1,114 @@
+//! What the status of a cluster says about its rotated CAs. It has only certificates, which are public.
+
+use kube::KubeSchema;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// A CA of a cluster that can be rotated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClusterCa {
+    /// The CA of the Talos API.
+    Talos,
+    /// The CA of the Kubernetes API.
+    Kubernetes,
+}
+
+impl ClusterCa {
+    /// Both, in the order in which they are rotated.
+    pub const ALL: [Self; 2] = [Self::Talos, Self::Kubernetes];
+
+    /// Returns the name of its field, and of its flag.
+    pub fn field(self) -> &'static str {
+        match self {
+            Self::Talos => "talos",
+            Self::Kubernetes => "kubernetes",
+        }
+    }
+}
+
+impl fmt::Display for ClusterCa {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Talos => "Talos CA",
+            Self::Kubernetes => "Kubernetes CA",
+        })
+    }
+}
+
+/// The CAs that take the place of those in the secrets bundle.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RotatedCas {
+    /// CA of the Talos API.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub talos: Option<RotatedCa>,
+    /// CA of the Kubernetes API.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kubernetes: Option<RotatedCa>,
+}
+
+impl RotatedCas {
+    /// Returns the last rotation of a CA.
+    pub fn get(&self, ca: ClusterCa) -> Option<&RotatedCa> {
+        match ca {
+            ClusterCa::Talos => self.talos.as_ref(),
+            ClusterCa::Kubernetes => self.kubernetes.as_ref(),
+        }
+    }
+
+    /// Replaces the last rotation of a CA.
+    pub fn set(&mut self, ca: ClusterCa, rotation: RotatedCa) {
+        match ca {
+            ClusterCa::Talos => self.talos = Some(rotation),
+            ClusterCa::Kubernetes => self.kubernetes = Some(rotation),
+        }
+    }
+
+    /// Returns the last rotation of each CA that has one.
+    pub fn all(&self) -> impl Iterator<Item = (ClusterCa, &RotatedCa)> {
+        let all = ClusterCa::ALL.into_iter();
+        all.filter_map(|ca| Some((ca, self.get(ca)?)))
+    }
+}
+
+/// The last rotation of a CA.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RotatedCa {
+    /// Pass that the machines get now: Accept (the new CA), Issue (from it) or Drop (the old one). Absent when the rotation is finished.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "RotationPass")]
+    pub pass: Option<RotationPass>,
+    /// Certificate of the new CA, as PEM.
+    #[schemars(length(max = 8192))]
+    pub certificate: String,
+    /// Secret with the key of the new CA.
+    #[schemars(length(max = 253))]
+    pub secret: String,
+    /// Certificate of the old CA, as PEM.
+    #[schemars(length(max = 8192))]
+    pub previous: String,
+    /// Secret with the key of the old CA, while the first pass needs it. Absent for the secrets bundle.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253))]
+    pub previous_secret: Option<String>,
+}
+
+/// A pass of a rotation. No pass begins until every machine has finished the one before.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+pub enum RotationPass {
+    /// Machines accept the new CA, and still issue from the old one.
+    Accept,
+    /// Machines issue from the new CA, and still accept the old one.
+    Issue,
+    /// Machines no longer accept the old CA.
+    Drop,
+}
+
+impl RotationPass {
+    /// All passes, in order.
+    pub const ALL: [Self; 3] = [Self::Accept, Self::Issue, Self::Drop];
+}

@@ -1,0 +1,141 @@
+//! Restores a snapshot from before a rotation. The machines keep their CAs, so the restore needs those keys, and so does an Ichor in the
+//! restored cluster [rotate-in-passes].
+
+use super::Saved;
+use crate::access::credential;
+use crate::access::keychain::{part, wanted};
+use crate::actions::config::read_keychain;
+use crate::actions::error::{ActionError, bounded};
+use crate::runtime::clock;
+use anyhow::{Context as _, Result, ensure};
+use ichor_certs::bundle::CaPair;
+use ichor_certs::keys::certificates;
+use ichor_core::backup::restored::{NEWER_CAS_KEY, NewerCas, newer_cas_secret};
+use ichor_core::cluster::rotation::after_restore;
+use ichor_crds::{BUNDLE_KEY, ClusterCa, NodeAddress, TalosCluster, TalosMachine};
+use ichor_machineconfig::Config;
+use ichor_talos::{Connection, Dialer};
+use k8s_openapi::api::core::v1::Secret;
+use kube::api::{ListParams, Patch, PatchParams};
+use kube::{Api, Client, ResourceExt as _};
+use serde_json::json;
+
+/// What to do about a machine that has other CAs.
+pub(super) const REMEDY: &str = "If a CA was rotated after the snapshot, add --bundle FILE with the secrets bundle from that rotation";
+
+/// Fails if a machine has another Kubernetes CA. The connection proves that it accepts the Talos CA.
+pub(super) async fn check(
+    saved: &Saved,
+    address: NodeAddress,
+    connection: &Connection,
+) -> Result<()> {
+    let config = connection
+        .configuration()
+        .await?
+        .and_then(|it| Config::parse(&it).ok());
+    let Some(runs) = config.and_then(|it| it.trust(ClusterCa::Kubernetes)) else {
+        return Ok(());
+    };
+    let ca = saved.bundle.kubernetes_ca(clock::now())?;
+    let issuing = certificates(runs.issuing.as_bytes());
+    let is_trusted = ca
+        .trusted_der()
+        .any(|it| issuing.iter().any(|own| own == it.as_ref()));
+    ensure!(
+        is_trusted && runs.has(&ca.certificate_pem()),
+        "{address} has another Kubernetes CA than the secrets of this restore, so nothing was wiped. {REMEDY}"
+    );
+    Ok(())
+}
+
+/// Leaves the CAs of a control plane for each Ichor in the restored cluster that manages it with older ones.
+pub(super) async fn hand_over(
+    client: &Client,
+    dialer: &Dialer,
+    saved: &Saved,
+    machine: &TalosMachine,
+) -> Result<()> {
+    let all: Api<TalosCluster> = Api::all(client.clone());
+    let mut clusters = match bounded(
+        "reading the restored objects",
+        all.list(&ListParams::default()),
+    )
+    .await
+    {
+        Err(ActionError::Kube(kube::Error::Api(status))) if status.is_not_found() => return Ok(()),
+        // An object of a newer release must not stop the restore.
+        Err(ActionError::Kube(kube::Error::SerdeError(_))) => return Ok(()),
+        listed => listed?.items,
+    };
+    clusters.retain(|it| {
+        it.status.as_ref().and_then(|it| it.cluster_id.as_deref())
+            == Some(saved.bundle.cluster_id())
+    });
+    if clusters.is_empty() {
+        return Ok(());
+    }
+    let address: NodeAddress = machine.dial_endpoint().unwrap_or_default().parse()?;
+    let connection = dialer
+        .connect(address.ip(), &credential(&saved.bundle)?)
+        .await?;
+    let config = connection
+        .configuration()
+        .await?
+        .and_then(|it| Config::parse(&it).ok());
+    for cluster in &clusters {
+        if let Some(secret) = Box::pin(secret_for(client, cluster, saved, config.as_ref())).await? {
+            let secrets: Api<Secret> =
+                Api::namespaced(client.clone(), &cluster.namespace().unwrap_or_default());
+            let (name, how) = (
+                secret.name_any(),
+                PatchParams::apply("ichor-restore").force(),
+            );
+            bounded(
+                "storing the newer CAs",
+                secrets.patch(&name, &how, &Patch::Apply(secret)),
+            )
+            .await?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the Secret that a restored cluster needs; `None` if its objects have the CAs in the configuration.
+async fn secret_for(
+    client: &Client,
+    cluster: &TalosCluster,
+    saved: &Saved,
+    config: Option<&Config>,
+) -> Result<Option<Secret>> {
+    // Without its bundle, the cluster needs a person anyway.
+    let keychain = match read_keychain(client, cluster).await {
+        Err(crate::actions::config::ConfigError::Kubernetes(error)) if !error.is_transient() => {
+            return Ok(None);
+        }
+        read => read?,
+    };
+    let (name, restored) = (newer_cas_secret(&cluster.name_any()), cluster.rotated_cas());
+    let (mut current, mut file) = (restored.clone(), String::from("{}"));
+    for ca in ClusterCa::ALL {
+        let own = CaPair::read(&saved.text, part(ca))?;
+        file = own.put_into(file.as_bytes(), None)?.to_string();
+        if let Some((runs, in_bundle)) = config
+            .and_then(|it| it.trust(ca))
+            .zip(keychain.in_bundle(ca).ok())
+            && let Some(record) =
+                after_restore(&wanted(ca, (&own, &name), &in_bundle, restored), &runs)
+        {
+            current.set(ca, record);
+        }
+    }
+    if current == *restored {
+        return Ok(None);
+    }
+    let record = serde_json::to_string(&NewerCas {
+        uid: cluster.uid().context("a TalosCluster has no UID")?,
+        restored: restored.clone(),
+        current,
+    })?;
+    let secret = json!({"metadata": {"name": name}, "stringData": {BUNDLE_KEY: file, NEWER_CAS_KEY: record}});
+    Ok(Some(serde_json::from_value(secret)?))
+}

@@ -1,0 +1,107 @@
+//! `ichor cluster rotate-ca`.
+
+use crate::actions::cluster::find_cluster;
+use crate::actions::plan::Plan;
+use crate::actions::rotation::{Origin, Rotation, across_rotation};
+use crate::cli::operation::{EXIT_CODES, StartArgs, confirm, create, go_on};
+use crate::cli::outcome::Outcome;
+use crate::cli::screen::{Label, Line, Screen};
+use crate::runtime::{file, names};
+use ichor_core::cluster::runs_ichor;
+use ichor_crds::ClusterCa;
+use std::path::PathBuf;
+
+/// Arguments of `ichor cluster rotate-ca`.
+#[derive(Debug, clap::Args)]
+#[command(after_long_help = EXIT_CODES, group = clap::ArgGroup::new("cas").required(true).multiple(true))]
+pub struct RotateArgs {
+    /// Name of the cluster.
+    #[arg(value_name = "NAME", value_parser = names::object)]
+    name: String,
+    /// Rotate the CA of the Talos API. Every talosconfig stops working.
+    #[arg(long, group = "cas")]
+    talos: bool,
+    /// Rotate the CA of the Kubernetes API. Every kubeconfig stops working.
+    #[arg(long, group = "cas")]
+    kubernetes: bool,
+    /// Take the new CAs from this secrets bundle instead of creating them; "-" reads standard input. If the machines have them already, Ichor
+    /// takes them over.
+    #[arg(long, value_name = "FILE")]
+    from: Option<PathBuf>,
+    /// The same, from the key "bundle" of a Secret that you have stored.
+    #[arg(long, value_name = "NAME", value_parser = names::object, conflicts_with = "from")]
+    secret: Option<String>,
+    /// Folder for the new secrets bundle, and with --kubernetes for a new kubeconfig [default: the name of the Secret].
+    #[arg(long, value_name = "FOLDER")]
+    out: Option<PathBuf>,
+    /// Maximum number of workers whose kubelet restarts at the same time [default: 1].
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(i32).range(1..=100), requires = "kubernetes")]
+    max_unavailable: Option<i32>,
+    /// Do not ask for the name of the cluster.
+    #[arg(long)]
+    yes: bool,
+    #[command(flatten)]
+    start: StartArgs,
+}
+
+/// Stores new CAs, and starts their rotation.
+pub async fn rotate(args: &RotateArgs) -> anyhow::Result<Outcome> {
+    let origin = match (&args.from, &args.secret) {
+        (Some(path), _) => Origin::File(file::name(path), file::input(path, "secrets bundle")?),
+        (None, Some(name)) => Origin::Secret(name.clone()),
+        (None, None) => Origin::New,
+    };
+    let selected = ClusterCa::ALL
+        .into_iter()
+        .zip([args.talos, args.kubernetes]);
+    let cas: Vec<_> = selected
+        .filter_map(|(ca, is_set)| is_set.then_some(ca))
+        .collect();
+    let (watch, kube) = (&args.start.watch, &args.start.watch.end.kube);
+    let mut client = kube.client().await?;
+    let cluster = find_cluster(&client, kube.namespace(), Some(&args.name)).await?;
+    let rotation = Box::pin(Rotation::prepare(
+        &client,
+        &cluster,
+        &cas,
+        origin,
+        args.max_unavailable,
+    ))
+    .await?;
+    let mut plan = Plan::of_cluster(rotation.operation.clone(), &cluster).unless(args.yes);
+    let mut screen = Screen::new(watch.end.output.is_some());
+    if let Some(outcome) = Box::pin(confirm(&client, &mut plan, &args.start, &mut screen)).await? {
+        return Ok(outcome);
+    }
+
+    let folder = args
+        .out
+        .clone()
+        .unwrap_or_else(|| rotation.secret.clone().into());
+    let (bundle, kubeconfig) = rotation.write(&folder)?;
+    rotation.store(&client).await?;
+    let stored = format!(
+        "Secret {} has the new CAs, and {} is the new secrets bundle. It is NOT ENCRYPTED: encrypt it, for example with SOPS, and let it replace \
+         the old one in Git when the rotation is completed",
+        rotation.secret,
+        bundle.display()
+    );
+    screen.print(&[Line::step(Label::Done, stored)])?;
+    if let Some(path) = kubeconfig {
+        let text = format!(
+            "your kubeconfig of {} stops working in the second pass. For 30 days, this one works from then on: {}",
+            args.name,
+            path.display()
+        );
+        screen.print(&[Line::step(Label::Warning, text)])?;
+    }
+    let created = create(&client, &plan.operation, &mut screen).await?;
+    if let Some(config) = rotation
+        .kubeconfig
+        .as_ref()
+        .filter(|_| runs_ichor(&cluster))
+    {
+        client = across_rotation(client, config.client().await?);
+    }
+    go_on(&client, created, watch, screen).await
+}

@@ -1,0 +1,516 @@
+//! Tests the rotation of CAs, and the restore of snapshots from before one.
+
+use super::Desk;
+use crate::cli::terminal::check_output;
+use crate::common::ichor;
+use anyhow::{Context as _, Result, ensure};
+use ichor_certs::bundle::{CaPair, Part};
+use ichor_crds::conditions::{READY, WAITING};
+use ichor_crds::{ClusterCa, OperationPhase, TalosMachine, TalosOperation, TalosOperationStatus};
+use ichor_ground::controller::NAMESPACE;
+use ichor_ground::scheduler::bind_daemons;
+use ichor_ground::wait::within;
+use ichor_ground::{Controller, ExistingCluster, ExistingMachine, World, ensure_eq, eventually};
+use ichor_machineconfig::{Config, Trust};
+use ichor_simulator::NodeHandle;
+use ichor_talos::{Dialer, DialerOptions, Talosconfig};
+use kube::api::ListParams;
+use kube::{Api, ResourceExt as _};
+use serde_json::json;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+const LONG: Duration = Duration::from_mins(5);
+
+/// An adopted cluster in which Ichor runs, with a backup.
+struct Home {
+    world: World,
+    cluster: ExistingCluster,
+    desk: Desk,
+}
+
+impl Home {
+    async fn start(machines: &[ExistingMachine]) -> Result<Self> {
+        let flags = [
+            ("--operation-watch-interval", "500ms"),
+            ("--operation-observe-timeout", "5s"),
+            ("--operation-silence", "1s"),
+            ("--machine-watch-interval", "1s"),
+            ("--machine-probe-interval", "5s"),
+        ];
+        let world = World::start_with(ichor(), &flags).await?;
+        let cluster = ExistingCluster::start_beating(&world.plane, "home", machines).await?;
+        cluster.fleet.set_etcd_data("home", world.plane.etcd())?;
+        let adopt = [
+            "adopt",
+            "--cluster=home",
+            "--yes",
+            &format!("--talosconfig={}", cluster.talosconfig().display()),
+        ];
+        check_output(
+            &crate::cli::terminal::run(&world.plane.kubectl(), &adopt, "").await?,
+            0,
+            &[],
+        )?;
+        let desk = Desk::new(&world.plane, "home").await?;
+        let home = Self {
+            world,
+            cluster,
+            desk,
+        };
+        home.converged(machines.len()).await?;
+        Ok(home)
+    }
+
+    fn node(&self, name: &str) -> Result<NodeHandle> {
+        self.cluster.fleet.node(name)
+    }
+
+    /// Runs a script until it succeeds. The webhook is away while the controller or the API server restarts.
+    async fn ok(&self, script: &str) -> Result<String> {
+        eventually(script, async || self.desk.ok(script).await.map(Some)).await
+    }
+
+    /// Waits until so many machines run what Ichor renders, and the cluster is ready.
+    async fn converged(&self, number: usize) -> Result<()> {
+        let waited = eventually("the machines to be ready", async || {
+            let all: Api<TalosMachine> =
+                Api::namespaced(self.world.plane.client().await?, NAMESPACE);
+            let all = all.list(&ListParams::default()).await?;
+            ensure_eq!(all.items.len(), number);
+            for status in all.into_iter().map(|it| it.status.unwrap_or_default()) {
+                let ready = status.conditions.iter().find(|it| it.type_ == READY);
+                ensure!(
+                    ready.is_some_and(|it| it.reason == "Converged"),
+                    "{ready:?}"
+                );
+            }
+            let ready = format!(
+                "kubectl wait taloscluster home -n {NAMESPACE} --for=condition=Ready --timeout=1s"
+            );
+            self.desk.ok(&ready).await.map(|_| Some(()))
+        });
+        waited
+            .await
+            .map_err(|it| self.world.controller.explain(&it))
+    }
+
+    /// Lets the API server follow the first control plane, and returns the name and the status of the only rotation.
+    async fn rotation(&self) -> Result<(String, TalosOperationStatus)> {
+        let plane = &self.world.plane;
+        plane.follow_cas(&self.node("cp-1")?).await?;
+        bind_daemons(plane).await?;
+        let all: Api<TalosOperation> = Api::namespaced(plane.client().await?, NAMESPACE);
+        let mut all = all.list(&ListParams::default()).await?.into_iter();
+        let one = all
+            .find(|it| it.spec.ca_rotation.is_some())
+            .context("no rotation")?;
+        Ok((one.name_any(), one.status.unwrap_or_default()))
+    }
+
+    /// Waits until `find` finds something in the status of the rotation.
+    async fn until<T>(&self, find: impl Fn(&TalosOperationStatus) -> Option<T>) -> Result<T> {
+        let found = within(LONG, "the rotation", async || {
+            let (_, status) = self.rotation().await?;
+            find(&status)
+                .map(Some)
+                .with_context(|| format!("{status:?}"))
+        });
+        found.await.map_err(|it| self.world.controller.explain(&it))
+    }
+
+    async fn completed(&self) -> Result<()> {
+        self.until(|it| (it.phase == OperationPhase::Completed).then_some(()))
+            .await
+    }
+
+    async fn restart_controller(&mut self) -> Result<()> {
+        let first = self.node("cp-1")?;
+        let World {
+            plane,
+            controller,
+            options,
+        } = &mut self.world;
+        controller.kill_with_lease(plane).await?;
+        plane.follow_cas(&first).await?;
+        *controller = Controller::start(plane, options).await?;
+        Ok(())
+    }
+
+    /// Kills the controller at each step of the first control plane, until the rotation is completed. In the second pass of the Kubernetes CA, it
+    /// must live through the new certificate of its API server instead. Returns the steps.
+    async fn complete_with_crashes(&mut self) -> Result<BTreeSet<String>> {
+        let mut killed = BTreeSet::new();
+        loop {
+            let next = self.until(|status| {
+                let steps = status.machines.iter().filter_map(|it| it.step.clone());
+                let new = steps.into_iter().find(|it| !killed.contains(it));
+                (new.is_some() || status.phase == OperationPhase::Completed).then_some(new)
+            });
+            let Some(step) = next.await? else {
+                return Ok(killed);
+            };
+            if step == "issuing from the new Kubernetes CA" {
+                let is_past = |it: &TalosOperationStatus| {
+                    it.machines.iter().any(|it| it.completed_at.is_some())
+                };
+                self.until(|it| {
+                    (is_past(it) || it.stage.as_deref() != Some("kubernetes-issue")).then_some(())
+                })
+                .await?;
+                ensure!(
+                    self.world.controller.ended()?.is_none(),
+                    "the controller has lost its lease"
+                );
+            }
+            self.restart_controller().await?;
+            killed.insert(step);
+        }
+    }
+
+    /// Returns the CAs of each machine that is on.
+    fn trust(&self, ca: ClusterCa) -> Result<Vec<Trust>> {
+        let nodes = self.cluster.fleet.nodes().iter().filter(|it| it.is_on());
+        let of = |node: &NodeHandle| {
+            Config::parse(&node.config().unwrap_or_default())?
+                .trust(ca)
+                .context("no CA")
+        };
+        nodes.map(of).collect()
+    }
+
+    /// Fails unless all machines have only the CAs of a bundle on the desk.
+    fn have_only(&self, file: &str) -> Result<()> {
+        let bundle = std::fs::read(self.desk.path(file))?;
+        for (ca, part) in ClusterCa::ALL
+            .into_iter()
+            .zip([Part::TalosApi, Part::Kubernetes])
+        {
+            let pair = CaPair::read(&bundle, part)?;
+            ensure!(
+                self.trust(ca)?
+                    .iter()
+                    .all(|it| pair.is(&it.issuing) && it.accepted.is_empty()),
+                "{ca}"
+            );
+        }
+        Ok(())
+    }
+
+    /// Returns how many machines accept the client certificate of a talosconfig, when it has the CA of another one.
+    async fn accepting(&self, talosconfig: &str, ca_of: &str) -> Result<usize> {
+        let ca = |text: &str| {
+            text.lines()
+                .find_map(|it| Some(it.trim().strip_prefix("ca: ")?.to_owned()))
+                .context("a CA")
+        };
+        let mixed = talosconfig.replace(&ca(talosconfig)?, &ca(ca_of)?);
+        let credential = Talosconfig::parse(&mixed)?.context(None)?;
+        let dialer = Dialer::new(DialerOptions {
+            allow_local_addresses: true,
+            ..DialerOptions::new(Arc::new(jiff::Timestamp::now))
+        });
+        let mut number = 0;
+        for node in self.cluster.fleet.nodes().iter().filter(|it| it.is_on()) {
+            let identity = async {
+                dialer
+                    .connect(node.address(), &credential)
+                    .await?
+                    .identity()
+                    .await
+            };
+            number += usize::from(identity.await.is_ok());
+        }
+        Ok(number)
+    }
+
+    /// Fails if a key of a bundle is in the objects, the Events, the log or this `output` [never-show-secrets].
+    async fn shows_no_key(&self, file: &str, output: &str) -> Result<()> {
+        let objects = self
+            .ok(&format!("kubectl get ichor,events -n {NAMESPACE} -o json"))
+            .await?;
+        let shown = [objects, self.world.controller.log(), output.to_owned()].concat();
+        let bundle = std::fs::read_to_string(self.desk.path(file))?;
+        for part in [Part::TalosApi, Part::Kubernetes] {
+            let pair = CaPair::read(bundle.as_bytes(), part)?;
+            let line = pair.key().lines().nth(1).context("a key")?;
+            let encoded = base64::Engine::encode(&base64::prelude::BASE64_STANDARD, pair.key());
+            ensure!(
+                !shown.contains(line) && !shown.contains(&encoded),
+                "the key of the {part} is shown"
+            );
+        }
+        Ok(())
+    }
+}
+
+/// [rotate-in-passes]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn both_cas_are_rotated_through_crashes_and_an_older_snapshot_restores() -> Result<()> {
+    let names = ["cp-1", "cp-2", "cp-3", "worker-1", "worker-2"];
+    let mut home =
+        Home::start(&names.map(|it| ExistingMachine::new(it, "v1.13", "v1.13.9", &[]))).await?;
+    let kubectl = home.world.plane.kubectl();
+    let proxy = home
+        .node("cp-1")?
+        .manifests()
+        .into_iter()
+        .next()
+        .context("kube-proxy")?;
+    kubectl.apply(&proxy.to_string()).await?;
+    kubectl
+        .create_node("stray", "11111111-2222-3333-4444-555555555555")
+        .await?;
+    std::fs::copy(kubectl.kubeconfig(), home.desk.path("old.kubeconfig"))?;
+    let older = home.desk.listed().await?.remove(0);
+
+    let rotate = "ichor cluster rotate-ca home --talos --kubernetes --out new";
+    let plan = home.desk.sh(&format!("{rotate} --dry-run"), "").await?;
+    check_output(
+        &plan,
+        0,
+        &[
+            "Every talosconfig",
+            "Every kubeconfig",
+            "no approved TalosMachine: stray",
+        ],
+    )?;
+    ensure!(!home.desk.path("new").exists());
+    home.ok("kubectl delete node stray").await?;
+    home.node("worker-2")?.power_off();
+    let started = home.desk.sh(rotate, "home\n").await?;
+    check_output(&started, 0, &["NOT ENCRYPTED", "new/kubeconfig"])?;
+    ensure_eq!(
+        home.ok("stat -c %a new/secrets.yaml new/kubeconfig")
+            .await?,
+        "600\n600"
+    );
+
+    let names_worker = |it: &TalosOperationStatus| {
+        let waiting = it.conditions.iter().find(|it| it.type_ == WAITING)?;
+        (it.phase == OperationPhase::Paused && waiting.message.contains("worker-2"))
+            .then(|| it.stage.clone())
+    };
+    let stage = home.until(names_worker).await?;
+    ensure_eq!(stage.as_deref(), Some("talos-accept"));
+    check_output(
+        &home.desk.sh(&format!("{rotate} --yes"), "").await?,
+        1,
+        &["is not finished"],
+    )?;
+    let secret = home
+        .ok(&format!(
+            "kubectl get tc home -n {NAMESPACE} -o jsonpath={{.status.rotatedCAs.talos.secret}}"
+        ))
+        .await?;
+    let deleted = home
+        .desk
+        .sh(
+            &format!("kubectl delete secret {secret} -n {NAMESPACE}"),
+            "",
+        )
+        .await?;
+    check_output(&deleted, 1, &["has the keys of cluster home"])?;
+    let silent = json!({"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}});
+    home.ok(&format!(
+        "kubectl patch node worker-2 --subresource=status -p '{silent}'"
+    ))
+    .await?;
+    check_output(
+        &home
+            .desk
+            .sh("ichor node remove worker-2 --unreachable", "worker-2\n")
+            .await?,
+        0,
+        &[],
+    )?;
+
+    let killed = home.complete_with_crashes().await?;
+    ensure_eq!(killed.iter().filter(|it| it.ends_with(" CA")).count(), 6);
+    home.have_only("new/secrets.yaml")?;
+    home.converged(4).await?;
+    let (name, status) = home.rotation().await?;
+    let shown = home
+        .ok(&format!(
+            "ichor operation show {name}; ichor cluster show home"
+        ))
+        .await?;
+    ensure!(
+        status.snapshot.is_some() && shown.contains("snapshot home-") && shown.contains(&secret),
+        "{shown}"
+    );
+    home.ok("kubectl get ds kube-proxy -n kube-system -o yaml | grep restartedAt")
+        .await?;
+    home.shows_no_key("new/secrets.yaml", &format!("{plan:?}{started:?}{shown}"))
+        .await?;
+
+    // The Secret of the bundle still has the old CAs.
+    let (old, new) = (
+        std::fs::read_to_string(home.cluster.talosconfig())?,
+        home.ok("ichor talosconfig --file -").await?,
+    );
+    ensure_eq!(
+        (
+            home.accepting(&old, &new).await?,
+            home.accepting(&new, &new).await?
+        ),
+        (0, 4)
+    );
+    home.ok("ichor kubeconfig --file fresh; for it in fresh new/kubeconfig; do kubectl --kubeconfig $it get nodes; done").await?;
+    let refused = home
+        .desk
+        .sh(
+            "kubectl --kubeconfig old.kubeconfig --insecure-skip-tls-verify get nodes",
+            "",
+        )
+        .await?;
+    check_output(&refused, 1, &["Unauthorized"])
+        .or_else(|_| check_output(&refused, 1, &["provide credentials"]))?;
+
+    restores_older(&mut home, &older).await
+}
+
+/// Restores a snapshot whose objects know nothing about the rotation.
+async fn restores_older(home: &mut Home, snapshot: &str) -> Result<()> {
+    home.world.controller.kill().await?;
+    let from = format!(
+        "{}/backups/prod --ca-file ca.crt -i key.txt --snapshot {snapshot}",
+        home.desk.s3.endpoint
+    );
+    let restore = format!("ichor backup restore --from {from} --yes");
+    check_output(
+        &home.desk.sh(&restore, "").await?,
+        1,
+        &["add --bundle FILE"],
+    )?;
+    ensure!(
+        home.cluster
+            .fleet
+            .nodes()
+            .iter()
+            .all(|it| it.calls_of("Reset").is_empty())
+    );
+    home.cluster
+        .fleet
+        .nodes()
+        .iter()
+        .for_each(NodeHandle::forget_calls);
+    let restored = home
+        .desk
+        .sh(&format!("{restore} --bundle new/secrets.yaml"), "")
+        .await?;
+    check_output(&restored, 0, &["etcd is restored"])?;
+
+    ichor_ground::controller::delete_leader_lease(&home.world.plane).await?;
+    home.world.controller = Controller::start(&home.world.plane, &home.world.options).await?;
+    let gone = format!(
+        "talosmachine {} -n {NAMESPACE}",
+        home.node("worker-2")?.uuid().to_lowercase()
+    );
+    home.ok(&format!(
+        "kubectl annotate {gone} ichor.maesh.dev/abandon=true --overwrite; kubectl delete {gone}"
+    ))
+    .await?;
+    home.converged(4).await?;
+    ensure!(
+        home.cluster
+            .fleet
+            .nodes()
+            .iter()
+            .all(|it| it.applies().is_empty())
+    );
+    home.have_only("new/secrets.yaml")
+}
+
+/// [rotate-in-passes] [keys-never-change]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make test-more"]
+async fn a_deleted_rotation_is_continued_and_that_of_another_tool_is_taken_over() -> Result<()> {
+    let machines =
+        ["cp-1", "worker-1"].map(|name| ExistingMachine::new(name, "v1.14", "v1.14.0", &[]));
+    let home = Home::start(&machines).await?;
+    let worker = home.node("worker-1")?;
+    let rotate = "ichor cluster rotate-ca home --talos --kubernetes --yes";
+    let as_operator = home.world.operator("olga").await?;
+    let operation = json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation", "metadata": {"name": "mine", "namespace": NAMESPACE},
+        "spec": {"clusterRef": {"name": "home"}, "kind": "caRotation", "caRotation": {"secretRef": {"name": "mine"}, "talos": true}},
+    });
+    check_output(
+        &as_operator
+            .pipe(&["create", "-f", "-"], &operation.to_string())
+            .await?,
+        1,
+        &["olga"],
+    )?;
+
+    // The worker misses the second pass, and gets it as a correction.
+    home.ok(&format!("{rotate} --out new")).await?;
+    let is_at = |stage: &'static str| {
+        move |it: &TalosOperationStatus| (it.stage.as_deref() == Some(stage)).then_some(())
+    };
+    home.until(is_at("kubernetes-issue")).await?;
+    worker.power_off();
+    home.until(|it| (it.phase == OperationPhase::Paused).then_some(()))
+        .await?;
+    home.ok(&format!(
+        "kubectl delete talosoperations --all -n {NAMESPACE}"
+    ))
+    .await?;
+    worker.power_on();
+    home.converged(2).await?;
+    let trust = home.trust(ClusterCa::Kubernetes)?;
+    ensure!(trust[0] == trust[1] && trust[0].accepted.len() == 1);
+    ensure!(
+        home.ok("ichor cluster show home")
+            .await?
+            .contains("unfinished at pass Issue")
+    );
+    home.ok(&format!("{rotate} --out new")).await?;
+    home.completed().await?;
+    home.have_only("new/secrets.yaml")?;
+    home.converged(2).await?;
+
+    // As talosctl rotate-ca leaves them.
+    let other = CaPair::create(Part::TalosApi, jiff::Timestamp::now())?;
+    for node in home.cluster.fleet.nodes() {
+        let mut config = Config::parse(&node.config().unwrap_or_default())?;
+        let issuing = other.certificate().to_owned();
+        config.set_trust(
+            ClusterCa::Talos,
+            &Trust {
+                issuing,
+                accepted: Vec::new(),
+            },
+            other.key(),
+        );
+        node.edit_config(&config.to_yaml())?;
+    }
+    let file = other.put_into(&std::fs::read(home.desk.path("new/secrets.yaml"))?, None)?;
+    std::fs::write(
+        home.desk.path("theirs.yaml"),
+        format!("\u{feff}{}", file.replace('\n', "\r\n")),
+    )?;
+    home.ok(&format!(
+        "kubectl delete talosoperations --all -n {NAMESPACE}"
+    ))
+    .await?;
+    home.cluster
+        .fleet
+        .nodes()
+        .iter()
+        .for_each(NodeHandle::forget_calls);
+    home.ok("ichor cluster rotate-ca home --talos --from theirs.yaml --yes")
+        .await?;
+    home.completed().await?;
+    home.converged(2).await?;
+    ensure!(
+        home.cluster
+            .fleet
+            .nodes()
+            .iter()
+            .all(|it| it.applies().is_empty())
+    );
+    home.have_only("theirs.yaml")
+}
