@@ -92,6 +92,29 @@ impl Config {
         }
     }
 
+    /// Takes the CAs of an API from another configuration, if that has the same format.
+    pub fn copy_trust(&mut self, ca: ClusterCa, other: &Self) {
+        let source = other.place(ca).and_then(|it| other.documents.get(it));
+        let target = self.place(ca).and_then(|it| self.documents.get_mut(it));
+        let Some((source, target)) = source.zip(target).filter(|it| it.0.kind() == it.1.kind()) else {
+            return;
+        };
+        let (source, target) = if source.kind() == DOCUMENT {
+            (&source.value, &mut target.value)
+        } else {
+            (&source.value[section(ca)], &mut target.value[section(ca)])
+        };
+        let Some(target) = target.as_object_mut() else {
+            return;
+        };
+        for field in ["ca", "issuingCA", "acceptedCAs"] {
+            match source.get(field) {
+                Some(value) => target.insert(field.to_owned(), value.clone()),
+                None => target.remove(field),
+            };
+        }
+    }
+
     /// Returns the index of the document with a CA.
     fn place(&self, ca: ClusterCa) -> Option<usize> {
         let find = |kind: &str| self.documents.iter().position(|it| it.kind() == kind);

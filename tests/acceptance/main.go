@@ -144,9 +144,9 @@ func (s *suite) printPlan(out io.Writer) {
 	fmt.Fprintln(out)
 	for _, c := range chapters {
 		if reason := s.whySkipped(c); reason != "" {
-			fmt.Fprintf(out, "  %-19s skipped: %s\n", c.name, reason)
+			fmt.Fprintf(out, "  %-20s skipped: %s\n", c.name, reason)
 		} else {
-			fmt.Fprintf(out, "  %-19s %s\n", c.name, c.does)
+			fmt.Fprintf(out, "  %-20s %s\n", c.name, c.does)
 		}
 	}
 	fmt.Fprintf(out, "\nThis can WIPE machines, and break the cluster for good. Type its name to go on: ")

@@ -156,7 +156,7 @@ impl Home {
                     it.machines.iter().any(|it| it.completed_at.is_some())
                 };
                 self.until(|it| {
-                    (is_past(it) || it.stage.as_deref() != Some("kubernetes-issue")).then_some(())
+                    (is_past(it) || it.stage.as_deref() != Some("api-servers")).then_some(())
                 })
                 .await?;
                 ensure!(
@@ -450,7 +450,7 @@ async fn a_deleted_rotation_is_continued_and_that_of_another_tool_is_taken_over(
     let is_at = |stage: &'static str| {
         move |it: &TalosOperationStatus| (it.stage.as_deref() == Some(stage)).then_some(())
     };
-    home.until(is_at("kubernetes-issue")).await?;
+    home.until(is_at("api-servers")).await?;
     worker.power_off();
     home.until(|it| (it.phase == OperationPhase::Paused).then_some(()))
         .await?;

@@ -47,6 +47,11 @@ pub fn is_unfinished(cluster: &TalosCluster) -> bool {
     cluster.rotated_cas().all().any(|(_, it)| it.pass.is_some())
 }
 
+/// Whether the control planes are changing to a new issuing CA, so that all may still have the old key.
+pub fn is_switching(cluster: &TalosCluster) -> bool {
+    cluster.rotated_cas().all().any(|(_, it)| it.pass == Some(Issue))
+}
+
 /// Returns the names of the Secrets that have keys of rotated CAs.
 pub fn secret_names(cluster: &TalosCluster) -> Vec<&str> {
     let rotations = cluster.rotated_cas().all();
@@ -70,6 +75,20 @@ pub fn replaceable(cluster: &TalosCluster, current: &Config) -> Vec<&'static str
     };
     let behind = cluster.rotated_cas().all().filter(is_behind);
     behind.flat_map(fields).collect()
+}
+
+/// Leaves the CAs of a machine as they are if other machines must get the pass first, because only the operation keeps that order. A worker
+/// learns from a control plane which Talos CAs it accepts, and the API servers must accept the old Kubernetes CA while a kubelet uses it.
+pub fn keep_order(cluster: &TalosCluster, is_control_plane: bool, current: &Config, rendered: &mut Config) {
+    for (ca, rotation) in cluster.rotated_cas().all() {
+        let comes_last = match ca {
+            ClusterCa::Talos => rotation.pass.is_some() && !is_control_plane,
+            ClusterCa::Kubernetes => rotation.pass == Some(Drop) && is_control_plane,
+        };
+        if comes_last && current.trust(ca).is_some_and(|it| it.has(in_use(rotation).0)) {
+            rendered.copy_trust(ca, current);
+        }
+    }
 }
 
 /// Returns the certificates that a machine needs for the current pass. It keeps the CAs that are no part of the rotation.

@@ -147,13 +147,44 @@ fn a_restored_cluster_learns_the_cas_of_its_machines() {
     }
 }
 
-#[test]
-fn a_key_is_replaced_only_forwards() {
+fn cluster() -> TalosCluster {
     let spec = json!({
         "endpoint": "https://10.5.0.2:6443", "talosVersion": "v1.14.3", "kubernetesVersion": "v1.36.1",
         "secretsBundleRef": {"name": "prod"}, "kubernetesAccess": "self",
     });
-    let mut cluster = TalosCluster::new("prod", serde_json::from_value(spec).expect("a spec"));
+    TalosCluster::new("prod", serde_json::from_value(spec).expect("a spec"))
+}
+
+#[test]
+fn a_correction_leaves_the_machines_that_come_last_to_the_operation() {
+    use ClusterCa::{Kubernetes, Talos};
+    for (ca, last, is_control_plane, runs, want) in [
+        (Talos, "a b Accept", true, "a", "a b"),
+        (Talos, "a b Accept", false, "a", "a"),
+        (Talos, "a b Issue", false, "a b", "a b"),
+        (Talos, "a b Drop", false, "b a", "b a"),
+        (Talos, "a b", false, "b a", "b"),
+        (Kubernetes, "a b Issue", true, "a b", "b a"),
+        (Kubernetes, "a b Drop", false, "b a", "b"),
+        (Kubernetes, "a b Drop", true, "b a", "b a"),
+        (Kubernetes, "a b Drop", true, "a", "b"),
+    ] {
+        let (mut cluster, record) = (cluster(), record(last).expect("a record"));
+        let [current, mut rendered] = [trust(runs), needed(&record, &trust(runs))].map(|trust| {
+            let mut config = Config::parse("machine: {}\ncluster: {}").expect("a configuration");
+            config.set_trust(ca, &trust, "");
+            config
+        });
+        let status = cluster.status.get_or_insert_default();
+        status.rotated_cas.get_or_insert_default().set(ca, record);
+        keep_order(&cluster, is_control_plane, &current, &mut rendered);
+        assert_eq!(rendered.trust(ca), Some(trust(want)), "{ca} {last} {is_control_plane}");
+    }
+}
+
+#[test]
+fn a_key_is_replaced_only_forwards() {
+    let mut cluster = cluster();
     for (last, runs, want) in [
         ("", "a", false),
         ("a b Accept", "a", false),

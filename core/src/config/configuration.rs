@@ -204,7 +204,9 @@ impl Objects {
         secrets: &Secrets,
     ) -> Result<Update, ConfigurationError> {
         let config = self.render(Some(current), secrets)?;
-        let config = config.keep_unknown(current);
+        let mut config = config.keep_unknown(current);
+        let is_control_plane = self.machine.spec.role == Some(MachineRole::ControlPlane);
+        rotation::keep_order(&self.cluster, is_control_plane, current, &mut config);
         let concealed = self.concealed();
         // An acceptance of a hidden value must not cover another one [accept-risky-changes].
         let keyed = concealed.clone().with_digests(secrets);

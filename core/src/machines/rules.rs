@@ -1,6 +1,7 @@
 //! The rules that keep a machine from being ready, in the order in which they apply: approval, cluster, secrets, identity, versions, number
 //! of control planes, configuration, connection, and then the machine's next step. The reasons are those of record 0060.
 
+use crate::cluster::rotation::is_switching;
 use super::facts::{Facts, Reading, Stored, configures_machines};
 use super::hardware;
 use super::hold::Hold;
@@ -199,9 +200,10 @@ fn control_planes(facts: &Facts, settings: &Settings) -> Option<Hold> {
 /// `BundleDiffers`: a new machine must get the keys that its cluster uses [keys-never-change].
 fn keys(facts: &Facts, settings: &Settings) -> Option<Hold> {
     facts.waiting()?;
+    let cluster = facts.cluster.as_ref().ok().filter(|it| !is_switching(it))?;
     let text = format!(
         "Secret {} has other keys than the control planes of the cluster. Store the bundle that they use",
-        facts.cluster.as_ref().ok()?.spec.secrets_bundle_ref.name
+        cluster.spec.secrets_bundle_ref.name
     );
     let hold = Hold::person(reason::BUNDLE_DIFFERS, text).with_recheck(settings.recheck);
     let others = facts.control_planes.iter().map(|other| &***other);

@@ -1,4 +1,5 @@
-# Rotates the CAs of a cluster. Every talosconfig and kubeconfig from the old CAs stops working. The Secret has the new CAs:
+# Rotates the CAs of a cluster. Every talosconfig and kubeconfig from the old CAs stops working. The Secret has the new CAs.
+# Its other keys are not used, so it must not replace the bundle of the cluster:
 #   talosctl gen secrets -o new.yaml
 #   kubectl create secret generic prod-ca-2036 -n ichor-system --from-file=bundle=new.yaml
 apiVersion: ichor.maesh.dev/v1alpha1

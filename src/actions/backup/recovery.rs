@@ -3,8 +3,9 @@
 //! [`Recovery::open`] verifies the snapshot and reads the machines. A person confirms them, and [`Recovery::run`] does the work. A run that was
 //! killed continues from the state folder, and no longer needs the store.
 
+use ichor_crds::ClusterCa;
 use super::newcomer::{Succession, changes, retargeted};
-use super::newer_cas::hand_over;
+use super::newer_cas::{hand_over, not_reached};
 use super::request::Request;
 use super::source::stored_objects;
 use super::survey::survey;
@@ -67,6 +68,9 @@ struct State {
     successions: Vec<Succession>,
     /// The control planes in the objects that are neither part of the restore nor replaced.
     gone: Vec<String>,
+    /// The CAs that come from the objects, although the person has given a bundle.
+    #[serde(default)]
+    older_cas: Vec<ClusterCa>,
 }
 
 /// The work on one state folder.
@@ -146,11 +150,16 @@ impl Recovery {
         } else {
             request.objects.clone()
         };
-        let saved = Saved::parse(
+        let mut saved = Saved::parse(
             &texts,
             request.bundle.as_deref(),
             request.cluster.as_deref(),
         )?;
+        let older_cas = match &earlier {
+            Some(state) => state.older_cas.clone(),
+            None => Box::pin(not_reached(&dialer, &saved, &request.control_planes)).await,
+        };
+        saved.keep_older(&older_cas)?;
         snapshot.owner = Some(saved.owner()?);
         let (copy, unconfirmed) = if let Some(state) = &earlier {
             (state.copy(&folder)?, None)
@@ -187,6 +196,7 @@ impl Recovery {
                 machines: found.machines,
                 successions,
                 gone: found.gone,
+                older_cas,
             }
         };
         Ok(Self {

@@ -23,6 +23,8 @@ pub struct Saved {
     pub bundle: SecretsBundle,
     /// The text of that bundle.
     pub(super) text: Vec<u8>,
+    /// The bundle among the objects, if the person has given another one.
+    pub(super) older: Option<Vec<u8>>,
     /// The same, for configurations.
     pub secrets: Secrets,
     /// Its objects, if they were saved. Patches have the texts of their Secrets.
@@ -102,7 +104,22 @@ impl Saved {
             text: bundle.as_bytes().to_vec(),
             secrets: Secrets::parse(&bundle).context(unusable)?,
             objects: objects.transpose()?,
+            older,
         })
+    }
+
+    /// Goes back to these CAs of the older bundle.
+    pub(super) fn keep_older(&mut self, cas: &[ClusterCa]) -> Result<()> {
+        let Some(older) = self.older.as_deref().filter(|_| !cas.is_empty()) else {
+            return Ok(());
+        };
+        for ca in cas {
+            self.text = CaPair::read(older, part(*ca))?.put_into(&self.text, None)?.as_bytes().to_vec();
+        }
+        let text = std::str::from_utf8(&self.text)?;
+        self.bundle = SecretsBundle::parse(&trusting(text, Some(older)))?;
+        self.secrets = Secrets::parse(text)?;
+        Ok(())
     }
 
     /// Returns what a snapshot of the cluster must show.

@@ -16,7 +16,7 @@ pub struct Stored {
     /// Each patch, with the stored one that it replaces. New ones come first.
     patches: Vec<(TalosConfigPatch, Option<TalosConfigPatch>)>,
     /// The cluster, if it gets the new contract.
-    cluster: Option<TalosCluster>,
+    cluster: Option<(TalosCluster, usize)>,
 }
 
 impl Stored {
@@ -59,7 +59,7 @@ impl Stored {
         });
         Ok(Self {
             patches: added.chain(changed).collect(),
-            cluster: plan.raises_contract.map(|_| objects.cluster),
+            cluster: plan.raises_contract.map(|patches| (objects.cluster, patches)),
         })
     }
 
@@ -96,11 +96,11 @@ impl Stored {
 
     async fn raise_contract(&self, client: &Client, dry_run: bool) -> Result<()> {
         match &self.cluster {
-            Some(cluster) => {
+            Some((cluster, patches)) => {
                 merge_spec(
                     client,
                     cluster,
-                    json!({"versionContract": CONTRACT}),
+                    json!({"versionContract": CONTRACT, "contractPatches": patches}),
                     dry_run,
                 )
                 .await

@@ -143,10 +143,10 @@ pub async fn preview(
     preview
         .warnings
         .extend(surprises(spec, &cluster, &machines));
-    if request.rotation().is_some() {
+    if let Some(block) = request.rotation() {
         preview
             .warnings
-            .extend(Box::pin(super::left_out::warnings(client, &cluster, &machines)).await);
+            .extend(Box::pin(super::left_out::warnings(client, &cluster, &machines, block)).await);
     }
     let left = super::left_patches::warning(client, operation).await;
     preview.warnings.extend(left);

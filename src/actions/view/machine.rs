@@ -43,7 +43,7 @@ fn machine_rows(machine: &TalosMachine) -> Vec<rows::Row> {
     let or_unknown = |text: Option<&str>| text.map_or_else(|| "unknown".to_owned(), visible);
     let mut rows = vec![
         rows::machine(machine),
-        row("hostname", or_unknown(spec.hostname.as_deref())),
+        row("hostname", or_unknown(rows::hostname(machine))),
         row("role", format!("{role}, {cluster}")),
         row("address", or_unknown(machine.dial_endpoint())),
         row("approval", approval.to_owned()),

@@ -195,10 +195,9 @@ impl Runner<'_> {
         for other in all.iter().filter(|it| it.name != self.cluster) {
             let theirs = [other.bundle.os_ca(now), other.bundle.kubernetes_ca(now)];
             let is_theirs = |new: &CaPair| {
-                theirs
-                    .iter()
-                    .flatten()
-                    .any(|it| new.is(&it.certificate_pem()))
+                let mut rotated = other.object.rotated_cas().all();
+                rotated.any(|it| new.is(&it.1.certificate))
+                    || theirs.iter().flatten().any(|it| new.is(&it.certificate_pem()))
             };
             if let Some((ca, ..)) = request.cas.iter().find(|it| is_theirs(&it.1)) {
                 let (secret, other) = (&request.secret, &other.name);
@@ -222,12 +221,19 @@ impl Runner<'_> {
         let record = request.at(ca, Some(pass))?;
         let cluster = self.managed(request, [(ca, record.clone())]).await?;
         if request.cluster.rotated_cas().get(ca) != Some(&record) {
+            if record.pass == Some(RotationPass::Accept) {
+                self.check_unshared(request).await?;
+            }
             if ca == ClusterCa::Kubernetes {
                 let answer = self.services.machines.heartbeat(&cluster, "any").await;
                 answer.map_err(|it| Halt::wait(KUBERNETES_UNAVAILABLE, it.to_string()))?;
             }
             self.record(request, vec![(ca, record.clone())]).await?;
         }
+        if rotation::is_past(pass, &record) {
+            return Ok(rotation::done(job, Rotate::Pass(ca, pass), None));
+        }
+        let retired = self.retired(request, ca, &record).await;
         let next = self.managed(request, [(ca, next_pass(&record))]).await?;
         let issuing = request.keychain.find(ca, in_use(&record).0);
         let issuing =
@@ -235,6 +241,9 @@ impl Runner<'_> {
         let read = async {
             let machine = self.read(&cluster, &job.machine, lock).await?;
             let mut seen = Box::pin(self.look(job, ca, (&cluster, &next), &machine)).await?;
+            if let Some(retired) = &retired {
+                seen.accepts_old = self.read(retired, &job.machine, None).await.is_ok();
+            }
             // The configuration is read last [same-connection].
             let text = machine.configuration_text().await?;
             seen.change = rotation::changed(text.as_ref(), ca, &record, issuing.key())
@@ -256,6 +265,18 @@ impl Runner<'_> {
         }
         job.now = clock::now();
         Ok(rotation::pass(job, (ca, pass), read))
+    }
+
+    /// In the last pass of the Talos CA, returns the cluster with the credentials that must end, if their key is still there.
+    async fn retired(&self, request: &Request, ca: ClusterCa, record: &RotatedCa) -> Option<Managed> {
+        if (ca, record.pass) != (ClusterCa::Talos, Some(RotationPass::Drop)) {
+            return None;
+        }
+        let first = RotatedCa {
+            pass: Some(RotationPass::Accept),
+            ..record.clone()
+        };
+        self.managed(request, [(ca, first)]).await.ok()
     }
 
     /// Tries the credentials of the `next` pass, and for Kubernetes reads the health of the machine.

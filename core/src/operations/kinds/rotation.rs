@@ -25,18 +25,26 @@ pub(super) fn kind(block: &CaRotation) -> Kind<'_> {
     }
 }
 
-struct Stage<'a>(&'a CaRotation, Rotate);
+struct Stage<'a> {
+    block: &'a CaRotation,
+    step: Rotate,
+    /// Whether it is for the control planes alone, and a later stage for the workers.
+    is_early: bool,
+}
 
 pub(super) fn stages(block: &CaRotation) -> Vec<Box<dyn Planner + '_>> {
-    let mut steps = vec![Rotate::Check];
+    let mut steps = vec![(Rotate::Check, false)];
     for ca in block.cas() {
         for pass in RotationPass::ALL {
-            steps.push(Rotate::Pass(ca, pass));
-            steps.extend(((ca, pass) == (Kubernetes, Issue)).then_some(Rotate::RestartPods));
+            // Pods lose the Kubernetes API when the API servers switch, so their restart waits for no worker.
+            if (ca, pass) == (Kubernetes, Issue) {
+                steps.extend([(Rotate::Pass(ca, pass), true), (Rotate::RestartPods, false)]);
+            }
+            steps.push((Rotate::Pass(ca, pass), false));
         }
     }
-    steps.push(Rotate::Finish);
-    let stage = |step| Box::new(Stage(block, step)) as _;
+    steps.push((Rotate::Finish, false));
+    let stage = |(step, is_early)| Box::new(Stage { block, step, is_early }) as _;
     steps.into_iter().map(stage).collect()
 }
 
@@ -56,13 +64,14 @@ fn name(step: Rotate) -> &'static str {
 
 impl Planner for Stage<'_> {
     fn stage(&self) -> Option<&'static str> {
-        Some(name(self.1))
+        Some(if self.is_early { "api-servers" } else { name(self.step) })
     }
 
     fn title(&self) -> String {
-        match self.1 {
+        match self.step {
             Rotate::Check => "check the new CAs".to_owned(),
             Rotate::Pass(ca, Accept) => format!("accept the new {ca}"),
+            Rotate::Pass(ca, _) if self.is_early => format!("switch the API servers to the new {ca}"),
             Rotate::Pass(ca, Issue) => format!("issue from the new {ca}"),
             Rotate::Pass(ca, Drop) => format!("drop the old {ca}"),
             Rotate::RestartPods => "restart kube-proxy, the pod network and CoreDNS".to_owned(),
@@ -77,19 +86,21 @@ impl Planner for Stage<'_> {
     }
 
     fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
-        let Rotate::Pass(ca, pass) = self.1 else {
+        let Rotate::Pass(ca, pass) = self.step else {
             return rollout::one_control_plane(cluster);
         };
         let size = if ca == Talos {
             Some(AT_ONCE)
         } else {
-            self.0.max_unavailable
+            self.block.max_unavailable
         };
         let control_planes = rollout::batches(cluster, None, is_control_plane);
         let workers = rollout::batches(cluster, size, |it| !is_control_plane(it));
         // A worker learns from a control plane which Talos CAs it accepts. But its kubelet keeps a certificate of the old Kubernetes CA
         // until the worker drops that, and the API servers must accept it until then.
-        if (ca, pass) == (Kubernetes, Drop) {
+        if self.is_early {
+            control_planes
+        } else if (ca, pass) == (Kubernetes, Drop) {
             [workers, control_planes].concat()
         } else {
             [control_planes, workers].concat()
@@ -97,26 +108,26 @@ impl Planner for Stage<'_> {
     }
 
     fn includes_latecomers(&self) -> bool {
-        matches!(self.1, Rotate::Pass(..))
+        matches!(self.step, Rotate::Pass(..))
     }
 
     fn steps(&self) -> Vec<Step> {
-        vec![Step::Rotate(self.1)]
+        vec![Step::Rotate(self.step)]
     }
 
     fn input(&self, _: &TalosOperation) -> Input {
-        Input::Rotation(Box::new(self.0.clone()))
+        Input::Rotation(Box::new(self.block.clone()))
     }
 
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {
-        let each = self.0.cas().map(|ca| match ca {
+        let each = self.block.cas().map(|ca| match ca {
             Talos => "The Talos CA is rotated; get a new talosconfig with ichor talosconfig.",
             Kubernetes => {
                 "The Kubernetes CA is rotated; get a new kubeconfig with ichor kubeconfig, and restart your Pods that use the Kubernetes API."
             }
         });
         let each: Vec<_> = each.collect();
-        let secret = &self.0.secret_ref.name;
+        let secret = &self.block.secret_ref.name;
         let result = format!(
             "{} Keep Secret {secret}, which has the new keys",
             each.join(" ")

@@ -380,8 +380,9 @@ fn a_rotation_takes_the_control_planes_first_except_when_kubelets_lose_their_cer
             talos,
             talos,
             kubernetes,
-            kubernetes,
             "cp-1",
+            "cp-1",
+            kubernetes,
             "worker-1 worker-2 cp-1",
             "cp-1"
         ]

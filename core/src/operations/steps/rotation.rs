@@ -31,6 +31,8 @@ pub struct Seen {
     pub is_control_plane: bool,
     /// Why the credentials of the next pass do not work on it.
     pub unproven: Option<String>,
+    /// Whether it still accepts a client of the CA that it should have dropped.
+    pub accepts_old: bool,
     /// Why it does not pass the health check.
     pub problem: Option<String>,
     /// The last heartbeat of its kubelet.
@@ -73,6 +75,11 @@ pub fn running(
             format!("Ichor cannot read the {ca} in the configuration that the machine returned");
         ReadFailure::new(Cause::NotReady, text)
     })
+}
+
+/// Whether an earlier operation has finished this pass. Its stage would give the machines a later pass in the wrong order.
+pub fn is_past(pass: RotationPass, recorded: &RotatedCa) -> bool {
+    pass != RotationPass::Drop && recorded.pass != Some(pass)
 }
 
 /// Decides about the pass of one machine.
@@ -166,6 +173,8 @@ fn awaited<F>(job: &Job, step: Step, ca: ClusterCa, seen: &Seen) -> Progress<F> 
     };
     let why = if let Some(why) = &seen.unproven {
         format!("the credentials of the new {ca} do not work: {why}")
+    } else if seen.accepts_old {
+        format!("the machine still accepts the old {ca}; a worker forgets it at its next boot")
     } else if let Some(problem) = seen.problem.as_ref().filter(|_| was_healthy) {
         problem.clone()
     } else if was_healthy && restarted_at.is_some_and(|at| is_silent(at.0)) {

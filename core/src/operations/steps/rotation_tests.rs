@@ -70,6 +70,7 @@ fn a_pass_ends_when_the_next_credentials_work_and_the_machine_is_as_before() {
         (Talos, "pending", 100, Ok(Seen::default()), "Done"),
         (Talos, "pending", 100, refused(), "watches: the credentials of the new Talos CA"),
         (Talos, "accepted", 1000, refused(), "fails: after 15 minutes, the credentials"),
+        (Talos, "accepted", 101, Ok(Seen { accepts_old: true, ..Seen::default() }), "watches: the machine still accepts"),
         (Talos, "accepted", 101, beats(90, true), "Done"),
         (Talos, "pending", 100, failed(Cause::Unreachable), "waits: no answer. No pass ends without it"),
         (Talos, "accepted", 101, failed(Cause::Unreachable), "watches"),

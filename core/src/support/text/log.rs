@@ -37,10 +37,24 @@ impl LogLines {
     fn take(&mut self) -> String {
         let Self { line, is_cut } = std::mem::take(self);
         let text = String::from_utf8_lossy(&line);
-        let text = text.trim_end_matches('\r').replace('\t', "  ");
+        let text = without_colours(text.trim_end_matches('\r')).replace('\t', "  ");
         let mark = if is_cut { "…" } else { "" };
         format!("{}{mark}", escape(&without_keys(&text)))
     }
+}
+
+/// Removes the sequences with which Talos colours the levels in its own logs. Any other sequence is shown as text.
+fn without_colours(line: &str) -> String {
+    let mut parts = line.split("\x1b[");
+    let mut plain = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let rest = part.trim_start_matches(|it: char| it.is_ascii_digit() || it == ';');
+        match rest.strip_prefix('m') {
+            Some(text) => plain.push_str(text),
+            None => plain.extend(["\x1b[", part]),
+        }
+    }
+    plain
 }
 
 #[cfg(test)]
@@ -49,7 +63,8 @@ mod tests {
 
     #[test]
     fn chunks_become_lines_of_plain_text() {
-        let cases: [(&[&[u8]], &[&str]); 6] = [
+        let cases: [(&[&[u8]], &[&str]); 7] = [
+            (&[b"\x1b[35mDEBUG\x1b[0m cache\n"], &["DEBUG cache"]),
             (&[b"one\ntw", b"o\r\n\nthree"], &["one", "two", "", "three"]),
             (&[b"gr\xc3", b"\xbcn\n\xff\n"], &["grün", "\u{fffd}"]),
             (&[b"\x1b[2J\x07a\rb\n"], &[r"\u{1b}[2J\u{7}a\u{d}b"]),

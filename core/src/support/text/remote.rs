@@ -281,7 +281,12 @@ fn values(text: &str) -> impl Iterator<Item = Range<usize>> {
     let assigned = runs(text, "_-").filter_map(move |name| {
         let value = text[name.end..].strip_prefix('=')?;
         let start = text.len() - value.trim_start_matches(QUOTES).len();
-        is_credential(&text[name]).then(|| start..start + word(start).len())
+        let (name, value) = (&text[name], word(start));
+        // The services of Talos log the host of each call, and flags with switches and paths.
+        let is_harmless = name == "authority"
+            || ["true", "false"].contains(&value)
+            || ["/system/", "/etc/", "/var/"].iter().any(|it| value.starts_with(it));
+        (is_credential(name) && !is_harmless).then(|| start..start + value.len())
     });
     in_urls.chain(assigned)
 }

@@ -127,8 +127,8 @@ fn a_file_loses_the_values_of_secrets_and_keeps_its_other_lines() {
         ("read second0123456789", "read (hidden)"),
         ("worker-7 rejects hunter", "worker-7 rejects (hidden)"),
         (
-            "GET https://me:pw@host/ token=abc",
-            "GET https://(hidden)@host/ token=(hidden)",
+            "GET https://me:pw@host/ token=abc (:authority=10.5.0.2:50000) --cert-auth=true --key-file=/system/a.key",
+            "GET https://(hidden)@host/ token=(hidden) (:authority=10.5.0.2:50000) --cert-auth=true --key-file=/system/a.key",
         ),
         ("cut off: -----BEGIN KEY", "cut off: (hidden)"),
         (
