@@ -83,6 +83,8 @@ test("a failing backup waits for a person, and takes a snapshot on request", asy
 test("a patch shows its diff, and a stale form overwrites nothing", async ({ alice: page }) => {
   const text = (value) =>
     `machine:\n  sysctls:\n    vm.swappiness: "${value}"\n  registries:\n    config:\n      registry.example.com:\n        auth: {username: a, password: hunter2}\n`;
+  const editor = page.getByRole("textbox", { name: "Patch", exact: true });
+  const shows = (value) => expect.poll(() => editor.locator(".cm-line").allTextContents()).toEqual(text(value).split("\n"));
   const stored = () => kubectl("get talosconfigpatch tuning -o jsonpath={.spec.patch}");
   const save = async () => {
     await press(page, "Save");
@@ -91,7 +93,7 @@ test("a patch shows its diff, and a stale form overwrites nothing", async ({ ali
   await follow(page, "Patches");
   await press(page, "New patch");
   await page.getByLabel("Name").fill("tuning");
-  await page.getByLabel("Patch", { exact: true }).fill(text(10));
+  await editor.fill(text(10));
   await press(page, "Review and save");
   await expect(page.getByLabel("Differences")).toContainText("vm.swappiness");
   await expect(page.getByLabel("Differences")).not.toContainText("hunter2");
@@ -101,26 +103,33 @@ test("a patch shows its diff, and a stale form overwrites nothing", async ({ ali
   await inspect(page, "patches");
 
   await follow(page, "tuning");
-  await page.getByLabel("Patch", { exact: true }).fill(text(20));
+  await editor.fill(text(20));
   await follow(page, "Nodes");
   await page.goBack();
   await page.reload();
-  await expect(page.getByLabel("Patch", { exact: true })).toHaveValue(text(20));
+  await shows(20);
+  await expect(page.locator(".cm-lineNumbers .cm-gutterElement:visible")).toHaveText(["1", "2", "3", "4", "5", "6", "7", "8"]);
+  // Without the editor's styles, the numbers would stand above the text.
+  const top = async (it) => (await it.boundingBox()).y;
+  const third = page.locator(".cm-lineNumbers").getByText("3");
+  await expect.poll(async () => Math.abs((await top(third)) - (await top(editor.locator(".cm-line").nth(2))))).toBeLessThan(2);
+  await editor.press("Tab");
+  await expect(page.getByRole("button", { name: "Review and save" })).toBeFocused();
   await inspect(page, "patch");
   kubectl("label talosconfigpatch tuning kustomize.toolkit.fluxcd.io/name=apps");
   await press(page, "Review and save");
   await expect(dialog(page)).toContainText("Flux manages this TalosConfigPatch");
   // This change needs no reboot, so no name is typed.
   await save();
-  expect(stored()).toContain('"20"');
+  expect(stored()).toBe(text(20));
 
   await follow(page, "tuning");
-  await page.getByLabel("Patch", { exact: true }).fill(text(30));
+  await editor.fill(text(30));
   kubectl("patch talosconfigpatch tuning --type=merge -p", { spec: { patch: text(40) } });
   await press(page, "Review and save");
   await expect(page.getByRole("alert")).toContainText("Somebody changed or deleted tuning");
   await press(page, "Cancel");
-  await expect(page.getByLabel("Patch", { exact: true })).toHaveValue(text(30));
+  await shows(30);
   expect(stored()).toContain('"40"');
   await press(page, "Delete");
   await expect(page.getByLabel("Differences")).toContainText("vm.swappiness");

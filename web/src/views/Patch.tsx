@@ -1,5 +1,5 @@
-import { Card, Group, NativeSelect, Stack, TextInput, Textarea } from "@mantine/core";
-import { useState, type JSX } from "react";
+import { Card, Group, Input, NativeSelect, Skeleton, Stack, TextInput } from "@mantine/core";
+import { lazy, Suspense, useState, type JSX } from "react";
 import { useLocation } from "wouter";
 import { api, type GetObjectResponse } from "../api/client";
 import { useDetails } from "../api/hooks";
@@ -11,6 +11,10 @@ import { ROLES, useForm } from "../components/form";
 import { Failure, Loading, Note, Page } from "../components/Page";
 import { Delete } from "../dialogs/Delete";
 import { items, targetOf } from "../text";
+
+const YamlEditor = lazy(() => import("../components/YamlEditor"));
+
+const EXAMPLE = 'machine:\n  sysctls:\n    vm.max_map_count: "262144"';
 
 export function PatchPage({ name }: { name?: string }): JSX.Element {
   return name ? (
@@ -83,15 +87,12 @@ function Editor({ details }: { details?: GetObjectResponse }): JSX.Element {
           )}
           <TextInput label="Priority" type="number" {...form.text("priority")} />
         </div>
-        <Textarea
-          label="Patch"
-          className="editor"
-          rows={16}
-          resize="vertical"
-          spellCheck={false}
-          placeholder={'machine:\n  sysctls:\n    vm.max_map_count: "262144"'}
-          {...form.text("text")}
-        />
+        <div>
+          <Input.Label labelElement="div">Patch</Input.Label>
+          <Suspense fallback={<Skeleton height="22rem" radius="md" />}>
+            <YamlEditor label="Patch" initial={form.values.text} example={EXAMPLE} onChange={(text) => form.set("text", text)} />
+          </Suspense>
+        </div>
         <Group justify="end">
           <Action
             label="Review and save"
