@@ -42,6 +42,8 @@ test("a viewer can change nothing, and signs in again when the token has ended",
   await expect(page.getByText("Ask an administrator for the role ichor-inspector")).toBeVisible();
   await page.getByRole("button", { name: "Reboot" }).hover();
   await expect(page.getByRole("tooltip")).toContainText("You may not create talosoperations");
+  await follow(page, "Configuration");
+  await expect(page.getByText("You may not read the configuration of machines")).toBeVisible();
   await follow(page, "Patches");
   await expect(page.getByText("You may not read TalosConfigPatch objects")).toBeVisible();
 

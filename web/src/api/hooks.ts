@@ -30,6 +30,8 @@ export interface Call {
   busy: boolean;
   error: string;
   run: (work: () => Promise<unknown>) => void;
+  /** Drops the error. */
+  dismiss: () => void;
 }
 
 /** Keeps the progress and the error of a call. */
@@ -42,7 +44,7 @@ export function useCall(): Call {
       (error) => setState({ busy: false, error: explain(error) }),
     );
   };
-  return { ...state, run };
+  return { ...state, run, dismiss: () => setState((old) => ({ ...old, error: "" })) };
 }
 
 /** Returns why the user lacks one of these rights, such as "create talosoperations". */

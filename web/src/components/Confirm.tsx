@@ -32,7 +32,7 @@ function focus(input: HTMLInputElement | null): void {
 export function Confirm<T extends { review?: Review }>({ call, verb, first = "Review", danger, done, children }: Props<T>): JSX.Element {
   const [review, setReview] = useState<Review>();
   const [answers, setAnswers] = useState<string[]>([]);
-  const [{ busy, error, run }, close] = [useCall(), useClose()];
+  const [{ busy, error, run, dismiss }, close] = [useCall(), useClose()];
   const send = (): void =>
     run(async () => {
       const answer = await call(review && { digest: review.digest, answers }).catch((thrown: unknown) => {
@@ -51,6 +51,8 @@ export function Confirm<T extends { review?: Review }>({ call, verb, first = "Re
   const back = (): void => run(() => Promise.resolve(setReview(undefined)));
   return (
     <form
+      // An error is about the values that were sent.
+      onChange={dismiss}
       onSubmit={(event) => {
         event.preventDefault();
         event.stopPropagation();

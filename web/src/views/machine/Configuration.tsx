@@ -7,7 +7,7 @@ import { Failure, Loading, Note, Row, Section, To, toneOf } from "../../componen
 import { targetOf } from "../../text";
 
 export function Configuration({ machine }: { machine: Machine }): JSX.Element {
-  const { patches, machines } = useLive();
+  const { patches, machines, forbidden, session } = useLive();
   const [{ answer, error }, setRead] = useState<{ answer?: GetConfigurationResponse; error?: string }>({});
   useEffect(() => {
     const stop = new AbortController();
@@ -17,6 +17,12 @@ export function Configuration({ machine }: { machine: Machine }): JSX.Element {
     );
     return () => stop.abort();
   }, [machine, patches]);
+  if (!answer && forbidden.includes("TalosConfigPatch"))
+    return (
+      <Note tone="inactive">
+        You may not read the configuration of machines. Ask an administrator for the role ichor-admin in namespace {session?.namespace}.
+      </Note>
+    );
   if (!answer) return error ? <Failure error={error} /> : <Loading />;
   return (
     <>
