@@ -12,7 +12,7 @@ import {
   IconStack2,
   IconSun,
 } from "@tabler/icons-react";
-import type { JSX } from "react";
+import { useEffect, useRef, type JSX } from "react";
 import { Link, Route, Switch, useLocation } from "wouter";
 import { Health, token } from "./api/client";
 import { useLive } from "./api/live";
@@ -109,6 +109,12 @@ function Side(): JSX.Element {
   const other = useComputedColorScheme() === "dark" ? "light" : "dark";
   const waiting = tasks(live).length;
   const section = `/${path.split("/")[1]}`;
+  const menu = useRef<HTMLElement>(null);
+  // On a phone, the menu scrolls sideways.
+  useEffect(() => {
+    const current = menu.current?.querySelector<HTMLElement>("[aria-current]");
+    if (current) menu.current?.scrollTo({ left: current.offsetLeft - (menu.current.clientWidth - current.offsetWidth) / 2 });
+  }, [section]);
   const signOut = (): void => {
     token.forget();
     // The drafts of forms.
@@ -120,7 +126,7 @@ function Side(): JSX.Element {
       <div className="brand">
         <img src={logo} alt="" width={26} height={26} /> Ichor
       </div>
-      <nav aria-label="Sections">
+      <nav ref={menu} aria-label="Sections">
         {SECTIONS.map(([href, label, Icon]) => (
           <Link key={href} href={href} aria-current={href === section ? "page" : undefined}>
             <Icon size={18} aria-hidden /> {label}

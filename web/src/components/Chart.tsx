@@ -27,12 +27,13 @@ export default function Chart({ label, times, values }: { label: string; times: 
     const options: uPlot.Options = {
       width,
       height: HEIGHT,
-      padding: [8, 8, 0, 0],
+      // Half of the last time may stand to the right of the plot.
+      padding: [8, 28, 0, 0],
       legend: { show: false },
       cursor: { show: false },
       scales: { x: { range: ({ data }) => span(data[0]) }, y: { range: [0, 100] } },
       axes: [
-        { ...axis, size: 24, space: 110, values: (_, all) => all.map(clock) },
+        { ...axis, size: 24, space: 80, values: (_, all) => all.map(clock) },
         { ...axis, size: 44, splits: [0, 50, 100], values: (_, all) => all.map((it) => `${it}%`) },
       ],
       series: [{}, { stroke: colour("--working"), fill: "#5b9bf026", width: 2, points: { show: false } }],

@@ -6,8 +6,8 @@ export function Meter({ label, about, percent }: { label: string; about: string;
   const tone = percent >= 90 ? "failed" : percent >= 80 ? "waiting" : "working";
   return (
     <div>
-      <Group justify="space-between" gap="xs" mb={4}>
-        <Text size="sm" fw={600}>
+      <Group justify="space-between" gap={0} mb={4}>
+        <Text size="sm" fw={600} mr="xs">
           {label}
         </Text>
         <Text size="sm" c="dimmed">
