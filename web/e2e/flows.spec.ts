@@ -15,6 +15,10 @@ test("a failed upgrade is resumed behind a confirmation", async ({ alice: page }
   await page.getByLabel("Version").fill("1.14");
   await press(page, "Review");
   await expect(page.getByRole("alert")).toContainText("three numbers");
+  await page.getByLabel("Version").fill("1.99.0");
+  await expect(page.getByRole("alert")).toBeHidden();
+  await press(page, "Review");
+  await expect(page.getByRole("alert")).toContainText(/^Version "v1.99.0": Ichor supports/);
   await page.getByLabel("Version").fill("1.14.9");
   await press(page, "Review");
   await expect(page.getByLabel("Plan").getByRole("listitem")).toHaveText([/prod-cp-1/, /prod-worker-1: pulling the image/]);
@@ -74,6 +78,7 @@ test("a failing backup waits for a person, and takes a snapshot on request", asy
   await press(page, "Back up now");
   await expect(page.getByText(/^nightly-.*snap\.zst$/)).toBeVisible();
   await expect(page.getByText("in the cluster that it protects")).toBeVisible();
+  await expect(page.getByText("ichor backup verify --from FOLDER")).toBeVisible();
   await inspect(page, "backups");
   await press(page, "Restore");
   await expect(dialog(page).getByRole("group", { name: "Command" })).toContainText(/ichor backup restore --from .* --snapshot nightly-/);

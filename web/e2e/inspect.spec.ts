@@ -8,10 +8,8 @@ test("a sick machine shows its cause, and a fast log stays usable", async ({ ali
   await machine("worker-1", "fill-disk");
   await page.goto(`${local.url}/nodes/prod-worker-1`);
   await expect(page.getByText("kubelet is failing")).toBeVisible();
-  await expect(page.getByText("100% of 21.5 GB")).toBeVisible();
+  await expect(page.getByText("100% of 21.4 GB")).toBeVisible();
   await expect(page.getByRole("img", { name: "Use of CPU" }).locator("canvas")).toBeVisible();
-  // The picture of the README needs a minute of readings.
-  if (process.env.SCREENSHOTS) await page.waitForTimeout(60_000);
   await inspect(page, "machine");
   await follow(page, "Services");
   await expect(page.getByRole("row", { name: "kubelet" })).toContainText("Unhealthy");

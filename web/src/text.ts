@@ -39,12 +39,13 @@ export function items(text: string): string[] {
   return text.split(/[\s,]+/).filter(Boolean);
 }
 
-/** Formats bytes. Disks are sold in powers of 1000, and memory in powers of 1024. */
+/** Formats bytes, rounded down as by the server. Disks are sold in powers of 1000, and memory in powers of 1024. */
 export function size(bytes: bigint, base: 1000 | 1024): string {
   const units = base === 1000 ? ["B", "kB", "MB", "GB", "TB", "PB"] : ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
   const power = Math.min(units.length - 1, Math.floor(Math.log(Math.max(1, Number(bytes))) / Math.log(base)));
   const value = Number(bytes) / base ** power;
-  return `${value.toFixed(value < 100 && power > 0 ? 1 : 0)} ${units[power]}`;
+  const digits = value < 100 && power > 0 ? 1 : 0;
+  return `${(Math.floor(value * 10 ** digits) / 10 ** digits).toFixed(digits)} ${units[power]}`;
 }
 
 export function percent(used: bigint, all: bigint): number {

@@ -149,7 +149,7 @@ export function NodeActions({ machine, wipes }: { machine: Machine; wipes?: bool
       title={`${verb} ${nameOf(machine)}`}
       needs={wipes ? ["wipe talosmachines", CREATE] : [CREATE]}
       look={wipes ? "danger" : undefined}
-      unless={kind === "powerOff" && machine.state?.health === Health.POWERED_OFF && "The machine is powered off."}
+      unless={!wipes && machine.state?.health === Health.POWERED_OFF && "The machine is powered off."}
     >
       <NodeAction machine={machine} kind={kind} verb={verb} />
     </Action>

@@ -1,10 +1,10 @@
 import { Code, Group, Stack, Text, TextInput } from "@mantine/core";
-import type { JSX } from "react";
+import type { JSX, ReactNode } from "react";
 import { api, type Backup, type Snapshot } from "../api/client";
 import { useCall } from "../api/hooks";
 import { useLive } from "../api/live";
 import { Action, Guarded } from "../components/Action";
-import { Ago, Preformatted } from "../components/Details";
+import { Ago, Command, Preformatted } from "../components/Details";
 import { useForm } from "../components/form";
 import { Empty, Failure, Note, Page, Row, Section, Status } from "../components/Page";
 import { Start } from "../dialogs/operations";
@@ -12,7 +12,7 @@ import { Start } from "../dialogs/operations";
 export function Backups(): JSX.Element {
   const { backups } = useLive();
   return (
-    <Page title="Backups" kind="TalosEtcdBackup" about="Snapshots of etcd. To check that one can be restored, run ichor backup verify.">
+    <Page title="Backups" kind="TalosEtcdBackup" about="Snapshots of etcd.">
       {backups.length === 0 && (
         <Empty title="No backups">
           Schedule one with <Code>ichor backup create</Code>.
@@ -70,8 +70,24 @@ function One({ backup }: { backup: Backup }): JSX.Element {
             </Row>
           ))}
         </div>
+        <Verify backup={backup} />
       </Stack>
     </Section>
+  );
+}
+
+/** The command that checks the newest snapshot. */
+export function Verify({ backup: { name, destination, snapshots } }: { backup: Backup }): ReactNode {
+  const [newest] = snapshots;
+  // Only Pods can read a claim.
+  const isClaim = destination.startsWith("claim ");
+  return (
+    newest && (
+      <Command
+        label={`Check that ${name} can be restored${isClaim ? `. FOLDER is your copy of ${destination}` : ""}`}
+        args={`backup verify ${isClaim ? "--from FOLDER" : name}${newest.encrypted ? " --identity key.txt" : ""}`}
+      />
+    )
   );
 }
 

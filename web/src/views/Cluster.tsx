@@ -1,6 +1,6 @@
 import { Stack, Text } from "@mantine/core";
 import type { JSX } from "react";
-import type { Cluster } from "../api/client";
+import type { Cluster, Fact } from "../api/client";
 import { useDetails } from "../api/hooks";
 import { useLive } from "../api/live";
 import { Ago, Command, Events, Facts } from "../components/Details";
@@ -8,6 +8,7 @@ import { Meter } from "../components/Meter";
 import { Failure, Loading, Note, Page, Section, Status, To } from "../components/Page";
 import { ClusterActions } from "../dialogs/operations";
 import { percent, size } from "../text";
+import { Verify } from "./Backups";
 import { ClusterCard } from "./Overview";
 
 export function ClusterPage({ name }: { name: string }): JSX.Element {
@@ -33,7 +34,7 @@ export function ClusterPage({ name }: { name: string }): JSX.Element {
       {details ? (
         <div className="columns">
           <Section title="Details">
-            <Facts facts={details.facts} />
+            <Facts facts={details.facts.map(named)} />
           </Section>
           <Events details={details} />
         </div>
@@ -44,6 +45,12 @@ export function ClusterPage({ name }: { name: string }): JSX.Element {
       )}
     </Page>
   );
+}
+
+/** Labels a row `also` with the condition that its text starts with. */
+function named(fact: Fact): Fact {
+  const [, label, text] = (fact.label === "also" && /^(\w+): (.*)$/s.exec(fact.values.join("\n"))) || [];
+  return label && text ? { ...fact, label, values: [text] } : fact;
 }
 
 function Database({ cluster: { etcd } }: { cluster: Cluster }): JSX.Element {
@@ -76,17 +83,13 @@ function Backups({ cluster }: { cluster: string }): JSX.Element {
     <Section title="Backups">
       <Stack gap="sm">
         {backups.length === 0 && <Command label="There is none. To see how to schedule one" args="backup create --help" />}
-        {backups.map(({ name, state, snapshots: [newest] }) => (
-          <Stack key={name} gap="sm">
+        {backups.map((it) => (
+          <Stack key={it.name} gap="sm">
             <Text size="sm">
-              <To href="/backups">{name}</To> <Status state={state} /> {newest ? <Ago time={newest.time} /> : "no snapshot yet"}
+              <To href="/backups">{it.name}</To> <Status state={it.state} />{" "}
+              {it.snapshots[0] ? <Ago time={it.snapshots[0].time} /> : "no snapshot yet"}
             </Text>
-            {newest && (
-              <Command
-                label={`Check that ${name} can be restored`}
-                args={`backup verify ${name}${newest.encrypted ? " --identity key.txt" : ""}`}
-              />
-            )}
+            <Verify backup={it} />
           </Stack>
         ))}
       </Stack>

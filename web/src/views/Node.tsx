@@ -62,8 +62,8 @@ export function NodePage({ name, tab: wanted }: { name: string; tab?: string }):
           </nav>
           {tab === "overview" && (
             <>
-              {isLive && <Load name={name} vitals={vitals} />}
-              {isMember && machine.state?.health !== Health.GOOD && <Note tone="inactive">{details.next}</Note>}
+              {isLive && <Load name={name} vitals={vitals} isReady={machine.state?.health === Health.GOOD} />}
+              {isMember && machine.state?.health !== Health.GOOD && <Next name={name} text={details.next} />}
               <div className="columns">
                 <Section title="Details">
                   <Facts facts={details.facts} />
@@ -94,5 +94,16 @@ export function NodePage({ name, tab: wanted }: { name: string; tab?: string }):
         <Loading />
       )}
     </Page>
+  );
+}
+
+/** What to do next. A link replaces the command for the logs. */
+function Next({ name, text }: { name: string; text: string }): JSX.Element {
+  const rest = text.replace(/To see what the machine logs:\s+ichor .*$/s, "");
+  return (
+    <Note tone="inactive">
+      {rest}
+      {rest !== text && <To href={`/nodes/${name}/logs`}>See what the machine logs</To>}
+    </Note>
   );
 }

@@ -9,7 +9,7 @@ import { Interrupted, type Vitals } from "./vitals";
 const Chart = lazy(() => import("../../components/Chart"));
 
 /** The live part of a machine's overview. */
-export function Load({ name, vitals }: { name: string; vitals: Vitals }): ReactNode {
+export function Load({ name, vitals, isReady }: { name: string; vitals: Vitals; isReady: boolean }): ReactNode {
   const { latest, times, interruption } = vitals;
   if (interruption) return <Interrupted by={interruption} />;
   if (!latest) return <Skeleton height={220} radius="md" role="status" aria-label="Reading the machine" />;
@@ -35,6 +35,7 @@ export function Load({ name, vitals }: { name: string; vitals: Vitals }): ReactN
           <Note key={it.name} tone="failed">
             <b>{it.name} is failing.</b> {it.event.replace(/\.?$/, ".")}{" "}
             <To href={`/nodes/${name}/logs?log=${encodeURIComponent(it.name)}`}>Read its log</To>
+            {isReady && <div>This is read live. The state Ready is what Ichor has stored, and does not reflect it.</div>}
           </Note>
         ))}
       {[...latest.diagnostics.map((it) => [it.message, ...it.details].join("\n")), ...latest.missing].map((text) => (
