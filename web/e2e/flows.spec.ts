@@ -89,6 +89,10 @@ test("a patch shows its diff, and a stale form overwrites nothing", async ({ ali
   const text = (value) =>
     `machine:\n  sysctls:\n    vm.swappiness: "${value}"\n  registries:\n    config:\n      registry.example.com:\n        auth: {username: a, password: hunter2}\n`;
   const editor = page.getByRole("textbox", { name: "Patch", exact: true });
+  const write = async (value) => {
+    await editor.press("ControlOrMeta+a");
+    await page.keyboard.insertText(text(value));
+  };
   const shows = (value) => expect.poll(() => editor.locator(".cm-line").allTextContents()).toEqual(text(value).split("\n"));
   const stored = () => kubectl("get talosconfigpatch tuning -o jsonpath={.spec.patch}");
   const save = async () => {
@@ -98,7 +102,7 @@ test("a patch shows its diff, and a stale form overwrites nothing", async ({ ali
   await follow(page, "Patches");
   await press(page, "New patch");
   await page.getByLabel("Name").fill("tuning");
-  await editor.fill(text(10));
+  await write(10);
   await press(page, "Review and save");
   await expect(page.getByLabel("Differences")).toContainText("vm.swappiness");
   await expect(page.getByLabel("Differences")).not.toContainText("hunter2");
@@ -108,7 +112,7 @@ test("a patch shows its diff, and a stale form overwrites nothing", async ({ ali
   await inspect(page, "patches");
 
   await follow(page, "tuning");
-  await editor.fill(text(20));
+  await write(20);
   await follow(page, "Nodes");
   await page.goBack();
   await page.reload();
@@ -129,7 +133,7 @@ test("a patch shows its diff, and a stale form overwrites nothing", async ({ ali
   expect(stored()).toBe(text(20));
 
   await follow(page, "tuning");
-  await editor.fill(text(30));
+  await write(30);
   kubectl("patch talosconfigpatch tuning --type=merge -p", { spec: { patch: text(40) } });
   await press(page, "Review and save");
   await expect(page.getByRole("alert")).toContainText("Somebody changed or deleted tuning");

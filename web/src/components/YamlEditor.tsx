@@ -24,6 +24,15 @@ const colours = HighlightStyle.define([
   { tag: tags.comment, color: "var(--mantine-color-dimmed)" },
 ]);
 
+// When Chromium replaces a selection, it keeps the colour in a style attribute, which the content security policy forbids.
+const replaceSelection = EditorView.domEventHandlers({
+  beforeinput({ inputType, data }, view) {
+    if (inputType !== "insertText" || data === null || view.state.selection.main.empty) return false;
+    view.dispatch(view.state.replaceSelection(data), { userEvent: "input.type", scrollIntoView: true });
+    return true;
+  },
+});
+
 interface Props {
   label: string;
   /** The text that it starts with. */
@@ -52,6 +61,7 @@ export default function YamlEditor({ label, initial, example, onChange }: Props)
           yaml(),
           syntaxHighlighting(colours),
           theme,
+          replaceSelection,
           placeholder(example),
           EditorView.contentAttributes.of({ "aria-label": label, tabindex: "0" }),
           EditorView.updateListener.of((update) => update.docChanged && report(update.state.doc.toString())),
