@@ -96,7 +96,8 @@ impl Config {
     pub fn copy_trust(&mut self, ca: ClusterCa, other: &Self) {
         let source = other.place(ca).and_then(|it| other.documents.get(it));
         let target = self.place(ca).and_then(|it| self.documents.get_mut(it));
-        let Some((source, target)) = source.zip(target).filter(|it| it.0.kind() == it.1.kind()) else {
+        let Some((source, target)) = source.zip(target).filter(|it| it.0.kind() == it.1.kind())
+        else {
             return;
         };
         let (source, target) = if source.kind() == DOCUMENT {

@@ -66,7 +66,13 @@ pub async fn stored_machine(
     let within = cluster.map_or(String::new(), |name| format!("cluster {name} of "));
     let missing = format!("TalosMachine {name} not found in {within}namespace {namespace}");
     let cause = check_cluster(client, namespace, cluster).await.err();
-    let cause = cause.map(|it| format!(": {it}")).unwrap_or_default();
+    let list = || {
+        format!(
+            ". To list the machines: {}",
+            ichor_command("machine list", namespace)
+        )
+    };
+    let cause = cause.map_or_else(list, |it| format!(": {it}"));
     Err(ActionError::Unresolved(missing + &cause))
 }
 

@@ -57,7 +57,10 @@ pub fn visible(text: &str) -> String {
 
 /// Returns the host name of a machine. One from DHCP or the platform is known from its Node.
 pub fn hostname(machine: &TalosMachine) -> Option<&str> {
-    let node = machine.status.as_ref().and_then(|it| it.node_name.as_deref());
+    let node = machine
+        .status
+        .as_ref()
+        .and_then(|it| it.node_name.as_deref());
     machine.spec.hostname.as_deref().or(node)
 }
 

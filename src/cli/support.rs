@@ -66,9 +66,10 @@ pub async fn run(args: &SupportArgs) -> anyhow::Result<Outcome> {
         .map(|it| Line::step(Label::Warning, it.clone()))
         .collect();
     let done = format!(
-        "wrote {}; machines in it: {}",
+        "wrote {}; machines in it: {}, not answering: {}",
         path.display(),
-        report.machines
+        report.machines,
+        report.unanswered.len()
     );
     lines.extend([
         Line::step(Label::Done, done),

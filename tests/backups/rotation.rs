@@ -12,12 +12,11 @@ use ichor_ground::scheduler::bind_daemons;
 use ichor_ground::wait::within;
 use ichor_ground::{Controller, ExistingCluster, ExistingMachine, World, ensure_eq, eventually};
 use ichor_machineconfig::{Config, Trust};
-use ichor_simulator::NodeHandle;
+use ichor_simulator::{Action, Fault, NodeHandle};
 use ichor_talos::{Dialer, DialerOptions, Talosconfig};
 use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
 use serde_json::json;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -138,35 +137,37 @@ impl Home {
         Ok(())
     }
 
-    /// Kills the controller at each step of the first control plane, until the rotation is completed. In the second pass of the Kubernetes CA, it
-    /// must live through the new certificate of its API server instead. Returns the steps.
-    async fn complete_with_crashes(&mut self) -> Result<BTreeSet<String>> {
-        let mut killed = BTreeSet::new();
-        loop {
-            let next = self.until(|status| {
-                let steps = status.machines.iter().filter_map(|it| it.step.clone());
-                let new = steps.into_iter().find(|it| !killed.contains(it));
-                (new.is_some() || status.phase == OperationPhase::Completed).then_some(new)
-            });
-            let Some(step) = next.await? else {
-                return Ok(killed);
-            };
-            if step == "issuing from the new Kubernetes CA" {
-                let is_past = |it: &TalosOperationStatus| {
-                    it.machines.iter().any(|it| it.completed_at.is_some())
-                };
-                self.until(|it| {
-                    (is_past(it) || it.stage.as_deref() != Some("api-servers")).then_some(())
-                })
-                .await?;
-                ensure!(
-                    self.world.controller.ended()?.is_none(),
-                    "the controller has lost its lease"
-                );
-            }
-            self.restart_controller().await?;
-            killed.insert(step);
+    /// Kills the controller when the first control plane has carried out this many passes, before it answers.
+    async fn crash_in_pass(&mut self, number: usize) -> Result<()> {
+        let first = self.node("cp-1")?;
+        self.until(|_| (first.applies().len() >= number).then_some(()))
+            .await?;
+        self.restart_controller().await
+    }
+
+    /// Completes the passes after the first one, with a crash in each. Before that of the fifth, the controller must live through the new
+    /// certificate of its API server.
+    async fn complete_with_crashes(&mut self) -> Result<()> {
+        let first = self.node("cp-1")?;
+        for number in 2..=4 {
+            self.crash_in_pass(number).await?;
         }
+        first.clear_faults();
+        let is_at = |stage| {
+            move |it: &TalosOperationStatus| (it.stage.as_deref() == Some(stage)).then_some(())
+        };
+        self.until(is_at("kubernetes-issue")).await?;
+        ensure!(
+            self.world.controller.ended()?.is_none(),
+            "the controller has lost its lease"
+        );
+        lose_answers(&first);
+        self.crash_in_pass(5).await?;
+        self.crash_in_pass(6).await?;
+        first.clear_faults();
+        self.completed().await?;
+        ensure_eq!(first.applies().len(), 6);
+        Ok(())
     }
 
     /// Returns the CAs of each machine that is on.
@@ -245,6 +246,10 @@ impl Home {
     }
 }
 
+fn lose_answers(node: &NodeHandle) {
+    node.fault(Fault::on("ApplyConfiguration", Action::LoseAnswer));
+}
+
 /// [rotate-in-passes]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn both_cas_are_rotated_through_crashes_and_an_older_snapshot_restores() -> Result<()> {
@@ -279,6 +284,7 @@ async fn both_cas_are_rotated_through_crashes_and_an_older_snapshot_restores() -
     ensure!(!home.desk.path("new").exists());
     home.ok("kubectl delete node stray").await?;
     home.node("worker-2")?.power_off();
+    lose_answers(&home.node("cp-1")?);
     let started = home.desk.sh(rotate, "home\n").await?;
     check_output(&started, 0, &["NOT ENCRYPTED", "new/kubeconfig"])?;
     ensure_eq!(
@@ -287,6 +293,7 @@ async fn both_cas_are_rotated_through_crashes_and_an_older_snapshot_restores() -
         "600\n600"
     );
 
+    home.crash_in_pass(1).await?;
     let names_worker = |it: &TalosOperationStatus| {
         let waiting = it.conditions.iter().find(|it| it.type_ == WAITING)?;
         (it.phase == OperationPhase::Paused && waiting.message.contains("worker-2"))
@@ -326,8 +333,7 @@ async fn both_cas_are_rotated_through_crashes_and_an_older_snapshot_restores() -
         &[],
     )?;
 
-    let killed = home.complete_with_crashes().await?;
-    ensure_eq!(killed.iter().filter(|it| it.ends_with(" CA")).count(), 6);
+    home.complete_with_crashes().await?;
     home.have_only("new/secrets.yaml")?;
     home.converged(4).await?;
     let (name, status) = home.rotation().await?;

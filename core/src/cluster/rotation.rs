@@ -49,7 +49,10 @@ pub fn is_unfinished(cluster: &TalosCluster) -> bool {
 
 /// Whether the control planes are changing to a new issuing CA, so that all may still have the old key.
 pub fn is_switching(cluster: &TalosCluster) -> bool {
-    cluster.rotated_cas().all().any(|(_, it)| it.pass == Some(Issue))
+    cluster
+        .rotated_cas()
+        .all()
+        .any(|(_, it)| it.pass == Some(Issue))
 }
 
 /// Returns the names of the Secrets that have keys of rotated CAs.
@@ -79,13 +82,22 @@ pub fn replaceable(cluster: &TalosCluster, current: &Config) -> Vec<&'static str
 
 /// Leaves the CAs of a machine as they are if other machines must get the pass first, because only the operation keeps that order. A worker
 /// learns from a control plane which Talos CAs it accepts, and the API servers must accept the old Kubernetes CA while a kubelet uses it.
-pub fn keep_order(cluster: &TalosCluster, is_control_plane: bool, current: &Config, rendered: &mut Config) {
+pub fn keep_order(
+    cluster: &TalosCluster,
+    is_control_plane: bool,
+    current: &Config,
+    rendered: &mut Config,
+) {
     for (ca, rotation) in cluster.rotated_cas().all() {
         let comes_last = match ca {
             ClusterCa::Talos => rotation.pass.is_some() && !is_control_plane,
             ClusterCa::Kubernetes => rotation.pass == Some(Drop) && is_control_plane,
         };
-        if comes_last && current.trust(ca).is_some_and(|it| it.has(in_use(rotation).0)) {
+        if comes_last
+            && current
+                .trust(ca)
+                .is_some_and(|it| it.has(in_use(rotation).0))
+        {
             rendered.copy_trust(ca, current);
         }
     }

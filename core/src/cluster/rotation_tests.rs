@@ -178,7 +178,11 @@ fn a_correction_leaves_the_machines_that_come_last_to_the_operation() {
         let status = cluster.status.get_or_insert_default();
         status.rotated_cas.get_or_insert_default().set(ca, record);
         keep_order(&cluster, is_control_plane, &current, &mut rendered);
-        assert_eq!(rendered.trust(ca), Some(trust(want)), "{ca} {last} {is_control_plane}");
+        assert_eq!(
+            rendered.trust(ca),
+            Some(trust(want)),
+            "{ca} {last} {is_control_plane}"
+        );
     }
 }
 

@@ -1,7 +1,6 @@
 //! The rules that keep a machine from being ready, in the order in which they apply: approval, cluster, secrets, identity, versions, number
 //! of control planes, configuration, connection, and then the machine's next step. The reasons are those of record 0060.
 
-use crate::cluster::rotation::is_switching;
 use super::facts::{Facts, Reading, Stored, configures_machines};
 use super::hardware;
 use super::hold::Hold;
@@ -12,6 +11,7 @@ use super::reboot::is_rebooting;
 use super::trial::Trial;
 use super::{Settings, bootstrap, keys_differ, rivals};
 use super::{acceptance, readiness, tries};
+use crate::cluster::rotation::is_switching;
 use crate::node::calls::Cause;
 use crate::node::disks;
 use crate::node::health::Etcd;

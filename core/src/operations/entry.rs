@@ -107,7 +107,7 @@ fn copied(snapshot: &Snapshot) -> Report {
 }
 
 fn paused(snapshot: &Snapshot) -> Report {
-    let text = "the operation is paused; ichor operation resume continues it";
+    let text = "a pause was requested";
     let draft = snapshot.draft().halted(Halt::wait(reason::PAUSED, text));
     draft.report(Next::OnEvent)
 }

@@ -119,6 +119,11 @@ impl Inventory {
         }
     }
 
+    /// Returns the name of the Node of a machine.
+    pub fn node(&self, name: &str) -> Option<&str> {
+        self.machines.get(name)?.node.as_deref()
+    }
+
     /// Says how a machine is.
     pub fn machine(&self, name: &str, now: Timestamp) -> Assessment {
         let Some(machine) = self.machines.get(name) else {

@@ -66,6 +66,7 @@ pub struct MachineDigest {
     pub(super) cluster: String,
     /// The host name, or else the address or the name of the object.
     pub(super) label: String,
+    pub(super) node: Option<String>,
     pub(super) is_approved: bool,
     /// Whether the specs have another image than it runs.
     pub(super) has_other_image: bool,
@@ -105,6 +106,7 @@ impl MachineDigest {
         Self {
             cluster: cluster.map(|it| it.name.clone()).unwrap_or_default(),
             label: label.map_or_else(|| machine.name_any(), str::to_owned),
+            node: node.map(str::to_owned),
             is_approved: machine.is_approved(),
             has_other_image: is_true(machine, VERSIONS_DIFFER),
             is_control_plane: is_control_plane(machine),

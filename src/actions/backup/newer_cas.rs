@@ -1,8 +1,6 @@
 //! Restores a snapshot from before a rotation. The machines keep their CAs, so the restore needs those keys, and so does an Ichor in the
 //! restored cluster [rotate-in-passes].
 
-use futures::future::join_all;
-use ichor_certs::SecretsBundle;
 use super::Saved;
 use crate::access::credential;
 use crate::access::keychain::{part, wanted};
@@ -10,6 +8,8 @@ use crate::actions::config::read_keychain;
 use crate::actions::error::{ActionError, bounded};
 use crate::runtime::clock;
 use anyhow::{Context as _, Result, ensure};
+use futures::future::join_all;
+use ichor_certs::SecretsBundle;
 use ichor_certs::bundle::CaPair;
 use ichor_certs::keys::certificates;
 use ichor_core::backup::restored::{NEWER_CAS_KEY, NewerCas, newer_cas_secret};
@@ -25,23 +25,42 @@ use serde_json::json;
 /// What to do about a machine that has other CAs.
 pub(super) const REMEDY: &str = "If a CA was rotated after the snapshot, add --bundle FILE with the secrets bundle from that rotation";
 
-/// Returns the CAs of the given bundle that a rotation has not reached: all control planes that answer still issue from the older ones.
-pub(super) async fn not_reached(dialer: &Dialer, saved: &Saved, listed: &[NodeAddress]) -> Vec<ClusterCa> {
-    let Some((text, older)) = saved.older.as_deref().and_then(|it| Some((it, SecretsBundle::parse(it).ok()?))) else {
+/// Names the CAs of the given bundle that a rotation has not reached: all control planes that answer still issue from the older ones.
+pub(super) async fn not_reached(
+    dialer: &Dialer,
+    saved: &Saved,
+    listed: &[NodeAddress],
+) -> Vec<String> {
+    let Some((text, older)) = saved
+        .older
+        .as_deref()
+        .and_then(|it| Some((it, SecretsBundle::parse(it).ok()?)))
+    else {
         return Vec::new();
     };
     let known = saved.objects.iter().flat_map(|it| &it.machines);
-    let known = known.filter(|it| listed.is_empty() && it.spec.role == Some(MachineRole::ControlPlane));
+    let known =
+        known.filter(|it| listed.is_empty() && it.spec.role == Some(MachineRole::ControlPlane));
     let known = known.filter_map(|it| it.dial_endpoint()?.parse().ok());
     let read_with = async |address: NodeAddress, bundle: &SecretsBundle| {
-        let connection = dialer.connect(address.ip(), &credential(bundle).ok()?).await.ok()?;
+        let connection = dialer
+            .connect(address.ip(), &credential(bundle).ok()?)
+            .await
+            .ok()?;
         Config::parse(&connection.configuration().await.ok()??).ok()
     };
     let read = async |address| match read_with(address, &saved.bundle).await {
         None => read_with(address, &older).await,
         read => read,
     };
-    let configs = join_all(listed.iter().copied().chain(known).map(|it| Box::pin(read(it)))).await;
+    let configs = join_all(
+        listed
+            .iter()
+            .copied()
+            .chain(known)
+            .map(|it| Box::pin(read(it))),
+    )
+    .await;
     let configs: Vec<_> = configs.into_iter().flatten().collect();
     let is_older = |ca: &ClusterCa| {
         CaPair::read(text, part(*ca)).is_ok_and(|old| {
@@ -49,7 +68,8 @@ pub(super) async fn not_reached(dialer: &Dialer, saved: &Saved, listed: &[NodeAd
             !configs.is_empty() && configs.iter().all(issues)
         })
     };
-    ClusterCa::ALL.into_iter().filter(is_older).collect()
+    let all = ClusterCa::ALL.into_iter().filter(is_older);
+    all.map(|it| it.field().to_owned()).collect()
 }
 
 /// Fails if a machine has another Kubernetes CA. The connection proves that it accepts the Talos CA.

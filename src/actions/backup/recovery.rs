@@ -3,7 +3,6 @@
 //! [`Recovery::open`] verifies the snapshot and reads the machines. A person confirms them, and [`Recovery::run`] does the work. A run that was
 //! killed continues from the state folder, and no longer needs the store.
 
-use ichor_crds::ClusterCa;
 use super::newcomer::{Succession, changes, retargeted};
 use super::newer_cas::{hand_over, not_reached};
 use super::request::Request;
@@ -70,7 +69,7 @@ struct State {
     gone: Vec<String>,
     /// The CAs that come from the objects, although the person has given a bundle.
     #[serde(default)]
-    older_cas: Vec<ClusterCa>,
+    older_cas: Vec<String>,
 }
 
 /// The work on one state folder.

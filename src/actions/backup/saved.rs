@@ -109,12 +109,18 @@ impl Saved {
     }
 
     /// Goes back to these CAs of the older bundle.
-    pub(super) fn keep_older(&mut self, cas: &[ClusterCa]) -> Result<()> {
+    pub(super) fn keep_older(&mut self, cas: &[String]) -> Result<()> {
         let Some(older) = self.older.as_deref().filter(|_| !cas.is_empty()) else {
             return Ok(());
         };
-        for ca in cas {
-            self.text = CaPair::read(older, part(*ca))?.put_into(&self.text, None)?.as_bytes().to_vec();
+        for ca in ClusterCa::ALL
+            .into_iter()
+            .filter(|ca| cas.iter().any(|it| it == ca.field()))
+        {
+            self.text = CaPair::read(older, part(ca))?
+                .put_into(&self.text, None)?
+                .as_bytes()
+                .to_vec();
         }
         let text = std::str::from_utf8(&self.text)?;
         self.bundle = SecretsBundle::parse(&trusting(text, Some(older)))?;

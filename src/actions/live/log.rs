@@ -38,7 +38,8 @@ impl LogReader {
         tail: Option<u32>,
         follow: bool,
     ) -> anyhow::Result<Self> {
-        if name != KERNEL {
+        // talosctl calls it dmesg.
+        if name != KERNEL && name != "dmesg" {
             let names = log_names(connection).await?;
             ensure!(
                 names.iter().any(|it| it == name),

@@ -59,7 +59,9 @@ impl Stored {
         });
         Ok(Self {
             patches: added.chain(changed).collect(),
-            cluster: plan.raises_contract.map(|patches| (objects.cluster, patches)),
+            cluster: plan
+                .raises_contract
+                .map(|patches| (objects.cluster, patches)),
         })
     }
 

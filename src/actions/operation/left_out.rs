@@ -1,15 +1,15 @@
 //! Names the machines and credentials that a rotation leaves behind, and the machines that would pause it.
 
-use crate::actions::error::bounded;
-use crate::runtime::clock;
-use kube::Api;
-use kube::api::ListParams;
 use super::access::{PODS, as_administrator};
+use crate::actions::error::bounded;
 use crate::actions::rows::visible;
+use crate::runtime::clock;
 use ichor_core::machines::node_of;
 use ichor_core::support::text::listed;
 use ichor_crds::conditions::{READY, machine::CURRENT_CONFIG_UNAVAILABLE};
 use ichor_crds::{CaRotation, TalosAccessRequest, TalosCluster, TalosMachine};
+use kube::Api;
+use kube::api::ListParams;
 use kube::{Client, ResourceExt as _};
 
 /// Returns the warnings for the plan of a rotation. An orphan is known by its Node.
@@ -45,7 +45,11 @@ pub(super) async fn warnings(
     let away = (!away.is_empty()).then(|| {
         format!("Ichor could not read {} at the last check. A machine that accepts neither the old nor the new CAs pauses the rotation", listed(&away))
     });
-    let ending = if block.talos == Some(true) { issued(client, cluster).await } else { None };
+    let ending = if block.talos == Some(true) {
+        issued(client, cluster).await
+    } else {
+        None
+    };
     orphans
         .into_iter()
         .chain(away)
@@ -57,12 +61,29 @@ pub(super) async fn warnings(
 /// Names the access requests whose talosconfigs are still valid.
 async fn issued(client: &Client, cluster: &TalosCluster) -> Option<String> {
     let all: Api<TalosAccessRequest> = Api::namespaced(client.clone(), &cluster.namespace()?);
-    let all = bounded("reading the access requests", all.list(&ListParams::default())).await.ok()?;
+    let all = bounded(
+        "reading the access requests",
+        all.list(&ListParams::default()),
+    )
+    .await
+    .ok()?;
     let (name, now) = (cluster.name_any(), clock::now());
     let is_valid = |request: &&TalosAccessRequest| {
-        let end = request.status.as_ref().and_then(|it| it.expires_at.as_ref());
+        let end = request
+            .status
+            .as_ref()
+            .and_then(|it| it.expires_at.as_ref());
         request.spec.cluster_ref.name == name && end.is_some_and(|it| it.0 > now)
     };
-    let valid: Vec<_> = all.iter().filter(is_valid).map(TalosAccessRequest::name_any).collect();
-    (!valid.is_empty()).then(|| format!("the talosconfigs of these access requests end early: {}", listed(&valid)))
+    let valid: Vec<_> = all
+        .iter()
+        .filter(is_valid)
+        .map(TalosAccessRequest::name_any)
+        .collect();
+    (!valid.is_empty()).then(|| {
+        format!(
+            "the talosconfigs of these access requests end early: {}",
+            listed(&valid)
+        )
+    })
 }

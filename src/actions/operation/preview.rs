@@ -144,9 +144,12 @@ pub async fn preview(
         .warnings
         .extend(surprises(spec, &cluster, &machines));
     if let Some(block) = request.rotation() {
-        preview
-            .warnings
-            .extend(Box::pin(super::left_out::warnings(client, &cluster, &machines, block)).await);
+        preview.warnings.extend(
+            Box::pin(super::left_out::warnings(
+                client, &cluster, &machines, block,
+            ))
+            .await,
+        );
     }
     let left = super::left_patches::warning(client, operation).await;
     preview.warnings.extend(left);

@@ -80,7 +80,14 @@ pub async fn collect(
         &format!("Written by ichor {version}.\n{WARNING}\n"),
     )?;
     archive.add("unanswered.txt", &report.unanswered.join("\n"))?;
-    archive.add("problems.txt", &report.problems.iter().flat_map(|it| [it, "\n"]).collect::<String>())?;
+    archive.add(
+        "problems.txt",
+        &report
+            .problems
+            .iter()
+            .flat_map(|it| [it, "\n"])
+            .collect::<String>(),
+    )?;
     Ok(report)
 }
 

@@ -2,6 +2,7 @@
 
 use super::Scope;
 use super::archive::Archive;
+use crate::actions::error::ActionError;
 use crate::actions::error::bounded;
 use crate::actions::object::{self, Namespaced};
 use crate::runtime::encode;
@@ -43,15 +44,27 @@ pub(super) async fn add(
     ];
     match Box::pin(own_logs(client, scope.namespace)).await {
         Ok(logs) => files.extend(logs),
-        Err(error) => problems.push(format!("the log of Ichor: {error}")),
+        Err(error) => problems.push(format!("the log of Ichor: {}", why(&error))),
     }
     for (path, content) in files {
         match content {
             Ok(text) => archive.add(&path, &text)?,
-            Err(error) => problems.push(format!("{path}: {error}")),
+            Err(error) => problems.push(format!("{path}: {}", why(&error))),
         }
     }
     Ok(())
+}
+
+/// Returns the sentence of the API server, which names a missing right. The text of kube's error is a dump of the whole answer.
+fn why(error: &anyhow::Error) -> String {
+    let kube = match error.downcast_ref::<ActionError>() {
+        Some(ActionError::Kube(kube)) => Some(kube),
+        _ => error.downcast_ref(),
+    };
+    match kube {
+        Some(kube::Error::Api(status)) => status.message.clone(),
+        _ => error.to_string(),
+    }
 }
 
 type File = (String, anyhow::Result<String>);

@@ -76,8 +76,12 @@ fn image(runs: &BootImage) -> Vec<rows::Row> {
     let schematic = schematic.unwrap_or_default();
     // Talos lists the index of kernel modules as an extension.
     let extensions = runs.extensions.iter().filter(|it| *it != "modules.dep");
+    let mut extensions: Vec<_> = extensions.map(String::as_str).collect();
+    if extensions.is_empty() {
+        extensions.push("none; to add one, list it in spec.schematic of the cluster, and upgrade");
+    }
     let all: [(_, Vec<_>); 3] = [
-        ("extensions", extensions.map(String::as_str).collect()),
+        ("extensions", extensions),
         ("overlay", schematic.overlay().into_iter().collect()),
         (
             "kernel",
@@ -141,7 +145,10 @@ fn next(machine: &TalosMachine, state: State<'_>) -> String {
         }
         State::Trying(_) => format!(
             "{TRYING} To see what the machine logs: {}",
-            command(&format!("machine logs {name} --tail 50"))
+            command(&format!(
+                "machine logs {} --tail 50",
+                visible(&rows::display_name(machine))
+            ))
         ),
         State::Waiting(_) => WAITING.to_owned(),
     }

@@ -23,6 +23,11 @@ pub(super) async fn add<K: Assessed + Namespaced>(
     let now = clock::now();
     if K::KIND == TalosMachine::KIND {
         add_state(table, |name| inventory.machine(name, now));
+        // A host name from DHCP or the platform is in no spec.
+        table.set("Hostname", |name, own| {
+            let node = inventory.node(name).filter(|_| own.is_empty());
+            node.unwrap_or(own).to_owned()
+        });
     } else if K::KIND == TalosCluster::KIND {
         for (product, column) in ["Talos", "Kubernetes"].into_iter().enumerate() {
             table.set(column, |name, wanted| {

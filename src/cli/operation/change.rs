@@ -63,6 +63,10 @@ pub async fn cancel(args: &CancelArgs) -> anyhow::Result<Outcome> {
     refuse_completed(&found)?;
     operation::delete(&client, &found, true).await?;
     let mut screen = Screen::new(false);
+    screen.print(&[Line::step(
+        Label::Warning,
+        format!("this cancels {}", operation::headline(&found)),
+    )])?;
     let warnings = [
         Some(operation::CANCELLING),
         operation::deletion_warning(&found),

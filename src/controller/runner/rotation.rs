@@ -197,7 +197,10 @@ impl Runner<'_> {
             let is_theirs = |new: &CaPair| {
                 let mut rotated = other.object.rotated_cas().all();
                 rotated.any(|it| new.is(&it.1.certificate))
-                    || theirs.iter().flatten().any(|it| new.is(&it.certificate_pem()))
+                    || theirs
+                        .iter()
+                        .flatten()
+                        .any(|it| new.is(&it.certificate_pem()))
             };
             if let Some((ca, ..)) = request.cas.iter().find(|it| is_theirs(&it.1)) {
                 let (secret, other) = (&request.secret, &other.name);
@@ -268,7 +271,12 @@ impl Runner<'_> {
     }
 
     /// In the last pass of the Talos CA, returns the cluster with the credentials that must end, if their key is still there.
-    async fn retired(&self, request: &Request, ca: ClusterCa, record: &RotatedCa) -> Option<Managed> {
+    async fn retired(
+        &self,
+        request: &Request,
+        ca: ClusterCa,
+        record: &RotatedCa,
+    ) -> Option<Managed> {
         if (ca, record.pass) != (ClusterCa::Talos, Some(RotationPass::Drop)) {
             return None;
         }

@@ -2,6 +2,8 @@
 
 use crate::paths::workspace;
 use anyhow::{Context as _, Result};
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use serde_json::Value;
 
 const RECORDED_NAME: &str = "clusterName: demo";
@@ -32,7 +34,16 @@ pub(crate) fn config(
 /// Replaces each text in `recorded` with the one at the same place in `own`.
 fn replace_secrets(text: &mut String, recorded: &Value, own: &Value) -> Result<()> {
     if let Some(secret) = recorded.as_str() {
-        *text = text.replace(secret, own.as_str().context("the bundle lacks a secret")?);
+        let own = own.as_str().context("the bundle lacks a secret")?;
+        *text = text.replace(secret, own);
+        // From contract v1.14 on, documents have PEM in an indented block.
+        let decoded = |it: &str| String::from_utf8(BASE64_STANDARD.decode(it).ok()?).ok();
+        if let Some((old, new)) = decoded(secret).zip(decoded(own)) {
+            for indent in (2..=16).map(|it| format!("\n{}", " ".repeat(it))) {
+                let [old, new] = [&old, &new].map(|it| it.trim_end().replace('\n', &indent));
+                *text = text.replace(&old, &new);
+            }
+        }
     }
     for (key, inner) in recorded.as_object().into_iter().flatten() {
         replace_secrets(text, inner, &own[key])?;

@@ -44,7 +44,13 @@ pub(super) fn stages(block: &CaRotation) -> Vec<Box<dyn Planner + '_>> {
         }
     }
     steps.push((Rotate::Finish, false));
-    let stage = |(step, is_early)| Box::new(Stage { block, step, is_early }) as _;
+    let stage = |(step, is_early)| {
+        Box::new(Stage {
+            block,
+            step,
+            is_early,
+        }) as _
+    };
     steps.into_iter().map(stage).collect()
 }
 
@@ -64,14 +70,20 @@ fn name(step: Rotate) -> &'static str {
 
 impl Planner for Stage<'_> {
     fn stage(&self) -> Option<&'static str> {
-        Some(if self.is_early { "api-servers" } else { name(self.step) })
+        Some(if self.is_early {
+            "api-servers"
+        } else {
+            name(self.step)
+        })
     }
 
     fn title(&self) -> String {
         match self.step {
             Rotate::Check => "check the new CAs".to_owned(),
             Rotate::Pass(ca, Accept) => format!("accept the new {ca}"),
-            Rotate::Pass(ca, _) if self.is_early => format!("switch the API servers to the new {ca}"),
+            Rotate::Pass(ca, _) if self.is_early => {
+                format!("switch the API servers to the new {ca}")
+            }
             Rotate::Pass(ca, Issue) => format!("issue from the new {ca}"),
             Rotate::Pass(ca, Drop) => format!("drop the old {ca}"),
             Rotate::RestartPods => "restart kube-proxy, the pod network and CoreDNS".to_owned(),

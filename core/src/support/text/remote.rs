@@ -285,7 +285,9 @@ fn values(text: &str) -> impl Iterator<Item = Range<usize>> {
         // The services of Talos log the host of each call, and flags with switches and paths.
         let is_harmless = name == "authority"
             || ["true", "false"].contains(&value)
-            || ["/system/", "/etc/", "/var/"].iter().any(|it| value.starts_with(it));
+            || ["/system/", "/etc/", "/var/"]
+                .iter()
+                .any(|it| value.starts_with(it));
         (is_credential(name) && !is_harmless).then(|| start..start + value.len())
     });
     in_urls.chain(assigned)

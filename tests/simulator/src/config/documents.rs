@@ -158,7 +158,9 @@ fn kubernetes_cas(cluster: &Value, document: &Value) -> (Option<Authority>, Vec<
     let issuing = certificate
         .zip(key)
         .map(|(certificate, key)| Authority { certificate, key });
-    (issuing, all.collect())
+    let mut all: Vec<_> = all.collect();
+    all.dedup();
+    (issuing, all)
 }
 
 /// The registry in Kubernetes is not simulated.
