@@ -4,7 +4,6 @@ use super::conditions::if_true;
 use super::error::{ActionError, bounded};
 use super::find::machines_of;
 use super::object::{merge, siblings};
-use super::rows::display_name;
 use ichor_crds::conditions::READY;
 use ichor_crds::{Acceptance, RiskyChange, TalosCluster, TalosMachine};
 use kube::{Api, Client, ResourceExt as _};
@@ -38,7 +37,7 @@ impl Pending {
                     changes
                         .entry(change.clone())
                         .or_default()
-                        .push(display_name(machine));
+                        .push(machine.label());
                 }
             }
             if awaited.count() == 0 && !is_converged(machine) {

@@ -55,21 +55,6 @@ pub fn visible(text: &str) -> String {
     escape(text).into_owned()
 }
 
-/// Returns the host name of a machine. One from DHCP or the platform is known from its Node.
-pub fn hostname(machine: &TalosMachine) -> Option<&str> {
-    let node = machine
-        .status
-        .as_ref()
-        .and_then(|it| it.node_name.as_deref());
-    machine.spec.hostname.as_deref().or(node)
-}
-
-/// Returns the host name of a machine, or else the name of its object.
-pub fn display_name(machine: &TalosMachine) -> String {
-    let name = hostname(machine).or(machine.metadata.name.as_deref());
-    name.unwrap_or_default().to_owned()
-}
-
 /// Creates the row that identifies a machine.
 pub fn machine(machine: &TalosMachine) -> Row {
     let hardware = machine.status.as_ref().and_then(|it| it.hardware.as_ref());

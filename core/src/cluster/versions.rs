@@ -47,12 +47,8 @@ pub fn add_versions<'a>(
     let mut images: BTreeSet<(&str, &str)> = BTreeSet::new();
     for machine in machines.filter(|machine| machine.is_approved()) {
         let [talos_version, kubernetes_version, image] = versions(machine);
-        let name = machine
-            .spec
-            .hostname
-            .as_ref()
-            .or(machine.metadata.name.as_ref());
-        let name = name.map_or("", String::as_str);
+        let name = machine.hostname().or(machine.metadata.name.as_deref());
+        let name = name.unwrap_or_default();
         if let Some(version) = talos_version {
             talos.entry(version).or_default().insert(name);
         }

@@ -270,11 +270,7 @@ impl Facts {
     pub(super) fn paused(&self) -> Option<String> {
         let machine = &self.machine;
         if machine.spec.paused == Some(true) {
-            let name = machine
-                .spec
-                .hostname
-                .clone()
-                .unwrap_or_else(|| machine.name_any());
+            let name = machine.label();
             return Some(format!("machine {name} is paused (spec.paused)"));
         }
         let cluster = self.cluster.as_ref().ok()?;

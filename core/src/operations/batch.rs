@@ -212,7 +212,7 @@ fn planned(
             .iter()
             .map(move |machine| MachineOperationStatus {
                 name: machine.name_any(),
-                hostname: machine.spec.hostname.clone(),
+                hostname: machine.hostname().map(str::to_owned),
                 batch: Kind::of(spec).has_batches().then_some(number),
                 ..MachineOperationStatus::default()
             })
@@ -222,7 +222,7 @@ fn planned(
         .iter()
         .map(|(machine, why)| MachineOperationStatus {
             name: machine.name_any(),
-            hostname: machine.spec.hostname.clone(),
+            hostname: machine.hostname().map(str::to_owned),
             phase: Held,
             message: Some(why.clone()),
             ..MachineOperationStatus::default()

@@ -186,7 +186,7 @@ pub fn decide(
     remember(cluster, &joined, &mut handled, &wishes, operations);
     let mut outdated = wishes.iter().flat_map(|it| it.goals.values()).flatten();
     let on_hold = outdated.find(|it| hold(it).is_some()).map(|it| {
-        let name = it.spec.hostname.clone().unwrap_or_else(|| it.name_any());
+        let name = it.label();
         format!("the upgrade policy skips machines with spec.upgradeHold, such as {name}")
     });
     for left in wishes.iter_mut().flat_map(|it| it.goals.values_mut()) {

@@ -92,12 +92,7 @@ fn is_paused(snapshot: &Snapshot) -> Option<Halt> {
         .filter(|it| it.spec.paused == Some(true) && !is_policy_reboot(&snapshot.operation));
     let mut paused = cluster
         .map(|it| format!("cluster {}", it.name_any()))
-        .chain(machines.map(|it| {
-            format!(
-                "machine {}",
-                it.spec.hostname.clone().unwrap_or_else(|| it.name_any())
-            )
-        }));
+        .chain(machines.map(|it| format!("machine {}", it.label())));
     let text = format!("{} is paused (spec.paused)", paused.next()?);
     let has_begun = snapshot
         .operation

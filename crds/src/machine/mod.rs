@@ -212,6 +212,18 @@ impl TalosMachine {
             .is_some_and(|why| !why.is_empty())
     }
 
+    /// Returns its host name. One from DHCP or the platform is known from its Node.
+    pub fn hostname(&self) -> Option<&str> {
+        let node = self.status.as_ref().and_then(|it| it.node_name.as_deref());
+        self.spec.hostname.as_deref().or(node)
+    }
+
+    /// Returns what messages call it: its host name, or else the name of the object.
+    pub fn label(&self) -> String {
+        let name = self.hostname().or(self.metadata.name.as_deref());
+        name.unwrap_or_default().to_owned()
+    }
+
     /// The address of the machine's Talos API (record 0086): the observed one, if it was observed for the current
     /// `spec.endpoint`, otherwise `spec.endpoint`.
     pub fn dial_endpoint(&self) -> Option<&str> {

@@ -208,11 +208,7 @@ fn add(
     result: Result<Vec<Difference>, ConfigurationError>,
     warnings: Vec<String>,
 ) {
-    let name = machine
-        .spec
-        .hostname
-        .clone()
-        .unwrap_or_else(|| machine.name_any());
+    let name = machine.label();
     match previews
         .iter_mut()
         .find(|it| it.result == result && it.warnings == warnings)

@@ -12,7 +12,7 @@ pub use vitals::{Monitor, Vitals, is_failing};
 
 use super::cluster::find_cluster;
 use super::config;
-use super::rows::{display_name, visible};
+use super::rows::visible;
 use crate::runtime::clock;
 use anyhow::Context as _;
 use ichor_crds::TalosMachine;
@@ -28,7 +28,7 @@ pub async fn access_to(
 ) -> anyhow::Result<ReadAccess> {
     let cluster = machine.spec.cluster_ref.as_ref();
     let cluster = cluster.filter(|_| machine.is_approved()).with_context(|| {
-        let name = visible(&display_name(machine));
+        let name = visible(&machine.label());
         format!("{name} is not an approved machine of a cluster, so Ichor cannot read it; look at its console")
     })?;
     let namespace = machine.namespace().unwrap_or_default();
@@ -53,7 +53,7 @@ impl ReadAccess {
     ) -> anyhow::Result<Connection> {
         let connection = config::connect(machine, &self.credential, dialer).await;
         connection.map_err(|error| {
-            let name = visible(&display_name(machine));
+            let name = visible(&machine.label());
             anyhow::anyhow!("{name} cannot be read: {error}. It must be on, and this program must reach its port 50000")
         })
     }

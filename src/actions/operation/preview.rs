@@ -195,7 +195,7 @@ pub async fn preview(
     for (machine, why) in &plan.held {
         preview
             .warnings
-            .push(format!("{} is skipped: {why}", called(machine)));
+            .push(format!("{} is skipped: {why}", machine.label()));
     }
     add_talos(&mut preview, &plan, spec)?;
     preview
@@ -208,7 +208,16 @@ pub async fn preview(
     preview.power_cycled = power_cycled(&plan, spec);
     let batches = plan.batches.into_iter();
     preview.batches = batches
-        .map(|it| (it.machines.iter().copied().map(called).collect(), it.steps))
+        .map(|it| {
+            (
+                it.machines
+                    .iter()
+                    .copied()
+                    .map(TalosMachine::label)
+                    .collect(),
+                it.steps,
+            )
+        })
         .collect();
     Ok(preview)
 }
@@ -225,7 +234,7 @@ fn add_talos(
     };
     let skips_drain = block.no_drain == Some(true);
     for (machine, upgrade) in &plan.upgrades {
-        let (name, status) = (called(machine), machine.status.as_ref());
+        let (name, status) = (machine.label(), machine.status.as_ref());
         let mut warn = |text: String| warnings.entry(text).or_default().push(name.clone());
         let version = status.and_then(|it| it.talos_version.as_deref());
         let version = version.unwrap_or("unknown");
@@ -299,7 +308,7 @@ fn power_cycled(plan: &Procedure<'_>, spec: &TalosOperationSpec) -> Vec<String> 
     let machines = reboots.flat_map(|it| &it.machines);
     let cycled =
         machines.filter(|it| Kind::of(spec).cycles_power || it.spec.power_cycle == Some(true));
-    cycled.map(|it| called(it)).collect()
+    cycled.map(|it| it.label()).collect()
 }
 
 /// Names the machines of an upgrade that did not answer at their last check.
@@ -309,7 +318,7 @@ fn unready(plan: &Procedure<'_>, spec: &TalosOperationSpec) -> Option<String> {
         conditions.any(|it| it.type_ == READY && it.reason == CURRENT_CONFIG_UNAVAILABLE)
     };
     let machines = plan.batches.iter().flat_map(|it| &it.machines);
-    let away: BTreeSet<_> = machines.filter(is_away).map(|it| called(it)).collect();
+    let away: BTreeSet<_> = machines.filter(is_away).map(|it| it.label()).collect();
     (Kind::of(spec).skips_held && !away.is_empty()).then(|| {
         format!(
             "the upgrade would wait for machines that do not answer: {}. To skip one, set spec.upgradeHold of its TalosMachine",
@@ -333,7 +342,7 @@ fn surprises(
             .filter(|it| it.spec.role == Some(MachineRole::ControlPlane) && has_run(it))
             .count();
         all.extend(named(&block.replacement).filter(|it| has_run(it)).map(|new| {
-            format!("{} has joined already, so this only removes a control plane: {} of {members} will remain", called(new), members - 1)
+            format!("{} has joined already, so this only removes a control plane: {} of {members} will remain", new.label(), members - 1)
         }));
     }
     let gone = match kind.scope {
@@ -350,7 +359,7 @@ fn surprises(
     all.extend(answers.map(|it| {
         format!(
             "{} was ready at its last check; the operation pauses unless it is gone",
-            called(it)
+            it.label()
         )
     }));
     if let Request::KubernetesUpgrade(KubernetesUpgrade { version, .. }) = request {
@@ -372,14 +381,6 @@ fn surprises(
         all.push("the operation waits while the cluster is paused".to_owned());
     }
     all
-}
-
-fn called(machine: &TalosMachine) -> String {
-    machine
-        .spec
-        .hostname
-        .clone()
-        .unwrap_or_else(|| machine.name_any())
 }
 
 /// Adds the images of Kubernetes, and what the version removes, as far as the user may read that. The operation checks it again.
@@ -439,7 +440,7 @@ async fn add_kubernetes(
                     .images
                     .entry(image)
                     .or_default()
-                    .push(called(machine)),
+                    .push(machine.label()),
                 None => {}
             }
             let removed = removed::settings(component, &config, target).into_iter();

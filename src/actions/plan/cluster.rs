@@ -2,7 +2,7 @@
 
 use super::{Plan, Question};
 use crate::actions::operation::{new_operation, new_restore};
-use crate::actions::rows::{display_name, visible};
+use crate::actions::rows::visible;
 use crate::actions::versions::Edit;
 use ichor_core::Parsed;
 use ichor_core::operations::{Request, Start};
@@ -46,7 +46,7 @@ impl Plan {
             let machines = machines
                 .iter()
                 .filter(|it| it.is_approved() && it.spec.role == Some(role));
-            machines.map(|it| visible(&display_name(it))).collect()
+            machines.map(|it| visible(&it.label())).collect()
         };
         let operation = new_operation(OperationKind::Shutdown, cluster, namespace, None);
         Self {

@@ -3,7 +3,7 @@
 use super::archive::file_name;
 use crate::actions::config::ConfigError;
 use crate::actions::live::{self, KERNEL, Monitor, ReadAccess};
-use crate::actions::rows::{Row, display_name};
+use crate::actions::rows::Row;
 use crate::actions::view::vitals_view;
 use crate::runtime::clock;
 use ichor_crds::TalosMachine;
@@ -65,7 +65,7 @@ pub(super) async fn read(access: &ReadAccess, machine: &TalosMachine) -> anyhow:
 async fn summary(connection: &Connection, machine: &TalosMachine) -> Result<String, ConfigError> {
     let vitals = Monitor::start(connection.clone()).await?.read().await?;
     let namespace = machine.namespace().unwrap_or_default();
-    let view = vitals_view(&vitals, &display_name(machine), &namespace, clock::now());
+    let view = vitals_view(&vitals, &machine.label(), &namespace, clock::now());
     let lines: Vec<_> = view.rows.iter().flat_map(Row::lines).collect();
     Ok(lines.join("\n") + "\n")
 }

@@ -8,7 +8,6 @@ mod secrets;
 pub use archive::Archive;
 
 use super::live::{self, Keyring};
-use super::rows::display_name;
 use anyhow::ensure;
 use futures::{StreamExt as _, stream};
 use ichor_crds::{TalosCluster, TalosMachine};
@@ -119,11 +118,7 @@ async fn add_machines(
     let reads = stream::iter(&machines).map(async |it| (it, machine::read(&access, it).await));
     let mut reads = reads.buffer_unordered(CONCURRENT);
     while let Some((machine, read)) = reads.next().await {
-        let folder = archive::file_name(&format!(
-            "{}-{:.8}",
-            display_name(machine),
-            machine.name_any()
-        ));
+        let folder = archive::file_name(&format!("{}-{:.8}", machine.label(), machine.name_any()));
         let files = match read {
             Ok(files) => files,
             Err(error) => {

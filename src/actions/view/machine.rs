@@ -43,7 +43,7 @@ fn machine_rows(machine: &TalosMachine) -> Vec<rows::Row> {
     let or_unknown = |text: Option<&str>| text.map_or_else(|| "unknown".to_owned(), visible);
     let mut rows = vec![
         rows::machine(machine),
-        row("hostname", or_unknown(rows::hostname(machine))),
+        row("hostname", or_unknown(machine.hostname())),
         row("role", format!("{role}, {cluster}")),
         row("address", or_unknown(machine.dial_endpoint())),
         row("approval", approval.to_owned()),
@@ -147,7 +147,7 @@ fn next(machine: &TalosMachine, state: State<'_>) -> String {
             "{TRYING} To see what the machine logs: {}",
             command(&format!(
                 "machine logs {} --tail 50",
-                visible(&rows::display_name(machine))
+                visible(&machine.label())
             ))
         ),
         State::Waiting(_) => WAITING.to_owned(),

@@ -5,7 +5,7 @@ use crate::actions::backup::{Location, Recovery, RecoveryRequest, find_backup, t
 use crate::actions::init::InitError;
 use crate::actions::object::random_name;
 use crate::actions::plan::Plan;
-use crate::actions::rows::{self, display_name, row, visible};
+use crate::actions::rows::{self, row, visible};
 use crate::actions::stored_secret::StoredSecret;
 use crate::cli::answers::Answers;
 use crate::cli::connect::dialer;
@@ -211,7 +211,7 @@ async fn directly(args: &RestoreArgs, location: Location) -> Result<Outcome> {
             .any(|new| new.machine.name_any() == it.name_any());
         visible(&format!(
             "{} at {}{}",
-            display_name(it),
+            it.label(),
             it.dial_endpoint().unwrap_or_default(),
             if is_new { " (new)" } else { "" }
         ))

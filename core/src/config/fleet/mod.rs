@@ -161,7 +161,7 @@ impl<'a> Fleet<'a> {
         let own = own.filter(|_| !is_in_spec(machine, address));
         let conflict = |other: &TalosMachine, usage| Conflict {
             address,
-            machines: [(called(machine), claim.usage), (called(other), usage)],
+            machines: [(machine.label(), claim.usage), (other.label(), usage)],
             patch: own.map(str::to_owned),
         };
         let others = self.machines.iter().copied();
@@ -333,9 +333,4 @@ fn kubernetes_version(machine: &TalosMachine) -> Option<&str> {
 
 fn is_control_plane(machine: &TalosMachine) -> bool {
     machine.spec.role == Some(ichor_crds::MachineRole::ControlPlane)
-}
-
-fn called(machine: &TalosMachine) -> String {
-    let hostname = machine.spec.hostname.clone();
-    hostname.unwrap_or_else(|| machine.name_any())
 }

@@ -1,6 +1,6 @@
 //! What a person is told about a change before it is made. Only problems that it adds are refused [old-defects-may-stay].
 
-use super::{Fleet, called, claims, is_control_plane, kubernetes_version, skew};
+use super::{Fleet, claims, is_control_plane, kubernetes_version, skew};
 use crate::config::patch_text::{concealed, is_unread, typo_warning};
 use crate::support::version::Minor;
 use ichor_crds::TalosMachine;
@@ -181,7 +181,7 @@ impl Fleet<'_> {
                     if before.is_ok() {
                         let error = self.concealed(machine).message(&error.to_string());
                         let text =
-                            format!("machine {} gets no configuration: {error}", called(machine));
+                            format!("machine {} gets no configuration: {error}", machine.label());
                         add(&mut verdict.warnings, text);
                     }
                 }

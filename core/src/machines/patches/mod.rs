@@ -11,7 +11,6 @@ use crate::support::text::listed;
 use ichor_crds::conditions::{READY, WAITING, machine as reason};
 use ichor_crds::{TalosCluster, TalosConfigPatch, TalosConfigPatchStatus, TalosMachine, condition};
 use k8s_openapi::jiff::Timestamp;
-use kube::ResourceExt;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 
 /// A rendered configuration that a machine was found to run. The status of a machine does not name its patches.
@@ -100,7 +99,7 @@ pub fn report(
         return status;
     }
     let pending = seen.iter().filter(|one| !has_patch(one, patch));
-    let mut pending: Vec<_> = pending.map(|one| label(&one.machine)).collect();
+    let mut pending: Vec<_> = pending.map(|one| one.machine.label()).collect();
     pending.sort_unstable();
     let name = &patch.spec.cluster_ref.name;
     let (reason, text) = match cluster.map(configures_machines) {
@@ -152,11 +151,6 @@ fn has_patch(seen: &Seen, patch: &TalosConfigPatch) -> bool {
 fn is_ready(machine: &TalosMachine) -> bool {
     let mut conditions = machine.status.iter().flat_map(|status| &status.conditions);
     conditions.any(|one| one.type_ == READY && one.status == "True")
-}
-
-fn label(machine: &TalosMachine) -> String {
-    let hostname = machine.spec.hostname.clone();
-    hostname.unwrap_or_else(|| machine.name_any())
 }
 
 /// Identifies a patch, its generation, and the version of its Secret.

@@ -10,7 +10,6 @@ use ichor_crds::{
     KubernetesUpgrade, MachineOperationPhase, MachineOperationStatus, TalosMachine, TalosOperation,
 };
 use ichor_machineconfig::Component;
-use kube::ResourceExt as _;
 
 /// Number of machines that pull images at the same time. This disturbs nothing.
 const PULLS: usize = 20;
@@ -71,7 +70,7 @@ impl Planner for Stage<'_> {
             let runs = machine.status.as_ref().and_then(|it| it.kubernetes_version.as_deref());
             let behind = runs.and_then(Minor::of).map(|it| it.behind(target));
             let may_stay = if is_control_plane(machine) { behind == Some(0) } else { behind.is_none_or(|it| it <= 3) };
-            let name = machine.spec.hostname.clone().unwrap_or_else(|| machine.name_any());
+            let name = machine.label();
             (!may_stay).then(|| format!("{name} has an upgradeHold, and would be too old for Kubernetes {target}. Remove the hold, or the machine"))
         })
     }

@@ -6,7 +6,10 @@ use super::{Cluster, Planner};
 use crate::operations::steps::{Input, Rotate, Step};
 use ichor_crds::ClusterCa::{Kubernetes, Talos};
 use ichor_crds::RotationPass::{Accept, Drop, Issue};
-use ichor_crds::{CaRotation, MachineOperationStatus, RotationPass, TalosMachine, TalosOperation};
+use ichor_crds::{
+    CaRotation, MachineOperationPhase, MachineOperationStatus, RotationPass, TalosMachine,
+    TalosOperation,
+};
 
 /// Number of workers whose Talos CA changes at the same time. This restarts nothing.
 const AT_ONCE: i32 = 20;
@@ -144,7 +147,9 @@ impl Planner for Stage<'_> {
             "{} Keep Secret {secret}, which has the new keys",
             each.join(" ")
         );
-        let mut noted = machines.iter().filter(|it| it.batch.is_some());
+        let mut noted = machines
+            .iter()
+            .filter(|it| it.phase == MachineOperationPhase::Completed);
         match noted.find_map(|it| it.message.as_ref()) {
             Some(note) => format!("{result}; {note}"),
             None => result,

@@ -209,7 +209,7 @@ fn replan(entries: &mut Vec<MachineOperationStatus>, cluster: &TalosCluster, sna
 fn pending(machine: &TalosMachine, batch: Option<i32>) -> MachineOperationStatus {
     MachineOperationStatus {
         name: machine.name_any(),
-        hostname: machine.spec.hostname.clone(),
+        hostname: machine.hostname().map(str::to_owned),
         batch,
         change: staged_change(machine).cloned(),
         ..MachineOperationStatus::default()

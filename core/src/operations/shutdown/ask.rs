@@ -133,7 +133,7 @@ fn note_boots(snapshot: &Snapshot, draft: &mut Draft, boots: Vec<(String, String
         let mut machines = snapshot.machines.iter();
         let machine = machines.find(|it| it.name_any() == name);
         let entry = draft.machine(&name);
-        entry.hostname = machine.and_then(|machine| machine.spec.hostname.clone());
+        entry.hostname = machine.and_then(|machine| machine.hostname().map(str::to_owned));
         entry.boot_id = Some(boot);
     }
 }
@@ -161,7 +161,7 @@ fn answer<F>(
         }
     };
     let entry = draft.machine(&machine.name_any());
-    entry.hostname.clone_from(&machine.spec.hostname);
+    entry.hostname = machine.hostname().map(str::to_owned);
     record(entry, "Shutdown", Time(snapshot.now));
     entry.phase = match boot {
         Some(_) => MachineOperationPhase::InProgress,
@@ -200,19 +200,15 @@ fn unread(
     machines: &[(&TalosMachine, String)],
     settings: &Settings,
 ) -> Report {
-    let called = |machine: &TalosMachine| {
-        let hostname = machine.spec.hostname.clone();
-        hostname.unwrap_or_else(|| machine.name_any())
-    };
     let whys = machines.iter();
-    let whys = whys.map(|(machine, why)| format!("{}: {why}", called(machine)));
+    let whys = whys.map(|(machine, why)| format!("{}: {why}", machine.label()));
     let wait = Halt::wait(NOT_READY, listed(&whys.collect::<Vec<_>>()));
     let mut draft = snapshot.draft();
     let halt = match snapshot.limited(wait) {
         Halt::Fail(why) => {
             for (machine, why) in machines {
                 let entry = draft.machine(&machine.name_any());
-                entry.hostname.clone_from(&machine.spec.hostname);
+                entry.hostname = machine.hostname().map(str::to_owned);
                 entry.phase = MachineOperationPhase::Pending;
                 entry.message = Some(shorten(why, LINE_MAX));
             }

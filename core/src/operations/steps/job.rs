@@ -171,7 +171,11 @@ impl Job {
     /// Returns the entry with `step` as the current one, and with this message.
     pub(super) fn at(&self, step: Step, message: Option<&str>) -> MachineOperationStatus {
         let mut entry = self.entry.clone();
-        entry.hostname = self.machine.spec.hostname.clone().or(entry.hostname);
+        entry.hostname = self
+            .machine
+            .hostname()
+            .map(str::to_owned)
+            .or(entry.hostname);
         entry.phase = MachineOperationPhase::InProgress;
         entry.step = Some(step.id().to_owned());
         entry.attempt.get_or_insert(1);

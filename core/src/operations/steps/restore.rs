@@ -10,7 +10,6 @@ use crate::support::time::in_words;
 use ichor_crds::ABANDON;
 use ichor_crds::conditions::reclaim::NOT_READY;
 use k8s_openapi::jiff::Timestamp;
-use kube::ResourceExt as _;
 use std::time::Duration;
 
 /// Whether the current step of a job may only be made with a verified copy of the snapshot [verify-before-wiping].
@@ -158,16 +157,8 @@ pub fn network_restarted<F>(job: &Job, silent: &[String]) -> Progress<F> {
     job.after(Step::Restore(Restore::RestartNetwork), left)
 }
 
-fn name(job: &Job) -> String {
-    job.machine
-        .spec
-        .hostname
-        .clone()
-        .unwrap_or_else(|| job.machine.name_any())
-}
-
 fn failed<F>(job: &Job, step: Step, why: &str) -> Progress<F> {
-    let state = State::Halted(Halt::Fail(format!("{}: {why}", name(job))));
+    let state = State::Halted(Halt::Fail(format!("{}: {why}", job.machine.label())));
     Progress {
         entry: job.at(step, None),
         state,
@@ -193,7 +184,7 @@ fn awaited<F>(job: &Job, step: Step, why: &str) -> Progress<F> {
 
 /// A control plane that keeps its data never joins, and could revive the old etcd. So none is wiped until all of them answer.
 fn unreachable(job: &Job, step: Restore, failure: ReadFailure) -> Halt {
-    let (name, why) = (name(job), &failure.message);
+    let (name, why) = (job.machine.label(), &failure.message);
     match (step, failure.cause) {
         (_, Cause::Maintenance) => Halt::wait(
             NOT_READY,
