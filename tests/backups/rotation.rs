@@ -8,21 +8,24 @@ use ichor_certs::bundle::{CaPair, Part};
 use ichor_crds::conditions::{READY, WAITING};
 use ichor_crds::{ClusterCa, OperationPhase, TalosMachine, TalosOperation, TalosOperationStatus};
 use ichor_ground::controller::NAMESPACE;
+use ichor_ground::pki::KubernetesCa;
 use ichor_ground::scheduler::bind_daemons;
 use ichor_ground::wait::within;
-use ichor_ground::{Controller, ExistingCluster, ExistingMachine, World, ensure_eq, eventually};
+use ichor_ground::{
+    ControlPlane, Controller, ExistingCluster, ExistingMachine, World, ensure_eq, eventually,
+};
 use ichor_machineconfig::{Config, Trust};
-use ichor_simulator::{Action, Fault, NodeHandle};
+use ichor_simulator::{Action, Fault, NodeHandle, Timings};
 use ichor_talos::{Dialer, DialerOptions, Talosconfig};
 use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
 
 const LONG: Duration = Duration::from_mins(5);
 
-/// An adopted cluster in which Ichor runs, with a backup.
+/// An adopted cluster with a backup. With `start`, Ichor runs in it.
 struct Home {
     world: World,
     cluster: ExistingCluster,
@@ -41,6 +44,10 @@ impl Home {
         let world = World::start_with(ichor(), &flags).await?;
         let cluster = ExistingCluster::start_beating(&world.plane, "home", machines).await?;
         cluster.fleet.set_etcd_data("home", world.plane.etcd())?;
+        Self::adopt(world, cluster, machines.len()).await
+    }
+
+    async fn adopt(world: World, cluster: ExistingCluster, machines: usize) -> Result<Self> {
         let adopt = [
             "adopt",
             "--cluster=home",
@@ -58,7 +65,7 @@ impl Home {
             cluster,
             desk,
         };
-        home.converged(machines.len()).await?;
+        home.converged(machines).await?;
         Ok(home)
     }
 
@@ -201,16 +208,26 @@ impl Home {
 
     /// Returns how many machines accept the client certificate of a talosconfig, when it has the CA of another one.
     async fn accepting(&self, talosconfig: &str, ca_of: &str) -> Result<usize> {
-        let ca = |text: &str| {
-            text.lines()
-                .find_map(|it| Some(it.trim().strip_prefix("ca: ")?.to_owned()))
-                .context("a CA")
-        };
-        let mixed = talosconfig.replace(&ca(talosconfig)?, &ca(ca_of)?);
+        let [mut mixed, other]: [Value; 2] = [
+            serde_saphyr::from_str(talosconfig)?,
+            serde_saphyr::from_str(ca_of)?,
+        ];
+        let ca = other["contexts"]
+            .as_object()
+            .and_then(|it| it.values().next())
+            .context("a context")?;
+        for context in mixed["contexts"]
+            .as_object_mut()
+            .context("contexts")?
+            .values_mut()
+        {
+            context["ca"] = ca["ca"].clone();
+        }
+        let mixed = mixed.to_string();
         let credential = Talosconfig::parse(&mixed)?.context(None)?;
         let dialer = Dialer::new(DialerOptions {
             allow_local_addresses: true,
-            ..DialerOptions::new(Arc::new(jiff::Timestamp::now))
+            ..DialerOptions::new(Arc::new(ichor::runtime::clock::now))
         });
         let mut number = 0;
         for node in self.cluster.fleet.nodes().iter().filter(|it| it.is_on()) {
@@ -374,11 +391,23 @@ async fn both_cas_are_rotated_through_crashes_and_an_older_snapshot_restores() -
     check_output(&refused, 1, &["Unauthorized"])
         .or_else(|_| check_output(&refused, 1, &["provide credentials"]))?;
 
-    restores_older(&mut home, &older).await
+    restores_older(&mut home, &older, "new/secrets.yaml").await?;
+    let gone = format!(
+        "talosmachine {} -n {NAMESPACE}",
+        home.node("worker-2")?.uuid().to_lowercase()
+    );
+    home.ok(&format!(
+        "kubectl annotate {gone} ichor.maesh.dev/abandon=true --overwrite; kubectl delete {gone}"
+    ))
+    .await?;
+    home.converged(4).await?;
+    let mut nodes = home.cluster.fleet.nodes().iter();
+    ensure!(nodes.all(|it| it.applies().is_empty()));
+    home.have_only("new/secrets.yaml")
 }
 
 /// Restores a snapshot whose objects know nothing about the rotation.
-async fn restores_older(home: &mut Home, snapshot: &str) -> Result<()> {
+async fn restores_older(home: &mut Home, snapshot: &str, bundle: &str) -> Result<()> {
     home.world.controller.kill().await?;
     let from = format!(
         "{}/backups/prod --ca-file ca.crt -i key.txt --snapshot {snapshot}",
@@ -404,28 +433,81 @@ async fn restores_older(home: &mut Home, snapshot: &str) -> Result<()> {
         .for_each(NodeHandle::forget_calls);
     let restored = home
         .desk
-        .sh(&format!("{restore} --bundle new/secrets.yaml"), "")
+        .sh(&format!("{restore} --bundle {bundle}"), "")
         .await?;
     check_output(&restored, 0, &["etcd is restored"])?;
 
     ichor_ground::controller::delete_leader_lease(&home.world.plane).await?;
     home.world.controller = Controller::start(&home.world.plane, &home.world.options).await?;
-    let gone = format!(
-        "talosmachine {} -n {NAMESPACE}",
-        home.node("worker-2")?.uuid().to_lowercase()
+    Ok(())
+}
+
+/// The bundle has a Kubernetes CA that the rotation has not reached.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make test-more"]
+async fn a_restore_between_the_two_cas_takes_each_from_the_right_bundle() -> Result<()> {
+    let mut home = Home::start(&[ExistingMachine::new("cp-1", "v1.13", "v1.13.9", &[])]).await?;
+    let older = home.desk.listed().await?.remove(0);
+    home.ok("ichor cluster rotate-ca home --talos --yes --out new")
+        .await?;
+    home.completed().await?;
+    let later = CaPair::create(Part::Kubernetes, ichor::runtime::clock::now())?;
+    let both = later.put_into(&std::fs::read(home.desk.path("new/secrets.yaml"))?, None)?;
+    std::fs::write(home.desk.path("both.yaml"), both.as_bytes())?;
+    restores_older(&mut home, &older, "both.yaml").await?;
+    home.converged(1).await?;
+    home.have_only("new/secrets.yaml")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make test-more"]
+async fn the_controller_restores_a_snapshot_from_before_a_rotation() -> Result<()> {
+    let flags = [
+        ("--operation-watch-interval", "500ms"),
+        ("--operation-observe-timeout", "20s"),
+        ("--operation-silence", "1s"),
+    ];
+    let world = World::start_with(ichor(), &flags).await?;
+    let kubernetes = ControlPlane::start_unaudited(KubernetesCa::generate()?).await?;
+    let machines = [ExistingMachine::new("cp-1", "v1.13", "v1.13.9", &[])];
+    let timings = Timings {
+        heartbeat: 1000,
+        ..Timings::default()
+    };
+    let cluster =
+        ExistingCluster::start_behind_vip((&world.plane, &kubernetes), "home", &machines, timings)
+            .await?;
+    let home = Home::adopt(world, cluster, 1).await?;
+    let (first, older) = (home.node("cp-1")?, home.desk.listed().await?.remove(0));
+    kubernetes
+        .kubectl()
+        .run(&["create", "configmap", "later"])
+        .await?;
+
+    home.ok("ichor cluster rotate-ca home --talos --kubernetes --yes --out new")
+        .await?;
+    let done = format!(
+        "kubectl wait talosoperations --all -n {NAMESPACE} --for=jsonpath={{.status.phase}}=Completed --timeout=1s"
     );
-    home.ok(&format!(
-        "kubectl annotate {gone} ichor.maesh.dev/abandon=true --overwrite; kubectl delete {gone}"
-    ))
-    .await?;
-    home.converged(4).await?;
-    ensure!(
-        home.cluster
-            .fleet
-            .nodes()
-            .iter()
-            .all(|it| it.applies().is_empty())
-    );
+    let rotated = within(LONG, "the rotation", async || {
+        kubernetes.follow_cas(&first).await?;
+        home.desk.ok(&done).await.map(Some)
+    });
+    rotated
+        .await
+        .map_err(|it| home.world.controller.explain(&it))?;
+    let restore = format!("ichor backup restore home -i key.txt --snapshot {older} --yes --watch");
+    check_output(
+        &home.desk.sh(&restore, "").await?,
+        0,
+        &["etcd is restored from"],
+    )?;
+    let later = kubernetes
+        .kubectl()
+        .run(&["get", "configmap", "later", "--ignore-not-found"])
+        .await?;
+    ensure_eq!(later.trim(), "");
+    home.converged(1).await?;
     home.have_only("new/secrets.yaml")
 }
 
@@ -479,7 +561,7 @@ async fn a_deleted_rotation_is_continued_and_that_of_another_tool_is_taken_over(
     home.converged(2).await?;
 
     // As talosctl rotate-ca leaves them.
-    let other = CaPair::create(Part::TalosApi, jiff::Timestamp::now())?;
+    let other = CaPair::create(Part::TalosApi, ichor::runtime::clock::now())?;
     for node in home.cluster.fleet.nodes() {
         let mut config = Config::parse(&node.config().unwrap_or_default())?;
         let issuing = other.certificate().to_owned();

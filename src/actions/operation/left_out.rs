@@ -38,7 +38,7 @@ pub(super) async fn warnings(
         let mut conditions = machine.status.iter().flat_map(|it| &it.conditions);
         conditions.any(|it| it.type_ == READY && it.reason == CURRENT_CONFIG_UNAVAILABLE)
     };
-    let away = approved().filter(is_away).map(|it| it.label());
+    let away = approved().filter(is_away).map(TalosMachine::label);
     let away: Vec<_> = away.collect();
     let away = (!away.is_empty()).then(|| {
         format!("Ichor could not read {} at the last check. A machine that accepts neither the old nor the new CAs pauses the rotation", listed(&away))

@@ -305,7 +305,7 @@ impl Runner<'_> {
                 .read(next, stored, None)
                 .await
                 .err()
-                .map(|it| it.message());
+                .map(ReadError::message);
             return Ok(seen);
         }
         seen.unproven = machines.refuses(next, stored, address(stored)?).await;
