@@ -7,7 +7,7 @@ use super::object;
 use super::operation::new_operation;
 use crate::access::keychain::{Keychain, PREVIOUS_KEY, part, wanted};
 use crate::runtime::clock;
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use http::{Request, StatusCode};
 use ichor_certs::SecretsBundle;
 use ichor_certs::bundle::CaPair;
@@ -20,6 +20,7 @@ use ichor_crds::{
 use jiff::SignedDuration;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
+use kube::api::ListParams;
 use kube::client::Body;
 use kube::{Api, Client, ResourceExt as _};
 use std::collections::BTreeMap;
@@ -82,10 +83,13 @@ impl Rotation {
         for (ca, pair) in &pairs {
             let in_bundle = keychain.in_bundle(*ca)?;
             let wanted = wanted(*ca, (pair, &secret), &in_bundle, cluster.rotated_cas());
-            // With another CA than that of the last rotation, this may be a takeover, which only the controller can check.
-            if wanted.last.is_none() {
-                wanted.at(Some(RotationPass::Accept)).map_err(|_| anyhow!("the new {ca} is the one in the secrets bundle, so there is nothing to rotate"))?;
-            }
+            // During another rotation, this may be a takeover, which only the controller can check.
+            let is_refused = wanted.last.is_none_or(|it| it.pass.is_none())
+                && wanted.at(Some(RotationPass::Accept)).is_err();
+            ensure!(
+                !is_refused,
+                "the new {ca} is one that the cluster uses or has retired, so there is nothing to rotate"
+            );
             let mut record = wanted.both();
             if let Some(previous) = keychain.find(*ca, &record.previous) {
                 old = previous.put_into(old.as_bytes(), None)?.to_string();
@@ -201,6 +205,7 @@ async fn new_cas(
         ),
         (Origin::New, None) => (String::new(), b"{}".to_vec(), None, true),
     };
+    refuse_foreign(client, cluster, &called, &file).await?;
     let (mut pairs, now) = (Vec::new(), clock::now());
     for &ca in cas {
         let last = rotated.get(ca);
@@ -226,6 +231,28 @@ async fn new_cas(
         pairs.push((ca, pair));
     }
     Ok((pairs, stored))
+}
+
+/// Refuses the bundle of another cluster before anything is stored. The controller compares the CAs themselves [ca-decides].
+async fn refuse_foreign(
+    client: &Client,
+    cluster: &TalosCluster,
+    called: &str,
+    file: &[u8],
+) -> Result<()> {
+    let Ok(bundle) = SecretsBundle::parse(file) else {
+        return Ok(());
+    };
+    let namespace = cluster.namespace().unwrap_or_default();
+    let all = object::list::<TalosCluster>(client, &namespace, &ListParams::default()).await?;
+    let mut others = all.iter().filter(|it| it.uid() != cluster.uid());
+    match others.find(|it| it.data["status"]["clusterID"] == bundle.cluster_id()) {
+        Some(other) => bail!(
+            "{called} is the secrets bundle of cluster {}, and two clusters cannot share a CA",
+            other.name_any()
+        ),
+        None => Ok(()),
+    }
 }
 
 fn secret_with(name: &str, namespace: &str, files: [(&str, String); 2]) -> Secret {

@@ -1,7 +1,7 @@
 //! Tests the rotation of CAs, and the restore of snapshots from before one.
 
 use super::Desk;
-use crate::cli::terminal::check_output;
+use crate::cli::terminal::{check_output, one_line};
 use crate::common::ichor;
 use anyhow::{Context as _, Result, ensure};
 use ichor_certs::bundle::{CaPair, Part};
@@ -555,10 +555,27 @@ async fn a_deleted_rotation_is_continued_and_that_of_another_tool_is_taken_over(
             .await?
             .contains("unfinished at pass Issue")
     );
+    let status = home.desk.sh("ichor status", "").await?;
+    ensure!(
+        one_line(&status).contains("rotate-ca home --talos --kubernetes"),
+        "{status:?}"
+    );
+    let plan = home.desk.sh(&format!("{rotate} --dry-run"), "").await?;
+    check_output(
+        &plan,
+        0,
+        &["continues the rotation of the Kubernetes CA at pass Issue"],
+    )?;
     home.ok(&format!("{rotate} --out new")).await?;
     home.completed().await?;
     home.have_only("new/secrets.yaml")?;
     home.converged(2).await?;
+
+    let retired = format!(
+        "{rotate} --dry-run --from {}/secrets.yaml",
+        home.cluster.folder().display()
+    );
+    check_output(&home.desk.sh(&retired, "").await?, 1, &["has retired"])?;
 
     // As talosctl rotate-ca leaves them.
     let other = CaPair::create(Part::TalosApi, ichor::runtime::clock::now())?;

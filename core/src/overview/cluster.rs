@@ -86,6 +86,7 @@ impl ClusterDigest {
             differences: differences
                 .map(|it| Assessment::new(Level::Waiting, &it.reason, &it.message))
                 .chain(etcd_nearly_full(cluster))
+                .chain(unfinished_rotation(cluster))
                 .collect(),
             flag: namespace_flag(cluster.metadata.namespace.as_deref()),
         }
@@ -148,7 +149,7 @@ impl ClusterDigest {
             && now.duration_until(*end) < CA_WARNING
         {
             let text = format!(
-                "its {authority} CA expires on {}, and the cluster then stops working. Ichor does not renew it",
+                "its {authority} CA expires on {}, and the cluster then stops working. ichor cluster rotate-ca renews the CAs talos and kubernetes, but no other",
                 end.strftime("%F")
             );
             all.push(waiting("CertificateAuthorityExpires", text));
@@ -214,6 +215,21 @@ fn etcd_alarm(cluster: &TalosCluster) -> Option<Assessment> {
             Assessment::new(Level::Broken, ETCD_FULL, text)
         }
     })
+}
+
+/// A rotation that was cancelled leaves the old CA valid.
+fn unfinished_rotation(cluster: &TalosCluster) -> Option<Assessment> {
+    let unfinished = cluster.rotated_cas().all().filter(|it| it.1.pass.is_some());
+    let flags: Vec<_> = unfinished
+        .map(|(ca, _)| format!("--{}", ca.field()))
+        .collect();
+    let text = format!(
+        "a rotation is not finished, so the old CA may still be accepted. To continue it: ichor cluster rotate-ca {} {}{}",
+        cluster.metadata.name.as_deref()?,
+        flags.join(" "),
+        namespace_flag(cluster.metadata.namespace.as_deref())
+    );
+    (!flags.is_empty()).then(|| Assessment::new(Level::Waiting, "RotationUnfinished", text))
 }
 
 fn etcd_nearly_full(cluster: &TalosCluster) -> Option<Assessment> {

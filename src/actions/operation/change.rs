@@ -14,6 +14,11 @@ pub const CANCELLING: &str = "Deleting an operation cancels what it has not begu
 
 /// Warns if the deletion of an operation leaves its cluster without etcd.
 pub fn deletion_warning(operation: &TalosOperation) -> Option<&'static str> {
+    if operation.spec.ca_rotation.is_some() {
+        return Some(
+            "The cluster may keep accepting the old CA until you run ichor cluster rotate-ca again.",
+        );
+    }
     (EtcdState::after(operation) == EtcdState::Wiped).then_some(
         "This restore has wiped etcd. If you delete it, the cluster has no etcd until you restore again.",
     )

@@ -48,8 +48,16 @@ pub(super) async fn warnings(
     } else {
         None
     };
-    orphans
-        .into_iter()
+    let earlier = block.cas().filter_map(|ca| {
+        let record = cluster.rotated_cas().get(ca)?;
+        Some(match record.pass {
+            Some(pass) if record.secret == block.secret_ref.name => format!("this continues the rotation of the {ca} at pass {pass:?}, and skips earlier passes"),
+            Some(_) => format!("the rotation to the {ca} in Secret {} is not finished. Ichor refuses another one, unless the machines have it already", record.secret),
+            None => format!("the {ca} was rotated before, to that in Secret {}", record.secret),
+        })
+    });
+    earlier
+        .chain(orphans)
         .chain(away)
         .chain(ending)
         .map(|it| visible(&it))

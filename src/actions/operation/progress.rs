@@ -113,6 +113,7 @@ pub fn title(operation: &TalosOperation) -> String {
             title.push(letter);
         }
     }
+    let title = title.replace("Ca rotation", "CA rotation");
     let Some(about) = about(operation) else {
         return title;
     };

@@ -263,7 +263,7 @@ fn rotation(block: &CaRotation, cluster: &TalosCluster) -> String {
         }
     });
     format!(
-        "Ichor rotates {} of cluster {} in this order, at once and without a reboot. If the cluster has a backup, it takes a snapshot before and \
+        "Ichor rotates {} of cluster {} in this order, without a reboot. It waits for no maintenance window. If the cluster has a backup, it takes a snapshot before and \
          after. {}",
         names.join(" and "),
         cluster.name_any(),

@@ -1,10 +1,8 @@
 //! Shows when the CAs of a cluster expire, and which were rotated.
 
 use crate::actions::rows::{Row, visible};
-use crate::actions::text::ichor_command;
 use ichor_crds::TalosCluster;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::ResourceExt as _;
 use std::collections::BTreeMap;
 
 /// Returns a line for each day on which CAs expire, the earliest first.
@@ -21,14 +19,12 @@ pub(super) fn expiry(authorities: &BTreeMap<String, Time>) -> Option<Row> {
     })
 }
 
-/// Returns a line for each rotated CA, with the way to finish its rotation.
+/// Returns a line for each rotated CA.
 pub(super) fn rotated(cluster: &TalosCluster) -> Option<Row> {
     let lines = cluster.rotated_cas().all().map(|(ca, rotation)| {
-        let unfinished = rotation.pass.map(|pass| {
-            let command = format!("cluster rotate-ca {} --{}", cluster.name_any(), ca.field());
-            let command = ichor_command(&command, &cluster.namespace().unwrap_or_default());
-            format!(", unfinished at pass {pass:?}. Without an operation, continue it: {command}")
-        });
+        let unfinished = rotation
+            .pass
+            .map(|pass| format!(", unfinished at pass {pass:?}"));
         visible(&format!(
             "{ca} in Secret {}{}",
             rotation.secret,

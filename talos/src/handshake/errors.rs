@@ -132,7 +132,7 @@ impl Attempt<'_> {
             }
             CertificateError::UnknownIssuer | CertificateError::BadSignature => refused(
                 Kind::WrongCa,
-                "has a certificate of another CA than these credentials: it belongs to another cluster",
+                "has a certificate of another CA than these credentials: it belongs to another cluster, or its CA was rotated",
             ),
             _ => refused(
                 Kind::WrongCa,
