@@ -4,7 +4,7 @@
 use crate::kit::Store;
 use crate::runtime::api_server::Roots;
 use ichor_certs::keys::certificates;
-use ichor_core::cluster::rotation::in_use;
+use ichor_core::config::rotation::in_use;
 use ichor_crds::TalosCluster;
 use kube::Config;
 use std::time::Duration;

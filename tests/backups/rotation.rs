@@ -368,6 +368,23 @@ async fn both_cas_are_rotated_through_crashes_and_an_older_snapshot_restores() -
     home.shows_no_key("new/secrets.yaml", &format!("{plan:?}{started:?}{shown}"))
         .await?;
 
+    only_new_credentials_work(&home).await?;
+    restores_older(&mut home, &older, "new/secrets.yaml").await?;
+    let gone = format!(
+        "talosmachine {} -n {NAMESPACE}",
+        home.node("worker-2")?.uuid().to_lowercase()
+    );
+    home.ok(&format!(
+        "kubectl annotate {gone} ichor.maesh.dev/abandon=true --overwrite; kubectl delete {gone}"
+    ))
+    .await?;
+    home.converged(4).await?;
+    let mut nodes = home.cluster.fleet.nodes().iter();
+    ensure!(nodes.all(|it| it.applies().is_empty()));
+    home.have_only("new/secrets.yaml")
+}
+
+async fn only_new_credentials_work(home: &Home) -> Result<()> {
     // The Secret of the bundle still has the old CAs.
     let (old, new) = (
         std::fs::read_to_string(home.cluster.talosconfig())?,
@@ -389,21 +406,7 @@ async fn both_cas_are_rotated_through_crashes_and_an_older_snapshot_restores() -
         )
         .await?;
     check_output(&refused, 1, &["Unauthorized"])
-        .or_else(|_| check_output(&refused, 1, &["provide credentials"]))?;
-
-    restores_older(&mut home, &older, "new/secrets.yaml").await?;
-    let gone = format!(
-        "talosmachine {} -n {NAMESPACE}",
-        home.node("worker-2")?.uuid().to_lowercase()
-    );
-    home.ok(&format!(
-        "kubectl annotate {gone} ichor.maesh.dev/abandon=true --overwrite; kubectl delete {gone}"
-    ))
-    .await?;
-    home.converged(4).await?;
-    let mut nodes = home.cluster.fleet.nodes().iter();
-    ensure!(nodes.all(|it| it.applies().is_empty()));
-    home.have_only("new/secrets.yaml")
+        .or_else(|_| check_output(&refused, 1, &["provide credentials"]))
 }
 
 /// Restores a snapshot whose objects know nothing about the rotation.

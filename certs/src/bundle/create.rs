@@ -22,6 +22,9 @@ use sec1::{EcParameters, EcPrivateKey};
 use std::error::Error;
 use zeroize::{Zeroize, Zeroizing};
 
+/// How far the start of a new CA is in the past, for nodes whose clocks are slow [tolerate-clock-skew].
+const BACKDATE: jiff::SignedDuration = jiff::SignedDuration::from_mins(10);
+
 /// Validity of the CAs.
 const LIFE: SignedDuration = SignedDuration::from_hours(87_600);
 /// Size of the key that signs the tokens of ServiceAccounts.
@@ -49,11 +52,7 @@ pub(super) fn ca_file(part: Part, now: Timestamp) -> Result<Zeroizing<String>, C
             Part::TalosApi => ("os", "talos", ed25519_key()?),
             Part::Kubernetes => ("k8s", "kubernetes", ecdsa_key()?),
         };
-        let lines = authority(
-            Some(organization),
-            &key,
-            now.checked_sub(crate::mint::BACKDATE)?,
-        )?;
+        let lines = authority(Some(organization), &key, now.checked_sub(BACKDATE)?)?;
         Ok(Zeroizing::new(format!(
             "certs:\n    {field}:{}\n",
             lines.as_str()

@@ -9,7 +9,6 @@ pub mod etcd;
 pub mod lease;
 pub mod manifests;
 pub mod quorum;
-pub mod rotation;
 pub mod skew;
 mod versions;
 pub mod vip;

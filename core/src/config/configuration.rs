@@ -3,10 +3,10 @@
 pub use crate::support::text::hash;
 pub use ichor_machineconfig::kubernetes_version;
 
-use crate::cluster::rotation;
 use crate::config::claims::{Claim, Conflict, claims};
 use crate::config::patch_text;
 use crate::config::risks::Risks;
+use crate::config::rotation;
 use ichor_crds::{MachineRole, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
 use ichor_machineconfig::{
     Circumstances, Concealed, Config, Difference, Input, Patch, RankedPatch, RenderError, Running,

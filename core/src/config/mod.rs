@@ -7,4 +7,5 @@ pub mod image;
 pub mod migrate;
 pub mod patch_text;
 pub mod risks;
+pub mod rotation;
 pub mod target;

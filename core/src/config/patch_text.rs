@@ -1,10 +1,12 @@
 //! The text of a patch. For one with `secretRef`, the reader of the Secret puts the text into `spec.patch` of its own copy, which is never stored
 //! or printed. Without this, the patch cannot be parsed, so an unread Secret never counts as "no patch".
 
-use super::migrate::CONTRACT;
 use ichor_crds::{TalosClusterSpec, TalosConfigPatchSpec};
 use ichor_machineconfig::{Concealed, Config, Patch, Typos};
 use std::borrow::Cow;
+
+/// The contract that splits the old configuration into documents.
+pub const SPLIT_CONTRACT: &str = "v1.14";
 
 /// Whether the text of the patch is in a Secret that was not read.
 pub fn is_unread(spec: &TalosConfigPatchSpec) -> bool {
@@ -62,7 +64,7 @@ pub fn awaited<'a>(
         usize::try_from(cluster.contract_patches?).ok()?,
         contract_of(cluster),
     );
-    if contract != CONTRACT || current.has_split_format() {
+    if contract != SPLIT_CONTRACT || current.has_split_format() {
         return None;
     }
     let found = patches

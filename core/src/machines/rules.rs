@@ -11,7 +11,7 @@ use super::reboot::is_rebooting;
 use super::trial::Trial;
 use super::{Settings, bootstrap, keys_differ, rivals};
 use super::{acceptance, readiness, tries};
-use crate::cluster::rotation::is_switching;
+use crate::config::rotation::is_switching;
 use crate::node::calls::Cause;
 use crate::node::disks;
 use crate::node::health::Etcd;

@@ -3,7 +3,7 @@
 //! A CA is found by its certificate. So it does not matter whether the Secret of the bundle has the old CA or the new one.
 
 use ichor_certs::bundle::{CaPair, Part};
-use ichor_core::cluster::rotation::{Wanted, in_use};
+use ichor_core::config::rotation::{Wanted, in_use};
 use ichor_crds::{BUNDLE_KEY, ClusterCa, RotatedCas, RotationPass};
 use k8s_openapi::api::core::v1::Secret;
 

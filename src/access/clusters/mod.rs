@@ -14,7 +14,7 @@ use ichor_certs::bundle::ValueError;
 use ichor_certs::file::{self, FileError};
 use ichor_certs::{BundleError, CertificateCache, MintError, Role, SecretsBundle};
 use ichor_core::Parsed;
-use ichor_core::cluster::rotation;
+use ichor_core::config::rotation;
 use ichor_crds::{BUNDLE_KEY, TALOSCONFIG_KEY, TALOSCONFIG_SECRET_TYPE, TalosCluster};
 use ichor_machineconfig::{Secrets, SecretsError};
 use ichor_talos::{Credential, CredentialError, Talosconfig, TalosconfigError};

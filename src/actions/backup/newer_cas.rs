@@ -13,7 +13,7 @@ use ichor_certs::SecretsBundle;
 use ichor_certs::bundle::CaPair;
 use ichor_certs::keys::certificates;
 use ichor_core::backup::restored::{NEWER_CAS_KEY, NewerCas, newer_cas_secret};
-use ichor_core::cluster::rotation::after_restore;
+use ichor_core::config::rotation::after_restore;
 use ichor_crds::{BUNDLE_KEY, ClusterCa, MachineRole, NodeAddress, TalosCluster, TalosMachine};
 use ichor_machineconfig::Config;
 use ichor_talos::{Connection, Dialer};

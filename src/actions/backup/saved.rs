@@ -6,7 +6,7 @@ use crate::actions::config::{ClusterObjects, items};
 use anyhow::{Context as _, Result, anyhow, bail};
 use ichor_certs::bundle::{CaPair, SecretsBundle};
 use ichor_core::backup::Owner;
-use ichor_core::cluster::rotation;
+use ichor_core::config::rotation;
 use ichor_crds::{
     BUNDLE_KEY, ClusterCa, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage,
 };

@@ -5,7 +5,7 @@ use crate::access::keychain::Keychain;
 use crate::actions::error::{ActionError, bounded};
 use ichor_certs::bundle::ValueError;
 use ichor_certs::{MintError, Role, SecretsBundle, file, mint};
-use ichor_core::cluster::rotation;
+use ichor_core::config::rotation;
 use ichor_crds::{BUNDLE_KEY, TalosCluster};
 use ichor_machineconfig::Secrets;
 use ichor_talos::{Credential, Talosconfig};

@@ -11,7 +11,7 @@ use anyhow::{Context as _, bail, ensure};
 use ichor_certs::access::PrivateKey;
 use ichor_certs::{Role, mint};
 use ichor_core::cluster::access::{State, is_reusable, ready, state};
-use ichor_core::cluster::rotation::in_use;
+use ichor_core::config::rotation::in_use;
 use ichor_crds::{
     AccessApproval, LocalReference, TalosAccessRequest, TalosAccessRequestSpec, TalosCluster,
     TalosRole,

@@ -4,7 +4,7 @@ use super::Backups;
 use crate::access::Managed;
 use crate::kit::Key;
 use anyhow::Result;
-use ichor_core::cluster::rotation;
+use ichor_core::config::rotation;
 use ichor_crds::TalosEtcdBackup;
 use serde::Serialize;
 use serde_json::{Value, json};

@@ -10,7 +10,7 @@ use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use ichor_certs::bundle::CaPair;
 use ichor_core::backup::{Before, afterwards};
-use ichor_core::cluster::rotation::{Wanted, in_use, next_pass};
+use ichor_core::config::rotation::{Wanted, in_use, next_pass};
 use ichor_core::node::calls::{Cause, ReadFailure};
 use ichor_core::operations::steps::rotation::{self, Seen};
 use ichor_core::operations::steps::{Halt, Input, Job, Progress, Rotate, Step};

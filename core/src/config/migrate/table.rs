@@ -7,7 +7,7 @@ use Fate::{
 };
 
 /// The contract to which patches are moved.
-pub const CONTRACT: &str = "v1.14";
+pub const CONTRACT: &str = crate::config::patch_text::SPLIT_CONTRACT;
 /// Stands for the main document, which has no kind.
 pub(super) const MAIN: &str = "v1alpha1";
 /// The label and the taint of a control plane.

@@ -6,8 +6,8 @@
 use super::job::{Job, Progress, State};
 use super::parts::Rotate;
 use super::step::Step;
-use crate::cluster::rotation::needed;
 use crate::config::configuration::Rendered;
+use crate::config::rotation::needed;
 use crate::node::calls::{Cause, Order, ReadFailure, is_trying};
 use crate::node::halt::Halt;
 use crate::support::text::listed;
