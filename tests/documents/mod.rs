@@ -97,24 +97,31 @@ fn is_name(word: &str) -> bool {
 #[test]
 fn every_row_of_records_and_security_cites_an_existing_test() -> Result<()> {
     let known = tests()?;
-    for (document, rows_at_least) in [("docs/records.md", 40), ("docs/reference/security.md", 30)] {
+    // The threat model is for users, so it cites its tests in comments.
+    for (document, last_columns, before_tests, rows_at_least) in [
+        ("docs/records.md", &["| test |"][..], " | ", 40),
+        (
+            "docs/reference/security.md",
+            &["| protection |", "| answer |"],
+            "<!--",
+            30,
+        ),
+    ] {
+        let is_header = |line: &str| last_columns.iter().any(|it| line.ends_with(it));
         let text = std::fs::read_to_string(ichor_ground::paths::workspace().join(document))?;
         // Other tables have no column with tests.
         let tables = text.split("\n\n").filter(|block| {
             let header = block.lines().find(|line| line.starts_with("| "));
-            header.is_some_and(|header| header.ends_with("| test |"))
+            header.is_some_and(is_header)
         });
-        let rows = tables.flat_map(str::lines).filter(|line| {
-            line.starts_with("| ") && !line.ends_with("| test |") && !line.starts_with("|---")
-        });
+        let rows = tables
+            .flat_map(str::lines)
+            .filter(|line| line.starts_with("| ") && !is_header(line) && !line.starts_with("|---"));
         let mut count = 0;
         for row in rows {
             count += 1;
-            let last = row
-                .trim_end_matches(" |")
-                .rsplit(" | ")
-                .next()
-                .unwrap_or_default();
+            let cited = row.trim_end_matches(" |").rsplit_once(before_tests);
+            let last = cited.unwrap_or_default().1;
             let names: Vec<&str> = last
                 .split('`')
                 .skip(1)
