@@ -44,8 +44,9 @@ fn commands(text: &str) -> impl Iterator<Item = String> {
     });
     starts.map(|(at, _)| {
         let rest = &text[at..];
-        let end = rest.find(|sign: char| !sign.is_ascii_lowercase() && sign != ' ');
+        let end = rest.find(|sign: char| !sign.is_ascii_lowercase() && sign != ' ' && sign != '-');
         let words = rest[..end.unwrap_or(rest.len())].split_whitespace();
+        let words = words.take_while(|it| !it.starts_with('-'));
         words.take(3).collect::<Vec<_>>().join(" ")
     })
 }
