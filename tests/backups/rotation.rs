@@ -269,6 +269,7 @@ fn lose_answers(node: &NodeHandle) {
 
 /// [rotate-in-passes]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make test-more"]
 async fn both_cas_are_rotated_through_crashes_and_an_older_snapshot_restores() -> Result<()> {
     let names = ["cp-1", "cp-2", "cp-3", "worker-1", "worker-2"];
     let mut home =
@@ -447,13 +448,16 @@ async fn restores_older(home: &mut Home, snapshot: &str, bundle: &str) -> Result
 
 /// The bundle has a Kubernetes CA that the rotation has not reached.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs in make test-more"]
 async fn a_restore_between_the_two_cas_takes_each_from_the_right_bundle() -> Result<()> {
     let mut home = Home::start(&[ExistingMachine::new("cp-1", "v1.13", "v1.13.9", &[])]).await?;
     let older = home.desk.listed().await?.remove(0);
+    // A snapshot takes longer than the time between two looks at it.
+    let first = home.node("cp-1")?;
+    first.fault(Fault::on("EtcdSnapshot", Action::Slow { ms: 3000 }));
     home.ok("ichor cluster rotate-ca home --talos --yes --out new")
         .await?;
     home.completed().await?;
+    first.clear_faults();
     let later = CaPair::create(Part::Kubernetes, ichor::runtime::clock::now())?;
     let both = later.put_into(&std::fs::read(home.desk.path("new/secrets.yaml"))?, None)?;
     std::fs::write(home.desk.path("both.yaml"), both.as_bytes())?;

@@ -361,7 +361,7 @@ impl Runner<'_> {
                 for backup in idle {
                     snapshots.request(backup, true).await?;
                 }
-                return Err(Halt::Wait(wait).into());
+                return Ok(rotation::awaits_snapshot(job, &wait.message));
             }
         };
         Ok(rotation::done(job, Rotate::Finish, note.as_deref()))

@@ -237,6 +237,14 @@ pub fn restarted<F>(job: &Job, pods: Result<Pods, String>) -> Progress<F> {
     progress
 }
 
+/// Awaits the last snapshot without a pause, because that would start the step again, and ask for a newer snapshot each time.
+pub fn awaits_snapshot<F>(job: &Job, why: &str) -> Progress<F> {
+    if is_overdue(job) {
+        return job.halted(Halt::Fail(format!("the CAs are rotated, but {why}")));
+    }
+    job.watching(Step::Rotate(Rotate::Finish), why)
+}
+
 /// Whether the attempt has lasted too long, however often its request was repeated.
 fn is_overdue(job: &Job) -> bool {
     started_at(job).is_some_and(|at| elapsed(at, job.now) >= job.limits.overdue)
