@@ -152,8 +152,8 @@ impl Home {
         self.restart_controller().await
     }
 
-    /// Completes the passes after the first one, with a crash in each. Before that of the fifth, the controller must live through the new
-    /// certificate of its API server.
+    /// Completes the stages after the first pass, with a crash in each pass and at the end. In the fifth pass, the controller must live through
+    /// the new certificate of its API server, so that crash comes with the workers.
     async fn complete_with_crashes(&mut self) -> Result<()> {
         let first = self.node("cp-1")?;
         for number in 2..=4 {
@@ -172,6 +172,22 @@ impl Home {
         self.crash_in_pass(5).await?;
         self.crash_in_pass(6).await?;
         first.clear_faults();
+        let control_planes = self.cluster.fleet.nodes()[..3].to_vec();
+        for node in &control_planes {
+            node.fault(Fault::on("EtcdSnapshot", Action::Hold));
+        }
+        self.until(is_at("finish")).await?;
+        self.restart_controller().await?;
+        control_planes.iter().for_each(NodeHandle::clear_faults);
+        // A controller that dies during a snapshot of its own cluster cannot tell that from a restore, so it waits for a person.
+        let has_stopped = |it: &TalosOperationStatus| {
+            let is_over = it.phase == OperationPhase::Completed;
+            (is_over || it.failure_reason.is_some()).then_some(is_over)
+        };
+        if !self.until(has_stopped).await? {
+            let (name, _) = self.rotation().await?;
+            self.ok(&format!("ichor operation resume {name}")).await?;
+        }
         self.completed().await?;
         ensure_eq!(first.applies().len(), 6);
         Ok(())
