@@ -321,7 +321,7 @@ func TestEveryReasonOfAMemberHasOneAlert(t *testing.T) {
 
 func TestAlertsSayWhatToDo(t *testing.T) {
 	guide, commands := string(read(t, "docs/guides/alerts.md")), string(read(t, "docs/reference/cli.md"))
-	command := regexp.MustCompile(`\bichor (?:backup|cluster|machine|operation) [a-z]+`)
+	command := regexp.MustCompile(`\bichor (?:backup|cluster|machine|operation) [a-z]+(?:-[a-z]+)*`)
 	for name, rule := range alerts(t) {
 		if !strings.Contains(guide, "\n### "+name+"\n") {
 			t.Errorf("docs/guides/alerts.md has no section about %s", name)

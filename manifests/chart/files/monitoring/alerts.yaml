@@ -104,7 +104,7 @@ spec:
       labels: {severity: warning}
       annotations:
         summary: A CA of cluster {{ $labels.taloscluster }} has less than 90 days left
-        description: When it expires, nothing accepts its certificates, and the cluster stops working. ichor cluster show NAME -n ichor-system shows the CA and the day. Ichor does not rotate it.
+        description: When it expires, nothing accepts its certificates, and the cluster stops working. ichor cluster show NAME -n ichor-system shows the CA and the day. ichor cluster rotate-ca renews the CAs talos and kubernetes, but no other.
     - alert: IchorEtcdAlarm
       expr: max by (taloscluster, alarm) (ichor_etcd_alarm{job="ichor"}) > 0
       labels: {severity: critical}
