@@ -90,6 +90,14 @@ impl ActionError {
     }
 }
 
+/// Returns the failed request to the API server that has caused an error.
+pub fn failed_request(error: &anyhow::Error) -> Option<&kube::Error> {
+    error.chain().find_map(|cause| match cause.downcast_ref() {
+        Some(ActionError::Kube(kube)) => Some(kube),
+        _ => cause.downcast_ref(),
+    })
+}
+
 /// Explains the error of an API server that cannot reach Ichor's webhook; `None` for other errors.
 pub fn explain_silent_webhook(message: &str) -> Option<String> {
     let (_, cause) = message.split_once("failed calling webhook \"")?;

@@ -32,6 +32,7 @@ pub mod operation;
 pub mod overview;
 pub mod plan;
 pub mod reclaim;
+pub mod refusal;
 pub mod register;
 pub mod rotation;
 pub mod rows;

@@ -1,6 +1,7 @@
-//! Formats errors like kubectl, because people and scripts know its format.
+//! Formats errors like kubectl, because people and scripts know its format. Only the fields of a spec are put into words.
 
-use crate::actions::error::{ActionError, explain_silent_webhook};
+use crate::actions::error::{explain_silent_webhook, failed_request};
+use crate::actions::refusal::in_plain_words;
 use crate::runtime::api_server::{describe_auth, describe_proxy};
 use ichor_crds::text::escape_lines;
 use kube::client::AuthError;
@@ -24,14 +25,7 @@ fn as_kubectl(error: &anyhow::Error) -> String {
     if let Some(auth) = causes.find_map(|cause| cause.downcast_ref::<AuthError>()) {
         return format!("Unable to connect to the server: {}", describe_auth(auth));
     }
-    let kube = error.chain().find_map(|cause| {
-        let action = cause.downcast_ref::<ActionError>();
-        match action {
-            Some(ActionError::Kube(kube)) => Some(kube),
-            _ => cause.downcast_ref::<kube::Error>(),
-        }
-    });
-    match kube {
+    match failed_request(error) {
         Some(kube::Error::Api(status)) => render_status(status),
         Some(kube::Error::Service(_) | kube::Error::HyperError(_)) => {
             // The outer errors only say that a request failed.
@@ -55,7 +49,7 @@ fn render_status(status: &Status) -> String {
             "error: the server doesn't have the resource types of Ichor. Check the context of your kubeconfig, or install Ichor"
                 .to_owned()
         }
-        "Invalid" => render_invalid(status),
+        "Invalid" => in_plain_words(&render_invalid(status)),
         "Unauthorized" => format!(
             "error: You must be logged in to the server ({})",
             status.message
@@ -96,6 +90,7 @@ fn causes(details: &StatusDetails) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::actions::error::ActionError;
     use serde_json::{Value, json};
 
     fn rendered(status: Value) -> String {
@@ -135,7 +130,7 @@ mod tests {
             (
                 json!({"status": "Failure", "code": 422, "reason": "Invalid", "message": "long", "details": {
                     "name": "a", "kind": "MachineReclaim", "causes": [{"field": "spec.address", "message": "Invalid value: \"x\": must be an IP address"}]}}),
-                "The MachineReclaim \"a\" is invalid: spec.address: Invalid value: \"x\": must be an IP address",
+                "The MachineReclaim \"a\" is invalid: address \"x\": must be an IP address",
             ),
             (
                 json!({"status": "Failure", "code": 422, "reason": "Invalid", "message": "long", "details": {

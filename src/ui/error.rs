@@ -3,6 +3,7 @@
 use crate::actions::config::StoreError;
 use crate::actions::creation::{Fate, NotCreated};
 use crate::actions::error::{ActionError, explain_silent_webhook};
+use crate::actions::refusal::in_plain_words;
 use crate::runtime::api_server::describe_auth;
 use connectrpc::{ConnectError, ErrorCode};
 use ichor_crds::text::escape_lines;
@@ -92,5 +93,11 @@ fn of_request(error: &kube::Error) -> (ErrorCode, String) {
         .fold(status.message.as_str(), |text, frame| {
             text.split_once(frame).map_or(text, |it| it.1)
         });
-    (code, text.to_owned())
+    let mut plain = in_plain_words(text);
+    // The name of a field now starts the sentence.
+    let starts_with_field = text.starts_with("spec.") && !plain.starts_with("spec.");
+    if let Some(first) = plain.get_mut(..1).filter(|_| starts_with_field) {
+        first.make_ascii_uppercase();
+    }
+    (code, plain)
 }

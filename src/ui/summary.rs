@@ -151,7 +151,7 @@ pub fn machine(machine: &TalosMachine) -> Summary {
     let status = machine.status.as_ref().unwrap_or(&none);
     Summary::Machine(api::Machine {
         name: machine.name_any(),
-        hostname: text(spec.hostname.as_ref().or(status.node_name.as_ref())),
+        hostname: visible(machine.hostname().unwrap_or_default()),
         cluster: text(spec.cluster_ref.as_ref().map(|it| &it.name)),
         role: spec.role.map(role_name).unwrap_or_default().to_owned(),
         approval: named(spec.approval),
@@ -268,6 +268,7 @@ pub fn backup(object: &ichor_crds::TalosEtcdBackup) -> Summary {
         snapshots: snapshots.collect(),
         restore_command: visible(&backup::direct_restore_command(object)),
         next_time: time(status.next_schedule_time.as_ref()),
+        in_claim: spec.destination.volume.is_some(),
         ..api::Backup::default()
     })
 }

@@ -114,8 +114,16 @@ async fn a_sick_machine_is_read_with_the_rights_of_each_person() -> Result<()> {
     })
     .await?;
 
+    Box::pin(check_planned(&admin)).await?;
     Box::pin(check_archive(&cluster, &admin)).await?;
 
+    let listed = viewer.run("access list").await?;
+    let line = listed.out.lines().find(|it| it.contains(" sick "));
+    let cells = Vec::from_iter(line.context("a request")?.split_whitespace());
+    ensure!(
+        cells[4] == "None" && cells.ends_with(&["Issued"]),
+        "{listed:?}"
+    );
     let requests = viewer.run("access list -o json").await?;
     let requests: Value = serde_json::from_str(&requests.out)?;
     let all = requests["items"].as_array().context("a list")?.iter();
@@ -135,6 +143,20 @@ async fn a_sick_machine_is_read_with_the_rights_of_each_person() -> Result<()> {
         "{summary:?}"
     );
     Ok(())
+}
+
+/// An operation that was created with a pause has no machines in its status.
+async fn check_planned(admin: &Person) -> Result<()> {
+    let reboot = json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation",
+        "metadata": {"name": "sick-reboot", "namespace": NAMESPACE},
+        "spec": {"clusterRef": {"name": "sick"}, "kind": "reboot", "paused": true, "node": {"name": "sick-worker-1"}},
+    });
+    admin.kubectl.apply(&reboot.to_string()).await?;
+    let shown = admin.run("operation show sick-reboot").await?;
+    check_output(&shown, 0, &["planned sick-worker-1"])?;
+    let cancelled = admin.run("operation cancel sick-reboot --yes").await?;
+    check_output(&cancelled, 0, &["cancelled"])
 }
 
 /// A log quotes the whole bundle and the value of a Secret patch, and one machine is off.

@@ -2,11 +2,12 @@
 
 use crate::common::ichor;
 use anyhow::{Result, ensure};
+use ichor_certs::access::PrivateKey;
 use ichor_crds::ReclaimPhase;
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::world::operator;
 use ichor_ground::{
-    ClusterSetup, Controller, GroundCluster, Request, World, ensure_eq, eventually,
+    ClusterSetup, Controller, GroundCluster, Kubectl, Request, World, ensure_eq, eventually,
 };
 use ichor_simulator::Subnet;
 use serde_json::json;
@@ -14,6 +15,8 @@ use std::sync::Arc;
 use tokio::io::{copy, sink};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
+
+const ACCESS: &str = "talosaccessrequest";
 
 /// [stay-up-when-unready] (tuppr#93, #95): an incomplete serving Secret does not keep the controller from becoming ready.
 #[tokio::test]
@@ -34,11 +37,12 @@ async fn an_incomplete_serving_secret_is_replaced() -> Result<()> {
     Ok(())
 }
 
-/// [keep-ended-requests]: ended requests are kept for `--reclaim-history` and then pruned. Active requests are not pruned.
+/// [keep-ended-requests]: ended requests are kept for their history and then pruned. Active requests are not pruned.
 #[tokio::test]
 async fn ended_requests_are_pruned() -> Result<()> {
     let (plane, mut options) = World::exclusive(ichor()).await?;
     options.flags.push("--reclaim-history=2s".to_owned());
+    options.flags.push("--inspection-history=2s".to_owned());
     let _controller = Controller::start(&plane, &options).await?;
     let setup = ClusterSetup {
         workers: 1,
@@ -49,19 +53,44 @@ async fn ended_requests_are_pruned() -> Result<()> {
     let waits = Request::create(&alice, cluster.node("orphan-1")?.address(), "pruned").await?;
     waits.inspected().await?;
     let ends = Request::create(&alice, cluster.node("worker-1")?.address(), "pruned").await?;
-    let name = ends.name.clone();
-    eventually("the refused request to be pruned", async || {
-        let get = ["get", "machinereclaim", &name, "-n", NAMESPACE];
-        Ok(alice
-            .try_run(&get)
-            .await?
-            .err
-            .contains("NotFound")
-            .then_some(()))
-    })
-    .await?;
+    let admin = plane.kubectl();
+    inspect(&admin, "valid").await?;
+    inspect(&admin, "expired").await?;
+    let expiry = json!({"status": {"expiresAt": "2026-01-01T00:00:00Z"}});
+    let as_controller = [
+        "--subresource=status",
+        "--as=system:serviceaccount:ichor-system:ichor-controller",
+        "--as-group=system:masters",
+    ];
+    let merged = admin.merge(ACCESS, "expired", &expiry, &as_controller);
+    ensure!(merged.await?.ok);
+    for (kind, name) in [("machinereclaim", ends.name.as_str()), (ACCESS, "expired")] {
+        eventually("the ended request to be pruned", async || {
+            let found = alice.try_run(&["get", kind, name, "-n", NAMESPACE]).await?;
+            Ok(found.err.contains("NotFound").then_some(()))
+        })
+        .await?;
+    }
     ensure!(waits.status().await?.phase == ReclaimPhase::AwaitingConfirmation);
+    admin
+        .run(&["get", ACCESS, "valid", "-n", NAMESPACE])
+        .await?;
     Ok(())
+}
+
+/// Requests an inspection of the cluster `pruned`, and waits for its certificate.
+async fn inspect(admin: &Kubectl, name: &str) -> Result<()> {
+    let request = json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosAccessRequest",
+        "metadata": {"name": name, "namespace": NAMESPACE},
+        "spec": {
+            "clusterRef": {"name": "pruned"}, "role": "os:reader", "reason": "logs", "duration": "1h", "inspect": true,
+            "csr": PrivateKey::for_talos()?.signing_request()?,
+        },
+    });
+    admin.apply(&request.to_string()).await?;
+    let wait = format!("wait {ACCESS} {name} -n {NAMESPACE} --for=condition=Ready --timeout=4m");
+    admin.run(&Vec::from_iter(wait.split(' '))).await.map(drop)
 }
 
 /// The machines accept connections and never answer, so each dial takes until its deadline.

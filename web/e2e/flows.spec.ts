@@ -51,6 +51,15 @@ test("a failed upgrade is resumed behind a confirmation", async ({ alice: page }
   expect(JSON.parse(kubectl("get taloscluster prod -o json")).spec.talosVersion).toBe("v1.14.9");
 });
 
+test("a reboot that has not begun names its machines before it is resumed", async ({ alice: page, local }) => {
+  const spec = { clusterRef: { name: "prod" }, kind: "reboot", paused: true, node: { name: "prod-worker-1" } };
+  create("TalosOperation", "later", { spec });
+  await page.goto(`${local.url}/operations/later`);
+  await press(page, "Resume");
+  await expect(dialog(page)).toContainText("starts with prod-worker-1");
+  kubectl("delete talosoperation later");
+});
+
 test("a cluster is shut down by keyboard, and powered on", async ({ alice: page }) => {
   await follow(page, "Operations");
   await inspect(page, "operations");

@@ -74,7 +74,7 @@ pub fn report(
     let (works, text) = if is_suspended(backup) {
         (
             reason::SUSPENDED,
-            "spec.suspend is set, so snapshots are taken only on request",
+            "the backup is suspended, so snapshots are taken only on request",
         )
     } else if status.snapshots.is_empty() {
         (

@@ -124,6 +124,11 @@ impl Inventory {
         self.machines.get(name)?.node.as_deref()
     }
 
+    /// Returns the versions of Talos and of Kubernetes that a machine runs as a member.
+    pub fn machine_versions(&self, name: &str) -> [Option<&str>; 2] {
+        [0, 1].map(|product| self.machines.get(name)?.versions[product].as_deref())
+    }
+
     /// Says how a machine is.
     pub fn machine(&self, name: &str, now: Timestamp) -> Assessment {
         let Some(machine) = self.machines.get(name) else {

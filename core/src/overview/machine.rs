@@ -96,8 +96,7 @@ impl MachineDigest {
     pub fn of(machine: &TalosMachine) -> Self {
         let (spec, status) = (&machine.spec, machine.status.as_ref());
         let node = status.and_then(|it| it.node_name.as_deref());
-        let label = spec.hostname.as_deref().or(node);
-        let label = label.or(machine.dial_endpoint());
+        let label = machine.hostname().or(machine.dial_endpoint());
         let cluster = spec.cluster_ref.as_ref();
         let versions = Running::joined(machine)
             .map(|it| [it.talos, it.kubernetes])

@@ -15,10 +15,10 @@ rules:
 # Ichor's objects. Every replica watches them for the webhook and the reconcilers, which also read them live where a cache
 # is not enough. The controller never changes a spec.
 - apiGroups: [ichor.maesh.dev]
-  resources: [talosclusters, talosmachines, talosoperations, machinereclaims]
+  resources: [talosclusters, talosmachines, talosoperations, talosaccessrequests, machinereclaims]
   verbs: [get, list, watch]
 - apiGroups: [ichor.maesh.dev]
-  resources: [talosstorages, talosconfigpatches, talosaccessrequests, talosetcdbackups]
+  resources: [talosstorages, talosconfigpatches, talosetcdbackups]
   verbs: [list, watch]
 # Registers the machines that it discovers. Without the verb "approve", it can only create pending ones (policy
 # ichor-approve).
@@ -40,10 +40,10 @@ rules:
 - apiGroups: [ichor.maesh.dev]
   resources: [talosetcdbackups]
   verbs: [patch]
-# Deletes finished requests after --reclaim-history and --operation-history, and the TalosMachine at the end of its removal. The
-# webhook allows that only during an operation that removes the machine.
+# Deletes finished requests after --reclaim-history, --operation-history and --inspection-history, and the TalosMachine at the
+# end of its removal. The webhook allows that only during an operation that removes the machine.
 - apiGroups: [ichor.maesh.dev]
-  resources: [machinereclaims, talosoperations, talosmachines]
+  resources: [machinereclaims, talosoperations, talosaccessrequests, talosmachines]
   verbs: [delete]
 # Writes the status. Records before a destructive call use a PUT with the resourceVersion (update).
 - apiGroups: [ichor.maesh.dev]

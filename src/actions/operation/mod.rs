@@ -4,6 +4,7 @@ mod access;
 mod change;
 mod left_out;
 mod left_patches;
+mod planned;
 mod preview;
 mod progress;
 mod request;
@@ -11,6 +12,7 @@ mod state;
 mod volumes;
 
 pub use change::{CANCELLING, confirm_loss, delete, deletion_warning, pause, resume};
+pub use planned::planned_machines;
 pub use preview::{MachineUpgrade, Preview, preview};
 pub use progress::{about, headline, progress, stages, steps, title};
 pub use request::{ClusterRequest, NodeRequest, new_operation, new_restore, refusal};

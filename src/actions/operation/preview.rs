@@ -1,12 +1,11 @@
 //! Shows what an operation would do, with the planner of the controller and the rights of the user.
 
 use super::access::{PODS, as_administrator};
+use super::planned;
 use super::volumes::{data_loss, storage_warnings};
 use crate::access::{Factory, Nodes, drain_settings};
-use crate::actions::cluster::find_cluster;
 use crate::actions::conditions::if_true;
 use crate::actions::config::{read_cluster, render};
-use crate::actions::object::{self, of_cluster};
 use crate::actions::rows::visible;
 use crate::runtime::clock;
 use anyhow::Context as _;
@@ -107,18 +106,10 @@ pub async fn preview(
     operation: &TalosOperation,
     allow_local_addresses: bool,
 ) -> anyhow::Result<Preview> {
-    let (spec, namespace) = (&operation.spec, operation.namespace().unwrap_or_default());
+    let spec = &operation.spec;
     let (request, is_rollout) = (Request::of(spec), Kind::of(spec).is_rollout());
-    let name = &spec.cluster_ref.name;
-    let cluster = find_cluster(client, &namespace, Some(name)).await?;
-    let stored = object::list::<TalosMachine>(client, &namespace, &of_cluster(name)).await?;
-    let stored = stored.iter().filter_map(object::parsed::<TalosMachine>);
-    let machines: Vec<_> = stored.map(|it| TalosMachine::clone(&it)).collect();
-    let own = cluster
-        .status
-        .as_ref()
-        .and_then(|it| it.controller_node.as_deref());
-    let plan = Procedure::of(spec, &cluster, &machines, own).map_err(anyhow::Error::msg)?;
+    let (cluster, machines) = planned::read_cluster(client, operation).await?;
+    let plan = planned::plan(operation, &cluster, &machines)?;
     let mut preview = Preview::default();
     if plan
         .batches

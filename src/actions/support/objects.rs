@@ -2,8 +2,7 @@
 
 use super::Scope;
 use super::archive::Archive;
-use crate::actions::error::ActionError;
-use crate::actions::error::bounded;
+use crate::actions::error::{bounded, failed_request};
 use crate::actions::object::{self, Namespaced};
 use crate::runtime::encode;
 use ichor_crds::{
@@ -57,11 +56,7 @@ pub(super) async fn add(
 
 /// Returns the sentence of the API server, which names a missing right. The text of kube's error is a dump of the whole answer.
 fn why(error: &anyhow::Error) -> String {
-    let kube = match error.downcast_ref::<ActionError>() {
-        Some(ActionError::Kube(kube)) => Some(kube),
-        _ => error.downcast_ref(),
-    };
-    match kube {
+    match failed_request(error) {
         Some(kube::Error::Api(status)) => status.message.clone(),
         _ => error.to_string(),
     }

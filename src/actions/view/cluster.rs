@@ -327,7 +327,7 @@ mod tests {
             "  machines    1 control plane, 2 workers, 1 waiting for approval",
             "  state       in progress",
             "  ready       no: 0 of 3 machines ready. Not ready: a, b, c",
-            r"  also        Other: etcd did not \u{1b}start",
+            r"  warning     etcd did not \u{1b}start",
             "",
             "  next        Approve or reject the machines that wait. To list them:",
             "                ichor machine list --cluster prod",

@@ -24,8 +24,22 @@ pub fn machine_view(machine: &TalosMachine, assessment: &Assessment) -> View {
     View { rows, next }
 }
 
+/// Replaces the rows of a view with those that were read from the machine. Its logs can then be read, too, so the next step may name them.
+pub fn with_vitals(view: View, vitals: View, machine: &TalosMachine) -> View {
+    let next = if !vitals.next.is_empty() {
+        vitals.next
+    } else if view.next == TRYING {
+        let logs = format!("machine logs {} --tail 50", visible(&machine.label()));
+        let command = ichor_command(&logs, &machine.namespace().unwrap_or_default());
+        format!("{TRYING} To see what the machine logs: {command}")
+    } else {
+        view.next
+    };
+    View { next, ..vitals }
+}
+
 /// Says which machine this is, and what it runs.
-fn machine_rows(machine: &TalosMachine) -> Vec<rows::Row> {
+pub fn machine_rows(machine: &TalosMachine) -> Vec<rows::Row> {
     let spec = &machine.spec;
     let status = machine.status.clone().unwrap_or_default();
     let hardware = status.hardware.unwrap_or_default();
@@ -143,13 +157,7 @@ fn next(machine: &TalosMachine, state: State<'_>) -> String {
         State::Trying(reasons::CURRENT_CONFIG_UNAVAILABLE) => {
             format!("If the machine is off, for example after a shutdown, power it on. {TRYING}")
         }
-        State::Trying(_) => format!(
-            "{TRYING} To see what the machine logs: {}",
-            command(&format!(
-                "machine logs {} --tail 50",
-                visible(&machine.label())
-            ))
-        ),
+        State::Trying(_) => TRYING.to_owned(),
         State::Waiting(_) => WAITING.to_owned(),
     }
 }
@@ -196,6 +204,28 @@ mod tests {
             "                ichor machine approve 4c4c4544-0042-3510-8052-b4c04f463133 --role worker",
         ];
         assert_eq!(view(&machine("Pending", &status)).lines(), want);
+    }
+
+    #[test]
+    fn the_logs_are_advised_only_to_somebody_who_has_read_the_machine() {
+        let ready = json!({"type": "Ready", "status": "False", "reason": "Unhealthy", "message": "",
+            "lastTransitionTime": "2026-12-01T00:00:00Z"});
+        let sick = machine(
+            "Approved",
+            &json!({"conditions": [ready], "nodeName": "worker-7"}),
+        );
+        assert_eq!(view(&sick).next, TRYING);
+        for (cause, want) in [
+            ("", "logs: ichor machine logs worker-7 --tail 50"),
+            ("To see why kubelet fails", "To see why kubelet fails"),
+        ] {
+            let vitals = View {
+                rows: Vec::new(),
+                next: cause.to_owned(),
+            };
+            let next = with_vitals(view(&sick), vitals, &sick).next;
+            assert!(next.ends_with(want), "{next}");
+        }
     }
 
     #[test]

@@ -11,7 +11,7 @@ mod vitals;
 pub use change::machine_view_with_change;
 pub use cluster::{cluster_view, versions_cell};
 pub use history::last_operations;
-pub use machine::machine_view;
+pub use machine::{machine_rows, machine_view, with_vitals};
 pub use operation::operation_view;
 pub use vitals::vitals_view;
 
@@ -20,7 +20,7 @@ use super::rows::{Row, paragraph, row, visible};
 use super::text::ichor_command;
 use ichor_core::overview::{Assessment, Level};
 use ichor_crds::REQUESTED_BY;
-use ichor_crds::conditions::{READY, RECONCILING, STALLED};
+use ichor_crds::conditions::{CILIUM, PAUSED, READY, RECONCILING, REMOVAL, STALLED};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 
@@ -103,11 +103,16 @@ fn state_rows(assessment: &Assessment) -> [Row; 2] {
 
 /// Returns a row for each condition besides `Ready` that is true, or is about Cilium.
 fn other_conditions(conditions: &[Condition]) -> impl Iterator<Item = Row> {
-    // The other two say the same as `Ready`, for tools that do not know Ichor.
-    let known = [READY, RECONCILING, STALLED];
-    let others = conditions.iter().filter(move |condition| {
-        (condition.status == "True" || condition.type_ == ichor_crds::conditions::CILIUM)
-            && !known.contains(&condition.type_.as_str())
-    });
-    others.map(|one| paragraph("also", &format!("{}: {}", one.type_, one.message)))
+    conditions.iter().filter_map(|condition| {
+        let label = match condition.type_.as_str() {
+            CILIUM => "cilium",
+            _ if condition.status != "True" => return None,
+            // These say the same as `Ready`, for tools that do not know Ichor.
+            READY | RECONCILING | STALLED => return None,
+            PAUSED => "paused",
+            REMOVAL => "removal",
+            _ => "warning",
+        };
+        Some(paragraph(label, &condition.message))
+    })
 }

@@ -2,13 +2,13 @@
 
 use super::{View, name_and_creator, unreported};
 use crate::actions::operation::{State, failure, headline, message, stages, steps};
-use crate::actions::rows::{Row, paragraph, row};
+use crate::actions::rows::{Row, list, paragraph, row};
 use ichor_crds::{MachineOperationPhase, TalosOperation};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 
-/// Creates the view of an operation at this time.
-pub fn operation_view(operation: &TalosOperation, now: Timestamp) -> View {
+/// Creates the view of an operation at this time. `planned` has its machines if it has not begun.
+pub fn operation_view(operation: &TalosOperation, planned: &[String], now: Timestamp) -> View {
     let mut rows = vec![
         row("operation", name_and_creator(operation)),
         row("progress", headline(operation)),
@@ -36,6 +36,7 @@ pub fn operation_view(operation: &TalosOperation, now: Timestamp) -> View {
             values: machines.collect(),
         });
     }
+    rows.push(list("planned", planned.iter().cloned()));
     rows.extend(failure(operation).map(|reason| paragraph("failed", reason)));
     rows.extend(message(operation).map(|message| paragraph("message", message)));
     let next = match (State::of(operation), &operation.status) {
@@ -60,7 +61,7 @@ mod tests {
         });
         let operation = serde_json::from_value(operation).expect("an operation");
         let now = "2026-12-01T12:10:00Z".parse().expect("a time");
-        operation_view(&operation, now).lines()
+        operation_view(&operation, &[], now).lines()
     }
 
     #[test]

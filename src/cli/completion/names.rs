@@ -1,9 +1,9 @@
-//! Finds the names of clusters, machines or operations that can follow the words of a command.
+//! Finds the names of clusters, machines, operations or backups that can follow the words of a command.
 
 use crate::actions::object::{self, of_cluster};
 use crate::cli::connect::KubeArgs;
 use clap::{Args as _, Command, FromArgMatches as _};
-use ichor_crds::{TalosCluster, TalosMachine, TalosOperation};
+use ichor_crds::{TalosCluster, TalosEtcdBackup, TalosMachine, TalosOperation};
 use kube::ResourceExt as _;
 use kube::api::ListParams;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +19,7 @@ enum Wanted {
     Cluster,
     Machine,
     Operation,
+    Backup,
 }
 
 /// Returns a line for each name.
@@ -41,11 +42,13 @@ pub(super) async fn after(program: Command, words: &[String]) -> anyhow::Result<
             Wanted::Cluster => object::list::<TalosCluster>(&client, namespace, &all).await?,
             Wanted::Machine => object::list::<TalosMachine>(&client, namespace, &selector).await?,
             Wanted::Operation => object::list::<TalosOperation>(&client, namespace, &all).await?,
+            Wanted::Backup => object::list::<TalosEtcdBackup>(&client, namespace, &all).await?,
         })
     };
     let objects = tokio::time::timeout(PATIENCE, Box::pin(list)).await??;
     let names = objects.iter().map(|it| {
         let hostname = it.data["spec"]["hostname"].as_str();
+        let hostname = hostname.or(it.data["status"]["nodeName"].as_str());
         hostname.map_or_else(|| it.name_any(), str::to_owned)
     });
     // The shell expands what it gets.
@@ -104,6 +107,7 @@ fn read<'a>(
         ["cluster", _] => Wanted::Cluster,
         ["machine" | "node", _] | ["config", "diff" | "render"] => Wanted::Machine,
         ["operation", _] => Wanted::Operation,
+        ["backup", _] => Wanted::Backup,
         _ => return None,
     };
     Some((wanted, flags))
@@ -125,6 +129,7 @@ mod tests {
             ("machine list --cluster", Some(Wanted::Cluster)),
             ("cluster show --namespace=lab", Some(Wanted::Cluster)),
             ("operation cancel", Some(Wanted::Operation)),
+            ("backup verify", Some(Wanted::Backup)),
             ("machine logs --tail", None),
             ("machine show cp-1", None),
             ("cluster create", None),

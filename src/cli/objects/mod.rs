@@ -11,11 +11,13 @@ use super::output::{self, OutputFormat};
 use crate::actions::find::{check_cluster, find, machines_of, named, stored_machine};
 use crate::actions::live::{self, Keyring, Monitor, Vitals};
 use crate::actions::object::{self, Namespaced, of_cluster};
+use crate::actions::operation::planned_machines;
 use crate::actions::overview::{self, Assessed};
 use crate::actions::rows::{Row, paragraph};
 use crate::actions::text::ichor_command;
 use crate::actions::view::{
     View, cluster_view, last_operations, machine_view_with_change, operation_view, vitals_view,
+    with_vitals,
 };
 use crate::runtime::{clock, names};
 use ichor_core::Parsed;
@@ -196,19 +198,16 @@ pub async fn show_machine(args: &ShowMachineArgs) -> anyhow::Result<Outcome> {
     // The machine may take seconds not to answer.
     let lines: Vec<_> = view.rows.iter().flat_map(Row::lines).collect();
     output::write(&(lines.join("\n") + "\n\n"))?;
-    view.rows = match Box::pin(read_vitals(&client, &machine)).await {
+    match Box::pin(read_vitals(&client, &machine)).await {
         Ok(vitals) => {
             let named = cluster.map_or(args.name.clone(), |it| {
                 format!("{} --cluster {it}", args.name)
             });
             let live = vitals_view(&vitals, &named, args.kube.namespace(), clock::now());
-            if !live.next.is_empty() {
-                view.next = live.next;
-            }
-            live.rows
+            view = with_vitals(view, live, &machine);
         }
-        Err(error) => vec![paragraph("not shown", &format!("{error:#}"))],
-    };
+        Err(error) => view.rows = vec![paragraph("not shown", &format!("{error:#}"))],
+    }
     describe(&view, &inventory.controller)
 }
 
@@ -227,7 +226,9 @@ pub async fn show_operation(args: &ShowArgs) -> anyhow::Result<Outcome> {
         return Ok(Outcome::Done);
     };
     let controller = overview::read_controller(&client, namespace).await;
-    describe(&operation_view(&operation, clock::now()), &controller)
+    let planned = planned_machines(&client, &operation).await;
+    let view = operation_view(&operation, &planned, clock::now());
+    describe(&view, &controller)
 }
 
 /// Lists objects, or only those of a cluster. If there are none, it prints the next step.
@@ -266,18 +267,19 @@ async fn print_table<K: Assessed + Namespaced>(
     if table.is_empty() {
         return Ok(false);
     }
-    let controller = states::add::<K>(&mut table, client, namespace, selector).await?;
+    let inventory = overview::of_kind::<K>(client, namespace, selector).await?;
+    states::add::<K>(&mut table, &inventory);
     // The names of machines mean nothing to people.
     if K::kind(&()) == TalosMachine::kind(&()) {
         table.sort_by(&["Cluster", "Hostname", "Address"]);
         table.show_if_different("Cluster");
         if format == Format::Wide {
-            states::add_versions(&mut table, client, namespace, selector).await?;
+            states::add_versions(&mut table, &inventory);
         }
     }
     let lines = table.lines(format == Format::Wide);
     output::write(&(lines.join("\n") + "\n"))?;
-    warn_if_old(&controller);
+    warn_if_old(&inventory.controller);
     Ok(true)
 }
 

@@ -1,25 +1,15 @@
 //! Puts the states of the overview into the tables of the API server, which has only the conditions and the spec of each object.
 
 use super::Table;
-use crate::actions::error::ActionError;
-use crate::actions::object::{self, Namespaced};
-use crate::actions::overview::{self, Assessed};
+use crate::actions::overview::Assessed;
 use crate::actions::view::versions_cell;
 use crate::runtime::clock;
-use ichor_core::overview::{Assessment, Level};
-use ichor_crds::{TalosCluster, TalosMachine};
-use kube::api::ListParams;
-use kube::{Client, ResourceExt as _};
-use std::collections::HashMap;
+use ichor_core::overview::{Assessment, Inventory, Level};
+use ichor_crds::conditions::READY;
+use ichor_crds::{TalosAccessRequest, TalosCluster, TalosMachine};
 
-/// Completes a table of this kind. Returns how the controller is.
-pub(super) async fn add<K: Assessed + Namespaced>(
-    table: &mut Table,
-    client: &Client,
-    namespace: &str,
-    selector: &ListParams,
-) -> Result<Assessment, ActionError> {
-    let inventory = overview::of_kind::<K>(client, namespace, selector).await?;
+/// Completes a table of this kind.
+pub(super) fn add<K: Assessed>(table: &mut Table, inventory: &Inventory) {
     let now = clock::now();
     if K::KIND == TalosMachine::KIND {
         add_state(table, |name| inventory.machine(name, now));
@@ -37,35 +27,38 @@ pub(super) async fn add<K: Assessed + Namespaced>(
         table.set("Reason", |name, _| inventory.cluster(name, now).reason);
         add_state(table, |name| inventory.cluster(name, now));
     } else {
-        table.set("State", |name, _| {
-            format!("{:?}", inventory.other(K::KIND, name).level)
+        table.set("State", |name, _| state(&inventory.other(K::KIND, name)));
+    }
+    if K::KIND == TalosAccessRequest::KIND {
+        // An inspection needs no approval, and an expired request gets none.
+        table.set("Approval", |name, own| {
+            let waits = inventory.other(K::KIND, name).level == Level::Waiting;
+            let cell = if own == "Pending" && !waits {
+                "None"
+            } else {
+                own
+            };
+            cell.to_owned()
         });
     }
-    Ok(inventory.controller)
+}
+
+/// A request that went well is `Completed` or `Issued`. `Working` would suggest that it still runs.
+fn state(assessment: &Assessment) -> String {
+    match assessment.level {
+        Level::Working if assessment.reason != READY => assessment.reason.clone(),
+        level => format!("{level:?}"),
+    }
 }
 
 /// Adds the versions that machines run.
-pub(super) async fn add_versions(
-    table: &mut Table,
-    client: &Client,
-    namespace: &str,
-    selector: &ListParams,
-) -> Result<(), ActionError> {
-    let machines = object::list::<TalosMachine>(client, namespace, selector).await?;
-    let by_name: HashMap<_, _> = machines
-        .iter()
-        .map(|it| (it.name_any(), &it.data["status"]))
-        .collect();
-    for (column, field) in [
-        ("Talos", "talosVersion"),
-        ("Kubernetes", "kubernetesVersion"),
-    ] {
+pub(super) fn add_versions(table: &mut Table, inventory: &Inventory) {
+    for (product, column) in ["Talos", "Kubernetes"].into_iter().enumerate() {
         table.set(column, |name, _| {
-            let version = by_name.get(name).and_then(|status| status[field].as_str());
+            let version = inventory.machine_versions(name)[product];
             version.unwrap_or_default().to_owned()
         });
     }
-    Ok(())
 }
 
 /// Sets the column `Ready`, and adds `State`. Each cell is one word, for scripts that split lines.

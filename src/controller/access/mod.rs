@@ -4,12 +4,12 @@ use crate::access::CredentialUnavailable;
 use crate::controller::services::Services;
 use crate::kit::events::Events;
 use crate::kit::status::{self, Reported};
-use crate::kit::{Key, Kind, Manager, Next, Reconciler, Store};
-use crate::runtime::clock;
+use crate::kit::{History, Key, Kind, Manager, Next, Reconciler, Store};
+use crate::runtime::{clock, duration};
 use ichor_certs::access::{Grant, sign};
 use ichor_core::Notice;
 use ichor_core::cluster::access::{
-    State, endpoints, ignored_role, notices, report, requester, state,
+    State, endpoints, ignored_role, is_old, notices, report, requester, state,
 };
 use ichor_crds::conditions::access as reason;
 use ichor_crds::{TalosAccessRequest, TalosAccessRequestStatus, TalosMachine};
@@ -18,15 +18,20 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::Api;
 use prometheus_client::registry::Registry;
 use std::sync::Arc;
+use std::time::Duration;
 use tracing::Instrument as _;
 
 /// Name of the controller in metrics.
 pub const NAME: &str = TalosAccessRequest::NAME;
 
-/// The flags of this reconciler: none.
+/// The flags of this reconciler.
 #[derive(Clone, Debug, clap::Args)]
 #[group(skip)]
-pub struct Args {}
+pub struct Args {
+    /// Time for which an expired TalosAccessRequest of an inspector is kept as a record. Other access requests are always kept.
+    #[arg(long, value_name = "DURATION", default_value = "30d", value_parser = duration::parse)]
+    inspection_history: Duration,
+}
 
 /// The metrics of this reconciler: only those that all reconcilers have.
 #[derive(Clone, Debug)]
@@ -40,7 +45,7 @@ impl Metrics {
 }
 
 /// Adds the reconciler.
-pub fn add(_: &Args, _: &Metrics, manager: &mut Manager, services: &Arc<Services>) {
+pub fn add(args: &Args, _: &Metrics, manager: &mut Manager, services: &Arc<Services>) {
     let reconciler = AccessReconciler {
         api: manager.api(),
         events: manager.events.clone(),
@@ -48,6 +53,14 @@ pub fn add(_: &Args, _: &Metrics, manager: &mut Manager, services: &Arc<Services
         machines: manager.store(),
         services: Arc::clone(services),
     };
+    let history = History {
+        store: reconciler.requests.clone(),
+        requests: reconciler.api.clone(),
+        kept: args.inspection_history,
+        is_old,
+    };
+    let history = history.keep(manager.stop());
+    manager.spawn("inspection history", history);
     manager.add(Arc::new(reconciler), 1);
 }
 

@@ -5,8 +5,9 @@ use crate::actions::approval::{describe_disk, hardware_rows};
 use crate::actions::error::bounded;
 use crate::actions::find::{find, find_machine, machines_of};
 use crate::actions::object::Namespaced;
+use crate::actions::operation::planned_machines;
 use crate::actions::rows::{self, visible};
-use crate::actions::view::{View, cluster_view, machine_view};
+use crate::actions::view::{View, cluster_view, machine_rows, machine_view};
 use crate::actions::{discovery, gitops, overview};
 use crate::runtime::clock;
 use crate::ui::dialog::{digest, facts};
@@ -67,11 +68,11 @@ pub async fn read(
             )
         }
         "TalosOperation" => {
-            common(
-                client,
-                &get::<TalosOperation>(client, namespace, &name).await?,
-            )
-            .await
+            let found: TalosOperation = get(client, namespace, &name).await?;
+            GetObjectResponse {
+                planned_machines: planned_machines(client, &found).await,
+                ..common(client, &found).await
+            }
         }
         "MachineReclaim" => {
             common(
@@ -111,8 +112,9 @@ fn machine(
     mut view: View,
     details: GetObjectResponse,
 ) -> GetObjectResponse {
-    view.rows
-        .retain(|it| !["disks", "state", "ready", "also"].contains(&it.label));
+    // The page shows the state and the conditions by itself.
+    view.rows = machine_rows(machine);
+    view.rows.retain(|it| it.label != "disks");
     view.rows.extend(
         hardware_rows(machine)
             .into_iter()

@@ -75,7 +75,7 @@ impl api::ObjectService for Ui {
             "TalosOperation" => {
                 let found: TalosOperation = details::get(client, &self.namespace, &name).await?;
                 let mut dialog = Dialog::new(&found.uid());
-                dialog.show(&operation_view(&found, clock::now()).rows);
+                dialog.show(&operation_view(&found, &[], clock::now()).rows);
                 let warning = deletion_warning(&found).map(str::to_owned);
                 dialog.review.warnings.extend(warning);
                 if State::of(&found) != State::Completed {

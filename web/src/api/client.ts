@@ -1,6 +1,5 @@
 import { Code, ConnectError, createClient, type Interceptor } from "@connectrpc/connect";
 import { createConnectTransport } from "@connectrpc/connect-web";
-import { words } from "../text";
 import { AccessService } from "./generated/ichor/v1alpha1/access_pb";
 import { BackupService } from "./generated/ichor/v1alpha1/backups_pb";
 import { InspectionService } from "./generated/ichor/v1alpha1/inspection_pb";
@@ -64,10 +63,7 @@ export const api = {
 export function explain(thrown: unknown): string {
   const error = ConnectError.from(thrown);
   if (error.cause instanceof TypeError) return "Ichor's server does not answer.";
-  // A form has no spec: `spec.talosUpgrade.version: Invalid value: "v2"` becomes `Version "v2"`.
-  return error.rawMessage
-    .replace(/\bspec(?:\.\w+)*\.(\w+): Invalid value: (?=")/g, (_, field: string) => `${words(field)} `)
-    .replace(/\bspec(?:\.\w+)*\.(\w+): Forbidden: /g, (_, field: string) => `${words(field)}: `);
+  return error.rawMessage;
 }
 
 export function isSignedOut(thrown: unknown): boolean {

@@ -77,15 +77,13 @@ function One({ backup }: { backup: Backup }): JSX.Element {
 }
 
 /** The command that checks the newest snapshot. */
-export function Verify({ backup: { name, destination, snapshots } }: { backup: Backup }): ReactNode {
+export function Verify({ backup: { name, destination, inClaim, snapshots } }: { backup: Backup }): ReactNode {
   const [newest] = snapshots;
-  // Only Pods can read a claim.
-  const isClaim = destination.startsWith("claim ");
   return (
     newest && (
       <Command
-        label={`Check that ${name} can be restored${isClaim ? `. FOLDER is your copy of ${destination}` : ""}`}
-        args={`backup verify ${isClaim ? "--from FOLDER" : name}${newest.encrypted ? " --identity key.txt" : ""}`}
+        label={`Check that ${name} can be restored${inClaim ? `. FOLDER is your copy of ${destination}` : ""}`}
+        args={`backup verify ${inClaim ? "--from FOLDER" : name}${newest.encrypted ? " --identity key.txt" : ""}`}
       />
     )
   );

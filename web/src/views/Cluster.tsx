@@ -1,6 +1,6 @@
 import { Stack, Text } from "@mantine/core";
 import type { JSX } from "react";
-import type { Cluster, Fact } from "../api/client";
+import type { Cluster } from "../api/client";
 import { useDetails } from "../api/hooks";
 import { useLive } from "../api/live";
 import { Ago, Command, Events, Facts } from "../components/Details";
@@ -34,7 +34,7 @@ export function ClusterPage({ name }: { name: string }): JSX.Element {
       {details ? (
         <div className="columns">
           <Section title="Details">
-            <Facts facts={details.facts.map(named)} />
+            <Facts facts={details.facts} />
           </Section>
           <Events details={details} />
         </div>
@@ -45,12 +45,6 @@ export function ClusterPage({ name }: { name: string }): JSX.Element {
       )}
     </Page>
   );
-}
-
-/** Labels a row `also` with the condition that its text starts with. */
-function named(fact: Fact): Fact {
-  const [, label, text] = (fact.label === "also" && /^(\w+): (.*)$/s.exec(fact.values.join("\n"))) || [];
-  return label && text ? { ...fact, label, values: [text] } : fact;
 }
 
 function Database({ cluster: { etcd } }: { cluster: Cluster }): JSX.Element {

@@ -63,7 +63,11 @@ export function NodePage({ name, tab: wanted }: { name: string; tab?: string }):
           {tab === "overview" && (
             <>
               {isLive && <Load name={name} vitals={vitals} isReady={machine.state?.health === Health.GOOD} />}
-              {isMember && machine.state?.health !== Health.GOOD && <Next name={name} text={details.next} />}
+              {isMember && machine.state?.health !== Health.GOOD && (
+                <Note tone="inactive">
+                  {details.next} {vitals.latest && <To href={`/nodes/${name}/logs`}>See what the machine logs</To>}
+                </Note>
+              )}
               <div className="columns">
                 <Section title="Details">
                   <Facts facts={details.facts} />
@@ -94,16 +98,5 @@ export function NodePage({ name, tab: wanted }: { name: string; tab?: string }):
         <Loading />
       )}
     </Page>
-  );
-}
-
-/** What to do next. A link replaces the command for the logs. */
-function Next({ name, text }: { name: string; text: string }): JSX.Element {
-  const rest = text.replace(/To see what the machine logs:\s+ichor .*$/s, "");
-  return (
-    <Note tone="inactive">
-      {rest}
-      {rest !== text && <To href={`/nodes/${name}/logs`}>See what the machine logs</To>}
-    </Note>
   );
 }

@@ -26,6 +26,7 @@ export function OperationPage({ name }: { name: string }): JSX.Element {
     );
   const { cluster, requester, createTime, state, paused, failureReason } = operation;
   const stage = operation.stages.find((it) => it.phase === "InProgress");
+  const planned = details?.plannedMachines ?? [];
   const needs = ["patch talosoperations"];
   const pause = (): void => pausing.run(() => api.operations.setOperationPaused({ name, paused: true }));
   return (
@@ -50,7 +51,7 @@ export function OperationPage({ name }: { name: string }): JSX.Element {
             </Action>
           ) : operation.phase === "Completed" ? null : paused ? (
             <Action label="Resume" title="Resume the operation" needs={needs} look="primary">
-              <Resume operation={operation} />
+              <Resume operation={operation} planned={planned} />
             </Action>
           ) : (
             state?.health === Health.WORKING && (
@@ -74,7 +75,7 @@ export function OperationPage({ name }: { name: string }): JSX.Element {
             <Timeline operation={operation} />
           ) : (
             <Text size="sm" c="dimmed">
-              It has not begun with any machine.
+              It has not begun with any machine.{planned.length > 0 && ` Planned: ${listed(planned)}.`}
             </Text>
           )}
         </Section>
@@ -151,10 +152,14 @@ function Timeline({ operation }: { operation: Operation }): JSX.Element {
   );
 }
 
-function Resume({ operation }: { operation: Operation }): JSX.Element {
+function listed(names: string[]): string {
+  return names.slice(0, 20).join(", ") + (names.length > 20 ? ` and ${names.length - 20} more` : "");
+}
+
+function Resume({ operation, planned }: { operation: Operation; planned: string[] }): JSX.Element {
   const [{ busy, error, run }, close, { machines }] = [useCall(), useClose(), useLive()];
   const left = operation.machines.filter((it) => ["Pending", "InProgress"].includes(it.phase)).map((it) => it.hostname || it.name);
-  const names = left.slice(0, 20).join(", ") + (left.length > 20 ? ` and ${left.length - 20} more` : "");
+  const what = left.length > 0 ? `continues with ${listed(left)}` : planned.length > 0 ? `starts with ${listed(planned)}` : "continues";
   return (
     <form
       onSubmit={(event) => {
@@ -164,8 +169,7 @@ function Resume({ operation }: { operation: Operation }): JSX.Element {
     >
       <Stack>
         <Text size="sm">
-          {titleOf(operation, machines)} in cluster {operation.cluster}{" "}
-          {names ? `continues with ${names}.` : "has not begun. It starts with the machines that its spec selects."}
+          {titleOf(operation, machines)} in cluster {operation.cluster} {what}.
         </Text>
         <Failure error={error} />
         <Buttons label="Resume" busy={busy} danger />

@@ -107,6 +107,15 @@ pub fn is_reusable(request: &TalosAccessRequest, now: Timestamp) -> bool {
     }
 }
 
+/// Whether an inspection ended so long ago that it can be deleted [keep-ended-requests]. A request about which a person has decided is kept.
+pub fn is_old(request: &TalosAccessRequest, now: Timestamp, history: Duration) -> bool {
+    let status = request.status.as_ref();
+    let expired = status.and_then(|it| it.expires_at.as_ref()).map(|it| it.0);
+    let unsigned = || request.creation_timestamp()?.0.checked_add(INSPECTION).ok();
+    let ended = expired.or_else(unsigned);
+    is_inspection(request) && ended.is_some_and(|end| end <= now && elapsed(end, now) >= history)
+}
+
 /// Whether the approver knew that the approval has an effect [old-approvals-are-not-signed]. Earlier versions let a requester write any
 /// unknown annotation, but nobody knows the ID of a decision in advance.
 fn is_binding(request: &TalosAccessRequest) -> bool {

@@ -128,6 +128,26 @@ fn an_inspection_is_reused_until_shortly_before_its_end() {
 }
 
 #[test]
+fn only_an_inspection_is_deleted_after_its_history() {
+    let (none, signed) = (Value::Null, json!({"expiresAt": at(HOUR / 2)}));
+    for (inspect, approval, mark, status, minute, want) in [
+        (true, "Pending", Some(ID), &signed, 89, false),
+        (true, "Pending", Some(ID), &signed, 90, true),
+        (true, "Pending", Some(ID), &none, 119, false),
+        (true, "Pending", Some(ID), &none, 120, true),
+        (true, "Pending", None, &none, 99_999, false),
+        (true, "Denied", Some(ID), &none, 99_999, false),
+        (false, "Approved", Some(ID), &signed, 99_999, false),
+        (false, "Pending", Some(ID), &none, 99_999, false),
+    ] {
+        let mut request = request(approval, mark, status);
+        request.spec.inspect = Some(inspect);
+        let found = is_old(&request, at(minute * 60), Duration::from_hours(1));
+        assert_eq!(found, want, "{inspect} {approval} {mark:?} {minute}");
+    }
+}
+
+#[test]
 fn a_certificate_gets_one_event_with_both_names() {
     let signed = json!({"certificate": "PEM", "expiresAt": at(HOUR)});
     let mut request = request("Approved", Some(ID), &signed);

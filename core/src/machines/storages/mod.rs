@@ -144,11 +144,9 @@ fn volumes_of(
         Ok(all) => current(volume, all, machine),
         Err(failure) => outdated(&volume.name, last, failure),
     });
-    let status = machine.status.as_ref();
-    let node = status.and_then(|status| status.node_name.clone());
     MachineVolumes {
         name: machine.name_any(),
-        hostname: machine.spec.hostname.clone().or(node),
+        hostname: machine.hostname().map(str::to_owned),
         volumes: volumes.collect(),
     }
 }

@@ -1,0 +1,99 @@
+//! Rewords the refusal of a field for a person who has filled in a form or typed a flag, and has never seen the spec.
+
+/// What the API server puts between a field and the reason. The reason says the same.
+const CAUSES: [&str; 7] = [
+    ": Invalid value: ",
+    ": Required value: ",
+    ": Duplicate value: ",
+    ": Unsupported value: ",
+    ": Not found: ",
+    ": Forbidden: ",
+    ": Too long: ",
+];
+
+/// Turns each `spec.talosUpgrade.version: Invalid value: "v2": …` into `version "v2": …`. Other text stays.
+pub fn in_plain_words(text: &str) -> String {
+    let causes = CAUSES.iter();
+    let first = causes.filter_map(|it| Some((text.find(it)?, *it))).min();
+    let Some((at, cause)) = first else {
+        return text.to_owned();
+    };
+    let (before, reason) = (&text[..at], in_plain_words(&text[at + cause.len()..]));
+    let Some((head, path)) = before.rsplit_once("spec.").filter(|it| !it.1.contains(' ')) else {
+        return format!("{before}{cause}{reason}");
+    };
+    let colon = if reason.starts_with('"') { "" } else { ":" };
+    format!("{head}{}{colon} {reason}", field(path))
+}
+
+/// Names the last field of a path. A reference is named after what it refers to.
+fn field(path: &str) -> String {
+    // The key of a map may contain dots.
+    let (path, key) = match path.rfind('[').filter(|_| path.ends_with(']')) {
+        Some(at) => path.split_at(at),
+        None => (path, ""),
+    };
+    let path = path.trim_end_matches(".name").trim_end_matches("Ref");
+    let last = path.rsplit('.').next().unwrap_or(path);
+    words(last) + key
+}
+
+/// Turns `timeZone` into `time zone`, and `podCIDRs` into `pod CIDRs`.
+fn words(name: &str) -> String {
+    let letters: Vec<char> = name.chars().collect();
+    let mut text = String::new();
+    for (at, &letter) in letters.iter().enumerate() {
+        let starts_word = letter.is_uppercase() && at > 0 && letters[at - 1].is_lowercase();
+        let is_acronym = letters.get(at + 1).is_some_and(|it| it.is_uppercase());
+        match (starts_word, is_acronym) {
+            (true, true) => text.extend([' ', letter]),
+            (true, false) => text.extend([' ', letter.to_ascii_lowercase()]),
+            (false, _) => text.push(letter),
+        }
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_field_of_the_spec_is_named_in_words() {
+        for (text, want) in [
+            (
+                r#"spec.talosUpgrade.version: Invalid value: "v2": is no version"#,
+                r#"version "v2": is no version"#,
+            ),
+            (
+                r#"spec.clusterRef.name: Not found: "lap": did you mean lab?"#,
+                r#"cluster "lap": did you mean lab?"#,
+            ),
+            (
+                r#"[spec.maintenanceWindows[0].timeZone: Required value: set it, spec.network.podCIDRs: Invalid value: "x": no]"#,
+                r#"[time zone: set it, pod CIDRs "x": no]"#,
+            ),
+            (
+                r#"spec.labels[example.com/rack]: Invalid value: "b 1": no"#,
+                r#"labels[example.com/rack] "b 1": no"#,
+            ),
+            (
+                "spec.paused: Forbidden: a restore cannot be paused",
+                "paused: a restore cannot be paused",
+            ),
+        ] {
+            assert_eq!(in_plain_words(text), want);
+        }
+    }
+
+    #[test]
+    fn other_text_stays() {
+        for text in [
+            r#"metadata.namespace: Invalid value: "default": use another"#,
+            "set spec.role first: Forbidden: no",
+            "spec.role is missing",
+        ] {
+            assert_eq!(in_plain_words(text), text);
+        }
+    }
+}
