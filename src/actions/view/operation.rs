@@ -36,7 +36,9 @@ pub fn operation_view(operation: &TalosOperation, planned: &[String], now: Times
             values: machines.collect(),
         });
     }
-    rows.push(list("planned", planned.iter().cloned()));
+    if !planned.is_empty() {
+        rows.push(list("planned", planned.iter().cloned()));
+    }
     rows.extend(failure(operation).map(|reason| paragraph("failed", reason)));
     rows.extend(message(operation).map(|message| paragraph("message", message)));
     let next = match (State::of(operation), &operation.status) {
