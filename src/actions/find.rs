@@ -154,8 +154,20 @@ pub async fn find<K: Namespaced>(
     name: &str,
 ) -> Result<DynamicObject, ActionError> {
     let mut found = object::list::<K>(client, namespace, &named(name)).await?;
-    let missing = format!("{} {name} not found in namespace {namespace}", K::kind(&()));
-    found.pop().ok_or(ActionError::Unresolved(missing))
+    let kind = K::kind(&());
+    let missing = format!("{kind} {name} not found in namespace {namespace}");
+    let group = match kind.as_ref() {
+        "TalosCluster" => Some("cluster"),
+        "TalosOperation" => Some("operation"),
+        _ => None,
+    };
+    let list = group.map(|group| {
+        let list = ichor_command(&format!("{group} list"), namespace);
+        format!(". To list the {group}s: {list}")
+    });
+    found
+        .pop()
+        .ok_or_else(|| ActionError::Unresolved(missing + &list.unwrap_or_default()))
 }
 
 /// Selects the object with this name.

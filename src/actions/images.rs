@@ -41,7 +41,10 @@ pub async fn talos_versions(
     let running = machines.iter().filter(|it| !it.has_upgrade_hold());
     let running: Vec<_> = running.filter_map(Running::joined).collect();
     let factory = Factory::new(&factory_url(&cluster.spec), allow_local_addresses)?;
-    Ok(skew::talos_choices(&running, factory.versions().await?))
+    let offered = factory.versions().await.map_err(|why| {
+        anyhow::anyhow!("{why}. Name a version yourself: a newer one of the minor release that runs, or of the next")
+    })?;
+    Ok(skew::talos_choices(&running, offered))
 }
 
 /// Returns the media with the schematic of a cluster, and registers that if it is in the spec. Without an image in the spec, it is the schematic

@@ -1,7 +1,7 @@
 //! Rewords the refusal of a field for a person who has filled in a form or typed a flag, and has never seen the spec.
 
 /// What the API server puts between a field and the reason. The reason says the same.
-const CAUSES: [&str; 7] = [
+const CAUSES: [&str; 8] = [
     ": Invalid value: ",
     ": Required value: ",
     ": Duplicate value: ",
@@ -9,6 +9,7 @@ const CAUSES: [&str; 7] = [
     ": Not found: ",
     ": Forbidden: ",
     ": Too long: ",
+    ": Too many: ",
 ];
 
 /// Turns each `spec.talosUpgrade.version: Invalid value: "v2": …` into `version "v2": …`. Other text stays.
@@ -19,23 +20,33 @@ pub fn in_plain_words(text: &str) -> String {
         return text.to_owned();
     };
     let (before, reason) = (&text[..at], in_plain_words(&text[at + cause.len()..]));
-    let Some((head, path)) = before.rsplit_once("spec.").filter(|it| !it.1.contains(' ')) else {
-        return format!("{before}{cause}{reason}");
+    let word = before.rsplit([' ', '\n']).next().unwrap_or(before);
+    let path = word.trim_start_matches('[');
+    let head = &before[..at - path.len()];
+    let field = match path.strip_prefix("spec.") {
+        Some(path) => field(path),
+        None if path == "spec" => return format!("{head}{reason}"),
+        None => return format!("{before}{cause}{reason}"),
+    };
+    let adjective = match cause {
+        ": Duplicate value: " => "duplicate ",
+        ": Not found: " => "unknown ",
+        _ => "",
     };
     let colon = if reason.starts_with('"') { "" } else { ":" };
-    format!("{head}{}{colon} {reason}", field(path))
+    format!("{head}{adjective}{field}{colon} {reason}")
 }
 
-/// Names the last field of a path. A reference is named after what it refers to.
+/// Names the last field of a path, after the list that it is in. A reference is named after what it refers to.
 fn field(path: &str) -> String {
+    let (outer, entry) = path.split_at(path.find('[').unwrap_or(path.len()));
+    let outer = outer.strip_suffix("Ref.name").unwrap_or(outer);
+    let name = words(outer.rsplit('.').next().unwrap_or(outer));
     // The key of a map may contain dots.
-    let (path, key) = match path.rfind('[').filter(|_| path.ends_with(']')) {
-        Some(at) => path.split_at(at),
-        None => (path, ""),
-    };
-    let path = path.trim_end_matches(".name").trim_end_matches("Ref");
-    let last = path.rsplit('.').next().unwrap_or(path);
-    words(last) + key
+    match entry.rsplit_once("].") {
+        Some((index, inner)) => format!("{name}{index}] {}", words(inner)),
+        None => name + entry,
+    }
 }
 
 /// Turns `timeZone` into `time zone`, and `podCIDRs` into `pod CIDRs`.
@@ -67,15 +78,23 @@ mod tests {
             ),
             (
                 r#"spec.clusterRef.name: Not found: "lap": did you mean lab?"#,
-                r#"cluster "lap": did you mean lab?"#,
+                r#"unknown cluster "lap": did you mean lab?"#,
             ),
             (
                 r#"[spec.maintenanceWindows[0].timeZone: Required value: set it, spec.network.podCIDRs: Invalid value: "x": no]"#,
-                r#"[time zone: set it, pod CIDRs "x": no]"#,
+                r#"[maintenance windows[0] time zone: set it, pod CIDRs "x": no]"#,
             ),
             (
                 r#"spec.labels[example.com/rack]: Invalid value: "b 1": no"#,
                 r#"labels[example.com/rack] "b 1": no"#,
+            ),
+            (
+                r#"spec.hostname: Duplicate value: "cp-1": machine a has it"#,
+                r#"duplicate hostname "cp-1": machine a has it"#,
+            ),
+            (
+                "is invalid: spec: Invalid value: set one block",
+                "is invalid: set one block",
             ),
             (
                 "spec.paused: Forbidden: a restore cannot be paused",

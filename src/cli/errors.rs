@@ -9,6 +9,9 @@ use kube::core::Status;
 use kube::core::response::StatusDetails;
 use std::io::Write as _;
 
+/// A command makes up the names of these kinds, so the name of a refused one says nothing.
+const REQUESTS: [&str; 3] = ["TalosOperation", "MachineReclaim", "TalosAccessRequest"];
+
 /// Returns the text of an error, without a line break at the end. Hidden characters are escaped, because the text may come from an API
 /// server, a file or a plugin.
 pub fn render(error: &anyhow::Error) -> String {
@@ -59,12 +62,16 @@ fn render_status(status: &Status) -> String {
     }
 }
 
-/// `The MachineReclaim "x" is invalid: spec.address: …`, with a list if there are several causes.
+/// `The TalosCluster "x" is invalid: …`, with a list if there are several causes.
 fn render_invalid(status: &Status) -> String {
     let Some(details) = &status.details else {
         return format!("The request is invalid: {}", status.message);
     };
-    let head = format!("The {} \"{}\" is invalid", details.kind, details.name);
+    let head = if REQUESTS.contains(&details.kind.as_str()) {
+        "error".to_owned()
+    } else {
+        format!("The {} \"{}\" is invalid", details.kind, details.name)
+    };
     match causes(details).as_slice() {
         [] => format!("{head}: {}", status.message),
         [one] => format!("{head}: {one}"),
@@ -130,12 +137,12 @@ mod tests {
             (
                 json!({"status": "Failure", "code": 422, "reason": "Invalid", "message": "long", "details": {
                     "name": "a", "kind": "MachineReclaim", "causes": [{"field": "spec.address", "message": "Invalid value: \"x\": must be an IP address"}]}}),
-                "The MachineReclaim \"a\" is invalid: address \"x\": must be an IP address",
+                "error: address \"x\": must be an IP address",
             ),
             (
                 json!({"status": "Failure", "code": 422, "reason": "Invalid", "message": "long", "details": {
-                    "name": "a", "kind": "MachineReclaim", "causes": [{"field": "spec", "message": "one"}, {"message": "two"}, {"field": "spec", "message": "one"}]}}),
-                "The MachineReclaim \"a\" is invalid: \n* spec: one\n* two",
+                    "name": "a", "kind": "TalosCluster", "causes": [{"field": "spec", "message": "one"}, {"message": "two"}, {"field": "spec", "message": "one"}]}}),
+                "The TalosCluster \"a\" is invalid: \n* spec: one\n* two",
             ),
         ] {
             assert_eq!(rendered(status), want);

@@ -248,15 +248,14 @@ pub fn backup(object: &ichor_crds::TalosEtcdBackup) -> Summary {
         size: backup::in_units(it.size.unwrap_or_default().unsigned_abs()),
         ..api::Snapshot::default()
     });
+    let time_zone = spec.time_zone.as_deref().unwrap_or("UTC");
     Summary::Backup(api::Backup {
         name: object.name_any(),
         state: state(&assess_backup(object)).into(),
         cluster: spec.cluster_ref.name.clone(),
-        schedule: visible(&format!(
-            "{} ({})",
-            spec.schedule,
-            spec.time_zone.as_deref().unwrap_or("UTC")
-        )),
+        schedule: visible(&format!("{} ({time_zone})", spec.schedule)),
+        cron: visible(&spec.schedule),
+        time_zone: visible(time_zone),
         destination: visible(&format!(
             "{}/{}",
             place.unwrap_or_default(),

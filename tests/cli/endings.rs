@@ -38,7 +38,11 @@ async fn refusals_exit_with_code_1_and_name_a_remedy() -> Result<()> {
 
     let orphan = cluster.node("orphan-1")?;
     let output = reclaim(&alice, &orphan, "refsing", &[], "").await?;
-    check_output(&output, 1, &["is invalid: cluster \"refsing\"", "refusing"])?;
+    check_output(
+        &output,
+        1,
+        &["error: unknown cluster \"refsing\"", "refusing"],
+    )?;
     let stranger = world.plane.kubectl_as("stranger", &[])?;
     let output = reclaim(&stranger, &orphan, "refusing", &[], "").await?;
     check_output(&output, 1, &["Error from server (Forbidden):", "stranger"])?;

@@ -119,7 +119,7 @@ async fn a_sick_machine_is_read_with_the_rights_of_each_person() -> Result<()> {
 
     let listed = viewer.run("access list").await?;
     let line = listed.out.lines().find(|it| it.contains(" sick "));
-    let cells = Vec::from_iter(line.context("a request")?.split_whitespace());
+    let cells: Vec<_> = line.context("a request")?.split_whitespace().collect();
     ensure!(
         cells[4] == "None" && cells.ends_with(&["Issued"]),
         "{listed:?}"

@@ -88,9 +88,13 @@ async fn inspect(admin: &Kubectl, name: &str) -> Result<()> {
             "csr": PrivateKey::for_talos()?.signing_request()?,
         },
     });
-    admin.apply(&request.to_string()).await?;
+    let created = admin
+        .pipe(&["create", "-f", "-"], &request.to_string())
+        .await?;
+    ensure!(created.ok, "{created:?}");
     let wait = format!("wait {ACCESS} {name} -n {NAMESPACE} --for=condition=Ready --timeout=4m");
-    admin.run(&Vec::from_iter(wait.split(' '))).await.map(drop)
+    let wait: Vec<_> = wait.split(' ').collect();
+    admin.run(&wait).await.map(drop)
 }
 
 /// The machines accept connections and never answer, so each dial takes until its deadline.

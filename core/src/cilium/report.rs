@@ -99,10 +99,9 @@ pub fn report(
             match (unfinished, next(cluster, settings, found, control_plane)) {
                 (Some(operation), _) => pending(operation),
                 (None, Err(state)) => state,
-                (None, Ok(_)) if cluster.spec.paused == Some(true) => (
-                    reason::CILIUM_PENDING,
-                    "the cluster is paused (spec.paused)".to_owned(),
-                ),
+                (None, Ok(_)) if cluster.spec.paused == Some(true) => {
+                    (reason::CILIUM_PENDING, "the cluster is paused".to_owned())
+                }
                 (None, Ok(version)) => {
                     if owner == Owner::Other {
                         let handover = status.cni_handover.get_or_insert_default();

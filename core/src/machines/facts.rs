@@ -271,12 +271,12 @@ impl Facts {
         let machine = &self.machine;
         if machine.spec.paused == Some(true) {
             let name = machine.label();
-            return Some(format!("machine {name} is paused (spec.paused)"));
+            return Some(format!("machine {name} is paused"));
         }
         let cluster = self.cluster.as_ref().ok()?;
         let name = cluster.name_any();
         let is_paused = cluster.spec.paused == Some(true);
-        is_paused.then(|| format!("cluster {name} is paused (spec.paused)"))
+        is_paused.then(|| format!("cluster {name} is paused"))
     }
 }
 

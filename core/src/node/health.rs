@@ -125,7 +125,7 @@ impl Health {
         match self.outage().or_else(|| self.endpoint_problem()).or(node) {
             Some(text) => Some(self.with_unmet(&text)),
             None if self.unmet.is_empty() => None,
-            None => Some(self.with_unmet("Talos is not ready")),
+            None => Some(format!("Talos is not ready: {}", self.unmet.join("; "))),
         }
     }
 

@@ -4,6 +4,7 @@ use super::reboot_policy::{is_policy_reboot, is_uncordoning, revised};
 use super::withdrawal::{is_automatic, is_withdrawn};
 use super::{CONSENT, Halt, Report, Snapshot, in_progress};
 use crate::Next;
+use crate::support::applied::is_applied;
 use crate::support::time::{elapsed, in_words};
 use ichor_crds::OperationKind::{
     CiliumUpgrade, EtcdRestore, KubernetesUpgrade, ReplaceControlPlane, TalosUpgrade,
@@ -15,9 +16,6 @@ use ichor_crds::{
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use std::time::Duration;
-
-/// Annotation with the file that `kubectl apply` has applied.
-const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// How a reconcile begins.
 #[derive(Clone, Debug, PartialEq)]
@@ -177,15 +175,6 @@ pub fn is_old(operation: &TalosOperation, now: Timestamp, history: Duration) -> 
     let ended = status.and_then(|status| status.completed_at.as_ref());
     let is_late = ended.is_some_and(|ended| elapsed(ended.0, now) >= history);
     is_generated && is_completed && is_late && !is_applied(operation)
-}
-
-/// Whether a tool has applied the operation. Ichor's programs and the other commands of kubectl create an object only once.
-fn is_applied(operation: &TalosOperation) -> bool {
-    let fields = operation.managed_fields().iter();
-    let mut managers = fields.filter_map(|fields| fields.manager.as_deref());
-    let is_tool =
-        |manager: &str| !manager.starts_with("ichor-") && !manager.starts_with("kubectl-");
-    operation.annotations().contains_key(LAST_APPLIED) || managers.any(is_tool)
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use crate::node::calls::{Cause, ReadFailure};
 use crate::operations::run_tests::{Plan, decide};
 use crate::operations::steps::Reading;
 use crate::operations::tests::{SETTINGS, at, begun, snapshot};
+use crate::support::applied::LAST_APPLIED;
 use ichor_crds::{MachineOperationPhase, MachineOperationStatus, OperationKind};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, Time};
 

@@ -93,7 +93,7 @@ fn is_paused(snapshot: &Snapshot) -> Option<Halt> {
     let mut paused = cluster
         .map(|it| format!("cluster {}", it.name_any()))
         .chain(machines.map(|it| format!("machine {}", it.label())));
-    let text = format!("{} is paused (spec.paused)", paused.next()?);
+    let text = format!("{} is paused", paused.next()?);
     let has_begun = snapshot
         .operation
         .status

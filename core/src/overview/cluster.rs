@@ -171,7 +171,7 @@ impl ClusterDigest {
             all.push(waiting(
                 "MachinesPaused",
                 format!(
-                    "{} {} paused (spec.paused), so Ichor changes nothing there",
+                    "{} {} paused, so Ichor changes nothing there. To continue, remove spec.paused",
                     listed(&paused),
                     if paused.len() == 1 { "is" } else { "are" }
                 ),

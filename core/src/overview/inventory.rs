@@ -124,7 +124,7 @@ impl Inventory {
         self.machines.get(name)?.node.as_deref()
     }
 
-    /// Returns the versions of Talos and of Kubernetes that a machine runs as a member.
+    /// Returns the versions of Talos and of Kubernetes that a machine runs.
     pub fn machine_versions(&self, name: &str) -> [Option<&str>; 2] {
         [0, 1].map(|product| self.machines.get(name)?.versions[product].as_deref())
     }
@@ -167,6 +167,7 @@ impl Inventory {
         [0, 1].map(|product| {
             let all = self
                 .members(cluster)
+                .filter(|it| it.1.is_member)
                 .filter_map(|it| it.1.versions[product].as_ref());
             all.collect::<BTreeSet<_>>().into_iter().cloned().collect()
         })

@@ -73,8 +73,10 @@ pub struct MachineDigest {
     pub(super) is_control_plane: bool,
     pub(super) is_paused: bool,
     pub(super) lacks_pod_network: bool,
-    /// The versions of Talos and Kubernetes that it runs as a member.
+    /// The versions of Talos and Kubernetes that it runs.
     pub(super) versions: [Option<String>; 2],
+    /// Whether they count for its cluster. Otherwise, they are those of its installation medium.
+    pub(super) is_member: bool,
     pub(super) etcd: Etcd,
     /// Its state without operations, once its time is over.
     own: Assessment,
@@ -98,9 +100,7 @@ impl MachineDigest {
         let node = status.and_then(|it| it.node_name.as_deref());
         let label = machine.hostname().or(machine.dial_endpoint());
         let cluster = spec.cluster_ref.as_ref();
-        let versions = Running::joined(machine)
-            .map(|it| [it.talos, it.kubernetes])
-            .unwrap_or_default();
+        let running = Running::of(machine);
         let own = assess_by_status(machine);
         Self {
             cluster: cluster.map(|it| it.name.clone()).unwrap_or_default(),
@@ -111,7 +111,8 @@ impl MachineDigest {
             is_control_plane: is_control_plane(machine),
             is_paused: spec.paused == Some(true),
             lacks_pod_network: ready(machine).is_some_and(|it| it.message == NO_POD_NETWORK),
-            versions: versions.map(|it| it.map(str::to_owned)),
+            versions: [running.talos, running.kubernetes].map(|it| it.map(str::to_owned)),
+            is_member: Running::joined(machine).is_some(),
             etcd: read_etcd(machine),
             deadline: deadline(machine, &own.reason),
             own,
@@ -224,12 +225,10 @@ fn deadline(machine: &TalosMachine, why: &str) -> Option<Timestamp> {
     let unready = ready(machine)
         .filter(|_| is_slow)
         .map(|it| &it.last_transition_time);
-    let times = [
-        status.applied_at.as_ref(),
-        status.joined_at.as_ref(),
-        rebooted,
-        unready,
-    ];
+    // A machine that Ichor has only adopted joined long before Ichor saw that.
+    let applied = status.applied_at.as_ref();
+    let joined = applied.and(status.joined_at.as_ref());
+    let times = [applied, joined, rebooted, unready];
     let last = times.into_iter().flatten().max()?;
     let is_booting = !has_joined(machine) || reboot.is_some_and(|it| it.drain_started_at.is_some());
     let limit = if is_slow || is_booting {

@@ -1,5 +1,6 @@
 //! What all decisions share: texts, times, versions, statuses, and objects that can be read only in part.
 
+pub(crate) mod applied;
 pub(crate) mod expression;
 pub(crate) mod next;
 pub(crate) mod notice;

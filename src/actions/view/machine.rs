@@ -1,12 +1,13 @@
 //! The view of a TalosMachine.
 
 use super::{State, TRYING, View, WAITING, other_conditions, state_rows, stopped, unreported};
+use crate::actions::conditions::if_true;
 use crate::actions::inspection::role_name;
 use crate::actions::rows::{self, list, row, visible};
 use crate::actions::text::ichor_command;
 use ichor_core::config::image::Schematic;
 use ichor_core::overview::{Assessment, Level};
-use ichor_crds::conditions::machine as reasons;
+use ichor_crds::conditions::{VERSIONS_DIFFER, machine as reasons};
 use ichor_crds::{Approval, BootImage, TalosMachine};
 use kube::ResourceExt as _;
 
@@ -67,7 +68,9 @@ pub fn machine_rows(machine: &TalosMachine) -> Vec<rows::Row> {
         .as_deref()
         .filter(|_| spec.approval == Approval::Approved);
     rows.extend(version.map(|it| row("talos", visible(it))));
-    rows.extend(status.running_image.as_deref().into_iter().flat_map(image));
+    if let Some(runs) = status.running_image.as_deref() {
+        rows.extend(image(runs, has_other_image(machine)));
+    }
     rows.extend(
         spec.upgrade_hold
             .as_deref()
@@ -81,8 +84,14 @@ pub fn machine_rows(machine: &TalosMachine) -> Vec<rows::Row> {
     rows
 }
 
+/// Whether the specs have another image than the machine runs.
+fn has_other_image(machine: &TalosMachine) -> bool {
+    let mut statuses = machine.status.iter();
+    statuses.any(|it| if_true(&it.conditions, VERSIONS_DIFFER).is_some())
+}
+
 /// Describes what an image adds to Talos. Only its schematic names an overlay and kernel arguments.
-fn image(runs: &BootImage) -> Vec<rows::Row> {
+fn image(runs: &BootImage, is_outdated: bool) -> Vec<rows::Row> {
     let schematic = runs
         .definition
         .as_deref()
@@ -92,7 +101,11 @@ fn image(runs: &BootImage) -> Vec<rows::Row> {
     let extensions = runs.extensions.iter().filter(|it| *it != "modules.dep");
     let mut extensions: Vec<_> = extensions.map(String::as_str).collect();
     if extensions.is_empty() {
-        extensions.push("none; to add one, list it in spec.schematic of the cluster, and upgrade");
+        extensions.push(if is_outdated {
+            "none yet"
+        } else {
+            "none; to add one, list it in spec.schematic of the cluster, and upgrade"
+        });
     }
     let all: [(_, Vec<_>); 3] = [
         ("extensions", extensions),
@@ -114,6 +127,7 @@ fn image(runs: &BootImage) -> Vec<rows::Row> {
 
 fn next(machine: &TalosMachine, state: State<'_>) -> String {
     let (name, namespace) = (machine.name_any(), machine.namespace().unwrap_or_default());
+    let label = visible(&machine.label());
     let command = |arguments: &str| ichor_command(arguments, &namespace);
     let approve = |flags: &str| command(&format!("machine approve {name} {flags}"));
     let cluster = machine.spec.cluster_ref.as_ref();
@@ -130,6 +144,16 @@ fn next(machine: &TalosMachine, state: State<'_>) -> String {
             approve("--role worker")
         ),
         State::Unknown => unreported(&namespace),
+        State::Ready if has_other_image(machine) => {
+            let version = status.and_then(|it| it.talos_version.as_deref());
+            let version = visible(version.unwrap_or("VERSION"));
+            format!(
+                "To see what an upgrade would install: {}",
+                command(&format!(
+                    "upgrade talos {version} --cluster {cluster} --dry-run"
+                ))
+            )
+        }
         State::Ready => "Nothing to do. The machine is protected from reclaims.".to_owned(),
         State::Trying(reasons::INSTALL_DISK_REFUSED) => format!(
             "{TRYING} To install Talos on another disk: {}",
@@ -141,17 +165,20 @@ fn next(machine: &TalosMachine, state: State<'_>) -> String {
                 command(&format!("cluster show {cluster}"))
             )
         }
+        State::Waiting(reasons::PAUSED) => {
+            "To continue, remove spec.paused from the machine or its cluster.".to_owned()
+        }
         State::Waiting(_) if awaits_acceptance => format!(
             "Revert the change, or show and accept it: {}",
             command(&format!("cluster accept {cluster}"))
         ),
         State::Waiting(reasons::REBOOT_REQUIRED) => {
-            format!("To reboot it: {}", command(&format!("node reboot {name}")))
+            format!("To reboot it: {}", command(&format!("node reboot {label}")))
         }
         State::Trying(reasons::RENDER_FAILED | reasons::DRY_RUN_FAILED) => {
             format!(
                 "Correct the setting in the message. To see what Ichor would change: {}",
-                command(&format!("config diff {name}"))
+                command(&format!("config diff {label}"))
             )
         }
         State::Trying(reasons::CURRENT_CONFIG_UNAVAILABLE) => {
@@ -244,6 +271,19 @@ mod tests {
                 "Approved",
                 json!([condition("Ready", "True", "x")]),
                 "Nothing to do",
+            ),
+            (
+                "Approved",
+                json!([
+                    condition("Ready", "True", "x"),
+                    condition("VersionsDiffer", "True", "x")
+                ]),
+                "ichor upgrade talos VERSION --cluster prod --dry-run",
+            ),
+            (
+                "Approved",
+                json!([not_ready("Paused"), stalled]),
+                "remove spec.paused",
             ),
             ("Approved", json!([not_ready("x")]), "tries again by itself"),
             (

@@ -110,7 +110,7 @@ async fn compare_all(args: &DiffArgs, cluster: &str) -> anyhow::Result<ExitCode>
     let mut code = 0;
     for machine in objects.select(&args.machines)? {
         let name = machine.name_any();
-        let shown = machine.spec.hostname.as_ref().unwrap_or(&name);
+        let shown = machine.label();
         print(&escape_lines(&format!("{shown}:\n")))?;
         match Box::pin(compare(&name, Some(cluster), common)).await {
             Ok(false) => print("in sync\n")?,

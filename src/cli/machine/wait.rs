@@ -27,7 +27,7 @@ pub async fn until_ready(
     loop {
         screen.show_spinner("waiting for the machine");
         if !update(&mut follower, &mut machine, &name, screen, began + timeout).await? {
-            let show = format!("machine show {}", approved.name_any());
+            let show = format!("machine show {}", approved.label());
             let show = ichor_command(&show, &approved.namespace().unwrap_or_default());
             let text = format!("Timed out; Ichor continues. To see the progress: {show}");
             screen.print(&[Line::step(Label::Waiting, text)])?;

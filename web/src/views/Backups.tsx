@@ -1,4 +1,5 @@
 import { Code, Group, Stack, Text, TextInput } from "@mantine/core";
+import cronstrue from "cronstrue";
 import type { JSX, ReactNode } from "react";
 import { api, type Backup, type Snapshot } from "../api/client";
 import { useCall } from "../api/hooks";
@@ -26,7 +27,7 @@ export function Backups(): JSX.Element {
 }
 
 function One({ backup }: { backup: Backup }): JSX.Element {
-  const { name, cluster, state, schedule, destination, warnings, snapshots } = backup;
+  const { name, cluster, state, destination, warnings, snapshots } = backup;
   const { busy, error, run } = useCall();
   const request = (): void => run(async () => void (await api.backups.requestSnapshot({ name })));
   return (
@@ -41,7 +42,7 @@ function One({ backup }: { backup: Backup }): JSX.Element {
     >
       <Stack gap="sm">
         <Text size="sm" c="dimmed">
-          Cluster {cluster} · {schedule}
+          Cluster {cluster} · <span title={backup.schedule}>{scheduleOf(backup)}</span>
           {backup.nextTime &&
             `, next at ${new Date(backup.nextTime).toLocaleString([], { dateStyle: "medium", timeStyle: "short" })}`} · {destination}
         </Text>
@@ -76,13 +77,22 @@ function One({ backup }: { backup: Backup }): JSX.Element {
   );
 }
 
+/** `At 03:00 (UTC)`, or the expression itself if the library cannot read it. */
+function scheduleOf({ cron, timeZone, schedule }: Backup): string {
+  try {
+    return `${cronstrue.toString(cron, { use24HourTimeFormat: true })} (${timeZone})`;
+  } catch {
+    return schedule;
+  }
+}
+
 /** The command that checks the newest snapshot. */
 export function Verify({ backup: { name, destination, inClaim, snapshots } }: { backup: Backup }): ReactNode {
   const [newest] = snapshots;
   return (
     newest && (
       <Command
-        label={`Check that ${name} can be restored${inClaim ? `. FOLDER is your copy of ${destination}` : ""}`}
+        label={`Check that ${name} can be restored${inClaim ? `. First copy its snapshots (${destination}) to FOLDER` : ""}`}
         args={`backup verify ${inClaim ? "--from FOLDER" : name}${newest.encrypted ? " --identity key.txt" : ""}`}
       />
     )

@@ -1,7 +1,7 @@
 import { Group, Stack } from "@mantine/core";
-import { lazy, Suspense, type JSX } from "react";
+import { lazy, Suspense, type JSX, type ReactNode } from "react";
 import { Link, Redirect } from "wouter";
-import { Health } from "../api/client";
+import { Health, type Machine } from "../api/client";
 import { useDetails } from "../api/hooks";
 import { useLive } from "../api/live";
 import { Conditions, Facts } from "../components/Details";
@@ -13,7 +13,7 @@ import { Configuration } from "./machine/Configuration";
 import { History } from "./machine/History";
 import { Load } from "./machine/Load";
 import { Services } from "./machine/Services";
-import { useVitals } from "./machine/vitals";
+import { useVitals, type Vitals } from "./machine/vitals";
 
 const Logs = lazy(() => import("./machine/Logs"));
 
@@ -63,11 +63,7 @@ export function NodePage({ name, tab: wanted }: { name: string; tab?: string }):
           {tab === "overview" && (
             <>
               {isLive && <Load name={name} vitals={vitals} isReady={machine.state?.health === Health.GOOD} />}
-              {isMember && machine.state?.health !== Health.GOOD && (
-                <Note tone="inactive">
-                  {details.next} {vitals.latest && <To href={`/nodes/${name}/logs`}>See what the machine logs</To>}
-                </Note>
-              )}
+              {isMember && machine.state?.health !== Health.GOOD && <Next machine={machine} text={details.next} vitals={vitals} />}
               <div className="columns">
                 <Section title="Details">
                   <Facts facts={details.facts} />
@@ -99,4 +95,24 @@ export function NodePage({ name, tab: wanted }: { name: string; tab?: string }):
       )}
     </Page>
   );
+}
+
+/** What to do next. Where the page can do it, it replaces the command. */
+function Next({ machine, text, vitals: { latest } }: { machine: Machine; text: string; vitals: Vitals }): ReactNode {
+  const tab = (name: string, label: string): JSX.Element => <To href={`/nodes/${machine.name}/${name}`}>{label}</To>;
+  // The note of the service says more.
+  if (latest?.services.some((it) => it.failing)) return null;
+  switch (machine.state?.reason) {
+    case "RebootRequired":
+      return <Note tone="inactive">A change waits for a reboot. Press Reboot when the machine can go down.</Note>;
+    case "RenderFailed":
+    case "DryRunFailed":
+      return <Note tone="inactive">Correct the setting in the message. {tab("configuration", "See its patches")}</Note>;
+    default:
+      return (
+        <Note tone="inactive">
+          {text} {latest && tab("logs", "See what the machine logs")}
+        </Note>
+      );
+  }
 }

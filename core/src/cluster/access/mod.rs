@@ -4,6 +4,7 @@
 mod tests;
 
 use crate::node::membership::is_in_maintenance;
+use crate::support::applied::is_applied;
 use crate::support::time::{elapsed, parse_duration};
 use crate::{Next, Notice};
 use ichor_crds::conditions::{READY, access as reason};
@@ -107,13 +108,15 @@ pub fn is_reusable(request: &TalosAccessRequest, now: Timestamp) -> bool {
     }
 }
 
-/// Whether an inspection ended so long ago that it can be deleted [keep-ended-requests]. A request about which a person has decided is kept.
+/// Whether an inspection ended so long ago that it can be deleted [keep-ended-requests]. A request about which a person has decided is kept. So
+/// is one that a tool has applied, because it would get a new certificate each time.
 pub fn is_old(request: &TalosAccessRequest, now: Timestamp, history: Duration) -> bool {
     let status = request.status.as_ref();
     let expired = status.and_then(|it| it.expires_at.as_ref()).map(|it| it.0);
     let unsigned = || request.creation_timestamp()?.0.checked_add(INSPECTION).ok();
     let ended = expired.or_else(unsigned);
-    is_inspection(request) && ended.is_some_and(|end| end <= now && elapsed(end, now) >= history)
+    let is_late = ended.is_some_and(|end| end <= now && elapsed(end, now) >= history);
+    is_inspection(request) && is_late && !is_applied(request)
 }
 
 /// Whether the approver knew that the approval has an effect [old-approvals-are-not-signed]. Earlier versions let a requester write any
@@ -157,7 +160,7 @@ pub fn ignored_role<'a>(
     })?;
     let text = format!(
         "machine {} gives every role all rights, so Ichor does not sign {role}. Set machine.features.rbac to true, or request os:admin",
-        machine.name_any()
+        machine.label()
     );
     Some(State::Blocked(reason::ROLES_IGNORED, text))
 }

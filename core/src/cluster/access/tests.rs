@@ -1,6 +1,7 @@
 //! The states of a request.
 
 use super::*;
+use crate::support::applied::LAST_APPLIED;
 use ichor_crds::REQUEST_ID;
 use serde_json::{Value, json};
 
@@ -144,6 +145,9 @@ fn only_an_inspection_is_deleted_after_its_history() {
         request.spec.inspect = Some(inspect);
         let found = is_old(&request, at(minute * 60), Duration::from_hours(1));
         assert_eq!(found, want, "{inspect} {approval} {mark:?} {minute}");
+        let applied = (LAST_APPLIED.to_owned(), "{}".to_owned());
+        request.annotations_mut().extend([applied]);
+        assert!(!is_old(&request, at(minute * 60), Duration::from_hours(1)));
     }
 }
 
