@@ -193,7 +193,7 @@ mod tests {
                 ready,
                 time(),
                 Node::Ready,
-                "Talos: time: time is not synced",
+                "Talos is not ready: time: time is not synced",
                 false,
             ),
             (
