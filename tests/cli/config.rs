@@ -210,7 +210,7 @@ async fn a_patch_is_shown_on_the_machines_of_a_cluster() -> Result<()> {
     check_no_secret(&cluster, &output)?;
 
     let output = run(admin, &diff, "machine: {token: a}").await?;
-    let refused = ["is invalid: patch:", "machine.token"];
+    let refused = ["* patch: may not change", "machine.token"];
     check_output(&output, 2, &refused)?;
     let output = run(&alice().await?, &diff, "machine: {token: a}").await?;
     check_output(&output, 2, &["Forbidden", "cannot create resource"])?;
