@@ -149,6 +149,17 @@ fn a_machine_has_a_limited_time_to_start() {
 }
 
 #[test]
+fn a_machine_that_ichor_has_never_changed_gets_no_time_to_start() {
+    for (applied, want) in [(Some(EARLIER), InProgress), (None, Broken)] {
+        let mut sick = machine("a", "Unhealthy");
+        sick["status"]["joinedAt"] = "2026-12-01T11:59:00Z".into();
+        sick["status"]["appliedAt"] = json!(applied);
+        let found = inventory(cluster(), &[sick]).machine("a", now());
+        assert_eq!(found.level, want, "{applied:?}");
+    }
+}
+
+#[test]
 fn the_reason_is_not_all_that_a_status_says() {
     let (mut adopted, mut waiting) = (
         machine("a", "Converged"),
