@@ -2,6 +2,7 @@
 
 use super::connect::KubeArgs;
 use super::dry_run::DryRun;
+use super::errors;
 use super::interrupt::Interrupts;
 use super::objects::remark;
 use super::outcome::Outcome;
@@ -88,7 +89,13 @@ pub struct CreateCli {
 
 /// Creates the request.
 pub fn main(args: &CreateCli) -> ExitCode {
-    super::exit_code(create(args))
+    match create(args) {
+        Ok(outcome) => super::exit_code(Ok(outcome)),
+        Err(error) => {
+            errors::print_with_paths(&error);
+            ExitCode::FAILURE
+        }
+    }
 }
 
 fn create(args: &CreateCli) -> anyhow::Result<Outcome> {

@@ -1,4 +1,4 @@
-//! Formats errors like kubectl, because people and scripts know its format. Only the fields of a spec are put into words.
+//! Formats errors like kubectl, because people and scripts know its format. `ichor` puts the fields of a spec into words.
 
 use crate::actions::error::{explain_silent_webhook, failed_request};
 use crate::actions::refusal::in_plain_words;
@@ -12,10 +12,19 @@ use std::io::Write as _;
 /// A command makes up the names of these kinds, so the name of a refused one says nothing.
 const REQUESTS: [&str; 3] = ["TalosOperation", "MachineReclaim", "TalosAccessRequest"];
 
+/// How a refused field is named.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Fields {
+    /// `version "v2": …`
+    InWords,
+    /// `spec.talosUpgrade.version: Invalid value: "v2": …`
+    AsPaths,
+}
+
 /// Returns the text of an error, without a line break at the end. Hidden characters are escaped, because the text may come from an API
 /// server, a file or a plugin.
 pub fn render(error: &anyhow::Error) -> String {
-    escape_lines(&as_kubectl(error)).into_owned()
+    escape_lines(&as_kubectl(error, Fields::InWords)).into_owned()
 }
 
 /// Prints an error on standard error. If that is closed, the error is lost.
@@ -23,13 +32,19 @@ pub fn print(error: &anyhow::Error) {
     writeln!(std::io::stderr(), "{}", render(error)).ok();
 }
 
-fn as_kubectl(error: &anyhow::Error) -> String {
+/// Does the same for `kubectl create machinereclaim`, whose output is exactly that of `kubectl create`.
+pub fn print_with_paths(error: &anyhow::Error) {
+    let text = as_kubectl(error, Fields::AsPaths);
+    writeln!(std::io::stderr(), "{}", escape_lines(&text)).ok();
+}
+
+fn as_kubectl(error: &anyhow::Error, fields: Fields) -> String {
     let mut causes = error.chain();
     if let Some(auth) = causes.find_map(|cause| cause.downcast_ref::<AuthError>()) {
         return format!("Unable to connect to the server: {}", describe_auth(auth));
     }
     match failed_request(error) {
-        Some(kube::Error::Api(status)) => render_status(status),
+        Some(kube::Error::Api(status)) => render_status(status, fields),
         Some(kube::Error::Service(_) | kube::Error::HyperError(_)) => {
             // The outer errors only say that a request failed.
             format!("Unable to connect to the server: {}", error.root_cause())
@@ -42,7 +57,7 @@ fn as_kubectl(error: &anyhow::Error) -> String {
 }
 
 /// Formats an error response of the API server.
-fn render_status(status: &Status) -> String {
+fn render_status(status: &Status, fields: Fields) -> String {
     if let Some(text) = explain_silent_webhook(&status.message) {
         return format!("error: {text}");
     }
@@ -52,7 +67,8 @@ fn render_status(status: &Status) -> String {
             "error: the server doesn't have the resource types of Ichor. Check the context of your kubeconfig, or install Ichor"
                 .to_owned()
         }
-        "Invalid" => in_plain_words(&render_invalid(status)),
+        "Invalid" if fields == Fields::InWords => in_plain_words(&render_invalid(status, fields)),
+        "Invalid" => render_invalid(status, fields),
         "Unauthorized" => format!(
             "error: You must be logged in to the server ({})",
             status.message
@@ -63,11 +79,11 @@ fn render_status(status: &Status) -> String {
 }
 
 /// `The TalosCluster "x" is invalid: …`, with a list if there are several causes.
-fn render_invalid(status: &Status) -> String {
+fn render_invalid(status: &Status, fields: Fields) -> String {
     let Some(details) = &status.details else {
         return format!("The request is invalid: {}", status.message);
     };
-    let head = if REQUESTS.contains(&details.kind.as_str()) {
+    let head = if fields == Fields::InWords && REQUESTS.contains(&details.kind.as_str()) {
         "error".to_owned()
     } else {
         format!("The {} \"{}\" is invalid", details.kind, details.name)

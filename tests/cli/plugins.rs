@@ -121,7 +121,11 @@ async fn kubectl_create_machinereclaim_prints_the_same_as_kubectl_create() -> Re
         "{managers}"
     );
     let output = kubectl(&alice, &path, &with(&["-o", "name"]), "").await?;
-    check_output(&output, 1, &["error: duplicate address"])?;
+    check_output(
+        &output,
+        1,
+        &["The MachineReclaim \"", "spec.address: Duplicate value"],
+    )?;
     ensure!(
         cluster.resets() == 0,
         "a machine was reset before the consent"
