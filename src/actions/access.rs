@@ -5,7 +5,7 @@ use super::credentials::{ClientConfig, Server, talos_folder, write_private};
 use super::error::{ActionError, bounded};
 use super::object::{self, patch_params, random_name, siblings};
 use super::rows::{Row, paragraph, row, visible};
-use super::text::ichor_command;
+use super::text::{ichor_command, not_found};
 use crate::runtime::clock;
 use anyhow::{Context as _, ensure};
 use ichor_certs::access::{PrivateKey, Signed, Summary};
@@ -30,10 +30,7 @@ pub async fn find(
 ) -> anyhow::Result<TalosAccessRequest> {
     let requests = Api::namespaced(client.clone(), namespace);
     let found = bounded("reading the request", requests.get_opt(name)).await?;
-    found.with_context(|| {
-        let list = ichor_command("access list", namespace);
-        format!("TalosAccessRequest {name} not found in namespace {namespace}. To list the requests: {list}")
-    })
+    found.with_context(|| not_found("TalosAccessRequest", name, namespace))
 }
 
 /// Creates a request with a new key.

@@ -4,7 +4,7 @@ use super::bundle::CONTENT;
 use super::creation::{self, Caller, Fate, NotCreated};
 use super::error::bounded;
 use super::object::{self, of_cluster};
-use super::text::ichor_command;
+use super::text::{ichor_command, not_found};
 use anyhow::{Context as _, ensure};
 use ichor_core::support::text::listed;
 use ichor_crds::{TalosCluster, TalosMachine};
@@ -21,10 +21,7 @@ pub async fn find_cluster(
     let clusters: Api<TalosCluster> = Api::namespaced(client.clone(), namespace);
     if let Some(name) = name {
         let found = bounded("reading the cluster", clusters.get_opt(name)).await?;
-        return found.with_context(|| {
-            let list = super::text::ichor_command("cluster list", namespace);
-            format!("TalosCluster {name} not found in namespace {namespace}. To list the clusters: {list}")
-        });
+        return found.with_context(|| not_found("TalosCluster", name, namespace));
     }
     let everything = ListParams::default();
     let all = bounded("reading the clusters", clusters.list(&everything)).await?;

@@ -2,7 +2,7 @@
 
 use super::error::ActionError;
 use super::object::{self, Namespaced, of_cluster};
-use super::text::ichor_command;
+use super::text::{ichor_command, not_found};
 use ichor_core::Parsed;
 use ichor_crds::{TalosCluster, TalosMachine, TalosOperation};
 use kube::api::{DynamicObject, ListParams};
@@ -139,10 +139,8 @@ pub async fn check_cluster(
     };
     let found = object::list::<TalosCluster>(client, namespace, &named(name)).await;
     if found.is_ok_and(|found| found.is_empty()) {
-        return Err(ActionError::Unresolved(format!(
-            "TalosCluster {name} not found in namespace {namespace}. To list the clusters: {}",
-            ichor_command("cluster list", namespace)
-        )));
+        let missing = not_found("TalosCluster", name, namespace);
+        return Err(ActionError::Unresolved(missing));
     }
     Ok(())
 }
@@ -154,20 +152,8 @@ pub async fn find<K: Namespaced>(
     name: &str,
 ) -> Result<DynamicObject, ActionError> {
     let mut found = object::list::<K>(client, namespace, &named(name)).await?;
-    let kind = K::kind(&());
-    let missing = format!("{kind} {name} not found in namespace {namespace}");
-    let group = match kind.as_ref() {
-        "TalosCluster" => Some("cluster"),
-        "TalosOperation" => Some("operation"),
-        _ => None,
-    };
-    let list = group.map(|group| {
-        let list = ichor_command(&format!("{group} list"), namespace);
-        format!(". To list the {group}s: {list}")
-    });
-    found
-        .pop()
-        .ok_or_else(|| ActionError::Unresolved(missing + &list.unwrap_or_default()))
+    let missing = || ActionError::Unresolved(not_found(&K::kind(&()), name, namespace));
+    found.pop().ok_or_else(missing)
 }
 
 /// Selects the object with this name.

@@ -1,5 +1,7 @@
 //! Rewords the refusal of a field for a person who has filled in a form or typed a flag, and has never seen the spec.
 
+use super::text::words;
+
 /// What the API server puts between a field and the reason. The reason says the same.
 const CAUSES: [&str; 8] = [
     ": Invalid value: ",
@@ -47,22 +49,6 @@ fn field(path: &str) -> String {
         Some((index, inner)) => format!("{name}{index}] {}", words(inner)),
         None => name + entry,
     }
-}
-
-/// Turns `timeZone` into `time zone`, and `podCIDRs` into `pod CIDRs`.
-fn words(name: &str) -> String {
-    let letters: Vec<char> = name.chars().collect();
-    let mut text = String::new();
-    for (at, &letter) in letters.iter().enumerate() {
-        let starts_word = letter.is_uppercase() && at > 0 && letters[at - 1].is_lowercase();
-        let is_acronym = letters.get(at + 1).is_some_and(|it| it.is_uppercase());
-        match (starts_word, is_acronym) {
-            (true, true) => text.extend([' ', letter]),
-            (true, false) => text.extend([' ', letter.to_ascii_lowercase()]),
-            (false, _) => text.push(letter),
-        }
-    }
-    text
 }
 
 #[cfg(test)]

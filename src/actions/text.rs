@@ -84,6 +84,36 @@ pub fn ichor_command(arguments: &str, namespace: &str) -> String {
     format!("ichor {arguments}{}", namespace_flag(Some(namespace)))
 }
 
+/// Says that an object does not exist, and how to list its kind if a command does that.
+pub fn not_found(kind: &str, name: &str, namespace: &str) -> String {
+    let missing = format!("{kind} {name} not found in namespace {namespace}");
+    let (group, objects) = match kind {
+        "TalosCluster" => ("cluster", "clusters"),
+        "TalosOperation" => ("operation", "operations"),
+        "TalosEtcdBackup" => ("backup", "backups"),
+        "TalosAccessRequest" => ("access", "requests"),
+        _ => return missing,
+    };
+    let list = ichor_command(&format!("{group} list"), namespace);
+    format!("{missing}. To list the {objects}: {list}")
+}
+
+/// Turns `timeZone` into `time zone`, and `podCIDRs` into `pod CIDRs`.
+pub fn words(name: &str) -> String {
+    let letters: Vec<char> = name.chars().collect();
+    let mut text = String::new();
+    for (at, &letter) in letters.iter().enumerate() {
+        let starts_word = letter.is_uppercase() && at > 0 && letters[at - 1].is_lowercase();
+        let is_acronym = letters.get(at + 1).is_some_and(|it| it.is_uppercase());
+        match (starts_word, is_acronym) {
+            (true, true) => text.extend([' ', letter]),
+            (true, false) => text.extend([' ', letter.to_ascii_lowercase()]),
+            (false, _) => text.push(letter),
+        }
+    }
+    text
+}
+
 /// Returns the width of a text. Every character of these texts has a width of one column.
 pub fn columns(text: &str) -> usize {
     text.chars().count()

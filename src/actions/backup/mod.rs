@@ -18,7 +18,7 @@ pub use source::{Location, Source, Url};
 use super::error::{ActionError, bounded};
 use super::follow::{Follower, Update};
 use super::object;
-use super::text::ichor_command;
+use super::text::not_found;
 use anyhow::{Context as _, Result, bail};
 use ichor_core::backup::{is_requested, prefix};
 use ichor_crds::conditions::{READY, SNAPSHOT_MISSING, STALE, STORE_IN_CLUSTER};
@@ -29,9 +29,8 @@ use serde_json::json;
 /// Returns the backup with this name.
 pub async fn find_backup(client: &Client, namespace: &str, name: &str) -> Result<TalosEtcdBackup> {
     let backups: Api<TalosEtcdBackup> = Api::namespaced(client.clone(), namespace);
-    bounded("reading the backup", backups.get_opt(name)).await?.with_context(|| {
-        format!("TalosEtcdBackup {name} not found in namespace {namespace}. To list the backups: {}", ichor_command("backup list", namespace))
-    })
+    let found = bounded("reading the backup", backups.get_opt(name)).await?;
+    found.with_context(|| not_found("TalosEtcdBackup", name, namespace))
 }
 
 /// Requests a snapshot.

@@ -3,7 +3,7 @@
 use super::request::kind_name;
 use super::state::phase;
 use crate::actions::rows::visible;
-use crate::actions::text::{clock, columns};
+use crate::actions::text::{clock, columns, words};
 use crate::runtime::clock::elapsed;
 use ichor_core::operations::steps;
 use ichor_core::operations::{Kind, Request, stage_titles};
@@ -105,15 +105,7 @@ pub fn stages(operation: &TalosOperation) -> Vec<Stage> {
 
 /// `Talos upgrade v1.14.3`, or `Power off worker-7`
 pub fn title(operation: &TalosOperation) -> String {
-    let mut title = String::new();
-    for letter in format!("{:?}", operation.spec.kind).chars() {
-        if letter.is_uppercase() && !title.is_empty() {
-            title.extend([' ', letter.to_ascii_lowercase()]);
-        } else {
-            title.push(letter);
-        }
-    }
-    let title = title.replace("Ca rotation", "CA rotation");
+    let title = words(&format!("{:?}", operation.spec.kind)).replace("Ca rotation", "CA rotation");
     let Some(about) = about(operation) else {
         return title;
     };
