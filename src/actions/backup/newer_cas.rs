@@ -111,7 +111,8 @@ pub(super) async fn hand_over(
     )
     .await
     {
-        Err(ActionError::Kube(kube::Error::Api(status))) if status.is_not_found() => return Ok(()),
+        // Ichor is not installed there. That answer is plain text without a reason. An API server that is still starting answers 503.
+        Err(ActionError::Kube(kube::Error::Api(status))) if status.code == 404 => return Ok(()),
         // An object of a newer release must not stop the restore.
         Err(ActionError::Kube(kube::Error::SerdeError(_))) => return Ok(()),
         listed => listed?.items,
