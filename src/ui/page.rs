@@ -3,20 +3,16 @@
 use axum::response::{IntoResponse as _, Response};
 use http::header::{ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_TYPE, VARY};
 use http::{HeaderMap, HeaderValue, StatusCode, Uri};
+use ichor_api::PageFiles;
 
 /// What a program without the page says.
 pub const NO_PAGE: &str = "This program was built without the web page, so it serves only the API. To get the page, use the program from a release archive, or install Node.js and run: make release";
-
-#[derive(rust_embed::Embed)]
-#[folder = "web/dist/page"]
-#[allow_missing = true]
-struct Files;
 
 const INDEX: &str = "index.html";
 
 /// Whether the program has the page.
 pub fn has_page() -> bool {
-    Files::get(INDEX).is_some()
+    PageFiles::get(INDEX).is_some()
 }
 
 /// Answers with a file. Every other path is a view of the page.
@@ -35,9 +31,9 @@ pub async fn get(uri: Uri, headers: HeaderMap) -> Response {
     let accepted = headers.get(ACCEPT_ENCODING).and_then(|it| it.to_str().ok());
     let packed = accepted
         .filter(|it| it.contains("gzip"))
-        .and_then(|_| Files::get(&format!("{name}.gz")));
+        .and_then(|_| PageFiles::get(&format!("{name}.gz")));
     let is_packed = packed.is_some();
-    let Some(file) = packed.or_else(|| Files::get(name)) else {
+    let Some(file) = packed.or_else(|| PageFiles::get(name)) else {
         let text = if has_page() { "not found" } else { NO_PAGE };
         return (StatusCode::NOT_FOUND, text).into_response();
     };

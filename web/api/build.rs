@@ -1,4 +1,4 @@
-//! Generates the messages and services from `proto/`, without `protoc`.
+//! Generates the messages and services from `proto/`, without `protoc`. A release is also built again when the page has changed.
 
 use std::path::PathBuf;
 use std::{env, fs};
@@ -7,6 +7,9 @@ const PACKAGE: &str = "ichor/v1alpha1";
 
 fn main() -> anyhow::Result<()> {
     println!("cargo::rerun-if-changed=proto");
+    if env::var("PROFILE")? == "release" {
+        println!("cargo::rerun-if-changed=../dist");
+    }
     let mut files = Vec::new();
     for entry in fs::read_dir(format!("proto/{PACKAGE}"))? {
         files.push(format!("{PACKAGE}/{}", entry?.file_name().display()));

@@ -75,6 +75,7 @@ enum Part {
 }
 
 fn main() -> anyhow::Result<()> {
+    ichor_ground::control_plane::run_at_full_speed();
     // Measured processes use one thread, because they have one core. The main process controls the others and two control planes.
     match Part::parse() {
         Part::Serve(args) => one_thread()?.block_on(serve::serve(args)),

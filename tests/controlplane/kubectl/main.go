@@ -6,6 +6,7 @@ package main
 import (
 	"os"
 
+	_ "ichor.maesh.dev/tests/controlplane/kubectl/english"
 	_ "k8s.io/client-go/plugin/pkg/client/auth" // credential plugins
 	"k8s.io/component-base/cli"
 	"k8s.io/component-base/logs"

@@ -96,7 +96,8 @@ func start(t *testing.T, folder string, args ...string) *Plane {
 	t.Helper()
 	program := Program(t)
 	p := &Plane{Dir: filepath.Join(folder, "plane"), Stderr: &bytes.Buffer{}}
-	p.Command = exec.Command(program, append([]string{"start", "--dir", p.Dir}, args...)...)
+	p.Command = exec.Command(program, append([]string{"start", "--dir", p.Dir, "--frugal"}, args...)...)
+	p.Command.Env = append(os.Environ(), "GOGC=300")
 	p.Command.Stderr = p.Stderr
 	stdin, err := p.Command.StdinPipe()
 	if err != nil {

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 const (
@@ -41,7 +43,7 @@ type ControlPlane struct {
 
 // Start writes the files of a control plane into dir, starts its processes and waits until they are ready. It must be called from the main
 // thread (see Main).
-func Start(ctx context.Context, dir, caCert, caKey string) (*ControlPlane, error) {
+func Start(ctx context.Context, dir, caCert, caKey string, frugal bool) (*ControlPlane, error) {
 	bin, err := binaries()
 	if err != nil {
 		return nil, err
@@ -49,11 +51,18 @@ func Start(ctx context.Context, dir, caCert, caKey string) (*ControlPlane, error
 	if dir, err = emptyFolder(dir); err != nil {
 		return nil, err
 	}
+	if frugal {
+		// Go's runtime wakes up every 20 µs while a server works. The children inherit the slack, within which the kernel joins such timers.
+		if err := unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(time.Millisecond), 0, 0, 0); err != nil {
+			return nil, fmt.Errorf("set the timer slack: %w", err)
+		}
+	}
 	reserved, err := reservePorts(3)
 	if err != nil {
 		return nil, err
 	}
 	layout := newLayout(dir, bin, reserved.numbers)
+	layout.frugal = frugal
 	credentials, err := layout.write(caCert, caKey)
 	if err != nil {
 		reserved.release()
@@ -143,7 +152,7 @@ func (c *ControlPlane) trust(ctx context.Context) error {
 }
 
 func (c *ControlPlane) start(dir, bin, name string, args []string) error {
-	p, err := startProcess(dir, filepath.Join(bin, name), args, c.exited)
+	p, err := startProcess(dir, filepath.Join(bin, name), args, c.layout.environment(), c.exited)
 	if err != nil {
 		return err
 	}

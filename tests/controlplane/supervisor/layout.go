@@ -49,6 +49,7 @@ var controllers = []string{
 type layout struct {
 	dir, bin                     string
 	apiPort, etcdPort, peersPort int
+	frugal                       bool
 }
 
 func newLayout(dir, bin string, ports []int) layout {
@@ -71,6 +72,17 @@ func (l layout) info() Info {
 		EtcdPeerURL: l.peersURL(),
 		EtcdData:    l.file("etcd"),
 	}
+}
+
+// environment returns that of the servers. The caller's is not passed on: no proxy, no KUBECONFIG, and of the Go settings only that of the
+// garbage collector.
+func (l layout) environment() []string {
+	environment := []string{"PATH=" + os.Getenv("PATH"), "HOME=" + l.dir, "TMPDIR=" + l.dir, "GOGC=" + os.Getenv("GOGC")}
+	if l.frugal {
+		// With several threads, a server spends much of its time waking them.
+		environment = append(environment, "GOMAXPROCS=1")
+	}
+	return environment
 }
 
 func (l layout) etcd() []string {
@@ -112,6 +124,7 @@ func (l layout) apiserver() []string {
 		"--audit-policy-file=" + l.file("audit-policy.yaml"),
 		"--audit-log-path=" + l.file("audit.log"),
 		"--audit-log-maxsize=4096", // MB: one file for the whole run
+		fmt.Sprintf("--enable-priority-and-fairness=%t", !l.frugal),
 		"--profiling=false",
 	}
 }

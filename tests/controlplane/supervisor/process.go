@@ -21,7 +21,7 @@ type process struct {
 }
 
 // startProcess must be called from the main thread (see Main). When the child ends, it is sent to exited.
-func startProcess(dir, program string, args []string, exited chan<- *process) (*process, error) {
+func startProcess(dir, program string, args, environment []string, exited chan<- *process) (*process, error) {
 	name := filepath.Base(program)
 	p := &process{name: name, log: filepath.Join(dir, name+".log"), done: make(chan struct{})}
 	log, err := os.OpenFile(p.log, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
@@ -32,8 +32,7 @@ func startProcess(dir, program string, args []string, exited chan<- *process) (*
 
 	p.cmd = exec.Command(program, args...)
 	p.cmd.Dir = dir
-	// The environment of the caller is not passed on: no proxy, no KUBECONFIG, and of the Go settings only that of the garbage collector.
-	p.cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + dir, "TMPDIR=" + dir, "GOGC=" + os.Getenv("GOGC")}
+	p.cmd.Env = environment
 	p.cmd.Stdout, p.cmd.Stderr = log, log
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{
 		Setpgid:   true,            // Ctrl-C is sent only to the supervisor, which stops the children in order

@@ -2,7 +2,7 @@
 
 use crate::controller::NAMESPACE;
 use crate::etcd::GeneratedSnapshot;
-use crate::kubectl::write;
+use crate::kubectl::put;
 use crate::leftovers::{self, Objects};
 use crate::{ControlPlane, Kubectl, control_plane::base64, eventually};
 use anyhow::{Context, Result};
@@ -11,8 +11,7 @@ use ichor_crds::{TalosCluster, TalosMachine};
 use ichor_simulator::pki::{Algorithm, Authority, Bundle};
 use ichor_simulator::{ClusterSpec, Fleet, FleetSpec, NodeHandle, NodeSpec, Role, Subnet, Timings};
 use k8s_openapi::api::core::v1::Node;
-use kube::api::{ApiResource, DynamicObject, ListParams, Patch, PatchParams};
-use kube::core::GroupVersionKind;
+use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
@@ -72,6 +71,7 @@ pub struct GroundCluster {
     pub bundle: Bundle,
     kubectl: Kubectl,
     client: kube::Client,
+    kubernetes: kube::Client,
     _objects: Objects,
 }
 
@@ -122,12 +122,11 @@ impl GroundCluster {
             bundle,
             kubectl: plane.kubectl(),
             client: plane.client().await?,
+            kubernetes: kubernetes.client().await?,
             _objects: Objects::new(plane, &setup.name),
         };
         cluster.create_objects(setup, kubernetes.url()).await?;
-        cluster
-            .registered(kubernetes.client().await?, &described)
-            .await?;
+        cluster.registered(&described).await?;
         Ok(cluster)
     }
 
@@ -146,7 +145,7 @@ impl GroundCluster {
     }
 
     /// Waits until every kubelet has registered. Otherwise, an inspection might miss a Node.
-    async fn registered(&self, kubernetes: kube::Client, described: &[NodeSpec]) -> Result<()> {
+    async fn registered(&self, described: &[NodeSpec]) -> Result<()> {
         let registers = |node: &&NodeSpec| {
             node.mode == ichor_simulator::StartMode::Configured && !node.kubernetes_node.skip
         };
@@ -156,7 +155,7 @@ impl GroundCluster {
             let name = node.kubernetes_node.name.clone();
             names.push(name.unwrap_or_else(|| handle.hostname()));
         }
-        let nodes: Api<Node> = Api::all(kubernetes);
+        let nodes: Api<Node> = Api::all(self.kubernetes.clone());
         eventually("the Nodes of the cluster", async || {
             let there = nodes.list_metadata(&ListParams::default()).await?;
             let is_there = |name: &String| there.iter().any(|node| node.name_any() == *name);
@@ -226,6 +225,11 @@ impl GroundCluster {
         &self.kubectl
     }
 
+    /// Returns an administrator's client for the Kubernetes API that has its Nodes.
+    pub fn kubernetes(&self) -> &kube::Client {
+        &self.kubernetes
+    }
+
     /// Returns the number of resets that were requested from all nodes, including rejected ones.
     pub fn resets(&self) -> usize {
         self.fleet
@@ -236,13 +240,7 @@ impl GroundCluster {
     }
 
     async fn apply(&self, object: &Value) -> Result<()> {
-        let object: DynamicObject = serde_json::from_value(object.clone())?;
-        let kind = object.types.as_ref().context("a kind")?;
-        let kind = ApiResource::from_gvk(&GroupVersionKind::try_from(kind)?);
-        let api: Api<DynamicObject> = Api::namespaced_with(self.client.clone(), NAMESPACE, &kind);
-        let (name, how) = (object.name_any(), PatchParams::apply("ground").force());
-        let applied = write(async || api.patch(&name, &how, &Patch::Apply(&object)).await).await;
-        applied.map(drop).with_context(|| format!("apply {name}"))
+        put(self.client.clone(), object).await
     }
 
     async fn create_objects(&self, setup: &ClusterSetup, endpoint: &str) -> Result<()> {

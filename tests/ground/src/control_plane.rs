@@ -10,9 +10,18 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
+
+/// Whether new control planes save processor time at the cost of speed.
+static IS_FRUGAL: AtomicBool = AtomicBool::new(true);
+
+/// Gives later control planes all cores, and the API server's usual flow control. Benchmarks need that.
+pub fn run_at_full_speed() {
+    IS_FRUGAL.store(false, Ordering::Relaxed);
+}
 
 /// A running control plane. It stops when it is dropped, and it ends with the process that started it.
 #[derive(Debug)]
@@ -104,6 +113,7 @@ impl ControlPlane {
             .arg(&certificate)
             .arg("--ca-key")
             .arg(&key)
+            .args(IS_FRUGAL.load(Ordering::Relaxed).then_some("--frugal"))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(log)

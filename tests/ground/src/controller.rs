@@ -15,6 +15,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, Command};
+use tokio::sync::OnceCell;
 
 /// Namespace of Ichor.
 pub const NAMESPACE: &str = "ichor-system";
@@ -324,15 +325,15 @@ pub fn free_address() -> Result<SocketAddr> {
 
 /// Applies the manifests of the test overlay with the port of the webhook.
 pub async fn install(kubectl: &Kubectl, webhook_port: u16) -> Result<()> {
+    static RENDERED: OnceCell<String> = OnceCell::const_new();
     let overlay = crate::paths::workspace().join("manifests/overlays/ground");
     let overlay = overlay.to_str().context("a path that is UTF-8")?;
-    let rendered = kubectl
-        .run(&[
-            "kustomize",
-            "--load-restrictor=LoadRestrictionsNone",
-            overlay,
-        ])
-        .await?;
+    let render = [
+        "kustomize",
+        "--load-restrictor=LoadRestrictionsNone",
+        overlay,
+    ];
+    let rendered = RENDERED.get_or_try_init(|| kubectl.run(&render)).await?;
     let rendered = rendered.replace("port: 9443", &format!("port: {webhook_port}"));
     // The first apply creates the CRDs, and objects of these kinds need a second one. Further ones change nothing.
     eventually("the manifests to be applied", async || {

@@ -6,8 +6,10 @@ use crate::wait::eventually;
 use anyhow::{Context, Result, bail};
 use ichor_crds::ABANDON;
 use k8s_openapi::api::authorization::v1::SubjectAccessReview;
-use kube::Api;
-use kube::api::PostParams;
+use k8s_openapi::api::core::v1::Node;
+use kube::api::{ApiResource, DynamicObject, Patch, PatchParams, PostParams};
+use kube::core::GroupVersionKind;
+use kube::{Api, ResourceExt as _};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -40,6 +42,18 @@ pub(crate) async fn write<T>(write: impl AsyncFn() -> Result<T, kube::Error>) ->
         kube::Error::Api(status) => anyhow::anyhow!("refused: {}", status.message),
         error => error.into(),
     })
+}
+
+/// Applies an object in Ichor's namespace on the server.
+pub(crate) async fn put(client: kube::Client, object: &Value) -> Result<()> {
+    let object: DynamicObject = serde_json::from_value(object.clone())?;
+    let kind = object.types.as_ref().context("a kind")?;
+    let kind = ApiResource::from_gvk(&GroupVersionKind::try_from(kind)?);
+    let api: Api<DynamicObject> = Api::namespaced_with(client, NAMESPACE, &kind);
+    let name = object.name_any();
+    let how = PatchParams::apply("ground").force();
+    let applied = write(async || api.patch(&name, &how, &Patch::Apply(&object)).await).await;
+    applied.map(drop).with_context(|| format!("apply {name}"))
 }
 
 /// Runs a command, and runs it again if admission timed out.
@@ -121,6 +135,11 @@ impl Kubectl {
             bail!("kubectl apply failed: {}", output.err);
         }
         Ok(output.out)
+    }
+
+    /// Applies an object in Ichor's namespace on the server, without starting kubectl.
+    pub async fn put(&self, object: &Value) -> Result<()> {
+        put(client(&self.kubeconfig).await?, object).await
     }
 
     /// Deletes the Secret `CLUSTER-bundle`, which a policy protects unless its cluster is abandoned or gone.
@@ -208,21 +227,18 @@ impl Kubectl {
 
     /// Creates a Node without a kubelet.
     pub async fn create_node(&self, name: &str, system_uuid: &str) -> Result<()> {
+        let nodes: Api<Node> = Api::all(client(&self.kubeconfig).await?);
         let node = json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name}});
-        self.apply(&node.to_string()).await?;
+        let how = PatchParams::apply("ground");
+        nodes.patch(name, &how, &Patch::Apply(node)).await?;
         let status = json!({"status": {"nodeInfo": {"systemUUID": system_uuid, "architecture": "", "bootID": "",
             "containerRuntimeVersion": "", "kernelVersion": "", "kubeProxyVersion": "", "kubeletVersion": "", "machineID": "",
             "operatingSystem": "", "osImage": ""}}});
-        let patch = [
-            "patch",
-            "node",
-            name,
-            "--subresource=status",
-            "--type=merge",
-            "-p",
-        ];
-        let status = status.to_string();
-        self.run(&[&patch[..], &[&status]].concat()).await.map(drop)
+        let how = PatchParams::default();
+        nodes
+            .patch_status(name, &how, &Patch::Merge(status))
+            .await?;
+        Ok(())
     }
 
     /// Runs kubectl with `args` and `input` on standard input, and retries if admission timed out, as on a busy machine.
@@ -232,8 +248,8 @@ impl Kubectl {
 
     async fn once(&self, args: &[&str], input: &str) -> Result<CommandOutput> {
         let mut command = Command::new(self.bin.join("kubectl"));
-        // It ends too soon to gain anything from frequent garbage collections.
-        command.env("GOGC", "1000");
+        // It ends too soon to gain anything from frequent garbage collections, or from a second thread.
+        command.env("GOGC", "1000").env("GOMAXPROCS", "1");
         self.exec(command, args, input).await
     }
 

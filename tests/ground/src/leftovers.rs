@@ -5,13 +5,15 @@ use crate::ControlPlane;
 use crate::controller::NAMESPACE;
 use crate::kubectl::write;
 use anyhow::Result;
-use ichor_crds::{ABANDON, GROUP, VERSION};
+use ichor_crds::{ABANDON, GROUP, TalosCluster, VERSION};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::{ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams};
 use kube::core::GroupVersionKind;
 use kube::{Api, ResourceExt};
 use serde_json::json;
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Names of clusters that have ended, with the kubeconfig of the control plane that still has their objects.
 static ENDED: Mutex<Vec<(PathBuf, String)>> = Mutex::new(Vec::new());
@@ -55,17 +57,40 @@ pub async fn delete_ended(plane: &ControlPlane) -> Result<()> {
     if ended.is_empty() {
         return Ok(());
     }
-    delete(plane, |name| ended.iter().any(|one| one == name)).await
+    delete(plane, |object| ended.contains(&cluster_of(object))).await
 }
 
 /// Deletes all of Ichor's objects.
-pub(crate) async fn delete_all(plane: &ControlPlane) -> Result<()> {
+pub async fn delete_all(plane: &ControlPlane) -> Result<()> {
     take_ended(plane);
     delete(plane, |_| true).await
 }
 
-/// Deletes the clusters whose name is selected, and all objects that refer to them.
-async fn delete(plane: &ControlPlane, is_selected: impl Fn(&str) -> bool) -> Result<()> {
+/// Deletes Ichor's objects that were created in an earlier second than `time`.
+pub(crate) async fn delete_older(plane: &ControlPlane, time: SystemTime) -> Result<()> {
+    let second = i64::try_from(time.duration_since(UNIX_EPOCH)?.as_secs())?;
+    let is_older = |created: Time| created.0.as_second() < second;
+    delete(plane, |object| {
+        object.creation_timestamp().is_some_and(is_older)
+    })
+    .await
+}
+
+/// Whether a control plane has a TalosCluster.
+pub(crate) async fn has_cluster(plane: &ControlPlane) -> Result<bool> {
+    let clusters: Api<TalosCluster> = Api::namespaced(plane.client().await?, NAMESPACE);
+    let clusters = clusters.list_metadata(&ListParams::default()).await?;
+    Ok(!clusters.items.is_empty())
+}
+
+/// Returns the name of the cluster to which an object refers, or else its own.
+fn cluster_of(object: &DynamicObject) -> String {
+    let cluster = object.data["spec"]["clusterRef"]["name"].as_str();
+    cluster.map_or_else(|| object.name_any(), str::to_owned)
+}
+
+/// Deletes the selected objects of Ichor, the clusters last.
+async fn delete(plane: &ControlPlane, is_selected: impl Fn(&DynamicObject) -> bool) -> Result<()> {
     let client = plane.client().await?;
     let version = format!("{GROUP}/{VERSION}");
     let mut kinds = client.list_api_group_resources(&version).await?.resources;
@@ -82,15 +107,22 @@ async fn delete(plane: &ControlPlane, is_selected: impl Fn(&str) -> bool) -> Res
         let objects: Api<DynamicObject> =
             Api::namespaced_with(client.clone(), NAMESPACE, &resource);
         for object in objects.list(&ListParams::default()).await? {
-            let name = object.name_any();
-            let cluster = object.data["spec"]["clusterRef"]["name"].as_str();
-            if !is_selected(cluster.unwrap_or(&name)) {
+            if !is_selected(&object) {
                 continue;
             }
-            if needs_abandon {
-                write(async || objects.patch(&name, &how, &abandon).await).await?;
+            let name = object.name_any();
+            let deleted = write(async || {
+                if needs_abandon {
+                    objects.patch(&name, &how, &abandon).await?;
+                }
+                objects.delete(&name, &delete).await
+            });
+            // Another test or the controller may have deleted it meanwhile.
+            if let Err(error) = deleted.await
+                && objects.get_opt(&name).await?.is_some()
+            {
+                return Err(error);
             }
-            write(async || objects.delete(&name, &delete).await).await?;
         }
     }
     Ok(())

@@ -44,6 +44,11 @@ pub fn snapshot() -> Result<PathBuf> {
     built("snapshot")
 }
 
+/// Returns the paths of age and age-keygen.
+pub fn age() -> Result<[PathBuf; 2]> {
+    Ok([built("age")?, built("age-keygen")?])
+}
+
 /// Returns the path of the S3 server.
 pub fn versitygw() -> Result<PathBuf> {
     built("versitygw")

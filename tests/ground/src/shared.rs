@@ -1,23 +1,34 @@
-//! A world that tests share. It stops soon after the last of them, because its controller would keep checking what they have left.
+//! A world that tests share. Its controller would keep checking what finished tests have left, so that is deleted, and the world stops soon
+//! after the last test.
 
-use crate::World;
+use crate::{World, leftovers};
 use anyhow::Result;
 use std::cell::RefCell;
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, SystemTime};
 use tokio::sync::Mutex;
 
 /// Time after which a world without tests stops. The next test that needs it starts a new one.
 const IDLE: Duration = Duration::from_secs(20);
 
+/// Time between two looks at the tests of a world.
+const STEP: Duration = Duration::from_secs(2);
+
 thread_local! {
-    /// A reference for each world that the test on this thread uses.
-    static USED: RefCell<Vec<Arc<()>>> = const { RefCell::new(Vec::new()) };
+    /// The times at which the test on this thread has asked for a world. They are dropped when it ends.
+    static USES: RefCell<Vec<Arc<SystemTime>>> = const { RefCell::new(Vec::new()) };
 }
 
-/// A world that is started when a test needs it, and the reference that counts its users.
+/// A world that is started when a test needs it.
 #[derive(Debug, Default)]
-pub struct SharedWorld(Mutex<Option<(&'static World, Arc<()>)>>);
+pub struct SharedWorld(Mutex<Option<Running>>);
+
+#[derive(Debug)]
+struct Running {
+    world: &'static World,
+    /// When tests have asked for it, the earliest first.
+    uses: Vec<Weak<SystemTime>>,
+}
 
 impl SharedWorld {
     /// Creates it without starting anything.
@@ -25,35 +36,54 @@ impl SharedWorld {
         Self(Mutex::const_new(None))
     }
 
-    /// Returns the world, which runs at least until the calling test has ended.
+    /// Returns the world, which runs at least until the calling test has ended. The objects of Ichor that the test creates are deleted some
+    /// time after that. If `start` creates a cluster, that is for all tests, and nothing is deleted.
     pub async fn get(
         &'static self,
         start: impl Future<Output = Result<World>>,
     ) -> Result<&'static World> {
         let mut current = self.0.lock().await;
-        let (world, users) = if let Some(running) = &*current {
+        let running = if let Some(running) = &mut *current {
             running
         } else {
-            let world = Box::leak(Box::new(Box::pin(start).await?));
-            std::thread::spawn(|| self.stop_when_idle());
-            current.insert((world, Arc::default()))
+            let world: &World = Box::leak(Box::new(Box::pin(start).await?));
+            let has_fixtures = leftovers::has_cluster(&world.plane).await?;
+            std::thread::spawn(move || self.tend(world, has_fixtures));
+            let uses = Vec::new();
+            current.insert(Running { world, uses })
         };
-        USED.with_borrow_mut(|used| used.push(Arc::clone(users)));
-        Ok(world)
+        #[allow(clippy::disallowed_methods, reason = "the API server uses this clock")]
+        let now = Arc::new(SystemTime::now());
+        running.uses.push(Arc::downgrade(&now));
+        USES.with_borrow_mut(|uses| uses.push(now));
+        Ok(running.world)
     }
 
-    fn stop_when_idle(&self) {
-        let (step, mut idle) = (Duration::from_secs(1), Duration::ZERO);
+    /// Deletes what is older than all tests that run, until none has run for a while.
+    fn tend(&self, world: &World, has_fixtures: bool) {
+        let mut idle = Duration::ZERO;
+        let mut cleaned = None;
         loop {
-            std::thread::sleep(step);
+            std::thread::sleep(STEP);
             let mut current = self.0.blocking_lock();
-            let is_used = current
-                .as_ref()
-                .is_some_and(|it| Arc::strong_count(&it.1) > 1);
-            idle = if is_used { Duration::ZERO } else { idle + step };
-            if let Some((world, _)) = current.take_if(|_| idle >= IDLE) {
+            let mut uses = current.iter().flat_map(|running| &running.uses);
+            let earliest = uses.find_map(Weak::upgrade).map(|time| *time);
+            idle = earliest.map_or(idle + STEP, |_| Duration::ZERO);
+            if idle >= IDLE {
+                *current = None;
                 return world.end();
+            }
+            drop(current);
+            if let Some(time) = earliest.filter(|_| !has_fixtures && earliest != cleaned) {
+                // After a failure, the next look tries again.
+                cleaned = delete_older(world, time).ok().map(|()| time);
             }
         }
     }
+}
+
+fn delete_older(world: &World, time: SystemTime) -> Result<()> {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_all().build()?;
+    runtime.block_on(leftovers::delete_older(&world.plane, time))
 }
