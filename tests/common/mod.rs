@@ -1,6 +1,7 @@
 //! Shared by the integration tests: a world for each suite, and an operator.
 
 pub mod collector;
+pub mod config;
 
 use anyhow::Result;
 use ichor_ground::{Kubectl, SharedWorld, World};

@@ -1,8 +1,9 @@
 //! Interrupts the leader at a point while it works.
 
-use crate::crash::points::{Interruption, Point, Site, changes_machine, describe, plain};
+use crate::crash::calls::{INSTALL, UPLOAD, changes_machine, plain};
+use crate::crash::points::{Interruption, Point, Site, describe};
 use crate::crash::work::{End, Work};
-use anyhow::Result;
+use anyhow::{Result, bail};
 use ichor_ground::interceptor::{Breakpoint, Interceptor};
 use ichor_ground::{Replica, Replicas, eventually, proxy::When};
 use ichor_simulator::{Action, Fault, NodeHandle, Stage};
@@ -149,17 +150,25 @@ struct Called {
 
 impl Called {
     /// Whether the node shows the effect of the call.
-    fn shows(&self, method: &str) -> bool {
+    fn shows(&self, method: &str) -> Result<bool> {
         let node = &self.node;
-        let is_leaving = node.stage() != Stage::Running;
-        match method {
-            "Reset" => is_leaving,
-            "Reboot" | "Shutdown" => is_leaving || node.boot_id() != self.boot,
+        let has_stopped = node.stage() != Stage::Running || node.boot_id() != self.boot;
+        Ok(match method {
+            "Reset" | "Reboot" | "Shutdown" | "Upgrade" => has_stopped,
             "ApplyConfiguration (try)" | "ApplyConfiguration" => node.config() != self.config,
             "Bootstrap" => node.etcd_member_id().is_some(),
+            INSTALL => !node.installs().is_empty(),
+            UPLOAD => node.uploaded_snapshot().is_some(),
+            "EtcdDefragment" => {
+                let database = node.database()?;
+                database.size == database.size_in_use
+            }
+            "EtcdAlarmDisarm" => node.database()?.alarms.is_empty(),
             // This node shows neither a configuration for its next boot nor the removal of another member from etcd.
-            _ => true,
-        }
+            "ApplyConfiguration (staged)" | "EtcdRemoveMemberByID" => true,
+            read if !changes_machine(read) => true,
+            other => bail!("nothing shows the effect of {other}"),
+        })
     }
 }
 
@@ -225,7 +234,7 @@ impl<'a> Trigger<'a> {
             return Ok(());
         };
         eventually("the effect of the call", async || {
-            Ok(called.shows(method).then_some(()))
+            Ok(called.shows(method)?.then_some(()))
         })
         .await
     }

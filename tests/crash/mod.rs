@@ -5,24 +5,29 @@
 //! first configuration and one reboot on a boot, one Bootstrap in an attempt, and one request of each kind for a machine in an attempt of an
 //! operation. If one of them was lost, a condition says what a person can do, and this must work.
 //!
-//! `make test` runs a sample, which includes the points around the records and these calls. `make crash` (`ICHOR_CRASH_POINTS=all`) runs all
-//! points. Any other value selects the points whose description contains it, such as `Discovery`. Separate several texts with `|`.
-//! `ICHOR_CRASH_PROGRAM` is the path of another build of Ichor, and `ICHOR_CRASH_RUNNERS` the number of control planes.
+//! `make test` runs a sample, which includes a point at a call or a record of each scenario. `make crash` runs all points. Variables:
+//!
+//! - `ICHOR_CRASH_SCENARIOS` selects the scenarios whose name contains it, such as `Upgrade`. Separate several texts with `|`.
+//! - `ICHOR_CRASH_POINTS` is `all`, `calls` for the calls that change a machine and their records, or such texts for the descriptions of points.
+//! - `ICHOR_CRASH_PROGRAM` is the path of another build of Ichor, and `ICHOR_CRASH_RUNNERS` the number of control planes.
 
+pub mod calls;
 mod interruption;
 mod new_machine;
 mod objects;
 mod operation;
-mod points;
+pub mod points;
 mod reclaim;
+mod target;
 mod upkeep;
 mod work;
 
 use crate::common;
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use futures::future::try_join_all;
 use ichor_crds::OperationKind;
-use ichor_ground::{Kubectl, Replica, Replicas, ensure_eq};
+use ichor_ground::pki::KubernetesCa;
+use ichor_ground::{ControlPlane, Kubectl, Replica, Replicas, ensure_eq};
 use ichor_simulator::NodeHandle;
 use interruption::with_leader;
 use new_machine::NewMachine;
@@ -32,34 +37,27 @@ use reclaim::Reclaim;
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
+use tokio::sync::OnceCell;
 use upkeep::Upkeep;
 use work::{End, Work, clean_up};
 
-/// The scenarios that each controller records. The controllers run in parallel, because most of the time is spent waiting for a lease.
-const SCENARIOS: [&[Scenario]; 3] = [
-    &[
-        Scenario::Worker,
-        Scenario::Discovery,
-        Scenario::Reboot,
-        Scenario::Try,
-        Scenario::Operation(OperationKind::Remove),
-    ],
-    &[
-        Scenario::ControlPlane,
-        Scenario::FirstControlPlane,
-        Scenario::Operation(OperationKind::Reboot),
-        Scenario::Operation(OperationKind::Shutdown),
-    ],
-    &[
-        Scenario::Busy,
-        Scenario::SecondControlPlane,
-        Scenario::Drift,
-        Scenario::Operation(OperationKind::Reset),
-        Scenario::Operation(OperationKind::PowerOff),
-    ],
+/// The scenarios besides those in the tables of [`calls`].
+const SCENARIOS: [Scenario; 8] = [
+    Scenario::Worker,
+    Scenario::ControlPlane,
+    Scenario::Busy,
+    Scenario::Discovery,
+    Scenario::FirstControlPlane,
+    Scenario::SecondControlPlane,
+    Scenario::Drift,
+    Scenario::Try,
 ];
+/// The usual number of controllers. They run in parallel, because most of the time is spent waiting for a lease.
+const RUNNERS: usize = 3;
+/// The claim of the backups. It is a folder beside the control plane.
+const CLAIM: &str = "snapshots";
 /// The sample contains every point whose number is a multiple of this. The number is odd, so that the sample contains every kind of
 /// interruption.
 const SAMPLE: usize = 101;
@@ -67,18 +65,24 @@ const SAMPLE: usize = 101;
 const TRIES: usize = 3;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_reclaim_interrupted_at_any_point_sends_at_most_one_reset() -> Result<()> {
-    let mut runners = try_join_all(SCENARIOS.iter().map(|_| Runner::start())).await?;
-    let recorded = runners.iter().zip(SCENARIOS);
-    let recorded = recorded.map(|(runner, scenarios)| runner.record(scenarios));
+async fn work_that_is_interrupted_at_any_point_sends_each_call_at_most_once() -> Result<()> {
+    let scenarios = scenarios()?;
+    let runners = std::env::var("ICHOR_CRASH_RUNNERS").map_or(Ok(RUNNERS), |text| text.parse());
+    let runners = runners.ok().filter(|number| *number > 0);
+    let runners = runners.context("ICHOR_CRASH_RUNNERS must be a number from 1")?;
+    let managed = Arc::default();
+    let runners = try_join_all((0..runners).map(|_| Runner::start(&managed))).await?;
+    let recorded = runners.iter().enumerate().map(|(first, runner)| {
+        let own = scenarios.iter().skip(first).step_by(runners.len());
+        runner.record(own.copied())
+    });
     let points = try_join_all(recorded).await?.concat();
     let wanted = std::env::var("ICHOR_CRASH_POINTS").ok();
     let is_chosen = |number: usize, point: &Point| match wanted.as_deref() {
         None => point.is_important() || number.is_multiple_of(SAMPLE),
         Some("all") => true,
-        Some(texts) => texts
-            .split('|')
-            .any(|text| point.to_string().contains(text)),
+        Some("calls") => point.must_be_reached(),
+        Some(texts) => contains_any(&point.to_string(), texts),
     };
     let chosen: Vec<&Point> = points
         .iter()
@@ -87,17 +91,17 @@ async fn a_reclaim_interrupted_at_any_point_sends_at_most_one_reset() -> Result<
         .map(|(_, point)| point)
         .collect();
 
-    for scenario in SCENARIOS.concat() {
+    ensure!(
+        !chosen.is_empty(),
+        "ICHOR_CRASH_POINTS selects no point. Use all, calls, or a part of a description such as {:?}",
+        points[0].to_string()
+    );
+    for scenario in scenarios {
         let is_covered = |point: &&Point| point.scenario == scenario && point.must_be_reached();
         let is_covered = wanted.is_some() || chosen.iter().any(is_covered);
         ensure!(is_covered, "the sample has no call of {scenario:?}");
     }
 
-    if let Ok(number) = std::env::var("ICHOR_CRASH_RUNNERS") {
-        for _ in runners.len()..number.parse()? {
-            runners.push(Runner::start().await?);
-        }
-    }
     let queue = Queue {
         points: Mutex::new(chosen.iter().copied().enumerate()),
         number: chosen.len(),
@@ -122,6 +126,28 @@ async fn a_reclaim_interrupted_at_any_point_sends_at_most_one_reset() -> Result<
     Ok(())
 }
 
+/// Returns the scenarios that `ICHOR_CRASH_SCENARIOS` selects, by default all.
+fn scenarios() -> Result<Vec<Scenario>> {
+    let mut all = SCENARIOS.to_vec();
+    for (scenario, _) in calls::recorded() {
+        if !all.contains(&scenario) {
+            all.push(scenario);
+        }
+    }
+    let texts = std::env::var("ICHOR_CRASH_SCENARIOS").unwrap_or_default();
+    let mut selected = all.clone();
+    selected.retain(|scenario| contains_any(&format!("{scenario:?}"), &texts));
+    ensure!(
+        !selected.is_empty(),
+        "ICHOR_CRASH_SCENARIOS selects none of {all:?}"
+    );
+    Ok(selected)
+}
+
+fn contains_any(description: &str, texts: &str) -> bool {
+    texts.split('|').any(|text| description.contains(text))
+}
+
 /// The points that no runner has taken yet.
 struct Queue<I> {
     points: Mutex<I>,
@@ -137,19 +163,36 @@ struct Results {
     failed: Vec<String>,
 }
 
-/// A control plane whose leader is interrupted at one point after the other.
-struct Runner {
+/// The control planes in which a runner works.
+struct Planes {
     replicas: Replicas,
     alice: Kubectl,
+    /// The Kubernetes API of the clusters that Ichor manages from outside. All runners share it.
+    managed: Arc<OnceCell<ControlPlane>>,
+}
+
+impl Planes {
+    async fn managed(&self) -> Result<&ControlPlane> {
+        let start = async || ControlPlane::start_unaudited(KubernetesCa::generate()?).await;
+        self.managed.get_or_try_init(start).await
+    }
+}
+
+/// A control plane whose leader is interrupted at one point after the other.
+struct Runner {
+    planes: Planes,
     leader: Replica,
 }
 
 impl Runner {
-    async fn start() -> Result<Self> {
+    async fn start(managed: &Arc<OnceCell<ControlPlane>>) -> Result<Self> {
         let program = std::env::var_os("ICHOR_CRASH_PROGRAM").map(PathBuf::from);
         let mut replicas = Replicas::start(program.as_deref().unwrap_or(common::ichor())).await?;
+        let claims = replicas.plane.folder().join("claims");
+        std::fs::create_dir_all(claims.join(CLAIM))?;
         let options = replicas.options.clone();
         replicas.options = options
+            .with("--backup-claims-dir", &claims.display().to_string())
             .with("--lease-duration", "5s")
             .with("--lease-renew-deadline", "4s")
             .with("--machine-watch-interval", "2s")
@@ -166,24 +209,31 @@ impl Runner {
             // Other requests wait for the lock of a deleted operation for longer than this.
             .with("--operation-return-timeout", "20s");
         Ok(Self {
-            alice: replicas.operator("alice").await?,
             leader: replicas.replica().await?,
-            replicas,
+            planes: Planes {
+                alice: replicas.operator("alice").await?,
+                managed: Arc::clone(managed),
+                replicas,
+            },
         })
     }
 
     /// Returns the points of runs without interruptions.
-    async fn record(&self, scenarios: &[Scenario]) -> Result<Vec<Point>> {
+    async fn record(&self, scenarios: impl Iterator<Item = Scenario>) -> Result<Vec<Point>> {
         let mut points = Vec::new();
-        for &scenario in scenarios {
-            let work = prepare(&self.replicas, &self.alice, scenario).await?;
-            begin(work.as_ref(), &self.leader).await?;
-            let end = work.run().await?;
-            ensure_eq!(end, End::Done);
-            work.check(end).await?;
-            let writes = points::writes(&self.leader.interceptor);
-            points.extend(points::of(scenario, &writes, &work.calls())?);
-            clean_up(work, &self.replicas.plane.kubectl()).await?;
+        for scenario in scenarios {
+            let recorded = async {
+                let work = prepare(&self.planes, scenario).await?;
+                begin(work.as_ref(), &self.leader).await?;
+                let end = work.run().await?;
+                ensure_eq!(end, End::Done);
+                work.check(end).await?;
+                let writes = points::writes(&self.leader.interceptor);
+                points.extend(points::of(scenario, &writes, &work.calls())?);
+                clean_up(work, &self.planes.replicas.plane).await
+            };
+            let recorded = Box::pin(recorded).await;
+            recorded.with_context(|| format!("{scenario:?} without an interruption"))?;
         }
         Ok(points)
     }
@@ -194,6 +244,7 @@ impl Runner {
         I: Iterator<Item = (usize, &'a Point)>,
     {
         let mut results = Results::default();
+        let managed = Arc::clone(&self.planes.managed);
         let next = || {
             let mut points = queue.points.lock().unwrap_or_else(PoisonError::into_inner);
             points.next()
@@ -215,7 +266,7 @@ impl Runner {
                 Err(error) => {
                     println!("FAILED: {error:#}");
                     results.failed.push(point.to_string());
-                    Self::start().await?
+                    Self::start(&managed).await?
                 }
             };
         }
@@ -226,7 +277,7 @@ impl Runner {
     async fn run_point(mut self, point: &Point) -> Result<(Self, Option<End>)> {
         for _ in 0..TRIES {
             let (reached, end);
-            let outcome = Box::pin(run(&self.replicas, &self.alice, self.leader, point));
+            let outcome = Box::pin(run(&self.planes, self.leader, point));
             (self.leader, reached, end) = outcome.await?;
             if reached || !point.must_be_reached() {
                 return Ok((self, reached.then_some(end)));
@@ -237,13 +288,9 @@ impl Runner {
 }
 
 /// Runs one point. Returns the new leader, whether the point was reached, and the end.
-async fn run(
-    replicas: &Replicas,
-    alice: &Kubectl,
-    leader: Replica,
-    point: &Point,
-) -> Result<(Replica, bool, End)> {
-    let preparing = prepare(replicas, alice, point.scenario);
+async fn run(planes: &Planes, leader: Replica, point: &Point) -> Result<(Replica, bool, End)> {
+    let replicas = &planes.replicas;
+    let preparing = prepare(planes, point.scenario);
     let (leader, work) = Box::pin(with_leader(replicas, leader, preparing)).await?;
     begin(work.as_ref(), &leader).await?;
     let outcome = Box::pin(interruption::run(replicas, work.as_ref(), leader, point)).await?;
@@ -253,22 +300,20 @@ async fn run(
         let again = work.start_again(reason);
         (leader, ()) = Box::pin(with_leader(replicas, leader, again)).await?;
     }
-    let admin = replicas.plane.kubectl();
-    (leader, ()) = Box::pin(with_leader(replicas, leader, clean_up(work, &admin))).await?;
+    let cleaning = clean_up(work, &replicas.plane);
+    (leader, ()) = Box::pin(with_leader(replicas, leader, cleaning)).await?;
     Ok((leader, outcome.reached, outcome.end))
 }
 
 /// Starts the machines of a scenario, and waits until the controller has nothing to do for them.
-async fn prepare(
-    replicas: &Replicas,
-    alice: &Kubectl,
-    scenario: Scenario,
-) -> Result<Box<dyn Work>> {
+async fn prepare(planes: &Planes, scenario: Scenario) -> Result<Box<dyn Work>> {
     static NUMBER: AtomicUsize = AtomicUsize::new(0);
     let name = format!("crash-{}", NUMBER.fetch_add(1, Ordering::SeqCst));
+    let replicas = &planes.replicas;
+    let operation = |kind| Box::pin(Operation::prepare(planes, scenario, kind, &name));
     Ok(match scenario {
         Scenario::Worker | Scenario::ControlPlane | Scenario::Busy => {
-            Box::new(Reclaim::prepare(replicas, alice, scenario, &name).await?)
+            Box::new(Reclaim::prepare(replicas, &planes.alice, scenario, &name).await?)
         }
         Scenario::Discovery | Scenario::FirstControlPlane | Scenario::SecondControlPlane => {
             Box::new(NewMachine::prepare(replicas, scenario, &name).await?)
@@ -276,7 +321,9 @@ async fn prepare(
         Scenario::Drift | Scenario::Reboot | Scenario::Try => {
             Box::new(Upkeep::prepare(replicas, scenario, &name).await?)
         }
-        Scenario::Operation(kind) => Box::new(Operation::prepare(replicas, kind, &name).await?),
+        Scenario::Operation(kind) => Box::new(operation(kind).await?),
+        Scenario::OlderUpgrade => Box::new(operation(OperationKind::TalosUpgrade).await?),
+        Scenario::SilentMember => Box::new(operation(OperationKind::Remove).await?),
     })
 }
 

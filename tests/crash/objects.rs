@@ -42,11 +42,10 @@ pub fn control_plane(cluster: &str, node: &NodeHandle) -> Value {
 
 /// Applies an object. The replica that admits it may have just ended.
 pub async fn apply(kubectl: &Kubectl, object: &Value) -> Result<()> {
-    let text = object.to_string();
-    let applied = eventually("an object to be admitted", async || {
-        kubectl.apply(&text).await.map(Some)
-    });
-    applied.await.map(drop)
+    eventually("an object to be admitted", async || {
+        kubectl.put(object).await.map(Some)
+    })
+    .await
 }
 
 /// Changes an object. The replica that admits it may have just ended.

@@ -1,6 +1,7 @@
 //! The points of the matrix: every write and every call of a recorded run, combined with every kind of interruption.
 
-use anyhow::{Context, Result};
+use crate::crash::calls::{self, changes_machine, plain};
+use anyhow::{Context, Result, ensure};
 use ichor_crds::OperationKind;
 use ichor_crds::conditions::READY;
 use ichor_ground::interceptor::Interceptor;
@@ -29,9 +30,13 @@ pub enum Scenario {
     Reboot,
     /// It tries a firewall rule on a control plane, and confirms it.
     Try,
-    /// It carries out an operation of this kind: on a whole cluster, on a worker, or for `Remove` on a control plane. A worker rejects the first
-    /// `Reboot`, so a person requests a retry.
+    /// It carries out an operation of this kind: on a whole cluster, on a worker, or on a control plane. A worker rejects the first `Reboot`,
+    /// so a person requests a retry.
     Operation(OperationKind),
+    /// It upgrades a version of Talos that installs and reboots in one call.
+    OlderUpgrade,
+    /// It removes a control plane whose etcd does not answer, so another one removes the member.
+    SilentMember,
 }
 
 /// Where the process is interrupted.
@@ -112,7 +117,9 @@ impl Point {
             Scenario::Drift => (&[], &[StopBefore]),
             Scenario::Try => (&[KillAfter], &[KillAfter]),
             Scenario::Operation(OperationKind::Reboot) => (&[StopBefore], &[]),
-            Scenario::Operation(_) => (&[], &[]),
+            Scenario::Operation(_) | Scenario::OlderUpgrade | Scenario::SilentMember => {
+                return self.interruption == KillAfter && self.is_at_main_call();
+            }
         };
         let interruptions = match &self.site {
             Site::Write { records: true, .. } => records,
@@ -120,6 +127,12 @@ impl Point {
             _ => &[],
         };
         interruptions.contains(&self.interruption)
+    }
+
+    fn is_at_main_call(&self) -> bool {
+        let main = calls::recorded().find(|(scenario, _)| *scenario == self.scenario);
+        let is_main = |method: &str| main.is_some_and(|(_, main)| main == method);
+        matches!(&self.site, Site::Call { number: 0, method, .. } if is_main(method))
     }
 
     /// Returns whether every run has this point: it is at a call that changes a machine, or at the write that records one. The number of reads
@@ -155,24 +168,6 @@ impl fmt::Display for Point {
     }
 }
 
-/// Whether a call changes a machine. All others only read it.
-pub fn changes_machine(method: &str) -> bool {
-    let changing = [
-        "Reset",
-        "ApplyConfiguration",
-        "Bootstrap",
-        "Reboot",
-        "Shutdown",
-        "EtcdRemoveMemberByID",
-    ];
-    changing.contains(&plain(method)) && !method.ends_with("(dry run)")
-}
-
-/// Returns the method in the description of a call.
-pub fn plain(method: &str) -> &str {
-    method.split(' ').next().unwrap_or_default()
-}
-
 /// Describes the writes that matter for the matrix, in their order.
 pub fn writes(interceptor: &Interceptor) -> Vec<String> {
     let writes = interceptor.writes();
@@ -181,7 +176,7 @@ pub fn writes(interceptor: &Interceptor) -> Vec<String> {
 }
 
 /// Describes a write by its request and the state that it stores: the phase of a reclaim or an operation, the progress of a Bootstrap, the reason
-/// of the condition `Ready`, or the last request that is recorded in an operation.
+/// of the condition `Ready`, or the stage of an operation and the last request that is recorded in it.
 pub fn describe(write: &Seen) -> String {
     let object = write.json();
     let status = &object["status"];
@@ -193,11 +188,16 @@ pub fn describe(write: &Seen) -> String {
     let mut machines = status["machines"].as_array().into_iter().flatten();
     let recorded = machines.rfind(|machine| machine["recordedAt"].is_string());
     let tries = status["networkTry"].is_object().then_some("networkTry");
-    let state = progress.next().or(tries);
+    let installs = status["installation"].is_object().then_some("installation");
+    let state = progress.next().or(tries).or(installs);
     let state = state.or_else(|| ready?["reason"].as_str());
     let state = state.or_else(|| recorded?["recordedRequest"].as_str());
     let state = state.map(|state| format!(" ({state})"));
-    format!("{}{}", write.label(), state.unwrap_or_default())
+    let stage = status["stage"].as_str().map(|stage| format!(" at {stage}"));
+    [Some(write.label()), stage, state]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 /// Returns the points of a recorded run.
@@ -208,6 +208,14 @@ pub fn of(
 ) -> Result<Vec<Point>> {
     // For a read, it makes no difference whether it is interrupted before or after the response.
     const FOR_READS: [Interruption; 2] = [Interruption::KillBefore, Interruption::StopBefore];
+    for (_, method) in calls::recorded().filter(|row| row.0 == scenario) {
+        let is_sent = |(_, sent): &(String, Vec<String>)| sent.iter().any(|call| call == method);
+        let record = format!("({method})");
+        ensure!(
+            calls.iter().any(is_sent) && writes.iter().any(|write| write.ends_with(&record)),
+            "{scenario:?} does not record and send {method}: {writes:#?}"
+        );
+    }
     let first = |text: &str, from: usize| {
         let mut rest = writes.iter().enumerate().skip(from);
         let found = rest.find(|(_, label)| label.contains(text));
@@ -220,7 +228,8 @@ pub fn of(
         Scenario::Discovery => vec![first("POST talosmachines", 0)?],
         Scenario::FirstControlPlane => vec![first("(Installing)", 0)?, first("(recordedAt)", 0)?],
         Scenario::SecondControlPlane => vec![first("(Installing)", 0)?],
-        Scenario::Drift => Vec::new(),
+        Scenario::Drift | Scenario::SilentMember => Vec::new(),
+        Scenario::OlderUpgrade => vec![first("(installation)", 0)?],
         Scenario::Reboot => vec![first("POST talosoperations", 0)?, first("(Reboot)", 0)?],
         Scenario::Try => vec![first("(networkTry)", 0)?],
         Scenario::Operation(kind) => match kind {
@@ -228,7 +237,16 @@ pub fn of(
             OperationKind::Reset | OperationKind::Remove => vec![first("(Reset)", 0)?],
             // The machines of the last stage.
             OperationKind::Shutdown => vec![first("(ShutDown)", 0)?],
-            _ => vec![first("(Shutdown)", 0)?],
+            OperationKind::PowerOff => vec![first("(Shutdown)", 0)?],
+            OperationKind::TalosUpgrade => vec![first("(installation)", 0)?],
+            // They have no other records than those of their calls.
+            OperationKind::KubernetesUpgrade
+            | OperationKind::CaRotation
+            | OperationKind::EtcdRestore
+            | OperationKind::EtcdDefragment
+            | OperationKind::ReplaceControlPlane
+            | OperationKind::ApplyManifests
+            | OperationKind::CiliumUpgrade => Vec::new(),
         },
     };
     // Writes after the end of an operation are about the machine.
@@ -241,11 +259,14 @@ pub fn of(
         earlier: writes[..step].iter().filter(|it| *it == label).count(),
         records: records.contains(&step),
     });
-    // The calls are similar to those of `Worker` and `Operation(PowerOff)`. Only the writes differ.
+    // The calls are similar to those of `Worker` and `Reboot`. Only the writes differ.
     let known = [Scenario::Busy, Scenario::Operation(OperationKind::Reboot)];
     let calls = calls.iter().filter(|_| !known.contains(&scenario));
     // For an operation, an interruption at a read has the same effect as one before the next write.
-    let is_operation = matches!(scenario, Scenario::Operation(_));
+    let is_operation = matches!(
+        scenario,
+        Scenario::Operation(_) | Scenario::OlderUpgrade | Scenario::SilentMember
+    );
     let calls = calls.flat_map(|(node, methods)| {
         let numbered = methods.iter().enumerate();
         let numbered = numbered.filter(move |(_, method)| !is_operation || changes_machine(method));

@@ -1,10 +1,13 @@
 //! What the controller does while it is interrupted: the request of a person, its end, and what the person does if a call was lost.
 
+use crate::crash::calls::INSTALL;
 use anyhow::Result;
 use async_trait::async_trait;
-use ichor_ground::Kubectl;
-use ichor_ground::controller::NAMESPACE;
+use ichor_ground::{ControlPlane, eventually, leftovers};
 use ichor_simulator::{Action, Call, Fault, Fleet, NodeHandle};
+use k8s_openapi::api::core::v1::Node;
+use kube::Api;
+use kube::api::{DeleteParams, ListParams};
 
 /// The gRPC code FailedPrecondition, with which a node rejects a request while another sequence runs.
 const BUSY: i32 = 9;
@@ -63,6 +66,8 @@ pub fn describe(call: &Call) -> String {
         format!("{method} (staged)")
     } else if request["mode"] == "TRY" {
         format!("{method} (try)")
+    } else if call.method.ends_with("LifecycleService/Upgrade") {
+        INSTALL.to_owned()
     } else {
         method.to_owned()
     }
@@ -83,26 +88,17 @@ pub fn is_rejected(call: &Call) -> bool {
 }
 
 /// Stops the machines and deletes all objects, so that the next run starts without them.
-pub async fn clean_up(work: Box<dyn Work>, kubectl: &Kubectl) -> Result<()> {
-    // Approved machines and their cluster can only be deleted with the annotation `abandon`.
-    let abandon = format!("{}=true", ichor_crds::ABANDON);
-    let owned = "talosmachines,talosclusters";
-    kubectl
-        .run(&[
-            "annotate",
-            owned,
-            "--all",
-            "-n",
-            NAMESPACE,
-            "--overwrite",
-            &abandon,
-        ])
-        .await?;
-    let all = "talosoperations,machinereclaims,talosmachines,talosclusters,talosconfigpatches";
-    kubectl
-        .run(&["delete", all, "--all", "-n", NAMESPACE])
-        .await?;
+pub async fn clean_up(work: Box<dyn Work>, plane: &ControlPlane) -> Result<()> {
+    eventually("the deletion of all objects", async || {
+        leftovers::delete_all(plane).await.map(Some)
+    })
+    .await?;
     // The machines are stopped first, because they would register their Nodes again.
     drop(work);
-    kubectl.run(&["delete", "nodes", "--all"]).await.map(drop)
+    let nodes: Api<Node> = Api::all(plane.client().await?);
+    let all = ListParams::default();
+    nodes
+        .delete_collection(&DeleteParams::default(), &all)
+        .await?;
+    Ok(())
 }

@@ -15,13 +15,18 @@ const IN_USE: i64 = 4 << 20;
 /// Returns the database of the machine's member.
 pub async fn read(node: &Node, action: &str) -> Result<Database, Status> {
     let real = with_data(node, action, |data| data.database()).await?;
+    Ok(real.unwrap_or_else(|| invented(node)))
+}
+
+/// Returns the database of a member whose cluster has no [`EtcdData`] with one.
+pub fn invented(node: &Node) -> Database {
     let id = node.read(|state| state.member).unwrap_or_default();
     let is_compact = node.with_etcd(|etcd| etcd.defragmented.contains(&id));
-    Ok(real.unwrap_or_else(|| Database {
+    Database {
         size: if is_compact { IN_USE } else { 2 * IN_USE },
         size_in_use: IN_USE,
         alarms: Vec::new(),
-    }))
+    }
 }
 
 /// Defragments only the machine's own member, checks nothing, and answers when it is done. It disarms no alarm.

@@ -1,7 +1,7 @@
 //! The implementation of each method, after the call has been routed to a machine.
 
 mod cosi;
-mod database;
+pub(crate) mod database;
 mod etcd;
 mod info;
 mod kubeconfig;

@@ -8,6 +8,8 @@ use anyhow::{Context, Result};
 use super::{Node, ResetPlan, Stage};
 use crate::calls::{Call, Fault};
 use crate::config::Change;
+use crate::data::Database;
+use crate::methods::database;
 use crate::proto::machine::ApplyConfigurationRequest;
 use crate::proto::machine::apply_configuration_request::Mode;
 use crate::spec::{DiskSpec, KubernetesNode, NodeSpec};
@@ -200,6 +202,19 @@ impl NodeHandle {
         if was_on {
             self.node.switch_on();
         }
+    }
+
+    /// Returns the sizes and alarms of its member of etcd.
+    pub fn database(&self) -> Result<Database> {
+        let real = self.node.etcd_data().map(|data| data.database());
+        let real = real.transpose()?.flatten();
+        Ok(real.unwrap_or_else(|| database::invented(&self.node)))
+    }
+
+    /// Defragments its member of etcd. No call is recorded.
+    pub async fn defragment(&self) -> Result<()> {
+        database::defragment(&self.node).await?;
+        Ok(())
     }
 
     /// Switches the machine off.
