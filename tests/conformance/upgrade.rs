@@ -12,11 +12,15 @@ use serde_json::json;
 /// [removal-changes-no-machine]
 #[tokio::test(flavor = "multi_thread")]
 async fn an_upgrade_of_the_chart_and_a_removal_change_no_machine() -> Result<()> {
+    Box::pin(upgrade_and_remove("0.3.0", "d0b98f3f")).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_upgrade_of_the_second_chart_changes_no_machine() -> Result<()> {
     Box::pin(upgrade_and_remove("0.2.0", "904dacf5")).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "runs in make test-more"]
 async fn an_upgrade_of_the_first_chart_changes_no_machine() -> Result<()> {
     Box::pin(upgrade_and_remove("0.1.0", "b93670b1")).await
 }

@@ -1,8 +1,13 @@
 //! Lets the current controller finish the work that a release has left half-way, and checks the result.
 
-use super::snapshots;
 use super::stored::{Cluster, api, name};
-use anyhow::{Result, ensure};
+use super::{longhorn, snapshots};
+use crate::common::config::{has_only_ca, runs_kubernetes};
+use crate::crash::calls::changes_machine;
+use anyhow::{Context as _, Result, ensure};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use ichor_crds::ClusterCa;
 use ichor_ground::{ensure_eq, eventually, promptly};
 use ichor_simulator::{NodeHandle, Stage};
 use kube::api::{Patch, PatchParams};
@@ -10,8 +15,27 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 impl Cluster {
-    /// Lets the controller see each machine as the last one left it. Then the machines carry out the calls that they got.
+    /// Lets the controller and the command line finish their work.
     pub async fn finish(&self) -> Result<()> {
+        let offline = async {
+            match &self.offline {
+                Some(restore) => restore.finish(&self.site).await,
+                None => Ok(()),
+            }
+        };
+        let both = async { tokio::try_join!(Box::pin(self.let_machines_go_on()), offline) };
+        let finished = async {
+            both.await?;
+            self.check_ends().await
+        };
+        tokio::select! {
+            result = Box::pin(finished) => result,
+            Err(error) = self.site.keep_following_cas() => Err(error),
+        }
+    }
+
+    /// Lets the controller see each machine as the last one left it. Then the machines carry out the calls that they got.
+    async fn let_machines_go_on(&self) -> Result<()> {
         let mut watched = Vec::new();
         for (short, machine) in &self.header.machines {
             let node = self.site.node(short)?;
@@ -21,15 +45,17 @@ impl Cluster {
             }
         }
         self.label("first").await?;
+        let restores = self.offline.is_some() || self.has_running("etcdRestore");
         let mut is_staged = false;
         for (before, node, machine) in watched {
             // A visit begins when the last one has ended. A request has its own visits, besides those of the TalosMachine.
             let enough = before + if machine.is_sent { 3 } else { 1 };
             promptly("more visits", || visits(&node) >= enough).await?;
             match machine.call.as_deref().filter(|_| machine.is_sent) {
-                Some("Reset") if self.has_running("etcdRestore") => node.lose_etcd_data(),
+                Some("Reset") if restores => node.lose_etcd_data(),
                 Some("Reset") => node.wipe(),
                 Some("ApplyConfiguration") => node.hold_api_server(false),
+                Some("EtcdDefragment") => node.defragment().await?,
                 Some("Shutdown") => node.power_off(),
                 None if machine.staged.is_none() || !machine.later.is_empty() => {}
                 // Ichor has requested the reboot, or waits for a person to do it.
@@ -45,6 +71,15 @@ impl Cluster {
         if is_staged {
             self.label("second").await?;
         }
+        if !self.header.longhorn.is_empty() {
+            let holder = self.site.node("worker")?;
+            promptly("visits during the evacuation", || visits(&holder) >= 4).await?;
+            longhorn::evacuate(&self.site).await?;
+        }
+        Ok(())
+    }
+
+    async fn check_ends(&self) -> Result<()> {
         for object in &self.objects {
             let what = format!("the end of {} {}", object["kind"], name(object));
             eventually(&what, async || self.end(object).await.map(Some)).await?;
@@ -86,14 +121,7 @@ impl Cluster {
             "kubernetesUpgrade" => {
                 for node in nodes {
                     let config = node.config().unwrap_or_default();
-                    let mut images = config.lines().filter(|line| line.contains("/kube"));
-                    let old =
-                        images.find(|line| line.contains("image:") && !line.ends_with(version));
-                    ensure!(
-                        config.contains(version) && old.is_none(),
-                        "{}: {old:?}",
-                        node.name()
-                    );
+                    ensure!(runs_kubernetes(&config, version), "{}", node.name());
                 }
             }
             "replaceControlPlane" => {
@@ -102,6 +130,18 @@ impl Cluster {
                 ensure_eq!(json!(wiped), json!([spec[kind]["machine"]]));
                 let members = self.site.fleet.etcd_members(&self.site.cluster)?;
                 ensure_eq!(members.len(), nodes.len() - 1);
+            }
+            "caRotation" => self.check_cas(&spec[kind]["secretRef"]["name"])?,
+            "etcdDefragment" => {
+                for node in nodes {
+                    // The members that the release has defragmented start anew here.
+                    let database = node.database()?;
+                    let is_compact = database.size == database.size_in_use;
+                    ensure!(is_compact || !self.has_work(node), "{}", node.name());
+                }
+            }
+            "reset" if !self.header.longhorn.is_empty() => {
+                ensure!(!longhorn::is_evacuating(&self.site).await?);
             }
             "etcdRestore" => snapshots::check_marker(&self.site).await?,
             _ => return Ok(()),
@@ -112,8 +152,29 @@ impl Cluster {
         Ok(())
     }
 
+    /// Whether the recording leaves a call to this machine, or the effect of one.
+    fn has_work(&self, node: &NodeHandle) -> bool {
+        let short = node.name().rsplit('-').next().unwrap_or_default();
+        let machine = &self.header.machines[short];
+        machine.call.is_some() || !machine.later.is_empty()
+    }
+
+    /// Checks that all machines have only the CAs in the Secret with this name.
+    fn check_cas(&self, secret: &Value) -> Result<()> {
+        let secret = self.objects.iter().find(|object| name(object) == *secret);
+        let bundle = secret.and_then(|secret| secret["data"]["bundle"].as_str());
+        let bundle = String::from_utf8(STANDARD.decode(bundle.context("no new CAs")?)?)?;
+        for node in self.site.fleet.nodes() {
+            let config = node.config().unwrap_or_default();
+            for ca in ClusterCa::ALL {
+                ensure!(has_only_ca(&config, &bundle, ca)?, "{}: {ca}", node.name());
+            }
+        }
+        Ok(())
+    }
+
     async fn check_uncordoned(&self, name: &str) -> Result<()> {
-        let node = self.site.nodes().get(name).await?;
+        let node = self.site.nodes().await?.get(name).await?;
         let cordon = node.spec.and_then(|spec| spec.unschedulable);
         ensure!(cordon != Some(true), "the Node {name} is still cordoned");
         Ok(())
@@ -194,9 +255,8 @@ impl Cluster {
 
 /// Returns the calls that a machine has got and that change it, in their order.
 pub fn changes(node: &NodeHandle) -> Vec<String> {
-    let methods = "ApplyConfiguration Bootstrap EtcdLeaveCluster EtcdRecover EtcdRemoveMemberByID Reboot Reset Shutdown Upgrade";
     let mut calls = node.calls();
-    calls.retain(|call| methods.split(' ').any(|method| method == call.name()));
+    calls.retain(|call| changes_machine(call.name()) || call.name() == "EtcdLeaveCluster");
     calls.retain(|call| !call.is_dry_run());
     calls.iter().map(|call| call.name().to_owned()).collect()
 }

@@ -3,7 +3,7 @@
 //! To add a release, build its commit in a separate checkout, and record it:
 //!
 //! ```text
-//! ICHOR_RELEASE=v0.3.0 ICHOR_RELEASE_TREE=CHECKOUT ICHOR_RELEASE_PROGRAM=CHECKOUT/target/debug/ichor \
+//! ICHOR_RELEASE=COMMIT ICHOR_RELEASE_TREE=CHECKOUT ICHOR_RELEASE_PROGRAM=CHECKOUT/target/debug/ichor \
 //!     cargo test --workspace --test integration released::record -- --ignored
 //! ```
 //!
@@ -14,7 +14,9 @@
 mod api;
 mod finish;
 mod library;
+mod longhorn;
 mod names;
+mod offline;
 mod record;
 mod site;
 mod snapshots;

@@ -1,10 +1,12 @@
 //! Records a release: its names, and what its controller stores for `scenario.yaml`.
 
 use super::finish::changes;
+use super::offline::Restore;
 use super::site::{Header, Machine, Site, generate_lasting_keys, keys_of};
 use super::stored::{api, name};
-use super::{data, names, snapshots};
+use super::{data, longhorn, names, snapshots};
 use anyhow::{Context as _, Result, ensure};
+use futures::future::try_join_all;
 use ichor::runtime::clock;
 use ichor_ground::controller::free_address;
 use ichor_ground::pki::KubernetesCa;
@@ -26,6 +28,8 @@ struct Case {
     calls: BTreeMap<String, Vec<String>>,
     cluster: serde_json::Map<String, Value>,
     separate: bool,
+    longhorn: bool,
+    offline: bool,
     steps: Vec<Vec<Value>>,
 }
 
@@ -66,28 +70,22 @@ async fn record_a_release() -> Result<()> {
         runs.push(Box::pin(Run::start(&plane, cluster, file, case)).await?);
     }
     settle(&plane).await?;
-    // All cases reach their last step together, so that none waits for long with a call that it has sent.
-    let steps = runs.iter().map(|run| run.case.steps.len()).max();
-    for left in (1..=steps.unwrap_or_default()).rev() {
-        for run in &runs {
-            let Some(step) = run.case.steps.len().checked_sub(left) else {
-                continue;
-            };
-            if left == 1 {
-                run.hold_calls()?;
-            }
-            for object in &run.case.steps[step] {
-                run.apply(&plane, object.clone()).await?;
-            }
-        }
-        settle(&plane).await?;
+    let following = runs.iter().map(|run| run.site.keep_following_cas());
+    tokio::select! {
+        result = Box::pin(make_steps(&plane, &runs)) => result?,
+        Err(error) = try_join_all(following) => return Err(error),
     }
     let (_, metrics) = controller.get("/metrics").await?;
     controller.kill().await?;
 
+    for run in runs.iter_mut().filter(|run| run.case.offline) {
+        run.site.note(&run.header)?;
+        Restore::record(&program, &run.site, &run.file).await?;
+    }
     let (objects, stopped) = (objects(&plane).await?, clock::now());
     for mut run in runs {
         run.header.stopped = stopped;
+        run.site.set("claims", folder.display().to_string());
         let text = Box::pin(run.recording(&objects)).await?;
         std::fs::write(&run.file, text)?;
     }
@@ -97,6 +95,29 @@ async fn record_a_release() -> Result<()> {
     names::add("api", super::api::names(&tree)?)?;
     names::add("values", names::values(&tree)?)?;
     names::add("metrics", names::metrics(&metrics))
+}
+
+/// All cases reach their last step together, so that none waits for long with a call that it has sent.
+async fn make_steps(plane: &ControlPlane, runs: &[Run]) -> Result<()> {
+    let steps = runs.iter().map(|run| run.case.steps.len()).max();
+    for left in (1..=steps.unwrap_or_default()).rev() {
+        for run in runs {
+            let Some(step) = run.case.steps.len().checked_sub(left) else {
+                continue;
+            };
+            if left == 1 {
+                run.hold_calls()?;
+            }
+            for object in &run.case.steps[step] {
+                run.apply(plane, object.clone()).await?;
+            }
+        }
+        if left > 1 {
+            complete_operations(plane).await?;
+        }
+        settle(plane).await?;
+    }
+    Ok(())
 }
 
 impl Run {
@@ -112,6 +133,7 @@ impl Run {
             cluster: cluster.clone(),
             stopped: clock::now(),
             machines: machines.map(|short| (short, Machine::default())).collect(),
+            longhorn: Vec::new(),
         };
         let mode = if case.cluster.contains_key("bootstrap") {
             StartMode::Maintenance
@@ -125,6 +147,9 @@ impl Run {
         let site = Site::start(plane, &header, mode, keys).await?;
         if case.separate {
             snapshots::create_marker(&site).await?;
+        }
+        if case.longhorn {
+            longhorn::create(&site).await?;
         }
         let mut spec = json!({
             "endpoint": "${endpoint}", "talosVersion": "v1.14.0", "kubernetesVersion": "v1.37.2",
@@ -168,7 +193,9 @@ impl Run {
             let node = self.site.node(short)?;
             node.forget_calls();
             match call.as_deref() {
-                Some("Shutdown") => node.fault(Fault::on("Shutdown", Action::Hang)),
+                Some(method @ ("Shutdown" | "EtcdDefragment")) => {
+                    node.fault(Fault::on(method, Action::Hang));
+                }
                 Some("ApplyConfiguration") => node.hold_api_server(true),
                 Some(method) => node.fault(Fault::on(method, Action::Ignore)),
                 None => {}
@@ -195,6 +222,10 @@ impl Run {
             let uuid = uuid(&self.site.node(short)?);
             text = text.replace(&format!("${{{short}.uuid}}"), &uuid);
         }
+        if text.contains("${newBundle}") {
+            let bundle = json!(generate_lasting_keys()?.yaml()?);
+            text = text.replace("\"${newBundle}\"", &bundle.to_string());
+        }
         if text.contains("${snapshot}") {
             let store = snapshots::store(&self.file, &self.site.cluster);
             text = text.replace("${snapshot}", &snapshots::only_snapshot(&store)?);
@@ -214,6 +245,9 @@ impl Run {
 
     async fn recording(&mut self, objects: &[Value]) -> Result<String> {
         self.site.note(&self.header)?;
+        if self.case.longhorn {
+            self.header.longhorn = longhorn::objects(&self.site).await?;
+        }
         for (short, machine) in &mut self.header.machines {
             let (site, call) = (&self.site, self.case.machines[short].clone());
             let (node, registered) = (site.node(short)?, site.registered(short).await?);
@@ -293,6 +327,19 @@ async fn install(plane: &ControlPlane, tree: &Path, port: u16) -> Result<()> {
     })
     .await?;
     kubectl.established().await
+}
+
+/// Waits for the operations of an earlier step. A rotation changes no object while an API server restarts.
+async fn complete_operations(plane: &ControlPlane) -> Result<()> {
+    eventually("the operations", async || {
+        for object in objects(plane).await? {
+            let is_open =
+                object["kind"] == "TalosOperation" && object["status"]["phase"] != "Completed";
+            ensure!(!is_open, "{}", object["status"]);
+        }
+        Ok(Some(()))
+    })
+    .await
 }
 
 /// Waits until the controller stops changing objects. Only Leases are renewed all the time.

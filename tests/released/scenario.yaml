@@ -5,6 +5,9 @@
 # calls:    all calls that the last step requires of a machine, in their order, if there are others.
 # cluster:  more fields of the TalosCluster. With "bootstrap", the release installs the machines.
 # separate: whether the cluster has a Kubernetes API and an etcd of its own. Its keys are then part of the recording.
+# longhorn: whether that API has Longhorn, with the only replica of a volume on the machine "worker".
+# offline:  whether "ichor backup restore --from" begins to restore the cluster's snapshot after the controller is killed. The recording then has
+#           its state folder.
 # steps:    lists of objects, which get the cluster as their clusterRef and as their default name. A step begins when the
 #           controller has nothing left to do.
 
@@ -130,7 +133,8 @@ restore:
   separate: true
   steps:
   - - {kind: TalosCluster, spec: *running}
-  - - kind: TalosEtcdBackup
+  - - &backup
+      kind: TalosEtcdBackup
       metadata: {annotations: {ichor.maesh.dev/backup-now: "true"}}
       spec:
         schedule: "15 3 1 1 *"
@@ -147,6 +151,48 @@ restore:
           snapshot: "${snapshot}"
           identitySecretRef: {name: "${cluster}-identity"}
           confirm: "${cluster}"
+
+# The Talos CA is rotated. The control plane accepts the new Kubernetes CA, and its API server has not come back yet.
+rotation:
+  machines: {cp: ApplyConfiguration, worker: null}
+  calls:
+    cp: &passes [ApplyConfiguration, ApplyConfiguration, ApplyConfiguration, ApplyConfiguration, ApplyConfiguration, ApplyConfiguration]
+    worker: *passes
+  cluster: *new
+  separate: true
+  steps:
+  - - {kind: TalosCluster, spec: *running}
+  - &rotate
+    - {kind: Secret, metadata: {name: "${cluster}-new"}, stringData: {bundle: "${newBundle}"}}
+    - {kind: TalosOperation, spec: {kind: caRotation, caRotation: {secretRef: {name: "${cluster}-new"}, talos: true, kubernetes: true}}}
+
+# Both CAs are rotated, and a snapshot has them. The command line has begun to restore it.
+rotated:
+  machines: {cp: Reset, worker: null}
+  calls: {cp: [Reset, EtcdRecover, Bootstrap]}
+  cluster: *new
+  separate: true
+  offline: true
+  steps:
+  - - {kind: TalosCluster, spec: *running}
+  - *rotate
+  - - *backup
+
+# One member has got its call, and the leader comes last.
+defragment:
+  machines: {cp: null, cp2: null, cp3: EtcdDefragment}
+  calls: {cp: &defragmented [EtcdDefragment], cp2: *defragmented, cp3: *defragmented}
+  steps:
+  - - {kind: TalosOperation, spec: {kind: etcdDefragment}}
+
+# Longhorn was asked to move the replica, and the wipe waits for that.
+evacuation:
+  machines: {cp: null, worker: Reset, worker2: null}
+  cluster: {kubernetesAccess: bundle}
+  separate: true
+  longhorn: true
+  steps:
+  - - {kind: TalosOperation, spec: {kind: reset, node: {name: "${cluster}-worker", confirm: "${cluster}-worker"}}}
 
 # Objects that change no machine. This recording also gets the Secret of the webhook.
 later:

@@ -18,8 +18,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The first line of a recording. Each other line is an object. `${name}` stands for a value that differs in each run.
 #[derive(Serialize, Deserialize)]
@@ -29,6 +31,9 @@ pub struct Header {
     pub stopped: Timestamp,
     /// The machines by name without that of the cluster. Those whose name begins with `cp` are control planes.
     pub machines: BTreeMap<String, Machine>,
+    /// The objects of Longhorn.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub longhorn: Vec<Value>,
 }
 
 /// A machine at the time when the controller was killed.
@@ -60,9 +65,10 @@ pub struct Machine {
 pub struct Site {
     pub cluster: String,
     pub fleet: Fleet,
-    /// A client for the Kubernetes API that has their Nodes.
-    pub kubernetes: Client,
-    _separate: Option<ControlPlane>,
+    /// Their own control plane, unless they use the one where Ichor runs.
+    pub separate: Option<ControlPlane>,
+    /// The kubeconfig for the control plane that has their Nodes. A rotation replaces the file.
+    kubeconfig: PathBuf,
     /// The values that differ in each run, by placeholder.
     values: BTreeMap<String, String>,
 }
@@ -77,6 +83,7 @@ impl Site {
         keys: Option<Bundle>,
     ) -> Result<Self> {
         let cluster = header.cluster.clone();
+        let claims = claims(plane);
         let (bundle, separate) = if let Some(bundle) = keys {
             let Authority { certificate, key } = bundle.kubernetes_ca()?;
             let own = ControlPlane::start_unaudited(KubernetesCa { certificate, key });
@@ -134,11 +141,12 @@ impl Site {
         let mut site = Self {
             cluster,
             fleet,
-            kubernetes: plane.client().await?,
-            _separate: separate,
+            kubeconfig: plane.admin_kubeconfig().to_owned(),
+            separate,
             values: BTreeMap::new(),
         };
         site.set("endpoint", endpoint);
+        site.set("claims", claims.display().to_string());
         site.set("bundle", STANDARD.encode(bundle.yaml()?));
         site.set("talosconfig", STANDARD.encode(talosconfig));
         site.set_all("bundle", &serde_json::to_value(&bundle)?);
@@ -189,19 +197,40 @@ impl Site {
         self.fleet.node(&format!("{}-{short}", self.cluster))
     }
 
-    pub fn nodes(&self) -> Api<Node> {
-        Api::all(self.kubernetes.clone())
+    pub async fn kubernetes(&self) -> Result<Client> {
+        ichor_ground::control_plane::client(&self.kubeconfig).await
+    }
+
+    pub async fn nodes(&self) -> Result<Api<Node>> {
+        Ok(Api::all(self.kubernetes().await?))
+    }
+
+    /// Gives a separate control plane the Kubernetes CAs of the machine `cp`.
+    pub async fn follow_cas(&self) -> Result<()> {
+        match &self.separate {
+            Some(plane) => plane.follow_cas(&self.node("cp")?).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Does that until it fails.
+    pub async fn keep_following_cas(&self) -> Result<Infallible> {
+        loop {
+            self.follow_cas().await?;
+            tokio::time::sleep(Duration::from_millis(500)).await;
+        }
     }
 
     /// Waits for the Kubernetes Node of a machine.
     pub async fn registered(&self, short: &str) -> Result<Node> {
-        let nodes = self.nodes();
+        let nodes = self.nodes().await?;
         let name = self.node(short)?.name().to_owned();
         let node = eventually("a Node", async || Ok(nodes.get_opt(&name).await?)).await;
         node.context(name)
     }
 
-    fn set(&mut self, name: &str, value: String) {
+    /// Sets the value of a placeholder.
+    pub fn set(&mut self, name: &str, value: String) {
         self.values.insert(format!("${{{name}}}"), value);
     }
 
@@ -220,6 +249,11 @@ impl Site {
             self.set_all(&format!("{name}.{key}"), inner);
         }
     }
+}
+
+/// Returns the folder in which the controller of a control plane finds the claims of backups.
+pub fn claims(plane: &ControlPlane) -> PathBuf {
+    plane.folder().join("claims")
 }
 
 /// Returns the file with the keys of a recording. Only a cluster with a control plane of its own has one.

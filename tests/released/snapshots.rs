@@ -23,10 +23,25 @@ const MARKER: &str = "in-the-snapshot";
 
 #[test]
 fn a_released_snapshot_and_its_objects_open_without_a_cluster() -> Result<()> {
-    let recording = data("stored/904dacf5/restore.jsonl");
-    let store = store(&recording, "restore-904dacf5");
+    let kinds = "TalosCluster TalosEtcdBackup TalosMachine TalosMachine";
+    // A rotated cluster also needs the Secret with its new CAs.
+    for (release, case, secrets) in [
+        ("904dacf5", "restore", "Secret"),
+        ("d0b98f3f", "restore", "Secret"),
+        ("d0b98f3f", "rotated", "Secret Secret"),
+    ] {
+        let opened = open(release, case, &format!("{secrets} {kinds}"));
+        opened.with_context(|| format!("{case} of {release}"))?;
+    }
+    Ok(())
+}
+
+/// Downloads the snapshot of a recording, which must come with objects of the `wanted` kinds.
+fn open(release: &str, case: &str, wanted: &str) -> Result<()> {
+    let recording = data(&format!("stored/{release}/{case}.jsonl"));
+    let store = store(&recording, &format!("{case}-{release}"));
     let folder = TempDir::new()?;
-    std::fs::write(folder.path().join("key.txt"), identity(&recording)?)?;
+    std::fs::write(folder.path().join("key.txt"), identity()?)?;
     let output = Command::new(ichor())
         .current_dir(folder.path())
         .args(["backup", "download", "--identity=key.txt"])
@@ -43,16 +58,16 @@ fn a_released_snapshot_and_its_objects_open_without_a_cluster() -> Result<()> {
     let items = objects["items"].as_array().context("a list")?;
     let mut kinds: Vec<_> = items.iter().filter_map(|it| it["kind"].as_str()).collect();
     kinds.sort_unstable();
-    let wanted = "Secret TalosCluster TalosEtcdBackup TalosMachine TalosMachine";
     ensure_eq!(kinds.join(" "), wanted);
     let bundle = STANDARD.encode(std::fs::read(keys_of(&recording))?);
     ensure!(items.iter().any(|it| it["data"]["bundle"] == bundle));
     Ok(())
 }
 
-/// Returns the age identity in the Secret of a recording.
-fn identity(recording: &Path) -> Result<Vec<u8>> {
-    for line in std::fs::read_to_string(recording)?.lines() {
+/// Returns the age identity of all recorded snapshots, from the Secret of the first one.
+pub fn identity() -> Result<Vec<u8>> {
+    let recording = data("stored/904dacf5/restore.jsonl");
+    for line in std::fs::read_to_string(&recording)?.lines() {
         let object: Value = serde_json::from_str(line)?;
         if let Some(identity) = object["data"]["identity"].as_str() {
             return Ok(STANDARD.decode(identity)?);
@@ -83,12 +98,17 @@ pub fn copy_claim(release: &Path, claims: &Path) -> Result<()> {
     if !claim.exists() {
         return Ok(());
     }
-    for entry in WalkDir::new(claim) {
+    copy_folder(&claim, &claims.join(CLAIM))
+}
+
+/// Copies a folder without the files that would keep it out of Git.
+pub fn copy_folder(from: &Path, to: &Path) -> Result<()> {
+    for entry in WalkDir::new(from) {
         let entry = entry?;
-        let copy = claims.join(entry.path().strip_prefix(release)?);
+        let copy = to.join(entry.path().strip_prefix(from)?);
         if entry.file_type().is_dir() {
             std::fs::create_dir_all(copy)?;
-        } else {
+        } else if entry.file_name() != ".gitignore" {
             std::fs::copy(entry.path(), copy)?;
         }
     }
@@ -99,18 +119,19 @@ pub async fn create_marker(site: &Site) -> Result<()> {
     let marker = json!({"metadata": {"name": MARKER}, "data": {"cluster": site.cluster}});
     let marker = serde_json::from_value(marker)?;
     config_maps(site)
+        .await?
         .create(&PostParams::default(), &marker)
         .await?;
     Ok(())
 }
 
 pub async fn check_marker(site: &Site) -> Result<()> {
-    let marker = config_maps(site).get(MARKER).await;
+    let marker = config_maps(site).await?.get(MARKER).await;
     let marker = marker.context("etcd lacks the content of the snapshot")?;
     ensure_eq!(json!(marker.data), json!({"cluster": site.cluster}));
     Ok(())
 }
 
-fn config_maps(site: &Site) -> Api<ConfigMap> {
-    Api::namespaced(site.kubernetes.clone(), "default")
+async fn config_maps(site: &Site) -> Result<Api<ConfigMap>> {
+    Ok(Api::namespaced(site.kubernetes().await?, "default"))
 }

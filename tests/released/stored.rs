@@ -2,8 +2,9 @@
 //! managers. The current controller must open them whole and finish their work, with every call sent once [at-most-once]
 //! [state-in-status], and without a new configuration for any machine [same-input-same-bytes].
 
-use super::site::{Header, Site, keys_of, talos_client};
-use super::{data, names, snapshots};
+use super::offline::{self, Restore};
+use super::site::{Header, Site, claims, keys_of, talos_client};
+use super::{data, longhorn, names, snapshots};
 use crate::common::ichor;
 use anyhow::{Context as _, Result, bail, ensure};
 use base64::Engine as _;
@@ -26,11 +27,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::path::Path;
-use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 /// Only the work of this version makes the controller report every released metric.
-const LAST_VERSION: &str = "0.2.0";
+const LAST_VERSION: &str = "0.3.0";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn objects_of_the_first_version_open_whole_and_their_work_continues() -> Result<()> {
@@ -42,19 +42,24 @@ async fn objects_of_the_second_version_open_whole_and_their_work_continues() -> 
     Box::pin(upgrade_from("0.2.0", 12)).await
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn objects_of_the_third_version_open_whole_and_their_work_continues() -> Result<()> {
+    Box::pin(upgrade_from("0.3.0", 15)).await
+}
+
 /// Continues the work of all releases with this version, whose machines have got at least this many calls.
 async fn upgrade_from(version: &str, calls: usize) -> Result<()> {
     let (plane, options) = World::exclusive(ichor()).await?;
-    let claims = TempDir::new()?;
+    let claims = claims(&plane);
     let options = options
         .with_watching("1s", "1h")
         .with("--reclaim-overdue", "1h")
         .with("--operation-silence", "1s")
-        .with("--backup-claims-dir", &claims.path().display().to_string());
+        .with("--backup-claims-dir", &claims.display().to_string());
     let mut clusters = Vec::new();
     for release in &names::read("versions")?[version] {
         let folder = data(&format!("stored/{release}"));
-        snapshots::copy_claim(&folder, claims.path())?;
+        snapshots::copy_claim(&folder, &claims)?;
         for file in std::fs::read_dir(folder)? {
             let path = file?.path();
             if path.extension().is_some_and(|it| it == "jsonl") {
@@ -105,6 +110,8 @@ pub struct Cluster {
     pub(super) site: Site,
     pub(super) objects: Vec<Value>,
     pub(super) client: Client,
+    /// The restore that the command line has begun.
+    pub(super) offline: Option<Restore>,
 }
 
 impl Cluster {
@@ -119,14 +126,23 @@ impl Cluster {
         let mut cluster = Self {
             objects: Vec::new(),
             client: plane.client().await?,
+            offline: None,
             header,
             site,
         };
         cluster.restore_machines().await?;
+        cluster.site.follow_cas().await?;
+        if !cluster.header.longhorn.is_empty() {
+            longhorn::restore(&cluster.site, &cluster.header.longhorn).await?;
+        }
         let age = clock::now().as_second() - cluster.header.stopped.as_second();
+        let age = SignedDuration::from_secs(age);
+        if offline::state_of(file).exists() {
+            cluster.offline = Some(Restore::open(&cluster.site, file, age)?);
+        }
         for line in cluster.site.fill(objects).lines() {
             let mut object: Value = serde_json::from_str(line)?;
-            move_times(&mut object, SignedDuration::from_secs(age));
+            move_times(&mut object, age);
             put(plane, &object).await?;
             let opened = cluster.open(&object).await;
             opened.with_context(|| format!("{} {}", object["kind"], name(&object)))?;
@@ -137,7 +153,7 @@ impl Cluster {
 
     async fn restore_machines(&self) -> Result<()> {
         let site = &self.site;
-        let nodes = site.nodes();
+        let nodes = site.nodes().await?;
         let (dialer, admin) = talos_client(&site.fleet, &site.cluster)?;
         for (short, machine) in &self.header.machines {
             let node = site.node(short)?;
@@ -254,7 +270,7 @@ async fn put(plane: &ControlPlane, object: &Value) -> Result<()> {
 }
 
 /// Moves every time in `value`, and keeps its fraction of a second.
-fn move_times(value: &mut Value, by: SignedDuration) {
+pub fn move_times(value: &mut Value, by: SignedDuration) {
     match value {
         Value::String(text) => {
             if let (Ok(time), Some(rest)) = (text.parse::<Timestamp>(), text.get(19..)) {

@@ -3,7 +3,7 @@
 use ichor_certs::{AuthorityError, BundleError, CertificateAuthority, CertificateCache, ClientCertificate, MintError, Role, SecretsBundle};
 variants!(AuthorityError: CertificateMalformed CertificateNotPem Key KeyMismatch KeyUnusable Name NotACertificate NotAnAuthority);
 variants!(BundleError: Authority Expired MachineConfiguration NoAuthority NoCertificate NoClusterId NoKey NotABundle NotBase64 NotYetValid);
-methods!(CertificateAuthority: certificate_der certificate_pem from_pem key_pem not_after not_before);
+methods!(CertificateAuthority: certificate_der certificate_pem from_pem key_pem not_after not_before trusted_der trusted_pem);
 methods!(CertificateCache: client is_empty len new);
 methods!(ClientCertificate: certificate_der certificate_pem is_half_spent key_der key_pem not_after not_before);
 variants!(MintError: Bundle Sign);
@@ -25,7 +25,8 @@ mod authority {
 }
 
 mod bundle {
-    use ichor_certs::bundle::{BundleError, BundleFingerprint, CreateError, Part, SecretsBundle, ValueError, check_values, create};
+    use ichor_certs::bundle::{BundleError, BundleFingerprint, CaPair, CreateError, Part, SecretsBundle, ValueError, check_values, create};
+    methods!(CaPair: authority certificate create is key put_into read);
     variants!(Part: Kubernetes TalosApi);
     variants!(ValueError: File Malformed Missing);
 }

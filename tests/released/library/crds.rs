@@ -1,59 +1,74 @@
 //! The released items of `ichor_crds`.
 
 use ichor_crds::{ABANDON, ADOPTED, AGE_IDENTITY_KEY, AUTOMATIC, Acceptance, AccessApproval, AccessMode, ActiveSnapshot, AddressError,
-    ApplyManifests, Approval, AutomaticUpgrade, BACKUP_NOW, BUNDLE_KEY, BackupDestination, BackupEncryption, BackupRetention, BootImage,
-    BootstrapRecord, COPIED, Cidr, CidrError, CiliumSettings, CiliumUpgrade, CniHandover, CniHandoverPhase, CniHandoverStatus, CniProvider,
-    CniSettings, ControlPlaneSettings, DECIDED_BY, DECISION_ID, Discovery, DrainSettings, DriftPolicy, EtcdMemberView, EtcdRestore, GROUP,
-    Hardware, HardwareDisk, HardwareLink, HealthCheck, IdentityMatch, Install, InstallationRecord, KubernetesUpgrade, LabelOperator,
-    LabelRequirement, LocalReference, MachineAddressing, MachineIdentity, MachineNetwork, MachineOperationPhase, MachineOperationStatus,
-    MachineReclaim, MachineReclaimSpec, MachineReclaimStatus, MachineRole, MachineSelector, MachineTarget, MachineVolume, MachineVolumes,
-    MaintenanceWindow, ManifestObject, ManifestState, NODE_ROLE, Network, NodeAddress, NodeOperation, NodeView, OperationKind,
-    OperationPhase, PatchSecretRef, REQUESTED_AT, REQUESTED_BY, REQUESTED_BY_UID, REQUEST_ID, RETRY, RebootPolicy, RebootRecord,
-    ReclaimInspection, ReclaimPhase, ReclaimProgress, ReplaceControlPlane, ResetRecord, ResetTries, RiskyChange, RollingReboot, Route,
-    S3Destination, S3_KEYS, SEPARATE_PARTITIONS, Selectable, Snapshot, SnapshotCause, SystemUuid, TALOSCONFIG_KEY, TALOSCONFIG_SECRET_TYPE,
-    Taint, TalosAccessRequest, TalosAccessRequestSpec, TalosAccessRequestStatus, TalosCluster, TalosClusterSpec, TalosClusterStatus,
+    ApplyManifests, Approval, AutomaticReboot, AutomaticUpgrade, BACKUP_NOW, BUNDLE_KEY, BackupDestination, BackupEncryption,
+    BackupRetention, BootImage, BootstrapRecord, COPIED, CaRotation, Cidr, CidrError, CiliumSettings, CiliumUpgrade, ClusterCa, CniHandover,
+    CniHandoverPhase, CniHandoverStatus, CniProvider, CniSettings, ControlPlaneSettings, DECIDED_BY, DECISION_ID, DefragmentPolicy,
+    Discovery, DrainSettings, DriftPolicy, EXTERNAL_BACKUP, EndpointVip, EtcdAlarm, EtcdDatabase, EtcdDefragment, EtcdMemberView,
+    EtcdRestore, FIRST_LED_AT, GROUP, Hardware, HardwareDisk, HardwareLink, HealthCheck, IdentityMatch, ImageRecord, Install,
+    InstallationRecord, KubernetesUpgrade, LabelOperator, LabelRequirement, LocalReference, MachineAddressing, MachineIdentity,
+    MachineNetwork, MachineOperationPhase, MachineOperationStatus, MachineReclaim, MachineReclaimSpec, MachineReclaimStatus, MachineRole,
+    MachineSelector, MachineTarget, MachineVolume, MachineVolumes, MaintenanceWindow, ManifestObject, ManifestState, NODE_ROLE, Network,
+    NodeAddress, NodeOperation, NodeView, OperationKind, OperationPhase, PatchSecretRef, REQUESTED_AT, REQUESTED_BY, REQUESTED_BY_UID,
+    REQUEST_ID, RETRY, RebootPolicy, RebootRecord, ReclaimInspection, ReclaimPhase, ReclaimProgress, ReplaceControlPlane, ResetRecord,
+    ResetTries, RiskyChange, RollingReboot, RotatedCa, RotatedCas, RotationPass, Route, S3Destination, S3_KEYS, S3_TOKEN_KEY,
+    SEPARATE_PARTITIONS, Selectable, Snapshot, SnapshotCause, SystemUuid, TALOSCONFIG_KEY, TALOSCONFIG_SECRET_TYPE, Taint,
+    TalosAccessRequest, TalosAccessRequestSpec, TalosAccessRequestStatus, TalosCluster, TalosClusterSpec, TalosClusterStatus,
     TalosConfigPatch, TalosConfigPatchSpec, TalosConfigPatchStatus, TalosEtcdBackup, TalosEtcdBackupSpec, TalosEtcdBackupStatus,
     TalosMachine, TalosMachineSpec, TalosMachineStatus, TalosOperation, TalosOperationSpec, TalosOperationStatus, TalosRole, TalosStorage,
-    TalosStorageSpec, TalosStorageStatus, TalosUpgrade, TrialRecord, TryRecord, UpgradePolicy, UserVolume, UuidError, VERSION,
+    TalosStorageSpec, TalosStorageStatus, TalosUpgrade, TrialRecord, TryRecord, UpgradePolicy, UserVolume, UuidError, VERSION, VolumeCheck,
     VolumeDestination, VolumeDiskSelector, VolumeEncryption, VolumeFilesystem, VolumeKey, VolumePhase, VolumeView, WIPED_PARTITIONS, YES,
     all_crds, condition, is_copied, is_local_network, is_namespace_name, is_object_name, is_request_id, is_worker_role, kubelet_may_set,
     node_name, request_id};
 fields!(Acceptance: setting value);
-methods!(Acceptance: CNI DISK_ENCRYPTION ENDPOINT HOSTNAME NEXT_BOOT OTHER_SETTINGS REMOVE_ADDRESS SHARED_ADDRESS TRY_AGAIN);
+methods!(Acceptance: CLOSED_PORT CNI DISK_ENCRYPTION ENDPOINT HOSTNAME KUBE_PRISM NEXT_BOOT OTHER_SETTINGS REMOVE_ADDRESS SHARED_ADDRESS
+    TRY_AGAIN WITHOUT_VIP);
 variants!(AccessApproval: Approved Denied Pending);
 variants!(AccessMode: Bundle OwnCluster);
 fields!(ActiveSnapshot: cause machine name started_at);
 variants!(AddressError: Empty NotAnAddress NotOneMachine Port);
 fields!(ApplyManifests: prune);
 variants!(Approval: Approved Pending Rejected);
-fields!(AutomaticUpgrade: goal held operation);
+fields!(AutomaticReboot: changes operation refusal);
+fields!(AutomaticUpgrade: goal held last_joined_at operation);
 fields!(BackupDestination: s3 volume);
 fields!(BackupEncryption: recipients);
 fields!(BackupRetention: count max_age);
-fields!(BootImage: extensions factory platform schematic secure_boot);
+fields!(BootImage: definition extensions factory platform schematic secure_boot);
 fields!(BootstrapRecord: accepted_at boot_id completed_at machine recorded_at);
+methods!(CaRotation: cas);
+fields!(CaRotation: kubernetes max_unavailable secret_ref talos);
 methods!(Cidr: addresses around contains is_v6 overlaps prefix);
 variants!(CidrError: HostBits NotCidr);
 fields!(CiliumSettings: chart helm_image values version);
 fields!(CiliumUpgrade: version);
+variants!(ClusterCa: Kubernetes Talos);
+methods!(ClusterCa: ALL field);
 variants!(CniHandover: Automatic Disabled Manual);
 variants!(CniHandoverPhase: Completed InProgress Reverted Reverting);
 fields!(CniHandoverStatus: completed_at machine message moved_machines phase started_at);
 variants!(CniProvider: Cilium Flannel None);
 fields!(CniSettings: cilium handover provider);
-fields!(ControlPlaneSettings: max);
+fields!(ControlPlaneSettings: etcd_partition_size max);
+variants!(DefragmentPolicy: Automatic Manual);
 fields!(Discovery: addresses cidrs interval);
 fields!(DrainSettings: delete_empty_dir_data force timeout);
 methods!(DrainSettings: of_new_cluster);
 variants!(DriftPolicy: Correct WarnOnly);
+fields!(EndpointVip: address control_planes);
+variants!(EtcdAlarm: Corrupt NoSpace);
+methods!(EtcdAlarm: ALL name);
+fields!(EtcdDatabase: alarms leader quota_bytes size_bytes used_bytes);
+fields!(EtcdDefragment: now);
 fields!(EtcdMemberView: healthy hostname id learner);
 fields!(EtcdRestore: backup_ref confirm identity_secret_ref snapshot);
 fields!(Hardware: boot_image disks links manufacturer product);
 fields!(HardwareDisk: boot_medium bus_path contents member model names path readonly rotational serial size system transport wwid);
 fields!(HardwareLink: current_mac mac name up);
-fields!(HealthCheck: api_version expression kind name namespace);
+fields!(HealthCheck: api_version expression kind name namespace optional);
 variants!(IdentityMatch: Conflict Different Same);
-fields!(Install: disk disk_selector image);
+fields!(ImageRecord: configured installed installed_schematic settled);
+fields!(Install: disk disk_selector image schematic);
 fields!(InstallationRecord: boot_id completed_at failed image recorded_at);
 fields!(KubernetesUpgrade: max_unavailable version);
 variants!(LabelOperator: DoesNotExist Exists In NotIn);
@@ -65,8 +80,8 @@ fields!(MachineIdentity: macs serial uuid);
 methods!(MachineIdentity: compare system_uuid);
 fields!(MachineNetwork: addresses addressing current_mac interface routes);
 variants!(MachineOperationPhase: Completed Held InProgress Pending Stopped);
-fields!(MachineOperationStatus: accepted_at attempt batch boot_id completed_at cordoned etcd_member_id failed hostname image message name
-    phase recorded_at recorded_request refusals started_at step stopped_at warned was_healthy);
+fields!(MachineOperationStatus: accepted_at attempt batch boot_id change completed_at cordoned etcd_member_id failed healthy_since hostname
+    image message name node_identity phase recorded_at recorded_request refusals started_at step stopped_at volumes warned was_healthy);
 fields!(MachineReclaimSpec: address cluster_credentials cluster_ref confirm_cluster_name confirm_uuid credential_secret_ref force
     force_ungraceful);
 fields!(MachineReclaimStatus: completed_at conditions consented_at inspection observed_generation phase progress reset result tries);
@@ -80,16 +95,16 @@ fields!(ManifestObject: name state);
 variants!(ManifestState: Missing Obsolete Outdated TakenOver);
 fields!(Network: dns_domain pod_cidrs service_cidrs);
 methods!(NodeAddress: ip is_local);
-fields!(NodeOperation: confirm confirm_cluster_name force machine name no_drain unreachable);
+fields!(NodeOperation: confirm confirm_cluster_name force machine name no_drain power_cycle unreachable);
 fields!(NodeView: matches name);
-variants!(OperationKind: ApplyManifests CiliumUpgrade EtcdRestore KubernetesUpgrade PowerOff Reboot Remove ReplaceControlPlane Reset
-    Shutdown TalosUpgrade);
+variants!(OperationKind: ApplyManifests CaRotation CiliumUpgrade EtcdDefragment EtcdRestore KubernetesUpgrade PowerOff Reboot Remove
+    ReplaceControlPlane Reset Shutdown TalosUpgrade);
 methods!(OperationKind: is_carried_out is_of_one_machine);
 variants!(OperationPhase: Completed InProgress Paused Pending ShutDown);
 fields!(PatchSecretRef: key name);
 methods!(PatchSecretRef: DEFAULT_KEY);
 variants!(RebootPolicy: Manual Rolling);
-fields!(RebootRecord: accepted_at boot_id config_hash cordoned drain_started_at recorded_at);
+fields!(RebootRecord: accepted_at automatic boot_id change config_hash cordoned drain_started_at operation recorded_at);
 fields!(ReclaimInspection: boot_id cluster_id cluster_name cluster_name_needed etcd_member_id etcd_members force graceful hostname identity
     inspected_at kept kept_not_listed macs_not_listed managed_cluster manufacturer node product refusals role stage talos_version warnings
     wiped);
@@ -101,48 +116,59 @@ fields!(ResetRecord: accepted_at boot_id graceful identity node_identity recorde
 fields!(ResetTries: count ended_at refusal);
 fields!(RiskyChange: current setting value);
 methods!(RiskyChange: acceptance);
-fields!(RollingReboot: max_unavailable no_drain only_required target);
+fields!(RollingReboot: max_unavailable no_drain only_required power_cycle target);
+fields!(RotatedCa: certificate pass previous previous_secret secret);
+methods!(RotatedCas: all get set);
+fields!(RotatedCas: kubernetes talos);
+variants!(RotationPass: Accept Drop Issue);
+methods!(RotationPass: ALL);
 fields!(Route: gateway network);
 fields!(S3Destination: bucket ca_bundle credentials_secret_ref endpoint path_style prefix region);
-fields!(Snapshot: cluster_id encrypted encryption_key_hash hash kubernetes_version machine name revision size taken_at talos_version);
+fields!(Snapshot: cluster_id encrypted encryption_key_hash hash kubernetes_version lost_in_restore machine name revision size taken_at
+    talos_version);
 variants!(SnapshotCause: Request Schedule);
 methods!(SystemUuid: is_distinctive same_board swapped);
 fields!(Taint: effect key value);
-fields!(TalosAccessRequestSpec: approval cluster_ref csr duration reason role);
+fields!(TalosAccessRequestSpec: approval cluster_ref csr duration inspect reason role);
+methods!(TalosAccessRequestSpec: is_inspection);
 fields!(TalosAccessRequestStatus: ca certificate conditions endpoints expires_at issued_at observed_generation);
-methods!(TalosCluster: is_managed);
-fields!(TalosClusterSpec: accept allow_scheduling_on_control_planes bootstrap cert_sans cni control_plane discovery drain drift_policy
-    endpoint health_checks install_image kubernetes_access kubernetes_version maintenance_windows manage network paused reboot_policy
-    secrets_bundle_ref talos_version upgrade_policy version_contract);
+methods!(TalosCluster: is_managed rotated_cas);
+fields!(TalosClusterSpec: accept allow_scheduling_on_control_planes bootstrap cert_sans cni contract_patches control_plane defragment_policy
+    discovery drain drift_policy endpoint health_checks image_factory install_image kubernetes_access kubernetes_version maintenance_windows
+    manage network paused reboot_policy schematic secrets_bundle_ref talos_version upgrade_policy version_contract wait_for_storage);
 methods!(TalosClusterSpec: is_managed);
-fields!(TalosClusterStatus: automatic_upgrades bootstrap ca_expiry cilium_version cluster_id cni_handover conditions control_planes
-    controller_node kubernetes_versions machines manifests observed_generation pending_machines ready_machines talos_versions);
-fields!(TalosConfigPatchSpec: cluster_ref patch priority secret_ref target);
+fields!(TalosClusterStatus: automatic_reboot automatic_upgrades bootstrap ca_expiry cilium_version cluster_id cni_handover conditions
+    control_planes controller_node endpoint_vip etcd kubernetes_versions last_automatic_defragment machines manifests observed_generation
+    pending_machines ready_machines rotated_cas talos_versions);
+fields!(TalosConfigPatchSpec: cluster_ref contract patch priority secret_ref target);
 methods!(TalosConfigPatchSpec: only_machine);
 fields!(TalosConfigPatchStatus: applied_machines conditions machines observed_generation secret_version);
 fields!(TalosEtcdBackupSpec: cluster_ref destination encryption retention schedule suspend time_zone);
-fields!(TalosEtcdBackupStatus: active conditions last_schedule_time last_successful_time next_schedule_time observed_generation snapshots);
-methods!(TalosMachine: dial_endpoint is_approved);
+fields!(TalosEtcdBackupStatus: active conditions last_schedule_time last_successful_time location next_schedule_time observed_generation
+    snapshots);
+methods!(TalosMachine: dial_endpoint has_upgrade_hold hostname is_approved label);
 fields!(TalosMachineSpec: adopted approval cluster_ref drift_policy endpoint hostname identity install labels maintenance_fingerprint
-    network paused role taints upgrade_hold);
-fields!(TalosMachineStatus: applied_at applied_hash awaiting_acceptance boot_id cluster_settings conditions config_hash hardware
-    ignores_roles installation keys_hash kubernetes_version maintenance_fingerprint matched_at network_try node_name observed_endpoint
-    observed_endpoint_for observed_generation pod_network_seen reboot rebooted_by_change running_image stage talos_version trial);
-fields!(TalosOperationSpec: apply_manifests cilium_upgrade cluster_ref etcd_restore kind kubernetes_upgrade node paused
-    replace_control_plane rolling_reboot talos_upgrade);
+    network paused power_cycle role taints upgrade_hold);
+fields!(TalosMachineStatus: answering_endpoint api_server_port applied_at applied_hash awaiting_acceptance boot_id cluster_settings
+    conditions config_hash etcd hardware has_etcd_partition ignores_roles image_record installation joined_at keys_hash kubernetes_version
+    maintenance_fingerprint matched_at network_try node_name observed_endpoint observed_endpoint_for observed_generation pod_network_seen
+    reboot rebooted_by_change running_image stage talos_version trial virtual_addresses);
+fields!(TalosOperationSpec: apply_manifests ca_rotation cilium_upgrade cluster_ref confirm_data_loss etcd_defragment etcd_restore kind
+    kubernetes_upgrade node paused replace_control_plane rolling_reboot talos_upgrade);
 methods!(TalosOperationSpec: is_rollout new target);
 fields!(TalosOperationStatus: completed_at conditions failure_reason from_version last_retry machines observed_generation phase snapshot
-    stage started_at);
+    stage started_at storage_baseline);
 methods!(TalosOperationStatus: has_started);
 variants!(TalosRole: Admin Operator Reader);
 methods!(TalosRole: as_str);
 fields!(TalosStorageSpec: cluster_ref target volumes);
 fields!(TalosStorageStatus: conditions failed machines observed_generation provisioned waiting);
-fields!(TalosUpgrade: image max_unavailable no_drain target version);
-fields!(TrialRecord: alone boot_id change repairs started_at was_ready);
+fields!(TalosUpgrade: image max_unavailable no_drain power_cycle target version);
+fields!(TrialRecord: alone boot_id change endpoint_worked repairs started_at was_ready);
 fields!(TryRecord: address config_hash deadline failed network_hash recorded_at);
 variants!(UpgradePolicy: Automatic Manual);
 fields!(UserVolume: disk_selector encryption filesystem grow max_size min_size name);
+fields!(VolumeCheck: evacuates lost unknown was_schedulable);
 fields!(VolumeDestination: claim_name path);
 fields!(VolumeDiskSelector: expression);
 fields!(VolumeEncryption: key);
@@ -156,8 +182,9 @@ const _: fn(String, String) -> Acceptance = Acceptance::new;
 const _: fn(String) -> PatchSecretRef = PatchSecretRef::new;
 
 mod conditions {
-    use ichor_crds::conditions::{BOOTSTRAP_LOST, CILIUM, COMPLETE, FAILED, MANIFESTS_DIFFER, OVERDUE, PAUSED, READY, RECONCILING, REMOVAL,
-        SHUTDOWN, STALE, STALLED, STORE_IN_CLUSTER, UNMANAGED_NODES, UUID_MISMATCH, VERSIONS_DIFFER, WAITING};
+    use ichor_crds::conditions::{BOOTSTRAP_LOST, CILIUM, COMPLETE, ETCD_WIPED, FAILED, MANIFESTS_DIFFER, OVERDUE, PAUSED, READY,
+        RECONCILING, REMOVAL, SHUTDOWN, SNAPSHOT_MISSING, STALE, STALLED, STORE_IN_CLUSTER, UNMANAGED_NODES, UUID_MISMATCH, VERSIONS_DIFFER,
+        WAITING};
 }
 
 mod conditions_access {
@@ -172,8 +199,8 @@ mod conditions_backup {
 
 mod conditions_cluster {
     use ichor_crds::conditions::cluster::{BOOTSTRAP_LOST, BUNDLE_DIFFERS, CILIUM_DIFFERS, CILIUM_INSTALLED, CILIUM_NOT_MANAGED,
-        CILIUM_PENDING, CONFLICT, HANDOVER_PLANNED, HANDOVER_UNCONFIRMED, MANIFESTS_DIFFER, PAUSED, READY, SECRETS_BUNDLE_UNAVAILABLE,
-        VERSIONS_DIFFER};
+        CILIUM_PENDING, CONFLICT, HANDOVER_PLANNED, HANDOVER_UNCONFIRMED, MANIFESTS_DIFFER, PAUSED, READY, RESTORE_DELETED, RESTORING,
+        SECRETS_BUNDLE_UNAVAILABLE, VERSIONS_DIFFER};
 }
 
 mod conditions_machine {
@@ -183,13 +210,14 @@ mod conditions_machine {
         DRAIN_BLOCKED, DRIFT_CORRECTED, DRY_RUN_FAILED, EXISTING_CLUSTER, HEALTH_CHECK_FAILED, IDENTITY_MISMATCH, INSTALLING,
         INSTALL_DISK_REFUSED, INSTALL_TIME_ONLY_CHANGE, JOINING, MAINTENANCE_CERTIFICATE_CHANGED, NETWORK_TRY_FAILED, NODE_DRIFTED,
         NOT_RUNNING, OPERATION_IN_PROGRESS, OUTSIDE_WINDOW, PAUSED, REBOOTING, REBOOT_REQUIRED, RECORDED_NOT_OBSERVED, REJECTED,
-        RENDER_FAILED, SECRETS_BUNDLE_UNAVAILABLE, TALOS_CLIENT_NOT_CONFIGURED, TALOS_CONNECT_FAILED, TALOS_WARNING, TRYING_NETWORK,
-        UNHEALTHY, UNSUPPORTED_TALOS_VERSION};
+        RENDER_FAILED, RESTORE_DELETED, SECRETS_BUNDLE_UNAVAILABLE, TALOS_CLIENT_NOT_CONFIGURED, TALOS_CONNECT_FAILED, TALOS_WARNING,
+        TRYING_NETWORK, UNHEALTHY, UNSUPPORTED_TALOS_VERSION};
 }
 
 mod conditions_operation {
-    use ichor_crds::conditions::operation::{APPLYING_MANIFESTS, AWAITING_SNAPSHOT, CLEANING_UP, COMPLETED, COPIED, IN_PROGRESS,
-        LEAVING_ETCD, PAUSED, POWERING_OFF, RESTORING, SHUTTING_DOWN, SHUT_DOWN, STEP_FAILED, UPGRADING};
+    use ichor_crds::conditions::operation::{APPLYING_MANIFESTS, AWAITING_SNAPSHOT, CLEANING_UP, COMPLETED, COPIED, DATA_LOSS_UNCONFIRMED,
+        DEFRAGMENTING, EVACUATING, IN_PROGRESS, LEAVING_ETCD, PAUSED, POWERING_OFF, RESTORING, ROTATING, SHUTTING_DOWN, SHUT_DOWN,
+        STEP_FAILED, UPGRADING};
 }
 
 mod conditions_reclaim {

@@ -45,7 +45,7 @@ fields!(Verb: doing name resource role verb);
 fields!(Verdict: audit denial warnings);
 methods!(dyn AccessReviewer: review);
 methods!(dyn Cache<MachineReclaim>: complete_until find);
-methods!(dyn References: bundle bundle_defect is_terminating list node_system_uuid secret secret_type);
+methods!(dyn References: bundle bundle_defect bundle_with_defect is_terminating list node_system_uuid secret secret_type);
 methods!(MachineReclaim: COUNTS_AS KIND PATHS RESOURCE TAKES_LONG audit doubt questions verdict);
 const _: fn(String) -> Selector = Selector::name;
 const _: fn(String) -> Settings = Settings::new;
