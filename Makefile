@@ -45,26 +45,19 @@ unit: ## Run the unit tests of the pure crates: API types, decisions and machine
 	@cargo test --quiet --locked -p ichor-crds -p ichor-core -p ichor-machineconfig --lib
 
 .PHONY: test
-test: ## Run the linters, and all tests but the long ones
-	@scripts/tools cargo go cc npm shellcheck curl chromium age zstd
-	@rm -f $(TEST_OUTPUT)
-	@# The causes of failed tests are repeated at the end, where people look first.
-	@scripts/steps programs -- lint test-replay+test-go test-rust test-rights || \
-		{ sed -n '/^---- .* stdout ----$$/,/^failures:$$/p' $(TEST_OUTPUT) 2>/dev/null | cut -c1-600 | tail -n 40; exit 1; }
+test: ## Run all tests, with a sample of the crash points; as root with apt, install Chromium, curl and zstd if they are missing
+	@scripts/tools cargo go cc npm chromium curl zstd
+	@rm -rf $(LOGS) && mkdir -p $(LOGS)
+	@scripts/steps programs -- test-replay+test-go test-rust test-rights && status=0 || status=$$?; scripts/test-summary $(LOGS); exit $$status
 
 .PHONY: test-all
-test-all: ## Run `make test` and `make test-more`, then the acceptance suite, the test of the release, the attacks, the soak test and every crash point
-	@scripts/steps -- test test-more acceptance-simulated test-dist limits soak crash
-
-# The other ignored tests have targets of their own.
-.PHONY: test-more
-test-more: programs ## Run the variations of integration tests that `make test` leaves out
-	@scripts/tools age zstd
-	@$(DIRECT) $(INTEGRATION) -- --ignored --test-threads=$(THREADS) --skip audit:: --skip limits:: --skip rotation::soak --skip released::record
+test-all: ## Run `make test` and `make lint`, then the acceptance suite, the test of the release, the attacks, the soak test and every crash point
+	@scripts/steps -- test lint acceptance-simulated test-dist limits soak crash
 
 .PHONY: lint
-lint: web/node_modules ## Check the format and the lints of Rust, Go, TypeScript and shell code, and of the API; warnings are errors
-	@scripts/tools cargo go cc shellcheck
+lint: ## Check the format and the lints of Rust, Go, TypeScript and shell code, and of the API; warnings are errors
+	@scripts/tools cargo go cc npm shellcheck
+	@$(MAKE) --silent web/node_modules
 	@cargo fmt --all --check
 	@unformatted=$$(gofmt -l tests); [ -z "$$unformatted" ] || { echo "run gofmt -w $$unformatted"; exit 1; }
 	@shellcheck .ci/run scripts/*
@@ -75,22 +68,32 @@ lint: web/node_modules ## Check the format and the lints of Rust, Go, TypeScript
 # The steps of `make test`. The replay and the Go tests mostly wait. The Rust tests keep the audit logs of their control planes for the
 # last step.
 AUDIT := $(CURDIR)/target/audit
-TEST_OUTPUT := target/test-rust.log
+LOGS := target/test-logs
+# Stable Rust reports the time of each test only with this variable. Only the tests get it, because it would make cargo build again.
+TIMED := cargo test $(ALL) --no-fail-fast --config 'target."cfg(all())".runner="env RUSTC_BOOTSTRAP=1"'
+TIMES := -Zunstable-options --report-time
 .PHONY: test-replay test-rust test-go test-rights
 test-replay:
-	@$(DIRECT) $(INTEGRATION) --quiet -- replay::
+	@mkdir -p $(LOGS)
+	@$(DIRECT) $(TIMED) --test integration -- $(TIMES) replay:: | tee $(LOGS)/replay.log
 test-rust:
-	@rm -rf $(AUDIT) && mkdir -p target
-	@ICHOR_AUDIT_DIR=$(AUDIT) $(DIRECT) cargo test $(ALL) --tests --no-fail-fast -- --test-threads=$(THREADS) --skip replay:: | tee $(TEST_OUTPUT)
+	@rm -rf $(AUDIT) && mkdir -p $(LOGS)
+	@ICHOR_AUDIT_DIR=$(AUDIT) $(DIRECT) $(TIMED) --tests -- $(TIMES) --test-threads=$(THREADS) --skip replay:: | tee $(LOGS)/rust.log
 test-go:
 	@$(GO) $(DIRECT) go -C tests test -vet=off -count=1 ./...
 test-rights:
 	@ICHOR_AUDIT_DIR=$(AUDIT) $(INTEGRATION) --quiet audit:: -- --ignored
 
 .PHONY: crash
-crash: programs release ## Interrupt the controller at every point of reclaims, discovery, provisioning, corrections, reboots and operations (`make test` runs only a sample)
-	@ICHOR_CRASH_POINTS=all ICHOR_CRASH_RUNNERS=8 ICHOR_CRASH_PROGRAM="$$(realpath "$${CARGO_TARGET_DIR:-target}/release/ichor")" \
+crash: programs release ## Interrupt the controller at every point of every scenario; `make test` runs a sample (ICHOR_CRASH_SCENARIOS, ICHOR_CRASH_POINTS)
+	@ICHOR_CRASH_POINTS=$${ICHOR_CRASH_POINTS:-all} ICHOR_CRASH_RUNNERS=$${ICHOR_CRASH_RUNNERS:-8} ICHOR_CRASH_PROGRAM="$$(realpath "$${CARGO_TARGET_DIR:-target}/release/ichor")" \
 		$(DIRECT) $(INTEGRATION) crash:: -- --nocapture
+
+.PHONY: cpu
+cpu: ## Print the CPU seconds of each suite of the Rust tests by program (SUITES="cli crash")
+	@scripts/tools cargo go cc npm chromium curl zstd perf pgrep
+	@$(MAKE) programs
+	@THREADS=$(THREADS) $(DIRECT) scripts/cpu $(SUITES)
 
 .PHONY: limits
 limits: programs release ## Attack the release build with 256 MiB of memory, and print how fast it still answers
@@ -179,7 +182,7 @@ programs:
 	@$(MAKE) --jobs page go-programs rust-programs
 go-programs:
 	@$(GO) scripts/kubernetes target/go
-	@$(GO) scripts/go-build controlplane snapshot helm oracle versitygw
+	@$(GO) scripts/go-build controlplane snapshot helm oracle versitygw age age-keygen
 rust-programs:
 	@cargo build $(ALL) --bin ichor --bin ichor-demo --tests
 

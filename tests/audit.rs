@@ -5,7 +5,9 @@
 //! Tests that act as the controller's account write theirs elsewhere (`ControlPlane::start_unaudited`).
 
 use anyhow::{Context, Result, ensure};
+use ichor_ground::ensure_eq;
 use serde::Deserialize;
+use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::{BufRead, BufReader};
@@ -42,6 +44,19 @@ struct ObjectRef {
     subresource: String,
     namespace: String,
     name: String,
+}
+
+impl Event {
+    fn is_forbidden(&self) -> bool {
+        let decision = self.annotations.get("authorization.k8s.io/decision");
+        decision.is_some_and(|decision| decision == "forbid")
+    }
+
+    /// Returns the verb and the path, without the query.
+    fn request(&self) -> String {
+        let path = self.request_uri.split('?').next().unwrap_or_default();
+        format!("{} {path}", self.verb)
+    }
 }
 
 /// One verb on one resource, from a rule of a role.
@@ -175,21 +190,79 @@ fn for_each_controller_event(mut handle: impl FnMut(Event)) -> Result<()> {
     Ok(())
 }
 
+/// The requests of the controller, compared with its rights.
+struct Audit {
+    rights: Vec<Right>,
+    unused: BTreeSet<Right>,
+    allowed: BTreeSet<String>,
+    /// How often each request that no right covers was forbidden.
+    forbidden: BTreeMap<String, u32>,
+}
+
+impl Audit {
+    fn new(rights: Vec<Right>) -> Self {
+        Self {
+            unused: rights.iter().cloned().collect(),
+            allowed: BTreeSet::new(),
+            forbidden: BTreeMap::new(),
+            rights,
+        }
+    }
+
+    fn add(&mut self, event: &Event) {
+        if !event.is_forbidden() {
+            self.unused.retain(|right| !right.covers(event));
+            self.allowed.insert(event.request());
+        } else if !self.rights.iter().any(|right| right.covers(event)) {
+            *self.forbidden.entry(event.request()).or_default() += 1;
+        }
+    }
+
+    /// Returns the requests for which a right is missing. An API server that starts forbids everything until it has read the roles. So a
+    /// request is no evidence if a right covers it, or if it was allowed at another time, as by the roles that every account has.
+    fn lacking(&self) -> BTreeMap<String, u32> {
+        let mut lacking = self.forbidden.clone();
+        lacking.retain(|request, _| !self.allowed.contains(request));
+        lacking
+    }
+}
+
+#[test]
+fn a_starting_api_server_is_told_from_a_missing_right() -> Result<()> {
+    let event = |decision: &str, verb: &str, resource: &str| {
+        let object =
+            (resource != "version").then(|| json!({"resource": resource, "namespace": NAMESPACE}));
+        serde_json::from_value::<Event>(json!({
+            "verb": verb, "user": {"username": ACCOUNT}, "requestURI": format!("/{resource}?for={decision}"),
+            "objectRef": object, "annotations": {"authorization.k8s.io/decision": decision},
+        }))
+    };
+    let mut audit = Audit::new(rights()?);
+    for (decision, verb, resource) in [
+        ("forbid", "get", "secrets"),
+        ("forbid", "get", "version"),
+        ("allow", "get", "version"),
+        ("forbid", "deletecollection", "secrets"),
+    ] {
+        audit.add(&event(decision, verb, resource)?);
+    }
+    let lacking = [("deletecollection /secrets".to_owned(), 1)];
+    ensure_eq!(audit.lacking(), BTreeMap::from(lacking));
+    // A right that no binding grants is never used, so the audit still finds it.
+    ensure_eq!(audit.unused.len(), Audit::new(rights()?).unused.len());
+    Ok(())
+}
+
 #[test]
 #[ignore = "reads the audit logs of all other tests: the last step of make test"]
 fn the_controller_has_exactly_the_rights_that_it_uses() -> Result<()> {
-    let mut unused: BTreeSet<Right> = rights()?.into_iter().collect();
-    let (mut forbidden, mut count) = (BTreeMap::<String, u32>::new(), 0_u64);
+    let mut audit = Audit::new(rights()?);
+    let mut count = 0_u64;
     for_each_controller_event(|event| {
         count += 1;
-        let decision = event.annotations.get("authorization.k8s.io/decision");
-        if decision.map(String::as_str) == Some("forbid") {
-            let request = format!("{} {}", event.verb, event.request_uri);
-            *forbidden.entry(request).or_default() += 1;
-            return;
-        }
-        unused.retain(|right| !right.covers(&event));
+        audit.add(&event);
     })?;
+    let forbidden = audit.lacking();
     ensure!(
         count > 100,
         "only {count} requests of {ACCOUNT} are in the logs"
@@ -198,7 +271,7 @@ fn the_controller_has_exactly_the_rights_that_it_uses() -> Result<()> {
         forbidden.is_empty(),
         "the controller lacks rights for these requests: {forbidden:#?}"
     );
-    let unused: Vec<String> = unused.iter().map(ToString::to_string).collect();
+    let unused: Vec<String> = audit.unused.iter().map(ToString::to_string).collect();
     ensure!(
         unused.is_empty(),
         "the controller never used these rights: {unused:#?}"

@@ -11,7 +11,11 @@ ignore ./web
 
 ignore ./target
 
-tool helm.sh/helm/v4/cmd/helm
+tool (
+	filippo.io/age/cmd/age
+	filippo.io/age/cmd/age-keygen
+	helm.sh/helm/v4/cmd/helm
+)
 
 require (
 	filippo.io/age v1.3.2
@@ -51,7 +55,9 @@ require (
 	cloud.google.com/go/compute/metadata v0.10.0 // indirect
 	cyphar.com/go-pathrs v0.2.5 // indirect
 	dario.cat/mergo v1.0.1 // indirect
+	filippo.io/edwards25519 v1.2.0 // indirect
 	filippo.io/hpke v0.4.0 // indirect
+	filippo.io/nistec v0.0.4 // indirect
 	github.com/Azure/azure-sdk-for-go/sdk/azcore v1.23.3 // indirect
 	github.com/Azure/azure-sdk-for-go/sdk/azidentity v1.15.0 // indirect
 	github.com/Azure/azure-sdk-for-go/sdk/internal v1.13.0 // indirect

@@ -35,8 +35,6 @@ jobs:
         key: ${{ matrix.target }}-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'tests/go.sum', 'scripts/*') }}
     - if: matrix.target == 'demo'
       uses: mamba-org/setup-micromamba@v2
-    - if: matrix.target == 'test'
-      run: sudo apt-get update && sudo apt-get install --yes age
     - if: matrix.target == 'test-dist'
       run: sudo apt-get update && sudo apt-get install --yes musl-tools skopeo && sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
     - run: make ${{ matrix.target }}

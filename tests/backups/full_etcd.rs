@@ -127,7 +127,6 @@ async fn a_full_etcd_is_reported_backed_up_and_repaired() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn the_command_line_repairs_the_full_etcd_that_stores_the_objects() -> Result<()> {
     let plane = ControlPlane::start_with_quota(KubernetesCa::generate()?, QUOTA).await?;
     let (kubectl, options) = (

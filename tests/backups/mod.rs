@@ -46,6 +46,10 @@ impl Desk {
             programs: plugins(&kubectl)?,
             kubectl,
         };
+        for program in paths::age()? {
+            let name = program.file_name().context("a program")?;
+            std::os::unix::fs::symlink(&program, desk.programs.path().join(name))?;
+        }
         std::fs::write(desk.path("ca.crt"), &desk.s3.ca)?;
         let created = desk.sh(&desk.guide("## Create a backup")?, "").await?;
         check_output(&created, 0, &["created", &format!("stored {cluster}-")])?;

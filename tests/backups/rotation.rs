@@ -285,7 +285,6 @@ fn lose_answers(node: &NodeHandle) {
 
 /// [rotate-in-passes]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs in make test-more"]
 async fn both_cas_are_rotated_through_crashes_and_an_older_snapshot_restores() -> Result<()> {
     let names = ["cp-1", "cp-2", "cp-3", "worker-1", "worker-2"];
     let mut home =
@@ -483,7 +482,6 @@ async fn a_restore_between_the_two_cas_takes_each_from_the_right_bundle() -> Res
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs in make test-more"]
 async fn the_controller_restores_a_snapshot_from_before_a_rotation() -> Result<()> {
     let flags = [
         ("--operation-watch-interval", "500ms"),
@@ -536,7 +534,6 @@ async fn the_controller_restores_a_snapshot_from_before_a_rotation() -> Result<(
 
 /// [rotate-in-passes] [keys-never-change]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs in make test-more"]
 async fn a_deleted_rotation_is_continued_and_that_of_another_tool_is_taken_over() -> Result<()> {
     let machines =
         ["cp-1", "worker-1"].map(|name| ExistingMachine::new(name, "v1.14", "v1.14.0", &[]));

@@ -166,7 +166,6 @@ async fn an_approved_request_gives_a_talosconfig_with_its_role() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_refused_request_leaves_no_key() -> Result<()> {
     let (nina, paul) = (approver("nina").await?, approver("paul").await?);
     let _cluster = cluster("closed").await?;

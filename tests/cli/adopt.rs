@@ -130,7 +130,6 @@ fn sentinels(cluster: &ExistingCluster) -> Result<Sentinels> {
 }
 
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn clusters_of_every_contract_are_adopted_without_a_change() -> Result<()> {
     for (contract, talos) in [
         ("v1.3", "v1.9.5"),
@@ -473,7 +472,6 @@ async fn mistakes_after_an_adoption_are_explained() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn wrong_secrets_are_an_error() -> Result<()> {
     let lacking = "cluster: {aggregatorCA: {$patch: delete}}";
     let machines = [ExistingMachine::new(

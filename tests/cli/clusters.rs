@@ -283,7 +283,6 @@ async fn start(name: &str, file: &Path, filter: RequestFilter) -> Result<(Held, 
 }
 
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_stopped_creation_leaves_nothing_or_names_it() -> Result<()> {
     let folder = TempDir::new()?;
     let file = folder.path().join("secrets.yaml");

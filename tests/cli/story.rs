@@ -127,7 +127,6 @@ async fn one_command_reclaims_a_machine() -> Result<()> {
 
 /// [register-uncovered-addresses]: the address is added if no address or CIDR in discovery covers it. Entries of other clients are kept.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn an_address_is_registered_unless_discovery_covers_it() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let cluster = world

@@ -82,7 +82,6 @@ async fn policies_and_crds_apply_without_the_webhook() -> Result<()> {
 
 /// [apply-both-ways] (kubebuilder#3370, kubernetes#121162): the CRDs can be applied twice, client-side and server-side.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "runs in make test-more"]
 async fn the_crds_can_be_applied_twice_and_are_described() -> Result<()> {
     let cluster = Cluster::claim().await?;
     step("CRDs apply twice", crds::apply_twice(&cluster)).await

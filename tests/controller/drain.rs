@@ -204,7 +204,6 @@ async fn a_drain_names_the_budget_that_allows_no_disruption_and_continues_when_i
 
 /// Operators for virtual machines deny evictions in this way.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_denied_eviction_has_the_reason_of_the_api_server() -> Result<()> {
     let ground = Ground::start("drain-denied", "5a0e8d7c-1111-4222-8333-0000000000d1").await?;
     ground.pod("web", ground.owned().await?).await?;

@@ -192,7 +192,6 @@ async fn reclaim_of_an_approved_machine_points_to_remove_node() -> Result<()> {
 
 /// "A machine that joined with the user's own talosctl apply-config is also an orphan by this definition".
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_machine_configured_with_talosctl_is_an_orphan() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let setup = ClusterSetup {
@@ -293,7 +292,6 @@ async fn the_inspection_lists_all_destroyed_volumes() -> Result<()> {
 
 /// "A hostname that differs from the Kubernetes Node name (a custom nodeName) leaves the Node".
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_node_with_another_name_is_kept() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let setup = ClusterSetup {
@@ -320,7 +318,6 @@ async fn a_node_with_another_name_is_kept() -> Result<()> {
 
 /// "the controller dials the node only after the cluster named by clusterRef was found".
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn no_machine_is_dialled_before_its_cluster_is_found() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let cluster = world
@@ -360,7 +357,6 @@ async fn no_machine_is_dialled_before_its_cluster_is_found() -> Result<()> {
 /// "an orphan control plane still in etcd is assessed like any other: its members are read"; "the reset is graceful
 /// when the cluster answers (leave etcd)"; "An orphan that is still a working member of its cluster … is reset gracefully".
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn an_orphan_control_plane_leaves_etcd_and_is_wiped() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let setup = ClusterSetup {
@@ -454,7 +450,6 @@ async fn a_reset_that_breaks_quorum_needs_force_and_the_cluster_name() -> Result
 
 /// "a removal that would … remove the last control plane is refused unless --force and the typed cluster name".
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_reset_of_the_last_control_plane_needs_force_and_the_cluster_name() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let setup = ClusterSetup {
@@ -597,7 +592,6 @@ async fn a_reclaim_with_a_talosconfig_also_deletes_the_node() -> Result<()> {
 /// "Who may ask is unchanged: the reclaim verb on machinereclaims, judged by the webhook"; "creates the request as the
 /// user (the webhook checks the audit annotations)".
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn the_requester_is_recorded_and_cannot_be_forged() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let cluster = world.cluster(&ClusterSetup::new("requester")).await?;
@@ -683,7 +677,6 @@ async fn self_access_requires_the_root_ca_of_the_bundle() -> Result<()> {
 
 /// [every-wait-ends]: the result names the command that deletes the Node.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_reclaim_ends_although_its_node_cannot_be_deleted() -> Result<()> {
     let world = world().await?;
     let (second, _) = World::exclusive(ichor()).await?;

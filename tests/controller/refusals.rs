@@ -38,7 +38,6 @@ async fn wait_for_condition(
 /// [name-bundle-defects]: the condition names each defect of a bundle, and no machine is dialled. When the bundle is fixed, the request
 /// continues.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn bundle_defects_are_reported_until_they_are_fixed() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let cluster = world
@@ -109,7 +108,6 @@ async fn bundle_defects_are_reported_until_they_are_fixed() -> Result<()> {
 
 /// [name-bundle-defects] (talos#10668): a reclaim works with ECDSA and RSA CAs.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn machines_of_clusters_with_ecdsa_and_rsa_cas_are_reclaimed() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     for (name, os_ca) in [("ecdsa", Algorithm::Ecdsa), ("rsa", Algorithm::Rsa)] {
@@ -170,7 +168,6 @@ async fn a_machine_of_another_managed_cluster_is_refused_with_any_credential() -
 
 /// [poll-what-time-fixes]: a machine that is not reachable before its reset was recorded is dialled again.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn an_unreachable_machine_is_dialled_again() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let cluster = world.cluster(&ClusterSetup::new("dark")).await?;
@@ -239,7 +236,6 @@ async fn a_machine_waits_while_the_bundle_of_its_cluster_is_unreadable() -> Resu
 
 /// [deadline-for-every-call]: every call has a deadline, and the TLS handshake as well.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_call_to_a_hanging_machine_times_out_and_is_retried() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let cluster = world
@@ -280,7 +276,6 @@ async fn a_call_to_a_hanging_machine_times_out_and_is_retried() -> Result<()> {
 /// [tolerate-clock-skew] (topf#27, talos#2889): certificates are backdated, so that a clock may be some minutes behind. If a clock is hours
 /// off, the error names the clocks.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn clock_skew_is_reported() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let cluster = world.cluster(&ClusterSetup::new("clocks")).await?;

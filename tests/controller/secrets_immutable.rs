@@ -11,7 +11,6 @@ const SECRET: &str = "ichor-webhook-tls";
 const REMEDY: &str = "kubectl delete secret ichor-webhook-tls -n ichor-system";
 
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn the_remedy_for_an_immutable_serving_secret_is_reported() -> Result<()> {
     let (plane, mut options) = World::exclusive(ichor()).await?;
     let kubectl = plane.kubectl();

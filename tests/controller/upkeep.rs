@@ -20,7 +20,6 @@ const ACCESS: &str = "talosaccessrequest";
 
 /// [stay-up-when-unready] (tuppr#93, #95): an incomplete serving Secret does not keep the controller from becoming ready.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn an_incomplete_serving_secret_is_replaced() -> Result<()> {
     let (plane, options) = World::exclusive(ichor()).await?;
     let half = json!({
@@ -99,7 +98,6 @@ async fn inspect(admin: &Kubectl, name: &str) -> Result<()> {
 
 /// The machines accept connections and never answer, so each dial takes until its deadline.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn hanging_machines_do_not_delay_other_requests() -> Result<()> {
     const HANGING: u8 = 24;
     let (plane, options) = World::exclusive(ichor()).await?;
@@ -142,7 +140,6 @@ async fn hanging_machines_do_not_delay_other_requests() -> Result<()> {
 /// Proxy variables of a Pod are meant for other programs or for traffic that leaves the network. The controller dials the API server and
 /// the machines directly.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn the_controller_ignores_proxy_variables() -> Result<()> {
     let (plane, mut options) = World::exclusive(ichor()).await?;
     for name in ["HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY"] {

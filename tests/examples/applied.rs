@@ -7,7 +7,6 @@ use ichor_ground::eventually;
 /// [apply-both-ways] (kubebuilder#3370, kubernetes#121162): the examples are applied twice client-side and twice server-side. The second
 /// time changes nothing.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn every_example_can_be_applied_twice() -> Result<()> {
     let ground = Ground::start().await?;
     let folder = folder("manifests/examples");

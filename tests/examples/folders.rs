@@ -16,7 +16,6 @@ const FLUX: [&str; 2] = ["--server-side", "--field-manager=kustomize-controller"
 
 /// Two runs are enough: with an order and its reverse, every pair of objects is applied in both orders.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_folder_can_be_applied_and_restored_in_any_order() -> Result<()> {
     let world = World::start_unaudited(ichor()).await?;
     let (carol, dave) = (admin(&world, "carol").await?, admin(&world, "dave").await?);
@@ -75,7 +74,6 @@ async fn check_decided_request(carol: &Kubectl, dave: &Kubectl) -> Result<()> {
 
 /// References that did not exist at admission are checked before the controller uses them.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_secret_that_is_created_after_its_cluster_is_checked() -> Result<()> {
     let world = world().await?;
     let carol = admin(world, "carol").await?;

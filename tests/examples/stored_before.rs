@@ -67,7 +67,6 @@ fn objects() -> Vec<(&'static str, Value, Value, Value)> {
 }
 
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn objects_of_0_1_stay_usable() -> Result<()> {
     let ground = stored_by_0_1().await?;
     ground.install(&folder("crds/yaml")).await?;

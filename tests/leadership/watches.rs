@@ -85,7 +85,6 @@ async fn a_list_of_three_pages_is_complete() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_list_of_1200_objects_is_complete() -> Result<()> {
     every_cluster_gets_a_status(1200).await
 }

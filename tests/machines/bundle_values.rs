@@ -20,7 +20,6 @@ async fn store(bundle: &Value) -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_new_machine_waits_until_its_bundle_is_corrected() -> Result<()> {
     let cluster = NewCluster::start("unchecked", &["unchecked-cp"]).await?;
     let node = cluster.fleet.node("unchecked-cp")?;

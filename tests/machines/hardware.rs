@@ -76,7 +76,6 @@ async fn a_machine_without_schematic_permanent_mac_and_disk_serials_joins() -> R
 
 /// [install-what-was-booted] [reset-when-booting-or-running]
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_first_control_plane_needs_its_own_installer_and_is_reset_in_its_first_boot() -> Result<()>
 {
     let mut cluster = NewCluster::start("signed", &[]).await?;

@@ -311,7 +311,6 @@ async fn revert_while_off(cluster: &NewCluster, node: &NodeHandle) -> Result<()>
 
 /// "Drift correction that needs no reboot is not gated by the lock today and is left alone" (record 0067, decision 3).
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn record_0067_settings_are_corrected_before_a_cluster_stops() -> Result<()> {
     let cluster = NewCluster::joined_with("stops", &["stops-cp"]).await?;
     let node = cluster.fleet.node("stops-cp")?;
@@ -333,7 +332,6 @@ async fn record_0067_settings_are_corrected_before_a_cluster_stops() -> Result<(
 
 /// The table of effects is wrong for a setting.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn others_do_not_follow_a_machine_that_reboots_by_itself() -> Result<()> {
     let hosts = ["itself-cp-1", "itself-cp-2", "itself-cp-3"];
     let cluster = NewCluster::joined_with("itself", &hosts).await?;
@@ -447,7 +445,6 @@ async fn a_machine_is_followed_through_its_node() -> Result<()> {
 
 /// [read-live-before-acting]
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_pause_during_a_reading_prevents_the_change() -> Result<()> {
     let cluster = NewCluster::joined_with("midway", &["midway-cp"]).await?;
     let node = cluster.fleet.node("midway-cp")?;
@@ -469,7 +466,6 @@ async fn a_pause_during_a_reading_prevents_the_change() -> Result<()> {
 
 /// The pause is that of the cluster, so that its end does not change the generation of the machine.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn the_last_taint_removed_during_a_pause_leaves_the_node_afterwards() -> Result<()> {
     let cluster = NewCluster::with_kubernetes("untaint", &["untaint-cp", "untaint-worker"]).await?;
     let worker = cluster.fleet.node("untaint-worker")?;

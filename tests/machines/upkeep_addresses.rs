@@ -13,7 +13,6 @@ use std::net::{IpAddr, Ipv6Addr};
 
 /// These addresses may move to another machine.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_machine_is_not_followed_to_a_virtual_address_or_the_endpoint() -> Result<()> {
     let cluster = NewCluster::with_kubernetes("vip", &["vip-cp"]).await?;
     let node = cluster.fleet.node("vip-cp")?;

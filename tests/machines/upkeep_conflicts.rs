@@ -47,7 +47,9 @@ fn interfere(client: kube::Client, conflicts: Conflicts) -> Gate {
         let is_write = seen.when == When::Before && (is_cordon || is_update);
         let must_fail = is_write && {
             let mut disturbed = disturbed.lock().unwrap_or_else(PoisonError::into_inner);
-            !disturbed.remove(&object) && disturbed.insert(object.clone())
+            // A cordon that is not repeated must not let the next update of its Node pass.
+            let write = format!("{} {object}", seen.method);
+            !disturbed.remove(&write) && disturbed.insert(write)
         };
         if must_fail {
             let mut conflicts = conflicts.lock().unwrap_or_else(PoisonError::into_inner);
@@ -95,7 +97,6 @@ pub(super) fn configured(node: &NodeHandle) -> usize {
 }
 
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_conflict_on_every_write_changes_nothing_about_the_end() -> Result<()> {
     let (plane, options) = World::exclusive(common::ichor()).await?;
     let conflicts = Conflicts::default();

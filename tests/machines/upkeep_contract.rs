@@ -35,13 +35,11 @@ async fn a_contract_changes_with_its_patches() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_contract_changes_after_its_patches() -> Result<()> {
     change_contract("contract-last", Way::PatchesFirst).await
 }
 
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_contract_changes_with_its_stored_patches() -> Result<()> {
     change_contract("contract-stored", Way::Command).await
 }

@@ -114,7 +114,6 @@ async fn reboot_lets_a_repair_through(cluster: &NewCluster, worker: &NodeHandle)
 }
 
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_cluster_without_a_cni_comes_up_and_a_stuck_machine_is_repaired() -> Result<()> {
     let cluster = NewCluster::start("bare", &["bare-cp", "bare-worker"]).await?;
     let control_plane = cluster.fleet.node("bare-cp")?;

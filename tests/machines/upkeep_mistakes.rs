@@ -126,7 +126,6 @@ async fn a_pruned_vip_and_a_mistyped_endpoint_wait_for_an_acceptance() -> Result
 }
 
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn other_keys_in_the_bundle_reach_no_machine() -> Result<()> {
     let mut cluster = NewCluster::converged("rekeyed", &["rekeyed-cp"]).await?;
     let (kubectl, node) = (
@@ -185,7 +184,6 @@ async fn other_keys_in_the_bundle_reach_no_machine() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_restore_in_any_order_sends_no_configuration() -> Result<()> {
     let cluster = NewCluster::with_kubernetes("order", &["order-cp", "order-worker"]).await?;
     cluster.patch(&sysctl("vm.order")).await?;

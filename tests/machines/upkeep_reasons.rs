@@ -21,7 +21,6 @@ use tokio::time::timeout;
 
 /// Neither Secrets nor locks are watched.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn record_0060_a_machine_goes_on_when_its_objects_are_corrected() -> Result<()> {
     let cluster = NewCluster::start("late", &["late-cp"]).await?;
     let node = cluster.fleet.node("late-cp")?;

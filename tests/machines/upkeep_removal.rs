@@ -20,7 +20,6 @@ const UNAVAILABLE: i32 = 14;
 
 /// [removal-changes-no-machine]
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn nothing_begins_while_the_namespace_is_being_deleted() -> Result<()> {
     // A deletion cannot be taken back, so no other test can use this control plane.
     let (plane, options) = World::without_controller(common::ichor()).await?;

@@ -26,7 +26,6 @@ async fn all_report(cluster: &NewCluster, reason: &str, text: &str) -> Result<()
 }
 
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn only_new_problems_keep_a_configuration_from_machines() -> Result<()> {
     let cluster = NewCluster::start("checked", &["checked-cp", "checked-worker"]).await?;
     let kubectl = ground().await?.plane.kubectl();

@@ -26,7 +26,6 @@ const BATCH: u64 = 50;
 
 /// [read-live-before-acting] [steady-state-writes-nothing]
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn record_0060_a_machine_is_requeued_by_its_reason_and_then_not_written() -> Result<()> {
     let (plane, options) = World::exclusive(common::ichor()).await?;
     let options = options

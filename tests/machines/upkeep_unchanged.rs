@@ -46,7 +46,6 @@ async fn machines_without_a_status_keep_what_they_run() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_blocked_drain_names_the_pod_and_ends_when_the_change_is_reverted() -> Result<()> {
     let cluster = NewCluster::with_kubernetes("blocked", &["blocked-cp"]).await?;
     let node = cluster.fleet.node("blocked-cp")?;

@@ -324,7 +324,6 @@ async fn a_worker_is_drained_wiped_and_removed() -> Result<()> {
 
 /// For example after a reset.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_machine_in_maintenance_mode_is_removed() -> Result<()> {
     let target = Target::start("idle", 1, 1).await?;
     let worker = target.cluster.node("worker-1")?;

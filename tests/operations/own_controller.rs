@@ -114,7 +114,6 @@ fn record_0095_two_requests_in_the_same_second_are_two_retries() -> Result<()> {
 /// "a concurrent edit is not overwritten (the patch fails and the reconcile retries)", and "any value other than `true` is ignored and left in
 /// place".
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn record_0095_an_edit_during_a_retry_is_kept_and_the_step_runs_once() -> Result<()> {
     let _turn = TURN.lock().await;
     let (plane, mut options) = World::exclusive(common::ichor()).await?;
@@ -233,7 +232,6 @@ async fn record_0067_a_controller_inside_the_cluster_completes_its_shutdown() ->
 
 /// A worker loses its network for a moment while its pods are evicted. Later it is switched off, and never comes back.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn record_0067_a_shutdown_that_cannot_finish_is_deleted() -> Result<()> {
     let _turn = TURN.lock().await;
     let (plane, options) = World::exclusive(common::ichor()).await?;

@@ -153,7 +153,6 @@ async fn a_rollout_waits_for_its_window_and_its_checks_and_holds_nobody_up() -> 
 }
 
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_failed_rollout_finishes_its_batch_and_lets_a_person_remove_the_machine() -> Result<()> {
     let target = Target::start("mended", 1, 3).await?;
     let (broken, other) = (

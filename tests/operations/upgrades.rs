@@ -244,7 +244,6 @@ async fn an_installation_that_may_have_finished_is_not_repeated_by_a_new_operati
 }
 
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn an_upgrade_waits_for_drains_windows_and_checks_and_keeps_a_cordon_of_somebody_else()
 -> Result<()> {
     let target = start("guarded", 1, 2, |it| {

@@ -38,7 +38,6 @@ async fn contradictions_are_refused_after_the_api_server_was_stopped() -> Result
 
 /// The API server freezes for all. Events that it has not sent arrive after that.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn contradictions_are_refused_after_the_api_server_was_frozen() -> Result<()> {
     let (mut ground, second) = start(3).await?;
     let api_server = ground.replicas.plane.api_server()?;
@@ -52,7 +51,6 @@ async fn contradictions_are_refused_after_the_api_server_was_frozen() -> Result<
 /// The API server is slow: the second replica gets no event before the end of the test. Its watches begin again, but that does not show that
 /// its stores are complete.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn contradictions_are_refused_while_the_api_server_is_slow() -> Result<()> {
     let (mut ground, second) = start(6).await?;
     second.interceptor.set(None);

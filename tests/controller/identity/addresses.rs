@@ -77,7 +77,6 @@ async fn no_reset_is_sent_if_the_identity_changed() -> Result<()> {
 
 /// [ipv6-everywhere] (CABPT 0044f9b, talos-operator#53, talos#13403): a complete reclaim at an IPv6 address.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_machine_at_an_ipv6_address_is_reclaimed() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let setup = ClusterSetup {

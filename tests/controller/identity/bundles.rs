@@ -65,7 +65,6 @@ async fn a_reclaim_without_a_bundle_wakes_its_cluster() -> Result<()> {
 
 /// The API server uses the user agent as the name of the field manager.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_status_has_the_controller_as_its_field_manager() -> Result<()> {
     let cluster = world().await?.cluster(&ClusterSetup::new("signed")).await?;
     is_ready(&cluster, "True").await?;

@@ -50,7 +50,6 @@ async fn a_consent_that_expired_without_a_controller_is_refused() -> Result<()> 
 
 /// The clock of the leader is ahead by more than the history. Ended requests are kept, because the clock of the API server is used.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_clock_that_is_ahead_does_not_prune_ended_requests() -> Result<()> {
     let (plane, options) = World::exclusive(ichor()).await?;
     let clock = MovedClock::new(plane.folder())?;

@@ -96,7 +96,6 @@ async fn a_reset_is_refused_if_a_member_became_unhealthy_after_the_inspection() 
 
 /// Neither an unreachable machine, nor a lock with another holder, nor a restart of the controller extends the consent.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn an_expired_consent_is_refused() -> Result<()> {
     let (plane, options) = World::exclusive(ichor()).await?;
     let options = options.with("--reclaim-consent", "10s");

@@ -76,7 +76,6 @@ async fn a_reset_with_a_lost_response_is_sent_only_once() -> Result<()> {
 
 /// [keep-uncertain-records]: the reset has an effect, but the machine never responds.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_reset_that_is_never_answered_is_sent_only_once() -> Result<()> {
     reclaim_without_a_response("lost-answer", Action::LoseAnswer).await
 }
@@ -117,7 +116,6 @@ async fn a_reset_that_was_recorded_but_not_observed_is_not_repeated() -> Result<
 
 /// [keep-uncertain-records]: a busy machine has not processed the reset either, so it is sent again later.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_reset_that_a_busy_machine_rejected_is_repeated() -> Result<()> {
     let (_cluster, orphan, request) = inspected_request("busy").await?;
     orphan.fault(refusal(9, "another sequence is in progress").times(1));
@@ -140,7 +138,6 @@ async fn a_reset_that_a_busy_machine_rejected_is_repeated() -> Result<()> {
 /// A user changes a label of the request between the record and the response of Talos. The response is still stored, so that the result is
 /// complete.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn the_response_is_stored_if_the_request_was_changed() -> Result<()> {
     let (cluster, orphan, request) = inspected_request("labelled").await?;
     orphan.fault(Fault::on("Reset", Action::Hold));
@@ -169,7 +166,6 @@ async fn the_response_is_stored_if_the_request_was_changed() -> Result<()> {
 /// [every-wait-ends]: if a machine does not return in time, a condition describes the reset and its time, and the controller continues to
 /// look for the machine. If it returns later, the request is done.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn an_overdue_machine_is_reported_and_can_still_return() -> Result<()> {
     // The machine stays off long enough for the test to power it off.
     let timings = Timings {

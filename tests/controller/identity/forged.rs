@@ -37,7 +37,6 @@ fn record(node: &NodeHandle) -> Value {
 }
 
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_forged_status_causes_no_wipe_and_no_node_deletion() -> Result<()> {
     let mut world = World::start(common::ichor()).await?;
     let alice = world.operator("alice").await?;

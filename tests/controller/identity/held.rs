@@ -54,7 +54,6 @@ async fn reclaim_behind_proxy(
 /// The reset does not wait for Events, because they may be stored in another etcd that hangs. The response of the machine is stored,
 /// although the API server rejects the first attempt.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn the_reset_does_not_wait_for_events() -> Result<()> {
     let node: Arc<OnceLock<NodeHandle>> = Arc::default();
     let resets: Arc<Mutex<Vec<usize>>> = Arc::default();

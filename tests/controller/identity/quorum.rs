@@ -106,7 +106,6 @@ async fn two_of_four_control_planes_are_reset_one_after_the_other() -> Result<()
 /// A control plane lists the members of etcd, but not which member it is, and another one is down. The request waits, because the effect on
 /// the quorum is unknown, and no reset is sent.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_request_waits_while_the_member_of_its_machine_is_unknown() -> Result<()> {
     let setup = ClusterSetup {
         control_planes: 3,

@@ -43,7 +43,6 @@ async fn a_control_plane_removed_from_etcd_is_wiped_at_stage_booting() -> Result
 }
 
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_control_plane_removed_from_etcd_is_also_wiped_ungracefully() -> Result<()> {
     wipe_removed_member("removed-too", true).await
 }
@@ -71,7 +70,6 @@ async fn wipe_removed_member(name: &str, ungraceful: bool) -> Result<()> {
 
 /// If no other control plane has a leader, nothing proves that the machine is not a member, so the cluster counts as unreachable.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn without_an_etcd_leader_no_machine_counts_as_removed() -> Result<()> {
     let (cluster, orphan) = removed_member("leaderless").await?;
     cluster.node("cp-2")?.power_off();

@@ -62,7 +62,6 @@ async fn wake(cluster: &GroundCluster, request: &Request, number: usize) -> Resu
 }
 
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_request_fails_after_three_rejected_resets() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let mut machines = Vec::new();
@@ -109,7 +108,6 @@ async fn a_request_fails_after_three_rejected_resets() -> Result<()> {
 
 /// Talos uses no specific code for its own checks of a reset. Only the message contains the volume.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn the_condition_names_a_volume_that_is_not_located() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let cluster = world.cluster(&ClusterSetup::new("unlocated")).await?;
@@ -171,7 +169,6 @@ async fn a_permanent_rejection_ends_the_request_at_once() -> Result<()> {
 /// The number of attempts is stored in the status. If the controller is killed between two attempts, the next one neither starts again nor
 /// sends too early.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_controller_restart_does_not_reset_the_number_of_attempts() -> Result<()> {
     let (plane, options) = World::exclusive(ichor()).await?;
     let options = options.with("--recheck-interval", "3s");

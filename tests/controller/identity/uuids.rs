@@ -12,7 +12,6 @@ use ichor_simulator::{KubernetesNode, Stage};
 /// [same-uuid-is-conflict] (omni#3341, #2836): while a machine is being reclaimed, the reclaim of another machine with the same UUID is
 /// refused and does not affect the first one.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_second_machine_with_the_same_uuid_is_refused() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let setup = ClusterSetup {
@@ -91,7 +90,6 @@ async fn the_hostname_of_an_unreachable_approved_machine_is_refused() -> Result<
 
 /// [accept-both-byte-orders]: to delete a Node with the other byte order, its name must match as well, which is the case here.
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_node_with_the_other_byte_order_is_deleted_if_its_name_matches() -> Result<()> {
     let (world, alice) = (world().await?, alice().await?);
     let setup = ClusterSetup {

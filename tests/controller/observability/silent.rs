@@ -7,7 +7,6 @@ use std::net::TcpListener;
 use std::time::{Duration, Instant};
 
 #[tokio::test]
-#[ignore = "runs in make test-more"]
 async fn a_collector_that_does_not_respond_delays_nothing() -> Result<()> {
     let (plane, options) = World::exclusive(common::ichor()).await?;
     // The kernel accepts connections, but nothing reads from them.

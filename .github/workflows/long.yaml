@@ -1,0 +1,22 @@
+# The tests that `make test` leaves out.
+name: long
+on:
+  schedule: [{cron: "0 2 * * 6"}]
+  workflow_dispatch:
+permissions: {contents: read}
+jobs:
+  make:
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [crash, limits, soak]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    env:
+      CARGO_INCREMENTAL: "0" # each clone is built only once
+    steps:
+    - uses: actions/checkout@v4
+    - uses: actions/setup-go@v5
+      with:
+        go-version: "1.26"
+    - run: make ${{ matrix.target }}
