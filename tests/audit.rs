@@ -47,9 +47,10 @@ struct ObjectRef {
 }
 
 impl Event {
-    fn is_forbidden(&self) -> bool {
+    /// Returns `allow` or `forbid`; `None` if the request has failed before its authorisation.
+    fn decision(&self) -> Option<&str> {
         let decision = self.annotations.get("authorization.k8s.io/decision");
-        decision.is_some_and(|decision| decision == "forbid")
+        decision.map(String::as_str)
     }
 
     /// Returns the verb and the path, without the query.
@@ -210,10 +211,12 @@ impl Audit {
     }
 
     fn add(&mut self, event: &Event) {
-        if !event.is_forbidden() {
+        if event.decision() == Some("allow") {
             self.unused.retain(|right| !right.covers(event));
             self.allowed.insert(event.request());
-        } else if !self.rights.iter().any(|right| right.covers(event)) {
+        } else if event.decision() == Some("forbid")
+            && !self.rights.iter().any(|right| right.covers(event))
+        {
             *self.forbidden.entry(event.request()).or_default() += 1;
         }
     }
@@ -243,6 +246,7 @@ fn a_starting_api_server_is_told_from_a_missing_right() -> Result<()> {
         ("forbid", "get", "version"),
         ("allow", "get", "version"),
         ("forbid", "deletecollection", "secrets"),
+        ("", "deletecollection", "secrets"),
     ] {
         audit.add(&event(decision, verb, resource)?);
     }

@@ -10,7 +10,6 @@ jobs:
     timeout-minutes: 240
     env:
       CARGO_INCREMENTAL: "0"
-      CARGO_PROFILE_DEV_DEBUG: "false"
       FIRST_TALOS: v1.13.8
       FIRST_KUBERNETES: 1.35.4
       ACCEPTANCE_TALOS: v1.13.9

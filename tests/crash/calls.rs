@@ -16,7 +16,7 @@ macro_rules! for_each_variant {
     ($table:ident: [$row:ty] of $type:ty { $($pattern:pat => $value:expr,)* }) => {
         const $table: &[$row] = &[$($value),*];
         const _: fn($type) = |variant| match variant {
-            $($pattern)|* => {}
+            $($pattern => {})*
         };
     };
 }

@@ -223,14 +223,14 @@ impl Runner {
         let mut points = Vec::new();
         for scenario in scenarios {
             let recorded = async {
-                let work = prepare(&self.planes, scenario).await?;
+                let work = prepare(&self.planes, scenario, false).await?;
                 begin(work.as_ref(), &self.leader).await?;
                 let end = work.run().await?;
                 ensure_eq!(end, End::Done);
                 work.check(end).await?;
                 let writes = points::writes(&self.leader.interceptor);
                 points.extend(points::of(scenario, &writes, &work.calls())?);
-                clean_up(work, &self.planes.replicas.plane).await
+                clean_up(work, &self.planes).await
             };
             let recorded = Box::pin(recorded).await;
             recorded.with_context(|| format!("{scenario:?} without an interruption"))?;
@@ -290,7 +290,7 @@ impl Runner {
 /// Runs one point. Returns the new leader, whether the point was reached, and the end.
 async fn run(planes: &Planes, leader: Replica, point: &Point) -> Result<(Replica, bool, End)> {
     let replicas = &planes.replicas;
-    let preparing = prepare(planes, point.scenario);
+    let preparing = prepare(planes, point.scenario, point.withholds_call());
     let (leader, work) = Box::pin(with_leader(replicas, leader, preparing)).await?;
     begin(work.as_ref(), &leader).await?;
     let outcome = Box::pin(interruption::run(replicas, work.as_ref(), leader, point)).await?;
@@ -300,17 +300,25 @@ async fn run(planes: &Planes, leader: Replica, point: &Point) -> Result<(Replica
         let again = work.start_again(reason);
         (leader, ()) = Box::pin(with_leader(replicas, leader, again)).await?;
     }
-    let cleaning = clean_up(work, &replicas.plane);
+    let cleaning = clean_up(work, planes);
     (leader, ()) = Box::pin(with_leader(replicas, leader, cleaning)).await?;
     Ok((leader, outcome.reached, outcome.end))
 }
 
 /// Starts the machines of a scenario, and waits until the controller has nothing to do for them.
-async fn prepare(planes: &Planes, scenario: Scenario) -> Result<Box<dyn Work>> {
+async fn prepare(planes: &Planes, scenario: Scenario, is_withheld: bool) -> Result<Box<dyn Work>> {
     static NUMBER: AtomicUsize = AtomicUsize::new(0);
     let name = format!("crash-{}", NUMBER.fetch_add(1, Ordering::SeqCst));
     let replicas = &planes.replicas;
-    let operation = |kind| Box::pin(Operation::prepare(planes, scenario, kind, &name));
+    let operation = |kind| {
+        Box::pin(Operation::prepare(
+            planes,
+            scenario,
+            kind,
+            &name,
+            is_withheld,
+        ))
+    };
     Ok(match scenario {
         Scenario::Worker | Scenario::ControlPlane | Scenario::Busy => {
             Box::new(Reclaim::prepare(replicas, &planes.alice, scenario, &name).await?)

@@ -19,17 +19,22 @@ use k8s_openapi::api::core::v1::Node;
 use kube::Api;
 use serde_json::json;
 
+/// Part of the failure of an upgrade after a reboot into the old version.
+const NOTHING_INSTALLED: &str = "or has installed nothing";
+
 /// Parts of the failures after a call that was recorded and not carried out.
 const LOST: [&str; 4] = [
     "recorded, not observed",
     "these workers still run",
-    "or has installed nothing",
+    NOTHING_INSTALLED,
     "etcd has not started from the snapshot",
 ];
 
 /// A cluster, and the operation on it, which has the same name.
 pub struct Operation {
     target: Target,
+    /// Whether the interruption keeps a call from its machine.
+    is_withheld: bool,
     operations: Api<TalosOperation>,
     machines: Api<TalosMachine>,
     nodes: Api<Node>,
@@ -43,6 +48,7 @@ impl Operation {
         scenario: Scenario,
         kind: OperationKind,
         name: &str,
+        is_withheld: bool,
     ) -> Result<Self> {
         let target = Target::prepare(planes, scenario, kind, name).await?;
         let client = planes.replicas.plane.client().await?;
@@ -52,6 +58,7 @@ impl Operation {
             nodes: Api::all(target.cluster.kubernetes().clone()),
             leases: Api::namespaced(client, NAMESPACE),
             target,
+            is_withheld,
         })
     }
 
@@ -69,6 +76,12 @@ impl Operation {
         let retry = json!({"metadata": {"annotations": {RETRY: "true"}}});
         let (kubectl, name) = (self.target.cluster.kubectl(), &self.target.cluster.name);
         merge(kubectl, "talosoperation", name, &retry).await
+    }
+
+    async fn failure(&self) -> Result<String> {
+        let operation = self.operations.get(&self.target.cluster.name).await?;
+        let status = operation.status.context("no status")?;
+        Ok(status.failure_reason.unwrap_or_default())
     }
 
     /// Returns the end. Before that, does what a person has to do, and returns an error with the current status. The person may request a retry
@@ -155,8 +168,21 @@ impl Work for Operation {
         for request in &requests {
             let same = requests.iter().filter(|other| *other == request);
             ensure!(
-                same.count() <= self.target.most_calls(),
+                same.count() <= self.target.most_calls(self.is_withheld),
                 "a request was repeated: {requests:?}"
+            );
+        }
+        // Without these, Talos would start an empty etcd, or one from a part of the snapshot.
+        for call in self
+            .fleet()
+            .nodes()
+            .iter()
+            .flat_map(|node| node.calls_of("Bootstrap"))
+        {
+            let is_checked = call.request["recover_skip_hash_check"] != true;
+            ensure!(
+                call.request["recover_etcd"] == true && is_checked,
+                "{call:?}"
             );
         }
         let is_done = end == End::Done;
@@ -171,6 +197,7 @@ impl Work for Operation {
         // The next calls are those of another attempt.
         let nodes = self.target.cluster.fleet.nodes();
         nodes.iter().for_each(NodeHandle::forget_calls);
+        let has_rebooted = self.failure().await?.contains(NOTHING_INSTALLED);
         if lost == reason::SHUT_DOWN {
             let name = &self.target.cluster.name;
             let delete = ["delete", "talosoperation", name, "-n", NAMESPACE];
@@ -179,11 +206,21 @@ impl Work for Operation {
         } else {
             self.resume().await?;
         }
-        eventually("the operation to be completed", async || {
+        let end = eventually("the operation to be completed", async || {
+            // The older call may have installed the image, so a resume only reboots. The failure after that asks for another resume.
+            if !has_rebooted && self.failure().await?.contains(NOTHING_INSTALLED) {
+                return Ok(Some(End::Lost(lost)));
+            }
             ensure_eq!(self.end().await?, End::Done);
-            Ok(Some(()))
+            Ok(Some(End::Done))
         })
         .await?;
-        self.check(End::Done).await
+        self.check(end).await?;
+        if end == End::Done {
+            return Ok(());
+        }
+        let upgrades = self.target.machines[0].0.calls_of("Upgrade");
+        ensure!(upgrades.is_empty(), "a second installation on one boot");
+        self.start_again(lost).await
     }
 }

@@ -1,6 +1,6 @@
 //! The points of the matrix: every write and every call of a recorded run, combined with every kind of interruption.
 
-use crate::crash::calls::{self, changes_machine, plain};
+use crate::crash::calls::{self, UPLOAD, changes_machine, plain};
 use anyhow::{Context, Result, ensure};
 use ichor_crds::OperationKind;
 use ichor_crds::conditions::READY;
@@ -129,6 +129,13 @@ impl Point {
         interruptions.contains(&self.interruption)
     }
 
+    /// Returns whether a call is kept from its machine while the leader changes.
+    pub fn withholds_call(&self) -> bool {
+        use Interruption::{KillBefore, StopBefore};
+        matches!(self.site, Site::Call { .. })
+            && [KillBefore, StopBefore].contains(&self.interruption)
+    }
+
     fn is_at_main_call(&self) -> bool {
         let main = calls::recorded().find(|(scenario, _)| *scenario == self.scenario);
         let is_main = |method: &str| main.is_some_and(|(_, main)| main == method);
@@ -193,8 +200,10 @@ pub fn describe(write: &Seen) -> String {
     let state = state.or_else(|| ready?["reason"].as_str());
     let state = state.or_else(|| recorded?["recordedRequest"].as_str());
     let state = state.map(|state| format!(" ({state})"));
-    let stage = status["stage"].as_str().map(|stage| format!(" at {stage}"));
-    [Some(write.label()), stage, state]
+    let is_operation = write.path.contains("talosoperations");
+    let place = status["stage"].as_str().filter(|_| is_operation);
+    let place = place.map(|name| format!(" at {name}"));
+    [Some(write.label()), place, state]
         .into_iter()
         .flatten()
         .collect()
@@ -208,14 +217,21 @@ pub fn of(
 ) -> Result<Vec<Point>> {
     // For a read, it makes no difference whether it is interrupted before or after the response.
     const FOR_READS: [Interruption; 2] = [Interruption::KillBefore, Interruption::StopBefore];
+    let is_sent = |method: &str| {
+        calls
+            .iter()
+            .flat_map(|node| &node.1)
+            .any(|call| call == method)
+    };
     for (_, method) in calls::recorded().filter(|row| row.0 == scenario) {
-        let is_sent = |(_, sent): &(String, Vec<String>)| sent.iter().any(|call| call == method);
         let record = format!("({method})");
         ensure!(
-            calls.iter().any(is_sent) && writes.iter().any(|write| write.ends_with(&record)),
+            is_sent(method) && writes.iter().any(|write| write.ends_with(&record)),
             "{scenario:?} does not record and send {method}: {writes:#?}"
         );
     }
+    let restores = scenario == Scenario::Operation(OperationKind::EtcdRestore);
+    ensure!(!restores || is_sent(UPLOAD), "no snapshot was uploaded");
     let first = |text: &str, from: usize| {
         let mut rest = writes.iter().enumerate().skip(from);
         let found = rest.find(|(_, label)| label.contains(text));

@@ -161,13 +161,13 @@ impl Target {
         )
     }
 
-    /// Returns how many calls of one method a machine may get in an attempt.
-    pub fn most_calls(&self) -> usize {
+    /// Returns how many calls of one method a machine may get in an attempt. `is_withheld` says whether one of them has not reached it.
+    pub fn most_calls(&self, is_withheld: bool) -> usize {
         match self.kind {
             // One for each component.
             OperationKind::KubernetesUpgrade => 5,
-            // One for each pass. The pass whose answer was lost may be repeated [rotate-in-passes].
-            OperationKind::CaRotation => 4,
+            // One for each pass. A pass that the machine does not show is sent again [rotate-in-passes].
+            OperationKind::CaRotation => 3 + usize::from(is_withheld),
             _ => 1,
         }
     }
@@ -232,7 +232,7 @@ fn setup(scenario: Scenario, kind: OperationKind, name: &str) -> Result<ClusterS
     }
     if scenario == Scenario::OlderUpgrade {
         setup.kubernetes = "v1.35.0";
-        setup.adjust = |node| node.talos_version = OLDER_TALOS.to_owned();
+        setup.adjust = |node| OLDER_TALOS.clone_into(&mut node.talos_version);
     }
     Ok(setup)
 }

@@ -1,9 +1,10 @@
 //! What the controller does while it is interrupted: the request of a person, its end, and what the person does if a call was lost.
 
+use crate::crash::Planes;
 use crate::crash::calls::INSTALL;
 use anyhow::Result;
 use async_trait::async_trait;
-use ichor_ground::{ControlPlane, eventually, leftovers};
+use ichor_ground::{eventually, leftovers};
 use ichor_simulator::{Action, Call, Fault, Fleet, NodeHandle};
 use k8s_openapi::api::core::v1::Node;
 use kube::Api;
@@ -88,17 +89,31 @@ pub fn is_rejected(call: &Call) -> bool {
 }
 
 /// Stops the machines and deletes all objects, so that the next run starts without them.
-pub async fn clean_up(work: Box<dyn Work>, plane: &ControlPlane) -> Result<()> {
+pub async fn clean_up(work: Box<dyn Work>, planes: &Planes) -> Result<()> {
+    let plane = &*planes.replicas.plane;
     eventually("the deletion of all objects", async || {
         leftovers::delete_all(plane).await.map(Some)
     })
     .await?;
+    let names: Vec<_> = work
+        .fleet()
+        .nodes()
+        .iter()
+        .map(NodeHandle::hostname)
+        .collect();
     // The machines are stopped first, because they would register their Nodes again.
     drop(work);
+    let how = DeleteParams::default();
     let nodes: Api<Node> = Api::all(plane.client().await?);
-    let all = ListParams::default();
     nodes
-        .delete_collection(&DeleteParams::default(), &all)
+        .delete_collection(&how, &ListParams::default())
         .await?;
+    if let Some(shared) = planes.managed.get() {
+        let own = format!("kubernetes.io/hostname in ({})", names.join(","));
+        let nodes: Api<Node> = Api::all(shared.client().await?);
+        nodes
+            .delete_collection(&how, &ListParams::default().labels(&own))
+            .await?;
+    }
     Ok(())
 }

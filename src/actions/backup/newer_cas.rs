@@ -111,7 +111,7 @@ pub(super) async fn hand_over(
     )
     .await
     {
-        // Ichor is not installed there. That answer is plain text without a reason. An API server that is still starting answers 503.
+        // Ichor is not installed there. That answer is plain text, so its reason is not NotFound. An API server that is still starting answers 503.
         Err(ActionError::Kube(kube::Error::Api(status))) if status.code == 404 => return Ok(()),
         // An object of a newer release must not stop the restore.
         Err(ActionError::Kube(kube::Error::SerdeError(_))) => return Ok(()),

@@ -7,7 +7,9 @@ use crate::kubectl::write;
 use anyhow::Result;
 use ichor_crds::{ABANDON, GROUP, TalosCluster, VERSION};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::api::{ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams};
+use kube::api::{
+    ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, Preconditions,
+};
 use kube::core::GroupVersionKind;
 use kube::{Api, ResourceExt};
 use serde_json::json;
@@ -97,8 +99,7 @@ async fn delete(plane: &ControlPlane, is_selected: impl Fn(&DynamicObject) -> bo
     // Subresources have names such as "talosclusters/status".
     kinds.retain(|kind| !kind.name.contains('/'));
     kinds.sort_by_key(|kind| kind.name == "talosclusters");
-    let abandon = Patch::Merge(json!({"metadata": {"annotations": {ABANDON: "true"}}}));
-    let (how, delete) = (PatchParams::default(), DeleteParams::default());
+    let how = PatchParams::default();
     for kind in kinds {
         // Approved machines and their clusters can only be deleted with this annotation.
         let needs_abandon = ["talosmachines", "talosclusters"].contains(&kind.name.as_str());
@@ -111,6 +112,14 @@ async fn delete(plane: &ControlPlane, is_selected: impl Fn(&DynamicObject) -> bo
                 continue;
             }
             let name = object.name_any();
+            // A test that runs may create another object with this name.
+            let uid = object.uid();
+            let abandon =
+                Patch::Merge(json!({"metadata": {"uid": uid, "annotations": {ABANDON: "true"}}}));
+            let delete = DeleteParams::default().preconditions(Preconditions {
+                uid: uid.clone(),
+                resource_version: None,
+            });
             let deleted = write(async || {
                 if needs_abandon {
                     objects.patch(&name, &how, &abandon).await?;
@@ -119,7 +128,10 @@ async fn delete(plane: &ControlPlane, is_selected: impl Fn(&DynamicObject) -> bo
             });
             // Another test or the controller may have deleted it meanwhile.
             if let Err(error) = deleted.await
-                && objects.get_opt(&name).await?.is_some()
+                && objects
+                    .get_opt(&name)
+                    .await?
+                    .is_some_and(|left| left.uid() == uid)
             {
                 return Err(error);
             }

@@ -75,8 +75,11 @@ impl SharedWorld {
             }
             drop(current);
             if let Some(time) = earliest.filter(|_| !has_fixtures && earliest != cleaned) {
-                // After a failure, the next look tries again.
-                cleaned = delete_older(world, time).ok().map(|()| time);
+                cleaned = Some(time);
+                if let Err(error) = delete_older(world, time) {
+                    // They only slow down other tests, and the end of the next one starts another attempt.
+                    eprintln!("objects of finished tests are left: {error:#}");
+                }
             }
         }
     }
