@@ -9,9 +9,17 @@ use serde_json::{Value, json};
 use std::fs::File;
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::time::Duration;
 
 /// The key that fills the database with its revisions.
 const KEY: &str = "/filling";
+
+/// Number of keys that are written only to be deleted later, because a full etcd allows no other change.
+const SPARE_KEYS: u32 = 50;
+
+fn spare_key(number: u32) -> Value {
+    json!({"key": BASE64_STANDARD.encode(format!("/spare/{number}"))})
+}
 
 /// The etcd of [`ControlPlane::start_with_quota`](crate::ControlPlane::start_with_quota). The methods block.
 #[derive(Clone, Debug)]
@@ -20,6 +28,9 @@ pub struct SmallEtcd(pub RealEtcd);
 impl SmallEtcd {
     /// Overwrites one key until etcd raises the alarm NOSPACE.
     pub fn fill(&self) -> Result<()> {
+        for number in 0..SPARE_KEYS {
+            self.post("kv/put", &spare_key(number))?;
+        }
         let value = BASE64_STANDARD.encode(vec![7; 256 << 10]);
         let put = json!({"key": BASE64_STANDARD.encode(KEY), "value": value});
         for _ in 0..1000 {
@@ -37,7 +48,17 @@ impl SmallEtcd {
     pub fn compact(&self) -> Result<()> {
         let status = self.post("maintenance/status", &json!({}))?;
         let request = json!({"revision": status["header"]["revision"], "physical": true});
-        self.post("kv/compaction", &request).map(drop)
+        self.post("kv/compaction", &request)?;
+        // etcd counts the pages as unused only after later changes, which it commits every 100 ms.
+        for number in 0..SPARE_KEYS {
+            let database = self.database()?.context("no database")?;
+            if database.size_in_use < database.size / 3 {
+                return Ok(());
+            }
+            self.post("kv/deleterange", &spare_key(number))?;
+            std::thread::sleep(Duration::from_millis(100));
+        }
+        bail!("etcd still uses the pages of the old revisions")
     }
 
     /// Calls the JSON gateway of etcd.

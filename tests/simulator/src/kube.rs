@@ -48,6 +48,7 @@ pub(crate) async fn maintain_nodes(
             cluster_id: id.to_owned(),
             registered: HashMap::new(),
             reported: HashMap::new(),
+            pods: pods::Pods::default(),
         },
     );
     Ok(())
@@ -98,6 +99,7 @@ struct NodeUpdater {
     registered: HashMap<String, (String, String)>,
     /// What each kubelet has reported last: its start, its version, and whether it is ready.
     reported: HashMap<String, (String, String, bool)>,
+    pods: pods::Pods,
 }
 
 impl NodeUpdater {
@@ -149,7 +151,7 @@ impl NodeUpdater {
                 ready.push(kubelet.name);
             }
         }
-        if let Err(error) = pods::run(&self.client, &ready).await {
+        if let Err(error) = self.pods.run(&self.client, ready).await {
             debug!(%error, "the update of pods failed");
         }
     }
@@ -169,14 +171,16 @@ impl NodeUpdater {
             }
             self.registered.insert(node.machine.name.clone(), start);
         }
-        let status = json!({ "status": kubelet.status() });
-        let params = PatchParams::default();
-        let patch = Patch::Strategic(status);
-        let exists = match nodes.patch_status(&kubelet.name, &params, &patch).await {
-            Ok(_) => true,
-            Err(kube::Error::Api(status)) if status.code == 404 => false,
-            Err(error) => return Err(error),
-        };
+        let status = kubelet.status();
+        let stored = nodes.get_opt(&kubelet.name).await?;
+        let exists = stored.is_some();
+        // Like a real kubelet, it renews only its Lease while the status stays the same.
+        if stored.is_some_and(|stored| !is_reported(&json!(stored.status), &status)) {
+            let patch = Patch::Strategic(json!({ "status": status }));
+            nodes
+                .patch_status(&kubelet.name, &PatchParams::default(), &patch)
+                .await?;
+        }
         node.change(|state| state.node_ready = exists && kubelet.ready);
         if exists {
             self.renew(kubelet).await
@@ -330,6 +334,21 @@ impl Kubelet {
     }
 }
 
+/// Whether a stored status has everything that a kubelet reports, apart from the times of its heartbeats.
+fn is_reported(stored: &Value, status: &Value) -> bool {
+    match status {
+        Value::Object(fields) => fields
+            .iter()
+            .all(|(key, field)| key == "lastHeartbeatTime" || is_reported(&stored[key], field)),
+        Value::Array(items) => items.iter().all(|item| {
+            let mut known = stored.as_array().into_iter().flatten();
+            known.any(|known| is_reported(known, item))
+        }),
+        // The API server omits empty texts.
+        value => stored == value || (stored.is_null() && value == ""),
+    }
+}
+
 fn micro_time() -> String {
     crate::clock::now()
         .strftime("%Y-%m-%dT%H:%M:%S%.6fZ")
@@ -351,6 +370,21 @@ mod tests {
             }
         };
         tokio::time::timeout(TIMEOUT, poll).await.unwrap();
+    }
+
+    #[test]
+    fn only_a_changed_status_is_reported_again() {
+        let ready = |status, time| json!({"type": "Ready", "status": status, "message": "", "lastHeartbeatTime": time});
+        let status = json!({"conditions": [ready("True", "now")]});
+        for (conditions, want) in [
+            (json!([{"type": "Other"}, ready("True", "earlier")]), true),
+            (json!([{"type": "Ready", "status": "True"}]), true),
+            (json!([ready("Unknown", "now")]), false),
+            (json!(null), false),
+        ] {
+            let stored = json!({"conditions": conditions});
+            assert_eq!(is_reported(&stored, &status), want, "{stored}");
+        }
     }
 
     #[tokio::test]

@@ -1,17 +1,50 @@
 //! Runs the pods of simulated machines, as far as evictions and budgets need it. The pods have no containers.
 
+use futures::stream::BoxStream;
+use futures::{FutureExt as _, StreamExt as _};
 use k8s_openapi::api::core::v1::Pod;
-use kube::api::{Api, DeleteParams, ListParams, Patch, PatchParams, Preconditions};
+use kube::api::{
+    Api, DeleteParams, ListParams, Patch, PatchParams, Preconditions, WatchEvent, WatchParams,
+};
 use kube::{Client, ResourceExt};
 use serde_json::json;
+use std::sync::Mutex;
 
-/// Reports new pods of these Nodes as running and ready, and removes those that are being deleted.
-pub(super) async fn run(client: &Client, nodes: &[String]) -> Result<(), kube::Error> {
-    if nodes.is_empty() {
-        return Ok(());
+/// The pods of a cluster. They are listed again only after a change.
+#[derive(Default)]
+pub(super) struct Pods {
+    /// The Nodes of the last list, and the changes since then.
+    listed: Option<(Vec<String>, Mutex<Changes>)>,
+}
+
+type Changes = BoxStream<'static, kube::Result<WatchEvent<Pod>>>;
+
+impl Pods {
+    /// Reports new pods of these Nodes as running and ready, and removes those that are being deleted.
+    pub(super) async fn run(&mut self, client: &Client, nodes: Vec<String>) -> kube::Result<()> {
+        // The end of the watch counts as a change.
+        let is_unchanged = self.listed.as_ref().is_some_and(|(known, changes)| {
+            *known == nodes && crate::lock(changes).next().now_or_never().is_none()
+        });
+        if is_unchanged {
+            return Ok(());
+        }
+        self.listed = None;
+        if nodes.is_empty() {
+            return Ok(());
+        }
+        let all: Api<Pod> = Api::all(client.clone());
+        let pods = all.list(&ListParams::default()).await?;
+        let version = pods.metadata.resource_version.unwrap_or_default();
+        update(client, pods.items, &nodes).await?;
+        let changes = all.watch(&WatchParams::default(), &version).await?;
+        self.listed = Some((nodes, Mutex::new(changes.boxed())));
+        Ok(())
     }
-    let all: Api<Pod> = Api::all(client.clone());
-    for pod in all.list(&ListParams::default()).await? {
+}
+
+async fn update(client: &Client, all: Vec<Pod>, nodes: &[String]) -> kube::Result<()> {
+    for pod in all {
         let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_ref());
         if !node.is_some_and(|node| nodes.contains(node)) {
             continue;
