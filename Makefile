@@ -52,6 +52,7 @@ test: ## Run all tests, with a sample of the crash points; as root with apt, ins
 
 .PHONY: test-all
 test-all: ## Run `make test` and `make lint`, then the acceptance suite, the test of the release, the attacks, the soak test and every crash point
+	@scripts/tools cargo go cc npm chromium curl zstd shellcheck musl-gcc readelf skopeo
 	@scripts/steps -- test lint acceptance-simulated test-dist limits soak crash
 
 .PHONY: lint
@@ -75,10 +76,10 @@ TIMES := -Zunstable-options --report-time
 .PHONY: test-replay test-rust test-go test-rights
 test-replay:
 	@mkdir -p $(LOGS)
-	@$(DIRECT) $(TIMED) --test integration -- $(TIMES) replay:: | tee $(LOGS)/replay.log
+	@$(DIRECT) $(TIMED) --test integration -- $(TIMES) replay:: 2>&1 | tee $(LOGS)/replay.log
 test-rust:
 	@rm -rf $(AUDIT) && mkdir -p $(LOGS)
-	@ICHOR_AUDIT_DIR=$(AUDIT) $(DIRECT) $(TIMED) --tests -- $(TIMES) --test-threads=$(THREADS) --skip replay:: | tee $(LOGS)/rust.log
+	@ICHOR_AUDIT_DIR=$(AUDIT) $(DIRECT) $(TIMED) --tests -- $(TIMES) --test-threads=$(THREADS) --skip replay:: 2>&1 | tee $(LOGS)/rust.log
 test-go:
 	@$(GO) $(DIRECT) go -C tests test -vet=off -count=1 ./...
 test-rights:
@@ -175,9 +176,8 @@ test-dist: programs dist ## Run the demo with the program of the archive and wit
 clean: ## Remove all build output
 	@cargo clean
 
-# Builds the programs that the tests start, and the tests.
 .PHONY: programs go-programs rust-programs
-programs:
+programs: ## Build the tests, and the programs that they start
 	@scripts/tools cargo go cc npm
 	@$(MAKE) --jobs page go-programs rust-programs
 go-programs:
@@ -192,7 +192,7 @@ release: page ## Build target/release/ichor, with the web page
 	@cargo build --locked --release -p ichor
 
 .PHONY: page
-page: web/dist/page/index.html
+page: web/dist/page/index.html ## Build the web page
 web/dist/page/index.html: web/node_modules $(shell find web/api/proto web/src web/index.html web/vite.config.ts -type f -not -path '*/generated/*')
 	@npm --prefix web run --silent build -- --logLevel warn
 web/node_modules: web/package-lock.json
