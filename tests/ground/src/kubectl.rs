@@ -248,8 +248,8 @@ impl Kubectl {
 
     async fn once(&self, args: &[&str], input: &str) -> Result<CommandOutput> {
         let mut command = Command::new(self.bin.join("kubectl"));
-        // It ends too soon to gain anything from frequent garbage collections, or from a second thread.
-        command.env("GOGC", "1000").env("GOMAXPROCS", "1");
+        // It ends too soon to gain anything from frequent garbage collections.
+        command.env("GOGC", "1000");
         self.exec(command, args, input).await
     }
 
