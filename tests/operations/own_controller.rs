@@ -3,7 +3,7 @@
 use crate::common;
 use crate::operations::{Target, condition, failure, phase};
 use anyhow::{Context as _, Result, bail, ensure};
-use ichor_core::operations::{Entry, Snapshot, entry};
+use ichor_core::operations::{Entry, OperationFacts, entry};
 use ichor_crds::conditions::machine::CLUSTER_SHUTTING_DOWN;
 use ichor_crds::conditions::{SHUTDOWN, WAITING};
 use ichor_crds::{OperationPhase, RETRY, TalosOperation};
@@ -95,7 +95,7 @@ fn record_0095_two_requests_in_the_same_second_are_two_retries() -> Result<()> {
         "spec": {"clusterRef": {"name": "prod"}, "kind": "reboot", "node": {"name": "worker-7"}},
         "status": {"phase": "Paused", "failureReason": "no answer", "lastRetry": "2026-10-27T10:00:00Z"},
     });
-    let snapshot = Snapshot {
+    let snapshot = OperationFacts {
         superseded_by: None,
         now: "2026-10-27T10:00:00.5Z".parse()?,
         operation: serde_json::from_value(operation)?,

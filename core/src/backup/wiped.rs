@@ -2,7 +2,7 @@
 //! [restore-outlives-deletion].
 
 use crate::node::membership::{is_ready, is_running};
-use crate::operations::steps::{Restore, Step};
+use crate::operations::steps::Step;
 use crate::operations::{Class, Kind, is_over};
 use crate::support::text::namespace_flag;
 use crate::support::time::elapsed;
@@ -43,7 +43,7 @@ impl EtcdState {
                 || it.phase == MachineOperationPhase::Completed
         });
         let has_started = status.machines.iter().any(|it| {
-            it.step.as_deref() == Some(Step::Restore(Restore::Mark).id())
+            it.step.as_deref() == Some(Step::MarkRestore.id())
                 || it.phase == MachineOperationPhase::Completed
         });
         match status.stage.as_deref() {

@@ -2,7 +2,8 @@
 
 use super::plan::Attempt;
 use super::{Found, values};
-use crate::operations::steps::{Limits, Outcome};
+use crate::node::limits::Limits;
+use crate::node::outcome::Outcome;
 use crate::support::text::{listed, remote};
 use crate::support::time::in_words;
 use serde_json::{Value, json};

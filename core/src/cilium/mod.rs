@@ -1,13 +1,15 @@
-//! Decides about Cilium: whose it is, what an attempt may do (`plan`), what its Job runs and how that has ended (`job`), and what the status of
+//! Decides about Cilium: whose it is, what an attempt may do (`plan`), what its Job runs and how that has ended (`job`, `helm`), and what the status of
 //! the cluster says (`report`). Installation, handover and upgrade are the same work: one Job applies the chart [helm-does-the-work].
 
+mod helm;
 mod job;
 mod plan;
 mod report;
 #[cfg(test)]
 mod tests;
 
-pub use crate::operations::steps::Outcome;
+pub use crate::node::outcome::Outcome;
+pub use helm::{BeforeHelm, HelmAction, HelmRun, NewJob, await_helm, start_helm};
 pub use job::{HelmJob, JOB, NAMESPACE, SECRET, VALUES, job_name, objects, rollout};
 pub use plan::{Attempt, Base, Request, plan, step_error};
 pub use report::{Facts, is_polled, report};
@@ -207,6 +209,13 @@ impl Found {
                 .and_then(|it| it.release.as_deref())
                 .unwrap_or("cilium"),
         )
+    }
+
+    /// Returns the namespace and the name of the Secret in which Helm keeps a revision.
+    pub fn revision_secret(&self, number: u64) -> (String, String) {
+        let (namespace, release) = self.release();
+        let name = format!("sh.helm.release.v1.{release}.v{number}");
+        (namespace.to_owned(), name)
     }
 
     /// Returns the revision that runs.

@@ -2,7 +2,6 @@
 
 use super::plan::{REPLACES_PROXY, handover_refusal, other_network};
 use super::{ControlPlane, Found, Owner, handover, settings, values_hash};
-use crate::operations::{Request, is_over};
 use crate::support::text::{LINE_MAX, hash, namespace_flag, shorten};
 use ichor_crds::conditions::{CILIUM, cluster as reason};
 use ichor_crds::{
@@ -18,8 +17,8 @@ use kube::ResourceExt as _;
 pub struct Facts<'a> {
     /// The cluster.
     pub cluster: &'a TalosCluster,
-    /// Its operations.
-    pub operations: &'a [&'a TalosOperation],
+    /// Its operation for Cilium that has not ended.
+    pub unfinished: Option<&'a TalosOperation>,
     /// What it has, or why Ichor cannot go on; `None` while it is being read.
     pub seen: Option<Result<&'a (Found, ControlPlane), &'a str>>,
     /// Whether this process has seen its creation, or has seen it without an automatic handover. That value is then a request of today.
@@ -64,10 +63,6 @@ pub fn report(
             ),
         )
     };
-    let unfinished = facts
-        .operations
-        .iter()
-        .find(|it| matches!(Request::of(&it.spec), Request::CiliumUpgrade(_)) && !is_over(it));
     let mut start = None;
     let (why, text) = match facts.seen {
         _ if is_inherited && handover(cluster) == CniHandover::Automatic => {
@@ -96,7 +91,10 @@ pub fn report(
                 (handover.phase, handover.completed_at) =
                     (CniHandoverPhase::Completed, Some(Time(now)));
             }
-            match (unfinished, next(cluster, settings, found, control_plane)) {
+            match (
+                facts.unfinished,
+                next(cluster, settings, found, control_plane),
+            ) {
                 (Some(operation), _) => pending(operation),
                 (None, Err(state)) => state,
                 (None, Ok(_)) if cluster.spec.paused == Some(true) => {

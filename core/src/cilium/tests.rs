@@ -164,7 +164,7 @@ fn ichor_starts_only_an_installation_without_a_network_or_a_handover_of_today() 
         ("own", "disabled", true, "CiliumDiffers"),
     ] {
         let (cluster, seen, mut status) = (cluster(handover), seen(words), ichor_crds::TalosClusterStatus::default());
-        let start = report(&mut status, Facts { cluster: &cluster, operations: &[], seen: Some(Ok(&seen)), is_known }, at(0));
+        let start = report(&mut status, Facts { cluster: &cluster, unfinished: None, seen: Some(Ok(&seen)), is_known }, at(0));
         let got = start.and_then(|it| it.metadata.name).unwrap_or_else(|| status.conditions[0].reason.clone());
         assert!(got.starts_with(want), "{words} {handover}: {got}");
     }

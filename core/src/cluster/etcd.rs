@@ -49,7 +49,7 @@ pub struct Candidate<'a> {
 }
 
 /// The members of etcd, as seen from one machine.
-#[derive(Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Etcd {
     /// Whether etcd answers on the machine.
     pub answer: EtcdAnswer,

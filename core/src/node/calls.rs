@@ -205,6 +205,64 @@ pub enum Order<F> {
     DisarmAlarms(F),
 }
 
+impl<F> Order<F> {
+    /// Returns the method that it calls.
+    pub fn method(&self) -> Method {
+        match self {
+            Self::Power(_, Power::Reboot { .. }) => Method::Reboot,
+            Self::Power(_, Power::Shutdown { .. }) => Method::Shutdown,
+            Self::Reset { .. } | Self::WipeEtcd(..) => Method::Reset,
+            Self::RecoverEtcd(_) => Method::Bootstrap,
+            Self::Install {
+                call: InstallCall::Lifecycle,
+                ..
+            } => Method::Install,
+            Self::Install {
+                call: InstallCall::Upgrade { .. },
+                ..
+            } => Method::Upgrade,
+            Self::Configure(..) => Method::ApplyConfiguration,
+            Self::RemoveMember(..) => Method::EtcdRemoveMember,
+            Self::Defragment { .. } => Method::EtcdDefragment,
+            Self::DisarmAlarms(_) => Method::EtcdAlarmDisarm,
+        }
+    }
+}
+
+/// A method of the Talos API that an [`Order`] calls.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "each order describes its call")]
+pub enum Method {
+    Reboot,
+    Shutdown,
+    Reset,
+    Bootstrap,
+    Install,
+    Upgrade,
+    ApplyConfiguration,
+    EtcdRemoveMember,
+    EtcdDefragment,
+    EtcdAlarmDisarm,
+}
+
+impl Method {
+    /// Returns the text in `status.machines[].recordedRequest`. Releases have stored it, so it can never change.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Reboot => "Reboot",
+            Self::Shutdown => "Shutdown",
+            Self::Reset => "Reset",
+            Self::Bootstrap => "Bootstrap",
+            Self::Install => "LifecycleService.Upgrade",
+            Self::Upgrade => "Upgrade",
+            Self::ApplyConfiguration => "ApplyConfiguration",
+            Self::EtcdRemoveMember => "EtcdRemoveMemberByID",
+            Self::EtcdDefragment => "EtcdDefragment",
+            Self::EtcdAlarmDisarm => "EtcdAlarmDisarm",
+        }
+    }
+}
+
 /// The call with which a machine installs an image.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InstallCall {

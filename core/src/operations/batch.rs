@@ -5,11 +5,11 @@ use super::kinds::{Kind, Planner, Procedure, Request, Scope, is_member, next_sta
 use super::reboot_policy::{self, is_policy_reboot};
 use super::rules::{missing_cluster, obstacle};
 use super::withdrawal::{is_automatic, is_unwanted, is_withdrawn};
-use super::{Halt, Report, Settings, Snapshot};
+use super::{Halt, OperationFacts, Report, Settings};
 use crate::Next;
 use crate::config::image::Registration;
-use crate::operations::steps::{Input, Job, Step, Terms};
-use crate::support::text::listed;
+use crate::operations::steps::{Step, Task, Terms, UpgradeGoal};
+use crate::support::text::{hash, listed};
 use ichor_crds::MachineOperationPhase::{Completed, Held, InProgress, Pending};
 use ichor_crds::{MachineOperationStatus, TalosCluster, TalosOperation};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -24,9 +24,9 @@ pub enum Turn {
     Report(Box<Report>),
     /// A rollout starts these machines, if the maintenance windows and health checks of its cluster allow it. After its last batch, there are
     /// none, and it only waits for storage.
-    Start(Vec<Job>),
+    Start(Vec<Task>),
     /// It makes one step for each of these machines.
-    Continue(Vec<Job>),
+    Continue(Vec<Task>),
 }
 
 impl From<Report> for Turn {
@@ -87,31 +87,31 @@ fn current(entries: &[MachineOperationStatus]) -> Vec<&MachineOperationStatus> {
 }
 
 /// Decides what an operation does next.
-pub fn next(snapshot: &Snapshot, settings: &Settings) -> Turn {
-    turn(snapshot, settings).unwrap_or_else(|halt| halted(snapshot, halt, settings).into())
+pub fn next(facts: &OperationFacts, settings: &Settings) -> Turn {
+    turn(facts, settings).unwrap_or_else(|halt| halted(facts, halt, settings).into())
 }
 
-fn turn(snapshot: &Snapshot, settings: &Settings) -> Result<Turn, Halt> {
-    let (spec, status) = (&snapshot.operation.spec, snapshot.status());
+fn turn(facts: &OperationFacts, settings: &Settings) -> Result<Turn, Halt> {
+    let (spec, status) = (&facts.operation.spec, facts.status());
     let is_rollout = Kind::of(spec).is_rollout();
     let (stage, mut entries) = (status.stage.as_deref(), status.machines);
-    if is_withdrawn(snapshot, &entries) {
-        return Ok(withdrawn(snapshot).into());
+    if is_withdrawn(facts, &entries) {
+        return Ok(withdrawn(facts).into());
     }
-    if is_policy_reboot(&snapshot.operation) {
-        let revised = reboot_policy::revised(snapshot);
+    if is_policy_reboot(&facts.operation) {
+        let revised = reboot_policy::revised(facts);
         if revised.is_some() || (entries.is_empty() && status.storage_baseline.is_none()) {
-            return Ok(stored(snapshot, None, revised.unwrap_or_default()));
+            return Ok(stored(facts, None, revised.unwrap_or_default()));
         }
     }
-    if current(&entries).is_empty() && add_latecomers(snapshot, stage, &mut entries)? {
-        return Ok(stored(snapshot, stage, entries));
+    if current(&entries).is_empty() && add_latecomers(facts, stage, &mut entries)? {
+        return Ok(stored(facts, stage, entries));
     }
     if let Some(next) = next_stage(spec, stage).filter(|_| current(&entries).is_empty()) {
-        obstacle(snapshot)
+        obstacle(facts)
             .filter(|_| !is_rollout)
             .map_or(Ok(()), Err)?;
-        let mut new = planned(snapshot, &*next)?;
+        let mut new = planned(facts, &*next)?;
         // The result names the claims that were lost, and the machines that were skipped.
         for entry in &mut new {
             let earlier = entries.iter().find(|it| it.name == entry.name);
@@ -121,34 +121,34 @@ fn turn(snapshot: &Snapshot, settings: &Settings) -> Result<Turn, Halt> {
             (it.phase == Held || !is_rollout) && new.iter().all(|new| new.name != it.name)
         });
         entries.append(&mut new);
-        return Ok(stored(snapshot, next.stage(), entries));
+        return Ok(stored(facts, next.stage(), entries));
     }
     let planner = planner(spec, stage)
         .ok_or_else(|| Halt::Fail("the operation has no such steps".to_owned()))?;
     if is_rollout && entries.is_empty() && status.storage_baseline.is_none() {
-        return Ok(stored(snapshot, stage, planned(snapshot, &*planner)?));
+        return Ok(stored(facts, stage, planned(facts, &*planner)?));
     }
-    if end_departed(snapshot, &mut entries) {
+    if end_departed(facts, &mut entries) {
         // Another control plane must get the snapshot.
         let stage = if stage == Some("recover") {
             Some("wipe")
         } else {
             stage
         };
-        return Ok(stored(snapshot, stage, entries));
+        return Ok(stored(facts, stage, entries));
     }
-    if let Some(halt) = obstacle(snapshot) {
+    if let Some(halt) = obstacle(facts) {
         return Err(halt);
     }
     if entries.is_empty() && !is_rollout {
-        entries = planned(snapshot, &*planner)?;
+        entries = planned(facts, &*planner)?;
     }
     let (failed, mut working): (Vec<_>, Vec<_>) = current(&entries)
         .into_iter()
         .partition(|it| it.failed == Some(true));
     // A pause or a deletion stops every machine before its request.
-    if spec.paused == Some(true) || snapshot.operation.metadata.deletion_timestamp.is_some() {
-        working.retain(|it| it.recorded_at.is_some() || only_uncordons(snapshot, it));
+    if spec.paused == Some(true) || facts.operation.metadata.deletion_timestamp.is_some() {
+        working.retain(|it| it.recorded_at.is_some() || only_uncordons(facts, it));
     }
     if working.is_empty() && !failed.is_empty() {
         return Err(Halt::Fail(listed(
@@ -156,27 +156,27 @@ fn turn(snapshot: &Snapshot, settings: &Settings) -> Result<Turn, Halt> {
         )));
     }
     let starts = is_rollout && working.iter().all(|it| it.phase == Pending);
-    let jobs = working
+    let tasks = working
         .into_iter()
-        .filter_map(|it| job(snapshot, &*planner, it, settings).transpose());
+        .filter_map(|it| task(facts, &*planner, it, settings).transpose());
     let only_storage_is_left = status.storage_baseline.is_some() && current(&entries).is_empty();
-    Ok(match jobs.collect::<Result<Vec<_>, _>>()? {
-        jobs if only_storage_is_left => Turn::Start(jobs),
-        jobs if jobs.is_empty() => {
-            reported(snapshot, snapshot.draft(), Next::After(settings.watch)).into()
+    Ok(match tasks.collect::<Result<Vec<_>, _>>()? {
+        tasks if only_storage_is_left => Turn::Start(tasks),
+        tasks if tasks.is_empty() => {
+            reported(facts, facts.draft(), Next::After(settings.watch)).into()
         }
-        jobs if starts => Turn::Start(jobs),
-        jobs => Turn::Continue(jobs),
+        tasks if starts => Turn::Start(tasks),
+        tasks => Turn::Continue(tasks),
     })
 }
 
-fn only_uncordons(snapshot: &Snapshot, entry: &MachineOperationStatus) -> bool {
-    is_policy_reboot(&snapshot.operation) && reboot_policy::is_uncordoning(entry)
+fn only_uncordons(facts: &OperationFacts, entry: &MachineOperationStatus) -> bool {
+    is_policy_reboot(&facts.operation) && reboot_policy::is_uncordoning(entry)
 }
 
 /// Ends an automatic upgrade to a version that the spec of its cluster no longer has.
-fn withdrawn(snapshot: &Snapshot) -> Report {
-    let mut draft = snapshot.draft();
+fn withdrawn(facts: &OperationFacts) -> Report {
+    let mut draft = facts.draft();
     draft
         .machines()
         .retain(|it| !matches!(it.phase, Pending | InProgress));
@@ -184,28 +184,29 @@ fn withdrawn(snapshot: &Snapshot) -> Report {
     draft.completed(text).report(Next::OnEvent)
 }
 
-fn stored(snapshot: &Snapshot, stage: Option<&str>, entries: Vec<MachineOperationStatus>) -> Turn {
-    let mut draft = snapshot.draft().at_stage(stage);
+fn stored(
+    facts: &OperationFacts,
+    stage: Option<&str>,
+    entries: Vec<MachineOperationStatus>,
+) -> Turn {
+    let mut draft = facts.draft().at_stage(stage);
     *draft.machines() = entries;
-    reported(snapshot, draft, Next::After(Duration::ZERO)).into()
+    reported(facts, draft, Next::After(Duration::ZERO)).into()
 }
 
 /// Returns the entries of a new operation or stage.
 fn planned(
-    snapshot: &Snapshot,
+    facts: &OperationFacts,
     planner: &dyn Planner,
 ) -> Result<Vec<MachineOperationStatus>, Halt> {
-    let spec = &snapshot.operation.spec;
-    let own = snapshot
-        .own_node
-        .as_deref()
-        .filter(|_| snapshot.is_own_cluster);
-    let cluster = snapshot
+    let spec = &facts.operation.spec;
+    let own = facts.own_node.as_deref().filter(|_| facts.is_own_cluster);
+    let cluster = facts
         .cluster
         .as_ref()
-        .ok_or_else(|| missing_cluster(snapshot))?;
+        .ok_or_else(|| missing_cluster(facts))?;
     let plan =
-        Procedure::of_stage(planner, spec, cluster, &snapshot.machines, own).map_err(Halt::Fail)?;
+        Procedure::of_stage(planner, spec, cluster, &facts.machines, own).map_err(Halt::Fail)?;
     let entries = plan.batches.iter().zip(1..).flat_map(|(batch, number)| {
         batch
             .machines
@@ -232,12 +233,11 @@ fn planned(
 
 /// Adds the machines that were approved during a stage that must not end without them. Returns whether there was one.
 fn add_latecomers(
-    snapshot: &Snapshot,
+    facts: &OperationFacts,
     stage: Option<&str>,
     entries: &mut Vec<MachineOperationStatus>,
 ) -> Result<bool, Halt> {
-    let Some(planner) =
-        planner(&snapshot.operation.spec, stage).filter(|it| it.includes_latecomers())
+    let Some(planner) = planner(&facts.operation.spec, stage).filter(|it| it.includes_latecomers())
     else {
         return Ok(false);
     };
@@ -246,7 +246,7 @@ fn add_latecomers(
         .filter(|it| it.phase == Completed)
         .map(|it| &it.name)
         .collect();
-    let mut late = planned(snapshot, &*planner)?;
+    let mut late = planned(facts, &*planner)?;
     late.retain(|it| !done.contains(&it.name));
     entries.retain(|it| late.iter().all(|late| late.name != it.name));
     let has_any = !late.is_empty();
@@ -256,11 +256,11 @@ fn add_latecomers(
 
 /// Ends the current entries whose machines have left the cluster, and returns whether there was one. For a removal, this is its last step, and
 /// discovery may have registered the machine again. A rollout or a restore skips a machine that a person has removed.
-fn end_departed(snapshot: &Snapshot, entries: &mut [MachineOperationStatus]) -> bool {
-    let spec = &snapshot.operation.spec;
-    let members = snapshot.machines.iter().filter(|it| is_member(spec, it));
+fn end_departed(facts: &OperationFacts, entries: &mut [MachineOperationStatus]) -> bool {
+    let spec = &facts.operation.spec;
+    let members = facts.machines.iter().filter(|it| is_member(spec, it));
     let members: Vec<String> = members.map(ResourceExt::name_any).collect();
-    let mut names = worked_on(&snapshot.operation).unwrap_or_default();
+    let mut names = worked_on(&facts.operation).unwrap_or_default();
     names.retain(|name| !members.contains(name));
     let mut has_ended = false;
     for entry in entries.iter_mut().filter(|it| names.contains(&it.name)) {
@@ -271,30 +271,27 @@ fn end_departed(snapshot: &Snapshot, entries: &mut [MachineOperationStatus]) -> 
         } else {
             continue;
         }
-        (entry.step, entry.failed, entry.completed_at) = (None, None, Some(Time(snapshot.now)));
+        (entry.step, entry.failed, entry.completed_at) = (None, None, Some(Time(facts.now)));
         has_ended = true;
     }
     has_ended
 }
 
-fn job(
-    snapshot: &Snapshot,
+fn task(
+    facts: &OperationFacts,
     planner: &dyn Planner,
     entry: &MachineOperationStatus,
     settings: &Settings,
-) -> Result<Option<Job>, Halt> {
-    let machine = snapshot
-        .machines
-        .iter()
-        .find(|it| it.name_any() == entry.name);
-    let Some((cluster, machine)) = snapshot.cluster.as_ref().zip(machine) else {
+) -> Result<Option<Task>, Halt> {
+    let machine = facts.machines.iter().find(|it| it.name_any() == entry.name);
+    let Some((cluster, machine)) = facts.cluster.as_ref().zip(machine) else {
         return Ok(None);
     };
-    let request = Request::of(&snapshot.operation.spec);
+    let request = Request::of(&facts.operation.spec);
     let since = entry.recorded_at.as_ref().or(entry.started_at.as_ref());
     let (mut entry, mut steps) = (entry.clone(), planner.steps());
     // A person has put the machine on hold since the start, or has changed the version. Unless it has got a request, it is only uncordoned.
-    let is_reverted = matches!(request, Request::TalosUpgrade(_)) && is_unwanted(snapshot);
+    let is_reverted = matches!(request, Request::TalosUpgrade(_)) && is_unwanted(facts);
     let reverted =
         is_reverted.then(|| "the TalosCluster no longer asks for this version".to_owned());
     if let Some(why) = planner
@@ -304,52 +301,70 @@ fn job(
     {
         (entry.step, entry.message, steps) = (None, Some(why), vec![Step::Uncordon]);
     }
-    if only_uncordons(snapshot, &entry) {
+    if only_uncordons(facts, &entry) {
         steps = vec![Step::Uncordon];
     }
-    let input = match planner.upgrade(cluster, machine).map_err(Halt::Fail)? {
-        Some(upgrade) => Input::Talos {
-            upgrade: Box::new(upgrade),
-            schematics: schematics(snapshot, planner, cluster),
-        },
-        None if is_policy_reboot(&snapshot.operation) => reboot_policy::input(&mut entry, machine),
-        None => planner.input(&snapshot.operation),
-    };
-    Ok(Some(Job {
+    let upgrade = planner.upgrade(cluster, machine).map_err(Halt::Fail)?;
+    let upgrade = upgrade.map(|upgrade| {
+        let schematics = schematics(facts, planner, cluster);
+        Box::new(UpgradeGoal {
+            upgrade,
+            schematics,
+        })
+    });
+    let staged =
+        is_policy_reboot(&facts.operation).then(|| reboot_policy::staged(&mut entry, machine));
+    Ok(Some(Task {
         machine: machine.clone(),
-        input,
         steps,
         entry,
         terms: Terms {
             awaits_bootstrap: awaits_bootstrap(cluster),
             is_rollout: request.kind().is_rollout(),
             cycles_power: request.kind().cycles_power,
-            is_unasked: is_automatic(&snapshot.operation),
-            confirmed_losses: snapshot.operation.spec.confirm_data_loss.clone(),
+            is_unasked: is_automatic(&facts.operation),
+            confirmed_losses: facts.operation.spec.confirm_data_loss.clone(),
+            attempt_id: attempt_id(&facts.operation),
+            upgrade,
+            staged,
             ..planner.terms()
         },
         limits: settings.limits(),
-        now: snapshot.now,
-        waited: since.map_or(Duration::ZERO, |at| snapshot.since(at.0)),
+        now: facts.now,
+        waited: since.map_or(Duration::ZERO, |at| facts.since(at.0)),
     }))
+}
+
+/// The names of Cilium's Jobs contain this, so its form can never change.
+fn attempt_id(operation: &TalosOperation) -> String {
+    let uid = operation.metadata.uid.as_deref().unwrap_or_default();
+    let retry = operation
+        .status
+        .as_ref()
+        .and_then(|status| status.last_retry.as_ref());
+    format!(
+        "{:.8}-{}",
+        hash(uid),
+        retry.map_or(0, |time| time.0.as_second())
+    )
 }
 
 /// Returns the schematics that the machines of an upgrade get from the specs, while it looks ahead.
 fn schematics(
-    snapshot: &Snapshot,
+    facts: &OperationFacts,
     planner: &dyn Planner,
     cluster: &TalosCluster,
 ) -> Vec<Registration> {
-    if !looks_ahead(&snapshot.operation) {
+    if !looks_ahead(&facts.operation) {
         return Vec::new();
     }
-    let entries = snapshot.operation.status.iter().flat_map(|it| &it.machines);
+    let entries = facts.operation.status.iter().flat_map(|it| &it.machines);
     let names: BTreeSet<_> = entries
         .filter(|it| it.phase != Held)
         .map(|it| &it.name)
         .collect();
     let mut all = Vec::new();
-    for machine in snapshot
+    for machine in facts
         .machines
         .iter()
         .filter(|it| names.contains(&it.name_any()))

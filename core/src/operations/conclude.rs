@@ -1,12 +1,12 @@
 //! Turns the progress of the machines of an operation into one status.
 
-use super::kinds::{Kind, next_stage, planner};
+use super::kinds::{Kind, all_steps, next_stage, planner};
 use super::reboot_policy::{is_policy_reboot, is_rolling};
 use super::record::recorded;
 use super::status::Draft;
-use super::{Halt, Report, Settings, Snapshot};
+use super::{Halt, OperationFacts, Report, Settings};
 use crate::node::calls::Order;
-use crate::operations::steps::{Progress, State, Step};
+use crate::operations::steps::{Progress, Purpose, State, Step};
 use crate::support::text::{LINE_MAX, shorten};
 use crate::{Next, Recorded};
 use ichor_crds::MachineOperationPhase::{InProgress, Pending};
@@ -43,26 +43,28 @@ impl<F> RequestPlan<F> {
 }
 
 /// Reports why no machine can make its next step.
-pub fn halted(snapshot: &Snapshot, halt: Halt, settings: &Settings) -> Report {
-    snapshot
-        .draft()
-        .report_halt(snapshot.limited(halt), settings)
+pub fn halted(facts: &OperationFacts, halt: Halt, settings: &Settings) -> Report {
+    facts.draft().report_halt(facts.limited(halt), settings)
 }
 
 /// Combines the progress of machines. The operation halts only if all of them do, so that a machine in progress is finished.
-pub fn conclude<F>(snapshot: &Snapshot, all: Vec<Progress<F>>, settings: &Settings) -> Plan<F> {
-    let is_rollout = Kind::of(&snapshot.operation.spec).is_rollout();
-    let mut draft = snapshot.draft();
+pub fn conclude<F>(facts: &OperationFacts, all: Vec<Progress<F>>, settings: &Settings) -> Plan<F> {
+    let is_rollout = Kind::of(&facts.operation.spec).is_rollout();
+    let mut draft = facts.draft();
     let (mut orders, mut halts, mut again) = (Vec::new(), Vec::new(), Vec::new());
+    let mut clean_ups = all_steps(&facts.operation.spec);
+    // The policies leave only the uncordon of a machine that they skip.
+    clean_ups.push(Step::Uncordon);
+    clean_ups.retain(|step| step.declaration().purpose == Purpose::CleanUp);
     let mut is_cleaning = false;
     for Progress { mut entry, state } in all {
         // A machine that was already stopped needs no more consent, and its clean-up has its own limit.
-        is_cleaning |= [Step::Uncordon, Step::DeleteNode, Step::DeleteMachine]
+        is_cleaning |= clean_ups
             .iter()
             .any(|it| entry.step.as_deref() == Some(it.id()));
         match state {
             State::Halted(halt) if is_rollout => {
-                let halt = with_remedy(&snapshot.operation, &entry, halt);
+                let halt = with_remedy(&facts.operation, &entry, halt);
                 halts.push(noted(&mut entry, halt));
             }
             State::Halted(halt) => halts.push(halt),
@@ -80,7 +82,7 @@ pub fn conclude<F>(snapshot: &Snapshot, all: Vec<Progress<F>>, settings: &Settin
         }
     }
     if !orders.is_empty() {
-        let status = progress(snapshot, draft).finish();
+        let status = progress(facts, draft).finish();
         return Plan::Request(Box::new(RequestPlan { orders, status }));
     }
     let halt = halts
@@ -88,12 +90,8 @@ pub fn conclude<F>(snapshot: &Snapshot, all: Vec<Progress<F>>, settings: &Settin
         .min_by_key(|it| matches!(it, Halt::Wait(_)));
     Plan::Report(Box::new(match (again.into_iter().min(), halt) {
         (None, Some(halt)) if is_cleaning => draft.report_halt(halt, settings),
-        (None, Some(halt)) => draft.report_halt(snapshot.limited(halt), settings),
-        (again, _) => reported(
-            snapshot,
-            draft,
-            Next::After(again.unwrap_or(settings.watch)),
-        ),
+        (None, Some(halt)) => draft.report_halt(facts.limited(halt), settings),
+        (again, _) => reported(facts, draft, Next::After(again.unwrap_or(settings.watch))),
     }))
 }
 
@@ -150,27 +148,27 @@ fn brief(entry: MachineOperationStatus) -> MachineOperationStatus {
 }
 
 /// Reports the progress, or the end if no machine is left.
-pub(super) fn reported(snapshot: &Snapshot, mut draft: Draft, next: Next) -> Report {
-    let operation = &snapshot.operation;
+pub(super) fn reported(facts: &OperationFacts, mut draft: Draft, next: Next) -> Report {
+    let operation = &facts.operation;
     let is_open = |it: &MachineOperationStatus| matches!(it.phase, Pending | InProgress);
     let has_begun = Kind::of(&operation.spec).is_rollout() || !draft.machines().is_empty();
     let is_last = next_stage(&operation.spec, draft.stage()).is_none();
     if !has_begun || !is_last || draft.awaits_storage() || draft.machines().iter().any(is_open) {
-        return progress(snapshot, draft).report(next);
+        return progress(facts, draft).report(next);
     }
     let namespace = operation.metadata.namespace.as_deref();
     let result =
         planner(&operation.spec, draft.stage()).map(|it| it.result(draft.machines(), namespace));
     let mut result = shorten(&result.unwrap_or_default(), 2 * LINE_MAX);
-    if is_policy_reboot(operation) && !snapshot.cluster.iter().all(is_rolling) {
+    if is_policy_reboot(operation) && !facts.cluster.iter().all(is_rolling) {
         result.push_str(". It has ended because rebootPolicy is no longer rolling, so other machines may still need a reboot");
     }
     draft.completed(&result).report(Next::OnEvent)
 }
 
 /// Reports the current step. A rollout has only one reason, because each change of it is an Event.
-fn progress(snapshot: &Snapshot, mut draft: Draft) -> Draft {
-    let spec = &snapshot.operation.spec;
+fn progress(facts: &OperationFacts, mut draft: Draft) -> Draft {
+    let spec = &facts.operation.spec;
     let kind = Kind::of(spec);
     let steps = planner(spec, draft.stage())
         .map(|it| it.steps())
@@ -189,7 +187,10 @@ fn progress(snapshot: &Snapshot, mut draft: Draft) -> Draft {
                 .find(|it| entry.step.as_deref() == Some(it.id()))?;
             let typed = kind.node().map_or(&entry.name, |node| &node.name);
             let name = entry.hostname.as_ref().unwrap_or(typed);
-            Some((step.reason(), format!("{name}: {}", step.label())))
+            Some((
+                step.declaration().reason,
+                format!("{name}: {}", step.label()),
+            ))
         });
     let (reason, text) = one.unwrap_or_else(|| {
         let left = entries

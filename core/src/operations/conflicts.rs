@@ -3,7 +3,7 @@
 use super::kinds::{Class, Holds, Kind, Request, Scope};
 use super::reboot_policy::is_policy_reboot;
 use crate::Parsed;
-use crate::operations::steps::{Restore, Step};
+use crate::operations::steps::Step;
 use ichor_crds::{
     MachineOperationPhase, OperationPhase, TalosOperation, TalosOperationSpec, is_copied,
 };
@@ -52,7 +52,7 @@ pub fn awaits_endpoint(operation: &TalosOperation) -> Option<&str> {
         .status
         .as_ref()
         .filter(|_| is_restoring(operation))?;
-    let step = Step::Restore(Restore::Mark).id();
+    let step = Step::MarkRestore.id();
     let mut entries = status.machines.iter();
     let entry = entries.find(|it| it.step.as_deref() == Some(step))?;
     Some(&entry.name)
@@ -75,8 +75,37 @@ pub fn is_over(operation: &TalosOperation) -> bool {
     is_completed(operation) || is_copied(operation)
 }
 
-/// Whether a new operation does not wait for `other`, because that has failed or waits.
-pub fn lets_pass(other: &TalosOperation, new: &TalosOperationSpec) -> bool {
+/// Returns the operation that installs or upgrades Cilium, if there is one that has not ended.
+pub fn unfinished_cilium_upgrade<'a>(
+    operations: &[&'a TalosOperation],
+) -> Option<&'a TalosOperation> {
+    let is_for_cilium = |operation: &TalosOperation| {
+        matches!(Request::of(&operation.spec), Request::CiliumUpgrade(_))
+    };
+    operations
+        .iter()
+        .copied()
+        .find(|operation| is_for_cilium(operation) && !is_over(operation))
+}
+
+/// Whether a new operation has to wait for `other`, which belongs to the same cluster.
+pub fn waits_for(new: &TalosOperationSpec, other: &TalosOperation) -> bool {
+    if is_over(other) {
+        return false;
+    }
+    if Request::of(new) != Request::Shutdown {
+        return !lets_pass(other, new);
+    }
+    // "A shutdown is blocked only by another shutdown that has already recorded a machine" (record 0067, decision 3).
+    let has_recorded = other
+        .status
+        .as_ref()
+        .is_some_and(|status| !status.machines.is_empty());
+    Request::of(&other.spec) == Request::Shutdown && has_recorded
+}
+
+/// Whether a new operation passes `other`, because that has failed or waits.
+fn lets_pass(other: &TalosOperation, new: &TalosOperationSpec) -> bool {
     let is_paused = other
         .status
         .as_ref()
@@ -111,6 +140,35 @@ mod tests {
     use super::*;
     use ichor_crds::COPIED;
     use serde_json::json;
+
+    #[test]
+    #[rustfmt::skip]
+    fn record_0067_a_shutdown_waits_only_for_a_shutdown_that_has_recorded_a_machine() {
+        let reboot = json!({"kind": "reboot", "node": {"name": "a"}});
+        let rollout = json!({"kind": "reboot", "rollingReboot": {}});
+        let shutdown = json!({"kind": "shutdown"});
+        let begun = |phase| json!({"phase": phase, "machines": [{"name": "a"}]});
+        for (new, other, status, want) in [
+            (&reboot, &shutdown, json!(null), true),
+            (&reboot, &shutdown, begun("Completed"), false),
+            (&reboot, &rollout, begun("InProgress"), true),
+            (&reboot, &rollout, begun("Paused"), false),
+            (&rollout, &rollout, begun("Paused"), true),
+            (&shutdown, &rollout, begun("InProgress"), false),
+            (&shutdown, &shutdown, json!({"phase": "Paused"}), false),
+            (&shutdown, &shutdown, begun("InProgress"), true),
+            (&shutdown, &shutdown, begun("Completed"), false),
+        ] {
+            let spec = |spec: &serde_json::Value| {
+                let mut spec = spec.clone();
+                spec["clusterRef"] = json!({"name": "prod"});
+                serde_json::from_value(spec).expect("a spec")
+            };
+            let mut operation = TalosOperation::new("other", spec(other));
+            operation.status = serde_json::from_value(status.clone()).expect("a status");
+            assert_eq!(waits_for(&spec(new), &operation), want, "{new} {other} {status}");
+        }
+    }
 
     #[test]
     fn a_copy_affects_no_machine() {

@@ -2,7 +2,7 @@
 
 use super::reboot_policy::{is_policy_reboot, is_uncordoning, revised};
 use super::withdrawal::{is_automatic, is_withdrawn};
-use super::{CONSENT, Halt, Report, Snapshot, in_progress};
+use super::{CONSENT, Halt, OperationFacts, Report, in_progress};
 use crate::Next;
 use crate::support::applied::is_applied;
 use crate::support::time::{elapsed, in_words};
@@ -32,7 +32,7 @@ pub enum Entry {
 }
 
 /// Decides how a reconcile begins.
-pub fn entry(snapshot: &Snapshot) -> Entry {
+pub fn entry(snapshot: &OperationFacts) -> Entry {
     let (operation, status) = (&snapshot.operation, snapshot.status());
     let stop = Entry::Stop(Report {
         status: None,
@@ -68,7 +68,7 @@ pub fn entry(snapshot: &Snapshot) -> Entry {
 }
 
 /// Whether the reboot policy adapts its operation to the machines, for example to a revert. That needs no resume, and stops no machine.
-fn follows_machines(snapshot: &Snapshot) -> bool {
+fn follows_machines(snapshot: &OperationFacts) -> bool {
     let mut working = snapshot.operation.status.iter().flat_map(in_progress);
     let uncordons = working.any(|it| is_uncordoning(it) && it.failed.is_none());
     is_policy_reboot(&snapshot.operation) && (uncordons || revised(snapshot).is_some())
@@ -96,7 +96,7 @@ fn is_under_way(status: &TalosOperationStatus) -> bool {
 }
 
 /// A copy from a backup or an export starts nothing [copies-start-nothing].
-fn copied(snapshot: &Snapshot) -> Report {
+fn copied(snapshot: &OperationFacts) -> Report {
     let text = format!(
         "the operation is a copy, for example from a backup, so Ichor does not carry it out. To start it, remove its annotation {COPIED}"
     );
@@ -104,7 +104,7 @@ fn copied(snapshot: &Snapshot) -> Report {
     draft.report(Next::OnEvent)
 }
 
-fn paused(snapshot: &Snapshot) -> Report {
+fn paused(snapshot: &OperationFacts) -> Report {
     let text = "a pause was requested";
     let draft = snapshot.draft().halted(Halt::wait(reason::PAUSED, text));
     draft.report(Next::OnEvent)
@@ -112,7 +112,7 @@ fn paused(snapshot: &Snapshot) -> Report {
 
 /// Whether Ichor sees an operation for the first time long after its creation. Ichor did not run, or it was an earlier version that only stored
 /// operations. Nobody expects any more that machines are stopped or wiped [consent-expires].
-fn is_found_late(snapshot: &Snapshot) -> bool {
+fn is_found_late(snapshot: &OperationFacts) -> bool {
     let created = snapshot.operation.metadata.creation_timestamp.as_ref();
     let is_old = created.is_some_and(|created| elapsed(created.0, snapshot.now) >= CONSENT);
     let is_untouched = snapshot.status() == TalosOperationStatus::default();
@@ -120,7 +120,7 @@ fn is_found_late(snapshot: &Snapshot) -> bool {
     is_old && is_untouched && snapshot.superseded_by.is_none() && !is_automatic(&snapshot.operation)
 }
 
-fn found_late(snapshot: &Snapshot) -> Report {
+fn found_late(snapshot: &OperationFacts) -> Report {
     let text = format!(
         "Ichor could not start within {} after the operation was created, so it needs your consent again. Resume the operation, or delete it",
         in_words(CONSENT)
@@ -130,7 +130,7 @@ fn found_late(snapshot: &Snapshot) -> Report {
 }
 
 /// Whether an operation may have been stored by a version that did not carry out its kind, so that nobody expects it to start.
-fn may_be_inherited(snapshot: &Snapshot) -> bool {
+fn may_be_inherited(snapshot: &OperationFacts) -> bool {
     let created = snapshot.operation.metadata.creation_timestamp.as_ref();
     let is_earlier = created.is_some_and(|it| it.0.as_second() < snapshot.leads_since.as_second());
     let kinds = [
@@ -146,7 +146,7 @@ fn may_be_inherited(snapshot: &Snapshot) -> bool {
         && snapshot.status() == TalosOperationStatus::default()
 }
 
-fn inherited(snapshot: &Snapshot) -> Report {
+fn inherited(snapshot: &OperationFacts) -> Report {
     let text = "the operation was created before this controller started, perhaps when its kind had no effect. Resume the operation, or delete it";
     snapshot.draft().failed(text).report(Next::OnEvent)
 }

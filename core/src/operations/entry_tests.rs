@@ -3,14 +3,14 @@
 use super::*;
 use crate::node::calls::{Cause, ReadFailure};
 use crate::operations::run_tests::{Plan, decide};
-use crate::operations::steps::Reading;
+use crate::operations::steps::tests::Fake;
 use crate::operations::tests::{SETTINGS, at, begun, snapshot};
 use crate::support::applied::LAST_APPLIED;
 use ichor_crds::{MachineOperationPhase, MachineOperationStatus, OperationKind};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, Time};
 
 /// Returns an operation in this phase. With a failure, its step has failed.
-fn operation(phase: OperationPhase, failure: Option<&str>) -> Snapshot {
+fn operation(phase: OperationPhase, failure: Option<&str>) -> OperationFacts {
     let mut snapshot = snapshot(OperationKind::Reboot);
     snapshot.operation.status = Some(TalosOperationStatus {
         phase,
@@ -21,13 +21,13 @@ fn operation(phase: OperationPhase, failure: Option<&str>) -> Snapshot {
     snapshot
 }
 
-fn annotate(snapshot: &mut Snapshot, name: &str, value: &str) {
+fn annotate(snapshot: &mut OperationFacts, name: &str, value: &str) {
     let annotations = snapshot.operation.annotations_mut();
     annotations.insert(name.to_owned(), value.to_owned());
 }
 
 /// Returns how a reconcile begins, in a word.
-fn begins(snapshot: &Snapshot) -> &'static str {
+fn begins(snapshot: &OperationFacts) -> &'static str {
     match entry(snapshot) {
         Entry::Stop(Report { status: None, .. }) => "rest",
         Entry::Stop(_) => "wait",
@@ -141,8 +141,15 @@ fn record_0095_a_step_that_fails_again_has_a_new_reason() {
         panic!("no retry");
     };
     snapshot.operation.status = Some(status);
-    let failure = ReadFailure::new(Cause::Maintenance, "no configuration");
-    let plan = decide::<()>(&snapshot, Reading::Failed(failure), &SETTINGS);
+    let failure = Some(ReadFailure::new(Cause::Maintenance, "no configuration"));
+    let plan = decide(
+        &snapshot,
+        &Fake {
+            failure,
+            ..Fake::new()
+        },
+        &SETTINGS,
+    );
     let Plan::Report(report) = plan else {
         panic!("{plan:?}");
     };
@@ -186,7 +193,7 @@ fn a_deleted_operation_only_completes_what_it_has_begun() {
     }
 }
 
-fn status_of(snapshot: &mut Snapshot) -> &mut TalosOperationStatus {
+fn status_of(snapshot: &mut OperationFacts) -> &mut TalosOperationStatus {
     snapshot.operation.status.get_or_insert_default()
 }
 

@@ -1,7 +1,7 @@
 //! Decides about TalosOperations (records 0067 and 0095).
 //!
 //! [`entry()`] decides whether an operation may continue: it may be paused, wait for a person, or be a copy. The planner of its kind (`kinds`)
-//! turns the request into batches of machines with steps, in one stage or several. [`next`] selects the machines to work on, the runner (`steps`) makes one step for
+//! turns the request into batches of machines with steps, in one stage or several. [`next`] selects the machines to work on, `steps` decides about one step for
 //! each, and [`conclude`] turns their progress into one status. The shutdown of a cluster has its own state machine (`shutdown`).
 
 mod batch;
@@ -36,14 +36,14 @@ pub use crate::operations::steps::{Halt, Presence, Wait};
 pub use batch::{Turn, needed, next, replans, worked_on};
 pub use conclude::{Plan, RequestPlan, conclude, halted};
 pub use conflicts::{
-    awaits_endpoint, holds_configurations, is_over, is_restoring, lets_pass, machines_of,
-    may_act_on,
+    awaits_endpoint, holds_configurations, is_over, is_restoring, machines_of, may_act_on,
+    unfinished_cilium_upgrade, waits_for,
 };
 pub(crate) use entry::interrupted;
 pub use entry::{Entry, entry, has_ended, is_old};
 pub use kinds::{
     Batch, Class, Holds, Kind, NodeAction, Procedure, Request, Scope, SnapshotTime, Start, Verb,
-    blocks, stage_titles,
+    blocks, stage_titles, step_label,
 };
 pub use notices::{deletion, notices};
 pub use record::answered;
@@ -99,7 +99,7 @@ impl Settings {
 
 /// An operation and the objects that matter for it, read from the API server.
 #[derive(Clone, Debug)]
-pub struct Snapshot {
+pub struct OperationFacts {
     /// The time.
     pub now: Timestamp,
     /// The operation.
@@ -120,7 +120,7 @@ pub struct Snapshot {
     pub superseded_by: Option<String>,
 }
 
-impl Snapshot {
+impl OperationFacts {
     /// Returns the status, or an empty one for a new operation.
     pub fn status(&self) -> TalosOperationStatus {
         self.operation.status.clone().unwrap_or_default()

@@ -408,7 +408,7 @@ fn a_corrected_image_ends_the_failed_upgrade_and_starts_another() {
     let status = json!({"phase": "Paused", "failureReason": "it failed", "machines": [machine]});
     world.operations[0].status = serde_json::from_value(status).expect("a status");
     let ends = |world: &World| {
-        let snapshot = crate::operations::Snapshot {
+        let snapshot = crate::operations::OperationFacts {
             operation: world.operations[0].clone(),
             cluster: Some(world.cluster.clone()),
             machines: world.machines.clone(),

@@ -102,13 +102,13 @@ pub fn answered(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::operations::Snapshot;
+    use crate::operations::OperationFacts;
     use crate::operations::steps::record;
     use crate::operations::tests::{at, begun, snapshot};
     use ichor_crds::{OperationKind, OperationPhase};
 
     /// Returns an operation whose request is recorded.
-    fn recorded(kind: OperationKind) -> Snapshot {
+    fn recorded(kind: OperationKind) -> OperationFacts {
         let mut entry = begun("rebooting");
         entry.boot_id = Some("boot-1".to_owned());
         record(&mut entry, "Reboot", Time(at(100)));

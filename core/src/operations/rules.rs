@@ -2,13 +2,13 @@
 
 use super::kinds::{Kind, is_member};
 use super::reboot_policy::is_policy_reboot;
-use super::{Halt, Snapshot, in_progress};
+use super::{Halt, OperationFacts, in_progress};
 use ichor_crds::MachineOperationPhase;
 use ichor_crds::conditions::{machine::PAUSED, reclaim::CLUSTER_NOT_FOUND};
 use kube::ResourceExt;
 
 /// Returns why the operation cannot make its next step; `None` if the rule does not apply.
-type Rule = fn(&Snapshot) -> Option<Halt>;
+type Rule = fn(&OperationFacts) -> Option<Halt>;
 
 const RULES: [Rule; 5] = [
     cluster_exists,
@@ -19,25 +19,25 @@ const RULES: [Rule; 5] = [
 ];
 
 /// Returns why the operation cannot make its next step.
-pub(super) fn obstacle(snapshot: &Snapshot) -> Option<Halt> {
+pub(super) fn obstacle(snapshot: &OperationFacts) -> Option<Halt> {
     RULES.iter().find_map(|rule| rule(snapshot))
 }
 
-fn cluster_exists(snapshot: &Snapshot) -> Option<Halt> {
+fn cluster_exists(snapshot: &OperationFacts) -> Option<Halt> {
     snapshot
         .cluster
         .is_none()
         .then(|| missing_cluster(snapshot))
 }
 
-pub(super) fn missing_cluster(snapshot: &Snapshot) -> Halt {
+pub(super) fn missing_cluster(snapshot: &OperationFacts) -> Halt {
     let name = &snapshot.operation.spec.cluster_ref.name;
     let text = format!("TalosCluster {name} does not exist");
     Halt::wait(CLUSTER_NOT_FOUND, text)
 }
 
 /// "The server resolves the name it is given" (record 0095): admission writes it into `spec.node.machine`.
-fn machine_exists(snapshot: &Snapshot) -> Option<Halt> {
+fn machine_exists(snapshot: &OperationFacts) -> Option<Halt> {
     let spec = &snapshot.operation.spec;
     let Some(name) = &Kind::of(spec).node()?.machine else {
         let text = "admission has not set spec.node.machine, so it is not known which machine is meant. Delete this operation and create it again";
@@ -50,7 +50,7 @@ fn machine_exists(snapshot: &Snapshot) -> Option<Halt> {
 }
 
 /// A replacement needs the new machine until its end, and the old one until it has removed it.
-fn both_exist(snapshot: &Snapshot) -> Option<Halt> {
+fn both_exist(snapshot: &OperationFacts) -> Option<Halt> {
     let (spec, entries) = (&snapshot.operation.spec, snapshot.status().machines);
     let block = Kind::of(spec).replacement()?;
     let is_removed = entries
@@ -69,7 +69,7 @@ fn both_exist(snapshot: &Snapshot) -> Option<Halt> {
 
 /// "the reset and remove confirmations accept the machine's own name or the name the caller used" (record 0095). The API server checks this as
 /// well, but the CRD may be older than the controller.
-fn wipe_is_confirmed(snapshot: &Snapshot) -> Option<Halt> {
+fn wipe_is_confirmed(snapshot: &OperationFacts) -> Option<Halt> {
     let kind = Kind::of(&snapshot.operation.spec);
     let node = kind.node().filter(|_| kind.wipes())?;
     let confirmed = node.confirm.as_ref();
@@ -80,7 +80,7 @@ fn wipe_is_confirmed(snapshot: &Snapshot) -> Option<Halt> {
 }
 
 /// No machine is started while it or its cluster is paused. What has begun is completed.
-fn is_paused(snapshot: &Snapshot) -> Option<Halt> {
+fn is_paused(snapshot: &OperationFacts) -> Option<Halt> {
     let cluster = snapshot
         .cluster
         .iter()
@@ -110,7 +110,7 @@ mod tests {
     use crate::operations::tests::{begun, snapshot};
     use ichor_crds::{Approval, OperationKind};
 
-    type Change = fn(&mut Snapshot);
+    type Change = fn(&mut OperationFacts);
 
     /// Returns what a new removal waits for after a change.
     fn after(change: Change) -> Option<Halt> {
@@ -119,11 +119,11 @@ mod tests {
         obstacle(&snapshot)
     }
 
-    fn pause_machine(snapshot: &mut Snapshot) {
+    fn pause_machine(snapshot: &mut OperationFacts) {
         snapshot.machines[0].spec.paused = Some(true);
     }
 
-    fn confirm(snapshot: &mut Snapshot, name: Option<&str>) {
+    fn confirm(snapshot: &mut OperationFacts, name: Option<&str>) {
         let node = snapshot.operation.spec.node.as_mut().expect("a node");
         node.confirm = name.map(str::to_owned);
     }
@@ -161,7 +161,7 @@ mod tests {
     #[test]
     fn record_0095_either_name_confirms_a_wipe() {
         assert_eq!(after(|it| confirm(it, Some("worker-7"))), None);
-        let own = |it: &mut Snapshot| {
+        let own = |it: &mut OperationFacts| {
             let own = it.machines[0].metadata.name.clone();
             confirm(it, own.as_deref());
         };
@@ -170,7 +170,7 @@ mod tests {
 
     #[test]
     fn what_has_begun_is_completed_on_a_paused_machine() {
-        let begun = |it: &mut Snapshot| {
+        let begun = |it: &mut OperationFacts| {
             pause_machine(it);
             let status = it.operation.status.get_or_insert_default();
             status.machines = vec![begun("resetting")];

@@ -2,14 +2,15 @@
 
 use crate::Next;
 use crate::cluster::etcd::Etcd;
-use crate::node::calls::{Cause, EtcdAnswer, Order, Power, ReadFailure};
+use crate::node::calls::{Cause, EtcdAnswer, Order, Power};
+use crate::operations::steps::tests::{Fake, decided, succeeded};
 use crate::operations::steps::{
-    self, Absence, Action, Change, Presence, Reading, Running, State, Step, Visit, cleaned,
+    self, Absence, Action, Change, NodeDeletion, Progress, State, Step, Task,
 };
 use crate::operations::tests::{SETTINGS, at, begun, snapshot};
 use crate::operations::{
-    CONSENT, Entry, Report, RequestPlan, Settings, Snapshot, Turn, conclude, entry as enter, moved,
-    next, removal, without_removal,
+    CONSENT, Entry, OperationFacts, Report, RequestPlan, Settings, Turn, conclude, entry as enter,
+    moved, next, removal, without_removal,
 };
 use ichor_crds::conditions::machine::CLUSTER_SHUTTING_DOWN;
 use ichor_crds::{
@@ -33,16 +34,20 @@ pub(super) enum Plan<F> {
     CleanUp(Step),
 }
 
-pub(super) fn decide<F>(snapshot: &Snapshot, reading: Reading<F>, settings: &Settings) -> Plan<F> {
-    let job = match next(snapshot, settings) {
+pub(super) fn decide<F: Send + Sync + Clone + 'static>(
+    snapshot: &OperationFacts,
+    fake: &Fake<F>,
+    settings: &Settings,
+) -> Plan<F> {
+    let task = match next(snapshot, settings) {
         Turn::Report(report) => return Plan::Report(report),
-        Turn::Start(mut jobs) | Turn::Continue(mut jobs) => jobs.remove(0),
+        Turn::Start(mut tasks) | Turn::Continue(mut tasks) => tasks.remove(0),
     };
-    let progress = match steps::decide(&job, reading) {
-        Action::None(progress) => *progress,
-        Action::Evacuate(_) | Action::Drain { .. } => return Plan::Drain,
-        Action::CleanUp(step) => return Plan::CleanUp(step),
-        _ => panic!("an action of an upgrade"),
+    let progress = match decided(&task, fake) {
+        Action::Drain { .. } => return Plan::Drain,
+        Action::DeleteNode(_) => return Plan::CleanUp(Step::DeleteNode),
+        Action::DeleteMachine(_) => return Plan::CleanUp(Step::DeleteMachine),
+        action => succeeded(&task, action),
     };
     if let State::Moved(address) = progress.state {
         return Plan::Follow(address);
@@ -53,15 +58,16 @@ pub(super) fn decide<F>(snapshot: &Snapshot, reading: Reading<F>, settings: &Set
     }
 }
 
-fn visit(snapshot: &Snapshot) -> Visit {
-    match next(snapshot, &SETTINGS) {
-        Turn::Report(_) => Visit::Nothing,
-        Turn::Start(jobs) | Turn::Continue(jobs) => steps::visit(&jobs[0]),
-    }
+/// Names the way in which the next step first looks at its machine.
+fn visit(snapshot: &OperationFacts) -> &'static str {
+    let fake = running("boot-1");
+    decide(snapshot, &fake, &SETTINGS);
+    let looks = fake.looks.lock().expect("the looks");
+    looks.first().copied().unwrap_or("nothing")
 }
 
 /// Returns an operation whose machine has reached this step.
-fn reached(kind: OperationKind, step: Step) -> Snapshot {
+fn reached(kind: OperationKind, step: &Step) -> OperationFacts {
     let mut snapshot = snapshot(kind);
     snapshot.operation.status = Some(TalosOperationStatus {
         phase: OperationPhase::InProgress,
@@ -71,14 +77,41 @@ fn reached(kind: OperationKind, step: Step) -> Snapshot {
     snapshot
 }
 
-fn running(boot: &str) -> Reading<Proof> {
-    let running = Running {
-        node_name: Some("worker-7".to_owned()),
-        boot_id: Some(boot.to_owned()),
-        stage: Some("running".to_owned()),
-        ..Running::default()
+fn running(boot: &str) -> Fake<Proof> {
+    Fake::on_boot(boot, "fresh")
+}
+
+fn failing(cause: Cause) -> Fake<Proof> {
+    running("boot-1").failing(cause)
+}
+
+/// Returns a machine in maintenance mode, for which the other control planes list these members.
+fn wiped(etcd: Etcd) -> Fake<Proof> {
+    Fake {
+        etcd: Some(etcd),
+        ..failing(Cause::Maintenance)
+    }
+}
+
+fn left_etcd() -> Fake<Proof> {
+    Fake {
+        is_member_gone: true,
+        ..running("boot-1")
+    }
+}
+
+/// Returns what follows from a deletion of the Node.
+fn deleted(task: &Task, change: Change) -> Progress<Proof> {
+    let Action::DeleteNode(then) = decided(task, &running("boot-1")) else {
+        panic!("no deletion");
     };
-    Reading::Running(Box::new(running), "fresh")
+    then(
+        task,
+        NodeDeletion {
+            change,
+            left_in_longhorn: None,
+        },
+    )
 }
 
 /// Returns the status in a report.
@@ -91,8 +124,8 @@ fn reported(plan: Plan<Proof>) -> TalosOperationStatus {
 
 #[test]
 fn a_reboot_is_recorded_with_its_boot_before_it_is_ordered() {
-    let mut snapshot = reached(OperationKind::Reboot, Step::Reboot);
-    let plan = decide(&snapshot, running("boot-1"), &SETTINGS);
+    let mut snapshot = reached(OperationKind::Reboot, &Step::Reboot);
+    let plan = decide(&snapshot, &running("boot-1"), &SETTINGS);
     let Plan::Request(plan) = plan else {
         panic!("{plan:?}");
     };
@@ -103,7 +136,7 @@ fn a_reboot_is_recorded_with_its_boot_before_it_is_ordered() {
 
     let without = snapshot.operation.clone();
     snapshot.operation.status = Some(plan.status().clone());
-    assert_eq!(visit(&snapshot), Visit::Effect, "it is never sent again");
+    assert_eq!(visit(&snapshot), "sighting", "it is never sent again");
     let mut orders = plan.recorded(&snapshot.operation).expect("an order");
     let order = orders.remove(0).1.into_order();
     assert!(
@@ -115,7 +148,7 @@ fn a_reboot_is_recorded_with_its_boot_before_it_is_ordered() {
     );
 
     snapshot.operation = without.clone();
-    let plan = decide(&snapshot, running("boot-1"), &SETTINGS);
+    let plan = decide(&snapshot, &running("boot-1"), &SETTINGS);
     let Plan::Request(plan) = plan else {
         panic!("{plan:?}");
     };
@@ -124,11 +157,11 @@ fn a_reboot_is_recorded_with_its_boot_before_it_is_ordered() {
 
 #[test]
 fn a_machine_that_hangs_after_kexec_always_gets_a_power_cycle() {
-    let mut snapshot = reached(OperationKind::Reboot, Step::Reboot);
+    let mut snapshot = reached(OperationKind::Reboot, &Step::Reboot);
     for machine in &mut snapshot.machines {
         machine.spec.power_cycle = Some(true);
     }
-    let power = reboot_order(snapshot, running("boot-1"));
+    let power = reboot_order(snapshot, &running("boot-1"));
     assert!(
         matches!(power, Power::Reboot { cycle: true, .. }),
         "{power:?}"
@@ -144,26 +177,19 @@ fn a_reboot_ends_when_the_machine_is_as_healthy_as_before() {
         (true, Some("no kubelet"), late, Step::Reboot, true),
         (false, Some("no kubelet"), soon, Step::Uncordon, false),
     ] {
-        let mut snapshot = reached(OperationKind::Reboot, Step::Reboot);
+        let mut snapshot = reached(OperationKind::Reboot, &Step::Reboot);
         let mut before = running("boot-1");
-        if let Reading::Running(seen, _) = &mut before {
-            seen.is_healthy = was_healthy;
-        }
-        let Plan::Request(plan) = decide(&snapshot, before, &SETTINGS) else {
+        before.problem = (!was_healthy).then(|| "no kubelet".to_owned());
+        let Plan::Request(plan) = decide(&snapshot, &before, &SETTINGS) else {
             panic!("no request");
         };
         snapshot.operation.status = Some(plan.status().clone());
         (snapshot.now, snapshot.known) = (snapshot.now + waited, waited);
-        let back = Reading::Effect {
-            presence: Presence::Running {
-                boot_id: Some("boot-2".to_owned()),
-                node_identity: None,
-                stage: crate::node::calls::Stage::Running,
-            },
+        let back = Fake {
             problem: problem.map(str::to_owned),
-            silent_for: Duration::ZERO,
+            ..running("boot-2")
         };
-        let status = reported(decide(&snapshot, back, &SETTINGS));
+        let status = reported(decide(&snapshot, &back, &SETTINGS));
         let entry = &status.machines[0];
         assert_eq!(entry.step.as_deref(), Some(step.id()), "{status:?}");
         assert_eq!(status.phase == OperationPhase::Paused, is_paused);
@@ -177,19 +203,18 @@ fn a_reboot_ends_when_the_machine_is_as_healthy_as_before() {
 
 #[test]
 fn record_0095_a_failed_machine_stays_in_progress() {
-    let mut snapshot = reached(OperationKind::Reboot, Step::Reboot);
+    let mut snapshot = reached(OperationKind::Reboot, &Step::Reboot);
     let status = snapshot.operation.status.as_mut().expect("a status");
     let entry = &mut status.machines[0];
     entry.boot_id = Some("boot-1".to_owned());
     entry.recorded_request = Some("Reboot".to_owned());
     entry.recorded_at = Some(Time(at(100)));
     snapshot.now = at(100) + SETTINGS.overdue;
-    let reading = || Reading::Effect {
-        presence: Presence::Silence,
-        problem: None,
+    let reading = || Fake {
         silent_for: SETTINGS.overdue,
+        ..failing(Cause::Unreachable)
     };
-    let status = reported(decide(&snapshot, reading(), &SETTINGS));
+    let status = reported(decide(&snapshot, &reading(), &SETTINGS));
     assert_eq!(status.phase, OperationPhase::Paused);
     let why = status.failure_reason.as_deref().expect("a reason");
     assert!(why.contains("did not come back within 10 minutes"), "{why}");
@@ -197,21 +222,21 @@ fn record_0095_a_failed_machine_stays_in_progress() {
 
     // A clock that is ahead does not end the wait.
     snapshot.known = SETTINGS.watch;
-    let status = reported(decide(&snapshot, reading(), &SETTINGS));
+    let status = reported(decide(&snapshot, &reading(), &SETTINGS));
     assert_eq!(status.failure_reason, None);
 }
 
 #[test]
 fn a_machine_that_came_back_after_the_failure_is_not_rebooted_again() {
-    let mut snapshot = reached(OperationKind::Reboot, Step::Reboot);
+    let mut snapshot = reached(OperationKind::Reboot, &Step::Reboot);
     let status = snapshot.operation.status.as_mut().expect("a status");
     let entry = &mut status.machines[0];
     entry.boot_id = Some("boot-1".to_owned());
     entry.recorded_request = Some("Reboot".to_owned());
-    let status = reported(decide(&snapshot, running("boot-2"), &SETTINGS));
+    let status = reported(decide(&snapshot, &running("boot-2"), &SETTINGS));
     let step = status.machines[0].step.as_deref();
     assert_eq!(step, Some(Step::Uncordon.id()));
-    let again = decide(&snapshot, running("boot-1"), &SETTINGS);
+    let again = decide(&snapshot, &running("boot-1"), &SETTINGS);
     assert!(matches!(again, Plan::Request(_)), "{again:?}");
 }
 
@@ -223,20 +248,16 @@ fn the_first_control_plane_is_wiped_in_its_boot_without_a_drain() {
         (true, "running", None),
         (false, "booting", Some(Step::Drain.id())),
     ] {
-        let mut snapshot = reached(OperationKind::Reset, Step::Drain);
+        let mut snapshot = reached(OperationKind::Reset, &Step::Drain);
         let node = snapshot.operation.spec.node.as_mut().expect("a node");
         node.force = Some(force);
-        let seen = Running {
-            node_name: Some("cp-1".to_owned()),
-            stage: Some(stage.to_owned()),
-            etcd: Some(Etcd {
-                answer: EtcdAnswer::Silent,
-                ..Etcd::default()
-            }),
-            ..Running::default()
-        };
-        let reading = Reading::Running(Box::new(seen), "fresh");
-        let step = match decide(&snapshot, reading, &SETTINGS) {
+        let mut reading = running("boot-1");
+        reading.report.stage = Some(stage.to_owned());
+        reading.etcd = Some(Etcd {
+            answer: EtcdAnswer::Silent,
+            ..Etcd::default()
+        });
+        let step = match decide(&snapshot, &reading, &SETTINGS) {
             Plan::Drain => None,
             plan => reported(plan).machines.remove(0).step,
         };
@@ -254,13 +275,11 @@ fn a_machine_is_reset_while_it_boots_or_runs() {
         (false, "booting", true),
         (false, "upgrading", false),
     ] {
-        let snapshot = reached(OperationKind::Reset, Step::Reset);
-        let Reading::Running(mut seen, fresh) = running("boot-1") else {
-            panic!("it runs");
-        };
-        seen.stage = Some(stage.to_owned());
+        let snapshot = reached(OperationKind::Reset, &Step::Reset);
+        let mut seen = running("boot-1");
+        seen.report.stage = Some(stage.to_owned());
         seen.etcd = (!is_worker).then(|| members(EtcdAnswer::NoMember));
-        let plan = decide(&snapshot, Reading::Running(seen, fresh), &SETTINGS);
+        let plan = decide(&snapshot, &seen, &SETTINGS);
         let is_reset = matches!(plan, Plan::Request(_));
         assert_eq!(is_reset, want, "{is_worker} {stage}");
     }
@@ -275,9 +294,8 @@ fn an_operation_that_waits_for_the_lock_has_no_failure_reason() {
         Cause::ClusterLocked,
     ] {
         let snapshot = snapshot(OperationKind::Remove);
-        let failure = ReadFailure::new(cause, "another request");
-        let reading: Reading<Proof> = Reading::Failed(failure);
-        let Plan::Report(report) = decide(&snapshot, reading, &SETTINGS) else {
+        let reading = failing(cause);
+        let Plan::Report(report) = decide(&snapshot, &reading, &SETTINGS) else {
             panic!("{cause:?}");
         };
         assert_eq!(report.next, Next::After(SETTINGS.recheck));
@@ -296,8 +314,7 @@ fn record_0067_the_condition_removal_says_what_a_removal_waits_for() {
         (OperationKind::Reset, None),
     ] {
         let mut snapshot = snapshot(kind);
-        let failure = ReadFailure::new(Cause::ClusterShuttingDown, "another request");
-        let plan = decide(&snapshot, Reading::Failed(failure), &SETTINGS);
+        let plan = decide(&snapshot, &failing(Cause::ClusterShuttingDown), &SETTINGS);
         snapshot.operation.status = Some(reported(plan));
         let machine = &snapshot.machines[0];
         let changed = removal(machine, &snapshot.operation, snapshot.now);
@@ -311,8 +328,7 @@ fn record_0067_the_condition_removal_says_what_a_removal_waits_for() {
 fn a_removal_that_is_deleted_before_its_first_step_leaves_no_condition() {
     for cause in [Cause::ClusterShuttingDown, Cause::WrongCa] {
         let mut snapshot = snapshot(OperationKind::Remove);
-        let failure = ReadFailure::new(cause, "it cannot begin");
-        let plan = decide(&snapshot, Reading::Failed(failure), &SETTINGS);
+        let plan = decide(&snapshot, &failing(cause), &SETTINGS);
         snapshot.operation.status = Some(reported(plan));
         let mut machine = snapshot.machines[0].clone();
         machine.status = removal(&machine, &snapshot.operation, snapshot.now);
@@ -328,25 +344,25 @@ fn record_0136_remove_node_accepts_every_approved_machine() {
     for role in [MachineRole::Worker, MachineRole::ControlPlane] {
         let mut snapshot = snapshot(OperationKind::Remove);
         snapshot.machines[0].spec.role = Some(role);
-        assert_eq!(visit(&snapshot), Visit::Machine, "{role:?}");
+        assert_eq!(visit(&snapshot), "connect", "{role:?}");
         let node = snapshot.operation.spec.node.as_mut().expect("a node");
         node.unreachable = Some(true);
-        assert_eq!(visit(&snapshot), Visit::Absence, "{role:?}");
+        assert_eq!(visit(&snapshot), "absence", "{role:?}");
     }
 }
 
 #[test]
 fn a_removal_ends_when_its_talosmachine_is_deleted() {
-    let mut snapshot = reached(OperationKind::Remove, Step::DeleteMachine);
-    let plan: Plan<Proof> = decide(&snapshot, Reading::Nothing, &SETTINGS);
+    let mut snapshot = reached(OperationKind::Remove, &Step::DeleteMachine);
+    let plan: Plan<Proof> = decide(&snapshot, &running("boot-1"), &SETTINGS);
     assert!(matches!(plan, Plan::CleanUp(Step::DeleteMachine)));
     // Discovery may register the machine again before the status is written.
     snapshot.machines[0].spec.approval = Approval::Pending;
     let again = snapshot.clone();
     snapshot.machines.clear();
     for snapshot in [snapshot, again] {
-        assert_eq!(visit(&snapshot), Visit::Nothing);
-        let status = reported(decide(&snapshot, Reading::Nothing, &SETTINGS));
+        assert_eq!(visit(&snapshot), "nothing");
+        let status = reported(decide(&snapshot, &running("boot-1"), &SETTINGS));
         assert_eq!(status.phase, OperationPhase::Completed);
     }
 }
@@ -356,16 +372,19 @@ fn a_machine_that_is_gone_is_neither_drained_nor_reset() {
     let mut snapshot = snapshot(OperationKind::Remove);
     let node = snapshot.operation.spec.node.as_mut().expect("a node");
     node.unreachable = Some(true);
-    assert_eq!(visit(&snapshot), Visit::Absence);
-    let gone = || Reading::<Proof>::Absence(Box::default());
-    let plan = decide(&snapshot, gone(), &SETTINGS);
+    assert_eq!(visit(&snapshot), "absence");
+    let gone = || running("boot-1");
+    let plan = decide(&snapshot, &gone(), &SETTINGS);
     assert!(matches!(plan, Plan::CleanUp(Step::DeleteNode)), "{plan:?}");
     let answers = Absence {
         answers_at: Some("10.5.0.7".to_owned()),
         ..Absence::default()
     };
-    let reading: Reading<Proof> = Reading::Absence(Box::new(answers));
-    let status = reported(decide(&snapshot, reading, &SETTINGS));
+    let reading = Fake {
+        absence: answers,
+        ..running("boot-1")
+    };
+    let status = reported(decide(&snapshot, &reading, &SETTINGS));
     assert!(status.failure_reason.is_some());
 }
 
@@ -385,8 +404,8 @@ fn a_machine_that_was_away_for_long_is_not_wiped_when_it_answers_again() {
             (CONSENT, ends),
         ] {
             snapshot.now = at(100) + waited;
-            let reading = Reading::Failed(ReadFailure::new(cause, "no answer"));
-            let status = reported(decide(&snapshot, reading, &SETTINGS));
+            let reading = failing(cause);
+            let status = reported(decide(&snapshot, &reading, &SETTINGS));
             let failure = status.failure_reason.is_some();
             assert_eq!(failure, has_failed, "{cause:?} after {waited:?}");
             snapshot.operation.status = Some(status);
@@ -404,8 +423,8 @@ fn a_machine_has_15_minutes_to_answer_after_the_lock_is_free() {
         (Cause::NotReady, at(130) + CONSENT),
     ] {
         snapshot.now = at;
-        let reading = Reading::Failed(ReadFailure::new(cause, "no answer"));
-        let status = reported(decide(&snapshot, reading, &SETTINGS));
+        let reading = failing(cause);
+        let status = reported(decide(&snapshot, &reading, &SETTINGS));
         assert_eq!(status.failure_reason, None, "{cause:?}");
         snapshot.operation.status = Some(status);
     }
@@ -426,16 +445,15 @@ fn a_machine_that_is_silent_for_a_moment_is_not_powered_off() {
         ),
         (None, SETTINGS.silence, OperationPhase::Paused),
     ] {
-        let mut snapshot = reached(OperationKind::PowerOff, Step::PowerOff);
+        let mut snapshot = reached(OperationKind::PowerOff, &Step::PowerOff);
         snapshot.now = at(100) + SETTINGS.silence;
         let status = snapshot.operation.status.as_mut().expect("a status");
         status.machines[0].recorded_request = request.map(str::to_owned);
-        let failure = ReadFailure::new(Cause::Unreachable, "no answer");
-        let reading = Reading::Silent {
-            failure,
+        let reading = Fake {
             silent_for,
+            ..failing(Cause::Unreachable)
         };
-        let status = reported(decide(&snapshot, reading, &SETTINGS));
+        let status = reported(decide(&snapshot, &reading, &SETTINGS));
         assert_eq!(status.phase, want, "{request:?} {silent_for:?}");
     }
 }
@@ -443,15 +461,16 @@ fn a_machine_that_is_silent_for_a_moment_is_not_powered_off() {
 /// Its request is not recorded yet, so a pause or the deletion of the operation still prevents it.
 #[test]
 fn a_control_plane_that_has_left_etcd_is_not_wiped_during_a_pause() {
-    let mut snapshot = reached(OperationKind::Remove, Step::LeaveEtcd);
+    let mut snapshot = reached(OperationKind::Remove, &Step::LeaveEtcd);
     snapshot.machines[0].spec.role = Some(MachineRole::ControlPlane);
     let status = snapshot.operation.status.as_mut().expect("a status");
     status.machines[0].recorded_request = Some("EtcdRemoveMemberByID".to_owned());
+    status.machines[0].etcd_member_id = Some("a".to_owned());
     status.machines[0].recorded_at = Some(Time(at(100)));
     snapshot.operation.spec.paused = Some(true);
     assert_eq!(enter(&snapshot), Entry::Continue);
-    let gone = Reading::Member { is_gone: true };
-    let status = reported(decide(&snapshot, gone, &SETTINGS));
+    let gone = left_etcd();
+    let status = reported(decide(&snapshot, &gone, &SETTINGS));
     assert_eq!(status.machines[0].step.as_deref(), Some(Step::Reset.id()));
     snapshot.operation.status = Some(status);
     assert!(matches!(enter(&snapshot), Entry::Stop(_)));
@@ -480,16 +499,14 @@ fn a_control_plane_leaves_etcd_by_itself_if_it_can_and_otherwise_before_its_rese
         (EtcdAnswer::Answers, true, Step::LeaveEtcd, false),
         (EtcdAnswer::Silent, false, Step::LeaveEtcd, false),
     ] {
-        let mut snapshot = reached(OperationKind::Reset, Step::Reset);
+        let mut snapshot = reached(OperationKind::Reset, &Step::Reset);
         let status = snapshot.operation.status.as_mut().expect("a status");
         status.machines[0].recorded_request = has_tried.then(|| "Reset".to_owned());
         snapshot.machines[0].spec.role = Some(MachineRole::ControlPlane);
-        assert_eq!(visit(&snapshot), Visit::Machine);
-        let Reading::Running(mut seen, fresh) = running("boot-1") else {
-            panic!("it runs");
-        };
+        assert_eq!(visit(&snapshot), "connect");
+        let mut seen = running("boot-1");
         seen.etcd = Some(members(answer));
-        let plan = decide(&snapshot, Reading::Running(seen, fresh), &SETTINGS);
+        let plan = decide(&snapshot, &seen, &SETTINGS);
         let Plan::Request(plan) = plan else {
             panic!("{plan:?}");
         };
@@ -507,38 +524,37 @@ fn a_control_plane_leaves_etcd_by_itself_if_it_can_and_otherwise_before_its_rese
 
 #[test]
 fn a_control_plane_that_was_approved_as_a_worker_leaves_etcd_before_its_reset() {
-    let mut snapshot = reached(OperationKind::Reset, Step::Reset);
+    let mut snapshot = reached(OperationKind::Reset, &Step::Reset);
     let reports = |stage: &str, answer| {
-        let Reading::Running(mut seen, fresh) = running("boot-1") else {
-            panic!("it runs");
-        };
-        (seen.stage, seen.etcd) = (Some(stage.to_owned()), Some(members(answer)));
-        Reading::Running(seen, fresh)
+        let mut seen = running("boot-1");
+        (seen.report.stage, seen.etcd) = (Some(stage.to_owned()), Some(members(answer)));
+        seen
     };
     let requested = |plan: Plan<Proof>| match plan {
         Plan::Request(plan) => plan.status().clone(),
         plan => panic!("{plan:?}"),
     };
     let member = reports("running", EtcdAnswer::Silent);
-    let status = requested(decide(&snapshot, member, &SETTINGS));
+    let status = requested(decide(&snapshot, &member, &SETTINGS));
+    assert_eq!(status.machines[0].etcd_member_id.as_deref(), Some("a"));
     snapshot.operation.status = Some(status);
-    assert_eq!(visit(&snapshot), Visit::Member("a".to_owned()));
+    assert_eq!(visit(&snapshot), "member");
 
-    let gone = Reading::Member { is_gone: true };
-    let status = reported(decide(&snapshot, gone, &SETTINGS));
+    let gone = left_etcd();
+    let status = reported(decide(&snapshot, &gone, &SETTINGS));
     snapshot.operation.status = Some(status);
     // Its own etcd never runs again, so it may stay at this stage.
     let left = reports("booting", EtcdAnswer::NoMember);
-    let status = requested(decide(&snapshot, left, &SETTINGS));
+    let status = requested(decide(&snapshot, &left, &SETTINGS));
     let request = status.machines[0].recorded_request.as_deref();
     assert_eq!(request, Some("Reset"));
 }
 
 #[test]
 fn a_worker_that_was_approved_as_a_control_plane_has_nothing_to_leave() {
-    let mut snapshot = reached(OperationKind::Reset, Step::LeaveEtcd);
+    let mut snapshot = reached(OperationKind::Reset, &Step::LeaveEtcd);
     snapshot.machines[0].spec.role = Some(MachineRole::ControlPlane);
-    let status = reported(decide(&snapshot, running("boot-1"), &SETTINGS));
+    let status = reported(decide(&snapshot, &running("boot-1"), &SETTINGS));
     let step = status.machines[0].step.as_deref();
     assert_eq!(step, Some(Step::Reset.id()));
 }
@@ -549,14 +565,14 @@ fn a_machine_in_maintenance_mode_is_removed_without_a_reset() {
     let mut snapshot = snapshot(OperationKind::Remove);
     snapshot.machines[0].spec.role = Some(MachineRole::ControlPlane);
     let mut steps = Vec::new();
-    while let Visit::Machine | Visit::Member(_) = visit(&snapshot) {
-        let is_recorded = matches!(visit(&snapshot), Visit::Member(_));
-        let reading: Reading<Proof> = if is_recorded {
-            Reading::Member { is_gone: true }
+    while let "connect" | "member" = visit(&snapshot) {
+        let is_recorded = visit(&snapshot) == "member";
+        let reading = if is_recorded {
+            left_etcd()
         } else {
-            Reading::Maintenance(Box::new(members(EtcdAnswer::Silent)))
+            wiped(members(EtcdAnswer::Silent))
         };
-        let status = match decide(&snapshot, reading, &SETTINGS) {
+        let status = match decide(&snapshot, &reading, &SETTINGS) {
             Plan::Report(report) => report.status.expect("a status"),
             Plan::Request(plan) => plan.status().clone(),
             plan => panic!("{plan:?}"),
@@ -573,18 +589,25 @@ fn a_machine_in_maintenance_mode_is_removed_without_a_reset() {
     ];
     assert_eq!(steps, want);
 
-    let reboot = reached(OperationKind::Reboot, Step::Reboot);
-    let reading: Reading<Proof> = Reading::Maintenance(Box::default());
-    let status = reported(decide(&reboot, reading, &SETTINGS));
+    let reboot = reached(OperationKind::Reboot, &Step::Reboot);
+    let reading = wiped(Etcd::default());
+    let status = reported(decide(&reboot, &reading, &SETTINGS));
     assert!(status.failure_reason.is_some());
 }
 
 /// [follow-moved-machines]
 #[test]
 fn a_wiped_machine_is_followed_to_its_first_address() {
-    let mut snapshot = reached(OperationKind::Reset, Step::Reset);
+    let mut snapshot = reached(OperationKind::Reset, &Step::Reset);
     let address = "10.5.0.99".parse().expect("an address");
-    let plan: Plan<Proof> = decide(&snapshot, Reading::Moved(address), &SETTINGS);
+    let plan: Plan<Proof> = decide(
+        &snapshot,
+        &Fake {
+            moved: Some(address),
+            ..failing(Cause::Unreachable)
+        },
+        &SETTINGS,
+    );
     let Plan::Follow(address) = plan else {
         panic!("{plan:?}");
     };
@@ -595,14 +618,14 @@ fn a_wiped_machine_is_followed_to_its_first_address() {
 
 #[test]
 fn a_reset_ends_when_the_node_is_gone() {
-    let snapshot = reached(OperationKind::Reset, Step::DeleteNode);
-    let Turn::Continue(mut jobs) = next(&snapshot, &SETTINGS) else {
-        panic!("no job");
+    let snapshot = reached(OperationKind::Reset, &Step::DeleteNode);
+    let Turn::Continue(mut tasks) = next(&snapshot, &SETTINGS) else {
+        panic!("no task");
     };
     let kept = || Change::Pending("a finalizer".to_owned());
     let mut state = |change, waited| {
-        jobs[0].waited = waited;
-        cleaned::<Proof>(&jobs[0], Step::DeleteNode, change).state
+        tasks[0].waited = waited;
+        deleted(&tasks[0], change).state
     };
     assert!(matches!(state(kept(), Duration::ZERO), State::Watching));
     assert!(matches!(state(kept(), SETTINGS.overdue), State::Halted(_)));
@@ -612,21 +635,17 @@ fn a_reset_ends_when_the_node_is_gone() {
 /// The cluster may have ended with its last control plane.
 #[test]
 fn a_node_that_cannot_be_deleted_is_left_to_the_person() {
-    let mut snapshot = reached(OperationKind::Remove, Step::DeleteNode);
+    let mut snapshot = reached(OperationKind::Remove, &Step::DeleteNode);
     for (waited, want) in [
         (Duration::ZERO, Step::DeleteNode),
         (CONSENT, Step::DeleteNode),
         (SETTINGS.overdue * 2, Step::DeleteMachine),
     ] {
         snapshot.now = at(100) + waited;
-        let Turn::Continue(jobs) = next(&snapshot, &SETTINGS) else {
-            panic!("no job");
+        let Turn::Continue(tasks) = next(&snapshot, &SETTINGS) else {
+            panic!("no task");
         };
-        let progress = cleaned::<Proof>(
-            &jobs[0],
-            Step::DeleteNode,
-            Change::Unavailable("no answer".to_owned()),
-        );
+        let progress = deleted(&tasks[0], Change::Unavailable("no answer".to_owned()));
         let super::Plan::Report(report) = conclude(&snapshot, vec![progress], &SETTINGS) else {
             panic!("no report");
         };
@@ -639,12 +658,12 @@ fn a_node_that_cannot_be_deleted_is_left_to_the_person() {
 
 #[test]
 fn a_control_plane_that_was_wiped_by_hand_still_leaves_etcd() {
-    let mut snapshot = reached(OperationKind::Remove, Step::Reset);
+    let mut snapshot = reached(OperationKind::Remove, &Step::Reset);
     snapshot.machines[0].spec.role = Some(MachineRole::ControlPlane);
-    let wiped = |answer| Reading::<Proof>::Maintenance(Box::new(members(answer)));
-    let plan = decide(&snapshot, wiped(EtcdAnswer::Silent), &SETTINGS);
+    let wiped = |answer| wiped(members(answer));
+    let plan = decide(&snapshot, &wiped(EtcdAnswer::Silent), &SETTINGS);
     assert!(matches!(plan, Plan::Request(_)), "{plan:?}");
-    let status = reported(decide(&snapshot, wiped(EtcdAnswer::NoMember), &SETTINGS));
+    let status = reported(decide(&snapshot, &wiped(EtcdAnswer::NoMember), &SETTINGS));
     assert_eq!(
         status.machines[0].step.as_deref(),
         Some(Step::DeleteNode.id())
@@ -652,8 +671,8 @@ fn a_control_plane_that_was_wiped_by_hand_still_leaves_etcd() {
 }
 
 /// Returns a rollout whose healthy machine did not come back in time.
-fn failed_rollout() -> Snapshot {
-    let mut snapshot = reached(OperationKind::Reboot, Step::Reboot);
+fn failed_rollout() -> OperationFacts {
+    let mut snapshot = reached(OperationKind::Reboot, &Step::Reboot);
     let spec = &mut snapshot.operation.spec;
     (spec.node, spec.rolling_reboot) = (None, Some(ichor_crds::RollingReboot::default()));
     let entry = &mut snapshot
@@ -684,7 +703,7 @@ fn a_failed_machine_of_a_rollout_holds_nobody_up() {
         crate::cluster::disruption::Transition::cluster(&snapshot.operation),
         None
     );
-    snapshot.operation.status = Some(reported(decide(&snapshot, Reading::Nothing, &SETTINGS)));
+    snapshot.operation.status = Some(reported(decide(&snapshot, &running("boot-1"), &SETTINGS)));
     let name = snapshot.status().machines[0].name.clone();
     assert!(!crate::operations::may_act_on(
         &snapshot.operation.into(),
@@ -702,20 +721,23 @@ fn a_resumed_rollout_drains_again_or_waits_for_the_health_of_its_machine() {
     ] {
         let mut snapshot = failed_rollout();
         snapshot.operation.status = Some(snapshot.draft().retried().finish());
-        let Reading::Running(mut seen, fresh) = running(boot) else {
-            panic!("it runs");
-        };
-        (seen.stage, seen.is_healthy) = (Some(stage.to_owned()), is_healthy);
-        let step = match decide(&snapshot, Reading::Running(seen, fresh), &SETTINGS) {
+        let mut seen = running(boot);
+        seen.report.stage = Some(stage.to_owned());
+        seen.problem = (!is_healthy).then(|| "no kubelet".to_owned());
+        let step = match decide(&snapshot, &seen, &SETTINGS) {
             Plan::Drain => None,
             plan => reported(plan).machines.remove(0).step,
         };
-        assert_eq!(step.as_deref(), want.map(Step::id), "{boot} {stage}");
+        assert_eq!(
+            step.as_deref(),
+            want.as_ref().map(Step::id),
+            "{boot} {stage}"
+        );
     }
 }
 
 /// Returns the order for a machine that has reached its reboot.
-fn reboot_order(mut snapshot: Snapshot, reading: Reading<Proof>) -> Power {
+fn reboot_order(mut snapshot: OperationFacts, reading: &Fake<Proof>) -> Power {
     let Plan::Request(plan) = decide(&snapshot, reading, &SETTINGS) else {
         panic!("no request");
     };
@@ -729,14 +751,14 @@ fn reboot_order(mut snapshot: Snapshot, reading: Reading<Proof>) -> Power {
 
 #[test]
 fn a_reboot_may_ask_for_a_power_cycle() {
-    let mut one = reached(OperationKind::Reboot, Step::Reboot);
+    let mut one = reached(OperationKind::Reboot, &Step::Reboot);
     one.operation
         .spec
         .node
         .as_mut()
         .expect("a node")
         .power_cycle = Some(true);
-    let mut all = reached(OperationKind::Reboot, Step::Reboot);
+    let mut all = reached(OperationKind::Reboot, &Step::Reboot);
     all.operation.spec.node = None;
     all.operation
         .spec
@@ -744,7 +766,7 @@ fn a_reboot_may_ask_for_a_power_cycle() {
         .get_or_insert_default()
         .power_cycle = Some(true);
     for snapshot in [one, all] {
-        let power = reboot_order(snapshot, running("boot-1"));
+        let power = reboot_order(snapshot, &running("boot-1"));
         assert!(
             matches!(power, Power::Reboot { cycle: true, .. }),
             "{power:?}"
@@ -760,17 +782,15 @@ fn a_member_of_etcd_hands_over_to_another_one_before_its_reboot() {
             healthy: true,
             ..EtcdMemberView::default()
         };
-        let Reading::Running(mut seen, fresh) = running("boot-1") else {
-            panic!("it runs");
-        };
+        let mut seen = running("boot-1");
         seen.etcd = Some(Etcd {
             answer: EtcdAnswer::Answers,
             own: Some("a".to_owned()),
             members: members.iter().map(member).collect(),
             ..Etcd::default()
         });
-        let snapshot = reached(OperationKind::Reboot, Step::Reboot);
-        let power = reboot_order(snapshot, Reading::Running(seen, fresh));
+        let snapshot = reached(OperationKind::Reboot, &Step::Reboot);
+        let power = reboot_order(snapshot, &seen);
         assert_eq!(
             power,
             Power::Reboot {
@@ -783,15 +803,14 @@ fn a_member_of_etcd_hands_over_to_another_one_before_its_reboot() {
 
 #[test]
 fn an_upgrade_that_waits_for_a_machine_names_the_hold() {
-    let mut snapshot = reached(OperationKind::TalosUpgrade, Step::PullImage);
+    let mut snapshot = reached(OperationKind::TalosUpgrade, &Step::PullImage);
     snapshot
         .operation
         .spec
         .talos_upgrade
         .get_or_insert_default()
         .version = "v1.14.4".to_owned();
-    let failure = ReadFailure::new(Cause::Unreachable, "the connection timed out");
-    let status = reported(decide(&snapshot, Reading::Failed(failure), &SETTINGS));
+    let status = reported(decide(&snapshot, &failing(Cause::Unreachable), &SETTINGS));
     let said = format!("{:?}", status.conditions);
     assert!(said.contains("set spec.upgradeHold"), "{said}");
 }

@@ -1,6 +1,6 @@
 //! Examples for the tests of this folder.
 
-use super::{Settings, Snapshot};
+use super::{OperationFacts, Settings};
 use crate::operations::steps::Limits;
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, OperationKind, TalosCluster, TalosMachine,
@@ -46,7 +46,7 @@ pub(crate) fn machine(name: &str, hostname: &str, role: &str) -> TalosMachine {
 }
 
 /// Returns a new operation on the worker `worker-7`, or on the whole cluster, at second 100.
-pub(crate) fn snapshot(kind: OperationKind) -> Snapshot {
+pub(crate) fn snapshot(kind: OperationKind) -> OperationFacts {
     let mut spec = json!({"clusterRef": {"name": "prod"}, "kind": kind});
     if kind.is_of_one_machine() {
         spec["node"] = json!({"name": "worker-7", "machine": UUID, "confirm": "worker-7"});
@@ -57,7 +57,7 @@ pub(crate) fn snapshot(kind: OperationKind) -> Snapshot {
         "secretsBundleRef": {"name": "prod"}, "kubernetesAccess": "self",
     });
     let cluster = serde_json::from_value(cluster).expect("a spec");
-    Snapshot {
+    OperationFacts {
         now: at(100),
         operation: TalosOperation::new("operation-1", spec),
         cluster: Some(TalosCluster::new("prod", cluster)),

@@ -1,23 +1,12 @@
 //! Determines in which cluster an operation is stopping or removing a machine.
 
 use super::in_progress;
-use super::kinds::Request;
+use super::kinds::{Request, all_steps};
 use crate::cluster::disruption::Transition;
 use crate::cluster::etcd::Etcd;
-use crate::node::calls::Stage;
-use crate::node::effect::{Call, Effect};
-use crate::operations::steps::{Presence, Restore, Step};
+use crate::operations::steps::{Presence, Step, is_back};
 use ichor_crds::{MachineOperationStatus, OperationPhase, TalosOperation, is_copied};
 use serde_json::{Value, json};
-
-/// The steps that begin only after the last request of their machine has had its effect.
-const AFTER_EFFECT: [Step; 5] = [
-    Step::Verify,
-    Step::Uncordon,
-    Step::DeleteNode,
-    Step::DeleteMachine,
-    Step::Restore(Restore::Mark),
-];
 
 impl Transition for TalosOperation {
     /// Returns the cluster from the record of a request until the machine has done what was requested, or until the operation pauses because it
@@ -55,7 +44,8 @@ pub fn needs_lock(operation: &TalosOperation) -> bool {
 
 /// Returns the machines that may still be carrying out a request. The record of a request stays during later steps that have none.
 pub fn outstanding_calls(operation: &TalosOperation) -> Vec<&MachineOperationStatus> {
-    let follows_effect = |name: &str| AFTER_EFFECT.iter().any(|step| step.id() == name);
+    let steps = all_steps(&operation.spec);
+    let follows_effect = |id: &str| steps.iter().any(|step| step.id() == id && !step.has_call());
     let status = operation.status.iter();
     status
         .filter(|_| operation.cluster().is_some())
@@ -65,35 +55,17 @@ pub fn outstanding_calls(operation: &TalosOperation) -> Vec<&MachineOperationSta
 }
 
 /// Whether an outstanding call has had its effect: the machine is back, or its member has left. `etcd` is what the other control planes list.
-pub fn has_had_effect(entry: &MachineOperationStatus, presence: &Presence, etcd: &Etcd) -> bool {
-    // Without a recorded boot, every boot would be a new one.
-    let effect = Call::from(entry).judge(presence);
-    let has_booted = entry.boot_id.is_some() && effect.is_new_boot();
-    let is_known = !etcd.members.is_empty();
-    match entry.step.as_deref().unwrap_or_default() {
-        step if step == Step::Reset.id() && Step::Reset.was_requested(entry) => {
-            has_booted || (effect == Effect::Away && is_known && etcd.own.is_none())
-        }
-        _ if Step::LeaveEtcd.was_requested(entry) => {
-            let removed = entry.etcd_member_id.as_ref();
-            is_known && etcd.members.iter().all(|it| Some(&it.id) != removed)
-        }
-        // A Bootstrap stops no machine.
-        step if step == Step::Restore(Restore::Recover).id() => true,
-        // These calls reboot nothing, and Talos answers when they are done.
-        step if step == Step::Defragment.id() || step == Step::DisarmAlarms.id() => {
-            entry.accepted_at.is_some()
-        }
-        // A wiped control plane stays at stage booting until it has an etcd.
-        step if step == Step::Restore(Restore::Wipe).id()
-            || step == Step::Restore(Restore::WipeAgain).id() =>
-        {
-            has_booted
-        }
-        _ => {
-            has_booted
-                && !matches!(effect, Effect::Rebooted { stage, .. } if stage != Stage::Running)
-        }
+pub fn has_had_effect(
+    operation: &TalosOperation,
+    entry: &MachineOperationStatus,
+    presence: &Presence,
+    etcd: &Etcd,
+) -> bool {
+    let steps = all_steps(&operation.spec);
+    match steps.iter().find(|step| step.was_requested(entry)) {
+        Some(step) => step.has_had_effect(entry, presence, etcd),
+        // A newer release has recorded the call, which may stop the machine.
+        None => is_back(entry, presence),
     }
 }
 
@@ -108,6 +80,7 @@ pub fn only_reboot(operation: &TalosOperation) -> Option<&str> {
 mod tests {
     use super::*;
     use crate::cluster::disruption::in_transition;
+    use crate::node::calls::Stage;
     use crate::operations::tests::{at, begun, machine, snapshot};
     use ichor_crds::{
         EtcdMemberView, MachineOperationPhase, OperationKind, RebootRecord, TalosMachine,
@@ -137,6 +110,23 @@ mod tests {
         }
     }
 
+    /// Returns an operation that has the step with this identifier, or else a reboot.
+    fn with_step(id: &str) -> TalosOperation {
+        let mut restore = snapshot(OperationKind::EtcdRestore).operation;
+        let block = json!({"backupRef": {"name": "nightly"}, "snapshot": "s1", "confirm": "prod"});
+        restore.spec.etcd_restore = serde_json::from_value(block).expect("a block");
+        let has_step = |operation: &TalosOperation| {
+            all_steps(&operation.spec)
+                .iter()
+                .any(|step| step.id() == id)
+        };
+        let others = [restore, snapshot(OperationKind::Reset).operation];
+        others
+            .into_iter()
+            .find(has_step)
+            .unwrap_or_else(|| snapshot(OperationKind::Reboot).operation)
+    }
+
     #[test]
     fn a_call_is_outstanding_until_its_effect_was_seen() {
         for (step, is_recorded, want) in [
@@ -147,7 +137,7 @@ mod tests {
             ("waiting for Kubernetes", true, false),
             ("a step of a newer version", true, true),
         ] {
-            let mut operation = snapshot(OperationKind::Reboot).operation;
+            let mut operation = with_step(step);
             let mut entry = begun(step);
             entry.recorded_at = is_recorded.then(|| Time(at(100)));
             operation.status.get_or_insert_default().machines = vec![entry];
@@ -159,32 +149,33 @@ mod tests {
     #[rustfmt::skip]
     fn a_call_has_had_its_effect_when_the_machine_is_back_or_its_member_is_gone() {
         let at = |boot: &str, stage| Presence::Running { boot_id: Some(boot.to_owned()), node_identity: None, stage };
-        let (wipe, remove) = (Step::Restore(Restore::Wipe), "EtcdRemoveMemberByID");
+        let (wipe, remove) = ("wiping etcd", "EtcdRemoveMemberByID");
         // The call was recorded on boot a, for the member m. The last text has the members that the others list.
         for (step, request, presence, members, want) in [
-            (Step::Reboot, "Reboot", at("a", Stage::Running), "m x", false),
-            (Step::Reboot, "Reboot", Presence::Silence, "x", false),
-            (Step::Reboot, "Reboot", at("b", Stage::Booting), "m x", false),
-            (Step::Reboot, "Reboot", at("b", Stage::Running), "m x", true),
-            (Step::Reset, "Reset", at("a", Stage::Running), "x", false),
-            (Step::Reset, "Reset", Presence::Silence, "m x", false),
-            (Step::Reset, "Reset", Presence::Silence, "", false),
-            (Step::Reset, "Reset", Presence::Silence, "x", true),
-            (Step::Reset, "Reset", Presence::Maintenance { boot_id: None }, "", true),
-            (Step::LeaveEtcd, remove, Presence::Silence, "m x", false),
-            (Step::LeaveEtcd, remove, Presence::Silence, "", false),
-            (Step::LeaveEtcd, remove, at("a", Stage::Running), "x", true),
+            ("rebooting", "Reboot", at("a", Stage::Running), "m x", false),
+            ("rebooting", "Reboot", Presence::Silence, "x", false),
+            ("rebooting", "Reboot", at("b", Stage::Booting), "m x", false),
+            ("rebooting", "Reboot", at("b", Stage::Running), "m x", true),
+            ("resetting", "Reset", at("a", Stage::Running), "x", false),
+            ("resetting", "Reset", Presence::Silence, "m x", false),
+            ("resetting", "Reset", Presence::Silence, "", false),
+            ("resetting", "Reset", Presence::Silence, "x", true),
+            ("resetting", "Reset", Presence::Maintenance { boot_id: None }, "", true),
+            ("leaving etcd", remove, Presence::Silence, "m x", false),
+            ("leaving etcd", remove, Presence::Silence, "", false),
+            ("leaving etcd", remove, at("a", Stage::Running), "x", true),
             (wipe, "Reset", Presence::Silence, "x", false),
             (wipe, "Reset", at("b", Stage::Booting), "", true),
-            (Step::Restore(Restore::Recover), "Bootstrap", at("a", Stage::Booting), "", true),
+            ("restoring etcd", "Bootstrap", at("a", Stage::Booting), "", true),
+            ("a newer step", "Newer", at("a", Stage::Running), "m x", false),
         ] {
-            let mut entry = begun(step.id());
+            let mut entry = begun(step);
             entry.recorded_request = Some(request.to_owned());
             (entry.boot_id, entry.etcd_member_id) = (Some("a".to_owned()), Some("m".to_owned()));
             let member = |id: &str| EtcdMemberView { id: id.to_owned(), ..EtcdMemberView::default() };
             let own = members.contains('m').then(|| "m".to_owned());
             let etcd = Etcd { own, members: members.split_whitespace().map(member).collect(), ..Etcd::default() };
-            assert_eq!(has_had_effect(&entry, &presence, &etcd), want, "{step:?} {presence:?} {members}");
+            assert_eq!(has_had_effect(&with_step(step), &entry, &presence, &etcd), want, "{step:?} {presence:?} {members}");
         }
     }
 

@@ -1,9 +1,9 @@
 //! Recognises automatic operations, and ends an upgrade that the spec of its cluster no longer asks for.
 
-use super::Snapshot;
-use super::kinds::{Kind, Request};
+use super::OperationFacts;
+use super::kinds::{Kind, Request, all_steps};
 use crate::config::image::Upgrade;
-use crate::operations::steps::Step;
+use crate::operations::steps::Purpose;
 use crate::support::version::Minor;
 use ichor_crds::{
     AUTOMATIC, MachineOperationPhase, MachineOperationStatus, TalosCluster, TalosMachine,
@@ -20,10 +20,10 @@ pub(super) fn is_automatic(operation: &TalosOperation) -> bool {
 }
 
 /// Whether the operation ends now: it is unwanted, and no machine is left in the middle of its steps.
-pub(super) fn is_withdrawn(snapshot: &Snapshot, entries: &[MachineOperationStatus]) -> bool {
-    let is_idle = entries
-        .iter()
-        .all(|it| it.phase != MachineOperationPhase::InProgress || is_unchanged(it));
+pub(super) fn is_withdrawn(snapshot: &OperationFacts, entries: &[MachineOperationStatus]) -> bool {
+    let is_idle = entries.iter().all(|it| {
+        it.phase != MachineOperationPhase::InProgress || is_unchanged(&snapshot.operation, it)
+    });
     // The statuses have only the versions of the kubelets, so nothing would report a control plane that is upgraded in part.
     let has_changed = entries
         .iter()
@@ -59,7 +59,7 @@ pub(super) fn is_corrected(
         Some(upgrade.choose(runs).ok()?.image)
     };
     let entries = operation.status.iter().flat_map(|it| &it.machines);
-    let mut failed = entries.filter(|it| it.failed == Some(true) && is_unchanged(it));
+    let mut failed = entries.filter(|it| it.failed == Some(true) && is_unchanged(operation, it));
     is_automatic(operation)
         && failed.any(|entry| match (&entry.image, chosen_now(&entry.name)) {
             (Some(tried), Some(chosen)) => *tried != chosen,
@@ -68,7 +68,7 @@ pub(super) fn is_corrected(
 }
 
 /// Whether the policy has started this upgrade of Talos or Kubernetes, and would not start it now.
-pub(super) fn is_unwanted(snapshot: &Snapshot) -> bool {
+pub(super) fn is_unwanted(snapshot: &OperationFacts) -> bool {
     let operation = &snapshot.operation;
     let Some(cluster) = snapshot
         .cluster
@@ -90,10 +90,9 @@ pub(super) fn is_unwanted(snapshot: &Snapshot) -> bool {
 }
 
 /// Whether a machine has at most pulled images.
-fn is_unchanged(entry: &MachineOperationStatus) -> bool {
-    let steps = [Step::PullImage, Step::CheckApis, Step::Prepare];
-    let only_prepares = steps
-        .iter()
-        .any(|it| entry.step.as_deref() == Some(it.id()));
+fn is_unchanged(operation: &TalosOperation, entry: &MachineOperationStatus) -> bool {
+    let only_prepares = all_steps(&operation.spec).iter().any(|step| {
+        entry.step.as_deref() == Some(step.id()) && step.declaration().purpose == Purpose::Prepare
+    });
     only_prepares && entry.cordoned != Some(true)
 }

@@ -1,8 +1,7 @@
 //! Reads from an operation why its machines may be off, silent or not healthy.
 
 use super::minute;
-use crate::operations::steps::Step;
-use crate::operations::{NodeAction, Request, is_over};
+use crate::operations::{NodeAction, Request, is_over, step_label};
 use ichor_crds::MachineOperationPhase::{Completed, InProgress, Stopped};
 use ichor_crds::{MachineOperationStatus, REQUESTED_BY, TalosOperation};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -79,7 +78,7 @@ fn read(
         let step = entry
             .step
             .as_ref()
-            .map(|it| format!(": {}", Step::label_of(it)))
+            .map(|it| format!(": {}", step_label(&operation.spec, it)))
             .unwrap_or_default();
         let message = format!("Operation {name} is in progress{step}");
         return Some(Activity::InProgress { message });

@@ -112,7 +112,7 @@ pub enum CredentialUnavailable {
 }
 
 /// A managed cluster with its secrets bundle.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Managed {
     /// Name of the TalosCluster.
     pub name: String,

@@ -8,10 +8,9 @@ use http::StatusCode;
 use ichor_certs::bundle::SecretsBundle;
 use ichor_certs::mint::kubernetes_admin;
 use ichor_core::cilium::{
-    Agents, Base, Found, HelmJob, JOB, NETWORKS, Outcome, Request, Revision, SECRET, VALUES,
-    objects, plan, rollout,
+    Agents, Base, BeforeHelm, Found, HelmAction, HelmJob, HelmRun, JOB, NETWORKS, NewJob, Outcome,
+    Revision, SECRET, VALUES,
 };
-use ichor_core::operations::steps::Limits;
 use ichor_crds::is_object_name;
 use ichor_crds::text::bounded;
 use k8s_openapi::api::core::v1::{ConfigMap, Event, Pod, Secret};
@@ -21,7 +20,6 @@ use kube::core::{PartialObjectMeta, Request as Path};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::io::Read as _;
-use std::time::Duration;
 
 const JOBS: &str = "/apis/batch/v1/namespaces/kube-system/jobs";
 const CORE: &str = "/api/v1/namespaces/kube-system";
@@ -32,7 +30,7 @@ const RELEASE_MAX: u64 = 16 << 20;
 
 impl Nodes {
     /// Reads the DaemonSets of the pod network, and the Nodes.
-    async fn network(&self) -> Result<Found, AccessRefused> {
+    pub async fn network(&self) -> Result<Found, AccessRefused> {
         let (mut found, networks) = (
             Found::default(),
             ListParams::default().labels(&format!("k8s-app in ({NETWORKS})")),
@@ -102,7 +100,9 @@ impl Nodes {
             .collect();
         found.revisions.sort_by_key(|it| it.number);
         if let Some(revision) = found.revision() {
-            let secret: Option<Secret> = self.at(&record(&found, revision.number)).await?;
+            let secret: Option<Secret> = self
+                .at(&secret_path(&found.revision_secret(revision.number)))
+                .await?;
             found.deployed = Some(
                 secret
                     .and_then(unpack)
@@ -119,25 +119,20 @@ impl Nodes {
         Ok(found)
     }
 
-    /// Creates the Job with this name, unless it exists. It first ends all earlier ones, and repairs what they have left.
-    pub async fn start_helm(
+    /// Reads what decides whether Helm may run.
+    pub async fn before_helm(
         &self,
-        name: &str,
-        request: Request<'_>,
         bundle: &SecretsBundle,
-    ) -> Result<Outcome, AccessRefused> {
+        endpoint: &str,
+    ) -> Result<BeforeHelm, AccessRefused> {
         let own = || ListParams::default().labels(JOB);
-        let jobs = self
-            .list(JOBS, own(), FEW, |it: PartialObjectMeta| {
-                it.metadata.name.filter(|it| is_object_name(it))
-            })
-            .await?;
-        if jobs.iter().any(|it| it == name) {
-            return Ok(Outcome::Done);
-        }
-        for job in jobs {
-            self.delete(&format!("{JOBS}/{job}")).await?;
-        }
+        let kept = |job: PartialObjectMeta| {
+            let is_kept = job.metadata.deletion_timestamp.is_none();
+            job.metadata
+                .name
+                .filter(|name| is_kept && is_object_name(name))
+        };
+        let jobs = self.list(JOBS, own(), FEW, kept).await?;
         // The Pod on a machine that is off never ends.
         let runs = |pod: Pod| {
             let has_ended = matches!(pod.status?.phase.as_deref(), Some("Succeeded" | "Failed"));
@@ -148,35 +143,49 @@ impl Nodes {
                     .is_none_or(|it| it.0 > clock::now()))
             .then_some(())
         };
-        if !self
-            .list(&format!("{CORE}/pods"), own(), 1, runs)
-            .await?
-            .is_empty()
-        {
-            return Ok(Outcome::Waiting(
-                "the Pod of an earlier Job is stopping".to_owned(),
-            ));
+        let running = self.list(&format!("{CORE}/pods"), own(), 1, runs).await?;
+        Ok(BeforeHelm {
+            jobs,
+            has_running_pod: !running.is_empty(),
+            found: self.cilium().await?,
+            kubeconfig: kubeconfig(bundle, endpoint).map_err(|error| error.to_string()),
+        })
+    }
+
+    /// Reads what has become of the Job with this name.
+    pub async fn helm_run(&self, name: &str) -> Result<HelmRun, AccessRefused> {
+        if let Some(job) = self.helm_job(name).await? {
+            return Ok(HelmRun::Job(job));
         }
-        let (found, node) = (self.cilium().await?, &request.control_plane.node);
-        if found.nodes.iter().all(|it| it.0 != *node) {
-            return Ok(Outcome::Waiting(format!(
-                "Node {node} is not registered yet"
-            )));
+        let found = self.cilium().await?;
+        let deployed_by = found.revision().and_then(|revision| revision.job.clone());
+        Ok(HelmRun::Gone { deployed_by })
+    }
+
+    /// Carries out a change of the Jobs.
+    pub async fn helm(&self, action: HelmAction) -> Result<Outcome, AccessRefused> {
+        match action {
+            HelmAction::None(outcome) => Ok(outcome),
+            HelmAction::DeleteJobs(names, outcome) => {
+                for name in names {
+                    self.delete(&format!("{JOBS}/{name}")).await?;
+                }
+                Ok(outcome)
+            }
+            HelmAction::CreateJob(job) => self.create_job(*job).await,
+            HelmAction::End(job, outcome) => self.end_job(job.as_deref()).await.map(|()| outcome),
         }
-        let planned = plan(request, &found).and_then(|it| {
-            Ok((
-                it,
-                kubeconfig(bundle, &request.cluster.spec.endpoint).map_err(|it| it.to_string())?,
-            ))
-        });
-        let (attempt, kubeconfig) = match planned {
-            Ok(planned) => planned,
-            Err(why) => return Ok(Outcome::Failed(why)),
-        };
-        if let Some(number) = attempt.abandoned {
-            self.delete(&record(&found, number)).await?;
+    }
+
+    async fn create_job(&self, new: NewJob) -> Result<Outcome, AccessRefused> {
+        let NewJob {
+            abandoned,
+            secret,
+            job,
+        } = new;
+        if let Some(revision) = &abandoned {
+            self.delete(&secret_path(revision)).await?;
         }
-        let [secret, job] = objects(&attempt, name, &kubeconfig);
         let secrets = Path::new(format!("{CORE}/secrets"));
         let (status, _) = self
             .write(secrets.patch(
@@ -204,30 +213,8 @@ impl Nodes {
         }
     }
 
-    /// Judges the Job. At its end, it loses its certificate, and one that could still start is deleted.
-    pub async fn await_helm(
-        &self,
-        name: &str,
-        waited: Duration,
-        limits: &Limits,
-    ) -> Result<Outcome, AccessRefused> {
-        let job = self.helm_job(name).await?;
-        let outcome = match &job {
-            Some(job) => job.outcome(waited, limits),
-            None if self
-                .cilium()
-                .await?
-                .revision()
-                .is_some_and(|it| it.job.as_deref() == Some(name)) =>
-            {
-                Outcome::Done
-            }
-            None => Outcome::Failed(format!("Job {name} was deleted before Helm had finished")),
-        };
-        if matches!(outcome, Outcome::Waiting(_)) {
-            return Ok(outcome);
-        }
-        if job.is_some_and(|it| !it.has_ended()) {
+    async fn end_job(&self, deleted: Option<&str>) -> Result<(), AccessRefused> {
+        if let Some(name) = deleted {
             self.delete(&format!("{JOBS}/{name}")).await?;
         }
         let without = Patch::Merge(json!({"data": {"kubeconfig": null}}));
@@ -239,18 +226,9 @@ impl Nodes {
             ))
             .await?
         {
-            (status, _) if status.is_success() || status == StatusCode::NOT_FOUND => Ok(outcome),
+            (status, _) if status.is_success() || status == StatusCode::NOT_FOUND => Ok(()),
             (status, _) => Err(self.rejected(status, &[])),
         }
-    }
-
-    /// Judges the agents and the Nodes.
-    pub async fn await_cilium(
-        &self,
-        waited: Duration,
-        limits: &Limits,
-    ) -> Result<Outcome, AccessRefused> {
-        Ok(rollout(&self.network().await?, waited, limits))
     }
 
     async fn helm_job(&self, name: &str) -> Result<Option<HelmJob>, AccessRefused> {
@@ -307,13 +285,11 @@ impl Nodes {
     }
 }
 
-/// Returns the path of the Secret in which Helm keeps a revision.
-fn record(found: &Found, number: u64) -> String {
-    let (namespace, release) = found.release();
-    format!("/api/v1/namespaces/{namespace}/secrets/sh.helm.release.v1.{release}.v{number}")
+fn secret_path((namespace, name): &(String, String)) -> String {
+    format!("/api/v1/namespaces/{namespace}/secrets/{name}")
 }
 
-/// Returns the version of the chart in such a Secret, and the values.
+/// Returns the version of the chart in the Secret of a revision, and the values.
 fn unpack(secret: Secret) -> Option<(String, Value)> {
     #[derive(Deserialize)]
     struct Release {

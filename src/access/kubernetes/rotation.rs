@@ -2,7 +2,7 @@
 
 use super::restore::{NETWORK, OBJECTS_MAX};
 use super::{AccessRefused, Nodes};
-use ichor_core::operations::steps::rotation::Pods;
+use ichor_core::operations::steps::{Pods, Workload, WorkloadKind};
 use ichor_crds::is_object_name;
 use ichor_machineconfig::is_same_pem;
 use jiff::Timestamp;
@@ -15,11 +15,10 @@ use serde_json::{Value, json};
 /// The annotation of `kubectl rollout restart`, which GitOps tools leave alone.
 const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 
-/// The resources of workloads, with their kinds and the fields of a status that count the wanted, the new and the available Pods.
-const WORKLOADS: [(&str, &str, [&str; 3]); 2] = [
+/// The kinds of workloads, with the fields of a status that count the wanted, the new and the available Pods.
+const WORKLOADS: [(WorkloadKind, [&str; 3]); 2] = [
     (
-        "daemonsets",
-        "DaemonSet",
+        WorkloadKind::DaemonSet,
         [
             "desiredNumberScheduled",
             "updatedNumberScheduled",
@@ -27,22 +26,16 @@ const WORKLOADS: [(&str, &str, [&str; 3]); 2] = [
         ],
     ),
     (
-        "deployments",
-        "Deployment",
+        WorkloadKind::Deployment,
         ["replicas", "updatedReplicas", "availableReplicas"],
     ),
 ];
 
-/// A DaemonSet or a Deployment of the network.
-struct Workload {
-    /// Its place in [`NETWORK`].
-    rank: usize,
-    resource: &'static str,
-    kind: &'static str,
-    namespace: String,
-    name: String,
-    is_restarted: bool,
-    is_rolled_out: bool,
+fn resource(kind: WorkloadKind) -> &'static str {
+    match kind {
+        WorkloadKind::DaemonSet => "daemonsets",
+        WorkloadKind::Deployment => "deployments",
+    }
 }
 
 impl Nodes {
@@ -56,37 +49,37 @@ impl Nodes {
         Ok(lease.and_then(|it| Some(it.spec?.renew_time?.0)))
     }
 
-    /// Restarts the Pods of the network once for the time `at`, as soon as new Pods get this `certificate`. Unless it `waits`, it restarts all
-    /// workloads at once.
-    pub async fn restart_with_ca(
+    /// Reads whether new Pods get this `certificate`, and whether the workloads of the network were restarted for this time.
+    pub async fn network_pods(
         &self,
         certificate: &str,
-        at: Timestamp,
-        waits: bool,
+        restarted_at: Timestamp,
     ) -> Result<Pods, AccessRefused> {
-        let outdated = self.without_root_ca(certificate).await?;
-        if waits && !outdated.is_empty() {
-            return Ok(Pods::OldCa(outdated));
+        Ok(Pods {
+            outdated_namespaces: self.without_root_ca(certificate).await?,
+            workloads: self.network_workloads(&restarted_at.to_string()).await?,
+        })
+    }
+
+    /// Restarts the Pods of workloads like `kubectl rollout restart`. A second call with the same time changes nothing.
+    pub async fn restart_workloads(
+        &self,
+        workloads: &[Workload],
+        restarted_at: Timestamp,
+    ) -> Result<(), AccessRefused> {
+        let annotations = json!({RESTARTED_AT: restarted_at.to_string()});
+        let patch =
+            Patch::Merge(json!({"spec": {"template": {"metadata": {"annotations": annotations}}}}));
+        for workload in workloads {
+            let path = format!(
+                "/apis/apps/v1/namespaces/{}/{}",
+                workload.namespace,
+                resource(workload.kind)
+            );
+            self.change(Request::new(path).patch(&workload.name, &PatchParams::default(), &patch))
+                .await?;
         }
-        let at = at.to_string();
-        for it in self.network_workloads(&at).await? {
-            if !it.is_restarted {
-                let patch = json!({"spec": {"template": {"metadata": {"annotations": {RESTARTED_AT: at}}}}});
-                let all = Request::new(format!(
-                    "/apis/apps/v1/namespaces/{}/{}",
-                    it.namespace, it.resource
-                ));
-                self.change(all.patch(&it.name, &PatchParams::default(), &Patch::Merge(patch)))
-                    .await?;
-            }
-            if waits && !(it.is_restarted && it.is_rolled_out) {
-                return Ok(Pods::Restarting(format!(
-                    "{} {}/{}",
-                    it.kind, it.namespace, it.name
-                )));
-            }
-        }
-        Ok(Pods::Done)
+        Ok(())
     }
 
     /// Returns the namespaces whose Pods would get another CA.
@@ -109,7 +102,7 @@ impl Nodes {
 
     async fn network_workloads(&self, restarted_at: &str) -> Result<Vec<Workload>, AccessRefused> {
         let mut all = Vec::new();
-        for (resource, kind, counts) in WORKLOADS {
+        for (kind, counts) in WORKLOADS {
             let keep = |object: Value| {
                 let (meta, status) = (&object["metadata"], &object["status"]);
                 let template = &object["spec"]["template"]["metadata"];
@@ -127,23 +120,23 @@ impl Nodes {
                 let [wanted, new, available] =
                     counts.map(|it| status[it].as_i64().unwrap_or_default());
                 let is_observed = status["observedGeneration"] == meta["generation"];
-                Some(Workload {
-                    rank: NETWORK.iter().position(|it| *it == app)?,
-                    resource,
+                let rank = NETWORK.iter().position(|it| *it == app)?;
+                let workload = Workload {
                     kind,
                     namespace: name("namespace")?,
                     name: name("name")?,
                     is_restarted: template["annotations"][RESTARTED_AT] == restarted_at,
                     is_rolled_out: is_observed && new >= wanted && available >= wanted,
-                })
+                };
+                Some((rank, workload))
             };
-            let path = format!("/apis/apps/v1/{resource}");
+            let path = format!("/apis/apps/v1/{}", resource(kind));
             all.extend(
                 self.list(&path, ListParams::default(), OBJECTS_MAX, keep)
                     .await?,
             );
         }
-        all.sort_by_key(|it| it.rank);
-        Ok(all)
+        all.sort_by_key(|(rank, _)| *rank);
+        Ok(all.into_iter().map(|(_, workload)| workload).collect())
     }
 }

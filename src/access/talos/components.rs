@@ -9,7 +9,7 @@ use crate::runtime::fence::Fence;
 use ichor_core::cilium::ControlPlane;
 use ichor_core::config::configuration::Rendered;
 use ichor_core::node::calls::Cause;
-use ichor_core::operations::steps::Components;
+use ichor_core::operations::steps::{Components, Kubelet};
 use ichor_core::support::text::remote;
 use ichor_crds::MachineRole;
 use ichor_machineconfig::{Component, image_version};
@@ -24,7 +24,8 @@ impl Machines {
         machine: &Machine,
     ) -> Result<Components, ReadError> {
         let node = machine.description.node_name.as_deref().unwrap_or_default();
-        let mut found = Components::default();
+        let mut ready = Vec::new();
+        let mut lacks_statuses = false;
         if machine.description.role == Some(MachineRole::ControlPlane) {
             for pod in [
                 Component::ApiServer,
@@ -32,20 +33,24 @@ impl Machines {
                 Component::Scheduler,
             ] {
                 let status = machine.connection.static_pod(pod.name(), node).await?;
-                found.lacks_statuses |= pod == Component::ApiServer && status.is_none();
+                lacks_statuses |= pod == Component::ApiServer && status.is_none();
                 let version = status
                     .as_ref()
                     .filter(|it| it.1)
                     .and_then(|it| image_version(&it.0));
-                found.ready.extend(version.map(|it| (pod, it.to_owned())));
+                ready.extend(version.map(|it| (pod, it.to_owned())));
             }
         }
-        match Box::pin(self.node(cluster, node)).await {
-            Ok(Some(node)) => found.ready.push((Component::Kubelet, node.kubelet_version)),
-            Ok(None) => found.has_no_node = true,
-            Err(_) => {}
-        }
-        Ok(found)
+        let kubelet = match Box::pin(self.node(cluster, node)).await {
+            Ok(Some(node)) => Kubelet::Reports(node.kubelet_version),
+            Ok(None) => Kubelet::WithoutNode,
+            Err(_) => Kubelet::Unknown,
+        };
+        Ok(Components {
+            ready,
+            lacks_statuses,
+            kubelet,
+        })
     }
 
     /// Returns access to a cluster with a certificate from its bundle. With the disruption `lock`, it can change objects.
@@ -73,6 +78,16 @@ impl Machine {
             .await?
             .map(Rendered::of_text))
     }
+
+    /// Reads the bootstrap manifests of a control plane. It has some as soon as it has rendered them.
+    pub async fn manifests(&self) -> Result<Vec<Value>, ReadError> {
+        manifests(&self.connection).await
+    }
+
+    /// Reads what a control plane says about the network of its cluster.
+    pub async fn control_plane(&self) -> Result<ControlPlane, ReadError> {
+        control_plane(&self.connection).await
+    }
 }
 
 impl Fresh {
@@ -98,16 +113,6 @@ impl Fresh {
             }
         }
         Ok(())
-    }
-
-    /// Reads the bootstrap manifests of a control plane. It has some as soon as it has rendered them.
-    pub async fn manifests(self) -> Result<Vec<Value>, ReadError> {
-        manifests(&self.connection).await
-    }
-
-    /// Reads what a control plane says about the network of its cluster.
-    pub async fn control_plane(self) -> Result<ControlPlane, ReadError> {
-        control_plane(&self.connection).await
     }
 }
 

@@ -1,8 +1,11 @@
 //! Translates errors of Talos, of credentials and of the API server into the types that decisions use.
 
 use crate::access::clusters::CredentialUnavailable;
+use crate::access::kubernetes::AccessRefused;
 use ichor_core::node::calls::{Answer, Cause, NotCarriedOut, ReadFailure};
+use ichor_core::operations::steps::{Contact, StepError};
 use ichor_core::support::text::remote;
+use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
 use ichor_talos::{Class, Kind, Outcome, TalosError};
 
 /// The reason why a machine could not be read.
@@ -58,6 +61,36 @@ impl From<TalosError> for ReadError {
             (_, Class::NotReady | Class::Busy | Class::Gone | Class::Invalid) => Cause::NotReady,
         };
         Self::new(cause, text)
+    }
+}
+
+impl From<ReadError> for StepError {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::Machine(failure) => failure.into(),
+            ReadError::Transient(error) => Self::Retry(error),
+        }
+    }
+}
+
+impl From<CredentialUnavailable> for StepError {
+    fn from(error: CredentialUnavailable) -> Self {
+        ReadError::credential(Cause::BundleUnavailable, error).into()
+    }
+}
+
+impl From<AccessRefused> for StepError {
+    fn from(refused: AccessRefused) -> Self {
+        Self::wait(KUBERNETES_UNAVAILABLE, refused.to_string())
+    }
+}
+
+/// Converts the result of dialling a machine, for a step that decides about a failure itself.
+pub fn contact<T>(dialled: Result<T, ReadError>) -> Result<Contact<T>, StepError> {
+    match dialled {
+        Ok(read) => Ok(Contact::Made(read)),
+        Err(ReadError::Machine(failure)) => Ok(Contact::Failed(failure)),
+        Err(error) => Err(error.into()),
     }
 }
 

@@ -27,13 +27,13 @@ mod volumes;
 pub use apply::Applied;
 pub use components::control_plane;
 pub use defragmenter::Defragmenter;
-pub use failure::ReadError;
+pub use failure::{ReadError, contact};
 pub use ichor_core::machines::node_of;
 pub use machines::{Login, Machine, Machines};
 pub use maintenance::{ClusterCheck, Maintenance, Probe, boot_image};
 pub use moved::endpoint_addresses;
 pub use orders::{Fresh, restoring};
-pub use restore::{Restorer, credential, owner};
+pub use restore::{Restorer, credential, etcd_host, owner};
 pub use snapshot::Source;
 pub use volumes::add_to_restore;
 

@@ -1,11 +1,10 @@
-//! Makes the steps of a restore of etcd (`ichor_core::operations::steps::restore`). They need no API server of Ichor, so the controller and the command
-//! line share them.
+//! Reads and changes machines for a restore of etcd. This needs no API server of Ichor, so the controller and the command line share it.
 
 use super::description::{id, machine_identity, stage};
 use super::etcd::address;
-use super::{Fresh, Machines, ReadError, etcd_member, volumes};
+use super::{Fresh, Machines, ReadError, contact, etcd_member, volumes};
 use crate::access::store::Packed;
-use crate::access::{AccessRefused, Nodes};
+use crate::access::{AccessRefused, Managed, Nodes};
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use futures::stream;
@@ -13,16 +12,12 @@ use ichor_certs::bundle::SecretsBundle;
 use ichor_certs::mint::{Role, mint_client};
 use ichor_core::backup::Owner;
 use ichor_core::machines::is_same;
-use ichor_core::node::calls::{Cause, ReadFailure};
+use ichor_core::node::calls::Cause;
 use ichor_core::node::health::Etcd;
-use ichor_core::node::readyz::Question;
-use ichor_core::operations::steps::restore::{
-    Action, Seen, awaits_kubelets, decide, made, network_restarted,
-};
-use ichor_core::operations::steps::{Job, Progress, Restore, Step};
+use ichor_core::operations::steps::{Contact, EtcdData, EtcdHost, RestoreAction, StepError};
+use ichor_crds::TalosMachine;
 use ichor_machineconfig::{Keys, Secrets};
-use ichor_talos::{Credential, Dialer, MachineType};
-use jiff::Timestamp;
+use ichor_talos::{Connection, Credential, Dialer, MachineType};
 use std::io::{self, Write};
 use tokio::sync::mpsc;
 
@@ -35,138 +30,107 @@ pub fn owner(bundle: &SecretsBundle, secrets: &Secrets) -> anyhow::Result<Owner>
     })
 }
 
-/// What the steps need.
+impl Machines {
+    /// Reads a machine of a managed cluster for a restore. With a disruption `lock`, all calls end before the lock expires.
+    pub async fn etcd_host(
+        &self,
+        cluster: &Managed,
+        machine: &TalosMachine,
+        lock: Option<&Fence>,
+    ) -> Result<Contact<(EtcdHost, Fresh)>, StepError> {
+        etcd_host(&self.dialer_within(lock), &cluster.bundle, machine, lock).await
+    }
+}
+
+/// Reads a machine on the connection that will carry the next call [same-connection].
+pub async fn etcd_host(
+    dialer: &Dialer,
+    bundle: &SecretsBundle,
+    machine: &TalosMachine,
+    lock: Option<&Fence>,
+) -> Result<Contact<(EtcdHost, Fresh)>, StepError> {
+    let read = async {
+        let address = address(machine)
+            .ok_or_else(|| ReadError::new(Cause::InvalidAddress, "the machine has no address"))?;
+        let credential = credential(bundle)
+            .map_err(|error| ReadError::new(Cause::BundleUnavailable, error.to_string()))?;
+        let connection = dialer.connect(address, &credential).await?;
+        let host = read_host(&connection, machine).await?;
+        Ok((host, Fresh::new(connection, lock.cloned())))
+    };
+    contact(Box::pin(read).await)
+}
+
+async fn read_host(connection: &Connection, machine: &TalosMachine) -> Result<EtcdHost, ReadError> {
+    let (identity, boot_id, reported_stage, kind) = tokio::try_join!(
+        connection.identity(),
+        connection.boot_id(),
+        connection.stage(),
+        connection.machine_type()
+    )?;
+    if !is_same(machine, &machine_identity(&identity)) {
+        let text = format!(
+            "another machine of the cluster answers at {}",
+            connection.address()
+        );
+        return Err(ReadError::new(Cause::NotReady, text));
+    }
+    let without_etcd = EtcdHost {
+        boot_id: id(boot_id),
+        stage: stage(reported_stage),
+        etcd: EtcdData::Worker,
+        has_etcd_partition: false,
+        is_init: false,
+    };
+    match kind {
+        MachineType::Worker => Ok(without_etcd),
+        MachineType::Unknown => Err(ReadError::new(Cause::NotReady, "the machine is starting")),
+        MachineType::ControlPlane => Ok(EtcdHost {
+            has_etcd_partition: volumes::separate(&connection.volumes().await?)
+                .any(|label| label == "ETCD"),
+            is_init: connection.is_init().await?,
+            etcd: etcd_data(connection).await?,
+            ..without_etcd
+        }),
+    }
+}
+
+async fn etcd_data(connection: &Connection) -> Result<EtcdData, ReadError> {
+    Ok(match etcd_member(connection).await? {
+        Etcd::Absent if connection.is_etcd_empty().await? => EtcdData::Blank,
+        Etcd::Absent | Etcd::Learner | Etcd::Unhealthy => EtcdData::NotVoting,
+        Etcd::Starting | Etcd::NotRead => EtcdData::Starting,
+        Etcd::Member => EtcdData::Voting,
+    })
+}
+
+/// Does the work of a restore that may be repeated.
 pub struct Restorer<'a> {
-    /// Dials the machines.
-    pub dialer: Dialer,
-    /// The secrets of the cluster.
-    pub bundle: &'a SecretsBundle,
-    /// The verified copy of the snapshot, if the step needs it.
+    /// The verified copy of the snapshot, for an upload.
     pub snapshot: Option<&'a Packed>,
     /// The Kubernetes API of the cluster.
     pub kubernetes: Result<Nodes, AccessRefused>,
-    /// The disruption lock.
-    pub lock: Option<&'a Fence>,
-    /// What is wrong with the API server of a control plane that joins. Only the controller knows where it has answered before.
-    pub api_server: Option<String>,
-}
-
-impl Machines {
-    /// Returns what makes the next step of a job in a managed cluster.
-    pub async fn restorer<'a>(
-        &self,
-        cluster: &'a crate::access::Managed,
-        job: &Job,
-        snapshot: Option<&'a Packed>,
-        lock: Option<&'a Fence>,
-    ) -> Restorer<'a> {
-        let kubernetes = self.administrator(&cluster.name, lock).await;
-        let joins = job.step() == Some(Step::Restore(Restore::Join));
-        let question = address(&job.machine)
-            .filter(|_| joins)
-            .and_then(|at| Question::known_machine(&cluster.object, &job.machine, at));
-        let api_server = match question {
-            Some(question) => Box::pin(self.kubernetes.ask(cluster, question))
-                .await
-                .problem(),
-            None => None,
-        };
-        Restorer {
-            dialer: self.dialer_within(lock),
-            bundle: &cluster.bundle,
-            snapshot,
-            kubernetes,
-            lock,
-            api_server,
-        }
-    }
 }
 
 impl Restorer<'_> {
-    /// Reads the machine, decides about the step, and carries out what needs no record.
-    pub async fn step(&self, job: &mut Job, step: Restore) -> anyhow::Result<Progress<Fresh>> {
-        let read = match Box::pin(self.read(job)).await {
-            Err(ReadError::Transient(error)) => return Err(error),
-            Err(ReadError::Machine(failure)) => Err::<_, ReadFailure>(failure),
-            Ok(read) => Ok(read),
-        };
-        job.now = clock::now();
+    /// Carries out an action. The error says why it has failed.
+    pub async fn carry_out(&self, action: RestoreAction<Fresh>) -> Result<(), String> {
         let kubernetes = self.kubernetes.as_ref().map_err(ToString::to_string);
-        let result = match decide(job, step, read) {
-            Action::None(progress) => return Ok(*progress),
-            Action::Upload(fresh) => Box::pin(self.upload(fresh)).await,
-            Action::RestartKubelet(fresh) => fresh
-                .connection
-                .restart_kubelet()
+        match action {
+            RestoreAction::Upload(fresh, _) => Box::pin(self.upload(fresh)).await,
+            RestoreAction::Mark => kubernetes?
+                .mark_restore()
                 .await
-                .map_err(|it| ReadError::from(it).message()),
-            Action::Mark => {
-                async {
-                    kubernetes?
-                        .mark_restore()
-                        .await
-                        .map_err(|it| it.to_string())
-                }
+                .map_err(|refused| refused.to_string()),
+            RestoreAction::RestartKubelet(fresh) => {
+                let restarted = fresh.connection.restart_kubelet().await;
+                restarted.map_err(|error| ReadError::from(error).message())
+            }
+            RestoreAction::RestartNetwork => kubernetes?
+                .restart_network()
                 .await
-            }
-            Action::RestartNetwork(since) => match self.restart_network(job, since).await {
-                Ok(silent) => return Ok(network_restarted(job, &silent)),
-                Err(why) => Err(why),
-            },
-        };
-        job.now = clock::now();
-        Ok(made(job, step, result))
-    }
-
-    /// Returns the Nodes whose kubelets have missed the restart. The error says what it waits for.
-    async fn restart_network(&self, job: &Job, since: Timestamp) -> Result<Vec<String>, String> {
-        let kubernetes = self.kubernetes.as_ref().map_err(ToString::to_string)?;
-        let silent = kubernetes.silent_nodes(since).await;
-        let silent = silent.map_err(|it| it.to_string())?;
-        if let Some(why) = awaits_kubelets(job, &silent) {
-            return Err(why);
+                .map_err(|refused| refused.to_string()),
         }
-        let restarted = kubernetes.restart_network().await;
-        restarted.map(|()| silent).map_err(|it| it.to_string())
-    }
-
-    /// Reads the machine on the connection that will carry the next request [same-connection].
-    async fn read(&self, job: &Job) -> Result<(Seen, Fresh), ReadError> {
-        let address = address(&job.machine)
-            .ok_or_else(|| ReadError::new(Cause::InvalidAddress, "the machine has no address"))?;
-        let credential = credential(self.bundle)
-            .map_err(|it| ReadError::new(Cause::BundleUnavailable, it.to_string()))?;
-        let connection = self.dialer.connect(address, &credential).await?;
-        let (identity, boot_id, at, kind) = tokio::try_join!(
-            connection.identity(),
-            connection.boot_id(),
-            connection.stage(),
-            connection.machine_type()
-        )?;
-        if !is_same(&job.machine, &machine_identity(&identity)) {
-            return Err(ReadError::new(
-                Cause::NotReady,
-                format!("another machine of the cluster answers at {address}"),
-            ));
-        }
-        let mut seen = Seen {
-            boot_id: id(boot_id),
-            stage: stage(at),
-            api_server: self.api_server.clone(),
-            ..Seen::default()
-        };
-        match kind {
-            MachineType::Worker => {}
-            MachineType::Unknown => seen.etcd = Etcd::Starting,
-            MachineType::ControlPlane => {
-                let volumes = connection.volumes().await?;
-                seen.is_separate = volumes::separate(&volumes).any(|it| it == "ETCD");
-                seen.is_init = connection.is_init().await?;
-                seen.etcd = etcd_member(&connection).await?;
-                seen.is_empty = matches!(connection.is_etcd_empty().await, Ok(true));
-            }
-        }
-        Ok((seen, Fresh::new(connection, self.lock.cloned())))
     }
 
     /// The snapshot is checked again on its way, because Talos would accept a damaged one, and then block.

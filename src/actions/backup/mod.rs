@@ -5,6 +5,7 @@ mod newer_cas;
 mod preflight;
 mod recovery;
 mod request;
+mod runner;
 mod saved;
 mod source;
 mod survey;

@@ -4,13 +4,14 @@
 //! killed continues from the state folder, and no longer needs the store.
 
 use super::newcomer::{Succession, changes, retargeted};
-use super::newer_cas::{hand_over, not_reached};
+use super::newer_cas::not_reached;
 use super::request::Request;
+use super::runner::Runner;
 use super::source::stored_objects;
 use super::survey::survey;
 use super::{Saved, Source};
 use crate::access::store::{Packed, Store};
-use crate::access::{Nodes, Restorer, pinned, restoring};
+use crate::access::{Nodes, pinned, restoring};
 use crate::actions::credentials::ClientConfig;
 use crate::actions::folder::StateFolder;
 use crate::actions::init::{Candidate, Event, InitError, Progress};
@@ -22,9 +23,7 @@ use futures::future::{join_all, try_join_all};
 use ichor_core::backup::{is_named, objects_of};
 use ichor_core::cluster::volumes::Wipe;
 use ichor_core::node::calls::Answer;
-use ichor_core::operations::steps::restore::made;
-use ichor_core::operations::steps::{Restore, Step};
-use ichor_core::operations::{self, Entry, Plan, Settings, Snapshot, Turn};
+use ichor_core::operations::{self, Entry, OperationFacts, Plan, Settings, Turn, step_label};
 use ichor_core::support::text::namespace_flag;
 use ichor_crds::conditions::COMPLETE;
 use ichor_crds::{
@@ -256,7 +255,7 @@ impl Recovery {
         self.unconfirmed.take().map(TempDir::keep);
         self.save()?;
         Box::pin(self.configure(&mut progress)).await?;
-        let (name, lease) = (self.state.cluster.name_any(), Fence::new());
+        let lease = Fence::new();
         lease.extend(clock::monotonic(), DAY);
         let client = self.client().await?;
         let begun = clock::monotonic();
@@ -292,20 +291,16 @@ impl Recovery {
                 })?;
                 return Ok((message, self.follow_up()?));
             }
-            let kubernetes = Nodes::new(client.clone(), &name, vec![lease.clone()]);
-            Box::pin(self.step(
-                self.facts(clock::monotonic() - begun),
-                (&client, kubernetes),
-                &lease,
-            ))
-            .await?;
+            Box::pin(self.step(self.facts(clock::monotonic() - begun), &client, &lease)).await?;
             let after = self.status();
             match before
                 .stage
                 .filter(|stage| Some(stage) != after.stage.as_ref())
             {
                 Some(stage) => progress.done(stage),
-                None if let Some(text) = awaited(&after) => progress.wait(text).await?,
+                None if let Some(text) = awaited(&self.state.operation) => {
+                    progress.wait(text).await?
+                }
                 None => {}
             }
         }
@@ -314,35 +309,23 @@ impl Recovery {
     /// Makes one step for each machine, as the controller does. Requests are sent after their records are on the disk [at-most-once].
     async fn step(
         &mut self,
-        mut facts: Snapshot,
-        (client, kubernetes): (&kube::Client, Nodes),
+        mut facts: OperationFacts,
+        client: &kube::Client,
         lease: &Fence,
     ) -> Result<()> {
-        let jobs = match operations::next(&facts, &SETTINGS) {
+        let tasks = match operations::next(&facts, &SETTINGS) {
             Turn::Report(report) => return self.set(report.status),
-            Turn::Start(jobs) | Turn::Continue(jobs) => jobs,
+            Turn::Start(tasks) | Turn::Continue(tasks) => tasks,
         };
-        let (dialer, snapshot) = (self.dialer.clone(), Some(&self.snapshot));
-        let restorer = Restorer {
-            dialer,
-            bundle: &self.saved.bundle,
-            snapshot,
-            kubernetes: Ok(kubernetes),
-            lock: None,
-            api_server: None,
+        let runner = Runner {
+            dialer: &self.dialer,
+            saved: &self.saved,
+            snapshot: &self.snapshot,
+            client,
+            cluster: &self.state.cluster.name_any(),
+            lease,
         };
-        let steps = jobs.into_iter().map(async |mut job| match job.step() {
-            // The Pods of Ichor read its Secret after the mark has restarted them.
-            Some(Step::Restore(Restore::Mark))
-                if let Err(error) =
-                    Box::pin(hand_over(client, &self.dialer, &self.saved, &job.machine)).await =>
-            {
-                Ok(made(&job, Restore::Mark, Err(format!("{error:#}"))))
-            }
-            Some(Step::Restore(step)) => restorer.step(&mut job, step).await,
-            _ => Err(anyhow!("{STATE} has a step that is not part of a restore")),
-        });
-        let progress = try_join_all(steps).await?;
+        let progress = try_join_all(tasks.into_iter().map(|task| runner.step(task))).await?;
         facts.now = clock::now();
         let plan = match operations::conclude(&facts, progress, &SETTINGS) {
             Plan::Report(report) => return self.set(report.status),
@@ -445,7 +428,7 @@ impl Recovery {
         Ok(commands)
     }
 
-    fn facts(&self, known: Duration) -> Snapshot {
+    fn facts(&self, known: Duration) -> OperationFacts {
         let (now, mut cluster, mut machines) = (
             clock::now(),
             self.state.cluster.clone(),
@@ -463,7 +446,7 @@ impl Recovery {
         // A control plane that can hold the VIP starts etcd.
         let vip = ichor_core::cluster::vip::observe(&cluster, &Vec::from_iter(&machines));
         cluster.status.get_or_insert_default().endpoint_vip = vip;
-        Snapshot {
+        OperationFacts {
             now,
             operation: self.state.operation.clone(),
             cluster: Some(cluster),
@@ -532,7 +515,8 @@ impl State {
 }
 
 /// Says what a restore waits for; `None` if it can go on at once.
-fn awaited(status: &TalosOperationStatus) -> Option<String> {
+fn awaited(operation: &TalosOperation) -> Option<String> {
+    let status = operation.status.as_ref()?;
     if status.phase == OperationPhase::Paused {
         let waiting =
             crate::actions::conditions::find(&status.conditions, ichor_crds::conditions::WAITING);
@@ -542,7 +526,10 @@ fn awaited(status: &TalosOperationStatus) -> Option<String> {
         .machines
         .iter()
         .find(|it| it.phase == MachineOperationPhase::InProgress)?;
-    let step = entry.step.as_deref().map(Step::label_of);
+    let step = entry
+        .step
+        .as_deref()
+        .map(|id| step_label(&operation.spec, id));
     let text = entry.message.as_deref().or(step)?;
     Some(format!(
         "{}: {text}",

@@ -6,7 +6,7 @@ use crate::actions::error::bounded;
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use anyhow::{Context as _, anyhow};
-use ichor_core::cilium::{Outcome, Request, SECRET, settings};
+use ichor_core::cilium::{Outcome, Request, SECRET, await_helm, rollout, settings, start_helm};
 use ichor_core::operations::steps::Limits;
 use ichor_crds::{MachineRole, TalosCluster};
 use kube::api::{Patch, PatchParams};
@@ -57,29 +57,29 @@ impl Init {
                     .map_err(|it| anyhow!(it.message()))
             };
             match read.await {
-                Ok(it) => {
-                    Box::pin(nodes.start_helm(
-                        &job,
-                        Request {
-                            cluster: &cluster,
-                            control_plane: &it,
-                            version,
-                        },
-                        &self.keys.bundle,
-                    ))
-                    .await
+                Ok(control_plane) => {
+                    let before =
+                        Box::pin(nodes.before_helm(&self.keys.bundle, &cluster.spec.endpoint))
+                            .await?;
+                    let request = Request {
+                        cluster: &cluster,
+                        control_plane: &control_plane,
+                        version,
+                    };
+                    Box::pin(nodes.helm(start_helm(&job, request, &before))).await
                 }
                 Err(error) => Ok(Outcome::Waiting(error.to_string())),
             }
         };
         until_done(progress, start).await?;
         until_done(progress, async |waited| {
-            Box::pin(nodes.await_helm(&job, waited, &LIMITS)).await
+            let run = Box::pin(nodes.helm_run(&job)).await?;
+            Box::pin(nodes.helm(await_helm(&job, &run, waited, &LIMITS))).await
         })
         .await?;
         progress.done(format!("Cilium {version} installed"));
         until_done(progress, async |waited| {
-            nodes.await_cilium(waited, &LIMITS).await
+            Ok(rollout(&nodes.network().await?, waited, &LIMITS))
         })
         .await?;
         progress.done("Cilium is running");

@@ -13,7 +13,7 @@ use futures::future::join_all;
 use ichor_core::cluster::versions;
 use ichor_core::machines::node_of;
 use ichor_core::operations::steps::{Step, always_drains, check, removed, window};
-use ichor_core::operations::{Kind, Procedure, Request, Scope, Start};
+use ichor_core::operations::{Batch, Kind, Procedure, Request, Scope, Start};
 use ichor_core::support::text::listed;
 use ichor_core::support::version::{Minor, is_older};
 use ichor_crds::conditions::{READY, machine::CURRENT_CONFIG_UNAVAILABLE};
@@ -111,11 +111,7 @@ pub async fn preview(
     let (cluster, machines) = planned::read_cluster(client, operation).await?;
     let plan = planned::plan(operation, &cluster, &machines)?;
     let mut preview = Preview::default();
-    if plan
-        .batches
-        .iter()
-        .any(|it| it.steps.contains(&Step::ApplyManifests))
-    {
+    if plan.batches.iter().any(Batch::applies_manifests) {
         let all = cluster.status.iter().flat_map(|it| &it.manifests).cloned();
         preview.manifests = all
             .filter(|it| !is_rollout || it.state == ManifestState::Outdated)
@@ -148,8 +144,7 @@ pub async fn preview(
         let closed = window::closed(&cluster.spec.maintenance_windows, clock::now());
         preview.warnings.extend(closed.map(|wait| wait.message));
     }
-    let stops = |step: &Step| matches!(step, Step::Reboot | Step::PowerOff | Step::Reset);
-    let stops_machines = plan.batches.iter().flat_map(|it| &it.steps).any(stops);
+    let stops_machines = plan.batches.iter().any(Batch::stops_machines);
     // Somebody who may not read the bundle learns the result from the operation.
     let checked = async {
         let check =
@@ -165,10 +160,7 @@ pub async fn preview(
     let loss = Box::pin(data_loss(client, operation, &cluster, (&plan, &machines)));
     let (checked, storage, loss) = tokio::join!(checked, storage, loss);
     preview.warnings.extend(checked.into_iter().chain(storage));
-    let drained = plan
-        .batches
-        .iter()
-        .filter(|it| it.steps.contains(&Step::Drain));
+    let drained = plan.batches.iter().filter(|batch| batch.drains());
     let drained = drained.flat_map(|it| &it.machines).filter(|it| has_run(it));
     let nodes: Vec<String> = drained.filter_map(|it| node_of(it)).collect();
     if !nodes.is_empty() {
@@ -292,10 +284,7 @@ async fn missing_extensions(plan: &Procedure<'_>, allow_local_addresses: bool) -
 
 /// Returns the names of the machines that reboot without kexec.
 fn power_cycled(plan: &Procedure<'_>, spec: &TalosOperationSpec) -> Vec<String> {
-    let reboots = plan
-        .batches
-        .iter()
-        .filter(|it| it.steps.contains(&Step::Reboot));
+    let reboots = plan.batches.iter().filter(|batch| batch.reboots());
     let machines = reboots.flat_map(|it| &it.machines);
     let cycled =
         machines.filter(|it| Kind::of(spec).cycles_power || it.spec.power_cycle == Some(true));

@@ -5,7 +5,7 @@ use super::state::phase;
 use crate::actions::rows::visible;
 use crate::actions::text::{clock, columns, words};
 use crate::runtime::clock::elapsed;
-use ichor_core::operations::steps;
+use ichor_core::operations::step_label;
 use ichor_core::operations::{Kind, Request, stage_titles};
 use ichor_crds::{MachineOperationPhase, MachineOperationStatus, OperationPhase, TalosOperation};
 use k8s_openapi::jiff::Timestamp;
@@ -157,7 +157,7 @@ pub fn steps(operation: &TalosOperation, now: Timestamp) -> Vec<Step> {
         .map(|it| format!("{}: ", visible(it)));
     let prefix = stage.unwrap_or_default();
     let step = |machine: &MachineOperationStatus| {
-        let (name, doing) = (name(machine), visible(state(machine)));
+        let (name, doing) = (name(machine), visible(state(operation, machine)));
         let message = visible(machine.message.as_deref().unwrap_or_default());
         let time = time(machine, now).unwrap_or_default();
         let line = format!("{prefix}{name:width$}   {doing:9}   {time:5}   {message}");
@@ -169,13 +169,13 @@ pub fn steps(operation: &TalosOperation, now: Timestamp) -> Vec<Step> {
     machines.map(step).collect()
 }
 
-fn state(machine: &MachineOperationStatus) -> &str {
+fn state<'a>(operation: &TalosOperation, machine: &'a MachineOperationStatus) -> &'a str {
     match machine.phase {
         MachineOperationPhase::Pending => "waiting",
         MachineOperationPhase::InProgress => machine
             .step
             .as_deref()
-            .map_or("started", steps::Step::label_of),
+            .map_or("started", |id| step_label(&operation.spec, id)),
         MachineOperationPhase::Stopped => "stopped",
         MachineOperationPhase::Held => "held",
         MachineOperationPhase::Completed => "done",

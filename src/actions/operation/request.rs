@@ -1,11 +1,10 @@
 //! Builds operations, and finds out whether they would have to wait.
 
-use super::state::{State, phase};
+use super::state::phase;
 use crate::actions::error::ActionError;
 use crate::actions::object::{self, of_cluster, random_name};
 use crate::actions::text::ichor_command;
-use ichor_core::Parsed;
-use ichor_core::operations::{Kind, Request, lets_pass};
+use ichor_core::operations::{Kind, Request, waits_for};
 use ichor_crds::{
     ApplyManifests, CiliumUpgrade, KubernetesUpgrade, MachineTarget, NodeOperation, OperationKind,
     ReplaceControlPlane, RollingReboot, TalosOperation, TalosOperationSpec, TalosUpgrade,
@@ -212,9 +211,9 @@ pub async fn refusal(
     let others = object::list::<TalosOperation>(client, &namespace, &its).await?;
     let others = others.iter().filter_map(object::parsed::<TalosOperation>);
     let others: Vec<_> = others.collect();
-    let first = others.iter().find(|other| {
-        is_in_the_way(Request::of(&operation.spec), other) && !lets_pass(other, &operation.spec)
-    });
+    let first = others
+        .iter()
+        .find(|other| waits_for(&operation.spec, other));
     Ok(first.map(|other| match Request::of(&operation.spec) {
         Request::EtcdDefragment(_) if Kind::of(&other.spec).is_rollout() => {
             format!(
@@ -224,18 +223,6 @@ pub async fn refusal(
         }
         _ => unfinished(other),
     }))
-}
-
-/// Whether a new operation of this kind would have to wait for the other one. "A shutdown is blocked only by another shutdown that has
-/// already recorded a machine" (record 0067, decision 3).
-fn is_in_the_way(new: Request<'_>, other: &Parsed<TalosOperation>) -> bool {
-    let status = other.status.as_ref();
-    let has_recorded = status.is_some_and(|status| !status.machines.is_empty());
-    let conflicts =
-        new != Request::Shutdown || Request::of(&other.spec) == Request::Shutdown && has_recorded;
-    let state = State::of(other);
-    let never_runs = state == State::Copied;
-    conflicts && !never_runs && state != State::Completed
 }
 
 /// The refusal in the words of record 0067, with the command that shows the operation.
@@ -252,6 +239,7 @@ fn unfinished(other: &TalosOperation) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ichor_core::Parsed;
     use serde_json::{Value, json};
 
     #[test]
@@ -325,7 +313,7 @@ mod tests {
             (shutdown, other("talosUpgrade", &recorded, &own), false),
         ] {
             assert_eq!(
-                is_in_the_way(Request::of(&TalosOperationSpec::new("prod", kind)), &other),
+                waits_for(&TalosOperationSpec::new("prod", kind), &other),
                 want,
                 "{kind:?} {other:?}"
             );

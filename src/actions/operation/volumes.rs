@@ -2,9 +2,8 @@
 
 use super::access::{PODS, as_administrator};
 use crate::actions::rows::visible;
-use ichor_core::cluster::volumes::{Fate, Impact, Wipe};
+use ichor_core::cluster::volumes::{Impact, Wipe};
 use ichor_core::machines::node_of;
-use ichor_core::operations::steps::Step;
 use ichor_core::operations::{Procedure, Request};
 use ichor_core::support::text::listed;
 use ichor_crds::{Snapshot, TalosCluster, TalosEtcdBackup, TalosMachine, TalosOperation};
@@ -124,15 +123,10 @@ pub async fn data_loss(
 
 /// Returns the wipe of the machine whose Node a plan deletes.
 fn wipe_of(plan: &Procedure<'_>) -> Option<Wipe> {
-    let batch = plan
+    let (batch, fate) = plan
         .batches
         .iter()
-        .find(|it| it.steps.contains(&Step::DeleteNode))?;
-    let fate = match [Step::Evacuate, Step::DeleteMachine].map(|it| batch.steps.contains(&it)) {
-        [false, _] => Fate::Abrupt,
-        [true, true] => Fate::Removed,
-        [true, false] => Fate::Reset,
-    };
+        .find_map(|batch| Some((batch, batch.fate()?)))?;
     Some(Wipe::of(&node_of(batch.machines.first()?)?, fate))
 }
 

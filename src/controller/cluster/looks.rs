@@ -1,6 +1,6 @@
 //! Reads the objects of clusters. This runs beside the reconciler, which a slow cluster must not delay.
 
-use crate::access::{Fresh, ManifestMode, ReadError};
+use crate::access::{Machine, ManifestMode, ReadError};
 use crate::controller::runner::address;
 use crate::controller::services::Services;
 use crate::kit::Waker;
@@ -101,10 +101,10 @@ async fn connect(
     services: &Services,
     cluster: &str,
     machine: &TalosMachine,
-) -> Result<Fresh, ReadError> {
+) -> Result<Machine, ReadError> {
     let (machines, address) = (&services.machines, address(machine)?);
     let access = machines.minted(&machines.visited(cluster).await?, address)?;
-    Ok(machines.read(address, access, None).await?.into_fresh())
+    Ok(machines.read(address, access, None).await?)
 }
 
 /// Returns the objects that differ from the bootstrap manifests of a control plane.

@@ -354,7 +354,7 @@ impl ClusterReconciler {
             .map(|it| it.as_ref().map_err(String::as_str));
         let facts = cilium::Facts {
             cluster,
-            operations,
+            unfinished: ichor_core::operations::unfinished_cilium_upgrade(operations),
             seen,
             is_known: is_new || self.known.get(&name).is_some(),
         };

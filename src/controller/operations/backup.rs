@@ -3,13 +3,13 @@
 use super::context::Context;
 use ichor_core::Next;
 use ichor_core::backup::{Before, before};
-use ichor_core::operations::{Halt, Report, Snapshot, halted};
+use ichor_core::operations::{Halt, OperationFacts, Report, halted};
 use std::time::Duration;
 
 /// Returns what an upgrade does instead of starting its first machines, until it has a snapshot.
 pub async fn snapshot_first(
     context: &Context,
-    snapshot: &Snapshot,
+    snapshot: &OperationFacts,
 ) -> Result<Option<Report>, kube::Error> {
     let all = context.services.snapshots.backups.all();
     let backups: Vec<_> = all.iter().map(|it| &***it).collect();

@@ -88,6 +88,7 @@ impl Context {
     pub fn runner<'a>(&'a self, operation: &'a TalosOperation) -> Runner<'a> {
         Runner::new(
             &self.services,
+            &self.sources,
             &operation.spec.cluster_ref.name,
             purpose(operation),
         )

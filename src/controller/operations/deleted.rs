@@ -51,5 +51,5 @@ async fn has_ended(
     let runner = context.runner(operation);
     let (presence, _) = runner.presence(&managed, &machine).await;
     let etcd = runner.etcd_without(&managed, &machine).await;
-    has_had_effect(entry, &presence, &etcd.unwrap_or_default())
+    has_had_effect(operation, entry, &presence, &etcd.unwrap_or_default())
 }

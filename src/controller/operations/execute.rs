@@ -4,7 +4,7 @@ use super::context::Context;
 use crate::kit::{Next, status};
 use crate::runtime::clock;
 use ichor_core::node::calls::Answer;
-use ichor_core::operations::{Report, Snapshot, answered, removal};
+use ichor_core::operations::{OperationFacts, Report, answered, removal};
 use ichor_crds::{RETRY, TalosMachine, TalosMachineStatus, TalosOperation, TalosOperationStatus};
 use kube::ResourceExt;
 use kube::api::{Patch, PatchParams, PostParams};
@@ -13,7 +13,7 @@ use serde_json::json;
 /// Writes the status of a report. Returns when the operation is reconciled again.
 pub async fn report(
     context: &Context,
-    snapshot: &mut Snapshot,
+    snapshot: &mut OperationFacts,
     report: Report,
 ) -> Result<Next, kube::Error> {
     if let Some(status) = report.status {
@@ -25,7 +25,7 @@ pub async fn report(
 /// Writes a status, and an Event if the operation has made progress.
 pub async fn write(
     context: &Context,
-    snapshot: &mut Snapshot,
+    snapshot: &mut OperationFacts,
     status: TalosOperationStatus,
 ) -> Result<(), kube::Error> {
     let old = &snapshot.operation;
@@ -35,7 +35,10 @@ pub async fn write(
 }
 
 /// Removes the request for a retry. The operation must not have changed, so that no other edit is lost, and no later request (record 0095).
-pub async fn remove_retry(context: &Context, snapshot: &mut Snapshot) -> Result<(), kube::Error> {
+pub async fn remove_retry(
+    context: &Context,
+    snapshot: &mut OperationFacts,
+) -> Result<(), kube::Error> {
     let operation = &snapshot.operation;
     let removed = json!({"metadata": {
         "resourceVersion": operation.resource_version(), "annotations": {RETRY: null},
@@ -51,7 +54,7 @@ pub async fn remove_retry(context: &Context, snapshot: &mut Snapshot) -> Result<
 /// then: this one may stop with its machine.
 pub async fn request<O, F: Future<Output = Vec<(String, Answer)>>>(
     context: &Context,
-    snapshot: &mut Snapshot,
+    snapshot: &mut OperationFacts,
     record: TalosOperationStatus,
     prove: impl FnOnce(&TalosOperation) -> Option<O>,
     send: impl FnOnce(O) -> F,
@@ -81,7 +84,7 @@ pub async fn request<O, F: Future<Output = Vec<(String, Answer)>>>(
 }
 
 /// Stores the new version of an operation, and reports what has changed.
-async fn publish(context: &Context, snapshot: &mut Snapshot, new: TalosOperation) {
+async fn publish(context: &Context, snapshot: &mut OperationFacts, new: TalosOperation) {
     let old = std::mem::replace(&mut snapshot.operation, new);
     let new = &snapshot.operation;
     let failure = |operation: &TalosOperation| {

@@ -6,14 +6,14 @@ use crate::runtime::clock;
 use futures::future::try_join_all;
 use ichor_core::Parsed;
 use ichor_core::operations::shutdown::is_superseded;
-use ichor_core::operations::{Kind, Request, Snapshot, known_since, needed, replans};
+use ichor_core::operations::{Kind, OperationFacts, Request, known_since, needed, replans};
 use ichor_core::overview::LEADER_LEASE;
 use ichor_crds::{FIRST_LED_AT, TalosCluster, TalosMachine, TalosOperation, TalosOperationStatus};
 use jiff::Timestamp;
 use kube::ResourceExt;
 
 /// Reads an operation and its objects; `None` if the operation was deleted or cannot be decoded.
-pub async fn objects(context: &Context, name: &str) -> anyhow::Result<Option<Snapshot>> {
+pub async fn objects(context: &Context, name: &str) -> anyhow::Result<Option<OperationFacts>> {
     let found = context.live.get_opt(name).await?;
     let Some(operation) = found.and_then(Parsed::into_complete) else {
         return Ok(None);
@@ -24,7 +24,7 @@ pub async fn objects(context: &Context, name: &str) -> anyhow::Result<Option<Sna
     let own_node = context.services.own_node.clone();
     // Only the order of many machines depends on this.
     let may_be_own = own_node.is_some() && Kind::of(&operation.spec).node().is_none();
-    Ok(Some(Snapshot {
+    Ok(Some(OperationFacts {
         now: clock::now(),
         cluster: found.map(|cluster| TalosCluster::clone(&cluster)),
         machines: machines(context, &operation).await?,

@@ -14,7 +14,6 @@ mod look;
 mod metrics;
 mod run;
 mod shutdown;
-mod staged;
 mod storage;
 
 pub use args::OperationArgs as Args;
@@ -26,7 +25,7 @@ use crate::kit::{History, Kind, Manager, Next, Reconciler, spec_changed};
 use context::{Context, purpose};
 use ichor_core::Notice;
 use ichor_core::operations::Request;
-use ichor_core::operations::{self, Entry, Snapshot, entry, has_ended, reboot_policy};
+use ichor_core::operations::{self, Entry, OperationFacts, entry, has_ended, reboot_policy};
 use ichor_crds::{
     COPIED, RETRY, TalosCluster, TalosEtcdBackup, TalosMachine, TalosOperation,
     TalosOperationStatus,
@@ -154,7 +153,7 @@ impl Reconciler for Operations {
 }
 
 /// The steps of a reconcile.
-async fn steps(context: &Context, snapshot: &mut Snapshot) -> anyhow::Result<Next> {
+async fn steps(context: &Context, snapshot: &mut OperationFacts) -> anyhow::Result<Next> {
     loop {
         match entry(snapshot) {
             Entry::Continue => break,

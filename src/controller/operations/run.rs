@@ -11,11 +11,10 @@ use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use ichor_core::Parsed;
 use ichor_core::cluster::disruption::Transition as _;
-use ichor_core::node::calls::ReadFailure;
-use ichor_core::operations::steps::{Job, Progress, State, Step, Visit, visit};
+use ichor_core::operations::steps::{Lock, Progress, State, StepError, Task};
 use ichor_core::operations::{
-    Halt, Kind, Plan, Report, Request, Snapshot, Start, Turn, conclude, halted, may_act_on, moved,
-    next, without_removal, worked_on,
+    Halt, Kind, OperationFacts, Plan, Report, Request, Start, Turn, conclude, halted, may_act_on,
+    moved, next, without_removal, worked_on,
 };
 use ichor_crds::{MachineOperationPhase, TalosOperation};
 use std::time::Duration;
@@ -25,21 +24,24 @@ use tokio::time::{Instant, timeout_at};
 const PATIENCE: Duration = Duration::from_secs(2);
 
 /// Reads the machines, decides, and carries out what was decided.
-pub async fn step(context: &Context, snapshot: &mut Snapshot) -> anyhow::Result<Report> {
+pub async fn step(context: &Context, facts: &mut OperationFacts) -> anyhow::Result<Report> {
     let settings = &context.settings;
-    let jobs = match next(snapshot, settings) {
+    let tasks = match next(facts, settings) {
         Turn::Report(report) => return Ok(*report),
-        Turn::Continue(jobs) => jobs,
-        Turn::Start(jobs) if installs_cilium(snapshot) => jobs,
-        Turn::Start(jobs) => match Box::pin(before_batch(context, snapshot, &jobs)).await? {
+        Turn::Continue(tasks) => tasks,
+        Turn::Start(tasks) if installs_cilium(facts) => tasks,
+        Turn::Start(tasks) => match Box::pin(before_batch(context, facts, &tasks)).await? {
             Some(report) => return Ok(report),
-            None => jobs,
+            None => tasks,
         },
     };
-    let lock = lock(context, &snapshot.operation, &jobs).await?;
-    let progress = steps(context, &snapshot.operation, jobs, &lock).await?;
-    snapshot.now = clock::now();
-    let plan = match conclude(snapshot, progress, settings) {
+    let lock = match lock(context, &facts.operation, &tasks).await {
+        Ok(lock) => Ok(lock),
+        Err(error) => Err(error.into_halt()?),
+    };
+    let progress = steps(context, &facts.operation, tasks, &lock).await?;
+    facts.now = clock::now();
+    let plan = match conclude(facts, progress, settings) {
         Plan::Report(report) => return Ok(*report),
         Plan::Request(plan) => plan,
     };
@@ -50,47 +52,52 @@ pub async fn step(context: &Context, snapshot: &mut Snapshot) -> anyhow::Result<
     };
     let send = |orders: Vec<_>| join_all(orders.into_iter().map(one));
     let (record, prove) = (plan.status().clone(), |written: &_| plan.recorded(written));
-    Box::pin(request(context, snapshot, record, prove, send)).await
+    Box::pin(request(context, facts, record, prove, send)).await
 }
 
-/// Returns what a rollout does instead of starting these jobs. Its end waits only for storage.
+/// Returns what a rollout does instead of starting these tasks. Its end waits only for storage.
 async fn before_batch(
     context: &Context,
-    snapshot: &Snapshot,
-    jobs: &[Job],
+    facts: &OperationFacts,
+    tasks: &[Task],
 ) -> Result<Option<Report>, kube::Error> {
-    let runner = context.runner(&snapshot.operation);
-    if !jobs.is_empty()
-        && Kind::of(&snapshot.operation.spec).start != Start::AtOnce
-        && let Some(wait) = runner.gate_for(snapshot.cluster.as_ref(), jobs).await
+    let runner = context.runner(&facts.operation);
+    if !tasks.is_empty()
+        && Kind::of(&facts.operation.spec).start != Start::AtOnce
+        && let Some(wait) = runner.gate_for(facts.cluster.as_ref(), tasks).await
     {
-        return Ok(Some(halted(snapshot, Halt::Wait(wait), &context.settings)));
+        return Ok(Some(halted(facts, Halt::Wait(wait), &context.settings)));
     }
-    if let Some(report) = super::storage::await_storage(context, snapshot, jobs).await {
+    if let Some(report) = super::storage::await_storage(context, facts, tasks).await {
         return Ok(Some(report));
     }
-    super::backup::snapshot_first(context, snapshot).await
+    super::backup::snapshot_first(context, facts).await
 }
 
 /// Whether an operation installs Cilium. A cluster without a pod network cannot wait for a window, a health check or a snapshot.
-fn installs_cilium(snapshot: &Snapshot) -> bool {
-    let status = snapshot.cluster.as_ref().and_then(|it| it.status.as_ref());
+fn installs_cilium(facts: &OperationFacts) -> bool {
+    let status = facts.cluster.as_ref().and_then(|it| it.status.as_ref());
     matches!(
-        Request::of(&snapshot.operation.spec),
+        Request::of(&facts.operation.spec),
         Request::CiliumUpgrade(_)
     ) && status.is_some_and(|it| it.cilium_version.is_none())
 }
 
-/// The disruption lock if a job needs it, or what these jobs wait for.
-type Lock = Result<Option<Fence>, ReadFailure>;
+/// The disruption lock if a task requires it, or what these tasks wait for.
+type Acquired = Result<Option<Fence>, Halt>;
 
-async fn lock(context: &Context, operation: &TalosOperation, jobs: &[Job]) -> anyhow::Result<Lock> {
+async fn lock(
+    context: &Context,
+    operation: &TalosOperation,
+    tasks: &[Task],
+) -> Result<Option<Fence>, StepError> {
     let runner = context.runner(operation);
-    if !jobs.iter().any(|job| visit(job).needs_lock()) {
-        if jobs.iter().any(|job| visit(job) != Visit::Nothing) {
+    let any_is = |lock: Lock| tasks.iter().any(|task| task.lock() == lock);
+    if !any_is(Lock::Required) {
+        if any_is(Lock::Kept) {
             runner.keep_lock().await;
         }
-        return Ok(Ok(None));
+        return Ok(None);
     }
     if let Some(machine) = Kind::of(&operation.spec)
         .node()
@@ -102,36 +109,29 @@ async fn lock(context: &Context, operation: &TalosOperation, jobs: &[Job]) -> an
             .take_over(machine, &purpose(operation))
             .await;
     }
-    Ok(runner.try_lock().await?.map(Some))
+    Ok(Some(runner.lock().await?))
 }
 
 /// Makes the steps at the same time. A step that has not ended when the requests of others are due is made again later.
 async fn steps(
     context: &Context,
     operation: &TalosOperation,
-    jobs: Vec<Job>,
-    lock: &Lock,
+    tasks: Vec<Task>,
+    lock: &Acquired,
 ) -> anyhow::Result<Vec<Progress<Fresh>>> {
-    let step = |mut job: Job| async move {
+    let step = |mut task: Task| async move {
         let lock = match lock {
-            Err(failure) if visit(&job).needs_lock() => {
-                return Ok(job.halted(failure.clone().into()));
-            }
+            Err(halt) if task.lock() == Lock::Required => return Ok(task.halted(halt.clone())),
             lock => lock.as_ref().ok().and_then(Option::as_ref),
         };
-        let runner = context.runner(operation);
-        if job.requests_staged_reboot()
-            && let Some(halt) = super::staged::outdated(context, &runner, &job).await?
-        {
-            return Ok(job.halted(halt));
-        }
-        let progress = Box::pin(runner.step(&mut job, lock)).await?;
+        let result = Box::pin(context.runner(operation).step(&mut task, lock)).await;
+        let progress = task.settle(result)?;
         if let State::Moved(address) = progress.state {
-            write_machine(context, &job.machine, moved(&job.machine, address)).await;
+            write_machine(context, &task.machine, moved(&task.machine, address)).await;
         }
         anyhow::Ok(progress)
     };
-    let mut running: FuturesUnordered<_> = jobs.into_iter().map(step).collect();
+    let mut running: FuturesUnordered<_> = tasks.into_iter().map(step).collect();
     let (mut all, mut due) = (Vec::new(), None);
     loop {
         let ended = match due {
@@ -171,7 +171,7 @@ pub async fn forget(context: &Context, operation: &TalosOperation) {
             if let Some(entry) = entry {
                 runner.end_evacuation(&machine, entry).await;
             }
-            let change = Box::pin(runner.clean_up(&machine, Step::Uncordon)).await;
+            let change = Box::pin(runner.uncordon(&machine)).await;
             tracing::debug!(
                 machine = name,
                 ?change,

@@ -2,13 +2,17 @@
 
 use super::context::Context;
 use ichor_core::Next;
-use ichor_core::operations::steps::{Job, storage};
-use ichor_core::operations::{Halt, Report, Snapshot, halted};
+use ichor_core::operations::steps::{Task, storage};
+use ichor_core::operations::{Halt, OperationFacts, Report, halted};
 use std::time::Duration;
 
-/// Returns what a rollout does instead of starting these jobs: it notes the problems that are there already, or waits for new ones to end.
-/// Without jobs, the rollout is at its end.
-pub async fn await_storage(context: &Context, snapshot: &Snapshot, jobs: &[Job]) -> Option<Report> {
+/// Returns what a rollout does instead of starting these tasks: it notes the problems that are there already, or waits for new ones to end.
+/// Without tasks, the rollout is at its end.
+pub async fn await_storage(
+    context: &Context,
+    snapshot: &OperationFacts,
+    tasks: &[Task],
+) -> Option<Report> {
     let mut status = snapshot.status();
     let is_on = snapshot
         .cluster
@@ -24,17 +28,18 @@ pub async fn await_storage(context: &Context, snapshot: &Snapshot, jobs: &[Job])
                     return Some(waits(wait));
                 }
             }
-            status.storage_baseline.take_if(|_| jobs.is_empty())?;
+            status.storage_baseline.take_if(|_| tasks.is_empty())?;
         }
-        None if is_on && jobs.iter().any(Job::reboots) => match runner.storage_problems(None).await
-        {
-            Ok(problems) => status.storage_baseline = Some(problems),
-            Err(why) if jobs.iter().any(Job::needs_kubernetes) => {
-                return storage::worse(&[], Err(why)).map(waits);
+        None if is_on && tasks.iter().any(Task::reboots) => {
+            match runner.storage_problems(None).await {
+                Ok(problems) => status.storage_baseline = Some(problems),
+                Err(why) if tasks.iter().any(Task::needs_kubernetes) => {
+                    return storage::worse(&[], Err(why)).map(waits);
+                }
+                // A reboot without a drain may be what repairs the Kubernetes API.
+                Err(_) => return None,
             }
-            // A reboot without a drain may be what repairs the Kubernetes API.
-            Err(_) => return None,
-        },
+        }
         None => return None,
     }
     Some(Report {

@@ -4,11 +4,12 @@ use super::Runner;
 use crate::access::{self, Managed, ReadError};
 use crate::runtime::fence::Fence;
 use futures::future::join_all;
+use ichor_core::cluster::etcd::Etcd;
 use ichor_core::machines::{has_other_parts, is_same, other_addresses, recognise};
 use ichor_core::node::calls::Cause;
 use ichor_core::operations::steps::Presence;
 use ichor_core::support::text::namespace_flag;
-use ichor_crds::{ABANDON, NodeAddress, TalosMachine};
+use ichor_crds::{ABANDON, MachineRole, NodeAddress, TalosMachine};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use std::net::IpAddr;
@@ -102,6 +103,18 @@ impl Runner<'_> {
         let access = machines.minted(cluster, address).ok();
         let recognise = |seen: &_| recognise(machine, seen);
         Box::pin(machines.presence(address, access.as_ref(), &recognise)).await
+    }
+
+    /// Returns the members of etcd as the other control planes see them; none for a worker.
+    pub async fn etcd_without(
+        &self,
+        cluster: &Managed,
+        machine: &TalosMachine,
+    ) -> Result<Etcd, ReadError> {
+        if machine.spec.role != Some(MachineRole::ControlPlane) {
+            return Ok(Etcd::default());
+        }
+        self.services.machines.etcd_without(cluster, machine).await
     }
 
     /// Forgets for how long a machine has not answered.

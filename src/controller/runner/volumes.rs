@@ -1,12 +1,9 @@
-//! Checks the volumes before a wipe, evacuates Longhorn's replicas, and waits for storage in a rollout.
+//! Cleans up in Longhorn after a wipe, and reads the problems of storage for a rollout.
 
 use super::Runner;
-use crate::access::{AccessRefused, Fresh, node_of};
-use crate::runtime::fence::Fence;
-use ichor_core::cluster::volumes::objects::LonghornNode;
-use ichor_core::cluster::volumes::{Impact, Wipe};
-use ichor_core::operations::steps::{Halt, Input, Job, Progress, State, volumes};
-use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
+use crate::access::{AccessRefused, node_of};
+use ichor_core::cluster::volumes::{Fate, Wipe};
+use ichor_core::operations::steps::{Task, volumes};
 use ichor_crds::{MachineOperationStatus, TalosMachine};
 use jiff::Timestamp;
 use std::time::Duration;
@@ -15,70 +12,19 @@ use std::time::Duration;
 const DELETE_RETRIES: usize = 5;
 
 impl Runner<'_> {
-    /// Makes the step `Evacuate`.
-    pub(super) async fn evacuate(
-        &self,
-        job: &mut Job,
-        wipe: &Wipe,
-        lock: Option<&Fence>,
-    ) -> Progress<Fresh> {
-        let machines = &self.services.machines;
-        let impact = machines.impact(self.cluster, wipe).await;
-        let name = wipe
-            .nodes
-            .first()
-            .filter(|_| impact.as_ref().is_some_and(|it| !it.moved.is_empty()));
-        let Some(name) = name else {
-            return volumes::evacuated(job, impact.as_ref(), false);
-        };
-        let asked = async {
-            let access = machines.administrator(self.cluster, lock).await?;
-            let node = access.longhorn_node(name).await?;
-            let is_schedulable = node.as_ref().is_some_and(LonghornNode::allows_scheduling);
-            let progress = volumes::evacuated(job, impact.as_ref(), is_schedulable);
-            if let Some(node) = node.filter(|_| matches!(progress.state, State::Watching)) {
-                access.evacuate(&node).await?;
-            }
-            Ok::<_, AccessRefused>(progress)
-        };
-        let asked = Box::pin(asked).await;
-        asked.unwrap_or_else(|it| job.halted(Halt::wait(KUBERNETES_UNAVAILABLE, it.to_string())))
-    }
-
-    /// Checks the volumes before a request that wipes. Returns what the job waits for.
-    pub(super) async fn recheck(&self, job: &mut Job) -> Option<Progress<Fresh>> {
-        let machines = &self.services.machines;
-        let impact = if let Input::Restore(block) = &job.input {
-            let found = machines.impact_of_restore(self.cluster).await;
-            found.or_else(|| self.recorded_impact(job, &block.backup_ref.name))
-        } else {
-            let wipe = volumes::wipe_of(job, &node_of(&job.machine)?);
-            let found = machines.impact(self.cluster, &wipe).await;
-            found.map(|it| volumes::with_confirmed(job, it))
-        };
-        volumes::checked(job, impact.as_ref())
-    }
-
-    /// Returns the claims that a backup has recorded, if the restore knows nothing newer.
-    fn recorded_impact(&self, job: &Job, backup: &str) -> Option<Impact> {
-        let backup = self.services.snapshots.backups.get(backup)?;
-        let recorded = Impact::as_recorded(&backup.status.as_ref()?.snapshots);
-        recorded.filter(|it| job.entry.volumes.is_none() && !it.lost.is_empty())
-    }
-
     /// Deletes Longhorn's node of a machine that was evacuated and wiped. Returns what is left to a person.
-    pub(super) async fn forget_in_longhorn(&self, job: &Job) -> Option<String> {
-        job.entry.volumes.as_ref()?;
-        let (machines, name) = (&self.services.machines, node_of(&job.machine)?);
+    pub(super) async fn forget_in_longhorn(&self, task: &Task) -> Option<String> {
+        task.entry.volumes.as_ref()?;
+        let (machines, name) = (&self.services.machines, node_of(&task.machine)?);
         let left =
             format!("Before it joins again, delete its replicas and the node {name} in Longhorn");
-        if volumes::evacuation(&job.entry).is_some() {
+        if volumes::evacuation(&task.entry).is_some() {
             let why = Box::pin(self.delete_longhorn_node(&name)).await.err()?;
             return Some(format!("{left}, which Ichor could not ({why})"));
         }
         let access = machines.as_leader(self.cluster).await.ok()?;
         access.longhorn_node(&name).await.ok()??;
-        let wipe = volumes::wipe_of(job, &name);
+        let wipe = Wipe::of(&name, Fate::Abrupt);
         let impact = Box::pin(machines.impact(self.cluster, &wipe)).await?;
         impact.has_replicas.then_some(left)
     }

@@ -2,11 +2,8 @@
 
 use super::declaration::{Kind, SnapshotTime, Verb};
 use super::{Cluster, Planner, rollout};
-use crate::operations::steps::{Cilium, Input, Step};
-use crate::support::text::hash;
-use ichor_crds::{
-    CiliumUpgrade, MachineOperationPhase, MachineOperationStatus, TalosMachine, TalosOperation,
-};
+use crate::operations::steps::{StartHelm, Step};
+use ichor_crds::{CiliumUpgrade, MachineOperationPhase, MachineOperationStatus, TalosMachine};
 
 pub(super) const BLOCK: &str = "ciliumUpgrade";
 
@@ -29,23 +26,12 @@ impl Planner for &CiliumUpgrade {
     }
 
     fn steps(&self) -> Vec<Step> {
-        [Cilium::Start, Cilium::Helm, Cilium::Rollout]
-            .map(Step::Cilium)
-            .into()
-    }
-
-    /// Each attempt has its own Job (record 0095).
-    fn input(&self, operation: &TalosOperation) -> Input {
-        let uid = operation.metadata.uid.as_deref().unwrap_or_default();
-        let retry = operation
-            .status
-            .as_ref()
-            .and_then(|it| it.last_retry.as_ref());
-        let second = retry.map_or(0, |it| it.0.as_second());
-        Input::Cilium {
-            version: self.version.clone(),
-            attempt: format!("{:.8}-{second}", hash(uid)),
-        }
+        let version = self.version.clone();
+        vec![
+            Step::StartHelm(StartHelm { version }),
+            Step::AwaitHelm,
+            Step::AwaitCilium,
+        ]
     }
 
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {

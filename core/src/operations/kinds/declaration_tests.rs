@@ -1,10 +1,10 @@
 //! Compares the declarations of all kinds with their steps, the admission policies and the released methods of the spec.
 
 use super::*;
-use crate::operations::steps::Restore;
-use ichor_crds::OperationKind;
+use ichor_crds::{OperationKind, TalosOperation};
 use kube::CustomResourceExt as _;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 const WIPE_POLICY: &str = include_str!("../../../../manifests/base/admission/wipe-policy.yaml");
 const COPY_POLICY: &str = include_str!("../../../../manifests/base/admission/copy-policy.yaml");
@@ -18,7 +18,7 @@ fn requests() -> Vec<(String, TalosOperationSpec)> {
         .expect("kinds");
     let block = json!({
         "name": "a", "machine": "a", "replacement": "b", "confirm": "a", "version": "v1.14.3", "snapshot": "s", "backupRef": {"name": "b"},
-        "target": {"role": "worker"}, "secretRef": {"name": "s"}, "talos": true,
+        "target": {"role": "worker"}, "secretRef": {"name": "s"}, "talos": true, "kubernetes": true,
     });
     let request = |kind: &Value, field: &str| {
         let spec = json!({"clusterRef": {"name": "prod"}, "kind": kind, field: block});
@@ -40,14 +40,28 @@ fn a_kind_needs_the_verb_wipe_exactly_if_a_step_wipes_or_replaces_keys() {
         let request = Request::of(&spec);
         assert!(!matches!(request, Request::Incomplete(_)), "{name}");
         let mut steps = request.stages().into_iter().flat_map(|it| it.steps());
-        let wipes = steps.any(|it| {
-            matches!(
-                it,
-                Step::Reset | Step::Restore(Restore::Wipe) | Step::Rotate(_)
-            )
-        });
+        let wipes = steps.any(|it| matches!(it, Step::Reset | Step::WipeEtcd(_) | Step::Pass(_)));
         assert_eq!(request.kind().wipes(), wipes, "{name}");
     }
+}
+
+/// Unfinished operations of users have these texts. A new step adds one, and none may change.
+#[test]
+fn the_identifiers_of_steps_are_those_that_releases_have_stored() {
+    let stored = "pulling the image, checking the volumes, draining, leaving etcd, installing, rebooting, checking the version, powering off, resetting, \
+        uncordoning, deleting the Node, deleting the TalosMachine, joining etcd, checking and pulling images, looking for removed APIs, \
+        applying the manifests, updating kube-apiserver, updating kube-controller-manager, updating kube-scheduler, updating kube-proxy, \
+        updating the kubelet, checking the snapshot, wiping etcd, checking that etcd is wiped, uploading the snapshot, restoring etcd, \
+        waiting for Kubernetes, joining the restored etcd, restarting the kubelet, restarting the pod network, starting Helm, running Helm, \
+        waiting for Cilium, defragmenting etcd, checking the alarms of etcd, checking the new CAs, finishing the rotation, \
+        accepting the new Talos CA, issuing from the new Talos CA, dropping the old Talos CA, accepting the new Kubernetes CA, \
+        issuing from the new Kubernetes CA, dropping the old Kubernetes CA";
+    let mut stored: BTreeSet<_> = stored.split(", ").collect();
+    stored.insert("restarting kube-proxy, the pod network and CoreDNS");
+    let steps = requests()
+        .into_iter()
+        .flat_map(|(_, spec)| all_steps(&spec));
+    assert_eq!(steps.map(|step| step.id()).collect::<BTreeSet<_>>(), stored);
 }
 
 #[test]

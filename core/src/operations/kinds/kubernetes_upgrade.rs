@@ -4,11 +4,9 @@ use super::declaration::{Holds, Kind, SnapshotTime, Verb};
 use super::rollout::{self, is_control_plane};
 use super::{Cluster, Planner};
 use crate::cluster::skew::{Product, Running};
-use crate::operations::steps::{Input, Step};
+use crate::operations::steps::{ApplyManifests, CheckApis, Prepare, Step, Update};
 use crate::support::version::Minor;
-use ichor_crds::{
-    KubernetesUpgrade, MachineOperationPhase, MachineOperationStatus, TalosMachine, TalosOperation,
-};
+use ichor_crds::{KubernetesUpgrade, MachineOperationPhase, MachineOperationStatus, TalosMachine};
 use ichor_machineconfig::Component;
 
 /// Number of machines that pull images at the same time. This disturbs nothing.
@@ -27,32 +25,40 @@ pub(super) fn kind(block: &KubernetesUpgrade) -> Kind<'_> {
     }
 }
 
-struct Stage<'a>(&'a KubernetesUpgrade, Step);
+struct Stage<'a>(&'a KubernetesUpgrade, Work);
+
+#[derive(Clone, Copy)]
+enum Work {
+    CheckApis,
+    Prepare,
+    Update(Component),
+    ApplyManifests,
+}
 
 pub(super) fn stages(block: &KubernetesUpgrade) -> Vec<Box<dyn Planner + '_>> {
-    let first = [Step::CheckApis, Step::Prepare].into_iter();
+    let first = [Work::CheckApis, Work::Prepare].into_iter();
     let all = first
-        .chain(Component::ALL.map(Step::Update))
-        .chain([Step::ApplyManifests]);
-    all.map(|step| Box::new(Stage(block, step)) as _).collect()
+        .chain(Component::ALL.map(Work::Update))
+        .chain([Work::ApplyManifests]);
+    all.map(|work| Box::new(Stage(block, work)) as _).collect()
 }
 
 impl Planner for Stage<'_> {
     fn stage(&self) -> Option<&'static str> {
         Some(match self.1 {
-            Step::Update(component) => component.name(),
-            Step::CheckApis => "APIs",
-            Step::Prepare => "images",
-            _ => "manifests",
+            Work::Update(component) => component.name(),
+            Work::CheckApis => "APIs",
+            Work::Prepare => "images",
+            Work::ApplyManifests => "manifests",
         })
     }
 
     fn title(&self) -> String {
         match self.1 {
-            Step::Update(component) => format!("upgrade {}", component.name()),
-            Step::CheckApis => "look for removed APIs".to_owned(),
-            Step::Prepare => "pull the images".to_owned(),
-            _ => "apply the bootstrap manifests".to_owned(),
+            Work::Update(component) => format!("upgrade {}", component.name()),
+            Work::CheckApis => "look for removed APIs".to_owned(),
+            Work::Prepare => "pull the images".to_owned(),
+            Work::ApplyManifests => "apply the bootstrap manifests".to_owned(),
         }
     }
 
@@ -81,25 +87,27 @@ impl Planner for Stage<'_> {
             |it: &TalosMachine| !Running::of(it).is_beyond(Product::Kubernetes, &self.0.version);
         let all = || rollout::batches(cluster, self.0.max_unavailable, is_due);
         match self.1 {
-            Step::Prepare => all().concat().chunks(PULLS).map(<[_]>::to_vec).collect(),
-            Step::Update(Component::Kubelet) => all(),
-            Step::Update(_) => {
+            Work::Prepare => all().concat().chunks(PULLS).map(<[_]>::to_vec).collect(),
+            Work::Update(Component::Kubelet) => all(),
+            Work::Update(_) => {
                 rollout::batches(cluster, None, |it| is_control_plane(it) && is_due(it))
             }
-            _ => rollout::one_control_plane(cluster),
+            Work::CheckApis | Work::ApplyManifests => rollout::one_control_plane(cluster),
         }
     }
 
     fn steps(&self) -> Vec<Step> {
-        vec![self.1]
+        let version = self.0.version.clone();
+        vec![match self.1 {
+            Work::CheckApis => Step::CheckApis(CheckApis { version }),
+            Work::Prepare => Step::Prepare(Prepare { version }),
+            Work::Update(component) => Step::Update(Update { component, version }),
+            Work::ApplyManifests => Step::ApplyManifests(ApplyManifests { prune: None }),
+        }]
     }
 
     fn hold(&self, machine: &TalosMachine) -> Option<String> {
-        rollout::hold(machine).filter(|_| matches!(self.1, Step::Prepare | Step::Update(_)))
-    }
-
-    fn input(&self, _: &TalosOperation) -> Input {
-        Input::Kubernetes(self.0.version.clone())
+        rollout::hold(machine).filter(|_| matches!(self.1, Work::Prepare | Work::Update(_)))
     }
 
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {

@@ -2,8 +2,8 @@
 
 use super::declaration::{Kind, Verb};
 use super::{Cluster, Planner, rollout};
-use crate::operations::steps::{Input, Step};
-use ichor_crds::{ApplyManifests, MachineOperationStatus, TalosMachine, TalosOperation};
+use crate::operations::steps::{self, Step};
+use ichor_crds::{ApplyManifests, MachineOperationStatus, TalosMachine};
 
 pub(super) fn kind() -> Kind<'static> {
     Kind::direct("applyManifests", Verb::Create)
@@ -21,11 +21,8 @@ impl Planner for ApplyManifests {
     }
 
     fn steps(&self) -> Vec<Step> {
-        vec![Step::ApplyManifests]
-    }
-
-    fn input(&self, _: &TalosOperation) -> Input {
-        Input::Prune(self.prune.clone())
+        let prune = Some(self.prune.clone());
+        vec![Step::ApplyManifests(steps::ApplyManifests { prune })]
     }
 
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {

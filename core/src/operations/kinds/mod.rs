@@ -21,15 +21,13 @@ pub use declaration::{Class, Holds, Kind, Scope, SnapshotTime, Start, Verb};
 pub use node::NodeAction;
 pub(super) use plan::MACHINES_MAX;
 pub use plan::{Batch, Procedure};
-pub use request::{Request, blocks, stage_titles};
-pub(super) use request::{next_stage, planner};
+pub use request::{Request, blocks, stage_titles, step_label};
+pub(super) use request::{all_steps, next_stage, planner};
 pub(super) use rollout::{hold, is_control_plane, one_at_a_time};
 
 use crate::config::image::Upgrade;
-use crate::operations::steps::{Input, Step, Terms};
-use ichor_crds::{
-    MachineOperationStatus, TalosCluster, TalosMachine, TalosOperation, TalosOperationSpec,
-};
+use crate::operations::steps::{Step, Terms};
+use ichor_crds::{MachineOperationStatus, TalosCluster, TalosMachine, TalosOperationSpec};
 
 /// A kind of operation, or one stage of a kind that has several.
 pub(super) trait Planner {
@@ -71,11 +69,6 @@ pub(super) trait Planner {
         _machine: &TalosMachine,
     ) -> Result<Option<Upgrade>, String> {
         Ok(None)
-    }
-
-    /// Returns what its steps need from the request.
-    fn input(&self, _operation: &TalosOperation) -> Input {
-        Input::None
     }
 
     /// Returns what the request allows.

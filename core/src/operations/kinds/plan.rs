@@ -3,6 +3,7 @@
 use super::request::Request;
 use super::rollout::is_control_plane;
 use super::{Cluster, Planner, is_member};
+use crate::cluster::volumes::Fate;
 use crate::config::image::Upgrade;
 use crate::config::target::includes;
 use crate::operations::steps::{Step, Terms};
@@ -31,6 +32,40 @@ pub struct Batch<'a> {
     pub machines: Vec<&'a TalosMachine>,
     /// The steps of each.
     pub steps: Vec<Step>,
+}
+
+impl Batch<'_> {
+    /// Whether it drains its machines.
+    pub fn drains(&self) -> bool {
+        self.steps.contains(&Step::Drain)
+    }
+
+    /// Whether it reboots them.
+    pub fn reboots(&self) -> bool {
+        self.steps.contains(&Step::Reboot)
+    }
+
+    /// Whether it reboots them, switches them off or wipes them.
+    pub fn stops_machines(&self) -> bool {
+        self.reboots() || self.steps.contains(&Step::PowerOff) || self.steps.contains(&Step::Reset)
+    }
+
+    /// Whether it applies the bootstrap manifests.
+    pub fn applies_manifests(&self) -> bool {
+        self.steps
+            .iter()
+            .any(|step| matches!(step, Step::ApplyManifests(_)))
+    }
+
+    /// Returns what happens to the volumes of its machine, if it deletes its Node.
+    pub fn fate(&self) -> Option<Fate> {
+        let has = |step: Step| self.steps.contains(&step);
+        has(Step::DeleteNode).then(|| match (has(Step::Evacuate), has(Step::DeleteMachine)) {
+            (false, _) => Fate::Abrupt,
+            (true, true) => Fate::Removed,
+            (true, false) => Fate::Reset,
+        })
+    }
 }
 
 impl<'a> Procedure<'a> {
@@ -103,7 +138,7 @@ impl<'a> Procedure<'a> {
             without_spare(&steps, &planner.terms()).filter(|_| stops_one && control_planes <= 2);
         let batch = |machines: Vec<&'a TalosMachine>| {
             let applies = |step: &Step| machines.iter().any(|it| step.applies(it));
-            let steps = steps.iter().copied().filter(applies).collect();
+            let steps = steps.iter().cloned().filter(applies).collect();
             Batch { machines, steps }
         };
         Ok(Self {

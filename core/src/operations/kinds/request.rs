@@ -6,6 +6,7 @@ use super::{
     Planner, cilium, defragment, kubernetes_upgrade, manifests, node, reboot, replace, restore,
     rotation, shutdown, talos_upgrade,
 };
+use crate::operations::steps::Step;
 use ichor_crds::{
     ApplyManifests, CaRotation, CiliumUpgrade, EtcdDefragment, EtcdRestore, KubernetesUpgrade,
     NodeOperation, OperationKind, ReplaceControlPlane, RollingReboot, TalosOperationSpec,
@@ -179,6 +180,18 @@ pub fn stage_titles(spec: &TalosOperationSpec) -> Vec<(&'static str, String)> {
     let all = Request::of(spec).stages().into_iter();
     all.filter_map(|it| Some((it.stage()?, it.title())))
         .collect()
+}
+
+/// Returns the steps of all stages of a request.
+pub(in crate::operations) fn all_steps(spec: &TalosOperationSpec) -> Vec<Step> {
+    let stages = Request::of(spec).stages();
+    stages.iter().flat_map(|stage| stage.steps()).collect()
+}
+
+/// Returns the label for the stored identifier of a step. A step that the request does not have is shown as it is stored.
+pub fn step_label<'a>(spec: &TalosOperationSpec, id: &'a str) -> &'a str {
+    let step = all_steps(spec).into_iter().find(|step| step.id() == id);
+    step.map_or(id, |step| step.label())
 }
 
 /// Returns the planner of a stage.

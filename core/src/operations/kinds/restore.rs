@@ -6,26 +6,25 @@ use super::{Cluster, Planner};
 use crate::cluster::{runs_ichor, vip};
 use crate::node::address::addresses;
 use crate::node::membership::{is_configured, is_in_maintenance};
-use crate::operations::steps::{Input, Restore, Step, volumes};
+use crate::operations::steps::{
+    CheckSnapshot, OWN_CLUSTER, Step, UploadSnapshot, WipeEtcd, volumes,
+};
 use crate::support::text::host_of;
-use ichor_crds::{EtcdRestore, MachineOperationStatus, TalosMachine, TalosOperation};
+use ichor_crds::{EtcdRestore, MachineOperationStatus, TalosMachine};
 
 /// Number of kubelets that are restarted at the same time.
 const KUBELETS: usize = 50;
 
-const STAGES: [(&str, &[Restore]); 7] = [
-    ("check", &[Restore::Check]),
-    ("wipe", &[Restore::Wipe]),
-    // A machine that came back while others still had a quorum has joined them again.
-    ("wipe again", &[Restore::WipeAgain]),
-    (
-        "recover",
-        &[Restore::Upload, Restore::Recover, Restore::Mark],
-    ),
-    ("join", &[Restore::Join]),
-    ("kubelets", &[Restore::RestartKubelet]),
-    ("network", &[Restore::RestartNetwork]),
-];
+#[derive(Clone, Copy, PartialEq)]
+enum Work {
+    Check,
+    Wipe,
+    WipeAgain,
+    Recover,
+    Join,
+    Kubelets,
+    Network,
+}
 
 pub(super) const BLOCK: &str = "etcdRestore";
 
@@ -38,40 +37,55 @@ pub(super) fn kind() -> Kind<'static> {
     }
 }
 
-struct Stage<'a>(&'a EtcdRestore, (&'static str, &'static [Restore]));
+struct Stage<'a>(&'a EtcdRestore, Work);
 
 pub(super) fn stages(block: &EtcdRestore) -> Vec<Box<dyn Planner + '_>> {
-    STAGES
-        .map(|stage| Box::new(Stage(block, stage)) as _)
-        .into()
+    let all = [
+        Work::Check,
+        Work::Wipe,
+        Work::WipeAgain,
+        Work::Recover,
+        Work::Join,
+        Work::Kubelets,
+        Work::Network,
+    ];
+    all.map(|work| Box::new(Stage(block, work)) as _).into()
 }
 
 impl Planner for Stage<'_> {
     fn stage(&self) -> Option<&'static str> {
-        Some(self.1.0)
+        Some(match self.1 {
+            Work::Check => "check",
+            Work::Wipe => "wipe",
+            Work::WipeAgain => "wipe again",
+            Work::Recover => "recover",
+            Work::Join => "join",
+            Work::Kubelets => "kubelets",
+            Work::Network => "network",
+        })
     }
 
     fn title(&self) -> String {
-        let title = match self.1.1.first() {
-            Some(Restore::Check) => "check the machines and the snapshot",
-            Some(Restore::Wipe) => "wipe etcd",
-            Some(Restore::WipeAgain) => "wipe members that have joined again",
-            Some(Restore::Join) => "add the other control planes",
-            Some(Restore::RestartKubelet) => "restart the kubelets",
-            Some(Restore::RestartNetwork) => "restart the pod network",
-            _ => "start etcd from the snapshot",
+        let title = match self.1 {
+            Work::Check => "check the machines and the snapshot",
+            Work::Wipe => "wipe etcd",
+            Work::WipeAgain => "wipe members that have joined again",
+            Work::Recover => "start etcd from the snapshot",
+            Work::Join => "add the other control planes",
+            Work::Kubelets => "restart the kubelets",
+            Work::Network => "restart the pod network",
         };
         title.to_owned()
     }
 
     fn refusal(&self, cluster: &Cluster<'_>) -> Option<String> {
         if runs_ichor(cluster.object) {
-            return Some(Restore::OWN_CLUSTER.to_owned());
+            return Some(OWN_CLUSTER.to_owned());
         }
         if !cluster.machines.iter().any(|it| is_control_plane(it)) {
             return Some("the cluster has no approved control plane to restore".to_owned());
         }
-        let wipes = self.1.1 == [Restore::Wipe];
+        let wipes = self.1 == Work::Wipe;
         missing_vip(cluster).filter(|_| wipes)
     }
 
@@ -85,23 +99,34 @@ impl Planner for Stage<'_> {
                 && !addresses(it).any(|it| it.to_string() == host)
                 && !vip.is_some_and(|address| vip::can_hold(it, address))
         });
-        match self.1.1.last() {
-            Some(Restore::RestartKubelet) => {
+        match self.1 {
+            Work::Kubelets => {
                 let all = rollout::batches(cluster, None, |_| true).concat();
                 return all.chunks(KUBELETS).map(<[_]>::to_vec).collect();
             }
-            Some(Restore::Mark | Restore::RestartNetwork) => control_planes.truncate(1),
-            _ => {}
+            Work::Recover | Work::Network => control_planes.truncate(1),
+            Work::Check | Work::Wipe | Work::WipeAgain | Work::Join => {}
         }
         vec![control_planes]
     }
 
     fn steps(&self) -> Vec<Step> {
-        self.1.1.iter().copied().map(Step::Restore).collect()
-    }
-
-    fn input(&self, _: &TalosOperation) -> Input {
-        Input::Restore(Box::new(self.0.clone()))
+        let restore = Box::new(self.0.clone());
+        match self.1 {
+            Work::Check => vec![Step::CheckSnapshot(CheckSnapshot { restore })],
+            Work::Wipe | Work::WipeAgain => {
+                let is_second = self.1 == Work::WipeAgain;
+                vec![Step::WipeEtcd(WipeEtcd { restore, is_second })]
+            }
+            Work::Recover => vec![
+                Step::UploadSnapshot(UploadSnapshot { restore }),
+                Step::RecoverEtcd,
+                Step::MarkRestore,
+            ],
+            Work::Join => vec![Step::JoinRestored],
+            Work::Kubelets => vec![Step::RestartKubelet],
+            Work::Network => vec![Step::RestartNetwork],
+        }
     }
 
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {

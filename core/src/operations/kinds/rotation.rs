@@ -3,12 +3,12 @@
 use super::declaration::{Class, Holds, Kind, SnapshotTime, Start, Verb};
 use super::rollout::{self, is_control_plane};
 use super::{Cluster, Planner};
-use crate::operations::steps::{Input, Rotate, Step};
+use crate::operations::steps::{CheckCas, FinishRotation, Pass, RestartPods, Step};
 use ichor_crds::ClusterCa::{Kubernetes, Talos};
 use ichor_crds::RotationPass::{Accept, Drop, Issue};
 use ichor_crds::{
-    CaRotation, MachineOperationPhase, MachineOperationStatus, RotationPass, TalosMachine,
-    TalosOperation,
+    CaRotation, ClusterCa, MachineOperationPhase, MachineOperationStatus, RotationPass,
+    TalosMachine,
 };
 
 /// Number of workers whose Talos CA changes at the same time. This restarts nothing.
@@ -23,51 +23,59 @@ pub(super) fn kind(block: &CaRotation) -> Kind<'_> {
         start: Start::AtOnce,
         passed_by: &[Class::Direct, Class::Rollout, Class::Restore],
         holds: Holds::Cluster,
-        snapshot: SnapshotTime::BeforeStage(name(Rotate::Pass(first, Accept))),
+        snapshot: SnapshotTime::BeforeStage(name(Work::Pass(first, Accept))),
         ..Kind::rollout(BLOCK, Verb::Wipe("rotate CAs"))
     }
 }
 
+#[derive(Clone, Copy)]
+enum Work {
+    Check,
+    Pass(ClusterCa, RotationPass),
+    RestartPods,
+    Finish,
+}
+
 struct Stage<'a> {
     block: &'a CaRotation,
-    step: Rotate,
+    work: Work,
     /// Whether it is for the control planes alone, and a later stage for the workers.
     is_early: bool,
 }
 
 pub(super) fn stages(block: &CaRotation) -> Vec<Box<dyn Planner + '_>> {
-    let mut steps = vec![(Rotate::Check, false)];
+    let mut steps = vec![(Work::Check, false)];
     for ca in block.cas() {
         for pass in RotationPass::ALL {
             // Pods lose the Kubernetes API when the API servers switch, so their restart waits for no worker.
             if (ca, pass) == (Kubernetes, Issue) {
-                steps.extend([(Rotate::Pass(ca, pass), true), (Rotate::RestartPods, false)]);
+                steps.extend([(Work::Pass(ca, pass), true), (Work::RestartPods, false)]);
             }
-            steps.push((Rotate::Pass(ca, pass), false));
+            steps.push((Work::Pass(ca, pass), false));
         }
     }
-    steps.push((Rotate::Finish, false));
-    let stage = |(step, is_early)| {
+    steps.push((Work::Finish, false));
+    let stage = |(work, is_early)| {
         Box::new(Stage {
             block,
-            step,
+            work,
             is_early,
         }) as _
     };
     steps.into_iter().map(stage).collect()
 }
 
-fn name(step: Rotate) -> &'static str {
-    match step {
-        Rotate::Check => "check",
-        Rotate::Pass(Talos, Accept) => "talos-accept",
-        Rotate::Pass(Talos, Issue) => "talos-issue",
-        Rotate::Pass(Talos, Drop) => "talos-drop",
-        Rotate::Pass(Kubernetes, Accept) => "kubernetes-accept",
-        Rotate::Pass(Kubernetes, Issue) => "kubernetes-issue",
-        Rotate::Pass(Kubernetes, Drop) => "kubernetes-drop",
-        Rotate::RestartPods => "pods",
-        Rotate::Finish => "finish",
+fn name(work: Work) -> &'static str {
+    match work {
+        Work::Check => "check",
+        Work::Pass(Talos, Accept) => "talos-accept",
+        Work::Pass(Talos, Issue) => "talos-issue",
+        Work::Pass(Talos, Drop) => "talos-drop",
+        Work::Pass(Kubernetes, Accept) => "kubernetes-accept",
+        Work::Pass(Kubernetes, Issue) => "kubernetes-issue",
+        Work::Pass(Kubernetes, Drop) => "kubernetes-drop",
+        Work::RestartPods => "pods",
+        Work::Finish => "finish",
     }
 }
 
@@ -76,21 +84,21 @@ impl Planner for Stage<'_> {
         Some(if self.is_early {
             "api-servers"
         } else {
-            name(self.step)
+            name(self.work)
         })
     }
 
     fn title(&self) -> String {
-        match self.step {
-            Rotate::Check => "check the new CAs".to_owned(),
-            Rotate::Pass(ca, Accept) => format!("accept the new {ca}"),
-            Rotate::Pass(ca, _) if self.is_early => {
+        match self.work {
+            Work::Check => "check the new CAs".to_owned(),
+            Work::Pass(ca, Accept) => format!("accept the new {ca}"),
+            Work::Pass(ca, _) if self.is_early => {
                 format!("switch the API servers to the new {ca}")
             }
-            Rotate::Pass(ca, Issue) => format!("issue from the new {ca}"),
-            Rotate::Pass(ca, Drop) => format!("drop the old {ca}"),
-            Rotate::RestartPods => "restart kube-proxy, the pod network and CoreDNS".to_owned(),
-            Rotate::Finish => "finish the rotation".to_owned(),
+            Work::Pass(ca, Issue) => format!("issue from the new {ca}"),
+            Work::Pass(ca, Drop) => format!("drop the old {ca}"),
+            Work::RestartPods => "restart kube-proxy, the pod network and CoreDNS".to_owned(),
+            Work::Finish => "finish the rotation".to_owned(),
         }
     }
 
@@ -101,7 +109,7 @@ impl Planner for Stage<'_> {
     }
 
     fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
-        let Rotate::Pass(ca, pass) = self.step else {
+        let Work::Pass(ca, pass) = self.work else {
             return rollout::one_control_plane(cluster);
         };
         let size = if ca == Talos {
@@ -123,15 +131,17 @@ impl Planner for Stage<'_> {
     }
 
     fn includes_latecomers(&self) -> bool {
-        matches!(self.step, Rotate::Pass(..))
+        matches!(self.work, Work::Pass(..))
     }
 
     fn steps(&self) -> Vec<Step> {
-        vec![Step::Rotate(self.step)]
-    }
-
-    fn input(&self, _: &TalosOperation) -> Input {
-        Input::Rotation(Box::new(self.block.clone()))
+        let rotation = self.block.clone();
+        vec![match self.work {
+            Work::Check => Step::CheckCas(CheckCas { rotation }),
+            Work::Pass(ca, pass) => Step::Pass(Pass { rotation, ca, pass }),
+            Work::RestartPods => Step::RestartPods(RestartPods { rotation }),
+            Work::Finish => Step::FinishRotation(FinishRotation { rotation }),
+        }]
     }
 
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {

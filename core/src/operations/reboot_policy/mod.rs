@@ -11,7 +11,7 @@ mod start;
 mod tests;
 
 pub use progress::{RebootProgress, progress};
-pub(super) use revise::{input, is_uncordoning, revised};
+pub(super) use revise::{is_uncordoning, revised, staged};
 pub use start::{Decision, decide, unconfirmed};
 
 use super::kinds::Request;

@@ -4,8 +4,8 @@
 use super::{due, is_rolling, record, staged_change};
 use crate::node::membership::{is_ready, is_running};
 use crate::operations::kinds::{MACHINES_MAX, is_control_plane, one_at_a_time};
-use crate::operations::steps::{Input, Step, window};
-use crate::operations::{CONSENT, Snapshot};
+use crate::operations::steps::{StagedConfiguration, Step, window};
+use crate::operations::{CONSENT, OperationFacts};
 use crate::support::time::elapsed;
 use ichor_crds::MachineOperationPhase::{Held, InProgress, Pending};
 use ichor_crds::conditions::{WAITING, machine::CLUSTER_TRANSITIONING};
@@ -15,7 +15,9 @@ use kube::ResourceExt as _;
 use std::collections::HashMap;
 
 /// Returns the new entries; `None` if they stay. Unless a machine is in progress and has not failed, the snapshot has all machines.
-pub(in crate::operations) fn revised(snapshot: &Snapshot) -> Option<Vec<MachineOperationStatus>> {
+pub(in crate::operations) fn revised(
+    snapshot: &OperationFacts,
+) -> Option<Vec<MachineOperationStatus>> {
     let cluster = snapshot.cluster.as_ref()?;
     let stored = snapshot.status().machines;
     let mut entries = stored.clone();
@@ -26,20 +28,20 @@ pub(in crate::operations) fn revised(snapshot: &Snapshot) -> Option<Vec<MachineO
     (entries != stored).then_some(entries)
 }
 
-/// Returns the data of a machine's steps, and notes in its entry for which change it reboots.
-pub(in crate::operations) fn input(
+/// Returns the configuration into which a machine reboots, and notes in its entry for which change it reboots.
+pub(in crate::operations) fn staged(
     entry: &mut MachineOperationStatus,
     machine: &TalosMachine,
-) -> Input {
+) -> StagedConfiguration {
     if entry.boot_id.is_none() {
         entry.change = staged_change(machine).cloned();
     }
-    let boot = record(machine).and_then(|it| it.boot_id.clone());
-    Input::Staged { boot }
+    let boot_id = record(machine).and_then(|it| it.boot_id.clone());
+    StagedConfiguration { boot_id }
 }
 
 /// Revises the entry of the machine in progress.
-fn revise(entry: &mut MachineOperationStatus, cluster: &TalosCluster, snapshot: &Snapshot) {
+fn revise(entry: &mut MachineOperationStatus, cluster: &TalosCluster, snapshot: &OperationFacts) {
     let status = snapshot.status();
     let has_failed = entry.failed == Some(true) || status.failure_reason.is_some();
     let mut machines = snapshot.machines.iter();
@@ -98,7 +100,7 @@ fn revise(entry: &mut MachineOperationStatus, cluster: &TalosCluster, snapshot: 
 fn is_needed_by_etcd(
     entry: &MachineOperationStatus,
     machine: &TalosMachine,
-    snapshot: &Snapshot,
+    snapshot: &OperationFacts,
 ) -> bool {
     let is_own = |text: &str| entry.message.as_ref().is_some_and(|it| text.ends_with(it));
     let mut conditions = snapshot
@@ -116,7 +118,7 @@ fn is_needed_by_etcd(
 fn is_superseded(
     entry: &MachineOperationStatus,
     cluster: &TalosCluster,
-    snapshot: &Snapshot,
+    snapshot: &OperationFacts,
 ) -> bool {
     let entries = snapshot.status().machines;
     let followers: HashMap<_, _> = entries
@@ -155,7 +157,7 @@ fn skip(entry: &mut MachineOperationStatus, why: &str) {
 }
 
 /// Ends an entry. The reconciler of the machine uncordons its Node when it runs again.
-fn give_up(entry: &mut MachineOperationStatus, why: &str, snapshot: &Snapshot) {
+fn give_up(entry: &mut MachineOperationStatus, why: &str, snapshot: &OperationFacts) {
     skip(entry, why);
     entry.phase = Held;
     entry.step = None;
@@ -163,7 +165,11 @@ fn give_up(entry: &mut MachineOperationStatus, why: &str, snapshot: &Snapshot) {
 }
 
 /// Replaces the pending entries with the machines that are due now.
-fn replan(entries: &mut Vec<MachineOperationStatus>, cluster: &TalosCluster, snapshot: &Snapshot) {
+fn replan(
+    entries: &mut Vec<MachineOperationStatus>,
+    cluster: &TalosCluster,
+    snapshot: &OperationFacts,
+) {
     let planned = entries.extract_if(.., |it| it.phase == Pending);
     let planned: HashMap<_, _> = planned.map(|it| (it.name.clone(), it)).collect();
     let requested: HashMap<_, _> = entries

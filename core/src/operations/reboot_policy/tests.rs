@@ -3,12 +3,11 @@
 use super::*;
 use crate::cluster::drain::Drain;
 use crate::node::calls::Stage;
-use crate::operations::steps::{
-    self, Action, Change, Job, Presence, Progress, Reading, Running, Visit,
-};
+use crate::operations::steps::tests::{Fake, decided, succeeded};
+use crate::operations::steps::{self, Action, Drained, Lock, Presence, Progress, Task};
 use crate::operations::tests::{SETTINGS, machine, snapshot};
 use crate::operations::{
-    Entry, Plan, Snapshot, Turn, conclude, entry, is_over, lets_pass, needs_lock, next,
+    Entry, OperationFacts, Plan, Turn, conclude, entry, is_over, needs_lock, next, waits_for,
 };
 use ichor_crds::MachineOperationPhase::{self, Completed, Held, InProgress, Pending};
 use ichor_crds::conditions::{READY, WAITING, machine as reason};
@@ -16,7 +15,7 @@ use ichor_crds::{MaintenanceWindow, OperationKind, TalosOperationSpec, condition
 use std::collections::BTreeSet;
 
 struct Site {
-    snapshot: Snapshot,
+    snapshot: OperationFacts,
     /// The machines that were asked to reboot, in order.
     reboots: Vec<String>,
     cordoned: BTreeSet<String>,
@@ -105,7 +104,7 @@ impl Site {
 
     /// Runs the policy, with or without the operation, and stores its record.
     fn decide(&mut self, has_operation: bool) -> Option<TalosOperation> {
-        let Snapshot {
+        let OperationFacts {
             cluster,
             machines,
             operation,
@@ -130,12 +129,12 @@ impl Site {
             }
             let status = match next(&self.snapshot, &SETTINGS) {
                 Turn::Report(report) => report.status,
-                Turn::Start(jobs) | Turn::Continue(jobs) => {
-                    let progress = jobs.iter().map(|job| self.step(job)).collect();
+                Turn::Start(tasks) | Turn::Continue(tasks) => {
+                    let progress = tasks.iter().map(|task| self.step(task)).collect();
                     match conclude(&self.snapshot, progress, &SETTINGS) {
                         Plan::Report(report) => report.status,
                         Plan::Request(plan) => {
-                            self.reboots.push(jobs[0].entry.name.clone());
+                            self.reboots.push(tasks[0].entry.name.clone());
                             Some(plan.status().clone())
                         }
                     }
@@ -145,54 +144,52 @@ impl Site {
         }
     }
 
-    fn step(&mut self, job: &Job) -> Progress<()> {
-        let name = job.entry.name.clone();
-        if self.needed == Some(&name) && steps::visit(job) == Visit::Machine {
-            return job.halted(steps::Halt::wait(
+    fn step(&mut self, task: &Task) -> Progress<()> {
+        let name = task.entry.name.clone();
+        if self.needed == Some(&name) && task.lock() == Lock::Required {
+            return task.halted(steps::Halt::wait(
                 reason::CLUSTER_TRANSITIONING,
                 "etcd needs it",
             ));
         }
-        if self.is_lost && steps::visit(job) == Visit::Machine {
-            return job.halted(steps::Halt::wait(
+        if self.is_lost && task.lock() == Lock::Required {
+            return task.halted(steps::Halt::wait(
                 ichor_crds::conditions::reclaim::UNREACHABLE,
                 "it is silent",
             ));
         }
-        let running = Running {
-            node_name: Some(name.clone()),
-            boot_id: job
-                .machine
-                .status
-                .as_ref()
-                .and_then(|it| it.boot_id.clone()),
-            stage: Some("running".to_owned()),
-            is_healthy: true,
-            ..Running::default()
+        let boot = task
+            .machine
+            .status
+            .as_ref()
+            .and_then(|status| status.boot_id.as_deref());
+        let fake = Fake {
+            presence: (self.after_request)(),
+            silent_for: task.waited,
+            ..Fake::on_boot(boot.expect("a boot"), ())
         };
-        let reading = match steps::visit(job) {
-            Visit::Machine => Reading::Running(Box::new(running), ()),
-            Visit::Effect => Reading::Effect {
-                presence: (self.after_request)(),
-                problem: None,
-                silent_for: job.waited,
-            },
-            _ => Reading::Nothing,
-        };
-        match steps::decide(job, reading) {
-            Action::None(progress) => *progress,
-            Action::Drain { .. } => {
+        match decided(task, &fake) {
+            Action::Drain { then, .. } => {
                 self.cordoned.insert(name);
-                let blocked = self
-                    .blocks_drains
-                    .then(|| Drain::Blocked("a pod".to_owned()));
-                steps::drained(job, Some(true), Ok(blocked.unwrap_or(Drain::Done)))
+                let drain = if self.blocks_drains {
+                    Drain::Blocked("a pod".to_owned())
+                } else {
+                    Drain::Done
+                };
+                then(
+                    task,
+                    Ok(Drained {
+                        cordoned: Some(true),
+                        drain,
+                    }),
+                )
             }
-            Action::CleanUp(step) => {
-                self.cordoned.remove(&name);
-                steps::cleaned(job, step, Change::Done)
+            action => {
+                if matches!(action, Action::Uncordon(_)) {
+                    self.cordoned.remove(&name);
+                }
+                succeeded(task, action)
             }
-            other => panic!("{other:?}"),
         }
     }
 
@@ -274,7 +271,7 @@ fn a_blocked_drain_is_tried_again_and_blocks_no_other_operation() {
     );
     let upgrade = TalosOperationSpec::new("prod", OperationKind::TalosUpgrade);
     let operation = &site.snapshot.operation;
-    assert!(!site.has_failed() && !needs_lock(operation) && lets_pass(operation, &upgrade));
+    assert!(!site.has_failed() && !needs_lock(operation) && !waits_for(&upgrade, operation));
     site.blocks_drains = false;
     site.run(40);
     assert_eq!(site.reboots, ["a", "b", "c"]);

@@ -7,7 +7,7 @@ use crate::node::membership::node_of;
 use crate::operations::record::recorded;
 use crate::operations::status::Draft;
 use crate::operations::steps::record;
-use crate::operations::{Halt, Report, Settings, Snapshot};
+use crate::operations::{Halt, OperationFacts, Report, Settings};
 use crate::support::text::{LINE_MAX, listed, shorten};
 use ichor_crds::conditions::{operation as reason, reclaim::NOT_READY};
 use ichor_crds::{
@@ -65,7 +65,7 @@ impl<F> BurstPlan<F> {
 /// API, so it begins only if each of its machines can be asked, does not answer, or is in maintenance mode. Before that, `later` has the names and
 /// boot IDs of its machines.
 pub(super) fn ask<F>(
-    snapshot: &Snapshot,
+    snapshot: &OperationFacts,
     looks: Vec<FirstLook<F>>,
     later: Vec<(String, String)>,
     nodes: Vec<String>,
@@ -119,7 +119,7 @@ pub(super) fn ask<F>(
 }
 
 /// Returns the Nodes that belong to no approved machine.
-fn unmanaged(snapshot: &Snapshot, mut nodes: Vec<String>) -> Vec<String> {
+fn unmanaged(snapshot: &OperationFacts, mut nodes: Vec<String>) -> Vec<String> {
     let approved = snapshot.machines.iter().filter(|it| it.is_approved());
     let own: BTreeSet<String> = approved.filter_map(node_of).collect();
     nodes.retain(|node| !own.contains(node));
@@ -128,7 +128,7 @@ fn unmanaged(snapshot: &Snapshot, mut nodes: Vec<String>) -> Vec<String> {
 
 /// Notes the boots of the machines that are asked last. If they have rebooted by then, the power may have failed in the meantime
 /// [ask-after-power-on]. The status of a TalosMachine may still have the boot before.
-fn note_boots(snapshot: &Snapshot, draft: &mut Draft, boots: Vec<(String, String)>) {
+fn note_boots(snapshot: &OperationFacts, draft: &mut Draft, boots: Vec<(String, String)>) {
     for (name, boot) in boots {
         let mut machines = snapshot.machines.iter();
         let machine = machines.find(|it| it.name_any() == name);
@@ -140,7 +140,7 @@ fn note_boots(snapshot: &Snapshot, draft: &mut Draft, boots: Vec<(String, String
 
 /// Records the first look at a machine. Returns the proof if the machine must be asked, or why it is not known whether it runs.
 fn answer<F>(
-    snapshot: &Snapshot,
+    snapshot: &OperationFacts,
     draft: &mut Draft,
     machine: &TalosMachine,
     look: FirstLook<F>,
@@ -175,7 +175,7 @@ fn answer<F>(
 /// Returns the boot on which a machine that cannot be asked was asked before a retry: it may only be silent for a moment. Fails if the machine may
 /// run.
 fn last_boot(
-    snapshot: &Snapshot,
+    snapshot: &OperationFacts,
     machine: &TalosMachine,
     failure: &ReadFailure,
     is_hung: bool,
@@ -196,7 +196,7 @@ fn last_boot(
 
 /// Waits for machines that may run and cannot be asked. After some time, a person decides whether the shutdown continues without them.
 fn unread(
-    snapshot: &Snapshot,
+    snapshot: &OperationFacts,
     machines: &[(&TalosMachine, String)],
     settings: &Settings,
 ) -> Report {

@@ -6,7 +6,7 @@ use super::watch::{Budgets, Seen, interrupted, watch};
 use crate::Next;
 use crate::node::calls::{Answer, NotCarriedOut, ReadFailure};
 use crate::operations::halted;
-use crate::operations::{Report, Settings, Snapshot};
+use crate::operations::{OperationFacts, Report, Settings};
 
 /// The result of a [`Visit`](super::Visit).
 #[derive(Debug)]
@@ -53,7 +53,7 @@ impl<F> From<Report> for Plan<F> {
 }
 
 /// Decides about the shutdown of a cluster.
-pub fn decide<F>(snapshot: &Snapshot, reading: Reading<F>, settings: &Settings) -> Plan<F> {
+pub fn decide<F>(snapshot: &OperationFacts, reading: Reading<F>, settings: &Settings) -> Plan<F> {
     if let Some(other) = &snapshot.superseded_by {
         let result =
             format!("{other} has begun to shut down this cluster, so this operation did nothing");

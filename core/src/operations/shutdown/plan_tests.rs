@@ -16,7 +16,7 @@ use std::time::Duration;
 type Proof = &'static str;
 
 /// Returns the shutdown of a cluster with two workers and two control planes. The names are the host names.
-fn new() -> Snapshot {
+fn new() -> OperationFacts {
     let mut snapshot = snapshot(OperationKind::Shutdown);
     snapshot.machines = [
         ("cp-1", "controlplane"),
@@ -75,7 +75,10 @@ fn seen(name: &str, presence: Presence, silent_for: Duration) -> Seen {
 }
 
 /// Records the requests to these machines. Returns the names of those that are asked first and last, and how.
-fn ask(snapshot: &mut Snapshot, looks: Vec<FirstLook<Proof>>) -> (Vec<String>, Vec<String>, Power) {
+fn ask(
+    snapshot: &mut OperationFacts,
+    looks: Vec<FirstLook<Proof>>,
+) -> (Vec<String>, Vec<String>, Power) {
     let plan = decide(snapshot, asked(looks), &SETTINGS);
     let Plan::Burst(plan) = plan else {
         panic!("{plan:?}");
@@ -100,11 +103,15 @@ fn ask(snapshot: &mut Snapshot, looks: Vec<FirstLook<Proof>>) -> (Vec<String>, V
 }
 
 /// Reports what was seen, and returns the new status.
-fn watch(snapshot: &mut Snapshot, seen: Vec<Seen>) -> TalosOperationStatus {
+fn watch(snapshot: &mut OperationFacts, seen: Vec<Seen>) -> TalosOperationStatus {
     watch_with(snapshot, seen, Budgets::NotRead)
 }
 
-fn watch_with(snapshot: &mut Snapshot, seen: Vec<Seen>, budgets: Budgets) -> TalosOperationStatus {
+fn watch_with(
+    snapshot: &mut OperationFacts,
+    seen: Vec<Seen>,
+    budgets: Budgets,
+) -> TalosOperationStatus {
     let reading: Reading<Proof> = Reading::Watched {
         problems: Vec::new(),
         seen,
@@ -118,14 +125,14 @@ fn watch_with(snapshot: &mut Snapshot, seen: Vec<Seen>, budgets: Budgets) -> Tal
     status
 }
 
-fn asks(snapshot: &Snapshot) -> Vec<String> {
+fn asks(snapshot: &OperationFacts) -> Vec<String> {
     match visit(snapshot, &SETTINGS) {
         Visit::Ask { machines, .. } => machines,
         visit => panic!("{visit:?}"),
     }
 }
 
-fn watches(snapshot: &Snapshot) -> Vec<String> {
+fn watches(snapshot: &OperationFacts) -> Vec<String> {
     match visit(snapshot, &SETTINGS) {
         Visit::Watch { machines, .. } => machines,
         visit => panic!("{visit:?}"),
@@ -327,7 +334,7 @@ fn record_0067_after_15_minutes_the_operation_names_the_budgets() {
 }
 
 /// Returns a cluster whose machines were all asked on `boot-1`. `cp-2` was down before.
-fn shut_down() -> Snapshot {
+fn shut_down() -> OperationFacts {
     let mut snapshot = new();
     snapshot.machines.truncate(2);
     let looks = vec![look("cp-1", "boot-1"), silent("cp-2")];

@@ -1,6 +1,6 @@
 //! Determines the stage of a shutdown, and which machines to look at.
 
-use crate::operations::{Request, Settings, Snapshot};
+use crate::operations::{OperationFacts, Request, Settings};
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, MachineRole, OperationPhase, TalosMachine,
     TalosOperation, TalosOperationStatus, is_copied, node_name,
@@ -34,7 +34,7 @@ pub enum Visit {
 }
 
 /// Determines which machines to look at. Workers come first, and all others only when no worker runs any more.
-pub fn visit(snapshot: &Snapshot, settings: &Settings) -> Visit {
+pub fn visit(snapshot: &OperationFacts, settings: &Settings) -> Visit {
     let operation = &snapshot.operation;
     if snapshot.superseded_by.is_some() {
         return Visit::Nothing;
@@ -113,7 +113,7 @@ pub fn is_superseded(operation: &TalosOperation, other: &TalosOperation) -> bool
 }
 
 /// "Only approved machines are stopped", whatever their upgrade holds say.
-fn names(snapshot: &Snapshot, keep: impl Fn(&TalosMachine) -> bool) -> Vec<String> {
+fn names(snapshot: &OperationFacts, keep: impl Fn(&TalosMachine) -> bool) -> Vec<String> {
     let approved = snapshot.machines.iter().filter(|it| it.is_approved());
     let mut names: Vec<String> = approved
         .filter(|it| keep(it))
@@ -148,13 +148,13 @@ pub(super) fn is_shut_down(operation: &TalosOperation) -> bool {
 }
 
 /// "every control plane, then the controller's own node last".
-pub(super) fn is_last(snapshot: &Snapshot, machine: &TalosMachine) -> bool {
+pub(super) fn is_last(snapshot: &OperationFacts, machine: &TalosMachine) -> bool {
     machine.spec.role != Some(MachineRole::Worker) || is_own(snapshot, machine)
 }
 
 /// Whether this process runs on the machine. A machine of another cluster may have the same name. The host name may be a full domain name, and a
 /// patch may have changed the name of the Node.
-pub(super) fn is_own(snapshot: &Snapshot, machine: &TalosMachine) -> bool {
+pub(super) fn is_own(snapshot: &OperationFacts, machine: &TalosMachine) -> bool {
     let hostname = machine.spec.hostname.as_deref().and_then(node_name);
     let status = machine.status.as_ref();
     let registered = status.and_then(|status| status.node_name.clone());

@@ -4,7 +4,7 @@ use super::ask::FirstLook;
 use super::stage::is_shut_down;
 use crate::Next;
 use crate::node::effect::{Call, Effect};
-use crate::operations::{Presence, Report, Settings, Snapshot};
+use crate::operations::{OperationFacts, Presence, Report, Settings};
 use crate::support::text::{LINE_MAX, listed, shorten};
 use crate::support::time::in_words;
 use ichor_crds::conditions::operation as reason;
@@ -42,7 +42,7 @@ impl Seen {
 
 /// Reports the machines that were looked at.
 pub(super) fn watch(
-    snapshot: &Snapshot,
+    snapshot: &OperationFacts,
     seen: &[Seen],
     budgets: &Budgets,
     problems: &[(String, String)],
@@ -91,7 +91,7 @@ fn has_stopped(entry: &MachineOperationStatus, seen: &Seen, settings: &Settings)
 /// Pauses a shutdown if machines run on a new boot before the next ones are asked: some of those that were `asked`, or of those that are asked last.
 /// After a power failure, for example, the cluster may be in use again [ask-after-power-on]. A resume shuts these machines down, too.
 pub(super) fn interrupted<F>(
-    snapshot: &Snapshot,
+    snapshot: &OperationFacts,
     asked: &[Seen],
     looks: &[FirstLook<F>],
 ) -> Option<Report> {
@@ -138,7 +138,7 @@ fn described(budgets: &Budgets) -> Option<String> {
 }
 
 /// Whether the last machines are back after a shutdown, so that the health of all must be read for its result.
-pub fn are_back(snapshot: &Snapshot, seen: &[Seen]) -> bool {
+pub fn are_back(snapshot: &OperationFacts, seen: &[Seen]) -> bool {
     let mut draft = snapshot.draft();
     let mut is_back = |one: &Seen| one.effect(draft.machine(&one.name)).is_new_boot();
     is_shut_down(&snapshot.operation) && seen.iter().all(&mut is_back)
@@ -146,7 +146,7 @@ pub fn are_back(snapshot: &Snapshot, seen: &[Seen]) -> bool {
 
 /// "When all are back the phase becomes `Completed`". "A machine deleted in the meantime is not waited for."
 fn await_return(
-    snapshot: &Snapshot,
+    snapshot: &OperationFacts,
     seen: &[Seen],
     problems: &[(String, String)],
     settings: &Settings,

@@ -7,7 +7,7 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use ichor_core::node::calls::Answer;
 use ichor_core::operations::shutdown::{Burst, Plan, withheld};
-use ichor_core::operations::{Report, Snapshot};
+use ichor_core::operations::{OperationFacts, Report};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -18,7 +18,7 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// Carries out a plan. `snapshot` is updated with each version of the operation that is written.
 pub async fn carry_out(
     context: &Context,
-    snapshot: &mut Snapshot,
+    snapshot: &mut OperationFacts,
     plan: Plan<Fresh>,
 ) -> anyhow::Result<Report> {
     match plan {

@@ -9,7 +9,7 @@ use futures::StreamExt as _;
 use futures::future::join_all;
 use ichor_core::node::calls::{Cause, ReadFailure};
 use ichor_core::operations::shutdown::{Budgets, FirstLook, Reading, Seen, Visit, are_back, visit};
-use ichor_core::operations::{Presence, Snapshot};
+use ichor_core::operations::{OperationFacts, Presence};
 use ichor_crds::{TalosMachine, TalosOperation};
 use kube::ResourceExt;
 use std::time::Duration;
@@ -28,7 +28,7 @@ const HANGS: Duration = Duration::from_secs(4);
 /// Reads what the next step needs to know about the machines.
 pub async fn machines(
     context: &Context,
-    snapshot: &mut Snapshot,
+    snapshot: &mut OperationFacts,
 ) -> anyhow::Result<Reading<Fresh>> {
     let read = match visit(snapshot, &context.settings) {
         Visit::Nothing => Ok(Reading::Nothing),
@@ -57,7 +57,7 @@ fn is_first_try(context: &Context, operation: &TalosOperation) -> bool {
         .is_zero()
 }
 
-fn named<'a>(snapshot: &'a Snapshot, names: &[String]) -> Vec<&'a TalosMachine> {
+fn named<'a>(snapshot: &'a OperationFacts, names: &[String]) -> Vec<&'a TalosMachine> {
     let mut machines: Vec<_> = snapshot.machines.iter().collect();
     machines.retain(|machine| names.contains(&machine.name_any()));
     machines
@@ -67,7 +67,7 @@ fn named<'a>(snapshot: &'a Snapshot, names: &[String]) -> Vec<&'a TalosMachine> 
 /// `asked` are machines that were asked before, and `later` those that are asked in the last stage.
 async fn first_looks(
     context: &Context,
-    snapshot: &Snapshot,
+    snapshot: &OperationFacts,
     names: &[String],
     asked: &[String],
     later: &[String],
@@ -148,7 +148,7 @@ async fn first_look(
 
 async fn watched(
     context: &Context,
-    snapshot: &Snapshot,
+    snapshot: &OperationFacts,
     names: &[String],
     is_late: bool,
 ) -> Result<Reading<Fresh>, ReadError> {
@@ -201,7 +201,7 @@ async fn problem(
 /// Checks what answers at the addresses of machines that were asked.
 async fn seen(
     context: &Context,
-    snapshot: &Snapshot,
+    snapshot: &OperationFacts,
     cluster: &Managed,
     names: &[String],
 ) -> Vec<Seen> {

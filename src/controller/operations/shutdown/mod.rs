@@ -5,10 +5,10 @@ mod gather;
 
 use super::context::Context;
 use ichor_core::operations::shutdown::decide;
-use ichor_core::operations::{Report, Snapshot};
+use ichor_core::operations::{OperationFacts, Report};
 
 /// Reads the machines, decides, and carries out the plan.
-pub async fn step(context: &Context, snapshot: &mut Snapshot) -> anyhow::Result<Report> {
+pub async fn step(context: &Context, snapshot: &mut OperationFacts) -> anyhow::Result<Report> {
     let reading = gather::machines(context, snapshot).await?;
     let plan = decide(snapshot, reading, &context.settings);
     execute::carry_out(context, snapshot, plan).await

@@ -698,7 +698,7 @@ async fn record_0067_an_operation_that_waits_draws_a_warning() {
             operation(kind, &[]),
             &[("/metadata/name", json!("shutdown-qdr77"))],
         );
-        other["status"] = json!({"phase": phase});
+        other["status"] = json!({"phase": phase, "machines": [{"name": "cp-1"}]});
         let mut stub = two();
         stub.objects.insert("talosoperations", vec![other]);
         stub

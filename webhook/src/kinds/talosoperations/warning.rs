@@ -2,7 +2,7 @@
 
 use super::{Snapshot, kind_name};
 use crate::common::short;
-use ichor_core::operations::{Kind, NodeAction, Request, is_over, lets_pass};
+use ichor_core::operations::{Kind, NodeAction, Request, waits_for};
 use ichor_crds::{MachineRole, OperationPhase, RETRY, TalosOperation, YES};
 
 /// Warns about the risks of removing a machine that is not wiped.
@@ -32,17 +32,11 @@ pub(super) fn quorum(snapshot: &Snapshot) -> Option<String> {
     (has_two && role != Some(MachineRole::Worker)).then(|| "the cluster has two control planes, so etcd has no quorum and the Kubernetes API is down while one of them reboots".to_owned())
 }
 
-/// Warns that the operation has to wait for another one in the cluster, with the text of record 0067. A `shutdown`
-/// waits only for another shutdown.
+/// Warns that the operation has to wait for another one in the cluster, with the text of record 0067.
 pub(super) fn waits(snapshot: &Snapshot) -> Option<String> {
     let spec = snapshot.facts.created()?;
-    let others = snapshot.findings.operations.iter();
-    let mut others = others.filter(|other| {
-        let conflicts =
-            Request::of(spec) != Request::Shutdown || Request::of(&other.spec) == Request::Shutdown;
-        conflicts && !is_over(other) && !lets_pass(other, spec)
-    });
-    let other = others.next()?;
+    let mut others = snapshot.findings.operations.iter();
+    let other = others.find(|other| waits_for(spec, other))?;
     let name = other.metadata.name.as_deref().unwrap_or_default();
     let (kind, phase) = (kind_name(other.spec.kind), phase(other));
     Some(format!(

@@ -1,0 +1,31 @@
+//! Waits for the agents and the Nodes.
+
+use super::progress;
+use crate::cilium::{Found, rollout};
+use crate::operations::steps::action::Decision;
+use crate::operations::steps::declaration::{Declaration, Purpose};
+use crate::operations::steps::error::StepError;
+use crate::operations::steps::reader::{Proof, Reader};
+use crate::operations::steps::rules::PlainStep;
+use crate::operations::steps::task::Task;
+use async_trait::async_trait;
+use ichor_crds::conditions::operation::UPGRADING;
+
+pub(in crate::operations::steps) struct AwaitCilium;
+
+#[async_trait]
+impl PlainStep for AwaitCilium {
+    type Facts<F: Proof> = Found;
+
+    fn declaration(&self) -> Declaration {
+        Declaration::new("waiting for Cilium", UPGRADING, Purpose::Change)
+    }
+
+    async fn read<F: Proof>(&self, _: &Task, reader: &dyn Reader<F>) -> Result<Found, StepError> {
+        reader.cluster()?.pod_network().await
+    }
+
+    fn decide<F: Proof>(&self, task: &Task, network: Found) -> Decision<F> {
+        Ok(progress(task, rollout(&network, task.waited, &task.limits)).into())
+    }
+}

@@ -1,0 +1,74 @@
+//! Releases the unused space in the database of the machine's member of etcd. The call is recorded: if it stalls the API server of Ichor's own
+//! cluster, the controller loses its lease, and the next one must not stall it again [at-most-once].
+
+use super::{read_members, unobserved};
+use crate::cluster::database::unused;
+use crate::cluster::defragment::{Members, name};
+use crate::cluster::etcd::Etcd;
+use crate::node::calls::{Method, Order};
+use crate::node::presence::Presence;
+use crate::operations::steps::action::Decision;
+use crate::operations::steps::declaration::{Declaration, Purpose};
+use crate::operations::steps::error::StepError;
+use crate::operations::steps::reader::{Proof, Reader};
+use crate::operations::steps::rules::CallingStep;
+use crate::operations::steps::task::{Progress, Task};
+use async_trait::async_trait;
+use ichor_crds::MachineOperationStatus;
+use ichor_crds::conditions::operation::DEFRAGMENTING;
+
+pub(in crate::operations::steps) struct Defragment;
+
+#[async_trait]
+impl CallingStep for Defragment {
+    const METHODS: &'static [Method] = &[Method::EtcdDefragment];
+
+    type Facts<F: Proof> = (Members, F);
+    type Evidence = Members;
+
+    fn declaration(&self) -> Declaration {
+        Declaration::new("defragmenting etcd", DEFRAGMENTING, Purpose::Change)
+    }
+
+    async fn read<F: Proof>(
+        &self,
+        task: &Task,
+        reader: &dyn Reader<F>,
+    ) -> Result<Self::Facts<F>, StepError> {
+        read_members(task, reader).await
+    }
+
+    fn decide<F: Proof>(&self, task: &Task, (members, fresh): (Members, F)) -> Decision<F> {
+        let forfeits = members.ready(&name(&task.machine))?.must_hand_over();
+        Ok(self
+            .record(task, Order::Defragment { fresh, forfeits })?
+            .into())
+    }
+
+    async fn read_effect<F: Proof>(
+        &self,
+        task: &Task,
+        reader: &dyn Reader<F>,
+    ) -> Result<Self::Evidence, StepError> {
+        let (members, _) = read_members(task, reader).await?;
+        Ok(members)
+    }
+
+    fn judge<F>(&self, task: &Task, members: Members) -> Result<Progress<F>, StepError> {
+        let database = &members.ready(&name(&task.machine))?.database;
+        // Without an answer, only the sizes show the effect.
+        let is_compact = unused(database) <= database.size_bytes / 10;
+        if task.entry.accepted_at.is_some() || is_compact {
+            return Ok(task.finished(None));
+        }
+        unobserved(
+            task,
+            "the database has not shrunk. The disk needs room for a copy of it",
+        )
+    }
+
+    /// The call reboots nothing, and Talos answers when it is done.
+    fn has_had_effect(entry: &MachineOperationStatus, _: &Presence, _: &Etcd) -> bool {
+        entry.accepted_at.is_some()
+    }
+}

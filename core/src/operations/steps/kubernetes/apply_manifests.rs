@@ -1,0 +1,59 @@
+//! For the whole cluster: updates the objects from the bootstrap manifests.
+
+use crate::node::halt::Halt;
+use crate::operations::steps::action::{Action, Decision};
+use crate::operations::steps::declaration::{Declaration, Purpose};
+use crate::operations::steps::error::{Read, StepError};
+use crate::operations::steps::reader::{Proof, Reader};
+use crate::operations::steps::rules::PlainStep;
+use crate::operations::steps::task::{Progress, State, Task};
+use async_trait::async_trait;
+use ichor_crds::conditions::operation::APPLYING_MANIFESTS;
+use serde_json::Value;
+
+/// Applies the bootstrap manifests of a control plane.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ApplyManifests {
+    /// The obsolete objects to delete. An upgrade has no list, and only updates the objects that exist.
+    pub prune: Option<Vec<String>>,
+}
+
+#[async_trait]
+impl PlainStep for ApplyManifests {
+    type Facts<F: Proof> = Read<Vec<Value>>;
+
+    fn declaration(&self) -> Declaration {
+        Declaration::new(
+            "applying the manifests",
+            APPLYING_MANIFESTS,
+            Purpose::Change,
+        )
+    }
+
+    async fn read<F: Proof>(
+        &self,
+        task: &Task,
+        reader: &dyn Reader<F>,
+    ) -> Result<Self::Facts<F>, StepError> {
+        let connection = reader.cluster()?.connect(task).await?.required()?;
+        StepError::as_fact(connection.manifests().await)
+    }
+
+    fn decide<F: Proof>(&self, task: &Task, manifests: Read<Vec<Value>>) -> Decision<F> {
+        Ok(match manifests {
+            Ok(manifests) => Action::ApplyManifests {
+                manifests,
+                prune: self.prune.clone(),
+                then: Box::new(applied),
+            },
+            Err(halt) => task.in_progress(State::Halted(halt)).into(),
+        })
+    }
+}
+
+fn applied<F>(task: &Task, result: Result<Option<String>, Halt>) -> Progress<F> {
+    match result {
+        Ok(changes) => task.finished(changes.as_deref()),
+        Err(halt) => task.in_progress(State::Halted(halt)),
+    }
+}

@@ -1,0 +1,63 @@
+//! Checks that the machine can run a version of Kubernetes, and pulls its images.
+
+use super::images::Installed;
+use crate::node::halt::Halt;
+use crate::operations::steps::action::{Action, Decision};
+use crate::operations::steps::declaration::{Declaration, Purpose};
+use crate::operations::steps::error::StepError;
+use crate::operations::steps::reader::{Proof, Reader};
+use crate::operations::steps::rules::PlainStep;
+use crate::operations::steps::task::{Progress, Task};
+use async_trait::async_trait;
+use ichor_crds::conditions::operation::UPGRADING;
+use ichor_crds::conditions::reclaim::NOT_READY;
+
+/// Checks a machine, and pulls its images.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Prepare {
+    /// The version of Kubernetes that the cluster must run afterwards.
+    pub version: String,
+}
+
+#[async_trait]
+impl PlainStep for Prepare {
+    type Facts<F: Proof> = (Installed, F);
+
+    fn declaration(&self) -> Declaration {
+        Declaration::new("checking and pulling images", UPGRADING, Purpose::Prepare)
+    }
+
+    async fn read<F: Proof>(
+        &self,
+        task: &Task,
+        reader: &dyn Reader<F>,
+    ) -> Result<Self::Facts<F>, StepError> {
+        let connection = reader.cluster()?.connect(task).await?.required()?;
+        Ok((
+            Installed::read(&*connection).await?,
+            connection.into_fresh(),
+        ))
+    }
+
+    fn decide<F: Proof>(&self, task: &Task, (installed, fresh): (Installed, F)) -> Decision<F> {
+        if installed.components.lacks_statuses {
+            let text = "Talos reports no static Pods, so an upgrade could not be verified. Check that the kubelet runs, and that its serving \
+                        certificate is approved (kubectl get csr)";
+            return Err(StepError::wait(NOT_READY, text));
+        }
+        Ok(Action::PullComponents {
+            fresh,
+            images: installed.new_images(task, &self.version)?,
+            then: Box::new(pulled),
+        })
+    }
+}
+
+fn pulled<F>(task: &Task, result: Result<(), (String, String)>) -> Progress<F> {
+    match result {
+        Ok(()) => task.finished(None),
+        Err((image, why)) => task.halted(Halt::Fail(format!(
+            "the machine could not pull {image}: {why}"
+        ))),
+    }
+}

@@ -1,0 +1,187 @@
+//! Changes the image of a component of Kubernetes, and waits until it runs.
+
+use super::images::Installed;
+use crate::cluster::etcd::Etcd;
+use crate::config::configuration::Rendered;
+use crate::node::calls::{Method, Order, is_trying};
+use crate::node::presence::Presence;
+use crate::operations::steps::action::Decision;
+use crate::operations::steps::declaration::{Declaration, Purpose};
+use crate::operations::steps::error::StepError;
+use crate::operations::steps::reader::{Proof, Reader};
+use crate::operations::steps::rules::CallingStep;
+use crate::operations::steps::task::{Progress, State, Task};
+use crate::support::time::in_words;
+use async_trait::async_trait;
+use ichor_crds::MachineOperationStatus;
+use ichor_crds::conditions::machine::TRYING_NETWORK;
+use ichor_crds::conditions::operation::UPGRADING;
+use ichor_machineconfig::Component;
+
+/// Updates one component.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Update {
+    /// The component.
+    pub component: Component,
+    /// The version of Kubernetes that it must run afterwards.
+    pub version: String,
+}
+
+pub struct Machine {
+    is_healthy: bool,
+    installed: Installed,
+}
+
+#[async_trait]
+impl CallingStep for Update {
+    const METHODS: &'static [Method] = &[Method::ApplyConfiguration];
+
+    type Facts<F: Proof> = (Machine, F);
+    type Evidence = Machine;
+
+    fn declaration(&self) -> Declaration {
+        let id = match self.component {
+            Component::ApiServer => "updating kube-apiserver",
+            Component::ControllerManager => "updating kube-controller-manager",
+            Component::Scheduler => "updating kube-scheduler",
+            Component::Proxy => "updating kube-proxy",
+            Component::Kubelet => "updating the kubelet",
+        };
+        Declaration::new(id, UPGRADING, Purpose::Disrupt)
+    }
+
+    async fn read<F: Proof>(
+        &self,
+        task: &Task,
+        reader: &dyn Reader<F>,
+    ) -> Result<Self::Facts<F>, StepError> {
+        let connection = reader.cluster()?.connect(task).await?.required()?;
+        let machine = Machine {
+            is_healthy: connection.problem().await?.is_none(),
+            installed: Installed::read(&*connection).await?,
+        };
+        Ok((machine, connection.into_fresh()))
+    }
+
+    fn decide<F: Proof>(&self, task: &Task, (machine, fresh): (Machine, F)) -> Decision<F> {
+        let Some(image) = self.missing_image(task, &machine.installed)? else {
+            return Ok(self.awaited(task, &machine)?.into());
+        };
+        if is_trying(&task.machine) {
+            // Any other configuration would make the try permanent.
+            return Err(StepError::wait(
+                TRYING_NETWORK,
+                "the machine tries a change of its network",
+            ));
+        }
+        // From now on, no other configuration is sent to the machine, so the next reading stays valid [one-actor-per-machine].
+        if !task.has_begun() {
+            return Ok(task.in_progress(State::Advanced).into());
+        }
+        let text = machine.installed.configuration.text();
+        let changed = self.component.with_image(text, &image).ok_or_else(|| {
+            let name = self.component.name();
+            StepError::Fail(format!(
+                "the image of {name} is not a plain text in the configuration"
+            ))
+        })?;
+        let order = Order::Configure(fresh, Box::new(Rendered::of_text(changed)));
+        let mut progress = self.record(task, order)?;
+        progress.entry.image = Some(image);
+        progress.entry.was_healthy = task
+            .entry
+            .was_healthy
+            .or(machine.is_healthy.then_some(true));
+        Ok(progress.into())
+    }
+
+    async fn read_effect<F: Proof>(
+        &self,
+        task: &Task,
+        reader: &dyn Reader<F>,
+    ) -> Result<Self::Evidence, StepError> {
+        let (machine, _) = self.read(task, reader).await?;
+        Ok(machine)
+    }
+
+    fn judge<F>(&self, task: &Task, machine: Machine) -> Result<Progress<F>, StepError> {
+        let Some(image) = self.missing_image(task, &machine.installed)? else {
+            return self.awaited(task, &machine);
+        };
+        if task.waited >= task.limits.observe {
+            return Err(StepError::Fail(format!(
+                "recorded, not observed: the configuration of the machine does not have {image}"
+            )));
+        }
+        Ok(task.watching("the request is recorded"))
+    }
+
+    /// The call reboots nothing, and Talos answers when it has the configuration.
+    fn has_had_effect(entry: &MachineOperationStatus, _: &Presence, _: &Etcd) -> bool {
+        entry.accepted_at.is_some()
+    }
+}
+
+impl Update {
+    /// Returns the image that the configuration does not have yet. Fails if that of an earlier stage is missing, too.
+    fn missing_image(
+        &self,
+        task: &Task,
+        installed: &Installed,
+    ) -> Result<Option<String>, StepError> {
+        let images = installed.new_images(task, &self.version)?;
+        let mut earlier = Component::ALL
+            .into_iter()
+            .take_while(|component| *component != self.component);
+        if let Some(left) =
+            earlier.find(|earlier| images.iter().any(|(component, _)| component == earlier))
+        {
+            return Err(StepError::Fail(format!(
+                "{} was not upgraded, because the machine has joined or changed since that stage. Delete the operation, and upgrade again",
+                left.name()
+            )));
+        }
+        let own = images
+            .into_iter()
+            .find(|(component, _)| *component == self.component);
+        Ok(own.map(|(_, image)| image))
+    }
+
+    /// Waits until the component runs the version of its configuration, and the machine is as healthy as before.
+    fn awaited<F>(&self, task: &Task, machine: &Machine) -> Result<Progress<F>, StepError> {
+        let Self { component, version } = self;
+        let name = component.name();
+        let installed = &machine.installed;
+        let why =
+            if installed.has(*component) && installed.runs(*component, version) != Some(true) {
+                format!("{name} is not ready with {version}")
+            } else if task.entry.was_healthy == Some(true) && !machine.is_healthy {
+                format!("the machine is not healthy with {name} {version}")
+            } else if self.may_restart_api_server(task, installed) {
+                return Ok(task
+                    .watching("Ichor watches the API server, which the new kubelet may restart"));
+            } else {
+                return Ok(task.finished(None));
+            };
+        if task.waited < task.limits.overdue {
+            return Ok(task.watching(&why));
+        }
+        let logs = if *component == Component::Kubelet {
+            "talosctl logs kubelet"
+        } else {
+            "talosctl containers -k, and talosctl logs -k"
+        };
+        Err(StepError::Fail(format!(
+            "after {}, {why}. Find the cause with ichor machine show and {logs}. A corrected patch reaches the machine while the operation is paused",
+            in_words(task.limits.overdue)
+        )))
+    }
+
+    /// A new minor release of the kubelet recreates all static Pods about 20 seconds after its start. Until then, nothing shows that it will.
+    fn may_restart_api_server(&self, task: &Task, installed: &Installed) -> bool {
+        self.component == Component::Kubelet
+            && installed.report.is_control_plane
+            && self.is_recorded(task)
+            && task.waited < task.limits.settle
+    }
+}

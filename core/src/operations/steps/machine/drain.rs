@@ -1,0 +1,136 @@
+//! Cordons the Node, and evicts its Pods.
+
+use super::returned::{has_returned, returned};
+use super::stop::{require_staged_boot, require_stoppable};
+use super::upgrade::Software;
+use super::wipe::{Whereabouts, find, lacks_cluster};
+use crate::cluster::drain::Drain;
+use crate::cluster::etcd::Etcd;
+use crate::node::halt::Halt;
+use crate::operations::steps::action::{Action, Decision, Drained};
+use crate::operations::steps::declaration::{Declaration, Purpose};
+use crate::operations::steps::error::StepError;
+use crate::operations::steps::reader::{Proof, Reader, Report};
+use crate::operations::steps::rules::PlainStep;
+use crate::operations::steps::task::{Progress, State, Task};
+use async_trait::async_trait;
+use ichor_crds::NodeAddress;
+use ichor_crds::conditions::machine::{DRAIN_BLOCKED, DRAINING};
+use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
+
+pub(in crate::operations::steps) struct DrainNode;
+
+pub(in crate::operations::steps) enum Facts {
+    Wiped,
+    Moved(NodeAddress),
+    /// The machine has rebooted already.
+    Returned {
+        report: Report,
+        is_healthy: bool,
+    },
+    Running {
+        report: Report,
+        etcd: Option<Etcd>,
+        /// Only an upgrade of Talos has this.
+        software: Option<Box<Software>>,
+    },
+}
+
+#[async_trait]
+impl PlainStep for DrainNode {
+    type Facts<F: Proof> = Facts;
+
+    fn declaration(&self) -> Declaration {
+        Declaration::new("draining", DRAINING, Purpose::Disrupt)
+    }
+
+    async fn read<F: Proof>(
+        &self,
+        task: &Task,
+        reader: &dyn Reader<F>,
+    ) -> Result<Self::Facts<F>, StepError> {
+        let connection = match find(task, reader.cluster()?).await? {
+            Whereabouts::Running(connection) => connection,
+            Whereabouts::Wiped => return Ok(Facts::Wiped),
+            Whereabouts::Moved(address) => return Ok(Facts::Moved(address)),
+        };
+        let report = connection.report().clone();
+        if has_returned(task, &report) {
+            let is_healthy = connection.problem().await?.is_none();
+            return Ok(Facts::Returned { report, is_healthy });
+        }
+        Ok(Facts::Running {
+            report,
+            etcd: connection.etcd().await?,
+            software: Software::read_if_upgraded(task, &*connection)
+                .await?
+                .map(Box::new),
+        })
+    }
+
+    fn decide<F: Proof>(&self, task: &Task, facts: Facts) -> Decision<F> {
+        match facts {
+            Facts::Wiped => Ok(task.finished(None).into()),
+            Facts::Moved(address) => Ok(task.unchanged(State::Moved(address)).into()),
+            Facts::Returned { report, is_healthy } => {
+                Ok(returned(task, &report, is_healthy)?.into())
+            }
+            Facts::Running {
+                report,
+                etcd,
+                software,
+            } => running(task, report, etcd.as_ref(), software.as_deref()),
+        }
+    }
+}
+
+fn running<F: Proof>(
+    task: &Task,
+    report: Report,
+    etcd: Option<&Etcd>,
+    software: Option<&Software>,
+) -> Decision<F> {
+    require_staged_boot(task, &report)?;
+    if let Some(software) = software
+        && let Some(progress) = software.pull_again(task)?
+    {
+        return Ok(progress.into());
+    }
+    require_stoppable(task, &report, etcd)?;
+    let is_pointless = task.wipes() && lacks_cluster(&report, etcd);
+    Ok(match report.node_name.filter(|_| !is_pointless) {
+        Some(node) => Action::Drain {
+            node,
+            boot_id: report.boot_id,
+            then: Box::new(drained),
+        },
+        None => task.finished(None).into(),
+    })
+}
+
+fn drained<F>(task: &Task, result: Result<Drained, String>) -> Progress<F> {
+    let halted = |halt: Halt| task.in_progress(State::Halted(halt));
+    let Drained { cordoned, drain } = match result {
+        Ok(drained) => drained,
+        Err(why) if task.wipes() || task.terms.is_unasked => {
+            return halted(Halt::wait(KUBERNETES_UNAVAILABLE, why));
+        }
+        Err(why) => {
+            let text = format!(
+                "{why}. If the API stays down, delete the operation, and create it again with --no-drain"
+            );
+            return halted(Halt::wait(KUBERNETES_UNAVAILABLE, text));
+        }
+    };
+    let mut progress = match drain {
+        Drain::Done => task.finished(None),
+        Drain::Waiting(text) => task.watching(&text),
+        // Nobody has asked for it, so nobody would resume it.
+        Drain::Blocked(why) if task.terms.staged.is_some() => {
+            halted(Halt::wait(DRAIN_BLOCKED, why))
+        }
+        Drain::Blocked(why) => halted(Halt::Fail(why)),
+    };
+    progress.entry.cordoned = cordoned.or(progress.entry.cordoned);
+    progress
+}

@@ -1,0 +1,149 @@
+//! Installs the image beside the running version. With the older call, the step `Reboot` does that instead.
+
+use super::returned::{has_returned, returned};
+use super::stop::{require_stoppable, required_boot_id};
+use super::upgrade::{Software, installation};
+use crate::cluster::etcd::Etcd;
+use crate::node::calls::{InstallCall, Method};
+use crate::node::presence::Presence;
+use crate::operations::steps::Step;
+use crate::operations::steps::action::Decision;
+use crate::operations::steps::declaration::{Declaration, Purpose};
+use crate::operations::steps::effect::is_back;
+use crate::operations::steps::error::StepError;
+use crate::operations::steps::reader::{Connection, Proof, Reader, Report};
+use crate::operations::steps::rules::CallingStep;
+use crate::operations::steps::task::{Progress, Task};
+use crate::support::time::{elapsed, in_words};
+use async_trait::async_trait;
+use ichor_crds::conditions::operation::UPGRADING;
+use ichor_crds::{InstallationRecord, MachineOperationStatus};
+
+pub(in crate::operations::steps) struct Install;
+
+pub(in crate::operations::steps) struct Facts<F> {
+    machine: Machine,
+    etcd: Option<Etcd>,
+    fresh: F,
+}
+
+pub(in crate::operations::steps) struct Machine {
+    report: Report,
+    is_healthy: bool,
+    software: Software,
+}
+
+#[async_trait]
+impl CallingStep for Install {
+    const METHODS: &'static [Method] = &[Method::Install];
+
+    type Facts<F: Proof> = Facts<F>;
+    type Evidence = Machine;
+
+    fn declaration(&self) -> Declaration {
+        Declaration::new("installing", UPGRADING, Purpose::Change)
+    }
+
+    async fn read<F: Proof>(
+        &self,
+        task: &Task,
+        reader: &dyn Reader<F>,
+    ) -> Result<Self::Facts<F>, StepError> {
+        let connection = reader.cluster()?.connect(task).await?.required()?;
+        Ok(Facts {
+            machine: Machine::read(task, &*connection).await?,
+            etcd: connection.etcd().await?,
+            fresh: connection.into_fresh(),
+        })
+    }
+
+    fn decide<F: Proof>(&self, task: &Task, facts: Facts<F>) -> Decision<F> {
+        let Facts {
+            machine,
+            etcd,
+            fresh,
+        } = facts;
+        if let Some(progress) = machine.progress(task)? {
+            return Ok(progress.into());
+        }
+        if let Some(progress) = machine.software.pull_again(task)? {
+            return Ok(progress.into());
+        }
+        require_stoppable(task, &machine.report, etcd.as_ref())?;
+        if !machine.software.has_lifecycle() {
+            return Ok(task.finished(None).into());
+        }
+        let boot_id = required_boot_id(&machine.report)?;
+        let order = installation(task, &machine.report, fresh, InstallCall::Lifecycle);
+        let mut progress = self.record(task, order)?;
+        progress.entry.boot_id = Some(boot_id);
+        progress.entry.was_healthy = machine.is_healthy.then_some(true);
+        Ok(progress.into())
+    }
+
+    async fn read_effect<F: Proof>(
+        &self,
+        task: &Task,
+        reader: &dyn Reader<F>,
+    ) -> Result<Self::Evidence, StepError> {
+        let connection = reader.cluster()?.connect(task).await?.required()?;
+        Machine::read(task, &*connection).await
+    }
+
+    fn judge<F>(&self, task: &Task, machine: Machine) -> Result<Progress<F>, StepError> {
+        if let Some(progress) = machine.progress(task)? {
+            return Ok(progress);
+        }
+        // The record in the TalosMachine is written before the request is sent, and removed if the machine refuses it.
+        if task.waited >= task.limits.observe {
+            return Err(StepError::fail(
+                "recorded, not observed: the machine has not installed the image",
+            ));
+        }
+        Ok(task.watching("the request is recorded"))
+    }
+
+    /// Only the next boot shows what the installer has done.
+    fn has_had_effect(entry: &MachineOperationStatus, presence: &Presence, _: &Etcd) -> bool {
+        is_back(entry, presence)
+    }
+}
+
+impl Machine {
+    async fn read<F>(task: &Task, connection: &dyn Connection<F>) -> Result<Self, StepError> {
+        Ok(Self {
+            report: connection.report().clone(),
+            is_healthy: connection.problem().await?.is_none(),
+            software: Software::read(task, connection).await?,
+        })
+    }
+
+    /// Decides about what the machine has installed or booted; `None` if it has yet to install the image.
+    fn progress<F>(&self, task: &Task) -> Result<Option<Progress<F>>, StepError> {
+        if has_returned(task, &self.report) {
+            return returned(task, &self.report, self.is_healthy).map(Some);
+        }
+        if self.software.needs_nothing()? {
+            return Ok(Some(task.after(Step::Verify.id(), None)));
+        }
+        let installed = self.software.installed.as_ref();
+        Ok(installed.map(|record| awaited(task, record)))
+    }
+}
+
+/// The installer outlives a broken connection. Without its answer, it gets all the time that it may need, and the next boot shows the result.
+fn awaited<F>(task: &Task, record: &InstallationRecord) -> Progress<F> {
+    let age = record
+        .recorded_at
+        .as_ref()
+        .map(|time| elapsed(time.0, task.now));
+    if record.completed_at.is_none() && age.is_some_and(|age| age < task.limits.overdue) {
+        let limit = in_words(task.limits.overdue);
+        return task.watching(&format!(
+            "the installer has not answered, so Ichor gives it {limit} before the reboot"
+        ));
+    }
+    let mut progress = task.finished(None);
+    progress.entry.boot_id.clone_from(&record.boot_id);
+    progress
+}

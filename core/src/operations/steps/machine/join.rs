@@ -1,0 +1,77 @@
+//! Waits until a new control plane votes in etcd, and is healthy. The reconciler of its TalosMachine gives it its configuration.
+
+use crate::cluster::etcd::Etcd;
+use crate::node::halt::Halt;
+use crate::operations::steps::action::Decision;
+use crate::operations::steps::declaration::{Declaration, Purpose};
+use crate::operations::steps::error::{Read, StepError};
+use crate::operations::steps::reader::{Proof, Reader};
+use crate::operations::steps::rules::PlainStep;
+use crate::operations::steps::task::{State, Task};
+use crate::support::time::in_words;
+use async_trait::async_trait;
+use ichor_crds::conditions::READY;
+use ichor_crds::conditions::machine::JOINING;
+
+pub(in crate::operations::steps) struct Join;
+
+pub(in crate::operations::steps) struct Member {
+    is_healthy: bool,
+    etcd: Option<Etcd>,
+}
+
+#[async_trait]
+impl PlainStep for Join {
+    /// A machine cannot be read until it has installed Talos. Its own status then says more than the failure.
+    type Facts<F: Proof> = Read<Member>;
+
+    fn declaration(&self) -> Declaration {
+        Declaration::new("joining etcd", JOINING, Purpose::Change)
+    }
+
+    async fn read<F: Proof>(
+        &self,
+        task: &Task,
+        reader: &dyn Reader<F>,
+    ) -> Result<Self::Facts<F>, StepError> {
+        let member = async {
+            let connection = reader.cluster()?.connect(task).await?.required()?;
+            Ok(Member {
+                is_healthy: connection.problem().await?.is_none(),
+                etcd: connection.etcd().await?,
+            })
+        };
+        StepError::as_fact(member.await)
+    }
+
+    fn decide<F: Proof>(&self, task: &Task, member: Read<Member>) -> Decision<F> {
+        if member.is_ok_and(|member| member.is_healthy && member.etcd.as_ref().is_some_and(votes)) {
+            return Ok(task.finished(None).into());
+        }
+        let mut conditions = task
+            .machine
+            .status
+            .iter()
+            .flat_map(|status| &status.conditions);
+        let unready =
+            conditions.find(|condition| condition.type_ == READY && condition.status != "True");
+        let why = unready.map_or(
+            "it is not a healthy voting member of etcd yet",
+            |condition| &condition.message,
+        );
+        let limit = task.limits.overdue * 2;
+        if task.waited < limit {
+            return Ok(task.watching(why).into());
+        }
+        let text = format!(
+            "the new control plane has not joined within {}: {why}",
+            in_words(limit)
+        );
+        Ok(task.in_progress(State::Halted(Halt::Fail(text))).into())
+    }
+}
+
+fn votes(etcd: &Etcd) -> bool {
+    let mut members = etcd.members.iter();
+    members.any(|member| Some(&member.id) == etcd.own.as_ref() && member.healthy && !member.learner)
+}

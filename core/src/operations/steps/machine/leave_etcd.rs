@@ -1,0 +1,138 @@
+//! Removes the machine from etcd through another member, unless it can leave by itself in its reset.
+
+use super::absence::require_gone;
+use super::members::member_to_remove;
+use super::stop::require_stoppable;
+use super::wipe::{Recheck, Whereabouts, find, leaves_in_reset};
+use crate::cluster::etcd::Etcd;
+use crate::node::calls::{Method, Order};
+use crate::node::presence::Presence;
+use crate::operations::steps::Step;
+use crate::operations::steps::action::Decision;
+use crate::operations::steps::declaration::{Declaration, Purpose};
+use crate::operations::steps::error::StepError;
+use crate::operations::steps::reader::{Absence, Proof, Reader, Report};
+use crate::operations::steps::rules::CallingStep;
+use crate::operations::steps::task::{Progress, State, Task};
+use async_trait::async_trait;
+use ichor_crds::conditions::operation::LEAVING_ETCD;
+use ichor_crds::{MachineOperationStatus, NodeAddress};
+
+pub(in crate::operations::steps) struct LeaveEtcd;
+
+pub(in crate::operations::steps) struct Facts {
+    volumes: Recheck,
+    machine: Machine,
+}
+
+enum Machine {
+    /// A person says that it is gone.
+    Gone(Absence),
+    /// It is in maintenance mode, and the other control planes list these members.
+    Wiped(Etcd),
+    Moved(NodeAddress),
+    /// It runs. It has no etcd if it reports that it is a worker.
+    Running(Report, Option<Etcd>),
+}
+
+#[async_trait]
+impl CallingStep for LeaveEtcd {
+    const METHODS: &'static [Method] = &[Method::EtcdRemoveMember];
+
+    type Facts<F: Proof> = Facts;
+
+    /// Whether another control plane shows that the member has left.
+    type Evidence = bool;
+
+    fn declaration(&self) -> Declaration {
+        Declaration {
+            is_for_workers: false,
+            ..Declaration::new("leaving etcd", LEAVING_ETCD, Purpose::Change)
+        }
+    }
+
+    async fn read<F: Proof>(
+        &self,
+        task: &Task,
+        reader: &dyn Reader<F>,
+    ) -> Result<Self::Facts<F>, StepError> {
+        let reader = reader.cluster()?;
+        let volumes = Recheck::read(task, reader).await;
+        if task.terms.is_gone {
+            let machine = Machine::Gone(reader.absence(task).await?);
+            return Ok(Facts { volumes, machine });
+        }
+        let machine = match find(task, reader).await? {
+            Whereabouts::Running(connection) => {
+                Machine::Running(connection.report().clone(), connection.etcd().await?)
+            }
+            Whereabouts::Wiped => Machine::Wiped(reader.etcd_without(task).await?),
+            Whereabouts::Moved(address) => Machine::Moved(address),
+        };
+        Ok(Facts { volumes, machine })
+    }
+
+    fn decide<F: Proof>(&self, task: &Task, facts: Facts) -> Decision<F> {
+        facts.volumes.guard(task, |task| match facts.machine {
+            Machine::Gone(absence) => {
+                require_gone(&absence)?;
+                remove_member(task, &absence.etcd)
+            }
+            Machine::Wiped(etcd) => remove_member(task, &etcd),
+            Machine::Moved(address) => Ok(task.unchanged(State::Moved(address)).into()),
+            Machine::Running(report, etcd) => {
+                require_stoppable(task, &report, etcd.as_ref())?;
+                match etcd.filter(|etcd| !leaves_in_reset(task, etcd)) {
+                    Some(etcd) => remove_member(task, &etcd),
+                    None => Ok(task.finished(None).into()),
+                }
+            }
+        })
+    }
+
+    async fn read_effect<F: Proof>(
+        &self,
+        task: &Task,
+        reader: &dyn Reader<F>,
+    ) -> Result<Self::Evidence, StepError> {
+        let member = task.entry.etcd_member_id.as_deref();
+        let member = member.ok_or_else(|| {
+            StepError::fail("the status does not say which member of etcd was removed")
+        })?;
+        Ok(reader.cluster()?.is_member_known_gone(task, member).await)
+    }
+
+    fn judge<F>(&self, task: &Task, is_gone: bool) -> Result<Progress<F>, StepError> {
+        if is_gone {
+            return Ok(task.finished(None));
+        }
+        if task.waited >= task.limits.observe {
+            return Err(StepError::fail(
+                "recorded, not observed: the other control planes still list the machine as a member of etcd. etcd may have refused the \
+                 removal, because it needs the member for its quorum",
+            ));
+        }
+        Ok(task.watching("Ichor waits until the other control planes no longer list the machine as a member of etcd"))
+    }
+
+    fn has_had_effect(entry: &MachineOperationStatus, _: &Presence, etcd: &Etcd) -> bool {
+        let removed = entry.etcd_member_id.as_ref();
+        !etcd.members.is_empty()
+            && etcd
+                .members
+                .iter()
+                .all(|member| Some(&member.id) != removed)
+    }
+}
+
+/// Records the removal of the machine's member through another one, or continues after this step if there is none.
+pub(super) fn remove_member<F>(task: &Task, etcd: &Etcd) -> Decision<F> {
+    let Some(member) = member_to_remove(etcd, &task.terms)? else {
+        return Ok(task.after(Step::LeaveEtcd.id(), None).into());
+    };
+    let order = Order::RemoveMember(Box::new(task.machine.clone()), member.clone());
+    let mut progress = LeaveEtcd.record(task, order)?;
+    progress.entry.boot_id = None;
+    progress.entry.etcd_member_id = Some(member);
+    Ok(progress.into())
+}

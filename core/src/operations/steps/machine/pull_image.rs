@@ -1,0 +1,117 @@
+//! Pulls the installer image, so that a wrong one costs no drain.
+
+use super::stop::require_stoppable;
+use super::upgrade::Software;
+use crate::cluster::etcd::Etcd;
+use crate::node::halt::Halt;
+use crate::operations::steps::Step;
+use crate::operations::steps::action::{Action, Decision, Pull};
+use crate::operations::steps::declaration::{Declaration, Purpose};
+use crate::operations::steps::error::StepError;
+use crate::operations::steps::reader::{Proof, Reader, Report};
+use crate::operations::steps::rules::PlainStep;
+use crate::operations::steps::task::{Progress, State, Task};
+use crate::support::version::{Minor, is_older};
+use async_trait::async_trait;
+use ichor_crds::conditions::operation::UPGRADING;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+pub(in crate::operations::steps) struct PullImage;
+
+pub(in crate::operations::steps) struct Facts<F> {
+    report: Report,
+    etcd: Option<Etcd>,
+    software: Software,
+    fresh: F,
+}
+
+#[async_trait]
+impl PlainStep for PullImage {
+    type Facts<F: Proof> = Facts<F>;
+
+    fn declaration(&self) -> Declaration {
+        Declaration::new("pulling the image", UPGRADING, Purpose::Prepare)
+    }
+
+    async fn read<F: Proof>(
+        &self,
+        task: &Task,
+        reader: &dyn Reader<F>,
+    ) -> Result<Self::Facts<F>, StepError> {
+        let connection = reader.cluster()?.connect(task).await?.required()?;
+        Ok(Facts {
+            report: connection.report().clone(),
+            etcd: connection.etcd().await?,
+            software: Software::read(task, &*connection).await?,
+            fresh: connection.into_fresh(),
+        })
+    }
+
+    fn decide<F: Proof>(&self, task: &Task, facts: Facts<F>) -> Decision<F> {
+        let software = &facts.software;
+        if software.needs_nothing()? {
+            return Ok(task.after(Step::Verify.id(), None).into());
+        }
+        require_stoppable(task, &facts.report, facts.etcd.as_ref())?;
+        let image = software.installer().map_err(StepError::Fail)?;
+        require_upgradable(task, software, &image)?;
+        // The status names the image first, because the pull may take minutes.
+        if task.entry.image.as_ref() != Some(&image) {
+            let mut progress = task.in_progress(State::Advanced);
+            progress.entry.image = Some(image);
+            return Ok(progress.into());
+        }
+        let goal = task.terms.upgrade.iter();
+        let pull = Pull {
+            fresh: facts.fresh,
+            version: software.goal.version.clone(),
+            has_lifecycle: software.has_lifecycle(),
+            checked: goal.flat_map(|goal| goal.schematics.clone()).collect(),
+            registration: software.goal.registration(&image, &software.image).cloned(),
+            image,
+        };
+        Ok(Action::PullInstaller(Box::new(pull), Box::new(pulled)))
+    }
+}
+
+/// The machine may have changed since the request was admitted.
+fn require_upgradable(task: &Task, software: &Software, image: &str) -> Result<(), StepError> {
+    let running = &software.version;
+    let wanted = &software.goal.version;
+    if let Some((own, target)) = Minor::of(running).zip(Minor::of(wanted))
+        && (target < own || own.skips_minor(target))
+    {
+        return Err(StepError::Fail(format!(
+            "the machine runs {running}, so {wanted} is an older minor release or skips one. Delete the operation"
+        )));
+    }
+    if task.terms.is_unasked && is_older(wanted, running) {
+        return Err(StepError::Fail(format!(
+            "the machine runs {running}, and the upgrade policy never downgrades. Delete the operation"
+        )));
+    }
+    if let Some(other) = software
+        .installed
+        .as_ref()
+        .filter(|record| record.image != image)
+    {
+        return Err(StepError::Fail(format!(
+            "the machine may have installed {} since its last boot. Reboot it, and resume the operation",
+            other.image
+        )));
+    }
+    Ok(())
+}
+
+fn pulled<F>(task: &Task, result: Result<(), String>) -> Progress<F> {
+    if let Err(why) = result {
+        let image = task.entry.image.as_deref().unwrap_or_default();
+        return task.halted(Halt::Fail(format!(
+            "the machine could not pull {image}: {why}"
+        )));
+    }
+    let mut progress = task.finished(None);
+    // A slow registry takes no time from the drain.
+    progress.entry.started_at = Some(Time(task.now));
+    progress
+}

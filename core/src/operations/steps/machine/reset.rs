@@ -1,0 +1,171 @@
+//! Wipes the machine, which returns in maintenance mode.
+
+use super::leave_etcd::remove_member;
+use super::members::{has_rejoined, member_to_remove};
+use super::stop::{require_stage, required_boot_id};
+use super::wipe::{Recheck, Whereabouts, find, leaves_in_reset};
+use crate::cluster::etcd::Etcd;
+use crate::node::calls::{Method, Order};
+use crate::node::effect::{Call, Effect};
+use crate::node::presence::Presence;
+use crate::operations::steps::action::Decision;
+use crate::operations::steps::declaration::{Declaration, Purpose};
+use crate::operations::steps::effect::{Pending, has_booted};
+use crate::operations::steps::error::StepError;
+use crate::operations::steps::reader::{Proof, Reader, Report};
+use crate::operations::steps::rules::CallingStep;
+use crate::operations::steps::task::{Progress, State, Task};
+use async_trait::async_trait;
+use ichor_crds::conditions::reclaim::RESETTING;
+use ichor_crds::{MachineOperationStatus, NodeAddress};
+
+/// Discovery does not follow a machine that had a configuration (record 0086, amendment).
+const MAY_HAVE_MOVED: &str = ". A wiped machine may get another address. If it is in maintenance mode there, set spec.endpoint of its TalosMachine to this address";
+
+pub(in crate::operations::steps) struct Reset;
+
+pub(in crate::operations::steps) struct Facts<F> {
+    volumes: Recheck,
+    machine: Machine<F>,
+}
+
+enum Machine<F> {
+    /// It is in maintenance mode, and the other control planes list these members.
+    Wiped(Etcd),
+    Moved(NodeAddress),
+    Running(Box<Configured<F>>),
+}
+
+struct Configured<F> {
+    report: Report,
+    etcd: Option<Etcd>,
+    partitions: Vec<String>,
+    fresh: F,
+}
+
+pub(in crate::operations::steps) enum Evidence {
+    AtAddress(Presence),
+    Moved(NodeAddress),
+}
+
+#[async_trait]
+impl CallingStep for Reset {
+    const METHODS: &'static [Method] = &[Method::Reset];
+
+    type Facts<F: Proof> = Facts<F>;
+    type Evidence = Evidence;
+
+    fn declaration(&self) -> Declaration {
+        Declaration::new("resetting", RESETTING, Purpose::Change)
+    }
+
+    async fn read<F: Proof>(
+        &self,
+        task: &Task,
+        reader: &dyn Reader<F>,
+    ) -> Result<Self::Facts<F>, StepError> {
+        let reader = reader.cluster()?;
+        let volumes = Recheck::read(task, reader).await;
+        let machine = match find(task, reader).await? {
+            Whereabouts::Running(connection) => Machine::Running(Box::new(Configured {
+                report: connection.report().clone(),
+                etcd: connection.etcd().await?,
+                partitions: connection.separate_partitions().await?,
+                fresh: connection.into_fresh(),
+            })),
+            Whereabouts::Wiped => Machine::Wiped(reader.etcd_without(task).await?),
+            Whereabouts::Moved(address) => Machine::Moved(address),
+        };
+        Ok(Facts { volumes, machine })
+    }
+
+    fn decide<F: Proof>(&self, task: &Task, facts: Facts<F>) -> Decision<F> {
+        facts.volumes.guard(task, |task| match facts.machine {
+            Machine::Wiped(etcd) => already_wiped(task, &etcd),
+            Machine::Moved(address) => Ok(task.unchanged(State::Moved(address)).into()),
+            Machine::Running(machine) => wipe(task, *machine),
+        })
+    }
+
+    async fn read_effect<F: Proof>(
+        &self,
+        task: &Task,
+        reader: &dyn Reader<F>,
+    ) -> Result<Self::Evidence, StepError> {
+        let reader = reader.cluster()?;
+        let presence = reader.sighting(task).await?.presence;
+        if presence.is_silent()
+            && let Some(address) = reader.moved(task).await
+        {
+            return Ok(Evidence::Moved(address));
+        }
+        Ok(Evidence::AtAddress(presence))
+    }
+
+    fn judge<F>(&self, task: &Task, evidence: Evidence) -> Result<Progress<F>, StepError> {
+        let presence = match evidence {
+            Evidence::AtAddress(presence) => presence,
+            Evidence::Moved(address) => return Ok(task.unchanged(State::Moved(address))),
+        };
+        let pending = match Call::from(&task.entry).judge(&presence) {
+            Effect::Wiped => return Ok(task.finished(None)),
+            Effect::Rebooted { wiped, .. } => return Err(StepError::fail(configured_again(wiped))),
+            Effect::NotBegun => Pending::NotBegun,
+            Effect::Begun(_) => Pending::Stopping,
+            Effect::Away | Effect::Unknown | Effect::StillInMaintenance => Pending::Away,
+        };
+        pending.progress(task, &presence, MAY_HAVE_MOVED)
+    }
+
+    fn has_had_effect(entry: &MachineOperationStatus, presence: &Presence, etcd: &Etcd) -> bool {
+        let has_left = !etcd.members.is_empty() && etcd.own.is_none();
+        has_booted(entry, presence) || (presence.is_silent() && has_left)
+    }
+}
+
+/// The machine was to leave etcd by itself, and may have been wiped in another way.
+fn already_wiped<F>(task: &Task, etcd: &Etcd) -> Decision<F> {
+    let may_be_member = etcd.own.is_some() && task.entry.etcd_member_id.is_none();
+    if may_be_member && member_to_remove(etcd, &task.terms)?.is_some() {
+        return remove_member(task, etcd);
+    }
+    Ok(task.finished(None).into())
+}
+
+fn wipe<F>(task: &Task, machine: Configured<F>) -> Decision<F> {
+    require_stage(&machine.report)?;
+    let mut graceful = false;
+    if let Some(etcd) = &machine.etcd
+        && has_rejoined(etcd, &task.terms)?
+    {
+        if !leaves_in_reset(task, etcd) {
+            return remove_member(task, etcd);
+        }
+        graceful = true;
+    }
+    let boot_id = required_boot_id(&machine.report)?;
+    let order = Order::Reset {
+        fresh: machine.fresh,
+        graceful,
+        forfeits: graceful,
+        wiped: machine.partitions,
+    };
+    let mut progress = Reset.record(task, order)?;
+    progress.entry.boot_id = Some(boot_id);
+    progress.entry.node_identity = machine.report.node_identity;
+    Ok(progress.into())
+}
+
+/// Explains a machine that has come back with a configuration. `wiped` says whether that is a new one.
+fn configured_again(wiped: Option<bool>) -> &'static str {
+    match wiped {
+        Some(true) => {
+            "the machine was wiped and came back with a configuration. A wiped machine configures itself if its kernel argument talos.config or the \
+             user data of its platform refers to one. Change that before you resume: another wipe would end in the same way"
+        }
+        Some(false) => "the machine rebooted with its old configuration, so it was not wiped",
+        None => {
+            "the machine rebooted with a configuration, and it is not known whether it was wiped before"
+        }
+    }
+}

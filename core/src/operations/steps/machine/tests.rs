@@ -1,0 +1,214 @@
+//! Tests the effects of calls, and the checks of volumes. `run_tests.rs` tests these steps together with the status of their operation.
+
+use crate::cluster::volumes::Impact;
+use crate::node::calls::Stage;
+use crate::operations::steps::tests::{Fake, decided, made, outcome, succeeded, task};
+use crate::operations::steps::{Action, Presence, Step, Task, record, volumes};
+use crate::operations::tests::{LIMITS, at};
+use ichor_crds::VolumeCheck;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use std::time::Duration;
+
+const SOON: Duration = Duration::from_secs(10);
+
+fn running(boot: &str, stage: Stage) -> Presence {
+    Presence::Running {
+        boot_id: Some(boot.to_owned()),
+        node_identity: None,
+        stage,
+    }
+}
+
+/// Returns a task whose call was recorded on `boot-1`.
+fn recorded(step: Step, method: &str, waited: Duration) -> Task {
+    let mut task = task(step);
+    record(&mut task.entry, method, Time(at(90)));
+    task.entry.boot_id = Some("boot-1".to_owned());
+    task.waited = waited;
+    task
+}
+
+fn effect(task: &Task, presence: &Presence, silent_for: Duration) -> String {
+    outcome(&made(
+        task,
+        &Fake {
+            presence: presence.clone(),
+            silent_for,
+            ..Fake::new()
+        },
+    ))
+}
+
+#[test]
+fn a_failure_says_how_long_it_took() {
+    for (seconds, want) in [
+        (1, "within 1 second"),
+        (10, "within 10 seconds"),
+        (60, "within 1 minute"),
+        (90, "within 2 minutes"),
+        (600, "within 10 minutes"),
+    ] {
+        let mut task = recorded(Step::Reboot, "Reboot", Duration::from_secs(seconds));
+        task.limits.overdue = task.waited;
+        let why = effect(&task, &Presence::Silence, SOON);
+        assert!(why.ends_with(want), "{why}");
+    }
+}
+
+#[test]
+#[rustfmt::skip]
+fn only_a_new_boot_shows_a_reboot() {
+    for (presence, waited, want) in [
+        (running("boot-1", Stage::Running), SOON, "watches"),
+        (running("boot-1", Stage::Running), LIMITS.observe, "fails"),
+        (running("boot-1", Stage::Rebooting), LIMITS.observe, "watches"),
+        (Presence::Silence, LIMITS.observe, "watches"),
+        (Presence::Silence, LIMITS.overdue, "fails"),
+        (running("boot-2", Stage::Booting), SOON, "watches"),
+        (running("boot-2", Stage::Running), SOON, "done"),
+        (Presence::Maintenance { boot_id: None }, SOON, "fails"),
+    ] {
+        let got = effect(&recorded(Step::Reboot, "Reboot", waited), &presence, Duration::ZERO);
+        assert!(got.starts_with(want), "{presence:?} after {waited:?}: {got}");
+    }
+}
+
+#[test]
+fn record_0067_a_machine_is_off_after_90_seconds_of_silence() {
+    for (presence, seconds, want) in [
+        (Presence::Silence, 89, "watches"),
+        (Presence::Silence, 90, "done"),
+        (Presence::Other, 90, "done"),
+        (Presence::Unclear, 90, "watches"),
+        (running("boot-2", Stage::Booting), 0, "fails"),
+    ] {
+        let task = recorded(Step::PowerOff, "Shutdown", SOON);
+        let got = effect(&task, &presence, Duration::from_secs(seconds));
+        assert!(got.starts_with(want), "{presence:?} for {seconds}: {got}");
+    }
+}
+
+#[test]
+#[rustfmt::skip]
+fn only_maintenance_mode_on_a_new_boot_shows_a_reset() {
+    let maintenance = |boot: Option<&str>| Presence::Maintenance { boot_id: boot.map(str::to_owned) };
+    let with_identity = |identity: &str| Presence::Running { boot_id: Some("boot-2".to_owned()), node_identity: Some(identity.to_owned()), stage: Stage::Running };
+    for (presence, want) in [
+        (maintenance(Some("boot-2")), "done"),
+        (maintenance(None), "done"),
+        (maintenance(Some("boot-1")), "watches"),
+        (running("boot-1", Stage::Resetting), "watches"),
+        (running("boot-2", Stage::Running), "fails: the machine rebooted with a configuration, and it is not known"),
+        (with_identity("old"), "fails: the machine rebooted with its old configuration, so it was not wiped"),
+        (with_identity("new"), "fails: the machine was wiped and came back"),
+    ] {
+        let mut task = recorded(Step::Reset, "Reset", SOON);
+        task.entry.node_identity = Some("old".to_owned());
+        let got = effect(&task, &presence, Duration::ZERO);
+        assert!(got.starts_with(want), "{presence:?}: {got}");
+    }
+}
+
+fn wipe(step: Step) -> Task {
+    Task {
+        steps: vec![Step::Evacuate, Step::Drain, Step::Reset],
+        ..task(step)
+    }
+}
+
+/// Makes the step, stores its entry, and names what follows.
+fn look(task: &mut Task, impact: Option<&Impact>) -> String {
+    let action = decided(
+        task,
+        &Fake {
+            impact: impact.cloned(),
+            ..Fake::new()
+        },
+    );
+    let moves = matches!(action, Action::MoveReplicas { .. });
+    let progress = succeeded(task, action);
+    let outcome = outcome(&progress);
+    task.entry = progress.entry;
+    let word = outcome.split(':').next().expect("a word");
+    match word {
+        "advances" if task.step() == Some(&Step::Drain) => "goes on",
+        "advances" => "recorded",
+        "watches" if moves => "moves",
+        word => word,
+    }
+    .to_owned()
+}
+
+fn claims(names: &[&str]) -> Vec<String> {
+    names.iter().map(|name| (*name).to_owned()).collect()
+}
+
+fn losing(names: &[&str]) -> Impact {
+    Impact {
+        lost: claims(names),
+        ..Impact::default()
+    }
+}
+
+#[test]
+fn a_wipe_waits_until_each_lost_claim_is_confirmed() {
+    let impact = losing(&["shop/db", "shop/files"]);
+    for (confirmed, want) in [
+        (&[][..], "waits"),
+        (&["shop/db"], "waits"),
+        (&["shop/files", "shop/db", "x/y"], "goes on"),
+        (&["*"], "goes on"),
+    ] {
+        let mut task = wipe(Step::Evacuate);
+        task.terms.confirmed_losses = claims(confirmed);
+        assert_eq!(look(&mut task, Some(&impact)), want, "{confirmed:?}");
+    }
+    let mut known = wipe(Step::Evacuate);
+    look(&mut known, Some(&impact));
+    assert_eq!(
+        look(&mut known, None),
+        "waits",
+        "a lost answer confirms nothing"
+    );
+}
+
+#[test]
+fn a_dead_cluster_stays_repairable_and_the_result_says_that_the_loss_is_unknown() {
+    let mut task = wipe(Step::Evacuate);
+    assert_eq!(look(&mut task, None), "goes on");
+    assert!(volumes::result(&task.entry).is_some_and(|text| text.contains("not known")));
+}
+
+#[test]
+fn an_evacuation_is_recorded_first_and_ends_if_nothing_is_rebuilt() {
+    let mut impact = Impact {
+        moved: claims(&["shop/db"]),
+        is_rebuilding: true,
+        ..Impact::default()
+    };
+    let mut task = wipe(Step::Evacuate);
+    assert_eq!(look(&mut task, Some(&impact)), "recorded");
+    assert_eq!(look(&mut task, None), "watches");
+    task.waited = LIMITS.overdue;
+    assert_eq!(look(&mut task, Some(&impact)), "moves");
+    impact.is_rebuilding = false;
+    assert_eq!(look(&mut task, Some(&impact)), "fails");
+    assert_eq!(
+        look(&mut task, Some(&impact)),
+        "waits",
+        "its last copies need a confirmation then"
+    );
+}
+
+#[test]
+fn only_a_wipe_that_had_its_first_check_gets_another() {
+    let impact = losing(&["shop/db"]);
+    for (first_check, want) in [
+        (None, "requests Reset"),
+        (Some(VolumeCheck::default()), "waits"),
+    ] {
+        let mut task = wipe(Step::Reset);
+        task.entry.volumes = first_check.map(Into::into);
+        assert_eq!(look(&mut task, Some(&impact)), want);
+    }
+}

@@ -1,0 +1,37 @@
+//! Takes back the cordon.
+
+use super::clean_up::{changed, is_late};
+use crate::operations::steps::action::{Action, Decision};
+use crate::operations::steps::declaration::{Declaration, Lock, Purpose};
+use crate::operations::steps::error::StepError;
+use crate::operations::steps::reader::{Proof, Reader};
+use crate::operations::steps::rules::PlainStep;
+use crate::operations::steps::task::Task;
+use async_trait::async_trait;
+use ichor_crds::conditions::operation::CLEANING_UP;
+
+pub(in crate::operations::steps) struct Uncordon;
+
+#[async_trait]
+impl PlainStep for Uncordon {
+    type Facts<F: Proof> = ();
+
+    fn declaration(&self) -> Declaration {
+        Declaration::new("uncordoning", CLEANING_UP, Purpose::CleanUp)
+    }
+
+    fn lock(&self, _: &Task) -> Lock {
+        Lock::Unneeded
+    }
+
+    async fn read<F: Proof>(&self, _: &Task, _: &dyn Reader<F>) -> Result<(), StepError> {
+        Ok(())
+    }
+
+    fn decide<F: Proof>(&self, _: &Task, (): ()) -> Decision<F> {
+        // The message of an earlier step says what is left to do.
+        Ok(Action::Uncordon(Box::new(|task, change| {
+            changed(task, change, is_late(task), task.entry.message.as_deref())
+        })))
+    }
+}

@@ -1,0 +1,139 @@
+//! What the steps of an upgrade of Talos share.
+//!
+//! Talos has two slots, and an installation writes the one that is not the default. A second installation on the same boot would overwrite the
+//! running version, to which Talos falls back. So the TalosMachine keeps the record of each installation, which outlives its operation.
+
+use crate::config::configuration::InstallSettings;
+use crate::config::image::Upgrade;
+use crate::node::calls::{InstallCall, Order};
+use crate::operations::steps::Step;
+use crate::operations::steps::error::StepError;
+use crate::operations::steps::reader::{Connection, Report};
+use crate::operations::steps::task::{Progress, State, Task};
+use crate::support::version::Minor;
+use ichor_crds::conditions::reclaim::NOT_READY;
+use ichor_crds::{BootImage, InstallationRecord};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+/// The first version with the `LifecycleService`.
+const LIFECYCLE: Minor = Minor::new(1, 13);
+
+/// Whether this version of Talos has only the older call, which always drains the Node.
+pub fn always_drains(version: &str) -> bool {
+    Minor::of(version).is_some_and(|minor| minor < LIFECYCLE)
+}
+
+/// What a machine runs and has installed, and what it must run afterwards.
+pub(in crate::operations::steps) struct Software {
+    pub(super) goal: Upgrade,
+    pub(super) version: String,
+    pub(super) image: BootImage,
+    /// The installation that may have finished on this boot.
+    pub(super) installed: Option<InstallationRecord>,
+    settings: InstallSettings,
+    /// Whether the machine starts, and would be mistaken for one without a schematic.
+    lacks_extensions: bool,
+}
+
+impl Software {
+    /// Reads it for a step that only an upgrade has.
+    pub(super) async fn read<F>(
+        task: &Task,
+        connection: &dyn Connection<F>,
+    ) -> Result<Self, StepError> {
+        let software = Self::read_if_upgraded(task, connection).await?;
+        software.ok_or_else(|| StepError::fail("the operation is no upgrade"))
+    }
+
+    /// Reads it if the task upgrades Talos.
+    pub(super) async fn read_if_upgraded<F>(
+        task: &Task,
+        connection: &dyn Connection<F>,
+    ) -> Result<Option<Self>, StepError> {
+        let Some(goal) = &task.terms.upgrade else {
+            return Ok(None);
+        };
+        let image = connection.image().await?;
+        let settings = connection.install_settings().await?;
+        let report = connection.report();
+        let status = task.machine.status.as_ref();
+        let last_installed = status.and_then(|status| status.installation.as_deref());
+        let last_image = status.and_then(|status| status.running_image.as_deref());
+        let had_schematic = last_image.is_some_and(|image| image.schematic.is_some());
+        Ok(Some(Self {
+            goal: goal.upgrade.clone(),
+            version: report.version.clone(),
+            installed: last_installed
+                .filter(|record| record.boot_id == report.boot_id)
+                .cloned(),
+            lacks_extensions: report.is_at("booting") && image.schematic.is_none() && had_schematic,
+            image,
+            settings,
+        }))
+    }
+
+    /// Waits until the machine says which extensions it has.
+    pub(super) fn require_extensions(&self) -> Result<(), StepError> {
+        if self.lacks_extensions {
+            let text = "the machine is starting, and does not list its extensions yet";
+            return Err(StepError::wait(NOT_READY, text));
+        }
+        Ok(())
+    }
+
+    /// Whether the machine needs no installation. Fails if it may not get one on this boot.
+    pub(super) fn needs_nothing(&self) -> Result<bool, StepError> {
+        self.require_extensions()?;
+        match &self.installed {
+            Some(record) if record.failed.is_some() => Err(StepError::fail(
+                "the installer has failed on this boot, and may have written a part of the image. Reboot the machine, and resume the operation",
+            )),
+            Some(_) => Ok(false),
+            None => Ok(self.goal.is_reached(&self.version, &self.image)),
+        }
+    }
+
+    /// Returns the way back to the pull, if the machine has pulled another image than it would get now. The specs have changed, or an earlier
+    /// release of Ichor has chosen it.
+    pub(super) fn pull_again<F>(&self, task: &Task) -> Result<Option<Progress<F>>, StepError> {
+        self.require_extensions()?;
+        let pulled = task.entry.image.as_ref();
+        let is_outdated = pulled.is_some_and(|pulled| self.installer().as_ref() != Ok(pulled));
+        Ok((self.installed.is_none() && is_outdated).then(|| Progress {
+            entry: task.entry_at(Step::PullImage.id(), None),
+            state: State::Advanced,
+        }))
+    }
+
+    /// Chooses the installer, with the configuration that was just read.
+    pub(super) fn installer(&self) -> Result<String, String> {
+        let mut goal = self.goal.clone();
+        goal.configured.clone_from(&self.settings.image);
+        goal.choose(&self.image).map(|choice| choice.image)
+    }
+
+    /// Whether the machine installs with the calls of v1.13. Only the older call passes `machine.install.extraKernelArgs` to the installer.
+    pub(super) fn has_lifecycle(&self) -> bool {
+        !self.settings.has_kernel_args && !always_drains(&self.version)
+    }
+}
+
+/// Returns the order that installs the pulled image on this boot.
+pub(super) fn installation<F>(
+    task: &Task,
+    report: &Report,
+    fresh: F,
+    call: InstallCall,
+) -> Order<F> {
+    let record = Box::new(InstallationRecord {
+        image: task.entry.image.clone().unwrap_or_default(),
+        boot_id: report.boot_id.clone(),
+        recorded_at: Some(Time(task.now)),
+        ..InstallationRecord::default()
+    });
+    Order::Install {
+        fresh,
+        record,
+        call,
+    }
+}

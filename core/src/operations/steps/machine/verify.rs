@@ -1,0 +1,90 @@
+//! Checks that the machine runs the installed version.
+
+use super::upgrade::Software;
+use crate::config::image::{EMPTY_SCHEMATIC, Installer};
+use crate::node::halt::Halt;
+use crate::operations::steps::Step;
+use crate::operations::steps::action::Decision;
+use crate::operations::steps::declaration::{Declaration, Lock, Purpose};
+use crate::operations::steps::error::StepError;
+use crate::operations::steps::reader::{Proof, Reader};
+use crate::operations::steps::rules::PlainStep;
+use crate::operations::steps::task::{Progress, State, Task};
+use async_trait::async_trait;
+use ichor_crds::MachineOperationStatus;
+use ichor_crds::conditions::operation::UPGRADING;
+
+pub(in crate::operations::steps) struct Verify;
+
+#[async_trait]
+impl PlainStep for Verify {
+    type Facts<F: Proof> = Software;
+
+    fn declaration(&self) -> Declaration {
+        Declaration::new("checking the version", UPGRADING, Purpose::Change)
+    }
+
+    fn lock(&self, _: &Task) -> Lock {
+        Lock::Kept
+    }
+
+    async fn read<F: Proof>(
+        &self,
+        task: &Task,
+        reader: &dyn Reader<F>,
+    ) -> Result<Self::Facts<F>, StepError> {
+        let connection = reader.cluster()?.connect(task).await?.required()?;
+        Software::read(task, &*connection).await
+    }
+
+    fn decide<F: Proof>(&self, task: &Task, software: Software) -> Decision<F> {
+        software.require_extensions()?;
+        let is_reached = match &task.entry.image {
+            // The specs may have changed since the installation.
+            Some(image) => {
+                software.version == software.goal.version && has_schematic(image, &software)
+            }
+            None => software.goal.is_reached(&software.version, &software.image),
+        };
+        if is_reached {
+            return Ok(task.finished(task.entry.message.as_deref()).into());
+        }
+        Ok(fallen_back(task, &software).into())
+    }
+}
+
+fn has_schematic(installer: &str, software: &Software) -> bool {
+    let running = software
+        .image
+        .schematic
+        .as_deref()
+        .unwrap_or(EMPTY_SCHEMATIC);
+    let installer = Installer::parse(installer);
+    installer
+        .schematic()
+        .is_none_or(|installed| installed == running)
+}
+
+/// Fails, so that a resume begins again on this boot.
+fn fallen_back<F>(task: &Task, software: &Software) -> Progress<F> {
+    let wanted = &software.goal.version;
+    let running = if software.version == *wanted {
+        "another schematic"
+    } else {
+        &software.version
+    };
+    let why = format!(
+        "after its reboot, the machine runs {running} instead of {wanted}: Talos has fallen back, or has installed nothing. Check its console, and \
+         resume the operation to install the image again"
+    );
+    let entry = MachineOperationStatus {
+        image: None,
+        boot_id: None,
+        recorded_request: None,
+        recorded_at: None,
+        accepted_at: None,
+        ..task.entry_at(Step::PullImage.id(), None)
+    };
+    let state = State::Halted(Halt::Fail(why));
+    Progress { entry, state }
+}

@@ -1,0 +1,100 @@
+//! Checks the snapshot, the volumes, and that the control plane answers.
+
+use super::{IS_WORKER, failed, open, unreadable};
+use crate::node::calls::Cause;
+use crate::operations::steps::action::Decision;
+use crate::operations::steps::declaration::{Declaration, Purpose};
+use crate::operations::steps::error::{Read, StepError};
+use crate::operations::steps::reader::{Contact, EtcdData, EtcdHost, Proof, Reader, RestoreImpact};
+use crate::operations::steps::rules::PlainStep;
+use crate::operations::steps::task::{Progress, Task};
+use crate::operations::steps::volumes;
+use async_trait::async_trait;
+use ichor_crds::conditions::operation::RESTORING;
+use ichor_crds::conditions::reclaim::NOT_READY;
+use ichor_crds::{ABANDON, EtcdRestore};
+
+/// Checks one control plane before a restore.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CheckSnapshot {
+    /// The snapshot to restore.
+    pub restore: Box<EtcdRestore>,
+}
+
+pub struct Facts {
+    impact: RestoreImpact,
+    snapshot: Read<()>,
+    contact: Contact<EtcdHost>,
+}
+
+#[async_trait]
+impl PlainStep for CheckSnapshot {
+    type Facts<F: Proof> = Facts;
+
+    fn declaration(&self) -> Declaration {
+        Declaration::new("checking the snapshot", RESTORING, Purpose::Change)
+    }
+
+    async fn read<F: Proof>(
+        &self,
+        task: &Task,
+        reader: &dyn Reader<F>,
+    ) -> Result<Self::Facts<F>, StepError> {
+        let reader = open(reader).await?;
+        Ok(Facts {
+            impact: reader.restore_impact(&self.restore).await,
+            snapshot: StepError::as_fact(reader.require_snapshot(&self.restore).await)?,
+            contact: reader.etcd_host(task).await?.map(|(host, _)| host),
+        })
+    }
+
+    fn decide<F: Proof>(&self, task: &Task, facts: Facts) -> Decision<F> {
+        let impact = match facts.impact {
+            RestoreImpact::Confirmed => {
+                return Ok(checked(task, facts.snapshot, facts.contact)?.into());
+            }
+            RestoreImpact::Known(impact) => Some(impact),
+            // The record of the backup counts only if the restore knows nothing newer.
+            RestoreImpact::Unknown { recorded } => recorded
+                .filter(|recorded| task.entry.volumes.is_none() && !recorded.lost.is_empty()),
+        };
+        let task = volumes::noted(task, impact.as_ref());
+        if let Some(wait) = volumes::awaited_confirmation(&task, impact.as_ref()) {
+            return Ok(wait.into());
+        }
+        Ok(task
+            .settle(checked(&task, facts.snapshot, facts.contact))?
+            .into())
+    }
+}
+
+/// A control plane that keeps its data never joins, and could revive the old etcd. So none is wiped until all of them answer.
+fn checked<F>(
+    task: &Task,
+    snapshot: Read<()>,
+    contact: Contact<EtcdHost>,
+) -> Result<Progress<F>, StepError> {
+    snapshot?;
+    let host = match contact {
+        Contact::Made(host) => host,
+        Contact::Failed(failure) if failure.cause == Cause::Unreachable => {
+            let text = format!(
+                "{} does not answer: {}. If it is gone, set the annotation {ABANDON}=true on its TalosMachine, and delete that",
+                task.machine.label(),
+                failure.message
+            );
+            return Err(StepError::wait(NOT_READY, text));
+        }
+        Contact::Failed(failure) => return Err(unreadable(task, failure)),
+    };
+    Ok(if host.etcd == EtcdData::Worker {
+        failed(task, IS_WORKER)
+    } else if host.is_init {
+        failed(
+            task,
+            "machine.type is init, so it would start an empty etcd after the wipe. Change that to controlplane",
+        )
+    } else {
+        task.finished(None)
+    })
+}

@@ -1,0 +1,77 @@
+//! Starts etcd from the uploaded snapshot.
+
+use super::upload_snapshot::UploadSnapshot;
+use super::{failed, open, when_blank};
+use crate::cluster::etcd::Etcd;
+use crate::node::calls::{Method, Order};
+use crate::node::presence::Presence;
+use crate::operations::steps::action::Decision;
+use crate::operations::steps::declaration::{Declaration, Purpose};
+use crate::operations::steps::error::StepError;
+use crate::operations::steps::reader::{Contact, EtcdData, EtcdHost, Proof, Reader};
+use crate::operations::steps::rules::CallingStep;
+use crate::operations::steps::task::{Progress, Task};
+use async_trait::async_trait;
+use ichor_crds::MachineOperationStatus;
+use ichor_crds::conditions::operation::RESTORING;
+
+pub(in crate::operations::steps) struct RecoverEtcd;
+
+#[async_trait]
+impl CallingStep for RecoverEtcd {
+    const METHODS: &'static [Method] = &[Method::Bootstrap];
+
+    type Facts<F: Proof> = Contact<(EtcdHost, F)>;
+    type Evidence = Contact<EtcdHost>;
+
+    fn declaration(&self) -> Declaration {
+        Declaration::new("restoring etcd", RESTORING, Purpose::Change)
+    }
+
+    async fn read<F: Proof>(
+        &self,
+        task: &Task,
+        reader: &dyn Reader<F>,
+    ) -> Result<Self::Facts<F>, StepError> {
+        open(reader).await?.etcd_host(task).await
+    }
+
+    fn decide<F: Proof>(&self, task: &Task, contact: Contact<(EtcdHost, F)>) -> Decision<F> {
+        when_blank(task, contact, |host, fresh| {
+            let mut progress = self.record(task, Order::RecoverEtcd(fresh))?;
+            progress.entry.boot_id = host.boot_id;
+            Ok(progress.into())
+        })
+    }
+
+    async fn read_effect<F: Proof>(
+        &self,
+        task: &Task,
+        reader: &dyn Reader<F>,
+    ) -> Result<Self::Evidence, StepError> {
+        Ok(self.read(task, reader).await?.map(|(host, _)| host))
+    }
+
+    fn judge<F>(&self, task: &Task, contact: Contact<EtcdHost>) -> Result<Progress<F>, StepError> {
+        let is_lost = match contact {
+            Contact::Made(host) if host.etcd == EtcdData::Voting => return Ok(task.finished(None)),
+            Contact::Made(host) => {
+                host.etcd == EtcdData::Blank && host.boot_id != task.entry.boot_id
+            }
+            Contact::Failed(_) => false,
+        };
+        if !is_lost && task.waited < task.limits.overdue {
+            return Ok(task.watching("the Bootstrap is recorded, and Ichor waits until etcd runs"));
+        }
+        let why = "etcd has not started from the snapshot; talosctl service etcd says why. Resume the restore to upload it and start etcd again";
+        let mut progress = failed(task, why);
+        // A reboot loses the request, so a resume begins with the upload.
+        progress.entry.step = Some(UploadSnapshot::ID.to_owned());
+        Ok(progress)
+    }
+
+    /// A Bootstrap stops no machine.
+    fn has_had_effect(_: &MachineOperationStatus, _: &Presence, _: &Etcd) -> bool {
+        true
+    }
+}

@@ -1,0 +1,125 @@
+//! Wipes the data of etcd, and keeps the configuration.
+
+use super::{HAS_DATA, IS_WORKER, awaited, failed, open, unreadable};
+use crate::cluster::etcd::Etcd;
+use crate::node::calls::{Cause, Method, Order, Stage};
+use crate::node::effect::{Call, Effect};
+use crate::node::presence::Presence;
+use crate::operations::steps::action::Decision;
+use crate::operations::steps::declaration::{Declaration, Purpose};
+use crate::operations::steps::effect::{LOST_CONFIGURATION, Pending, has_booted};
+use crate::operations::steps::error::StepError;
+use crate::operations::steps::reader::{Contact, EtcdData, EtcdHost, Proof, Reader};
+use crate::operations::steps::rules::{CallingStep, was_requested};
+use crate::operations::steps::task::{Progress, Task};
+use async_trait::async_trait;
+use ichor_crds::conditions::operation::RESTORING;
+use ichor_crds::{EtcdRestore, MachineOperationStatus};
+
+/// Wipes etcd on one control plane.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WipeEtcd {
+    /// The snapshot, of which a verified copy must exist first [verify-before-wiping].
+    pub restore: Box<EtcdRestore>,
+    /// Whether this is the second round. A machine that came back while others still had a quorum has joined them again.
+    pub is_second: bool,
+}
+
+#[async_trait]
+impl CallingStep for WipeEtcd {
+    const METHODS: &'static [Method] = &[Method::Reset];
+
+    type Facts<F: Proof> = Contact<(EtcdHost, F)>;
+    type Evidence = Contact<EtcdHost>;
+
+    fn declaration(&self) -> Declaration {
+        let id = if self.is_second {
+            "checking that etcd is wiped"
+        } else {
+            "wiping etcd"
+        };
+        Declaration::new(id, RESTORING, Purpose::Change)
+    }
+
+    async fn read<F: Proof>(
+        &self,
+        task: &Task,
+        reader: &dyn Reader<F>,
+    ) -> Result<Self::Facts<F>, StepError> {
+        let reader = open(reader).await?;
+        reader.require_snapshot(&self.restore).await?;
+        reader.etcd_host(task).await
+    }
+
+    fn decide<F: Proof>(&self, task: &Task, contact: Contact<(EtcdHost, F)>) -> Decision<F> {
+        let (host, fresh) = match contact {
+            Contact::Made(read) => read,
+            Contact::Failed(failure) => return Err(unreadable(task, failure)),
+        };
+        if host.etcd == EtcdData::Worker {
+            return Ok(failed(task, IS_WORKER).into());
+        }
+        // The first wipe also reboots a blank machine, because Talos gives up joining etcd after 30 minutes.
+        let has_rebooted =
+            was_requested(Self::METHODS, &task.entry) && host.boot_id != task.entry.boot_id;
+        if host.etcd == EtcdData::Blank && (has_rebooted || self.is_second) {
+            return Ok(task.finished(None).into());
+        }
+        // At other stages, Talos ignores the request [reset-when-booting-or-running].
+        if !matches!(host.stage, Stage::Running | Stage::Booting) || host.boot_id.is_none() {
+            return Ok(awaited(task, "the machine is stopping or starting").into());
+        }
+        let mut progress = self.record(task, Order::WipeEtcd(fresh, host.has_etcd_partition))?;
+        progress.entry.boot_id = host.boot_id;
+        Ok(progress.into())
+    }
+
+    async fn read_effect<F: Proof>(
+        &self,
+        task: &Task,
+        reader: &dyn Reader<F>,
+    ) -> Result<Self::Evidence, StepError> {
+        let contact = open(reader).await?.etcd_host(task).await?;
+        Ok(contact.map(|(host, _)| host))
+    }
+
+    fn judge<F>(&self, task: &Task, contact: Contact<EtcdHost>) -> Result<Progress<F>, StepError> {
+        let host = match contact {
+            Contact::Made(host) => host,
+            Contact::Failed(failure) if failure.cause == Cause::Maintenance => {
+                return Ok(failed(task, LOST_CONFIGURATION));
+            }
+            Contact::Failed(_) => return Ok(watched(task, Pending::Away)),
+        };
+        let presence = Presence::Running {
+            boot_id: host.boot_id,
+            node_identity: None,
+            stage: host.stage,
+        };
+        Ok(match Call::from(&task.entry).judge(&presence) {
+            Effect::Rebooted { .. } if host.etcd == EtcdData::Starting => {
+                watched(task, Pending::Starting)
+            }
+            Effect::Rebooted { .. } if self.is_second && host.etcd != EtcdData::Blank => {
+                failed(task, HAS_DATA)
+            }
+            Effect::Rebooted { .. } => task.finished(None),
+            Effect::NotBegun => watched(task, Pending::NotBegun),
+            Effect::Begun(_) => watched(task, Pending::Stopping),
+            Effect::Away | Effect::Unknown => watched(task, Pending::Away),
+            Effect::Wiped | Effect::StillInMaintenance => failed(task, LOST_CONFIGURATION),
+        })
+    }
+
+    /// A wiped control plane stays at stage booting until it has an etcd.
+    fn has_had_effect(entry: &MachineOperationStatus, presence: &Presence, _: &Etcd) -> bool {
+        has_booted(entry, presence)
+    }
+}
+
+fn watched<F>(task: &Task, pending: Pending) -> Progress<F> {
+    match pending.text(task, "") {
+        Ok(text) => task.watching(text),
+        Err(why) => failed(task, &why),
+    }
+}

@@ -1,0 +1,69 @@
+//! For the whole cluster: checks the new CAs, and takes over those that a control plane has already.
+
+use super::{parse, require_unshared};
+use crate::config::configuration::Rendered;
+use crate::node::calls::Cause;
+use crate::operations::steps::action::Decision;
+use crate::operations::steps::declaration::{Declaration, Purpose};
+use crate::operations::steps::error::StepError;
+use crate::operations::steps::reader::{Contact, NewCas, Proof, Reader};
+use crate::operations::steps::rules::PlainStep;
+use crate::operations::steps::task::Task;
+use async_trait::async_trait;
+use ichor_crds::CaRotation;
+use ichor_crds::conditions::operation::ROTATING;
+
+/// Checks the new CAs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CheckCas {
+    /// The CAs to rotate.
+    pub rotation: CaRotation,
+}
+
+pub struct Facts {
+    cas: NewCas,
+    /// What the control plane runs.
+    configuration: Option<Rendered>,
+}
+
+#[async_trait]
+impl PlainStep for CheckCas {
+    type Facts<F: Proof> = Facts;
+
+    fn declaration(&self) -> Declaration {
+        Declaration::new("checking the new CAs", ROTATING, Purpose::Change)
+    }
+
+    async fn read<F: Proof>(
+        &self,
+        task: &Task,
+        reader: &dyn Reader<F>,
+    ) -> Result<Self::Facts<F>, StepError> {
+        let keychain = reader.cluster()?.keychain(&self.rotation).await?;
+        require_unshared(&*keychain).await?;
+        let cas = keychain.new_cas().clone();
+        // After talosctl rotate-ca, the machine accepts only the new CA, and the Secret of the last rotation may be gone.
+        let both = cas.with(cas.wanted().map(|wanted| (wanted.ca, wanted.both())));
+        let new = keychain.credentials(both).await?;
+        let current;
+        let connection = match new.connect(task).await? {
+            Contact::Failed(failure) if failure.cause != Cause::Unreachable => {
+                current = keychain.credentials(cas.with([])).await?;
+                current.connect(task).await?
+            }
+            contact => contact,
+        };
+        let configuration = connection.required()?.configuration().await?;
+        Ok(Facts { cas, configuration })
+    }
+
+    fn decide<F: Proof>(&self, task: &Task, facts: Facts) -> Decision<F> {
+        let mut taken_over = Vec::new();
+        for wanted in facts.cas.wanted() {
+            let (_, trust) = parse(facts.configuration.as_ref(), wanted.ca)?;
+            let record = wanted.check(&trust).map_err(StepError::Fail)?;
+            taken_over.extend(record.map(|record| (wanted.ca, record)));
+        }
+        Ok(facts.cas.store(taken_over, task.finished(None)))
+    }
+}

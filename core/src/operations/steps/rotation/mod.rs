@@ -1,0 +1,99 @@
+//! The steps of a rotation of CAs [rotate-in-passes].
+
+mod check_cas;
+mod finish_rotation;
+mod pass;
+mod restart_pods;
+#[cfg(test)]
+mod tests;
+
+pub use check_cas::CheckCas;
+pub use finish_rotation::FinishRotation;
+pub use pass::Pass;
+pub use restart_pods::RestartPods;
+
+use super::action::Action;
+use super::error::StepError;
+use super::reader::{Keychain, NewCas};
+use super::task::{Progress, Task};
+use crate::config::configuration::Rendered;
+use crate::config::rotation::Wanted;
+use crate::support::time::elapsed;
+use ichor_crds::conditions::reclaim::NOT_READY;
+use ichor_crds::{ClusterCa, RotatedCa, RotatedCas, RotationPass};
+use ichor_machineconfig::{Config, Trust};
+use k8s_openapi::jiff::Timestamp;
+
+impl NewCas {
+    fn wanted(&self) -> impl Iterator<Item = Wanted<'_>> {
+        self.cas.iter().map(|new| Wanted {
+            ca: new.ca,
+            certificate: &new.certificate,
+            secret: &self.secret,
+            in_bundle: &new.in_bundle,
+            last: self.cluster.rotated_cas().get(new.ca),
+        })
+    }
+
+    /// Returns the record of one CA for the machines of a pass, or with `None` for the end.
+    fn record_at(&self, ca: ClusterCa, pass: Option<RotationPass>) -> Result<RotatedCa, StepError> {
+        let wanted = self.wanted().find(|wanted| wanted.ca == ca);
+        let wanted = wanted
+            .ok_or_else(|| StepError::Fail(format!("the operation does not rotate the {ca}")))?;
+        wanted.at(pass).map_err(StepError::Fail)
+    }
+
+    /// Returns the records in the status of the cluster, with these in their places.
+    fn with(&self, records: impl IntoIterator<Item = (ClusterCa, RotatedCa)>) -> RotatedCas {
+        let mut rotated = self.cluster.rotated_cas().clone();
+        for (ca, record) in records {
+            rotated.set(ca, record);
+        }
+        rotated
+    }
+
+    /// Stores the progress after these records are in the status of the cluster.
+    fn store<F>(self, records: Vec<(ClusterCa, RotatedCa)>, progress: Progress<F>) -> Action<F> {
+        let rotated = self.with(records);
+        if rotated == *self.cluster.rotated_cas() {
+            return progress.into();
+        }
+        Action::RecordCas {
+            cluster: Box::new(self.cluster),
+            rotated: Box::new(rotated),
+            progress: Box::new(progress),
+        }
+    }
+}
+
+/// Refuses a CA of another cluster: it decides to which cluster a machine belongs [ca-decides].
+async fn require_unshared<F>(keychain: &dyn Keychain<F>) -> Result<(), StepError> {
+    let Some((ca, other)) = keychain.shared_ca().await? else {
+        return Ok(());
+    };
+    let secret = &keychain.new_cas().secret;
+    Err(StepError::Fail(format!(
+        "Secret {secret} has the {ca} of cluster {other}; use a new one"
+    )))
+}
+
+/// Parses the configuration of a machine, and finds its certificates for one API.
+fn parse(configuration: Option<&Rendered>, ca: ClusterCa) -> Result<(Config, Trust), StepError> {
+    let config = configuration.and_then(|rendered| Config::parse(rendered.text()).ok());
+    let trust = config.as_ref().and_then(|config| config.trust(ca));
+    config.zip(trust).ok_or_else(|| {
+        let text =
+            format!("Ichor cannot read the {ca} in the configuration that the machine returned");
+        StepError::wait(NOT_READY, text)
+    })
+}
+
+/// Returns the start of a step; `None` until that is stored.
+fn started_at(task: &Task) -> Option<Timestamp> {
+    task.entry.started_at.as_ref().map(|time| time.0)
+}
+
+/// Whether the attempt has lasted too long, however often its request was repeated.
+fn is_overdue(task: &Task) -> bool {
+    started_at(task).is_some_and(|start| elapsed(start, task.now) >= task.limits.overdue)
+}

@@ -1,0 +1,158 @@
+//! The request is recorded at second 100. A machine settles for 60 seconds, shows an effect within 120, and is overdue after 900.
+
+use super::{Pass, RestartPods};
+use crate::node::calls::Cause;
+use crate::operations::steps::tests::{
+    Fake, OLD_CA, configuration, decided, made, new_cas, outcome, succeeded, task, with_ca,
+};
+use crate::operations::steps::{Action, Pods, Step, Task, Workload, WorkloadKind, record};
+use crate::operations::tests::at;
+use ichor_crds::ClusterCa::{self, Kubernetes, Talos};
+use ichor_crds::RotationPass::{self, Accept, Drop, Issue};
+use ichor_crds::{CaRotation, MachineOperationPhase, RotatedCa, RotatedCas};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use std::sync::Arc;
+use std::time::Duration;
+
+fn rotation() -> CaRotation {
+    serde_json::from_value(
+        serde_json::json!({"secretRef": {"name": "new-cas"}, "talos": true, "kubernetes": true}),
+    )
+    .expect("a block")
+}
+
+fn task_at(step: Step, request: &str, now: u16) -> Task {
+    let mut task = task(step);
+    let entry = &mut task.entry;
+    entry.started_at = Some(Time(at(100)));
+    match request {
+        "pending" => (entry.phase, entry.step) = (MachineOperationPhase::Pending, None),
+        "none" => {}
+        _ => {
+            record(entry, "ApplyConfiguration", Time(at(100)));
+            entry.accepted_at = (request == "accepted").then(|| Time(at(100)));
+            entry.was_healthy = Some(true);
+        }
+    }
+    task.limits.overdue = Duration::from_mins(15);
+    task.now = at(now.into());
+    task.waited = Duration::from_secs(u64::from(now) - 100);
+    task
+}
+
+fn pass(ca: ClusterCa, pass: RotationPass) -> Step {
+    Step::Pass(Pass {
+        rotation: rotation(),
+        ca,
+        pass,
+    })
+}
+
+/// Returns a machine that has the CAs of the pass at which its cluster is.
+fn at_pass(ca: ClusterCa, pass: RotationPass) -> Fake<()> {
+    let record = RotatedCa {
+        pass: Some(pass),
+        certificate: format!("new-{}", ca.field()),
+        secret: "new-cas".to_owned(),
+        previous: format!("old-{}", ca.field()),
+        previous_secret: None,
+    };
+    let configuration = Some(with_ca(ca, &record));
+    let mut rotated = RotatedCas::default();
+    rotated.set(ca, record);
+    Fake {
+        configuration,
+        cas: Arc::new(new_cas(Some(rotated))),
+        ..Fake::new()
+    }
+}
+
+#[test]
+#[rustfmt::skip]
+fn a_pass_ends_when_the_next_credentials_work_and_the_machine_is_as_before() {
+    type Change = fn(&mut Fake<()>);
+    fn beats(fake: &mut Fake<()>, second: i64, is_control_plane: bool) {
+        fake.heartbeat = Some(at(second));
+        fake.report.is_control_plane = is_control_plane;
+    }
+    let old: Change = |fake| fake.configuration = Some(configuration());
+    let refused: Change = |fake| fake.client = Some(("new-talos", Some(Cause::Rejected)));
+    let silent: Change = |fake| *fake = fake.clone().failing(Cause::Unreachable);
+    let sick: Change = |fake| fake.problem = Some("not ready".to_owned());
+    let rows: [(ClusterCa, RotationPass, &str, u16, Change, &str); 24] = [
+        (Talos, Accept, "pending", 100, old, "advances"),
+        (Talos, Accept, "none", 100, old, "requests"),
+        (Talos, Accept, "recorded", 105, old, "watches"),
+        (Talos, Accept, "recorded", 110, old, "requests"),
+        (Talos, Accept, "recorded", 1000, old, "fails: recorded, not observed"),
+        (Talos, Accept, "accepted", 110, old, "watches"),
+        (Talos, Accept, "accepted", 220, old, "fails: recorded, not observed"),
+        (Talos, Accept, "pending", 100, |_| {}, "done"),
+        (Talos, Accept, "pending", 100, refused, "watches: the credentials of the new Talos CA"),
+        (Talos, Accept, "accepted", 1000, refused, "fails: after 15 minutes, the credentials"),
+        (Talos, Drop, "accepted", 101, |_| {}, "done"),
+        (Talos, Drop, "accepted", 101, |fake| fake.client = Some((OLD_CA, None)), "watches: the machine still accepts"),
+        (Talos, Drop, "accepted", 101, |fake| fake.client = Some((OLD_CA, Some(Cause::Unreachable))), "watches: it is not known whether"),
+        (Talos, Issue, "accepted", 101, |fake| beats(fake, 90, true), "done"),
+        (Talos, Issue, "pending", 100, silent, "waits: no answer. No pass ends without it"),
+        (Talos, Issue, "accepted", 101, silent, "watches"),
+        (Talos, Issue, "accepted", 220, silent, "waits"),
+        (Talos, Issue, "pending", 100, |fake| *fake = fake.clone().failing(Cause::Maintenance), "done"),
+        (Kubernetes, Issue, "accepted", 115, |fake| beats(fake, 105, false), "watches: the kubelet"),
+        (Kubernetes, Issue, "accepted", 115, |fake| beats(fake, 111, false), "done"),
+        (Kubernetes, Issue, "accepted", 115, |fake| beats(fake, 111, true), "watches: Ichor watches the API server"),
+        (Kubernetes, Issue, "accepted", 160, |fake| beats(fake, 155, true), "done"),
+        (Kubernetes, Issue, "accepted", 160, sick, "watches: not ready"),
+        (Kubernetes, Issue, "pending", 100, sick, "done"),
+    ];
+    for (ca, which, request, now, change, want) in rows {
+        let mut fake = at_pass(ca, which);
+        change(&mut fake);
+        let got = outcome(&made(&task_at(pass(ca, which), request, now), &fake));
+        assert!(got.starts_with(want), "{ca} {which:?} {request} {now}: {got}");
+    }
+}
+
+#[test]
+fn a_machine_that_has_just_got_its_configuration_is_not_skipped() {
+    for (now, want) in [(110, "waits"), (300, "done")] {
+        let mut task = task_at(pass(Talos, Accept), "pending", now);
+        task.machine.status.get_or_insert_default().applied_at = Some(Time(at(100)));
+        let got = outcome(&made(
+            &task,
+            &at_pass(Talos, Accept).failing(Cause::Maintenance),
+        ));
+        assert!(got.starts_with(want), "{got}");
+    }
+}
+
+#[test]
+#[rustfmt::skip]
+fn workloads_restart_one_at_a_time_and_pods_that_never_restart_need_a_person() {
+    let workload = |name: &str, is_restarted, is_rolled_out| {
+        Workload { kind: WorkloadKind::DaemonSet, namespace: "kube-system".to_owned(), name: name.to_owned(), is_restarted, is_rolled_out }
+    };
+    let pods = |workloads: &[Workload]| Pods { outdated_namespaces: Vec::new(), workloads: workloads.to_vec() };
+    let old_ca = Pods { outdated_namespaces: vec!["shop".to_owned()], ..pods(&[workload("proxy", false, true), workload("flannel", false, true)]) };
+    let rolling = pods(&[workload("flannel", true, false), workload("dns", false, true)]);
+    for (now, is_resumed, pods, restarted, want) in [
+        (110, false, old_ca.clone(), "", "watches: kube-root-ca.crt still has the old CA in the namespaces shop"),
+        (110, false, pods(&[workload("proxy", true, true), workload("flannel", false, true), workload("dns", false, true)]), "flannel", "watches"),
+        (110, false, rolling.clone(), "", "watches: DaemonSet kube-system/flannel"),
+        (1000, false, rolling, "", "fails"),
+        (1000, false, pods(&[workload("flannel", true, true)]), "", "done"),
+        (110, true, old_ca, "proxy flannel", "done"),
+    ] {
+        let mut task = task_at(Step::RestartPods(RestartPods { rotation: rotation() }), "none", now);
+        task.entry.warned = is_resumed.then_some(true);
+        let action = decided(&task, &Fake { pods, ..at_pass(Kubernetes, Issue) });
+        let mut names = Vec::new();
+        if let Action::RestartWorkloads { workloads, .. } = &action {
+            names.extend(workloads.iter().map(|workload| workload.name.clone()));
+        }
+        assert_eq!(names.join(" "), restarted, "{want}");
+        let progress = succeeded(&task, action);
+        assert!(outcome(&progress).starts_with(want), "{progress:?}");
+        assert_eq!(progress.entry.warned.is_some(), is_resumed || want == "fails");
+    }
+}

@@ -1,0 +1,205 @@
+//! Serves what steps read (`ichor_core::operations::steps::Reader`).
+
+mod absence;
+mod connection;
+mod restore;
+mod rotation;
+mod staged;
+
+use super::Runner;
+use super::look::not_ready;
+use crate::access::{Fresh, Nodes};
+use crate::runtime::clock;
+use crate::runtime::fence::Fence;
+use async_trait::async_trait;
+use ichor_core::backup::{Before, afterwards};
+use ichor_core::cilium::{BeforeHelm, Found, HelmRun};
+use ichor_core::cluster::etcd::Etcd;
+use ichor_core::cluster::volumes::objects::LonghornNode;
+use ichor_core::cluster::volumes::{Impact, Wipe};
+use ichor_core::node::calls::Cause;
+use ichor_core::operations::steps::{
+    Absence, ClusterReader, Connection, Contact, Keychain, LastSnapshot, Pods, Reader,
+    RestoreReader, Sighting, StepError, Task,
+};
+use ichor_core::support::version::Minor;
+use ichor_crds::{CaRotation, NodeAddress};
+use jiff::Timestamp;
+use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
+
+/// Maximum duration of a visit to a machine. Each call has its own limit, but a machine may answer each one just in time.
+const VISIT: Duration = Duration::from_mins(1);
+
+/// Reads for one step.
+pub(super) struct StepReader<'a> {
+    pub runner: &'a Runner<'a>,
+    /// The disruption lock, if the step has it. All calls end before it expires.
+    pub lock: Option<&'a Fence>,
+}
+
+/// The time at which a visit must end.
+#[derive(Clone, Copy)]
+struct Deadline(Instant);
+
+impl Deadline {
+    fn after(limit: Duration) -> Self {
+        Self(Instant::now() + limit)
+    }
+
+    /// Ends a read at this time.
+    async fn limit<T, E: From<crate::access::ReadError>>(
+        self,
+        read: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, E> {
+        let ended = timeout_at(self.0, Box::pin(read)).await;
+        ended.unwrap_or_else(|_| Err(not_ready("the machine could not be read in time").into()))
+    }
+}
+
+impl StepReader<'_> {
+    async fn kubernetes(&self) -> Result<Nodes, StepError> {
+        self.runner.kubernetes(self.lock).await
+    }
+}
+
+impl Reader<Fresh> for StepReader<'_> {
+    fn now(&self) -> Timestamp {
+        clock::now()
+    }
+
+    fn restore(&self) -> &dyn RestoreReader<Fresh> {
+        self
+    }
+
+    fn cluster(&self) -> Result<&dyn ClusterReader<Fresh>, StepError> {
+        Ok(self)
+    }
+}
+
+#[async_trait]
+impl ClusterReader<Fresh> for StepReader<'_> {
+    async fn connect(
+        &self,
+        task: &Task,
+    ) -> Result<Contact<Box<dyn Connection<Fresh> + '_>>, StepError> {
+        let cluster = self.runner.managed().await?;
+        let contact = self.visit(cluster, task, Deadline::after(VISIT)).await?;
+        let is_silent =
+            matches!(&contact, Contact::Failed(failure) if failure.cause == Cause::Unreachable);
+        self.runner.silence(&task.machine, is_silent);
+        Ok(contact)
+    }
+
+    fn silent_for(&self, task: &Task) -> Duration {
+        self.runner.silence(&task.machine, true)
+    }
+
+    async fn sighting(&self, task: &Task) -> Result<Sighting, StepError> {
+        let look = async {
+            let cluster = self.runner.managed().await?;
+            let (presence, silent_for) = self.runner.presence(&cluster, &task.machine).await;
+            Ok(Sighting {
+                presence,
+                silent_for,
+            })
+        };
+        Deadline::after(VISIT).limit(look).await
+    }
+
+    async fn moved(&self, task: &Task) -> Option<NodeAddress> {
+        self.runner.moved(&task.machine).await
+    }
+
+    async fn absence(&self, task: &Task) -> Result<Absence, StepError> {
+        Deadline::after(VISIT)
+            .limit(self.signs_of(&task.machine))
+            .await
+    }
+
+    async fn etcd_without(&self, task: &Task) -> Result<Etcd, StepError> {
+        let cluster = self.runner.managed().await?;
+        let etcd = self.runner.etcd_without(&cluster, &task.machine);
+        Ok(Deadline::after(VISIT).limit(etcd).await?)
+    }
+
+    async fn is_member_known_gone(&self, task: &Task, member: &str) -> bool {
+        let Runner {
+            services, cluster, ..
+        } = self.runner;
+        let address = services.machines.own_address(cluster, &task.machine);
+        services
+            .machines
+            .member_is_gone(cluster, member, address)
+            .await
+    }
+
+    async fn require_api_servers(&self, task: &Task) -> Result<(), StepError> {
+        let outage = self.runner.outage(task).await;
+        outage.map_or(Ok(()), |wait| Err(StepError::Wait(wait)))
+    }
+
+    async fn is_staged_wanted(&self, task: &Task) -> Result<bool, StepError> {
+        self.wants_staged(&task.machine).await
+    }
+
+    async fn impact(&self, wipe: &Wipe) -> Option<Impact> {
+        self.runner
+            .services
+            .machines
+            .impact(self.runner.cluster, wipe)
+            .await
+    }
+
+    async fn longhorn_node(&self, name: &str) -> Result<Option<LonghornNode>, StepError> {
+        Ok(self.kubernetes().await?.longhorn_node(name).await?)
+    }
+
+    async fn removed_apis(&self, release: Minor) -> Result<Vec<String>, StepError> {
+        Ok(self.kubernetes().await?.removed_apis(release).await?)
+    }
+
+    async fn before_helm(&self) -> Result<BeforeHelm, StepError> {
+        let cluster = self.runner.managed().await?;
+        let kubernetes = self.kubernetes().await?;
+        Ok(kubernetes
+            .before_helm(&cluster.bundle, &cluster.object.spec.endpoint)
+            .await?)
+    }
+
+    async fn helm_run(&self, name: &str) -> Result<HelmRun, StepError> {
+        Ok(self.kubernetes().await?.helm_run(name).await?)
+    }
+
+    async fn pod_network(&self) -> Result<Found, StepError> {
+        Ok(self.kubernetes().await?.network().await?)
+    }
+
+    async fn keychain(
+        &self,
+        rotation: &CaRotation,
+    ) -> Result<Box<dyn Keychain<Fresh> + '_>, StepError> {
+        Ok(Box::new(rotation::Keys::read(self, rotation).await?))
+    }
+
+    async fn pods(&self, certificate: &str, restarted_at: Timestamp) -> Result<Pods, StepError> {
+        Ok(self
+            .kubernetes()
+            .await?
+            .network_pods(certificate, restarted_at)
+            .await?)
+    }
+
+    fn snapshot_since(&self, since: Timestamp) -> LastSnapshot {
+        let stored = self.runner.services.snapshots.backups.all();
+        let backups: Vec<_> = stored.iter().map(|backup| &***backup).collect();
+        match afterwards(self.runner.cluster, &backups, since) {
+            Before::Nothing => LastSnapshot::WithoutBackup,
+            Before::Taken(_, name) => LastSnapshot::Taken(name.to_owned()),
+            Before::Request(idle, wait) => LastSnapshot::Missing {
+                idle: idle.into_iter().cloned().collect(),
+                why: wait.message,
+            },
+        }
+    }
+}
