@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 pub const TIMEOUT: Duration = Duration::from_mins(4);
 
 /// Range of the time between two checks.
-const SHORTEST: Duration = Duration::from_millis(100);
+const SHORTEST: Duration = Duration::from_millis(50);
 const LONGEST: Duration = Duration::from_secs(1);
 
 static CHOSEN_TIMEOUT: OnceLock<Duration> = OnceLock::new();

@@ -115,7 +115,12 @@ impl Model for Cluster {
             "{order:?} follows the Bootstrap"
         );
         match order {
-            Order::WipeEtcd(machine, _) => self.hosts[machine].wipes_at = Some(self.now + delay),
+            Order::WipeEtcd(machine, _) => {
+                // A machine that joins the old etcd in the second round, too, needs a person.
+                let is_first = entry.step.as_deref() == Some("wiping etcd");
+                let delay = if is_first { delay } else { delay.min(10) };
+                self.hosts[machine].wipes_at = Some(self.now + delay);
+            }
             Order::RecoverEtcd(machine) => {
                 assert!(
                     self.hosts[machine].has_upload,
