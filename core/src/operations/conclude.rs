@@ -55,7 +55,7 @@ pub fn conclude<F>(facts: &OperationFacts, all: Vec<Progress<F>>, settings: &Set
     let mut clean_ups = all_steps(&facts.operation.spec);
     // The policies leave only the uncordon of a machine that they skip.
     clean_ups.push(Step::Uncordon);
-    clean_ups.retain(|step| step.declaration().purpose == Purpose::CleanUp);
+    clean_ups.retain(|step| step.purpose() == Purpose::CleanUp);
     let mut is_cleaning = false;
     for Progress { mut entry, state } in all {
         // A machine that was already stopped needs no more consent, and its clean-up has its own limit.

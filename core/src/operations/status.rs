@@ -1,9 +1,9 @@
 //! Builds the status of a TalosOperation.
 
-use super::kinds::{Kind, Request};
+use super::kinds::{Kind, Request, all_steps};
 use super::{Halt, Report, Settings, Wait, has_limit};
 use crate::Next;
-use crate::operations::steps::Step;
+use crate::operations::steps::{Purpose, Step};
 use crate::support::text::{LINE_MAX, listed, shorten};
 use ichor_crds::conditions::machine::DRAIN_BLOCKED;
 use ichor_crds::conditions::operation as reason;
@@ -24,6 +24,8 @@ pub(super) struct Draft {
     status: TalosOperationStatus,
     is_shutdown: bool,
     is_rollout: bool,
+    /// The steps of a rollout that need a drained machine.
+    after_drain: Vec<Step>,
     generation: Option<i64>,
     now: Timestamp,
 }
@@ -33,10 +35,18 @@ impl Draft {
     pub(super) fn of(operation: &TalosOperation, now: Timestamp) -> Self {
         let mut status = operation.status.clone().unwrap_or_default();
         status.observed_generation = operation.metadata.generation;
+        let is_rollout = Kind::of(&operation.spec).is_rollout();
+        let mut after_drain = if is_rollout {
+            all_steps(&operation.spec)
+        } else {
+            Vec::new()
+        };
+        after_drain.retain(|step| step.purpose() == Purpose::Reboot || *step == Step::Install);
         Self {
             status,
             is_shutdown: Request::of(&operation.spec) == Request::Shutdown,
-            is_rollout: Kind::of(&operation.spec).is_rollout(),
+            is_rollout,
+            after_drain,
             generation: operation.metadata.generation,
             now,
         }
@@ -177,9 +187,11 @@ impl Draft {
 
     /// While a rollout is paused, other requests may uncordon its machines. So it drains them again before it stops them.
     fn drain_again(&mut self) {
-        let stops = [Step::Install, Step::Reboot].map(|it| Some(it.id()));
-        for machine in self.status.machines.iter_mut().filter(|_| self.is_rollout) {
-            if stops.contains(&machine.step.as_deref())
+        for machine in &mut self.status.machines {
+            if self
+                .after_drain
+                .iter()
+                .any(|step| machine.step.as_deref() == Some(step.id()))
                 && machine.cordoned.is_some()
                 && machine.recorded_at.is_none()
             {

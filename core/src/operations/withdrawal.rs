@@ -91,8 +91,8 @@ pub(super) fn is_unwanted(snapshot: &OperationFacts) -> bool {
 
 /// Whether a machine has at most pulled images.
 fn is_unchanged(operation: &TalosOperation, entry: &MachineOperationStatus) -> bool {
-    let only_prepares = all_steps(&operation.spec).iter().any(|step| {
-        entry.step.as_deref() == Some(step.id()) && step.declaration().purpose == Purpose::Prepare
-    });
+    let only_prepares = all_steps(&operation.spec)
+        .iter()
+        .any(|step| entry.step.as_deref() == Some(step.id()) && step.purpose() == Purpose::Prepare);
     only_prepares && entry.cordoned != Some(true)
 }

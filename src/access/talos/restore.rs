@@ -97,8 +97,12 @@ async fn read_host(connection: &Connection, machine: &TalosMachine) -> Result<Et
 
 async fn etcd_data(connection: &Connection) -> Result<EtcdData, ReadError> {
     Ok(match etcd_member(connection).await? {
-        Etcd::Absent if connection.is_etcd_empty().await? => EtcdData::Blank,
-        Etcd::Absent | Etcd::Learner | Etcd::Unhealthy => EtcdData::NotVoting,
+        Etcd::Absent => match connection.is_etcd_empty().await {
+            Ok(true) => EtcdData::Blank,
+            Ok(false) => EtcdData::NotVoting,
+            Err(_) => EtcdData::Unlisted,
+        },
+        Etcd::Learner | Etcd::Unhealthy => EtcdData::NotVoting,
         Etcd::Starting | Etcd::NotRead => EtcdData::Starting,
         Etcd::Member => EtcdData::Voting,
     })

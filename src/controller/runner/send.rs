@@ -1,4 +1,4 @@
-//! Sends the order of a job. An installation is also recorded in the TalosMachine, where later operations find it.
+//! Sends the order of a task. An installation is also recorded in the TalosMachine, where later operations find it.
 
 use crate::access::Fresh;
 use crate::controller::services::Services;

@@ -6,7 +6,7 @@ use super::{Cluster, Planner, is_member};
 use crate::cluster::volumes::Fate;
 use crate::config::image::Upgrade;
 use crate::config::target::includes;
-use crate::operations::steps::{Step, Terms};
+use crate::operations::steps::{Purpose, Step, Terms};
 use ichor_crds::{TalosCluster, TalosMachine, TalosOperationSpec};
 
 /// Maximum number of machines in the status of an operation.
@@ -42,12 +42,17 @@ impl Batch<'_> {
 
     /// Whether it reboots them.
     pub fn reboots(&self) -> bool {
-        self.steps.contains(&Step::Reboot)
+        self.steps
+            .iter()
+            .any(|step| step.purpose() == Purpose::Reboot)
     }
 
     /// Whether it reboots them, switches them off or wipes them.
     pub fn stops_machines(&self) -> bool {
-        self.reboots() || self.steps.contains(&Step::PowerOff) || self.steps.contains(&Step::Reset)
+        self.steps.iter().any(|step| match step.purpose() {
+            Purpose::Reboot | Purpose::PowerOff | Purpose::Wipe => true,
+            Purpose::Prepare | Purpose::Disrupt | Purpose::Change | Purpose::CleanUp => false,
+        })
     }
 
     /// Whether it applies the bootstrap manifests.

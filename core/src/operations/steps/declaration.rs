@@ -22,6 +22,12 @@ pub enum Purpose {
     Prepare,
     /// It evicts Pods or replaces a part of Kubernetes, so its task waits for the API servers [ask-the-api-server].
     Disrupt,
+    /// It reboots the machine, which returns with its data. etcd must keep its quorum meanwhile.
+    Reboot,
+    /// It switches the machine off.
+    PowerOff,
+    /// It wipes the machine, which leaves etcd.
+    Wipe,
     /// It changes something else, or waits for a change.
     Change,
     /// It follows the work on the machine, so its wait needs no new consent [consent-expires].

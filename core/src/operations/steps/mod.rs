@@ -166,6 +166,11 @@ impl Step {
         self.declaration().label
     }
 
+    /// Returns what the step means for its machine.
+    pub fn purpose(&self) -> Purpose {
+        self.declaration().purpose
+    }
+
     /// Whether the step applies to the machine.
     pub fn applies(&self, machine: &TalosMachine) -> bool {
         self.declaration().is_for_workers || machine.spec.role == Some(MachineRole::ControlPlane)

@@ -116,19 +116,18 @@ impl Task {
 
     /// Whether the machine is wiped.
     pub fn wipes(&self) -> bool {
-        self.steps.contains(&Step::Reset)
+        self.has(Purpose::Wipe)
     }
 
     /// Whether the machine reboots, and must be healthy again afterwards.
     pub fn reboots(&self) -> bool {
-        self.steps.contains(&Step::Reboot)
+        self.has(Purpose::Reboot)
     }
 
     /// Whether the task waits while the endpoint or another API server is down [ask-the-api-server]. A machine that does not run may need the
     /// task as its repair, and a person who skips the drain does not rely on Kubernetes.
     pub fn needs_kubernetes(&self) -> bool {
-        let disrupts = |step: &Step| step.declaration().purpose == Purpose::Disrupt;
-        self.steps.iter().any(disrupts) && is_running(&self.machine)
+        self.has(Purpose::Disrupt) && is_running(&self.machine)
     }
 
     /// Whether it is about to disrupt a machine outside a rollout, and must wait for the API servers like one [ask-the-api-server].
@@ -217,13 +216,17 @@ impl Task {
         entry
     }
 
+    fn has(&self, purpose: Purpose) -> bool {
+        self.steps.iter().any(|step| step.purpose() == purpose)
+    }
+
     /// Only the rules of the current step call this, so there is one.
     fn current_id(&self) -> &'static str {
         self.step().map_or("", Step::id)
     }
 
     fn last_phase(&self) -> MachineOperationPhase {
-        if self.steps.contains(&Step::PowerOff) {
+        if self.has(Purpose::PowerOff) {
             MachineOperationPhase::Stopped
         } else if self.steps == [Step::Uncordon] {
             MachineOperationPhase::Held

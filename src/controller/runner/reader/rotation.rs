@@ -15,6 +15,7 @@ use ichor_crds::conditions::reclaim::CREDENTIAL_UNAVAILABLE;
 use ichor_crds::{BUNDLE_KEY, CaRotation, ClusterCa, RotatedCas};
 use jiff::Timestamp;
 use std::time::Duration;
+use zeroize::Zeroizing;
 
 /// Maximum duration of the visits of one step. A pass dials its machine with up to three credentials.
 const VISITS: Duration = Duration::from_mins(2);
@@ -95,10 +96,16 @@ impl Keychain<Fresh> for Keys<'_> {
         &self.new_cas
     }
 
-    fn key(&self, ca: ClusterCa, certificate: &str) -> Option<String> {
+    fn key(&self, ca: ClusterCa, certificate: &str) -> Option<Zeroizing<String>> {
         self.keychain
             .find(ca, certificate)
-            .map(|pair| pair.key().to_owned())
+            .map(|pair| Zeroizing::new(pair.key().to_owned()))
+    }
+
+    fn can_issue(&self, ca: ClusterCa, certificate: &str) -> bool {
+        self.keychain
+            .find(ca, certificate)
+            .is_some_and(|pair| pair.authority(clock::now()).is_ok())
     }
 
     async fn shared_ca(&self) -> Result<Option<(ClusterCa, String)>, StepError> {

@@ -72,11 +72,13 @@ impl Installed {
                 Kubelet::WithoutNode => Some(true),
                 Kubelet::Unknown => None,
             },
-            Component::ApiServer | Component::ControllerManager | Component::Scheduler => Some(
-                self.components
+            Component::ApiServer | Component::ControllerManager | Component::Scheduler => {
+                let is_ready = self
+                    .components
                     .ready
-                    .contains(&(component, version.to_owned())),
-            ),
+                    .contains(&(component, version.to_owned()));
+                (is_ready || !self.components.lacks_statuses).then_some(is_ready)
+            }
         }
     }
 

@@ -261,3 +261,11 @@ fn a_kubelet_returns_to_an_older_release_only_if_it_is_known_not_to_have_started
         assert!(found.contains(want), "{found}");
     }
 }
+
+#[test]
+fn an_api_server_without_a_status_does_not_return_to_an_older_release() {
+    let mut unreported = seen("image: 'api:v1.34.0'", None);
+    unreported.components.lacks_statuses = true;
+    let found = outcome(&task(update(Component::ApiServer)), &unreported);
+    assert!(found.contains("an older release is not safe"), "{found}");
+}

@@ -10,8 +10,8 @@ use crate::node::presence::Presence;
 use crate::operations::steps::Step;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
-use crate::operations::steps::error::StepError;
-use crate::operations::steps::reader::{Absence, Proof, Reader, Report};
+use crate::operations::steps::error::{Read, StepError};
+use crate::operations::steps::reader::{Absence, ClusterReader, Proof, Reader, Report};
 use crate::operations::steps::rules::CallingStep;
 use crate::operations::steps::task::{Progress, State, Task};
 use async_trait::async_trait;
@@ -22,7 +22,7 @@ pub(in crate::operations::steps) struct LeaveEtcd;
 
 pub(in crate::operations::steps) struct Facts {
     volumes: Recheck,
-    machine: Machine,
+    machine: Read<Machine>,
 }
 
 enum Machine {
@@ -33,6 +33,21 @@ enum Machine {
     Moved(NodeAddress),
     /// It runs. It has no etcd if it reports that it is a worker.
     Running(Report, Option<Etcd>),
+}
+
+impl Machine {
+    async fn read<F>(task: &Task, reader: &dyn ClusterReader<F>) -> Result<Self, StepError> {
+        if task.terms.is_gone {
+            return Ok(Self::Gone(reader.absence(task).await?));
+        }
+        Ok(match find(task, reader).await? {
+            Whereabouts::Running(connection) => {
+                Self::Running(connection.report().clone(), connection.etcd().await?)
+            }
+            Whereabouts::Wiped => Self::Wiped(reader.etcd_without(task).await?),
+            Whereabouts::Moved(address) => Self::Moved(address),
+        })
+    }
 }
 
 #[async_trait]
@@ -58,36 +73,28 @@ impl CallingStep for LeaveEtcd {
     ) -> Result<Self::Facts<F>, StepError> {
         let reader = reader.cluster()?;
         let volumes = Recheck::read(task, reader).await;
-        if task.terms.is_gone {
-            let machine = Machine::Gone(reader.absence(task).await?);
-            return Ok(Facts { volumes, machine });
-        }
-        let machine = match find(task, reader).await? {
-            Whereabouts::Running(connection) => {
-                Machine::Running(connection.report().clone(), connection.etcd().await?)
-            }
-            Whereabouts::Wiped => Machine::Wiped(reader.etcd_without(task).await?),
-            Whereabouts::Moved(address) => Machine::Moved(address),
-        };
+        let machine = StepError::as_fact(Machine::read(task, reader).await)?;
         Ok(Facts { volumes, machine })
     }
 
     fn decide<F: Proof>(&self, task: &Task, facts: Facts) -> Decision<F> {
-        facts.volumes.guard(task, |task| match facts.machine {
-            Machine::Gone(absence) => {
-                require_gone(&absence)?;
-                remove_member(task, &absence.etcd)
-            }
-            Machine::Wiped(etcd) => remove_member(task, &etcd),
-            Machine::Moved(address) => Ok(task.unchanged(State::Moved(address)).into()),
-            Machine::Running(report, etcd) => {
-                require_stoppable(task, &report, etcd.as_ref())?;
-                match etcd.filter(|etcd| !leaves_in_reset(task, etcd)) {
-                    Some(etcd) => remove_member(task, &etcd),
-                    None => Ok(task.finished(None).into()),
+        facts
+            .volumes
+            .guard(task, facts.machine, |task, machine| match machine {
+                Machine::Gone(absence) => {
+                    require_gone(&absence)?;
+                    remove_member(task, &absence.etcd)
                 }
-            }
-        })
+                Machine::Wiped(etcd) => remove_member(task, &etcd),
+                Machine::Moved(address) => Ok(task.unchanged(State::Moved(address)).into()),
+                Machine::Running(report, etcd) => {
+                    require_stoppable(task, &report, etcd.as_ref())?;
+                    match etcd.filter(|etcd| !leaves_in_reset(task, etcd)) {
+                        Some(etcd) => remove_member(task, &etcd),
+                        None => Ok(task.finished(None).into()),
+                    }
+                }
+            })
     }
 
     async fn read_effect<F: Proof>(

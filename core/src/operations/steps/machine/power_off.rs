@@ -40,7 +40,7 @@ impl CallingStep for PowerOff {
     type Evidence = Sighting;
 
     fn declaration(&self) -> Declaration {
-        Declaration::new("powering off", POWERING_OFF, Purpose::Change)
+        Declaration::new("powering off", POWERING_OFF, Purpose::PowerOff)
     }
 
     async fn read<F: Proof>(

@@ -57,7 +57,7 @@ impl CallingStep for Reboot {
     type Evidence = Evidence;
 
     fn declaration(&self) -> Declaration {
-        Declaration::new("rebooting", REBOOTING, Purpose::Change)
+        Declaration::new("rebooting", REBOOTING, Purpose::Reboot)
     }
 
     async fn read<F: Proof>(

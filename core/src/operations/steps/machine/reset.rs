@@ -11,8 +11,8 @@ use crate::node::presence::Presence;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::effect::{Pending, has_booted};
-use crate::operations::steps::error::StepError;
-use crate::operations::steps::reader::{Proof, Reader, Report};
+use crate::operations::steps::error::{Read, StepError};
+use crate::operations::steps::reader::{ClusterReader, Proof, Reader, Report};
 use crate::operations::steps::rules::CallingStep;
 use crate::operations::steps::task::{Progress, State, Task};
 use async_trait::async_trait;
@@ -26,7 +26,7 @@ pub(in crate::operations::steps) struct Reset;
 
 pub(in crate::operations::steps) struct Facts<F> {
     volumes: Recheck,
-    machine: Machine<F>,
+    machine: Read<Machine<F>>,
 }
 
 enum Machine<F> {
@@ -56,7 +56,7 @@ impl CallingStep for Reset {
     type Evidence = Evidence;
 
     fn declaration(&self) -> Declaration {
-        Declaration::new("resetting", RESETTING, Purpose::Change)
+        Declaration::new("resetting", RESETTING, Purpose::Wipe)
     }
 
     async fn read<F: Proof>(
@@ -66,25 +66,18 @@ impl CallingStep for Reset {
     ) -> Result<Self::Facts<F>, StepError> {
         let reader = reader.cluster()?;
         let volumes = Recheck::read(task, reader).await;
-        let machine = match find(task, reader).await? {
-            Whereabouts::Running(connection) => Machine::Running(Box::new(Configured {
-                report: connection.report().clone(),
-                etcd: connection.etcd().await?,
-                partitions: connection.separate_partitions().await?,
-                fresh: connection.into_fresh(),
-            })),
-            Whereabouts::Wiped => Machine::Wiped(reader.etcd_without(task).await?),
-            Whereabouts::Moved(address) => Machine::Moved(address),
-        };
+        let machine = StepError::as_fact(Machine::read(task, reader).await)?;
         Ok(Facts { volumes, machine })
     }
 
     fn decide<F: Proof>(&self, task: &Task, facts: Facts<F>) -> Decision<F> {
-        facts.volumes.guard(task, |task| match facts.machine {
-            Machine::Wiped(etcd) => already_wiped(task, &etcd),
-            Machine::Moved(address) => Ok(task.unchanged(State::Moved(address)).into()),
-            Machine::Running(machine) => wipe(task, *machine),
-        })
+        facts
+            .volumes
+            .guard(task, facts.machine, |task, machine| match machine {
+                Machine::Wiped(etcd) => already_wiped(task, &etcd),
+                Machine::Moved(address) => Ok(task.unchanged(State::Moved(address)).into()),
+                Machine::Running(machine) => wipe(task, *machine),
+            })
     }
 
     async fn read_effect<F: Proof>(
@@ -120,6 +113,21 @@ impl CallingStep for Reset {
     fn has_had_effect(entry: &MachineOperationStatus, presence: &Presence, etcd: &Etcd) -> bool {
         let has_left = !etcd.members.is_empty() && etcd.own.is_none();
         has_booted(entry, presence) || (presence.is_silent() && has_left)
+    }
+}
+
+impl<F> Machine<F> {
+    async fn read(task: &Task, reader: &dyn ClusterReader<F>) -> Result<Self, StepError> {
+        Ok(match find(task, reader).await? {
+            Whereabouts::Running(connection) => Self::Running(Box::new(Configured {
+                report: connection.report().clone(),
+                etcd: connection.etcd().await?,
+                partitions: connection.separate_partitions().await?,
+                fresh: connection.into_fresh(),
+            })),
+            Whereabouts::Wiped => Self::Wiped(reader.etcd_without(task).await?),
+            Whereabouts::Moved(address) => Self::Moved(address),
+        })
     }
 }
 

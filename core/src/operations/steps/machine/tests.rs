@@ -1,7 +1,7 @@
 //! Tests the effects of calls, and the checks of volumes. `run_tests.rs` tests these steps together with the status of their operation.
 
 use crate::cluster::volumes::Impact;
-use crate::node::calls::Stage;
+use crate::node::calls::{Cause, Stage};
 use crate::operations::steps::tests::{Fake, decided, made, outcome, succeeded, task};
 use crate::operations::steps::{Action, Presence, Step, Task, record, volumes};
 use crate::operations::tests::{LIMITS, at};
@@ -210,5 +210,23 @@ fn only_a_wipe_that_had_its_first_check_gets_another() {
         let mut task = wipe(Step::Reset);
         task.entry.volumes = first_check.map(Into::into);
         assert_eq!(look(&mut task, Some(&impact)), want);
+    }
+}
+
+#[test]
+fn the_second_check_is_stored_although_the_machine_cannot_be_read() {
+    for step in [Step::LeaveEtcd, Step::Reset] {
+        let mut task = task(step);
+        task.entry.volumes = Some(VolumeCheck::default().into());
+        let silent = Fake {
+            impact: Some(losing(&["shop/db"])),
+            ..Fake::new().failing(Cause::Unreachable)
+        };
+        task.entry = made(&task, &silent).entry;
+        let without_kubernetes = outcome(&made(&task, &Fake::new()));
+        assert!(
+            without_kubernetes.contains("the last copy of shop/db"),
+            "{without_kubernetes}"
+        );
     }
 }

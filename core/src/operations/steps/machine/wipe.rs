@@ -6,7 +6,7 @@ use crate::cluster::volumes::{Fate, Impact, Wipe, unconfirmed};
 use crate::node::calls::{Cause, EtcdAnswer};
 use crate::node::membership::node_of;
 use crate::operations::steps::action::Decision;
-use crate::operations::steps::error::StepError;
+use crate::operations::steps::error::{Read, StepError};
 use crate::operations::steps::reader::{ClusterReader, Connection, Contact, Report};
 use crate::operations::steps::task::Task;
 use crate::operations::steps::{Step, volumes};
@@ -74,21 +74,26 @@ impl Recheck {
         }
     }
 
-    /// Calls `decide` with the result in the entry of the task, unless a loss waits for its confirmation.
-    pub(super) fn guard<F>(
+    /// Calls `decide` with the result in the entry of the task, unless a loss waits for its confirmation. The result is stored even if the
+    /// machine could not be read, because Kubernetes may not answer at the next look.
+    pub(super) fn guard<M, F>(
         self,
         task: &Task,
-        decide: impl FnOnce(&Task) -> Decision<F>,
+        machine: Read<M>,
+        decide: impl FnOnce(&Task, M) -> Decision<F>,
     ) -> Decision<F> {
         let impact = match self {
-            Self::NotDue => return decide(task),
+            Self::NotDue => return decide(task, machine?),
             Self::Made(impact) => impact.map(|impact| with_confirmed(task, impact)),
         };
         let task = volumes::noted(task, impact.as_ref());
-        match volumes::awaited_confirmation(&task, impact.as_ref()) {
-            Some(wait) => Ok(wait.into()),
-            None => decide(&task),
+        if let Some(wait) = volumes::awaited_confirmation(&task, impact.as_ref()) {
+            return Ok(wait.into());
         }
+        let decision = machine
+            .map_err(StepError::from)
+            .and_then(|machine| decide(&task, machine));
+        decision.or_else(|error| Ok(task.halted(error.into_halt()?).into()))
     }
 }
 

@@ -69,6 +69,8 @@ pub enum EtcdData {
     Starting,
     /// etcd has no data, and waits for a Bootstrap or for members to join.
     Blank,
+    /// etcd does not run, and its data folder cannot be listed. A wipe may repair that.
+    Unlisted,
     /// etcd has data, but is no healthy voting member.
     NotVoting,
     /// etcd is a healthy voting member.

@@ -6,6 +6,7 @@ use crate::operations::steps::task::Task;
 use async_trait::async_trait;
 use ichor_crds::{ClusterCa, RotatedCas, TalosCluster, TalosEtcdBackup};
 use k8s_openapi::jiff::Timestamp;
+use zeroize::Zeroizing;
 
 /// The CAs of a cluster and of its rotation, with their keys.
 #[async_trait]
@@ -14,7 +15,10 @@ pub trait Keychain<F>: Send + Sync {
     fn new_cas(&self) -> &NewCas;
 
     /// Returns the key of the CA with this certificate; `None` if no Secret has it.
-    fn key(&self, ca: ClusterCa, certificate: &str) -> Option<String>;
+    fn key(&self, ca: ClusterCa, certificate: &str) -> Option<Zeroizing<String>>;
+
+    /// Whether the CA with this certificate can sign a client certificate now: a Secret has its key, and it has not expired.
+    fn can_issue(&self, ca: ClusterCa, certificate: &str) -> bool;
 
     /// Returns a new CA that another cluster has, with the name of that cluster.
     async fn shared_ca(&self) -> Result<Option<(ClusterCa, String)>, StepError>;

@@ -35,6 +35,8 @@ pub const OWN_CLUSTER: &str = "Ichor runs in this cluster, so an operation would
                                restore --from URL";
 
 const IS_WORKER: &str = "the machine is a worker, and has no etcd";
+const UNLISTED: &str =
+    "the data folder of etcd cannot be listed; talosctl list /var/lib/etcd says why";
 const HAS_DATA: &str = "the machine has data of etcd again. A control plane that is not part of the restore may still run: switch it off, \
                         make sure that the store has the snapshot, delete this restore, and start another";
 
@@ -77,6 +79,7 @@ fn when_blank<F>(
         }
         EtcdData::Voting | EtcdData::NotVoting => failed(task, HAS_DATA),
         EtcdData::Starting => awaited(task, "the machine is starting"),
+        EtcdData::Unlisted => awaited(task, UNLISTED),
         EtcdData::Worker => failed(task, IS_WORKER),
     };
     Ok(progress.into())

@@ -2,7 +2,9 @@
 
 use super::{CheckSnapshot, UploadSnapshot, WipeEtcd};
 use crate::node::calls::Cause;
-use crate::operations::steps::EtcdData::{self, Blank, NotVoting, Starting, Voting, Worker};
+use crate::operations::steps::EtcdData::{
+    self, Blank, NotVoting, Starting, Unlisted, Voting, Worker,
+};
 use crate::operations::steps::tests::{Fake, decided, made, outcome, succeeded, task};
 use crate::operations::steps::{Action, Step};
 use crate::operations::tests::{LIMITS, at};
@@ -58,6 +60,12 @@ fn each_request_of_a_restore_is_sent_once_and_judged_by_its_effect() {
         (again, None, host("b", Blank), soon, "done"),
         (again, None, host("b", Voting), soon, "requests Reset"),
         (again, Some(true), host("b", Voting), soon, "fails: cp-1: the machine has data of etcd again"),
+        (check, None, host("a", Unlisted), soon, "done"),
+        (wipe, None, host("a", Unlisted), soon, "requests Reset"),
+        (again, None, host("b", Unlisted), soon, "watches: the data folder"),
+        (again, Some(true), host("b", Unlisted), soon, "watches: the data folder"),
+        (upload, None, host("a", Unlisted), soon, "watches: the data folder"),
+        (recover, None, host("a", Unlisted), late * 2, "fails: cp-1: restoring etcd has not ended"),
         (upload, None, host("a", Blank), soon, "Upload"),
         (upload, None, host("a", Voting), soon, "fails: cp-1: the machine has data of etcd again"),
         (upload, Some(false), host("a", Voting), soon, "done"),

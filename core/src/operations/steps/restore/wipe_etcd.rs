@@ -1,6 +1,6 @@
 //! Wipes the data of etcd, and keeps the configuration.
 
-use super::{HAS_DATA, IS_WORKER, awaited, failed, open, unreadable};
+use super::{HAS_DATA, IS_WORKER, UNLISTED, awaited, failed, open, unreadable};
 use crate::cluster::etcd::Etcd;
 use crate::node::calls::{Cause, Method, Order, Stage};
 use crate::node::effect::{Call, Effect};
@@ -59,6 +59,9 @@ impl CallingStep for WipeEtcd {
         if host.etcd == EtcdData::Worker {
             return Ok(failed(task, IS_WORKER).into());
         }
+        if host.etcd == EtcdData::Unlisted && self.is_second {
+            return Ok(awaited(task, UNLISTED).into());
+        }
         // The first wipe also reboots a blank machine, because Talos gives up joining etcd after 30 minutes.
         let has_rebooted =
             was_requested(Self::METHODS, &task.entry) && host.boot_id != task.entry.boot_id;
@@ -99,6 +102,9 @@ impl CallingStep for WipeEtcd {
         Ok(match Call::from(&task.entry).judge(&presence) {
             Effect::Rebooted { .. } if host.etcd == EtcdData::Starting => {
                 watched(task, Pending::Starting)
+            }
+            Effect::Rebooted { .. } if self.is_second && host.etcd == EtcdData::Unlisted => {
+                awaited(task, UNLISTED)
             }
             Effect::Rebooted { .. } if self.is_second && host.etcd != EtcdData::Blank => {
                 failed(task, HAS_DATA)

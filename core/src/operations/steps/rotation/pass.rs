@@ -32,6 +32,8 @@ use std::time::Duration;
 /// Time after a request within which Talos has changed its configuration, and has stopped the old kubelet.
 const EFFECT: Duration = Duration::from_secs(10);
 
+const UNTRIED: &str = "Ichor could not try whether it refuses the old Talos CA, which has expired or whose key is gone";
+
 /// One pass of one CA on one machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pass {
@@ -68,13 +70,24 @@ pub struct Checks {
 }
 
 enum Api {
-    /// Why it is not certain that the machine refuses the CA that it should have dropped.
-    Talos { old_client: Option<String> },
+    Talos(OldClient),
     Kubernetes {
         is_control_plane: bool,
         /// The last heartbeat of its kubelet, if it has sent one; or why the machine is not healthy.
         health: Result<Option<Timestamp>, String>,
     },
+}
+
+/// What the machine does with a client of the old Talos CA.
+enum OldClient {
+    /// It must still accept it in this pass.
+    NotDue,
+    /// Ichor cannot be such a client, because the CA has expired or its key is gone.
+    Untried,
+    Refused,
+    Accepted,
+    /// The attempt has failed for this other reason.
+    Unknown(String),
 }
 
 #[async_trait]
@@ -215,7 +228,6 @@ impl Pass {
         let next = keychain
             .credentials(cas.with([(ca, next_pass(&record))]))
             .await?;
-        let retired = self.retired(&*keychain, &record).await?;
         let key = keychain.key(ca, in_use(&record).0);
         let key = key
             .ok_or_else(|| StepError::wait(NOT_READY, format!("the key of the {ca} is missing")))?;
@@ -227,7 +239,7 @@ impl Pass {
                 contact => contact.required()?,
             };
             let checks = match ca {
-                Talos => Checks::of_talos(task, &*next, retired.as_deref()).await?,
+                Talos => Checks::of_talos(task, &*next, &*keychain, &record).await?,
                 Kubernetes => Checks::of_kubernetes(task, &*next, &*current, &*connection).await?,
             };
             // The configuration is read last [same-connection].
@@ -245,24 +257,6 @@ impl Pass {
             })
         };
         Ok(StepError::as_fact(machine.await)?.unwrap_or_else(Facts::Unreadable))
-    }
-
-    /// In the last pass of the Talos CA, returns the credentials that must end, if their key is still there.
-    async fn retired<'a, F>(
-        &self,
-        keychain: &'a dyn Keychain<F>,
-        record: &RotatedCa,
-    ) -> Result<Option<Box<dyn Credentials<F> + 'a>>, StepError> {
-        let is_last = self.ca == Talos && record.pass == Some(Drop);
-        if !is_last || keychain.key(Talos, &record.previous).is_none() {
-            return Ok(None);
-        }
-        let first = RotatedCa {
-            pass: Some(Accept),
-            ..record.clone()
-        };
-        let rotated = keychain.new_cas().with([(Talos, first)]);
-        keychain.credentials(rotated).await.map(Some)
     }
 
     fn unreadable<F>(&self, task: &Task, halt: Halt) -> Result<Progress<F>, StepError> {
@@ -304,7 +298,8 @@ impl Pass {
                     task.watching("Ichor watches the API server, which restarts with the new CAs")
                 );
             }
-            return Ok(task.finished(None));
+            let is_untried = matches!(checks.api, Api::Talos(OldClient::Untried));
+            return Ok(task.finished(is_untried.then_some(UNTRIED)));
         };
         if task.waited < task.limits.overdue {
             return Ok(task.watching(&why));
@@ -320,26 +315,14 @@ impl Checks {
     async fn of_talos<F>(
         task: &Task,
         next: &dyn Credentials<F>,
-        retired: Option<&dyn Credentials<F>>,
+        keychain: &dyn Keychain<F>,
+        record: &RotatedCa,
     ) -> Result<Self, StepError> {
         let unproven = match next.connect(task).await? {
             Contact::Made(_) => None,
             Contact::Failed(failure) => Some(failure.message),
         };
-        let mut old_client = None;
-        if let Some(retired) = retired {
-            old_client = match retired.connect(task).await? {
-                Contact::Failed(failure) if failure.cause == Cause::Rejected => None,
-                Contact::Failed(failure) => Some(format!(
-                    "it is not known whether the machine refuses the old {Talos}: {}",
-                    failure.message
-                )),
-                Contact::Made(_) => Some(format!(
-                    "the machine still accepts the old {Talos}; a worker forgets it at its next boot"
-                )),
-            };
-        }
-        let api = Api::Talos { old_client };
+        let api = Api::Talos(OldClient::read(task, keychain, record).await?);
         Ok(Self { unproven, api })
     }
 
@@ -351,13 +334,11 @@ impl Checks {
     ) -> Result<Self, StepError> {
         let report = connection.report();
         let unproven = next.api_server_problem(task).await?;
-        let health = if let Some(problem) = connection.problem().await? {
-            Err(problem)
-        } else {
-            let heartbeat = current
-                .heartbeat(report.node_name.as_deref().unwrap_or_default())
-                .await;
-            StepError::as_fact(heartbeat)?.map_err(|halt| halt.text().to_owned())
+        let health = match (connection.problem().await?, &report.node_name) {
+            (Some(problem), _) => Err(problem),
+            (None, None) => Err("the machine does not report the name of its Node".to_owned()),
+            (None, Some(node)) => StepError::as_fact(current.heartbeat(node).await)?
+                .map_err(|halt| halt.text().to_owned()),
         };
         let is_control_plane = report.is_control_plane;
         let api = Api::Kubernetes {
@@ -368,11 +349,43 @@ impl Checks {
     }
 }
 
+impl OldClient {
+    async fn read<F>(
+        task: &Task,
+        keychain: &dyn Keychain<F>,
+        record: &RotatedCa,
+    ) -> Result<Self, StepError> {
+        if record.pass != Some(Drop) {
+            return Ok(Self::NotDue);
+        }
+        if !keychain.can_issue(Talos, &record.previous) {
+            return Ok(Self::Untried);
+        }
+        let first = RotatedCa {
+            pass: Some(Accept),
+            ..record.clone()
+        };
+        let rotated = keychain.new_cas().with([(Talos, first)]);
+        let retired = keychain.credentials(rotated).await?;
+        Ok(match retired.connect(task).await? {
+            Contact::Failed(failure) if failure.cause == Cause::Rejected => Self::Refused,
+            Contact::Failed(failure) => Self::Unknown(failure.message),
+            Contact::Made(_) => Self::Accepted,
+        })
+    }
+}
+
 impl Api {
     /// Says why the machine has not finished the pass, although the next credentials work.
     fn problem(&self, task: &Task) -> Option<String> {
         match self {
-            Self::Talos { old_client } => old_client.clone(),
+            Self::Talos(OldClient::NotDue | OldClient::Untried | OldClient::Refused) => None,
+            Self::Talos(OldClient::Accepted) => Some(format!(
+                "the machine still accepts the old {Talos}; a worker forgets it at its next boot"
+            )),
+            Self::Talos(OldClient::Unknown(why)) => Some(format!(
+                "it is not known whether the machine refuses the old {Talos}: {why}"
+            )),
             Self::Kubernetes { .. } if task.entry.was_healthy != Some(true) => None,
             Self::Kubernetes {
                 health: Err(problem),

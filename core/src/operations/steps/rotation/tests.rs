@@ -79,7 +79,7 @@ fn a_pass_ends_when_the_next_credentials_work_and_the_machine_is_as_before() {
     let refused: Change = |fake| fake.client = Some(("new-talos", Some(Cause::Rejected)));
     let silent: Change = |fake| *fake = fake.clone().failing(Cause::Unreachable);
     let sick: Change = |fake| fake.problem = Some("not ready".to_owned());
-    let rows: [(ClusterCa, RotationPass, &str, u16, Change, &str); 24] = [
+    let rows: [(ClusterCa, RotationPass, &str, u16, Change, &str); 26] = [
         (Talos, Accept, "pending", 100, old, "advances"),
         (Talos, Accept, "none", 100, old, "requests"),
         (Talos, Accept, "recorded", 105, old, "watches"),
@@ -93,6 +93,8 @@ fn a_pass_ends_when_the_next_credentials_work_and_the_machine_is_as_before() {
         (Talos, Drop, "accepted", 101, |_| {}, "done"),
         (Talos, Drop, "accepted", 101, |fake| fake.client = Some((OLD_CA, None)), "watches: the machine still accepts"),
         (Talos, Drop, "accepted", 101, |fake| fake.client = Some((OLD_CA, Some(Cause::Unreachable))), "watches: it is not known whether"),
+        (Talos, Drop, "accepted", 101, |fake| fake.expired_ca = Some(OLD_CA), "done: Ichor could not try"),
+        (Kubernetes, Issue, "accepted", 160, |fake| fake.report.node_name = None, "watches: the machine does not report"),
         (Talos, Issue, "accepted", 101, |fake| beats(fake, 90, true), "done"),
         (Talos, Issue, "pending", 100, silent, "waits: no answer. No pass ends without it"),
         (Talos, Issue, "accepted", 101, silent, "watches"),

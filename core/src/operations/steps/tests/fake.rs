@@ -27,6 +27,7 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
+use zeroize::Zeroizing;
 
 /// The Talos CA in the bundle.
 pub(crate) const OLD_CA: &str = "old-talos";
@@ -59,6 +60,7 @@ pub(crate) struct Fake<F> {
     pub cas: Arc<NewCas>,
     /// What a client of this Talos CA gets, whatever the configuration says: a failure, or else an answer.
     pub client: Option<(&'static str, Option<Cause>)>,
+    pub expired_ca: Option<&'static str>,
     pub heartbeat: Option<Timestamp>,
     pub pods: Pods,
     /// The ways in which the machine was looked at.
@@ -144,6 +146,7 @@ impl<F> Fake<F> {
             silent_nodes: Vec::new(),
             cas: Arc::clone(&CAS),
             client: None,
+            expired_ca: None,
             heartbeat: None,
             pods: Pods {
                 outdated_namespaces: Vec::new(),
@@ -381,8 +384,12 @@ impl<F: Proof + Sync + Clone> Keychain<F> for &Fake<F> {
         &self.cas
     }
 
-    fn key(&self, _: ClusterCa, _: &str) -> Option<String> {
-        Some("key".to_owned())
+    fn key(&self, _: ClusterCa, _: &str) -> Option<Zeroizing<String>> {
+        Some(Zeroizing::new("key".to_owned()))
+    }
+
+    fn can_issue(&self, _: ClusterCa, certificate: &str) -> bool {
+        self.expired_ca != Some(certificate)
     }
 
     async fn shared_ca(&self) -> Result<Option<(ClusterCa, String)>, StepError> {
