@@ -24,7 +24,7 @@ You need no Kubernetes cluster. Before you start, open the console of each machi
 
 Steps:
   1. For each machine, type at least the first 16 characters of the fingerprint from its console, and the serial
-     number of the disk to install Talos on. Everything on this disk will be destroyed.
+     number of the disk to install Talos on. Everything on this disk will be lost.
   2. The command saves the cluster's keys in the state folder, and adds a context to your talosconfig and to your
      kubeconfig.
   3. It configures the control planes one at a time, bootstraps etcd once, and configures the workers.

@@ -6,7 +6,7 @@ use ichor_crds::conditions::machine::{MAINTENANCE_CERTIFICATE_CHANGED, RENDER_FA
 use ichor_crds::{OperationPhase, TalosOperation};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{ensure_eq, eventually};
-use ichor_simulator::{DiskSpec, ImageFactory, ImageSpec, NodeHandle, NodeSpec, Subnet};
+use ichor_simulator::{DiskSpec, ImageFactory, ImageSpec, NodeHandle, NodeSpec, Stage, Subnet};
 use kube::Api;
 use serde_json::{Value, json};
 
@@ -166,4 +166,26 @@ async fn a_schematic_is_checked_and_registered_before_the_first_installation() -
     let config = node.config().context("a configuration")?;
     ensure!(config.contains(&format!("/metal-installer/{id}:v1.14.3")));
     Ok(())
+}
+
+#[tokio::test]
+async fn a_missing_installer_is_named_at_stage_installing_and_its_remedy_works() -> Result<()> {
+    let cluster = NewCluster::start("absent", &["absent-cp"]).await?;
+    let node = cluster.fleet.node("absent-cp")?;
+    node.fail_first_install(Some("failed to pull image: not found"));
+    let older =
+        json!({"bootstrap": true, "talosVersion": "v1.13.9", "kubernetesVersion": "v1.36.1"});
+    cluster.approve_in(&older).await?;
+    let cause = "installation: failed to pull image: not found. Talos tries again";
+    cluster.wait_for_message(&node, cause).await?;
+    ensure_eq!(node.stage(), Stage::Installing);
+
+    node.power_off();
+    node.fail_first_install(None);
+    node.power_on();
+    cluster
+        .wait_for_message(&node, "its installation has failed")
+        .await?;
+    approve(&cluster, &node, &json!({})).await?;
+    cluster.joined().await
 }

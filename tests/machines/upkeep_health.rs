@@ -4,7 +4,10 @@ use super::{has, sysctl};
 use crate::machines::{NewCluster, ground};
 use anyhow::{Result, ensure};
 use ichor_core::machines::NO_POD_NETWORK;
-use ichor_crds::conditions::machine::{CLUSTER_TRANSITIONING, CONVERGED, NOT_RUNNING, UNHEALTHY};
+use ichor_core::node::health::API_SERVER_UNSEEN;
+use ichor_crds::conditions::machine::{
+    CLUSTER_TRANSITIONING, CONVERGED, JOINING, NOT_RUNNING, UNHEALTHY,
+};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{eventually, promptly};
 use ichor_simulator::{Action, Fault, KubernetesNode, NodeHandle};
@@ -141,4 +144,31 @@ async fn a_cluster_without_a_cni_comes_up_and_a_stuck_machine_is_repaired() -> R
     // The CNI is installed, and fails on the worker.
     control_plane.set_pod_network(true);
     cluster.has_reason(&worker, UNHEALTHY).await
+}
+
+#[tokio::test]
+async fn a_first_control_plane_whose_api_server_never_starts_does_not_run_until_a_patch_repairs_it()
+-> Result<()> {
+    let cluster = NewCluster::start("flag", &["flag-cp", "flag-worker"]).await?;
+    let control_plane = cluster.fleet.node("flag-cp")?;
+    let worker = cluster.fleet.node("flag-worker")?;
+    let patch = |flag: &str| {
+        format!("{{apiVersion: v1alpha1, kind: KubeAPIServerConfig, extraArgs: {{{flag}: \"2\"}}}}")
+    };
+    cluster
+        .patch_role("controlplane", &patch("no-such-flag"))
+        .await?;
+    cluster.approve().await?;
+    let starting = "the API server on the machine is not ready";
+    cluster.wait_for_message(&control_plane, starting).await?;
+    promptly("etcd", || control_plane.etcd_running()).await?;
+    control_plane.age_api_server(300);
+    cluster
+        .wait_for_message(&control_plane, API_SERVER_UNSEEN)
+        .await?;
+    cluster.has_reason(&control_plane, JOINING).await?;
+    ensure!(worker.in_maintenance(), "the worker has not waited");
+
+    cluster.patch_role("controlplane", &patch("v")).await?;
+    cluster.joined().await
 }

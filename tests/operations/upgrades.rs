@@ -183,7 +183,9 @@ async fn an_installation_that_may_have_finished_is_not_repeated_by_a_new_operati
             .seen(name, |it| failure(it).is_some_and(|why| why.contains(text)))
             .await
     };
-    fails("once-first", "the installer failed").await?;
+    let first = "the installer failed: failed to install bootloader: input/output error (exit code 7). It may have written a part of the image. \
+                 Fix the cause, reboot the machine";
+    fails("once-first", first).await?;
     target.retry("once-first").await?;
     fails("once-first", "Reboot the machine").await?;
     worker.power_off();

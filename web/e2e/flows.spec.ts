@@ -233,7 +233,7 @@ test("an orphan is reclaimed and approved again", async ({ alice: page }) => {
   await inspect(page, "reclaim");
 
   await press(page, "Wipe");
-  await expect(dialog(page)).toContainText("will be destroyed");
+  await expect(dialog(page)).toContainText("will be lost");
   await page.getByLabel("Type the machine's UUID").fill((await machine("worker-1")).uuid);
   await page.keyboard.press("Enter");
   await expect(page.getByRole("alert")).toContainText("That is not the machine's UUID");

@@ -11,6 +11,7 @@ mod facts;
 mod hardware;
 mod hold;
 mod identity;
+mod installation;
 mod keys;
 mod moved;
 mod order;

@@ -10,12 +10,12 @@ use super::readiness::pace;
 use super::reboot::is_rebooting;
 use super::trial::Trial;
 use super::{Settings, bootstrap, keys_differ, rivals};
-use super::{acceptance, readiness, tries};
+use super::{acceptance, installation, readiness, tries};
 use crate::config::rotation::is_switching;
 use crate::node::calls::Cause;
 use crate::node::disks;
-use crate::node::health::Etcd;
-use crate::node::membership::is_running;
+use crate::node::health::{API_SERVER_LOG, API_SERVER_UNSEEN, ApiServer, Etcd};
+use crate::node::membership::{has_joined, is_running};
 use crate::support::version::{Minor, too_old};
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{Approval, IdentityMatch, TalosMachine};
@@ -64,6 +64,9 @@ pub(super) fn health(facts: &Facts, settings: &Settings) -> Option<Hold> {
 /// Does the same without the trial of the machine's last change.
 pub(super) fn outage(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let seen = facts.running()?;
+    if let Some(hold) = installation::failing(facts, settings) {
+        return Some(hold);
+    }
     let hold = etcd(facts, settings).or_else(|| stage(facts, settings));
     let hold = hold.or_else(|| control_plane(facts, settings))?;
     let message = seen.health.with_unmet(&hold.message);
@@ -105,7 +108,7 @@ pub(super) fn pending(machine: &TalosMachine, has_control_plane: bool) -> Hold {
 }
 
 /// Returns the command that approves the machine. A cluster without a control plane needs one first.
-fn approve(machine: &TalosMachine, has_control_plane: bool) -> String {
+pub(super) fn approve(machine: &TalosMachine, has_control_plane: bool) -> String {
     let (name, namespace) = (machine.name_any(), machine.namespace().unwrap_or_default());
     let role = match machine.spec.role {
         Some(_) => "",
@@ -237,6 +240,10 @@ fn connection(facts: &Facts, settings: &Settings) -> Option<Hold> {
             let text = "the machine is rebooting to use its new configuration";
             return Some(Hold::time(reason::REBOOTING, text, settings.watch));
         }
+        Cause::Unreachable if let Some(text) = installation::not_returned(facts, settings) => {
+            let reason = reason::CURRENT_CONFIG_UNAVAILABLE;
+            return Some(Hold::time(reason, text, settings.recheck));
+        }
         Cause::BundleUnavailable => reason::SECRETS_BUNDLE_UNAVAILABLE,
         Cause::WrongCa | Cause::Rejected => reason::TALOS_CONNECT_FAILED,
         _ => reason::CURRENT_CONFIG_UNAVAILABLE,
@@ -275,9 +282,12 @@ fn certificate(facts: &Facts, settings: &Settings) -> Option<Hold> {
     if machine.spec.maintenance_fingerprint.as_ref() == Some(seen) {
         return None;
     }
-    let text = format!(
+    let cause = installation::returned_unconfigured(facts).unwrap_or(
         "the machine is in maintenance mode with a certificate that is not approved. Talos issues a new one at each boot, and when the \
-         machine gets another address or host name. Compare the fingerprint with the last line \"server certificate issued\" on its console, and \
+         machine gets another address or host name",
+    );
+    let text = format!(
+        "{cause}. Compare the fingerprint with the last line \"server certificate issued\" on its console, and \
          approve it: {}",
         approve(&facts.machine, !facts.control_planes.is_empty())
     );
@@ -390,7 +400,14 @@ fn etcd(facts: &Facts, settings: &Settings) -> Option<Hold> {
 fn control_plane(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let health = &facts.running()?.health;
     // It starts after the Bootstrap.
-    let text = health.outage().filter(|_| health.etcd != Etcd::Absent)?;
+    let outage = health.outage().filter(|_| health.etcd != Etcd::Absent);
+    // For a machine that has joined, this is only a failed health check, so others do not wait for a silent kubelet.
+    let is_new = !has_joined(&facts.machine);
+    let is_unseen = is_new && health.is_api_server_unseen();
+    let mut text = outage.or_else(|| is_unseen.then(|| API_SERVER_UNSEEN.to_owned()))?;
+    if is_unseen || (is_new && health.api_server == ApiServer::NotReady) {
+        text = format!("{text}. {API_SERVER_LOG}");
+    }
     let reason = etcd_reason(&facts.machine);
     Some(Hold::time(reason, text, pace(facts, settings)))
 }

@@ -5,6 +5,7 @@ mod addressing;
 mod api_servers;
 mod bootstraps;
 mod health;
+mod installations;
 mod joining;
 mod messages;
 mod reboots;

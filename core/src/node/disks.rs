@@ -9,6 +9,14 @@ use crate::support::text::listed;
 use ichor_crds::{HardwareDisk, Install};
 use std::collections::BTreeMap;
 
+/// What a plan says about the data that a wipe or an installation takes from its user. Talos overwrites only the ends of a partition.
+pub const MAY_BE_READ: &str =
+    "The data is not overwritten, so it may still be read from a disk without encryption.";
+
+/// What the result of a wipe says to a person who gives the disk away.
+pub const BEFORE_GIVING_AWAY: &str =
+    "To give its disk away, see \"Erase a disk\" in the guide \"Reboot or remove a machine\"";
+
 /// A disk of a machine. `status.hardware` does not have its `properties`, which are read before Talos is installed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Disk {

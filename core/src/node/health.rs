@@ -1,10 +1,17 @@
 //! The health check of a running machine, which statuses, rollouts and operations all use [one-health-check].
 
-use crate::node::readyz::Probe;
+use crate::node::readyz::{Answer, Probe};
 use ichor_crds::{Acceptance, EtcdAlarm, EtcdDatabase};
 
 /// The message of a control plane whose etcd has no quorum, or is cut off from it.
 pub const NO_LEADER: &str = "the etcd member on the machine has no leader";
+
+/// The message of a control plane whose API server may never have started. The kubelet then cannot report, either.
+pub const API_SERVER_UNSEEN: &str = "nothing shows that the API server on the machine works: it does not answer, Talos has no status of it, and the Node has not reported";
+
+/// The remedy for an API server that does not start.
+pub const API_SERVER_LOG: &str = "If this lasts, find its container with talosctl containers -k, read its log with talosctl logs -k CONTAINER, and \
+                                  correct its settings with a patch";
 
 /// What shows whether a machine works. The default is a healthy worker.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -23,6 +30,8 @@ pub struct Health {
     pub unmet: Vec<String>,
     /// Its Kubernetes Node.
     pub node: Node,
+    /// Why its first installation has failed, in the form of a status.
+    pub installation_error: Option<String>,
 }
 
 /// The state of a machine's etcd member.
@@ -53,6 +62,8 @@ pub enum ApiServer {
     NotReady,
     /// It has yet to restart with changed settings.
     Outdated,
+    /// Talos has no current status of it. It cannot read the kubelet, which needs an API server that works and an approved certificate.
+    Unknown,
 }
 
 /// The state of a machine's Kubernetes Node.
@@ -83,11 +94,20 @@ impl Health {
             (_, ApiServer::Outdated) => {
                 "the API server on the machine has yet to restart with its new settings"
             }
-            (Etcd::NotRead | Etcd::Member, ApiServer::Ready) => {
+            (Etcd::NotRead | Etcd::Member, ApiServer::Ready | ApiServer::Unknown) => {
                 return self.readyz.as_ref()?.problem();
             }
         };
         Some(text.to_owned())
+    }
+
+    /// Whether nothing shows that its API server works: neither the server itself, nor Talos, nor a Node that has reported on this boot.
+    pub fn is_api_server_unseen(&self) -> bool {
+        let has_answered = self
+            .readyz
+            .as_ref()
+            .is_some_and(|it| it.answer == Answer::Ready);
+        self.api_server == ApiServer::Unknown && !has_answered && self.node == Node::Unreported
     }
 
     /// Returns the requests to API servers that were sent.
@@ -97,7 +117,8 @@ impl Health {
 
     /// Returns what a person must accept if ports were closed on purpose. This is no explanation while Talos itself reports a fault.
     pub fn closed_ports(&self) -> Vec<Acceptance> {
-        if (self.etcd, self.api_server) != (Etcd::Member, ApiServer::Ready) {
+        let may_run = matches!(self.api_server, ApiServer::Ready | ApiServer::Unknown);
+        if self.etcd != Etcd::Member || !may_run {
             return Vec::new();
         }
         let lost = self.probes().filter(|it| it.is_lost());
@@ -113,6 +134,9 @@ impl Health {
     pub fn problem(&self) -> Option<String> {
         let node = match &self.node {
             Node::Ready => None,
+            Node::Unreported if self.is_api_server_unseen() => {
+                Some(format!("{API_SERVER_UNSEEN}. {API_SERVER_LOG}"))
+            }
             Node::Unreported => Some(
                 "the kubelet has not reported to Kubernetes since the machine booted".to_owned(),
             ),

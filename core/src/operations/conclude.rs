@@ -68,7 +68,7 @@ pub fn conclude<F>(facts: &OperationFacts, all: Vec<Progress<F>>, settings: &Set
                 halts.push(noted(&mut entry, halt));
             }
             State::Halted(halt) => halts.push(halt),
-            State::Requests(order) => orders.push((entry.name.clone(), order)),
+            State::Requests(order, _) => orders.push((entry.name.clone(), order)),
             State::Watching | State::Moved(_) => again.push(settings.watch),
             State::Advanced => again.push(Duration::ZERO),
             State::Done => {

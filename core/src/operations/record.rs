@@ -81,7 +81,11 @@ pub fn answered(
                 entry.boot_id = None;
                 // Nobody waits for a reboot of the policy, so it asks again by itself.
                 if (is_last || (is_sent && !is_shutdown)) && !is_policy_reboot(latest) {
-                    let why = format!("the request was not carried out: {why}");
+                    let why = if *cause == NotCarriedOut::Failed {
+                        why.clone()
+                    } else {
+                        format!("the request was not carried out: {why}")
+                    };
                     if Kind::of(&latest.spec).is_rollout() {
                         (entry.failed, entry.message) = (Some(true), Some(shorten(&why, LINE_MAX)));
                     } else {

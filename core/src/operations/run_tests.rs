@@ -180,6 +180,9 @@ fn a_reboot_ends_when_the_machine_is_as_healthy_as_before() {
         let mut snapshot = reached(OperationKind::Reboot, &Step::Reboot);
         let mut before = running("boot-1");
         before.problem = (!was_healthy).then(|| "no kubelet".to_owned());
+        let status = snapshot.operation.status.as_mut().expect("a status");
+        status.machines[0].was_healthy = was_healthy.then_some(true);
+        snapshot.known = SETTINGS.settle;
         let Plan::Request(plan) = decide(&snapshot, &before, &SETTINGS) else {
             panic!("no request");
         };

@@ -79,6 +79,7 @@ pub(crate) fn begun(step: &str) -> MachineOperationStatus {
         step: Some(step.to_owned()),
         attempt: Some(1),
         started_at: Some(Time(at(50))),
+        was_healthy: Some(true),
         ..MachineOperationStatus::default()
     }
 }

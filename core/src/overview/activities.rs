@@ -25,6 +25,8 @@ pub(super) enum Activity {
     },
     /// The operation has sent a request to the machine, and waits for its effect.
     InProgress { message: String },
+    /// The operation has failed, and keeps the Node of the machine cordoned.
+    Cordoned { message: String },
     /// The machine has just returned, and may start its services until this time.
     Returned { until: Timestamp },
 }
@@ -82,6 +84,14 @@ fn read(
             .unwrap_or_default();
         let message = format!("Operation {name} is in progress{step}");
         return Some(Activity::InProgress { message });
+    }
+    if !is_over(operation)
+        && has_failed
+        && entry.phase == InProgress
+        && entry.cordoned == Some(true)
+    {
+        let message = format!("Its Node is cordoned, because operation {name} has failed");
+        return Some(Activity::Cordoned { message });
     }
     let returned = entry
         .completed_at

@@ -7,6 +7,7 @@ use crate::cluster::skew::Running;
 use crate::machines::{ALSO_UNHEALTHY, NO_POD_NETWORK};
 use crate::node::health::NO_LEADER;
 use crate::node::membership::{has_joined, is_in_maintenance, is_running, ready};
+use ichor_crds::conditions::operation::STEP_FAILED;
 use ichor_crds::conditions::{READY, STALLED, VERSIONS_DIFFER, machine as reason};
 use ichor_crds::{Approval, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -127,7 +128,7 @@ impl MachineDigest {
         operations: impl Iterator<Item = &'a Activities>,
         now: Timestamp,
     ) -> Assessment {
-        let own = self.own.clone();
+        let mut own = self.own.clone();
         let is_silent = own.reason == UNREACHABLE;
         let is_down = is_silent || own.reason == reason::TALOS_CONNECT_FAILED;
         let is_slow = SLOW.contains(&own.reason.as_str());
@@ -147,6 +148,10 @@ impl MachineDigest {
                     }
                 }
                 Activity::InProgress { message } => explanation = Some(message),
+                Activity::Cordoned { message } if own.level == Level::Working => {
+                    own = Assessment::new(Level::Working, STEP_FAILED, message);
+                }
+                Activity::Cordoned { .. } => {}
                 Activity::Returned { until } => deadline = deadline.max(Some(*until)),
             }
         }

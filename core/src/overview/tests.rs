@@ -255,6 +255,26 @@ fn only_an_operation_explains_a_silent_machine() {
 }
 
 #[test]
+fn a_ready_machine_names_the_failed_operation_that_keeps_it_cordoned() {
+    for (failure, cordoned, want) in [
+        (Some("the installer failed"), true, true),
+        (Some("it could not pull"), false, false),
+        (None, true, false),
+    ] {
+        let entry = json!({"name": "a", "phase": "InProgress", "cordoned": cordoned});
+        let status = json!({"phase": "Paused", "failureReason": failure, "machines": [entry]});
+        let mut all = inventory(cluster(), &[machine("a", "Converged")]);
+        all.insert("x", operation("reboot", &status));
+        let found = all.machine("a", now());
+        assert_eq!(found.level, Working);
+        assert_eq!(
+            found.message.contains("cordoned, because operation x"),
+            want
+        );
+    }
+}
+
+#[test]
 fn a_machine_is_off_before_its_next_check() {
     for (stopped, want) in [("11:59", PoweredOff), ("11:50", Working)] {
         let time = format!("2026-12-01T{stopped}:00Z");

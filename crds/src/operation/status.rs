@@ -143,7 +143,7 @@ pub struct MachineOperationStatus {
     /// Whether Ichor cordoned the Kubernetes Node and will uncordon it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cordoned: Option<bool>,
-    /// Whether the machine was healthy before its reboot. Then the reboot ends only when it is healthy again.
+    /// Whether the machine has passed the health check since its steps began. Then a reboot or change ends only when it is healthy again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub was_healthy: Option<bool>,
     /// For the reboot policy: since when the machine has been healthy after its reboot.

@@ -1,17 +1,15 @@
 //! Reads what a machine reports about itself.
 
+use super::installation;
 use ichor_core::node::calls::{LinkDefect, OtherLink, Stage};
 use ichor_core::node::health::{Health, Node};
 use ichor_core::support::text::{field, remote};
-use ichor_core::support::version::Minor;
 use ichor_crds::text::bounded;
 use ichor_crds::{MachineIdentity, MachineRole};
 use ichor_talos::{Class, Connection, Identity, MachineType, Readiness, TalosError};
 
 /// Maximum number of MAC addresses in an identity.
 const MACS_MAX: usize = 64;
-/// The first version that reports why its installation has failed.
-const UNATTENDED_INSTALL: Minor = Minor::new(1, 14);
 
 /// What a machine reports about itself. Texts are unchanged unless a field says otherwise.
 #[derive(Clone, Debug)]
@@ -84,15 +82,9 @@ impl Description {
         )?;
         let stage = status.as_ref().map(|status| status.stage.to_string());
         let mut health = health(status.unwrap_or_default());
-        // A machine whose installer has failed stays at this stage. The cause is only a hint, so an error does not fail the read.
-        if stage.as_deref() == Some("booting")
-            && Minor::of(&version.tag) >= Some(UNATTENDED_INSTALL)
-            && let Ok(Some(why)) = Box::pin(connection.installation_error()).await
-        {
-            health
-                .unmet
-                .insert(0, remote(&format!("installation: {why}")));
-        }
+        // The stage shows that the machine does not run, and this only says why. So an error does not fail the read.
+        let installation = installation::error(connection, stage.as_deref(), &version.tag);
+        health.installation_error = Box::pin(installation).await.unwrap_or_default();
         Ok(Self {
             more_macs: identity.macs.len().saturating_sub(MACS_MAX),
             identity: machine_identity(&identity),

@@ -22,14 +22,13 @@ impl Machine {
         }
         if health.etcd == Etcd::Member {
             let node = self.description.node_name.as_deref().unwrap_or_default();
-            health.api_server = match Box::pin(self.connection.api_server(node, clock::now()))
-                .await?
-            {
-                // The Node still shows whether Kubernetes works.
-                ichor_talos::ApiServer::Ready | ichor_talos::ApiServer::Unknown => ApiServer::Ready,
-                ichor_talos::ApiServer::NotReady => ApiServer::NotReady,
-                ichor_talos::ApiServer::Outdated => ApiServer::Outdated,
-            };
+            health.api_server =
+                match Box::pin(self.connection.api_server(node, clock::now())).await? {
+                    ichor_talos::ApiServer::Ready => ApiServer::Ready,
+                    ichor_talos::ApiServer::Unknown => ApiServer::Unknown,
+                    ichor_talos::ApiServer::NotReady => ApiServer::NotReady,
+                    ichor_talos::ApiServer::Outdated => ApiServer::Outdated,
+                };
         }
         Ok(health)
     }

@@ -10,6 +10,7 @@ mod description;
 mod etcd;
 mod failure;
 mod health;
+mod installation;
 mod machines;
 mod maintenance;
 mod member;

@@ -228,7 +228,13 @@ async fn restore(order: Order<Fresh>, lease: &Fence) -> Result<Answer, Answer> {
             fresh.into_connection(lease)?.recover_etcd().await,
             "the Bootstrap from the snapshot",
         ),
-        _ => Answer::not_sent("the request is not part of a restore"),
+        Order::Power(..)
+        | Order::Reset { .. }
+        | Order::Install { .. }
+        | Order::Configure(..)
+        | Order::RemoveMember(..)
+        | Order::Defragment { .. }
+        | Order::DisarmAlarms(_) => Answer::not_sent("the request is not part of a restore"),
     })
 }
 
@@ -241,16 +247,27 @@ async fn install(connection: &Connection, image: &str) -> Answer {
     };
     match connection.install(&pulled).await {
         Ok(ended) if ended.exit_code != 0 => {
-            let (code, output) = (ended.exit_code, remote(&ended.output));
-            let cause = if BEFORE_WRITING.contains(&code) {
-                NotCarriedOut::Refused
+            let code = ended.exit_code;
+            for line in ended.output.lines() {
+                tracing::warn!(line = remote(line), "output of the failed installer");
+            }
+            // The installer prints its error last.
+            let error = remote(ended.output.lines().next_back().unwrap_or_default());
+            let (cause, remedy) = if BEFORE_WRITING.contains(&code) {
+                (
+                    NotCarriedOut::Refused,
+                    "It has written nothing. Fix the cause",
+                )
             } else {
-                NotCarriedOut::Failed
+                (
+                    NotCarriedOut::Failed,
+                    "It may have written a part of the image. Fix the cause, reboot the machine with ichor node reboot",
+                )
             };
-            failed(
-                cause,
-                format!("the installer failed with exit code {code}: {output}"),
-            )
+            let why = format!(
+                "the installer failed: {error} (exit code {code}). {remedy}, and then resume the operation"
+            );
+            failed(cause, why)
         }
         // Another installer runs, so this boot must not get a second installation either.
         Err(error) if error.class() == Class::Busy => Answer::Unknown,

@@ -114,7 +114,7 @@ impl Installation {
         lines.push(if disk.system == Some(true) {
             format!("Talos is already installed on {name}, and is not installed again.")
         } else {
-            format!("Talos will be installed on {name}. Everything on it will be destroyed.")
+            format!("Talos will be installed on {name}. Everything on it will be lost.")
         });
         lines.join("\n")
     }
@@ -266,7 +266,7 @@ mod tests {
             (
                 &none,
                 disk("/dev/sda", "sata"),
-                "Talos will be installed on /dev/sda (480 GB). Everything on it will be destroyed.",
+                "Talos will be installed on /dev/sda (480 GB). Everything on it will be lost.",
             ),
             (
                 &none,

@@ -3,7 +3,7 @@
 use super::plan::{Approval, describe};
 use crate::actions::inspection::role_name;
 use crate::actions::rows::{self, Row, row, visible};
-use ichor_crds::{BootImage, MachineNetwork, Taint, TalosMachine};
+use ichor_crds::{BootImage, HardwareDisk, MachineNetwork, Taint, TalosMachine};
 
 /// The machine with its links and disks.
 pub fn hardware_rows(machine: &TalosMachine) -> Vec<Row> {
@@ -21,7 +21,7 @@ pub fn hardware_rows(machine: &TalosMachine) -> Vec<Row> {
         rows::list("links", links),
         Row {
             label: "disks",
-            values: hardware.disks.iter().map(describe).collect(),
+            values: hardware.disks.iter().map(disk).collect(),
         },
     ];
     let booted =
@@ -34,6 +34,18 @@ pub fn hardware_rows(machine: &TalosMachine) -> Vec<Row> {
             .map(|it| boot_image(it, version)),
     );
     rows
+}
+
+/// `/dev/sdb (480 GB, PM883, serial S4YNNE0N), has data: ext4`
+fn disk(disk: &HardwareDisk) -> String {
+    let name = describe(disk);
+    if disk.system == Some(true) {
+        format!("{name}, has Talos")
+    } else if disk.contents.is_empty() {
+        name
+    } else {
+        format!("{name}, has data: {}", visible(&disk.contents.join(", ")))
+    }
 }
 
 /// `Talos v1.14.3, metal, Secure Boot, factory.talos.dev, schematic 3765…`
@@ -74,6 +86,14 @@ impl Approval {
                 image.map_or_else(|| "default of the cluster".to_owned(), visible),
             ),
         ];
+        if spec
+            .network
+            .as_ref()
+            .is_some_and(|it| !it.addresses.is_empty())
+        {
+            let text = "no longer from DHCP. Unless a patch names your own, Talos asks public name servers";
+            rows.push(row("dns", text.to_owned()));
+        }
         if !spec.labels.is_empty() {
             let labels = spec.labels.iter();
             let labels = labels.map(|(key, value)| visible(&format!("{key}={value}")));

@@ -4,6 +4,7 @@ use super::{Plan, Question};
 use crate::actions::operation::NodeRequest;
 use crate::actions::overview::assess_alone;
 use crate::actions::view::machine_view;
+use ichor_core::node::disks::MAY_BE_READ;
 use ichor_crds::{OperationKind, TalosMachine, TalosOperation};
 
 impl Plan {
@@ -39,7 +40,7 @@ fn about(request: &NodeRequest<'_>) -> Vec<String> {
             "Ichor drains the machine and powers it off. It stays off until you start it again."
         }
         OperationKind::Reset => {
-            "Ichor drains the machine and wipes it: everything on STATE and EPHEMERAL will be destroyed, and so will separate \
+            "Ichor drains the machine and wipes it: everything on STATE and EPHEMERAL will be lost, and so will separate \
              partitions ETCD, KUBELET, CRI and LOG. A control plane leaves etcd first. \
              Its Node is deleted, and the machine comes back in maintenance mode. If Ichor created the cluster or adopted it, the machine joins it again \
              when you have approved its new certificate. Otherwise, configure it with talosctl apply-config."
@@ -50,7 +51,7 @@ fn about(request: &NodeRequest<'_>) -> Vec<String> {
         }
         _ => {
             "Ichor drains the machine, wipes it, and deletes its Node and its TalosMachine. Everything on STATE and EPHEMERAL will be \
-             destroyed, and so will separate partitions ETCD, KUBELET, CRI and LOG. A control plane leaves etcd first."
+             lost, and so will separate partitions ETCD, KUBELET, CRI and LOG. A control plane leaves etcd first."
         }
     };
     let forced =
@@ -61,7 +62,12 @@ fn about(request: &NodeRequest<'_>) -> Vec<String> {
         "Before that, it waits until the new control plane votes in etcd and is healthy."
     };
     let order = (request.kind == OperationKind::ReplaceControlPlane).then_some(order);
-    let texts = [Some(text), order, request.force.then_some(forced)];
+    let keeps_data = matches!(
+        request.kind,
+        OperationKind::Reboot | OperationKind::PowerOff
+    );
+    let readable = (!keeps_data && !request.unreachable).then_some(MAY_BE_READ);
+    let texts = [Some(text), readable, order, request.force.then_some(forced)];
     let texts = texts.into_iter().flatten();
     texts.map(str::to_owned).collect()
 }
@@ -128,7 +134,11 @@ mod tests {
             ),
             (
                 request(OperationKind::Reset, false, false),
-                "STATE and EPHEMERAL will be destroyed",
+                "STATE and EPHEMERAL will be lost",
+            ),
+            (
+                request(OperationKind::Remove, false, false),
+                "may still be read from a disk without encryption",
             ),
             (
                 request(OperationKind::Reset, false, false),

@@ -3,6 +3,7 @@
 
 use crate::actions::error::ActionError;
 use crate::actions::object::merge;
+use ichor_core::node::disks::MAY_BE_READ;
 use ichor_crds::text::escape;
 use ichor_crds::{MachineReclaim, ReclaimInspection, SystemUuid};
 use kube::Client;
@@ -57,7 +58,7 @@ pub fn preamble(request: &MachineReclaim, inspection: &ReclaimInspection) -> Vec
         [one] => one.clone(),
         [most @ .., last] => format!("{} and {last}", most.join(", ")),
     };
-    let mut lines = vec![format!("Everything on {wiped} will be destroyed.")];
+    let mut lines = vec![format!("Everything on {wiped} will be lost. {MAY_BE_READ}")];
     if request.spec.force == Some(true) {
         lines.push(
             "With force, the machine is wiped even if etcd loses its quorum or its last control plane."
@@ -183,7 +184,7 @@ mod tests {
         assert_eq!(
             preamble(&request, &inspection()),
             [
-                "Everything on STATE and EPHEMERAL will be destroyed.",
+                "Everything on STATE and EPHEMERAL will be lost. The data is not overwritten, so it may still be read from a disk without encryption.",
                 "With force, the machine is wiped even if etcd loses its quorum or its last control plane.",
             ]
         );

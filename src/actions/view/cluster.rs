@@ -218,6 +218,9 @@ fn next(
             "To see what is broken, and why: {}",
             ichor_command("status", &namespace)
         ),
+        State::Ready if assessment.level == Level::PoweredOff => {
+            "To use the machines that are off, power them on.".to_owned()
+        }
         State::Ready if counts.pending > 0 => format!(
             "Approve or reject the machines that wait. To list them: {}",
             command("list")

@@ -6,7 +6,9 @@ use crate::actions::inspection::role_name;
 use crate::actions::rows::{self, list, row, visible};
 use crate::actions::text::ichor_command;
 use ichor_core::config::image::Schematic;
+use ichor_core::operations::steps::IF_IT_HANGS;
 use ichor_core::overview::{Assessment, Level};
+use ichor_crds::conditions::operation::STEP_FAILED;
 use ichor_crds::conditions::{VERSIONS_DIFFER, machine as reasons};
 use ichor_crds::{Approval, BootImage, TalosMachine};
 use kube::ResourceExt as _;
@@ -20,6 +22,10 @@ pub fn machine_view(machine: &TalosMachine, assessment: &Assessment) -> View {
     let next = match assessment.level {
         Level::NotKnown => stopped(&machine.namespace().unwrap_or_default()),
         Level::PoweredOff => "To use it again, power it on.".to_owned(),
+        Level::Working if assessment.reason == STEP_FAILED => format!(
+            "To see why the operation has failed, and how to go on: {}",
+            ichor_command("operation list", &machine.namespace().unwrap_or_default())
+        ),
         _ => next(machine, State::of(conditions)),
     };
     View { rows, next }
@@ -88,6 +94,14 @@ pub fn machine_rows(machine: &TalosMachine) -> Vec<rows::Row> {
 fn has_other_image(machine: &TalosMachine) -> bool {
     let mut statuses = machine.status.iter();
     statuses.any(|it| if_true(&it.conditions, VERSIONS_DIFFER).is_some())
+}
+
+/// Whether an upgrade may have installed another Talos on the boot on which the machine was last seen.
+fn boots_new_talos(machine: &TalosMachine) -> bool {
+    machine.status.as_ref().is_some_and(|status| {
+        let installation = status.installation.as_deref();
+        installation.is_some_and(|it| it.boot_id == status.boot_id && it.failed.is_none())
+    })
 }
 
 /// Describes what an image adds to Talos. Only its schematic names an overlay and kernel arguments.
@@ -180,6 +194,13 @@ fn next(machine: &TalosMachine, state: State<'_>) -> String {
                 "Correct the setting in the message. To see what Ichor would change: {}",
                 command(&format!("config diff {label}"))
             )
+        }
+        State::Trying(reasons::INSTALLING) => {
+            "Wait for the installation. If the message names an error, follow its advice."
+                .to_owned()
+        }
+        State::Trying(reasons::CURRENT_CONFIG_UNAVAILABLE) if boots_new_talos(machine) => {
+            format!("It has not answered since it has installed another Talos. {IF_IT_HANGS}.")
         }
         State::Trying(reasons::CURRENT_CONFIG_UNAVAILABLE) => {
             format!("If the machine is off, for example after a shutdown, power it on. {TRYING}")

@@ -33,7 +33,7 @@ Steps:
   2. Type at least the first 16 characters of the fingerprint from the console. This proves that the cluster's
      keys go to this machine.
   3. The command shows the disk to install Talos on, and other disks on which Talos may create volumes.
-  4. Type the serial number of the disk to install Talos on. Everything on it will be destroyed.
+  4. Type the serial number of the disk to install Talos on. Everything on it will be lost.
   5. The command writes the approval with your permissions. You need the verb \"approve\" on
      talosmachines.ichor.maesh.dev, which the role ichor-approver has.
 

@@ -11,6 +11,7 @@ use crate::cli::errors;
 use crate::cli::interrupt::Interrupts;
 use crate::cli::outcome::Outcome;
 use crate::cli::screen::{Label, Line, Screen, WIDE};
+use ichor_core::node::disks::BEFORE_GIVING_AWAY;
 use ichor_crds::text::escape;
 use ichor_crds::{LocalReference, MachineReclaim, NodeAddress};
 use kube::Client;
@@ -28,7 +29,10 @@ pub async fn register(
     let rest = result.strip_prefix("wiped and in maintenance mode; ");
     let result = rest.unwrap_or(&result);
     let Some(LocalReference { name: cluster }) = &request.spec.cluster_ref else {
-        screen.print(&[Line::step(Label::Done, join(&[result], WIDE))])?;
+        screen.print(&[
+            Line::step(Label::Done, join(&[result], WIDE)),
+            giving_away(),
+        ])?;
         return Ok(Outcome::Done);
     };
     let (address, (_, namespace)) = (returned_address(request), names(request));
@@ -61,6 +65,7 @@ pub async fn register(
         Line::step(Label::Done, join(&[result, &registration], WIDE)),
         Line::Plain(String::new()),
         next_step(request, cluster),
+        giving_away(),
     ])?;
     Ok(Outcome::Done)
 }
@@ -84,6 +89,10 @@ fn not_registered(
         Line::step(Label::Done, join(&[result], WIDE)),
         Line::step(Label::Failed, text),
     ]
+}
+
+fn giving_away() -> Line {
+    Line::Plain(format!("{BEFORE_GIVING_AWAY}."))
 }
 
 /// Shows how to add the wiped machine to the cluster.

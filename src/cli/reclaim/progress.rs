@@ -153,7 +153,7 @@ fn wipe(status: &MachineReclaimStatus) -> Vec<(Event, Line)> {
         Line::Step(Label::Etcd, text, since(left))
     });
     let stopped = progress.stopped_at.as_ref().map(|stopped| {
-        let text = "the machine stopped answering".to_owned();
+        let text = "the machine has begun to stop".to_owned();
         Line::Step(Label::Reboot, text, since(stopped))
     });
     let overdue = if_true(&status.conditions, conditions::OVERDUE)

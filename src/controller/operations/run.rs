@@ -141,7 +141,7 @@ async fn steps(
         let Some(progress) = ended.transpose()? else {
             return Ok(all);
         };
-        if matches!(progress.state, State::Requests(_)) {
+        if matches!(progress.state, State::Requests(..)) {
             due.get_or_insert_with(|| Instant::now() + PATIENCE);
         }
         all.push(progress);

@@ -1,10 +1,12 @@
 //! Compares the declarations of all kinds with their steps, the admission policies and the released methods of the spec.
 
 use super::*;
+use crate::operations::steps::Purpose;
 use ichor_crds::{OperationKind, TalosOperation};
 use kube::CustomResourceExt as _;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use std::mem::discriminant;
 
 const WIPE_POLICY: &str = include_str!("../../../../manifests/base/admission/wipe-policy.yaml");
 const COPY_POLICY: &str = include_str!("../../../../manifests/base/admission/copy-policy.yaml");
@@ -40,7 +42,9 @@ fn a_kind_needs_the_verb_wipe_exactly_if_a_step_wipes_or_replaces_keys() {
         let request = Request::of(&spec);
         assert!(!matches!(request, Request::Incomplete(_)), "{name}");
         let mut steps = request.stages().into_iter().flat_map(|it| it.steps());
-        let wipes = steps.any(|it| matches!(it, Step::Reset | Step::WipeEtcd(_) | Step::Pass(_)));
+        let wipes = steps.any(|it| {
+            it.purpose() == Purpose::Wipe || matches!(it, Step::WipeEtcd(_) | Step::Pass(_))
+        });
         assert_eq!(request.kind().wipes(), wipes, "{name}");
     }
 }
@@ -62,6 +66,29 @@ fn the_identifiers_of_steps_are_those_that_releases_have_stored() {
         .into_iter()
         .flat_map(|(_, spec)| all_steps(&spec));
     assert_eq!(steps.map(|step| step.id()).collect::<BTreeSet<_>>(), stored);
+}
+
+/// A task finds its step by the identifier, and a deleted operation by the method of its call.
+#[test]
+fn no_two_steps_of_an_operation_can_be_mistaken_for_each_other() {
+    for (name, spec) in requests() {
+        let steps = all_steps(&spec);
+        for (one, other) in steps
+            .iter()
+            .flat_map(|one| steps.iter().map(move |other| (one, other)))
+        {
+            let is_same_type = discriminant(one) == discriminant(other);
+            let shares_method = one
+                .methods()
+                .iter()
+                .any(|method| other.methods().contains(method));
+            assert!(
+                is_same_type || one.id() != other.id(),
+                "{name}: {one:?} {other:?}"
+            );
+            assert!(is_same_type || !shares_method, "{name}: {one:?} {other:?}");
+        }
+    }
 }
 
 #[test]

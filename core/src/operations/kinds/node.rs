@@ -3,6 +3,7 @@
 use super::declaration::{Kind, Scope, Verb};
 use super::{Cluster, Planner, drained};
 use crate::cluster::vip;
+use crate::node::disks::BEFORE_GIVING_AWAY;
 use crate::operations::steps::Step::{
     self, DeleteMachine, DeleteNode, Drain, Evacuate, LeaveEtcd, PowerOff, Reboot, Reset,
 };
@@ -111,8 +112,10 @@ pub(super) fn removed(name: &str, entry: &MachineOperationStatus, is_gone: bool)
             "{name} is removed, but not wiped: its disk still contains the keys of the cluster. Keep the machine off until the disk is wiped"
         )
     } else if Reset.was_requested(entry) {
-        format!("{name} is wiped and removed")
+        format!("{name} is wiped and removed. {BEFORE_GIVING_AWAY}")
     } else {
-        format!("{name} is removed. It was in maintenance mode already, so it was not wiped")
+        format!(
+            "{name} is removed. It was in maintenance mode already, so it was not wiped. {BEFORE_GIVING_AWAY}"
+        )
     }
 }

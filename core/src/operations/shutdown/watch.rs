@@ -171,6 +171,9 @@ fn await_return(
         }
     }
     if is_complete {
+        for (name, why) in problems {
+            draft.machine(name).message = Some(shorten(why, LINE_MAX));
+        }
         let problems = problems.iter();
         let problems =
             problems.map(|(name, why)| format!("{} ({why})", called(draft.machine(name))));

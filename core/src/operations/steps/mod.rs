@@ -5,6 +5,7 @@
 //! window ([`window`]), and while the health checks of its cluster pass ([`check`]).
 
 mod action;
+mod baseline;
 pub mod check;
 mod cilium;
 mod declaration;
@@ -35,7 +36,7 @@ pub use declaration::{Declaration, Lock, Purpose};
 pub(super) use effect::is_back;
 pub use error::StepError;
 pub use kubernetes::{ApplyManifests, CheckApis, Prepare, Update};
-pub use machine::always_drains;
+pub use machine::{IF_IT_HANGS, always_drains};
 pub use reader::{
     Absence, ClusterReader, Components, Connection, Contact, Credentials, EtcdData, EtcdHost,
     Keychain, Kubelet, LastSnapshot, NewCa, NewCas, Pods, Proof, Reader, Report, RestoreImpact,
@@ -43,10 +44,12 @@ pub use reader::{
 };
 pub use restore::{CheckSnapshot, OWN_CLUSTER, UploadSnapshot, WipeEtcd};
 pub use rotation::{CheckCas, FinishRotation, Pass, RestartPods};
+pub use rules::Record;
 pub(crate) use task::record;
 pub use task::{Progress, StagedConfiguration, State, Task, Terms, UpgradeGoal};
 
 use crate::cluster::etcd::Etcd;
+use crate::node::calls::Method;
 use ichor_crds::{MachineOperationStatus, MachineRole, TalosMachine};
 use rules::{Rules, calling, plain};
 
@@ -178,12 +181,17 @@ impl Step {
 
     /// Whether the step sends a call that is recorded first.
     pub(crate) fn has_call(&self) -> bool {
-        !self.rules::<()>().methods().is_empty()
+        !self.methods().is_empty()
+    }
+
+    /// Returns the methods that it may call in this way.
+    pub(crate) fn methods(&self) -> &'static [Method] {
+        self.rules::<()>().methods()
     }
 
     /// Whether the call of this step was recorded, in this attempt or an earlier one.
     pub(crate) fn was_requested(&self, entry: &MachineOperationStatus) -> bool {
-        rules::was_requested(self.rules::<()>().methods(), entry)
+        rules::was_requested(self.methods(), entry)
     }
 
     /// Whether the recorded call of a deleted operation has had its effect. `etcd` is what the other control planes list.

@@ -12,6 +12,10 @@ use async_trait::async_trait;
 use ichor_crds::MachineOperationStatus;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
+/// Proof that an entry has the record of its order. Only a calling step can make it.
+#[derive(Debug)]
+pub struct Record(());
+
 /// A step whose work may be repeated. It cannot record a call.
 #[async_trait]
 pub(super) trait PlainStep: Sync {
@@ -90,9 +94,14 @@ pub(super) trait CallingStep: Sync {
                 method.name()
             )));
         }
+        if self.is_recorded(task) && !self.may_repeat(task) {
+            return Err(StepError::fail(format!(
+                "the step \"{id}\" has recorded its call already, so it was not sent again. This is a bug in Ichor"
+            )));
+        }
         let mut entry = task.entry_at(id, None);
         record(&mut entry, method.name(), Time(task.now));
-        let state = State::Requests(order);
+        let state = State::Requests(order, Record(()));
         Ok(Progress { entry, state })
     }
 }

@@ -3,6 +3,7 @@
 use super::Step;
 use super::declaration::Purpose;
 use super::error::StepError;
+use super::rules::Record;
 use crate::config::image::{Registration, Upgrade};
 use crate::node::calls::Order;
 use crate::node::halt::Halt;
@@ -94,7 +95,7 @@ pub enum State<F> {
     /// The step needs time.
     Watching,
     /// The entry has the record of this order, which may be sent when the record is stored.
-    Requests(Order<F>),
+    Requests(Order<F>, Record),
     /// The machine is in maintenance mode at this other address.
     Moved(NodeAddress),
     /// The step cannot be made.

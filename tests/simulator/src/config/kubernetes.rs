@@ -18,6 +18,8 @@ pub struct Kubernetes {
     pub bind_address: IpAddr,
     /// The port at which it listens.
     pub api_server_port: u16,
+    /// Whether it exits at its start, as with a flag that it does not know. Only `no-such-flag` is such a flag here.
+    pub api_server_exits: bool,
     /// The version that the kubelet reports.
     pub kubelet: String,
     /// The IDs of the manifests, with their objects. Of Talos's own, there is only a short form of kube-proxy's.
@@ -83,6 +85,7 @@ impl Kubernetes {
                 .and_then(|it| it.parse().ok())
                 .unwrap_or(Ipv4Addr::UNSPECIFIED.into()),
             api_server_port: port.and_then(|it| it.try_into().ok()).unwrap_or(6443),
+            api_server_exits: !api_server["extraArgs"]["no-such-flag"].is_null(),
             pods: pods
                 .map(|(name, field, kind)| (name, image(&cluster[field], kind, name)))
                 .into(),

@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Node;
 use super::boot::POLL;
+use super::state::State;
 use crate::resources::timestamp;
 use crate::spec::ms;
 
@@ -90,6 +91,10 @@ impl Node {
 
     fn start_api_server(self: &Arc<Self>, ready_after: Duration) {
         self.use_images(|_| true);
+        // Without an API server, the kubelet cannot authorize the request with which Talos reads its Pods.
+        if self.read(State::api_server_exits) {
+            return self.change(|state| state.api_server.started = None);
+        }
         self.change(|state| {
             state.api_server.started = Some(timestamp());
             state.api_server.ready_from =

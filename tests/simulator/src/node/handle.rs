@@ -107,7 +107,13 @@ impl NodeHandle {
         self.node.change(|state| state.slots.fails_next_boot = true);
     }
 
-    /// Lets the first installation of Talos 1.14 fail with this error, until it is `None` again.
+    /// Makes the definition of the API server older, as if this time had passed.
+    pub fn age_api_server(&self, seconds: i64) {
+        self.node
+            .change(|state| state.api_server.defined.1.seconds -= seconds);
+    }
+
+    /// Lets the first installation fail with this error, until it is `None` again.
     pub fn fail_first_install(&self, error: Option<&str>) {
         let error = error.map(str::to_owned);
         self.node.change(|state| state.install_error = error);

@@ -2,12 +2,16 @@
 //! memory.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::boot::POLL;
 use super::state::node_identity;
 use super::{Node, Sequence, Stage};
 use crate::config::Install;
 use crate::spec::ms;
+
+/// Time between two pulls of the installer.
+const PULL_RETRY: Duration = Duration::from_millis(500);
 
 /// What follows an installation.
 enum Next {
@@ -73,6 +77,14 @@ impl Node {
                     if self.read(|state| state.install_error.is_some()) =>
                 {
                     tokio::time::sleep(POLL).await;
+                }
+                // At stage `installing`, it repeats the pull, and only logs the error (read in `containers/image`).
+                (Some(_), Some(Install::Path(_) | Install::Selector(_)))
+                    if let Some(error) = self.read(|state| state.install_error.clone()) =>
+                {
+                    let line = format!("retrying error: {error}\n");
+                    self.change(|state| state.logs.write("machined", line.as_bytes()));
+                    tokio::time::sleep(PULL_RETRY).await;
                 }
                 (Some(disk), Some(Install::Expression { reboots: false, .. })) => {
                     break (disk, Next::Boot);

@@ -214,7 +214,7 @@ pub struct State {
     pub installing: bool,
     /// Whether the next installer fails.
     pub fails_next_install: bool,
-    /// The error with which the first installation fails, from Talos 1.14.
+    /// The error with which the first installation fails.
     pub install_error: Option<String>,
     /// The images of the finished upgrades, for tests.
     pub installs: Vec<String>,
@@ -312,6 +312,12 @@ impl State {
         self.config
             .as_ref()
             .is_some_and(|config| config.role == Role::ControlPlane)
+    }
+
+    /// Returns whether this is a control plane whose API server exits at its start.
+    pub fn api_server_exits(&self) -> bool {
+        let mut config = self.config.iter();
+        self.is_control_plane() && config.any(|config| config.kubernetes.api_server_exits)
     }
 
     /// Returns the ID of its cluster, which is empty in maintenance mode.

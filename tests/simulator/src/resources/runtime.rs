@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use super::Draft;
+use crate::config::Install;
 use crate::node::{Node, Stage};
 use crate::proto::specs;
 
@@ -62,7 +63,11 @@ fn machine_status(node: &Node) -> Draft {
     if stage == Stage::Running && node.read(|state| state.disk_full) {
         unmet.push(("services".to_owned(), "kubelet not healthy".to_owned()));
     }
-    if node.read(|state| state.lacks_pod_network)
+    if stage == Stage::Running && node.read(|state| state.api_server_exits()) {
+        let name = node.read(|state| state.hostname(&node.machine));
+        let why = format!("node {name:?} status is not available yet");
+        unmet.push(("nodeReady".to_owned(), why));
+    } else if node.read(|state| state.lacks_pod_network)
         && matches!(stage, Stage::Booting | Stage::Running)
     {
         let name = node.read(|state| state.hostname(&node.machine));
@@ -169,7 +174,13 @@ fn extensions(node: &Node) -> Vec<Draft> {
 
 /// The other phases are not simulated.
 fn failed_install(node: &Node) -> Option<Draft> {
-    let error = node.read(|state| state.config.as_ref().and(state.install_error.clone()))?;
+    let error = node.read(|state| {
+        let install = state.config.as_ref()?.install.as_ref()?;
+        state
+            .install_error
+            .clone()
+            .filter(|_| matches!(install, Install::Expression { .. }))
+    })?;
     let yaml = format!("phase: failed\nerror: {error:?}\n");
     Some(Draft::new(
         "runtime",

@@ -42,9 +42,9 @@ fn outcome(step: Step, change: Change) -> String {
     };
     let message = progress.entry.message.unwrap_or_default();
     match progress.state {
-        State::Requests(Order::Defragment { forfeits: true, .. }) => "hand over".to_owned(),
-        State::Requests(Order::Defragment { .. }) => "defragment".to_owned(),
-        State::Requests(Order::DisarmAlarms(())) => "disarm".to_owned(),
+        State::Requests(Order::Defragment { forfeits: true, .. }, _) => "hand over".to_owned(),
+        State::Requests(Order::Defragment { .. }, _) => "defragment".to_owned(),
+        State::Requests(Order::DisarmAlarms(()), _) => "disarm".to_owned(),
         State::Halted(Halt::Wait(wait)) => format!("wait: {}", wait.message),
         State::Halted(Halt::Fail(why)) => format!("fail: {why}"),
         other => format!("{other:?}: {message}"),

@@ -59,7 +59,7 @@ fn outcome(task: &Task, seen: &Fake<()>) -> String {
                 .join(" ")
         ),
         action => match succeeded(task, action).state {
-            State::Requests(Order::Configure((), config)) => format!("send {}", config.text()),
+            State::Requests(Order::Configure((), config), _) => format!("send {}", config.text()),
             state => format!("{state:?}"),
         },
     }

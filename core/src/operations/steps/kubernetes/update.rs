@@ -6,6 +6,7 @@ use crate::config::configuration::Rendered;
 use crate::node::calls::{Method, Order, is_trying};
 use crate::node::presence::Presence;
 use crate::operations::steps::action::Decision;
+use crate::operations::steps::baseline::Baseline;
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::error::StepError;
 use crate::operations::steps::reader::{Proof, Reader};
@@ -28,7 +29,8 @@ pub struct Update {
 }
 
 pub struct Machine {
-    is_healthy: bool,
+    /// Why it does not pass the health check.
+    problem: Option<String>,
     installed: Installed,
 }
 
@@ -57,7 +59,7 @@ impl CallingStep for Update {
     ) -> Result<Self::Facts<F>, StepError> {
         let connection = reader.cluster()?.connect(task).await?.required()?;
         let machine = Machine {
-            is_healthy: connection.problem().await?.is_none(),
+            problem: connection.problem().await?,
             installed: Installed::read(&*connection).await?,
         };
         Ok((machine, connection.into_fresh()))
@@ -74,6 +76,9 @@ impl CallingStep for Update {
                 "the machine tries a change of its network",
             ));
         }
+        if let Some(progress) = Baseline::of(machine.problem.as_deref()).progress(task) {
+            return Ok(progress.into());
+        }
         // From now on, no other configuration is sent to the machine, so the next reading stays valid [one-actor-per-machine].
         if !task.has_begun() {
             return Ok(task.in_progress(State::Advanced).into());
@@ -88,10 +93,6 @@ impl CallingStep for Update {
         let order = Order::Configure(fresh, Box::new(Rendered::of_text(changed)));
         let mut progress = self.record(task, order)?;
         progress.entry.image = Some(image);
-        progress.entry.was_healthy = task
-            .entry
-            .was_healthy
-            .or(machine.is_healthy.then_some(true));
         Ok(progress.into())
     }
 
@@ -155,7 +156,7 @@ impl Update {
         let why =
             if installed.has(*component) && installed.runs(*component, version) != Some(true) {
                 format!("{name} is not ready with {version}")
-            } else if task.entry.was_healthy == Some(true) && !machine.is_healthy {
+            } else if task.entry.was_healthy == Some(true) && machine.problem.is_some() {
                 format!("the machine is not healthy with {name} {version}")
             } else if self.may_restart_api_server(task, installed) {
                 return Ok(task

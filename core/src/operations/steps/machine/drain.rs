@@ -8,6 +8,7 @@ use crate::cluster::drain::Drain;
 use crate::cluster::etcd::Etcd;
 use crate::node::halt::Halt;
 use crate::operations::steps::action::{Action, Decision, Drained};
+use crate::operations::steps::baseline::Baseline;
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::error::StepError;
 use crate::operations::steps::reader::{Proof, Reader, Report};
@@ -30,6 +31,7 @@ pub(in crate::operations::steps) enum Facts {
     },
     Running {
         report: Report,
+        baseline: Baseline,
         etcd: Option<Etcd>,
         /// Only an upgrade of Talos has this.
         software: Option<Box<Software>>,
@@ -59,8 +61,14 @@ impl PlainStep for DrainNode {
             let is_healthy = connection.problem().await?.is_none();
             return Ok(Facts::Returned { report, is_healthy });
         }
+        let baseline = if task.reboots() {
+            Baseline::read(task, &*connection).await?
+        } else {
+            Baseline::Unneeded
+        };
         Ok(Facts::Running {
             report,
+            baseline,
             etcd: connection.etcd().await?,
             software: Software::read_if_upgraded(task, &*connection)
                 .await?
@@ -77,9 +85,10 @@ impl PlainStep for DrainNode {
             }
             Facts::Running {
                 report,
+                baseline,
                 etcd,
                 software,
-            } => running(task, report, etcd.as_ref(), software.as_deref()),
+            } => running(task, report, &baseline, etcd.as_ref(), software.as_deref()),
         }
     }
 }
@@ -87,6 +96,7 @@ impl PlainStep for DrainNode {
 fn running<F: Proof>(
     task: &Task,
     report: Report,
+    baseline: &Baseline,
     etcd: Option<&Etcd>,
     software: Option<&Software>,
 ) -> Decision<F> {
@@ -97,6 +107,9 @@ fn running<F: Proof>(
         return Ok(progress.into());
     }
     require_stoppable(task, &report, etcd)?;
+    if let Some(progress) = baseline.progress(task) {
+        return Ok(progress.into());
+    }
     let is_pointless = task.wipes() && lacks_cluster(&report, etcd);
     Ok(match report.node_name.filter(|_| !is_pointless) {
         Some(node) => Action::Drain {

@@ -8,6 +8,7 @@ use crate::node::calls::{InstallCall, Method};
 use crate::node::presence::Presence;
 use crate::operations::steps::Step;
 use crate::operations::steps::action::Decision;
+use crate::operations::steps::baseline::Baseline;
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::effect::is_back;
 use crate::operations::steps::error::StepError;
@@ -29,7 +30,8 @@ pub(in crate::operations::steps) struct Facts<F> {
 
 pub(in crate::operations::steps) struct Machine {
     report: Report,
-    is_healthy: bool,
+    /// Why it does not pass the health check.
+    problem: Option<String>,
     software: Software,
 }
 
@@ -70,6 +72,9 @@ impl CallingStep for Install {
             return Ok(progress.into());
         }
         require_stoppable(task, &machine.report, etcd.as_ref())?;
+        if let Some(progress) = Baseline::of(machine.problem.as_deref()).progress(task) {
+            return Ok(progress.into());
+        }
         if !machine.software.has_lifecycle() {
             return Ok(task.finished(None).into());
         }
@@ -77,7 +82,6 @@ impl CallingStep for Install {
         let order = installation(task, &machine.report, fresh, InstallCall::Lifecycle);
         let mut progress = self.record(task, order)?;
         progress.entry.boot_id = Some(boot_id);
-        progress.entry.was_healthy = machine.is_healthy.then_some(true);
         Ok(progress.into())
     }
 
@@ -113,7 +117,7 @@ impl Machine {
     async fn read<F>(task: &Task, connection: &dyn Connection<F>) -> Result<Self, StepError> {
         Ok(Self {
             report: connection.report().clone(),
-            is_healthy: connection.problem().await?.is_none(),
+            problem: connection.problem().await?,
             software: Software::read(task, connection).await?,
         })
     }
@@ -121,7 +125,7 @@ impl Machine {
     /// Decides about what the machine has installed or booted; `None` if it has yet to install the image.
     fn progress<F>(&self, task: &Task) -> Result<Option<Progress<F>>, StepError> {
         if has_returned(task, &self.report) {
-            return returned(task, &self.report, self.is_healthy).map(Some);
+            return returned(task, &self.report, self.problem.is_none()).map(Some);
         }
         if self.software.needs_nothing()? {
             return Ok(Some(task.after(Step::Verify.id(), None)));

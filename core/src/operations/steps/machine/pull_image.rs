@@ -6,6 +6,7 @@ use crate::cluster::etcd::Etcd;
 use crate::node::halt::Halt;
 use crate::operations::steps::Step;
 use crate::operations::steps::action::{Action, Decision, Pull};
+use crate::operations::steps::baseline::Baseline;
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::error::StepError;
 use crate::operations::steps::reader::{Proof, Reader, Report};
@@ -20,6 +21,7 @@ pub(in crate::operations::steps) struct PullImage;
 
 pub(in crate::operations::steps) struct Facts<F> {
     report: Report,
+    baseline: Baseline,
     etcd: Option<Etcd>,
     software: Software,
     fresh: F,
@@ -41,6 +43,7 @@ impl PlainStep for PullImage {
         let connection = reader.cluster()?.connect(task).await?.required()?;
         Ok(Facts {
             report: connection.report().clone(),
+            baseline: Baseline::read(task, &*connection).await?,
             etcd: connection.etcd().await?,
             software: Software::read(task, &*connection).await?,
             fresh: connection.into_fresh(),
@@ -55,6 +58,9 @@ impl PlainStep for PullImage {
         require_stoppable(task, &facts.report, facts.etcd.as_ref())?;
         let image = software.installer().map_err(StepError::Fail)?;
         require_upgradable(task, software, &image)?;
+        if let Some(progress) = facts.baseline.progress(task) {
+            return Ok(progress.into());
+        }
         // The status names the image first, because the pull may take minutes.
         if task.entry.image.as_ref() != Some(&image) {
             let mut progress = task.in_progress(State::Advanced);

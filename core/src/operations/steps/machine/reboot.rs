@@ -2,12 +2,13 @@
 
 use super::returned::{has_returned, returned, unhealthy};
 use super::stop::{cycles_power, require_staged_boot, require_stoppable, required_boot_id};
-use super::upgrade::{Software, installation};
+use super::upgrade::{IF_IT_HANGS, Software, installation};
 use crate::cluster::etcd::Etcd;
 use crate::node::calls::{EtcdAnswer, InstallCall, Method, Order, Power, Stage};
 use crate::node::effect::{Call, Effect};
 use crate::node::presence::Presence;
 use crate::operations::steps::action::Decision;
+use crate::operations::steps::baseline::Baseline;
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::effect::{LOST_CONFIGURATION, Pending, is_back};
 use crate::operations::steps::error::StepError;
@@ -35,7 +36,7 @@ pub(in crate::operations::steps) enum Facts<F> {
 
 pub(in crate::operations::steps) struct Machine<F> {
     report: Report,
-    is_healthy: bool,
+    baseline: Baseline,
     etcd: Option<Etcd>,
     /// Only an upgrade of Talos has this.
     software: Option<Software>,
@@ -73,14 +74,14 @@ impl CallingStep for Reboot {
         }
         let connection = reader.connect(task).await?.required()?;
         let report = connection.report().clone();
-        // This may wait for the Kubernetes API, so it comes before the members of etcd.
-        let is_healthy = connection.problem().await?.is_none();
         if has_returned(task, &report) {
+            let is_healthy = connection.problem().await?.is_none();
             return Ok(Facts::Returned { report, is_healthy });
         }
         Ok(Facts::Running(Box::new(Machine {
             report,
-            is_healthy,
+            // This may wait for the Kubernetes API, so it comes before the members of etcd.
+            baseline: Baseline::read(task, &*connection).await?,
             etcd: connection.etcd().await?,
             software: Software::read_if_upgraded(task, &*connection).await?,
             fresh: connection.into_fresh(),
@@ -141,7 +142,12 @@ impl CallingStep for Reboot {
             Effect::Away | Effect::Unknown => Pending::Away,
             Effect::Rebooted { .. } => Pending::Starting,
         };
-        pending.progress(task, &presence, "")
+        let remedy = if task.terms.upgrade.is_some() && presence.is_silent() {
+            format!(". {IF_IT_HANGS}")
+        } else {
+            String::new()
+        };
+        pending.progress(task, &presence, &remedy)
     }
 
     fn has_had_effect(entry: &MachineOperationStatus, presence: &Presence, _: &Etcd) -> bool {
@@ -152,7 +158,7 @@ impl CallingStep for Reboot {
 fn reboot<F>(task: &Task, machine: Machine<F>) -> Decision<F> {
     let Machine {
         report,
-        is_healthy,
+        baseline,
         etcd,
         software,
         fresh,
@@ -165,6 +171,9 @@ fn reboot<F>(task: &Task, machine: Machine<F>) -> Decision<F> {
     }
     require_stoppable(task, &report, etcd.as_ref())?;
     let boot_id = required_boot_id(&report)?;
+    if let Some(progress) = baseline.progress(task) {
+        return Ok(progress.into());
+    }
     let installs =
         software.is_some_and(|software| software.installed.is_none() && !software.has_lifecycle());
     let order = if installs {
@@ -183,7 +192,6 @@ fn reboot<F>(task: &Task, machine: Machine<F>) -> Decision<F> {
     };
     let mut progress = Reboot.record(task, order)?;
     progress.entry.boot_id = Some(boot_id);
-    progress.entry.was_healthy = is_healthy.then_some(true);
     Ok(progress.into())
 }
 

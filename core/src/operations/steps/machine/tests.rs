@@ -1,9 +1,10 @@
 //! Tests the effects of calls, and the checks of volumes. `run_tests.rs` tests these steps together with the status of their operation.
 
 use crate::cluster::volumes::Impact;
+use crate::config::image::Upgrade;
 use crate::node::calls::{Cause, Stage};
 use crate::operations::steps::tests::{Fake, decided, made, outcome, succeeded, task};
-use crate::operations::steps::{Action, Presence, Step, Task, record, volumes};
+use crate::operations::steps::{Action, Presence, Step, Task, UpgradeGoal, record, volumes};
 use crate::operations::tests::{LIMITS, at};
 use ichor_crds::VolumeCheck;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -229,4 +230,93 @@ fn the_second_check_is_stored_although_the_machine_cannot_be_read() {
             "{without_kubernetes}"
         );
     }
+}
+
+/// Returns a reboot that has reached a step, and has not seen its machine healthy yet.
+fn reboot_at(step: Step, waited: u64) -> Task {
+    let mut task = Task {
+        steps: vec![Step::Drain, Step::Reboot, Step::Uncordon],
+        waited: Duration::from_secs(waited),
+        ..task(step)
+    };
+    task.entry.was_healthy = None;
+    task
+}
+
+fn sick() -> Fake<()> {
+    Fake {
+        problem: Some("containerd is not healthy".to_owned()),
+        ..Fake::new()
+    }
+}
+
+#[test]
+#[rustfmt::skip]
+fn a_failed_health_check_is_repeated_for_15_seconds_before_anything_is_disrupted() {
+    for (step, waited, fake, want, was_healthy) in [
+        (Step::Drain, 0, Fake::new(), "advances", Some(true)),
+        (Step::Drain, 14, sick(), "watches: Ichor repeats the health check: containerd", None),
+        (Step::Drain, 15, sick(), "drains", None),
+        (Step::Drain, 60, Fake::new(), "advances", Some(true)),
+        (Step::Reboot, 0, Fake::new(), "advances", Some(true)),
+        (Step::Reboot, 14, sick(), "watches", None),
+        (Step::Reboot, 15, sick(), "requests Reboot", None),
+    ] {
+        let task = reboot_at(step, waited);
+        let action = decided(&task, &fake);
+        let drains = matches!(action, Action::Drain { .. });
+        let progress = succeeded(&task, action);
+        let got = if drains { "drains".to_owned() } else { outcome(&progress) };
+        assert!(got.starts_with(want), "{:?} {waited}: {got}", task.step());
+        assert_eq!(progress.entry.was_healthy, was_healthy, "{got}");
+    }
+}
+
+#[test]
+fn a_flap_after_the_drain_does_not_end_the_wait_for_health() {
+    let mut task = reboot_at(Step::Drain, 0);
+    let returned = Fake {
+        problem: Some("the kubelet has not reported".to_owned()),
+        ..Fake::on_boot("boot-2", ())
+    };
+    for (fake, want) in [
+        (Fake::new(), "advances"),
+        (sick(), "advances"),
+        (sick(), "requests Reboot"),
+        (returned, "watches: the kubelet has not reported"),
+    ] {
+        let progress = made(&task, &fake);
+        assert!(
+            outcome(&progress).starts_with(want),
+            "{}",
+            outcome(&progress)
+        );
+        task.entry = progress.entry;
+    }
+}
+
+#[test]
+fn only_an_upgrade_that_does_not_return_names_the_boot_menu_and_the_rollback() {
+    let mut task = recorded(Step::Reboot, "Reboot", LIMITS.overdue);
+    assert!(!effect(&task, &Presence::Silence, SOON).contains("rollback"));
+    let cluster = crate::operations::tests::snapshot(ichor_crds::OperationKind::Reboot).cluster;
+    let upgrade = Upgrade::new(
+        "v1.14.3",
+        None,
+        &task.machine,
+        &cluster.expect("a cluster").spec,
+    );
+    task.terms.upgrade = Some(Box::new(UpgradeGoal {
+        upgrade: upgrade.expect("an upgrade"),
+        schematics: Vec::new(),
+    }));
+    let got = effect(&task, &Presence::Silence, SOON);
+    assert!(
+        got.starts_with("fails: the machine did not come back"),
+        "{got}"
+    );
+    assert!(
+        got.contains("boot menu. Then run talosctl rollback once"),
+        "{got}"
+    );
 }

@@ -18,6 +18,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 /// The first version with the `LifecycleService`.
 const LIFECYCLE: Minor = Minor::new(1, 13);
 
+/// The way out of a new Talos that hangs before it can fall back. Its slot is still the default, so the next installer would write the other one.
+pub const IF_IT_HANGS: &str = "If its console shows that the new Talos hangs, restart the machine, and choose the previous entry of its boot menu. \
+                               Then run talosctl rollback once, which makes that entry the default. Without this, a resume overwrites the Talos \
+                               that works";
+
 /// Whether this version of Talos has only the older call, which always drains the Node.
 pub fn always_drains(version: &str) -> bool {
     Minor::of(version).is_some_and(|minor| minor < LIFECYCLE)

@@ -74,8 +74,9 @@ fn fallen_back<F>(task: &Task, software: &Software) -> Progress<F> {
         &software.version
     };
     let why = format!(
-        "after its reboot, the machine runs {running} instead of {wanted}: Talos has fallen back, or has installed nothing. Check its console, and \
-         resume the operation to install the image again"
+        "after its reboot, the machine runs {running} instead of {wanted}: Talos has fallen back, or has installed nothing. Check its console. \
+         If you have chosen this version in the boot menu, and have not run talosctl rollback since, run it first, or the installer overwrites \
+         this version. Then resume the operation to install the image again"
     );
     let entry = MachineOperationStatus {
         image: None,

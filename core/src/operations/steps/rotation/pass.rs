@@ -11,6 +11,7 @@ use crate::node::calls::{Cause, Method, Order, is_trying};
 use crate::node::halt::Halt;
 use crate::node::presence::Presence;
 use crate::operations::steps::action::Decision;
+use crate::operations::steps::baseline::Baseline;
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::error::StepError;
 use crate::operations::steps::reader::{
@@ -140,14 +141,16 @@ impl CallingStep for Pass {
                 fresh,
             } => {
                 require_no_try(task)?;
+                if let Some(progress) = checks.api.baseline().progress(task) {
+                    return Ok(progress.into());
+                }
                 // From now on, no other configuration is sent to the machine, so the next reading stays valid [one-actor-per-machine].
                 if !task.has_begun() {
                     return Ok(task.in_progress(State::Advanced).into());
                 }
-                let mut progress = self.record(task, Order::Configure(fresh, configuration))?;
-                let is_healthy = matches!(checks.api, Api::Kubernetes { health: Ok(_), .. });
-                progress.entry.was_healthy = task.entry.was_healthy.or(is_healthy.then_some(true));
-                Ok(progress.into())
+                Ok(self
+                    .record(task, Order::Configure(fresh, configuration))?
+                    .into())
             }
         }
     }
@@ -376,6 +379,16 @@ impl OldClient {
 }
 
 impl Api {
+    /// A new Talos CA restarts nothing of Kubernetes.
+    fn baseline(&self) -> Baseline {
+        match self {
+            Self::Talos(_) => Baseline::Unneeded,
+            Self::Kubernetes { health, .. } => {
+                Baseline::of(health.as_ref().err().map(String::as_str))
+            }
+        }
+    }
+
     /// Says why the machine has not finished the pass, although the next credentials work.
     fn problem(&self, task: &Task) -> Option<String> {
         match self {

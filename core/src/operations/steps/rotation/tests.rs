@@ -25,6 +25,7 @@ fn task_at(step: Step, request: &str, now: u16) -> Task {
     let mut task = task(step);
     let entry = &mut task.entry;
     entry.started_at = Some(Time(at(100)));
+    entry.was_healthy = None;
     match request {
         "pending" => (entry.phase, entry.step) = (MachineOperationPhase::Pending, None),
         "none" => {}

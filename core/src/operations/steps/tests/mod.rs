@@ -83,7 +83,7 @@ pub(crate) fn outcome(progress: &Progress<()>) -> String {
         State::Halted(Halt::Wait(wait)) => format!("waits: {}", wait.message),
         State::Halted(Halt::Fail(why)) => format!("fails: {why}"),
         State::Watching => format!("watches: {message}"),
-        State::Requests(order) => format!("requests {}", order.method().name()),
+        State::Requests(order, _) => format!("requests {}", order.method().name()),
         State::Moved(address) => format!("moved to {address}"),
         State::Advanced => format!("advances: {message}"),
         State::Done => format!("done: {message}"),
@@ -98,4 +98,15 @@ fn a_call_that_its_step_does_not_declare_is_never_recorded() {
     assert!(
         matches!(recorded, Err(super::StepError::Fail(why)) if why.contains("EtcdAlarmDisarm"))
     );
+}
+
+#[test]
+fn a_call_is_not_recorded_twice_in_one_attempt() {
+    use super::rules::CallingStep as _;
+    let record = |task: &Task| {
+        super::etcd::DisarmAlarms.record(task, crate::node::calls::Order::DisarmAlarms(()))
+    };
+    let mut task = task(Step::DisarmAlarms);
+    task.entry = record(&task).expect("the first record").entry;
+    assert!(matches!(record(&task), Err(super::StepError::Fail(why)) if why.contains("already")));
 }
