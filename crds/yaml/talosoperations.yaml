@@ -877,8 +877,8 @@ spec:
                       type: boolean
                     wasHealthy:
                       description: >-
-                        Whether the machine was healthy before its reboot. Then the reboot ends only
-                        when it is healthy again.
+                        Whether the machine has passed the health check since its steps began. Then a
+                        reboot or change ends only when it is healthy again.
                       type: boolean
                   required:
                   - name

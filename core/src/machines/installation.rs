@@ -8,32 +8,36 @@ use super::facts::Facts;
 use super::hold::Hold;
 use super::order::is_new;
 use super::rules::approve;
-use crate::node::membership::MAINTENANCE;
 use crate::support::time::in_words;
 use ichor_crds::conditions::machine::INSTALLING;
 
-/// The last stages at which a machine is seen before it boots from its disk.
-const BEFORE_FIRST_BOOT: [&str; 3] = [MAINTENANCE, "installing", "rebooting"];
+/// Talos puts this into the error of an installer that has run, and so may have written to the disk.
+const HAS_RUN: &str = "exit code";
+
+const ERASE_FIRST: &str = "erase its disk with a rescue system, because Talos would use the configuration there and not install again. Then boot Talos";
 
 /// Returns the hold of a machine that answers, and reports an error of its installation.
 pub(super) fn failing(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let why = facts.running()?.health.installation_error.as_ref()?;
+    let remedy = if why.contains(HAS_RUN) {
+        format!("If the installer keeps failing, {ERASE_FIRST}")
+    } else {
+        "If the image or the disk is wrong, correct it, restart the machine".to_owned()
+    };
     let text = format!(
-        "installation: {why}. Talos tries again. If the image or the disk is wrong, correct it, restart the machine, and approve it again: {}",
+        "installation: {why}. Talos tries again. {remedy}, and approve it again: {}",
         approve_again(facts)
     );
     Some(Hold::time(INSTALLING, text, settings.watch))
 }
 
-/// Says what to do about a silent machine that was never seen to boot from its disk.
+/// Says what to do about a silent machine that was never seen to run. With contract v1.14, Talos installs at stage `booting`.
 pub(super) fn not_returned(facts: &Facts, settings: &Settings) -> Option<String> {
     let stage = facts.machine.status.as_ref()?.stage.as_deref();
-    let has_booted = stage.is_some_and(|stage| !BEFORE_FIRST_BOOT.contains(&stage));
-    (is_new(&facts.machine) && !has_booted).then(|| {
+    (is_new(&facts.machine) && stage != Some("running")).then(|| {
         format!(
-            "the machine has not returned from its installation within {}. If its console shows a failed installer or a boot that hangs, \
-             erase its disk with a rescue system, because Talos would use the configuration there and not install again. Then boot Talos, and \
-             approve it again: {}. If it runs at another address, correct spec.endpoint",
+            "the machine does not answer, and has not finished its first installation within {}. If its console shows a failed installer or \
+             a boot that hangs, {ERASE_FIRST}, and approve it again: {}. If it runs at another address, correct spec.endpoint",
             in_words(settings.overdue),
             approve_again(facts)
         )

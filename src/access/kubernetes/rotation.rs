@@ -71,13 +71,17 @@ impl Nodes {
         let patch =
             Patch::Merge(json!({"spec": {"template": {"metadata": {"annotations": annotations}}}}));
         for workload in workloads {
-            let path = format!(
+            let collection = format!(
                 "/apis/apps/v1/namespaces/{}/{}",
                 workload.namespace,
                 resource(workload.kind)
             );
-            self.change(Request::new(path).patch(&workload.name, &PatchParams::default(), &patch))
-                .await?;
+            self.change(Request::new(collection).patch(
+                &workload.name,
+                &PatchParams::default(),
+                &patch,
+            ))
+            .await?;
         }
         Ok(())
     }

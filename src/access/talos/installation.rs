@@ -41,12 +41,13 @@ async fn recent_log(connection: &Connection) -> Result<String, TalosError> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// Returns the cause of the last pull that was repeated.
+/// Returns the cause of the last pull that was repeated, unless a later one has received a part of the image.
 fn failed_pull(log: &str) -> Option<&str> {
-    let mut causes = log
-        .lines()
-        .filter_map(|line| Some(line.split_once(RETRY)?.1));
-    causes.rfind(|cause| cause.contains("image"))
+    let has_progress =
+        |line: &str| line.contains(": downloading ") || line.contains(": extracting");
+    let recent = log.lines().rev().take_while(|line| !has_progress(line));
+    let mut causes = recent.filter_map(|line| Some(line.split_once(RETRY)?.1));
+    causes.find(|cause| cause.contains("image"))
 }
 
 #[cfg(test)]
@@ -63,6 +64,7 @@ mod tests {
              2026/12/01 10:00:08 {RETRY}the time is not synced\n"
         );
         assert_eq!(failed_pull(&log), Some(missing));
-        assert_eq!(failed_pull("pulling the image\n"), None);
+        let recovered = format!("{log}pulling image r.example/installer:v1.14.9: extracting...\n");
+        assert_eq!(failed_pull(&recovered), None);
     }
 }

@@ -248,9 +248,7 @@ async fn install(connection: &Connection, image: &str) -> Answer {
     match connection.install(&pulled).await {
         Ok(ended) if ended.exit_code != 0 => {
             let code = ended.exit_code;
-            for line in ended.output.lines() {
-                tracing::warn!(line = remote(line), "output of the failed installer");
-            }
+            tracing::warn!(output = remote(&ended.output), "the installer has failed");
             // The installer prints its error last.
             let error = remote(ended.output.lines().next_back().unwrap_or_default());
             let (cause, remedy) = if BEFORE_WRITING.contains(&code) {

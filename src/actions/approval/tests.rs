@@ -82,10 +82,22 @@ fn an_approval_has_what_the_person_wants_and_has_seen() {
         "  hostname    worker-8",
         "  network     10.5.1.18/24 on 02:00:00:00:00:18, gateway 10.5.1.1",
         "  installer   factory/installer",
+        "  dns         no longer from DHCP. Unless a patch names your own, Talos asks public name servers",
         "  labels      a=b, c=",
         "  taints      gpu=true:NoSchedule, d:NoExecute",
     ];
     assert_eq!(lines, want);
+}
+
+#[test]
+fn the_table_of_disks_shows_their_data() {
+    let disks = json!([{"path": "/dev/sda", "system": true}, {"path": "/dev/sdb", "contents": ["ext4", "swap"]}]);
+    let rows = hardware_rows(&machine(&json!({"status": {"hardware": {"disks": disks}}})));
+    let disks = rows.iter().find(|row| row.label == "disks").expect("a row");
+    assert_eq!(
+        Vec::from_iter(disks.values.clone()),
+        ["/dev/sda, has Talos", "/dev/sdb, has data: ext4, swap"]
+    );
 }
 
 #[test]

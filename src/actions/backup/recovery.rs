@@ -299,7 +299,7 @@ impl Recovery {
             {
                 Some(stage) => progress.done(stage),
                 None if let Some(text) = awaited(&self.state.operation) => {
-                    progress.wait(text).await?
+                    progress.wait(text).await?;
                 }
                 None => {}
             }

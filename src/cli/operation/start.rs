@@ -13,6 +13,7 @@ use crate::cli::outcome::Outcome;
 use crate::cli::output::{self, resource_name};
 use crate::cli::screen::{Label, Line, Screen};
 use ichor_core::operations::Request;
+use ichor_core::operations::steps::Step;
 use ichor_crds::TalosOperation;
 use kube::{Client, ResourceExt as _};
 
@@ -122,7 +123,7 @@ fn described(preview: &Preview, is_dry_run: bool) -> Vec<Line> {
     if !preview.batches.is_empty() {
         let batches = preview.batches.iter().zip(1_usize..);
         let rows = batches.map(|((machines, steps), number)| {
-            let steps: Vec<_> = steps.iter().map(|step| step.label()).collect();
+            let steps: Vec<_> = steps.iter().map(Step::label).collect();
             [
                 number.to_string(),
                 visible(&machines.join(", ")),

@@ -104,7 +104,7 @@ async fn connect(
 ) -> Result<Machine, ReadError> {
     let (machines, address) = (&services.machines, address(machine)?);
     let access = machines.minted(&machines.visited(cluster).await?, address)?;
-    Ok(machines.read(address, access, None).await?)
+    machines.read(address, access, None).await
 }
 
 /// Returns the objects that differ from the bootstrap manifests of a control plane.

@@ -122,7 +122,7 @@ impl Runner<'_> {
             let prepared = Factory::prepare(registration, &pull.version, allow_local).await;
             prepared.map_err(|error| match error {
                 FactoryError::Unavailable { .. } => StepError::wait(NOT_READY, error.to_string()),
-                _ => StepError::Fail(error.to_string()),
+                FactoryError::Refused { .. } => StepError::Fail(error.to_string()),
             })?;
         }
         Ok(pull.fresh.pull(&pull.image, pull.has_lifecycle).await)

@@ -24,7 +24,7 @@ impl Runner<'_> {
         if self.services.own_node.as_deref() == Some(name) {
             settings.own_namespace = task.machine.namespace();
         }
-        let look = async {
+        let evictions = async {
             let (nodes, node) = self.own_node(&task.machine, name, lock).await?;
             let node = node.on_boot(boot_id);
             Ok(Drained {
@@ -32,7 +32,7 @@ impl Runner<'_> {
                 drain: nodes.drain_step(&node, &settings, task.waited).await?,
             })
         };
-        let drain = match look.await {
+        let drain = match evictions.await {
             Ok(drained) => return Ok(drained),
             Err(AccessRefused::NoNode { .. }) => Drain::Done,
             // Only a person can know which Node is stale.

@@ -14,6 +14,7 @@ use crate::ui::state::Ui;
 use crate::ui::user::Patient;
 use connectrpc::{ConnectError, RequestContext, Response, ServiceRequest, ServiceResult};
 use ichor_api as api;
+use ichor_core::operations::steps::Step;
 use ichor_core::operations::{Kind, Request};
 use ichor_crds::{MachineTarget, OperationKind};
 use kube::{Client, ResourceExt as _};
@@ -250,7 +251,7 @@ async fn describe(
     let batches = preview
         .batches
         .iter()
-        .map(|(machines, steps)| batch(machines, steps.iter().map(|it| it.label()).collect()));
+        .map(|(machines, steps)| batch(machines, steps.iter().map(Step::label).collect()));
     let batches: Vec<_> = stages.chain(batches).collect();
     let mut dialog = Dialog::new(&(spec, &batches));
     dialog.review.digest = format!("{}.{}", dialog.review.digest, plan.operation.name_any());

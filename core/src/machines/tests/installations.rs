@@ -53,31 +53,48 @@ fn a_new_control_plane_runs_only_when_its_api_server_is_seen_to_work() {
 
 #[test]
 fn the_error_of_an_installation_comes_first_and_has_its_remedy() {
-    for (stage, etcd) in [("installing", Etcd::Starting), ("booting", Etcd::Absent)] {
+    for (stage, etcd, error, remedy) in [
+        (
+            "installing",
+            Etcd::Starting,
+            "no such image",
+            "restart the machine, and approve it again: ichor",
+        ),
+        (
+            "booting",
+            Etcd::Absent,
+            "no such image",
+            "restart the machine, and approve it again: ichor",
+        ),
+        (
+            "booting",
+            Etcd::Absent,
+            "task \"upgrade\" failed: exit code 1",
+            "erase its disk",
+        ),
+    ] {
         let mut facts = control_plane(None, runs(1, etcd));
         let seen = running(&mut facts);
         seen.stage = Some(stage.to_owned());
-        seen.health.installation_error = Some("no such image".to_owned());
+        seen.health.installation_error = Some(error.to_owned());
         let status = reported(&facts).status;
         let (_, why, message) = ready(&status);
         assert_eq!(why, reason::INSTALLING);
         assert!(
-            message.starts_with("installation: no such image"),
+            message.starts_with(&format!("installation: {error}")),
             "{message}"
         );
-        assert!(
-            message.contains("restart the machine, and approve it again: ichor machine approve"),
-            "{message}"
-        );
+        assert!(message.contains(remedy), "{message}");
     }
 }
 
 #[test]
-fn only_a_machine_that_never_booted_from_its_disk_is_told_to_erase_it() {
+fn only_a_machine_that_never_ran_is_told_to_erase_its_disk() {
     for (node, stage, erases) in [
         (None, "maintenance", true),
         (None, "installing", true),
-        (None, "booting", false),
+        (None, "booting", true),
+        (None, "running", false),
         (Some("node-1"), "rebooting", false),
     ] {
         let mut facts = control_plane(node, Reading::Failed(failure(Cause::Unreachable)));

@@ -142,8 +142,8 @@ impl<'a> Procedure<'a> {
         let etcd =
             without_spare(&steps, &planner.terms()).filter(|_| stops_one && control_planes <= 2);
         let batch = |machines: Vec<&'a TalosMachine>| {
-            let applies = |step: &Step| machines.iter().any(|it| step.applies(it));
-            let steps = steps.iter().cloned().filter(applies).collect();
+            let applies = |step: &&Step| machines.iter().any(|it| step.applies(it));
+            let steps = steps.iter().filter(applies).cloned().collect();
             Batch { machines, steps }
         };
         Ok(Self {

@@ -122,7 +122,7 @@ fn every_kind_has_its_steps_in_order() {
         let spec =
             spec(json!({"kind": kind, "node": {"name": machine, "machine": machine, flag: true}}));
         let plan = Procedure::of(&spec, &CLUSTER, &machines, None).expect("a plan");
-        let names: Vec<&str> = plan.batches[0].steps.iter().map(|it| it.id()).collect();
+        let names: Vec<&str> = plan.batches[0].steps.iter().map(Step::id).collect();
         assert_eq!(names.join(", "), want, "{kind} {machine}");
     }
 }

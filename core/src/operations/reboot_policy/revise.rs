@@ -73,6 +73,7 @@ fn revise(entry: &mut MachineOperationStatus, cluster: &TalosCluster, snapshot: 
             phase: InProgress,
             step: Some(Step::Drain.id().to_owned()),
             cordoned: entry.cordoned,
+            was_healthy: entry.was_healthy,
             ..pending(machine, entry.batch)
         };
         return;

@@ -396,9 +396,12 @@ fn workers_pass_a_control_plane_that_etcd_cannot_spare() {
 fn a_machine_that_a_change_has_broken_gets_the_correction_first() {
     let mut site = Site::with_lost_machine();
     site.machine("a").status.get_or_insert_default().boot_id = Some("broken".to_owned());
+    let status = site.snapshot.operation.status.as_mut().expect("a status");
+    status.machines[0].was_healthy = Some(true);
     site.stage(&["a", "b", "c"], "second");
     site.run(60);
     assert_eq!(site.reboots, ["a", "a", "b", "c"]);
+    assert_eq!(site.snapshot.status().machines[0].was_healthy, Some(true));
     assert!(site.cordoned.is_empty());
 }
 

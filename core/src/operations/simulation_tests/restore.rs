@@ -97,7 +97,7 @@ impl Model for Cluster {
                 self.restarted_kubelets.insert(*machine);
             }
             RestoreAction::RestartNetwork => {
-                self.is_network_restarted = self.restarted_kubelets.len() > CONTROL_PLANES
+                self.is_network_restarted = self.restarted_kubelets.len() > CONTROL_PLANES;
             }
         }
     }

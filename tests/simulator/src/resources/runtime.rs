@@ -63,7 +63,7 @@ fn machine_status(node: &Node) -> Draft {
     if stage == Stage::Running && node.read(|state| state.disk_full) {
         unmet.push(("services".to_owned(), "kubelet not healthy".to_owned()));
     }
-    if stage == Stage::Running && node.read(|state| state.api_server_exits()) {
+    if node.read(|state| state.stage == Stage::Running && state.api_server_exits()) {
         let name = node.read(|state| state.hostname(&node.machine));
         let why = format!("node {name:?} status is not available yet");
         unmet.push(("nodeReady".to_owned(), why));

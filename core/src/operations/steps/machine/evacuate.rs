@@ -26,7 +26,7 @@ pub(in crate::operations::steps) enum Facts {
     Wiped,
     Moved(NodeAddress),
     Running {
-        report: Report,
+        report: Box<Report>,
         etcd: Option<Etcd>,
         storage: Box<Storage>,
     },
@@ -41,7 +41,7 @@ pub(in crate::operations::steps) enum Storage {
     /// No replica has to move.
     InPlace(Impact),
     /// Replicas have to move from this node of Longhorn, if that still exists.
-    Moving(Impact, Option<LonghornNode>),
+    Moving(Impact, Option<Box<LonghornNode>>),
 }
 
 #[async_trait]
@@ -72,7 +72,9 @@ impl PlainStep for Evacuate {
                 wipe.add(node.clone(), connection.kept_mounts().await?);
                 match reader.impact(&wipe).await {
                     Some(impact) if impact.moved.is_empty() => Storage::InPlace(impact),
-                    Some(impact) => Storage::Moving(impact, reader.longhorn_node(node).await?),
+                    Some(impact) => {
+                        Storage::Moving(impact, reader.longhorn_node(node).await?.map(Box::new))
+                    }
                     None => Storage::Unknown,
                 }
             }
@@ -80,7 +82,7 @@ impl PlainStep for Evacuate {
         };
         let storage = Box::new(storage);
         Ok(Facts::Running {
-            report,
+            report: Box::new(report),
             etcd,
             storage,
         })
@@ -108,7 +110,6 @@ impl PlainStep for Evacuate {
             Storage::Moving(impact, Some(node)) => {
                 let progress = Box::new(checked(task, Some(&impact), node.allows_scheduling()));
                 if matches!(progress.state, State::Watching) {
-                    let node = Box::new(node);
                     Action::MoveReplicas { node, progress }
                 } else {
                     Action::None(progress)

@@ -209,7 +209,7 @@ fn only_a_wipe_that_had_its_first_check_gets_another() {
         (Some(VolumeCheck::default()), "waits"),
     ] {
         let mut task = wipe(Step::Reset);
-        task.entry.volumes = first_check.map(Into::into);
+        task.entry.volumes = first_check;
         assert_eq!(look(&mut task, Some(&impact)), want);
     }
 }
@@ -218,7 +218,7 @@ fn only_a_wipe_that_had_its_first_check_gets_another() {
 fn the_second_check_is_stored_although_the_machine_cannot_be_read() {
     for step in [Step::LeaveEtcd, Step::Reset] {
         let mut task = task(step);
-        task.entry.volumes = Some(VolumeCheck::default().into());
+        task.entry.volumes = Some(VolumeCheck::default());
         let silent = Fake {
             impact: Some(losing(&["shop/db"])),
             ..Fake::new().failing(Cause::Unreachable)
@@ -316,7 +316,7 @@ fn only_an_upgrade_that_does_not_return_names_the_boot_menu_and_the_rollback() {
         "{got}"
     );
     assert!(
-        got.contains("boot menu. Then run talosctl rollback once"),
+        got.contains("boot menu. Then run talosctl rollback"),
         "{got}"
     );
 }

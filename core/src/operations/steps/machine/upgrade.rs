@@ -20,8 +20,8 @@ const LIFECYCLE: Minor = Minor::new(1, 13);
 
 /// The way out of a new Talos that hangs before it can fall back. Its slot is still the default, so the next installer would write the other one.
 pub const IF_IT_HANGS: &str = "If its console shows that the new Talos hangs, restart the machine, and choose the previous entry of its boot menu. \
-                               Then run talosctl rollback once, which makes that entry the default. Without this, a resume overwrites the Talos \
-                               that works";
+                               Then run talosctl rollback, which switches the default entry and reboots. Resume only when the machine boots \
+                               the old version by itself, or the installer overwrites the Talos that works";
 
 /// Whether this version of Talos has only the older call, which always drains the Node.
 pub fn always_drains(version: &str) -> bool {

@@ -75,8 +75,8 @@ fn fallen_back<F>(task: &Task, software: &Software) -> Progress<F> {
     };
     let why = format!(
         "after its reboot, the machine runs {running} instead of {wanted}: Talos has fallen back, or has installed nothing. Check its console. \
-         If you have chosen this version in the boot menu, and have not run talosctl rollback since, run it first, or the installer overwrites \
-         this version. Then resume the operation to install the image again"
+         If you had to choose this version in the boot menu, run talosctl rollback first, so that the machine boots it by itself. Otherwise, \
+         the installer overwrites it. Then resume the operation to install the image again"
     );
     let entry = MachineOperationStatus {
         image: None,

@@ -13,7 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::json;
 use std::time::Duration;
 
-fn restore() -> Box<EtcdRestore> {
+fn restore() -> EtcdRestore {
     serde_json::from_value(
         json!({"backupRef": {"name": "nightly"}, "snapshot": "s1", "confirm": "prod"}),
     )
@@ -29,14 +29,15 @@ fn host(boot: &str, etcd: EtcdData) -> Fake<()> {
 #[test]
 #[rustfmt::skip]
 fn each_request_of_a_restore_is_sent_once_and_judged_by_its_effect() {
-    let check = &Step::CheckSnapshot(CheckSnapshot { restore: restore() });
-    let wipe = &Step::WipeEtcd(WipeEtcd { restore: restore(), is_second: false });
-    let again = &Step::WipeEtcd(WipeEtcd { restore: restore(), is_second: true });
-    let upload = &Step::UploadSnapshot(UploadSnapshot { restore: restore() });
+    let check = &Step::CheckSnapshot(CheckSnapshot { restore: restore().into() });
+    let wipe = &Step::WipeEtcd(WipeEtcd { restore: restore().into(), is_second: false });
+    let again = &Step::WipeEtcd(WipeEtcd { restore: restore().into(), is_second: true });
+    let upload = &Step::UploadSnapshot(UploadSnapshot { restore: restore().into() });
     let recover = &Step::RecoverEtcd;
     let join = &Step::JoinRestored;
-    let silent = || Fake::new().failing(Cause::Unreachable);
-    let starting = || Fake { api_server_problem: Some("it is not ready".to_owned()), ..host("a", Voting) };
+    let silent = || Box::new(Fake::new().failing(Cause::Unreachable));
+    let starting = || Box::new(Fake { api_server_problem: Some("it is not ready".to_owned()), ..host("a", Voting) });
+    let host = |boot, etcd| Box::new(host(boot, etcd));
     let mut init = host("a", Voting);
     init.host.is_init = true;
     let soon = Duration::ZERO;
@@ -44,7 +45,7 @@ fn each_request_of_a_restore_is_sent_once_and_judged_by_its_effect() {
     // The request was recorded on boot a: in this attempt (true), or in an earlier one.
     for (step, recorded, fake, waited, want) in [
         (check, None, silent(), soon, "waits: cp-1 does not answer"),
-        (check, None, Fake::new().failing(Cause::Maintenance), soon, "waits: cp-1 is in maintenance mode"),
+        (check, None, Box::new(Fake::new().failing(Cause::Maintenance)), soon, "waits: cp-1 is in maintenance mode"),
         (check, None, host("a", Worker), soon, "fails: cp-1: the machine is a worker"),
         (check, None, init, soon, "fails: cp-1: machine.type is init"),
         (check, None, host("a", NotVoting), soon, "done"),

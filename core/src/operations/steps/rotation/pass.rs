@@ -116,9 +116,7 @@ impl CallingStep for Pass {
         reader: &dyn Reader<F>,
     ) -> Result<Self::Facts<F>, StepError> {
         let reader = reader.cluster()?;
-        let facts = self
-            .read_pass(task, reader, |connection| connection.into_fresh())
-            .await?;
+        let facts = self.read_pass(task, reader, into_fresh).await?;
         // The change restarts the kubelet, and on a control plane the API server [ask-the-api-server].
         if self.ca == Kubernetes && !task.has_begun() && matches!(facts, Facts::Outdated { .. }) {
             reader.require_api_servers(task).await?;
@@ -418,6 +416,10 @@ impl Api {
             }
         }
     }
+}
+
+fn into_fresh<F>(connection: Box<dyn Connection<F> + '_>) -> F {
+    connection.into_fresh()
 }
 
 /// A machine in maintenance mode has no CA, and its first configuration will have those of the current pass.
