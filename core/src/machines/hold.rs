@@ -1,7 +1,8 @@
 //! The reason why a machine is not ready, and when to check it again.
 
 use crate::Next;
-use ichor_crds::RiskyChange;
+use ichor_crds::{RiskyChange, TalosMachine};
+use kube::ResourceExt as _;
 use std::time::Duration;
 
 /// The reason why a machine is not ready.
@@ -61,4 +62,15 @@ impl Hold {
             ..self
         }
     }
+}
+
+/// Returns the command that approves the machine. A cluster without a control plane needs one first.
+pub(super) fn approve(machine: &TalosMachine, has_control_plane: bool) -> String {
+    let (name, namespace) = (machine.name_any(), machine.namespace().unwrap_or_default());
+    let role = match machine.spec.role {
+        Some(_) => "",
+        None if has_control_plane => " --role worker",
+        None => " --role controlplane",
+    };
+    format!("ichor machine approve {name}{role} -n {namespace}")
 }

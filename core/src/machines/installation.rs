@@ -5,9 +5,8 @@
 
 use super::Settings;
 use super::facts::Facts;
-use super::hold::Hold;
+use super::hold::{Hold, approve};
 use super::order::is_new;
-use super::rules::approve;
 use crate::support::time::in_words;
 use ichor_crds::conditions::machine::INSTALLING;
 

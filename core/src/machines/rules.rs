@@ -3,7 +3,7 @@
 
 use super::facts::{Facts, Reading, Stored, configures_machines};
 use super::hardware;
-use super::hold::Hold;
+use super::hold::{Hold, approve};
 use super::identity::compare;
 use super::order::{etcd_reason, is_joining, is_next, precedes};
 use super::readiness::pace;
@@ -105,17 +105,6 @@ pub(super) fn pending(machine: &TalosMachine, has_control_plane: bool) -> Hold {
         approve(machine, has_control_plane)
     );
     Hold::person(reason::AWAITING_APPROVAL, text)
-}
-
-/// Returns the command that approves the machine. A cluster without a control plane needs one first.
-pub(super) fn approve(machine: &TalosMachine, has_control_plane: bool) -> String {
-    let (name, namespace) = (machine.name_any(), machine.namespace().unwrap_or_default());
-    let role = match machine.spec.role {
-        Some(_) => "",
-        None if has_control_plane => " --role worker",
-        None => " --role controlplane",
-    };
-    format!("ichor machine approve {name}{role} -n {namespace}")
 }
 
 /// Two approvals at the same moment may both pass admission [unique-approved-machines].

@@ -44,9 +44,8 @@ pub use reader::{
 };
 pub use restore::{CheckSnapshot, OWN_CLUSTER, UploadSnapshot, WipeEtcd};
 pub use rotation::{CheckCas, FinishRotation, Pass, RestartPods};
-pub use rules::Record;
 pub(crate) use task::record;
-pub use task::{Progress, StagedConfiguration, State, Task, Terms, UpgradeGoal};
+pub use task::{Progress, Record, StagedConfiguration, State, Task, Terms, UpgradeGoal};
 
 use crate::cluster::etcd::Etcd;
 use crate::node::calls::Method;

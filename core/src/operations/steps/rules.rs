@@ -4,17 +4,12 @@ use super::action::{Action, Decision};
 use super::declaration::{Declaration, Lock};
 use super::error::StepError;
 use super::reader::{Proof, Reader};
-use super::task::{Progress, State, Task, record};
+use super::task::{Progress, Task};
 use crate::cluster::etcd::Etcd;
 use crate::node::calls::{Method, Order};
 use crate::node::presence::Presence;
 use async_trait::async_trait;
 use ichor_crds::MachineOperationStatus;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-
-/// Proof that an entry has the record of its order. Only a calling step can make it.
-#[derive(Debug)]
-pub struct Record(());
 
 /// A step whose work may be repeated. It cannot record a call.
 #[async_trait]
@@ -99,10 +94,7 @@ pub(super) trait CallingStep: Sync {
                 "the step \"{id}\" has recorded its call already, so it was not sent again. This is a bug in Ichor"
             )));
         }
-        let mut entry = task.entry_at(id, None);
-        record(&mut entry, method.name(), Time(task.now));
-        let state = State::Requests(order, Record(()));
-        Ok(Progress { entry, state })
+        Ok(task.with_record(id, order))
     }
 }
 

@@ -3,7 +3,6 @@
 use super::Step;
 use super::declaration::Purpose;
 use super::error::StepError;
-use super::rules::Record;
 use crate::config::image::{Registration, Upgrade};
 use crate::node::calls::Order;
 use crate::node::halt::Halt;
@@ -104,6 +103,10 @@ pub enum State<F> {
     Done,
 }
 
+/// Proof that an entry has the record of its order. No step can make it by itself.
+#[derive(Debug)]
+pub struct Record(());
+
 impl Task {
     /// Returns the current step.
     pub fn step(&self) -> Option<&Step> {
@@ -160,6 +163,14 @@ impl Task {
     /// Stores that the current step is in progress.
     pub(super) fn in_progress<F>(&self, state: State<F>) -> Progress<F> {
         let entry = self.entry_at(self.current_id(), None);
+        Progress { entry, state }
+    }
+
+    /// Goes to the step with this identifier, with the record of an order. Steps use `CallingStep::record`, which first checks that they may.
+    pub(super) fn with_record<F>(&self, id: &str, order: Order<F>) -> Progress<F> {
+        let mut entry = self.entry_at(id, None);
+        record(&mut entry, order.method().name(), Time(self.now));
+        let state = State::Requests(order, Record(()));
         Progress { entry, state }
     }
 
