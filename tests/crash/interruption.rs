@@ -155,7 +155,10 @@ impl Called {
         let has_stopped = node.stage() != Stage::Running || node.boot_id() != self.boot;
         Ok(match method {
             "Reset" | "Reboot" | "Shutdown" | "Upgrade" => has_stopped,
-            "ApplyConfiguration (try)" | "ApplyConfiguration" => node.config() != self.config,
+            // An earlier call of the same work may have changed the configuration.
+            "ApplyConfiguration (try)" | "ApplyConfiguration" => {
+                node.config() != self.config && !node.is_applying()
+            }
             "Bootstrap" => node.etcd_member_id().is_some(),
             INSTALL => !node.installs().is_empty(),
             UPLOAD => node.uploaded_snapshot().is_some(),

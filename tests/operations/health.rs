@@ -45,7 +45,13 @@ async fn a_reboot_waits_for_health_and_a_shutdown_only_reports_it() -> Result<()
     worker.set_pod_network(false);
     control_plane.power_on();
     worker.power_on();
-    let text = message(&target.completed("health-off").await?)?;
+    let completed = target.completed("health-off").await?;
+    let mut entries = completed.status.iter().flat_map(|status| &status.machines);
+    ensure!(
+        entries.any(|entry| entry.message.is_some()),
+        "no entry names its problem"
+    );
+    let text = message(&completed)?;
     ensure!(
         text.starts_with("all machines are back. Not healthy yet: "),
         "{text}"

@@ -419,6 +419,20 @@ mod tests {
     }
 
     #[test]
+    fn machines_that_are_off_come_before_those_that_wait_for_approval() {
+        let cluster = cluster(&json!([condition("Ready", "True", "Ready", "")]));
+        let conditions = &cluster.status.as_ref().expect("a status").conditions;
+        let counts = Counts {
+            control_planes: 1,
+            workers: 0,
+            pending: 1,
+            unaccepted: 0,
+        };
+        let off = Assessment::new(Level::PoweredOff, "PoweredOff", "");
+        assert!(next(&cluster, conditions, &counts, &off).contains("power them on"));
+    }
+
+    #[test]
     fn every_state_has_a_next_step() {
         let stalled = condition("Stalled", "True", "x", "x");
         let not_ready = |reason: &str| condition("Ready", "False", reason, "why");

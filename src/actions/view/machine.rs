@@ -277,6 +277,26 @@ mod tests {
     }
 
     #[test]
+    fn a_machine_that_is_silent_since_an_upgrade_is_not_told_to_power_on() {
+        let ready = json!({"type": "Ready", "status": "False", "reason": "CurrentConfigUnavailable", "message": "",
+            "lastTransitionTime": "2026-12-01T00:00:00Z"});
+        for (installed_on, want) in [("boot-1", "talosctl rollback"), ("boot-0", "power it on")] {
+            let installation = json!({"image": "installer:v1.14.3", "bootID": installed_on});
+            let status =
+                json!({"conditions": [ready], "bootID": "boot-1", "installation": installation});
+            let next = view(&machine("Approved", &status)).next;
+            assert!(next.contains(want), "{next}");
+        }
+    }
+
+    #[test]
+    fn a_cordoned_machine_leads_to_its_failed_operation() {
+        let cordoned = Assessment::new(Level::Working, STEP_FAILED, "");
+        let next = machine_view(&machine("Approved", &json!({})), &cordoned).next;
+        assert!(next.ends_with("ichor operation list"), "{next}");
+    }
+
+    #[test]
     fn the_next_step_depends_on_approval_and_state() {
         let condition = |kind: &str, status: &str, reason: &str| json!({"type": kind, "status": status, "reason": reason, "message": "", "lastTransitionTime": "2026-12-01T00:00:00Z"});
         let not_ready = |reason: &str| condition("Ready", "False", reason);

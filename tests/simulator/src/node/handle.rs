@@ -107,6 +107,11 @@ impl NodeHandle {
         self.node.change(|state| state.slots.fails_next_boot = true);
     }
 
+    /// Returns whether an ApplyConfiguration is in progress. It has no effect if its connection is closed now.
+    pub fn is_applying(&self) -> bool {
+        self.node.read(|state| state.applying)
+    }
+
     /// Makes the definition of the API server older, as if this time had passed.
     pub fn age_api_server(&self, seconds: i64) {
         self.node
