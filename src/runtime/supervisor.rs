@@ -49,11 +49,8 @@ impl Supervisor {
         tokio::select! {
             () = shutdown => {}
             ended = self.tasks.join_next() => {
-                let failed = ended.map_or_else(|| anyhow::anyhow!("there are no tasks"), unexpected_end);
-                // Fail-stop: the other tasks must not continue, so they are not drained.
-                self.stop.cancel();
-                self.tasks.shutdown().await;
-                return Err(failed);
+                let ended = ended.ok_or_else(|| anyhow::anyhow!("there are no tasks"))?;
+                return Err(self.abort_after(ended).await);
             }
         }
         self.stop.cancel();
@@ -65,6 +62,19 @@ impl Supervisor {
                 grace.as_secs()
             ))
         })
+    }
+
+    /// Aborts all tasks, because none may continue without the one that has ended. Returns the cause: a failing task may release others on
+    /// its way out, and one of those may be the first to end.
+    async fn abort_after(&mut self, mut cause: Ended) -> anyhow::Error {
+        self.stop.cancel();
+        self.tasks.abort_all();
+        while let Some(other) = self.tasks.join_next().await {
+            if !is_failure(&cause) && is_failure(&other) {
+                cause = other;
+            }
+        }
+        unexpected_end(cause)
     }
 
     async fn drain(&mut self) -> anyhow::Result<()> {
@@ -84,6 +94,13 @@ impl Supervisor {
 }
 
 type Ended = Result<(String, anyhow::Result<()>), tokio::task::JoinError>;
+
+fn is_failure(ended: &Ended) -> bool {
+    match ended {
+        Ok((_, result)) => result.is_err(),
+        Err(error) => error.is_panic(),
+    }
+}
 
 fn unexpected_end(ended: Ended) -> anyhow::Error {
     match ended {
@@ -121,6 +138,16 @@ mod tests {
             };
             assert!(said.contains(want), "{said}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_failure_is_reported_although_another_task_has_ended_before_it() {
+        let mut supervisor = Supervisor::default();
+        supervisor.spawn("follower", async { Ok(()) });
+        supervisor.spawn("cause", async { anyhow::bail!("no credentials") });
+        let ended = supervisor.run(std::future::pending(), GRACE).await;
+        let said = format!("{:#}", ended.expect_err("an error"));
+        assert_eq!(said, "task cause failed: no credentials");
     }
 
     #[tokio::test]
