@@ -243,6 +243,24 @@ fn the_host_name_replaces_the_automatic_one() {
 }
 
 #[test]
+fn name_servers_have_the_form_of_the_contract() {
+    let render = |contract| {
+        let network = json!({"network": {"nameservers": ["10.5.0.53"]}});
+        let objects = Objects::new(contract, "worker").machine(network);
+        objects.render().unwrap()
+    };
+    assert_eq!(
+        render("v1.11").documents()[0].value()["machine"]["network"]["nameservers"],
+        json!(["10.5.0.53"])
+    );
+    for (contract, has_host_dns) in [("v1.12", false), ("v1.14", true)] {
+        let resolver = document(&render(contract), "ResolverConfig").unwrap();
+        assert_eq!(resolver["nameservers"], json!([{"address": "10.5.0.53"}]));
+        assert_eq!(resolver["hostDNS"].is_object(), has_host_dns, "{contract}");
+    }
+}
+
+#[test]
 fn a_link_is_found_by_its_mac_address() {
     let selector = json!({"permanentAddr": MAC});
     for (network, interface, dhcp, link) in [

@@ -96,6 +96,23 @@ impl Factory {
         }
     }
 
+    /// Fails only if the factory lists its versions without this one.
+    pub async fn look_for_version(
+        url: &str,
+        version: &str,
+        allow_local_addresses: bool,
+    ) -> Result<(), FactoryError> {
+        let Ok(factory) = Self::new(url, allow_local_addresses) else {
+            return Ok(());
+        };
+        match tokio::time::timeout(LOOK_AHEAD, factory.versions()).await {
+            Ok(Ok(offered)) if !offered.iter().any(|one| one == version) => {
+                Err(factory.refused(format!("has no Talos {version}. Choose another version")))
+            }
+            Ok(_) | Err(_) => Ok(()),
+        }
+    }
+
     /// Returns the versions of Talos that it builds.
     pub async fn versions(&self) -> Result<Vec<String>, FactoryError> {
         self.get("/versions", "list its versions").await

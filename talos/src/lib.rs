@@ -39,8 +39,8 @@ pub use log::Log;
 pub use meter::Budget;
 pub use model::{
     BootImage, ClusterInfo, ClusterMember, DiscoveredVolume, Disk, Encryption, EtcdMember,
-    EtcdStatus, Hardware, HardwareDisk, HardwareLink, Identity, LinkDefect, MachineStatus,
-    MachineType, OtherLink, Service, Stage, Version, Volume,
+    EtcdStatus, Hardware, HardwareDisk, HardwareLink, Identity, Installation, LinkDefect,
+    MachineStatus, MachineType, OtherLink, Service, Stage, Version, Volume,
 };
 pub use observer::{Observer, Unobserved};
 pub use options::{Clock, DialerOptions, PORT};

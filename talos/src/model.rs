@@ -272,6 +272,16 @@ pub struct HardwareDisk {
     pub contents: Vec<String>,
 }
 
+/// The state of the first installation of a machine.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Installation {
+    /// Whether Talos pulls or runs the installer.
+    pub is_running: bool,
+    /// Why it waits or has failed, in the words of the machine. Each attempt clears this.
+    pub error: Option<String>,
+}
+
 /// The image that a machine has booted. Texts that it does not report are empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]

@@ -24,6 +24,8 @@ var chapters = []chapter{
 	{name: "rotate-talos-ca", does: "rotates the Talos CA, which ENDS your talosconfig", run: rotateTalosCA},
 	{name: "rotate-kubernetes-ca", does: "rotates the Kubernetes CA, which ENDS your kubeconfig", run: rotateKubernetesCA},
 	{name: "restore", does: "takes a snapshot, WIPES etcd, and restores it", run: restore, stopsAll: true},
+	{name: "volume", does: "FORMATS an empty disk of a worker, and WIPES the worker, which must keep the volume", run: volumeSurvives, lacks: workerWithEmptyDisk},
+	{name: "reclaim", does: "deletes the TalosMachine of a worker, WIPES it as an orphan, and adds it again", run: reclaim, lacks: workerWithTalosOnDisk},
 	// This is last, because a load balancer may not know the new control plane.
 	{name: "replace", does: "installs Talos on the spare machine, and WIPES a control plane", run: replace, lacks: spareMachine},
 }

@@ -19,6 +19,8 @@ import (
 
 // suite has what the chapters need.
 type suite struct {
+	// worker is for the chapters that need disks.
+	worker installedWorker
 	settings
 	cluster *cluster
 	probe   *probe
@@ -65,6 +67,9 @@ func run() error {
 	}
 	defer os.RemoveAll(s.ichor.folder)
 	if err := s.checkSpare(ctx); err != nil {
+		return err
+	}
+	if s.worker, err = s.cluster.findInstalledWorker(ctx); err != nil {
 		return err
 	}
 	s.printPlan(os.Stdout)
@@ -140,6 +145,9 @@ func (s *suite) printPlan(out io.Writer) {
 	}
 	if old, found := s.cluster.replaceable(); found && s.spare != "" {
 		fmt.Fprintf(out, "  spare:          %s, for the control plane %s\n", s.spare, old)
+	}
+	if s.worker.address != "" {
+		fmt.Fprintf(out, "  wiped worker:   %s %s\n", s.worker.address, printable(s.worker.dataDisk))
 	}
 	fmt.Fprintln(out)
 	for _, c := range chapters {

@@ -60,8 +60,19 @@ func approveSpare(ctx context.Context, s *suite) error {
 	return s.ichor.run(ctx, "machine", "approve", found.Name, "--role", "controlplane", "--fingerprint", read.fingerprint, "--disk", read.disk)
 }
 
-// readSpare trusts whatever answers at the address, which is enough for the keys of a disposable cluster.
 func readSpare(ctx context.Context, address string) (spare, error) {
+	fingerprint, disks, err := readMaintenance(ctx, address)
+	if err != nil {
+		return spare{}, err
+	}
+	if len(disks) != 1 {
+		return spare{}, fmt.Errorf("%s has %d disks", address, len(disks))
+	}
+	return spare{fingerprint: fingerprint, disk: disks[0]}, nil
+}
+
+// readMaintenance trusts whatever answers at the address, which is enough for the keys of a disposable cluster.
+func readMaintenance(ctx context.Context, address string) (fingerprint string, disks []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	fingerprints := make(chan string, 1)
@@ -75,14 +86,13 @@ func readSpare(ctx context.Context, address string) (spare, error) {
 	}}
 	talos, err := client.New(ctx, client.WithEndpoints(address), client.WithTLSConfig(config))
 	if err != nil {
-		return spare{}, err
+		return "", nil, err
 	}
 	defer talos.Close()
 	answer, err := talos.Disks(ctx)
 	if err != nil {
-		return spare{}, fmt.Errorf("%s: %w", address, err)
+		return "", nil, fmt.Errorf("%s: %w", address, err)
 	}
-	var disks []string
 	for _, message := range answer.GetMessages() {
 		for _, disk := range message.GetDisks() {
 			if !disk.GetReadonly() && disk.GetSize() > 1<<30 {
@@ -90,8 +100,5 @@ func readSpare(ctx context.Context, address string) (spare, error) {
 			}
 		}
 	}
-	if len(disks) != 1 {
-		return spare{}, fmt.Errorf("%s has %d disks", address, len(disks))
-	}
-	return spare{fingerprint: <-fingerprints, disk: disks[0]}, nil
+	return <-fingerprints, disks, nil
 }

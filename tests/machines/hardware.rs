@@ -5,7 +5,7 @@ use anyhow::{Context as _, Result, ensure};
 use ichor_crds::conditions::machine::{MAINTENANCE_CERTIFICATE_CHANGED, RENDER_FAILED};
 use ichor_crds::{OperationPhase, TalosOperation};
 use ichor_ground::controller::NAMESPACE;
-use ichor_ground::{ensure_eq, eventually};
+use ichor_ground::{ensure_eq, eventually, promptly};
 use ichor_simulator::{DiskSpec, ImageFactory, ImageSpec, NodeHandle, NodeSpec, Stage, Subnet};
 use kube::Api;
 use serde_json::{Value, json};
@@ -56,9 +56,9 @@ async fn a_machine_without_schematic_permanent_mac_and_disk_serials_joins() -> R
     ensure_eq!(cluster.calls("ApplyConfiguration"), [0]);
 
     fields["network"]["currentMAC"] = json!(true);
-    node.fail_first_install(Some("failed to pull: 401 Unauthorized"));
+    node.fail_first_install(Some("failed to pull image: 401 Unauthorized"));
     approve(&cluster, &node, &fields).await?;
-    let cause = "installation: failed to pull: 401 Unauthorized";
+    let cause = "installation: failed to pull image: 401 Unauthorized";
     cluster.wait_for_message(&node, cause).await?;
     node.fail_first_install(None);
     cluster.joined().await?;
@@ -188,4 +188,34 @@ async fn a_missing_installer_is_named_at_stage_installing_and_its_remedy_works()
         .await?;
     approve(&cluster, &node, &json!({})).await?;
     cluster.joined().await
+}
+
+/// Talos 1.14 goes on from its boot medium, and reports an installation.
+#[tokio::test]
+async fn a_failed_installer_gets_no_bootstrap_and_its_remedy_works() -> Result<()> {
+    let mut cluster = NewCluster::start("unbootable", &[]).await?;
+    cluster.approve().await?;
+    let subnet = Subnet::claim()?;
+    let spec = NodeSpec {
+        disks: vec![DiskSpec::virtio("vda", "A"), DiskSpec::sata("sda", "B")],
+        ..NodeSpec::maintenance("unbootable-cp", &subnet.address(1).to_string())?
+    };
+    let node = cluster.fleet.add(spec).await?;
+    let fields = json!({"install": {"diskSelector": {"wwid": node.disks()[1].wwid}}});
+    node.break_first_install();
+    approve(&cluster, &node, &fields).await?;
+    promptly("its services", || node.runtime_ready()).await?;
+    let cause = "exit code 7. The disk may not boot";
+    cluster.wait_for_message(&node, cause).await?;
+    ensure_eq!(cluster.calls("Bootstrap"), [0]);
+
+    node.erase_disk();
+    cluster
+        .wait_for_message(&node, "its installation has failed")
+        .await?;
+    approve(&cluster, &node, &fields).await?;
+    cluster.joined().await?;
+    let installed: Vec<bool> = node.disks().iter().map(|disk| disk.system).collect();
+    ensure_eq!(installed, [false, true]);
+    Ok(())
 }

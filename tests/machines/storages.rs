@@ -3,10 +3,11 @@
 use super::{NewCluster, ground};
 use anyhow::{Context as _, Result, ensure};
 use ichor_crds::conditions::reclaim::UNREACHABLE;
-use ichor_crds::conditions::{READY, WAITING};
+use ichor_crds::conditions::{FAILED, READY};
 use ichor_crds::{TalosStorage, TalosStorageStatus, VolumePhase};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{ensure_eq, eventually, oracle};
+use ichor_simulator::DiskSpec;
 use kube::Api;
 use serde_json::json;
 
@@ -47,8 +48,8 @@ async fn volumes_are_shown_as_machines_report_them() -> Result<()> {
     });
     let kubectl = ground().await?.plane.kubectl();
     kubectl.apply(&storage.to_string()).await?;
-    let status = status_with(WAITING).await?;
-    ensure_eq!((status.provisioned, status.waiting), (Some(0), Some(1)));
+    let status = status_with(FAILED).await?;
+    ensure_eq!((status.provisioned, status.failed), (Some(0), Some(1)));
 
     let worker = cluster.fleet.node("storage-worker")?;
     let changed = eventually("the volume in the configuration", async || {
@@ -56,7 +57,7 @@ async fn volumes_are_shown_as_machines_report_them() -> Result<()> {
     })
     .await?;
     oracle::validate(&changed).await?;
-    worker.set_user_directories(vec!["data".to_owned()]);
+    worker.attach_disk(DiskSpec::virtio("vdb", "DATA"));
     let status = status_with(READY).await?;
     ensure_eq!((status.provisioned, status.waiting), (Some(1), Some(0)));
     ensure_eq!(status.machines[0].name, worker.uuid().to_lowercase());

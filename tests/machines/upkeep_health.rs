@@ -1,6 +1,7 @@
 //! Tests that `Ready` follows the API server and the Node of a machine [one-health-check].
 
 use super::{has, sysctl};
+use crate::cli::terminal::{check_output, run};
 use crate::machines::{NewCluster, ground};
 use anyhow::{Result, ensure};
 use ichor_core::machines::NO_POD_NETWORK;
@@ -9,7 +10,7 @@ use ichor_crds::conditions::machine::{
     CLUSTER_TRANSITIONING, CONVERGED, JOINING, NOT_RUNNING, UNHEALTHY,
 };
 use ichor_ground::controller::NAMESPACE;
-use ichor_ground::{eventually, promptly};
+use ichor_ground::{ensure_eq, eventually, promptly};
 use ichor_simulator::{Action, Fault, KubernetesNode, NodeHandle};
 use serde_json::json;
 use std::time::Duration;
@@ -116,6 +117,21 @@ async fn reboot_lets_a_repair_through(cluster: &NewCluster, worker: &NodeHandle)
     cluster.joined().await
 }
 
+async fn reboot_without_drain(node: &NodeHandle) -> Result<()> {
+    let (kubectl, boot) = (ground().await?.plane.kubectl(), node.boot_id());
+    let reboot = [
+        "node",
+        "reboot",
+        node.name(),
+        "--no-drain",
+        "--yes",
+        "--watch",
+    ];
+    check_output(&run(&kubectl, &reboot, "").await?, 0, &[])?;
+    ensure!(node.boot_id() != boot, "it has not rebooted");
+    Ok(())
+}
+
 #[tokio::test]
 async fn a_cluster_without_a_cni_comes_up_and_a_stuck_machine_is_repaired() -> Result<()> {
     let cluster = NewCluster::start("bare", &["bare-cp", "bare-worker"]).await?;
@@ -140,6 +156,8 @@ async fn a_cluster_without_a_cni_comes_up_and_a_stuck_machine_is_repaired() -> R
     control_plane.hold_api_server(false);
     cluster.joined().await?;
     cluster.wait_for_message(&worker, NO_POD_NETWORK).await?;
+    reboot_without_drain(&worker).await?;
+    cluster.joined().await?;
 
     // The CNI is installed, and fails on the worker.
     control_plane.set_pod_network(true);
@@ -168,7 +186,25 @@ async fn a_first_control_plane_whose_api_server_never_starts_does_not_run_until_
         .await?;
     cluster.has_reason(&control_plane, JOINING).await?;
     ensure!(worker.in_maintenance(), "the worker has not waited");
+    reboot_without_drain(&control_plane).await?;
 
     cluster.patch_role("controlplane", &patch("v")).await?;
     cluster.joined().await
+}
+
+/// Ichor never reaches these API servers, as behind a firewall.
+#[tokio::test]
+async fn three_control_planes_with_closed_ports_come_up() -> Result<()> {
+    let hosts = ["shut-cp-1", "shut-cp-2", "shut-cp-3", "shut-worker"];
+    let cluster = NewCluster::start("shut", &hosts).await?;
+    let patch =
+        "{apiVersion: v1alpha1, kind: KubeAPIServerConfig, extraArgs: {bind-address: 127.0.0.1}}";
+    cluster.patch_role("controlplane", patch).await?;
+    cluster.approve().await?;
+    cluster.joined().await?;
+    ensure_eq!(cluster.fleet.etcd_members("shut")?.len(), 3);
+    let control_plane = cluster.fleet.node("shut-cp-3")?;
+    cluster
+        .wait_for_message(&control_plane, "Not checked")
+        .await
 }

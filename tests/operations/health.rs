@@ -5,7 +5,10 @@ use anyhow::{Context as _, Result, ensure};
 use ichor_crds::conditions::SHUTDOWN;
 use ichor_crds::{OperationPhase, TalosOperation};
 use ichor_ground::wait::promptly;
+use ichor_ground::{ClusterSetup, ensure_eq};
+use ichor_simulator::Timings;
 use serde_json::json;
+use std::time::Duration;
 
 #[tokio::test]
 async fn a_reboot_waits_for_health_and_a_shutdown_only_reports_it() -> Result<()> {
@@ -57,6 +60,45 @@ async fn a_reboot_waits_for_health_and_a_shutdown_only_reports_it() -> Result<()
         "{text}"
     );
     ensure!(text.contains(&worker.hostname()), "{text}");
+    Ok(())
+}
+
+/// The worker has the delays of a virtual machine, and its checks fail while it is drained.
+#[tokio::test]
+async fn a_flap_before_a_reboot_does_not_end_the_wait_for_health() -> Result<()> {
+    let setup = ClusterSetup {
+        workers: 1,
+        orphans: 0,
+        timings: Timings {
+            linger: 1000,
+            kubelet: 1000,
+            node: 1000,
+            ..Timings::default()
+        },
+        ..ClusterSetup::new("flap")
+    };
+    let target = Target::start_as(&setup).await?;
+    let worker = target.cluster.node("worker-1")?;
+    let boot = worker.boot_id();
+    target.run_needed_pod(&worker.hostname()).await?;
+    let reboot = json!({"kind": "reboot", "node": {"name": worker.hostname()}});
+    target.request("flap", reboot.clone()).await?;
+    target.says("flap", "PodDisruptionBudget flap").await?;
+    worker.flap(Duration::from_mins(10));
+    worker.set_pod_network(false);
+    let delete = ["delete", "pdb", "flap", "-n", "default"];
+    target.cluster.kubectl().run(&delete).await?;
+    promptly("the reboot", || worker.boot_id() != boot).await?;
+    target.says("flap", "network not ready").await?;
+    ensure!(target.is_cordoned(&worker).await?, "it got Pods again");
+    worker.set_pod_network(true);
+    target.completed("flap").await?;
+
+    // A machine that was sick before does not have to be healthy afterwards.
+    worker.set_disk_full(true);
+    target.request("flap-sick", reboot).await?;
+    target.completed("flap-sick").await?;
+    ensure_eq!(worker.calls_of("Reboot").len(), 2);
     Ok(())
 }
 

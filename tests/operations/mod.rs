@@ -173,6 +173,12 @@ impl Target {
         seen.await.map_err(|error| controller.explain(&error))
     }
 
+    /// Waits until the status of an operation has this text.
+    async fn says(&self, name: &str, text: &str) -> Result<()> {
+        let has_text = |seen: &TalosOperation| format!("{:?}", seen.status).contains(text);
+        self.seen(name, has_text).await.map(drop)
+    }
+
     async fn completed(&self, name: &str) -> Result<TalosOperation> {
         let is_completed = |it: &TalosOperation| phase(it) == OperationPhase::Completed;
         self.seen(name, is_completed).await

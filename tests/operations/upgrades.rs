@@ -4,7 +4,7 @@ use super::{Target, failure};
 use crate::cli::terminal::{check_order, check_output, run};
 use anyhow::{Result, ensure};
 use ichor_ground::controller::NAMESPACE;
-use ichor_ground::{ClusterSetup, ensure_eq, eventually};
+use ichor_ground::{ClusterSetup, ensure_eq, eventually, promptly};
 use ichor_simulator::{Action, Fault, NodeHandle, NodeSpec};
 use serde_json::{Value, json};
 
@@ -242,6 +242,37 @@ async fn an_installation_that_may_have_finished_is_not_repeated_by_a_new_operati
     };
     target.seen("once-held", says_so).await?;
     ensure!(!target.is_cordoned(&worker).await?, "it stays cordoned");
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_remedy_for_a_talos_that_hangs_keeps_the_one_that_works() -> Result<()> {
+    let target = start("hung", 1, 1, |it| it.talos_version = "v1.13.9".to_owned()).await?;
+    let (kubectl, worker) = (target.cluster.kubectl(), target.cluster.node("worker-1")?);
+    worker.hang_next_boot();
+    target.request("hung", upgrade("v1.14.3", None)).await?;
+    eventually("the remedy", async || {
+        let shown = run(kubectl, &["machine", "show", "hung-worker-1"], "").await?;
+        check_order(&shown, &["previous entry", "talosctl rollback"]).map(Some)
+    })
+    .await?;
+
+    worker.boot_previous_entry();
+    target
+        .says("hung", "runs v1.13.9 instead of v1.14.3")
+        .await?;
+    let boot = worker.boot_id();
+    worker.roll_back();
+    promptly("the old Talos", || {
+        worker.boot_id() != boot && worker.serving()
+    })
+    .await?;
+    target.retry("hung").await?;
+    target.completed("hung").await?;
+    ensure_eq!(worker.talos_version(), "v1.14.3");
+    worker.boot_previous_entry();
+    promptly("the other slot", || worker.serving()).await?;
+    ensure_eq!(worker.talos_version(), "v1.13.9");
     Ok(())
 }
 

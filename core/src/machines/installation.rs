@@ -11,23 +11,32 @@ use crate::support::time::in_words;
 use ichor_crds::conditions::machine::INSTALLING;
 
 /// Talos puts this into the error of an installer that has run, and so may have written to the disk.
-const HAS_RUN: &str = "exit code";
+pub const INSTALLER_HAS_RUN: &str = "exit code";
 
 const ERASE_FIRST: &str = "erase its disk with a rescue system, because Talos would use the configuration there and not install again. Then boot Talos";
 
 /// Returns the hold of a machine that answers, and reports an error of its installation.
 pub(super) fn failing(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let why = facts.running()?.health.installation_error.as_ref()?;
-    let remedy = if why.contains(HAS_RUN) {
-        format!("If the installer keeps failing, {ERASE_FIRST}")
-    } else {
-        "If the image or the disk is wrong, correct it, restart the machine".to_owned()
-    };
     let text = format!(
-        "installation: {why}. Talos tries again. {remedy}, and approve it again: {}",
+        "{}, and approve it again: {}",
+        describe_failed_installation(why),
         approve_again(facts)
     );
     Some(Hold::time(INSTALLING, text, settings.watch))
+}
+
+/// Returns an error of Talos, and the way back to maintenance mode.
+pub fn describe_failed_installation(why: &str) -> String {
+    if why.contains(INSTALLER_HAS_RUN) {
+        return format!(
+            "installation: {why}. The disk may not boot, even if Talos goes on from its boot medium. Unless another attempt succeeds, fix the \
+             cause that the console shows, and {ERASE_FIRST}"
+        );
+    }
+    format!(
+        "installation: {why}. Talos tries again. If the image or the disk is wrong, correct it, restart the machine"
+    )
 }
 
 /// Says what to do about a silent machine that was never seen to run. With contract v1.14, Talos installs at stage `booting`.

@@ -43,9 +43,10 @@ pub use facts::{
     request,
 };
 pub use identity::{has_other_parts, is_same, recognise};
+pub use installation::{INSTALLER_HAS_RUN, describe_failed_installation};
 pub use keys::{control_plane_keys, keys_differ, keys_hash};
 pub use moved::{may_have_moved, other_addresses};
-pub use order::{affects_others, is_waiting, may_be_joining};
+pub use order::{affects_others, is_new, is_waiting, may_be_joining};
 pub use plan::{Connection, Plan, decide};
 pub use readiness::{NO_POD_NETWORK, needs_node};
 pub use reboot::reboot_since;

@@ -10,7 +10,7 @@ use k8s_openapi::jiff::Timestamp;
 use std::time::Duration;
 
 /// Whether Ichor has configured the machine, and it has not joined its cluster since then. If the status of a machine was lost, it is not new.
-pub(super) fn is_new(machine: &TalosMachine) -> bool {
+pub fn is_new(machine: &TalosMachine) -> bool {
     let status = machine.status.as_ref();
     status.is_some_and(|status| status.applied_at.is_some()) && !has_joined(machine)
 }

@@ -93,7 +93,7 @@ pub struct TalosMachineSpec {
     #[schemars(length(max = 253))]
     #[x_kube(validation = crate::rules::dns_name("worker-7"))]
     pub hostname: Option<String>,
-    /// Link, addresses and routes.
+    /// Link, addresses, routes and name servers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<MachineNetwork>,
     /// Disk to install Talos on, and installer image of the machine.

@@ -4,7 +4,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Link, addresses and routes of a machine.
+/// Link, addresses, routes and name servers of a machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("(has(self.addressing) && self.addressing == 'static') == (has(self.addresses) && size(self.addresses) > 0)").message("addresses are required for addressing: static, and may not be set otherwise"))]
@@ -34,6 +34,11 @@ pub struct MachineNetwork {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub routes: Vec<Route>,
+    /// IP addresses of name servers. A machine with static addresses gets none from DHCP.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8), inner(length(max = 64)))]
+    #[x_kube(validation = Rule::new("self.all(a, isIP(a))").message("must be IP addresses such as 10.5.0.1"))]
+    pub nameservers: Vec<String>,
 }
 
 /// Addressing of a link.

@@ -1,4 +1,4 @@
-//! The link of a machine with its addresses and routes.
+//! The link of a machine with its addresses and routes, and its name servers.
 
 use super::RenderError;
 use super::draft::Draft;
@@ -7,10 +7,13 @@ use crate::schema::MAIN;
 use ichor_crds::{MachineAddressing, MachineNetwork, TalosMachineSpec};
 use serde_json::{Value, json};
 
+const RESOLVER: &str = "ResolverConfig";
+
 pub(super) fn fill(draft: &mut Draft, machine: &TalosMachineSpec) -> Result<(), RenderError> {
     let Some(network) = &machine.network else {
         return Ok(());
     };
+    add_name_servers(draft, &network.nameservers)?;
     let mac = match (&network.interface, machine.identity.macs.as_slice()) {
         (Some(mac), _) | (None, [mac]) => mac.to_ascii_lowercase(),
         // By default, Talos uses DHCP on every link.
@@ -30,6 +33,22 @@ pub(super) fn fill(draft: &mut Draft, machine: &TalosMachineSpec) -> Result<(), 
     for document in documents(&mac, network) {
         draft.add(&document)?;
     }
+    Ok(())
+}
+
+fn add_name_servers(draft: &mut Draft, servers: &[String]) -> Result<(), RenderError> {
+    if servers.is_empty() {
+        return Ok(());
+    }
+    if draft.is_network_in_main() {
+        draft.set(MAIN, "/machine/network", "nameservers", servers);
+        return Ok(());
+    }
+    if draft.fields(RESOLVER, "").is_none() {
+        draft.add(&json!({"apiVersion": "v1alpha1", "kind": RESOLVER}))?;
+    }
+    let servers = servers.iter().map(|address| json!({"address": address}));
+    draft.set(RESOLVER, "", "nameservers", Value::from_iter(servers));
     Ok(())
 }
 

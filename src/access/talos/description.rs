@@ -1,6 +1,5 @@
 //! Reads what a machine reports about itself.
 
-use super::installation;
 use ichor_core::node::calls::{LinkDefect, OtherLink, Stage};
 use ichor_core::node::health::{Health, Node};
 use ichor_core::support::text::{field, remote};
@@ -81,10 +80,7 @@ impl Description {
             connection.version()
         )?;
         let stage = status.as_ref().map(|status| status.stage.to_string());
-        let mut health = health(status.unwrap_or_default());
-        // The stage shows that the machine does not run, and this only says why. So an error does not fail the read.
-        let installation = installation::error(connection, stage.as_deref(), &version.tag);
-        health.installation_error = Box::pin(installation).await.unwrap_or_default();
+        let health = health(status.unwrap_or_default());
         Ok(Self {
             more_macs: identity.macs.len().saturating_sub(MACS_MAX),
             identity: machine_identity(&identity),

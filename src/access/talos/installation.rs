@@ -1,37 +1,59 @@
-//! Reads why the first installation of a machine does not end.
+//! Reads why the first installation of a machine does not end, or has failed.
+//!
+//! Talos tells most of this only to its logs. While it repeats a pull, it reports no error. After a failed installer, Talos 1.14 takes the
+//! partitions for an installation, reports `installed`, and goes on from its boot medium with a disk that does not boot.
 
+use super::failure::ReadError;
+use super::machines::Machine;
 use ichor_core::support::text::remote;
 use ichor_core::support::version::Minor;
-use ichor_talos::{Connection, TalosError};
+use ichor_talos::{Connection, Log, Stage, TalosError};
 
-/// The first version that has a resource with the error.
+/// The first version that reports an `UnattendedInstallConfig`.
 const UNATTENDED_INSTALL: Minor = Minor::new(1, 14);
-/// Number of lines at the end of the log of machined that are searched.
-const LINES: u32 = 100;
-/// Maximum number of bytes that are read of them.
-const BYTES_MAX: usize = 256 << 10;
-/// Talos logs this, and then the cause, when it repeats the pull of an image.
+/// Maximum number of bytes that are read of a log. Talos keeps about one megabyte.
+const BYTES_MAX: usize = 4 << 20;
+/// Talos logs this, and then the cause, when it first repeats something for that cause.
 const RETRY: &str = "retrying error: ";
+const FAILED_PULL: &str = "failed to pull image ";
+const FAILED_INSTALLER: &str = "failed to run installer: ";
+const INSTALLED: &str = "install successful";
 
-/// Returns the error, without secrets. A machine whose `UnattendedInstallConfig` has failed stays at stage `booting`. With `machine.install`, it
-/// is at stage `installing`, and only its log has the error.
-pub(super) async fn error(
-    connection: &Connection,
-    stage: Option<&str>,
-    version: &str,
-) -> Result<Option<String>, TalosError> {
-    let error = match stage {
-        Some("booting") if Minor::of(version) >= Some(UNATTENDED_INSTALL) => {
-            connection.installation_error().await?
-        }
-        Some("installing") => failed_pull(&recent_log(connection).await?).map(str::to_owned),
-        _ => None,
+impl Machine {
+    /// Returns the error of the first installation on this boot, without secrets.
+    pub async fn installation_error(&self) -> Result<Option<String>, ReadError> {
+        Ok(installation_error(&self.connection).await?)
+    }
+}
+
+/// Does the same on any connection.
+pub async fn installation_error(connection: &Connection) -> Result<Option<String>, TalosError> {
+    let (stage, version) = tokio::try_join!(connection.stage(), connection.version())?;
+    let error = if stage == Stage::Installing {
+        failed_pull(&text(connection.kernel_log(true, false)).await?)
+    } else if Minor::of(&version.tag) >= Some(UNATTENDED_INSTALL) {
+        unattended_error(connection).await?
+    } else {
+        None
     };
     Ok(error.map(|why| remote(&why)))
 }
 
-async fn recent_log(connection: &Connection) -> Result<String, TalosError> {
-    let mut log = connection.service_log("machined", Some(LINES), false);
+async fn unattended_error(connection: &Connection) -> Result<Option<String>, TalosError> {
+    let Some(installation) = connection.installation().await? else {
+        return Ok(None);
+    };
+    let controllers = text(connection.service_log("controller-runtime", None, false)).await?;
+    let error = failed_installer(&controllers).or(installation.error);
+    if error.is_none() && installation.is_running {
+        return Ok(failed_pull(
+            &text(connection.kernel_log(true, false)).await?,
+        ));
+    }
+    Ok(error)
+}
+
+async fn text(mut log: Log) -> Result<String, TalosError> {
     let mut bytes = Vec::new();
     while bytes.len() < BYTES_MAX
         && let Some(chunk) = log.chunk().await?
@@ -42,12 +64,34 @@ async fn recent_log(connection: &Connection) -> Result<String, TalosError> {
 }
 
 /// Returns the cause of the last pull that was repeated, unless a later one has received a part of the image.
-fn failed_pull(log: &str) -> Option<&str> {
+fn failed_pull(log: &str) -> Option<String> {
     let has_progress =
         |line: &str| line.contains(": downloading ") || line.contains(": extracting");
     let recent = log.lines().rev().take_while(|line| !has_progress(line));
     let mut causes = recent.filter_map(|line| Some(line.split_once(RETRY)?.1));
-    causes.find(|cause| cause.contains("image"))
+    let cause = causes.find(|cause| cause.contains("image"))?;
+    // The name is long, and would push the cause out of a message.
+    let image = cause
+        .strip_prefix(FAILED_PULL)
+        .and_then(|rest| rest.split('"').nth(1));
+    Some(image.map_or_else(|| cause.to_owned(), |image| without_repeats(cause, image)))
+}
+
+fn without_repeats(cause: &str, image: &str) -> String {
+    let shorter = cause.replace(&format!("failed to resolve reference \"{image}\": "), "");
+    shorter.replace(&format!(" {image}: "), " ")
+}
+
+/// Returns the error of the last installer that has exited, unless a later one has succeeded.
+fn failed_installer(log: &str) -> Option<String> {
+    let recent = log
+        .lines()
+        .rev()
+        .take_while(|line| !line.contains(INSTALLED));
+    let mut errors = recent.filter_map(|line| Some(line.split_once(FAILED_INSTALLER)?.1));
+    let error = errors.find(|error| error.contains(ichor_core::machines::INSTALLER_HAS_RUN))?;
+    // It is the end of a JSON object.
+    Some(error.trim_end_matches("\"}").replace("\\\"", "\""))
 }
 
 #[cfg(test)]
@@ -56,15 +100,26 @@ mod tests {
 
     #[test]
     fn only_a_repeated_pull_is_an_error_of_the_installation() {
-        let missing = "failed to pull image \"r.example/installer:v1.14.9\": not found";
+        let image = "r.example/installer:v1.14.9";
         let log = format!(
-            "2026/12/01 10:00:01 task install (1/1): starting\n\
-             2026/12/01 10:00:02 {RETRY}failed to pull image \"r.example/installer:v1.14.9\": no route\n\
-             2026/12/01 10:00:07 {RETRY}{missing}\n\
-             2026/12/01 10:00:08 {RETRY}the time is not synced\n"
+            "user: warning: [10:00:01]: [talos] task install (1/1): starting\n\
+             user: warning: [10:00:02]: [talos] {RETRY}{FAILED_PULL}\"{image}\": no route\n\
+             user: warning: [10:00:07]: [talos] {RETRY}{FAILED_PULL}\"{image}\": failed to resolve reference \"{image}\": {image}: not found\n\
+             user: warning: [10:00:08]: [talos] {RETRY}the time is not synced\n"
         );
+        let missing = format!("failed to pull image \"{image}\": not found");
         assert_eq!(failed_pull(&log), Some(missing));
-        let recovered = format!("{log}pulling image r.example/installer:v1.14.9: extracting...\n");
+        let recovered = format!("{log}pulling image {image}: extracting...\n");
         assert_eq!(failed_pull(&recovered), None);
+    }
+
+    #[test]
+    fn a_failed_installer_counts_until_another_one_succeeds() {
+        let log = r#"ERROR controller failed {"controller": "runtime.UnattendedInstallController", "error": "failed to run installer: task \"upgrade\" failed: exit code 7"}
+DEBUG controller starting {"controller": "runtime.UnattendedInstallController"}
+"#;
+        let want = "task \"upgrade\" failed: exit code 7";
+        assert_eq!(failed_installer(log).as_deref(), Some(want));
+        assert_eq!(failed_installer(&format!("{log}INFO {INSTALLED}\n")), None);
     }
 }

@@ -42,6 +42,7 @@ pub use volumes::add_to_restore;
 pub use {
     description::machine_identity,
     failure::answer,
+    installation::installation_error,
     maintenance::{pinned, probe},
     member::member as etcd_member,
 };

@@ -29,6 +29,8 @@ pub struct ApprovalRequest {
     pub addresses: Vec<String>,
     /// The gateways of the default routes.
     pub gateways: Vec<NodeAddress>,
+    /// The name servers.
+    pub nameservers: Vec<NodeAddress>,
 }
 
 /// An approval for a person to confirm.
@@ -109,6 +111,10 @@ impl ApprovalRequest {
         if let Some(network) = self.network(&spec, &hardware)? {
             spec.network = Some(network);
         }
+        if !self.nameservers.is_empty() {
+            let servers = self.nameservers.iter().map(ToString::to_string);
+            spec.network.get_or_insert_default().nameservers = servers.collect();
+        }
         if link_with_current_mac(&spec, &hardware).is_some() {
             spec.network.get_or_insert_default().current_mac = Some(true);
         }
@@ -184,6 +190,10 @@ impl ApprovalRequest {
             addressing: (!self.addresses.is_empty()).then_some(MachineAddressing::Static),
             addresses: self.addresses.clone(),
             routes: direct.chain(routes).collect(),
+            nameservers: spec
+                .network
+                .as_ref()
+                .map_or_else(Vec::new, |stored| stored.nameservers.clone()),
         }))
     }
 

@@ -86,14 +86,8 @@ impl Approval {
                 image.map_or_else(|| "default of the cluster".to_owned(), visible),
             ),
         ];
-        if spec
-            .network
-            .as_ref()
-            .is_some_and(|it| !it.addresses.is_empty())
-        {
-            let text = "no longer from DHCP. Unless a patch names your own, Talos asks public name servers";
-            rows.push(row("dns", text.to_owned()));
-        }
+        let name_servers = spec.network.as_ref().and_then(name_servers);
+        rows.extend(name_servers.map(|text| row("dns", text)));
         if !spec.labels.is_empty() {
             let labels = spec.labels.iter();
             let labels = labels.map(|(key, value)| visible(&format!("{key}={value}")));
@@ -104,6 +98,16 @@ impl Approval {
         }
         rows
     }
+}
+
+/// Describes the name servers, unless they come from DHCP.
+fn name_servers(network: &MachineNetwork) -> Option<String> {
+    if !network.nameservers.is_empty() {
+        return Some(visible(&network.nameservers.join(", ")));
+    }
+    let text =
+        "no longer from DHCP. Without --nameservers or a patch, Talos asks public name servers";
+    (!network.addresses.is_empty()).then(|| text.to_owned())
 }
 
 /// `gpu=true:NoSchedule`

@@ -82,11 +82,26 @@ fn an_approval_has_what_the_person_wants_and_has_seen() {
         "  hostname    worker-8",
         "  network     10.5.1.18/24 on 02:00:00:00:00:18, gateway 10.5.1.1",
         "  installer   factory/installer",
-        "  dns         no longer from DHCP. Unless a patch names your own, Talos asks public name servers",
+        "  dns         no longer from DHCP. Without --nameservers or a patch, Talos asks public name servers",
         "  labels      a=b, c=",
         "  taints      gpu=true:NoSchedule, d:NoExecute",
     ];
     assert_eq!(lines, want);
+}
+
+#[test]
+fn name_servers_are_stored_and_shown() {
+    let wanted = ApprovalRequest {
+        addresses: vec!["10.5.1.18/24".to_owned()],
+        nameservers: vec!["10.5.1.53".parse().expect("an address")],
+        ..worker()
+    };
+    let approval = wanted.plan(&machine(&json!({}))).expect("an approval");
+    let rows = approval.rows();
+    let dns = rows.iter().find(|row| row.label == "dns").expect("a row");
+    assert_eq!(Vec::from_iter(dns.values.clone()), ["10.5.1.53"]);
+    let network = approval.spec.network.expect("a network");
+    assert_eq!(network.nameservers, ["10.5.1.53"]);
 }
 
 #[test]

@@ -95,6 +95,9 @@ fn successor(
     if let Some(new) = &mut approval.spec.network {
         new.routes = network.routes;
     }
+    if !network.nameservers.is_empty() {
+        approval.spec.network.get_or_insert_default().nameservers = network.nameservers;
+    }
     if let Some(install) = &mut approval.spec.install {
         install.image = install_image(&seen.hardware, &seen.talos_version, &cluster.spec)
             .map_err(anyhow::Error::msg)?;

@@ -1,7 +1,9 @@
 //! Installs Talos and bootstraps etcd: reads all machines, lets `core` decide, and sends each call after its record is on the disk.
 
 use super::{Init, InitError, Listed, Progress};
-use crate::access::{Maintenance, answer, etcd_member, machine_identity, pinned};
+use crate::access::{
+    Maintenance, answer, etcd_member, installation_error, machine_identity, pinned,
+};
 use crate::runtime::clock;
 use anyhow::{Context as _, Result, bail};
 use futures::future::join_all;
@@ -176,6 +178,7 @@ async fn configured(connection: Connection) -> Result<(Seen, Option<Link>), Talo
         boot: boot.clone(),
         is_running: stage == Stage::Running,
         is_etcd_empty: etcd == Etcd::Absent && matches!(connection.is_etcd_empty().await, Ok(true)),
+        installation_error: Box::pin(installation_error(&connection)).await?,
         etcd,
     };
     let link = Link::Configured(connection, boot);

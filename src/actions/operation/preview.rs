@@ -11,6 +11,7 @@ use crate::runtime::clock;
 use anyhow::Context as _;
 use futures::future::join_all;
 use ichor_core::cluster::versions;
+use ichor_core::config::image::{Installer, Origin, factory_url};
 use ichor_core::machines::node_of;
 use ichor_core::operations::steps::{Step, always_drains, check, removed, window};
 use ichor_core::operations::{Batch, Kind, Procedure, Request, Scope, Start};
@@ -184,6 +185,8 @@ pub async fn preview(
     preview
         .warnings
         .extend(Box::pin(missing_extensions(&plan, allow_local_addresses)).await);
+    let missing = missing_version(&plan, &cluster, allow_local_addresses);
+    preview.warnings.extend(Box::pin(missing).await);
     preview.warnings.extend(unready(&plan, spec));
     // They come last, next to the question.
     preview.warnings.extend(loss.warnings);
@@ -280,6 +283,33 @@ async fn missing_extensions(plan: &Procedure<'_>, allow_local_addresses: bool) -
     errors
         .map(|it| visible(&format!("the upgrade would pause: {it}")))
         .collect()
+}
+
+/// Asks the Image Factory whether it has the version, if the cluster names a factory or a schematic, and a machine pulls from there.
+async fn missing_version(
+    plan: &Procedure<'_>,
+    cluster: &TalosCluster,
+    allow_local_addresses: bool,
+) -> Option<String> {
+    cluster
+        .spec
+        .image_factory
+        .as_ref()
+        .or(cluster.spec.schematic.as_ref())?;
+    let url = factory_url(&cluster.spec);
+    let (_, host) = url.split_once("://")?;
+    let version = plan.upgrades.iter().find_map(|(machine, upgrade)| {
+        let runs = machine.status.as_ref()?.running_image.as_deref()?;
+        let image = upgrade.choose(runs).ok()?.image;
+        let origin = Installer::parse(&image).origin();
+        matches!(origin, Origin::Factory { registry, .. } if registry == host)
+            .then_some(&upgrade.version)
+    })?;
+    let missing = Factory::look_for_version(&url, version, allow_local_addresses).await;
+    Some(visible(&format!(
+        "the upgrade would pause: {}",
+        missing.err()?
+    )))
 }
 
 /// Returns the names of the machines that reboot without kexec.

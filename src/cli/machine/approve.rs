@@ -58,7 +58,7 @@ const OTHER_FINGERPRINT: &str = "Talos issues a new certificate at each boot, an
   ichor machine approve NAME --role worker --hostname worker-8 --disk S4YNNE0N801234
 
   # A control plane with a static address
-  ichor machine approve NAME --role controlplane --addresses 10.5.0.11/24 --gateways 10.5.0.1
+  ichor machine approve NAME --role controlplane --addresses 10.5.0.11/24 --gateways 10.5.0.1 --nameservers 10.5.0.1
 
   # Three workers; the command asks for the fingerprint of each
   ichor machine approve NAME NAME NAME --role worker --hostname worker-1,worker-2,worker-3
@@ -93,6 +93,9 @@ pub struct ApproveArgs {
     /// Gateways for the default routes.
     #[arg(long, value_name = "ADDRESS,...", value_delimiter = ',')]
     gateways: Vec<NodeAddress>,
+    /// Name servers. A machine with static addresses gets none from DHCP.
+    #[arg(long, value_name = "ADDRESS,...", value_delimiter = ',')]
+    nameservers: Vec<NodeAddress>,
     /// The whole fingerprint from the console, for scripts. Do not copy it from the TalosMachine: that would confirm any machine.
     #[arg(long, value_name = "FINGERPRINT", value_parser = fingerprint)]
     fingerprint: Vec<String>,
@@ -264,6 +267,7 @@ impl ApproveArgs {
             link: self.link.clone(),
             addresses: self.addresses.clone(),
             gateways: self.gateways.clone(),
+            nameservers: self.nameservers.clone(),
         }
     }
 }

@@ -10,7 +10,7 @@ use crate::cli::outcome::Outcome;
 use crate::cli::screen::{Label, Line, Screen};
 use crate::runtime::{duration, names};
 use ichor_core::Parsed;
-use ichor_core::setup::discovery::settings;
+use ichor_core::setup::discovery::{is_found, settings};
 use ichor_crds::{NodeAddress, TalosCluster, TalosMachine};
 use kube::{Client, ResourceExt as _};
 use std::time::Duration;
@@ -105,7 +105,7 @@ fn report(found: &Found, cluster: &TalosCluster, added: Option<NodeAddress>) -> 
 /// Returns what a person can do next, and the command for it.
 fn next(found: &Found, cluster: &TalosCluster, added: Option<NodeAddress>) -> (String, String) {
     let name = cluster.name_any();
-    if let [first, ..] = found.pending.as_slice() {
+    if let Some(first) = found.pending.iter().find(|machine| is_found(machine)) {
         // A new cluster starts with a control plane.
         let role = if cluster.spec.bootstrap && !found.has_control_plane {
             "controlplane"
@@ -140,7 +140,13 @@ fn next(found: &Found, cluster: &TalosCluster, added: Option<NodeAddress>) -> (S
 fn machine(machine: &Parsed<TalosMachine>) -> Line {
     let address = machine.dial_endpoint().unwrap_or("no address");
     let about = String::from_iter(rows::machine(machine).values);
-    Line::step(Label::Found, format!("{address}   {about}"))
+    if is_found(machine) {
+        return Line::step(Label::Found, format!("{address}   {about}"));
+    }
+    let text = format!(
+        "{address}   {about}: it was found earlier, and does not answer in maintenance mode now"
+    );
+    Line::step(Label::Warning, text)
 }
 
 #[cfg(test)]
@@ -168,6 +174,7 @@ mod tests {
         let machine = json!({
             "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosMachine", "metadata": {"name": UUID},
             "spec": {"approval": "Pending", "endpoint": "10.5.1.18", "identity": {"uuid": UUID, "serial": "5B5RF18"}},
+            "status": {"stage": "maintenance"},
         });
         let pending = Parsed::read(&machine).filter(|_| has_machine);
         Found {
@@ -199,6 +206,20 @@ To approve a machine:
             let text = text(&found(true, false), &cluster, None);
             assert!(text.contains(&format!("--role {role}")), "{text}");
         }
+    }
+
+    #[test]
+    fn a_machine_that_is_off_is_not_offered_for_approval() {
+        let mut found = found(true, true);
+        let mut off = TalosMachine::clone(&found.pending[0]);
+        off.status = None;
+        found.pending = vec![off.into()];
+        let text = text(&found, &cluster(), None);
+        assert!(text.contains("does not answer"), "{text}");
+        assert!(
+            !text.starts_with("found") && !text.contains("approve"),
+            "{text}"
+        );
     }
 
     #[test]

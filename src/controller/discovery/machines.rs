@@ -8,7 +8,7 @@ use crate::runtime::clock;
 use ichor_core::Notice;
 use ichor_core::machines::first_status;
 use ichor_core::setup::discovery::{
-    Decision, Finding, Incumbent, Place, Sighting, decide, expected_at,
+    Decision, Finding, Incumbent, Place, Sighting, decide, expected_at, lost,
 };
 use ichor_core::support::text::{field, namespace_flag};
 use ichor_crds::{TalosCluster, TalosMachine};
@@ -67,6 +67,17 @@ pub async fn settle(
         known.extend(live.map(Arc::new));
     }
     anyhow::bail!("its TalosMachine was changed {ATTEMPTS} times meanwhile")
+}
+
+/// Records that the pending machines at an address are no longer in maintenance mode there.
+pub async fn note_absence(context: &Context, address: IpAddr) -> anyhow::Result<()> {
+    let known = context.stored.find(&Key::Address(address.into()));
+    for machine in known.iter().filter(|machine| machine.is_complete()) {
+        if let Some(lost) = lost(machine, address) {
+            write_status(context, &lost).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Writes an Event about the cluster if some new machines of a round got none [events-for-people].

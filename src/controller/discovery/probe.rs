@@ -55,7 +55,7 @@ async fn visit(context: &Context, round: &Round<'_>, address: IpAddr) -> anyhow:
     if !accepts(context, address).await {
         context.metrics.probed("silence");
         context.history.clear(round.name, address);
-        return Ok(());
+        return Box::pin(machines::note_absence(context, address)).await;
     }
     // The semaphores are never closed.
     let _permit = context.reading.acquire().await.ok();
@@ -90,6 +90,9 @@ async fn look(context: &Context, round: &Round<'_>, address: IpAddr) -> anyhow::
         Probe::Unclear | Probe::Other => "other",
     };
     context.metrics.probed(result);
+    if !matches!(probe, Probe::Maintenance(_) | Probe::Unclear) {
+        Box::pin(machines::note_absence(context, address)).await?;
+    }
     let last = context.history.last_event(round.name, address);
     let finding = match probe {
         Probe::Maintenance(machine) => {

@@ -9,7 +9,7 @@ use crate::runtime::clock;
 use futures::future::join_all;
 use ichor_certs::CertificateAuthority;
 use ichor_core::machines::{
-    Connection, Evidence, Facts, Reading, Running, Stored, Trace, Trial, Waiting, is_same,
+    Connection, Evidence, Facts, Reading, Running, Stored, Trace, Trial, Waiting, is_new, is_same,
     is_trying, lacks_configuration, may_have_moved, needs_comparison, needs_evidence, needs_node,
     reboot_since, rebooted_on, replaces, request, tried_address,
 };
@@ -325,6 +325,9 @@ async fn running(
         known => known,
     };
     let mut health = read.health(is_control_plane).await?;
+    if is_new(machine) {
+        health.installation_error = Box::pin(read.installation_error()).await?;
+    }
     let control_plane = configuration
         .as_ref()
         .and_then(|it| it.control_plane.as_ref());

@@ -71,6 +71,8 @@ impl api::MachineService for Ui {
             .gateways
             .iter()
             .map(|it| fields::address("gateway", it));
+        let nameservers = request.nameservers.iter();
+        let nameservers = nameservers.map(|address| fields::address("name server", address));
         let wanted = ApprovalRequest {
             cluster: fields::cluster(&request.cluster)?,
             role: fields::role(&request.role)?,
@@ -79,6 +81,7 @@ impl api::MachineService for Ui {
             link: fields::given(&request.link),
             addresses: request.addresses.clone(),
             gateways: gateways.collect::<Result<_, _>>()?,
+            nameservers: nameservers.collect::<Result<_, _>>()?,
         };
         let (client, name) = (&user.client, fields::machine(&request.machine)?);
         let machine = find_new_machine(client, &self.namespace, wanted.cluster.as_deref(), &name)

@@ -2,7 +2,7 @@
 
 use crate::connection::Connection;
 use crate::error::TalosError;
-use crate::model::BootImage;
+use crate::model::{BootImage, Installation};
 use crate::proto::specs;
 use crate::resource::Type;
 
@@ -22,15 +22,25 @@ const INSTALLATION: Type = Type {
     namespace: "runtime",
     name: "UnattendedInstallStatuses.runtime.talos.dev",
 };
+/// The phase `installing` of an installation.
+const INSTALLING: i32 = 1;
 /// The Image Factory adds an extension with this name, whose version is the ID of the schematic.
 const SCHEMATIC: &str = "schematic";
 
 impl Connection {
     /// Why the first installation has failed, in the words of the machine. Talos reports this from 1.14 on.
     pub async fn installation_error(&self) -> Result<Option<String>, TalosError> {
+        Ok(self.installation().await?.and_then(|status| status.error))
+    }
+
+    /// The state of an `UnattendedInstallConfig`, which exists from Talos 1.14 on.
+    pub async fn installation(&self) -> Result<Option<Installation>, TalosError> {
         let status: Option<specs::UnattendedInstallStatus> =
             self.get(INSTALLATION, "unattended-install").await?;
-        Ok(status.map(|it| it.error).filter(|it| !it.is_empty()))
+        Ok(status.map(|status| Installation {
+            is_running: status.phase == INSTALLING,
+            error: Some(status.error).filter(|error| !error.is_empty()),
+        }))
     }
 
     /// The image that the machine has booted.

@@ -245,7 +245,7 @@ impl Kubelet {
             let ready = state.stage == Stage::Running || state.draining;
             // A kubelet that stops reports this first.
             let reports = ready || state.node_ready;
-            let runs = state.on && state.serving && state.runtime && reports;
+            let runs = state.on && state.serving && state.runs_kubelet() && reports;
             let other = &state.kubernetes_node;
             let hostname = state.hostname(&node.machine);
             (registers && runs).then(|| Self {
@@ -263,7 +263,9 @@ impl Kubelet {
                 registration: config.registration.clone(),
                 talos_version: state.slots.running.version.clone(),
                 version: config.kubernetes.kubelet.clone(),
-                ready: ready && !state.lacks_pod_network,
+                ready: ready
+                    && !state.lacks_pod_network
+                    && state.node_ready_from <= std::time::Instant::now(),
                 lacks_pod_network: state.lacks_pod_network,
                 hostname,
             })

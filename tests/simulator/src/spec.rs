@@ -242,9 +242,45 @@ pub struct DiskSpec {
     pub system: bool,
     /// Read-only.
     pub readonly: bool,
+    /// WWID. A disk with one is a SATA disk.
+    pub wwid: String,
+    /// Whether the kernel calls it rotational.
+    pub rotational: bool,
 }
 
 impl DiskSpec {
+    /// Returns a SATA disk as Talos reports it: without a serial number, which is only a part of its WWID.
+    pub fn sata(name: &str, serial: &str) -> Self {
+        let model = "QEMU HARDDISK";
+        Self {
+            name: name.to_owned(),
+            size: 20 << 30,
+            model: model.to_owned(),
+            wwid: format!("t10.ATA     {model:<40}{serial}"),
+            rotational: true,
+            ..Self::default()
+        }
+    }
+
+    /// Returns a virtio disk as Talos reports it: without a model, and rotational.
+    pub fn virtio(name: &str, serial: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            size: 20 << 30,
+            serial: serial.to_owned(),
+            rotational: true,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn transport(&self) -> &'static str {
+        if self.wwid.is_empty() {
+            "virtio"
+        } else {
+            "sata"
+        }
+    }
+
     /// Returns the links that udev creates for the disk.
     pub(crate) fn links(&self) -> Vec<String> {
         let serial = Some(&self.serial).filter(|serial| !serial.is_empty());
@@ -297,6 +333,16 @@ pub struct Timings {
     pub runtime: u64,
     /// From the start of the services until the machine has discovered the others of its cluster.
     pub discovery: u64,
+    /// From the start of the container runtime until the kubelet runs. A worker with Talos 1.14 is at stage `running` meanwhile.
+    pub kubelet: u64,
+    /// From then until its Node can be ready.
+    pub node: u64,
+    /// Time for which the API of a worker with disks outlives its kubelet in a reboot or a reset.
+    pub linger: u64,
+    /// From the stop of the API after the first installation until the restart.
+    pub kexec: u64,
+    /// From the creation of a user volume until it is ready. An encrypted one is `failed` for as long again.
+    pub volume: u64,
     /// From ready until stage `running`.
     pub ready: u64,
     /// Time for which the API answers with an error after the daemon behind it has stopped.
@@ -355,6 +401,11 @@ impl Default for Timings {
             boot_pause: 60_000,
             runtime: 100,
             discovery: 300,
+            kubelet: 0,
+            node: 0,
+            linger: 0,
+            kexec: 0,
+            volume: 100,
             ready: 50,
             socket_gone: 30,
             etcd: 150,
@@ -393,6 +444,11 @@ impl Timings {
             boot_pause: 2_100_000,
             runtime: 1000,
             discovery: 3000,
+            kubelet: 5000,
+            node: 15_000,
+            linger: 20_000,
+            kexec: 40_000,
+            volume: 12_000,
             ready: 3000,
             socket_gone: 100,
             etcd: 4000,

@@ -41,8 +41,15 @@ function Settings({ machine, details }: { machine: Machine; details: GetObjectRe
     link: "",
     addresses: "",
     gateways: "",
+    nameservers: "",
   });
-  const request = { ...form.values, machine: machine.name, addresses: items(form.values.addresses), gateways: items(form.values.gateways) };
+  const request = {
+    ...form.values,
+    machine: machine.name,
+    addresses: items(form.values.addresses),
+    gateways: items(form.values.gateways),
+    nameservers: items(form.values.nameservers),
+  };
   const needsDisk = details.disks.length > 1 && machine.approval !== "Approved";
   return (
     <Confirm
@@ -67,6 +74,7 @@ function Settings({ machine, details }: { machine: Machine; details: GetObjectRe
           <NativeSelect label="Link" data={["", ...details.links]} {...form.text("link")} />
           <TextInput label="Addresses" placeholder="10.5.0.17/24" {...form.text("addresses")} />
           <TextInput label="Gateways" placeholder="10.5.0.1" {...form.text("gateways")} />
+          <TextInput label="Name servers" placeholder="10.5.0.1" {...form.text("nameservers")} />
         </Stack>
       </details>
     </Confirm>

@@ -211,6 +211,8 @@ fn link(member: &Member) -> Option<MachineNetwork> {
         addressing: (!link.addresses.is_empty()).then_some(MachineAddressing::Static),
         addresses: link.addresses.iter().map(ToString::to_string).collect(),
         routes: routes.collect(),
+        // They go into a patch.
+        nameservers: Vec::new(),
     })
 }
 

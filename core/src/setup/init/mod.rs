@@ -107,6 +107,8 @@ pub struct Configured {
     pub etcd: Etcd,
     /// Whether the data directory of etcd was read and is empty.
     pub is_etcd_empty: bool,
+    /// Why its first installation does not end, or has failed.
+    pub installation_error: Option<String>,
 }
 
 /// Everything that the decision needs.
@@ -196,6 +198,13 @@ fn step(facts: &Facts<'_>, index: usize, member: &Member, seen: &Seen) -> Option
             )))
         }
         Seen::Maintenance { disks, .. } => Some(configure(index, member, disks)),
+        Seen::Configured(Configured {
+            installation_error: Some(why),
+            ..
+        }) => Some(Step::Wait(format!(
+            "{name}: {}, and run the command again",
+            crate::machines::describe_failed_installation(why)
+        ))),
         Seen::Configured(seen) => match seen.etcd {
             Etcd::Absent => Some(bootstrap(facts, index, name)),
             Etcd::Learner | Etcd::Unhealthy => Some(joining(name)),

@@ -62,6 +62,7 @@ fn machine((number, words): (usize, &str)) -> (Member, Seen) {
             is_running: !has("booting"),
             etcd: etcd.map_or(Etcd::NotRead, |(_, etcd)| etcd),
             is_etcd_empty: !has("data"),
+            installation_error: has("unbootable").then(|| "exit code 7".to_owned()),
         })
     };
     (member, seen)
@@ -90,6 +91,7 @@ fn control_planes_join_one_at_a_time_and_before_the_workers() {
         ("worker new, cp new, cp new", None, 0, false, "[Configure(1)]"),
         ("cp silent, cp new", None, 30, false, "[Wait(\"10.5.0.0 does not answer"),
         ("cp starting, cp new", None, 0, false, "[Wait(\"10.5.0.0 is starting"),
+        ("cp idle unbootable", None, 0, false, "[Wait(\"10.5.0.0: installation: exit code 7. The disk may not boot"),
         ("cp idle, cp new, worker new", None, 0, false, "[Bootstrap(0)]"),
         ("cp member, cp new, cp new", Some(0), 0, false, "[Configure(1)]"),
         ("cp member, cp learner, cp new", Some(0), 0, false, "[Wait(\"10.5.0.1 is joining"),

@@ -10,7 +10,7 @@ use ichor_ground::{
     ControlPlane, Controller, ControllerOptions, ExistingCluster, ExistingMachine, World,
     eventually, paths,
 };
-use ichor_simulator::{NodeHandle, NodeSpec, Timings};
+use ichor_simulator::{DiskSpec, NodeHandle, NodeSpec, Timings};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{ExitCode, Stdio};
@@ -117,6 +117,7 @@ fn with_intervals(mut options: ControllerOptions, is_real: bool) -> ControllerOp
         .with("--machine-try-delay", "1s")
         .with("--machine-try-timeout", "20s")
         .with("--operation-silence", "1s")
+        .with("--storage-interval", "3s")
 }
 
 /// Runs the suite against three control planes, a worker and a spare machine. Returns whether it has passed.
@@ -140,11 +141,17 @@ async fn simulate(mut suite: Command, plane: &ControlPlane) -> Result<bool> {
         api_server_stop: 500,
         api_server_down: 1500,
         api_server_ready: 4000,
+        linger: 1000,
+        kexec: 1000,
+        kubelet: 500,
+        node: 1000,
         ..Timings::default()
     };
     let planes = (plane, &kubernetes);
     let mut cluster =
         ExistingCluster::start_behind_vip(planes, SIMULATED, &machines, timings).await?;
+    let worker = cluster.fleet.node("worker-1")?;
+    worker.attach_disk(DiskSpec::virtio("vdb", "DATA"));
     let spare = cluster.spare.to_string();
     let machine = NodeSpec {
         talos_version: "v1.13.9".to_owned(),

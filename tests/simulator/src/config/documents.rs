@@ -10,6 +10,7 @@ use super::kubernetes::Kubernetes;
 use super::network::{Firewall, address_without_permanent_mac, static_address, virtual_addresses};
 use super::registration::Registration;
 use super::values::can_write;
+use super::volumes::UserVolume;
 use crate::pki::Authority;
 use crate::spec::Role;
 
@@ -60,6 +61,8 @@ pub struct MachineConfig {
     pub registration: Registration,
     /// How Talos is installed. Without it, a machine without Talos on a disk never starts its services.
     pub install: Option<Install>,
+    /// The user volumes.
+    pub volumes: Vec<UserVolume>,
 }
 
 impl MachineConfig {
@@ -108,6 +111,7 @@ impl MachineConfig {
             address_without_permanent_mac: address_without_permanent_mac(main, documents),
             virtual_addresses: virtual_addresses(main, documents),
             firewall: Firewall::read(documents),
+            volumes: documents.iter().filter_map(UserVolume::read).collect(),
             boots: can_write(&machine["files"]),
             cluster_id: first_text(&[
                 &main["cluster"]["id"],

@@ -66,7 +66,7 @@ fn is_path(disk: &DiskSpec, path: &str) -> bool {
 }
 
 /// Returns whether a disk matches an expression. Only simple conditions that are joined by `&&` are simulated; no disk matches another one.
-fn matches(expression: &str, disk: &DiskSpec) -> bool {
+pub(super) fn matches(expression: &str, disk: &DiskSpec) -> bool {
     let mut conditions = expression.split(" && ");
     conditions.all(|condition| holds(condition.trim(), disk) == Some(true))
 }
@@ -87,7 +87,9 @@ fn holds(condition: &str, disk: &DiskSpec) -> Option<bool> {
     let words: Vec<&str> = condition.splitn(3, ' ').collect();
     match words[..] {
         ["disk.readonly"] => Some(disk.readonly),
-        ["disk.rotational" | "disk.cdrom"] => Some(false),
+        ["disk.rotational"] => Some(disk.rotational),
+        ["disk.cdrom"] => Some(false),
+        ["system_disk"] => Some(disk.system),
         ["disk.size", operator, bytes] => {
             let bytes: u64 = bytes.trim_end_matches('u').parse().ok()?;
             compare(operator, disk.size.cmp(&bytes))
@@ -115,8 +117,9 @@ fn text(disk: &DiskSpec, field: &str) -> Option<String> {
         "disk.model" => Some(disk.model.clone()),
         "disk.serial" => Some(disk.serial.clone()),
         "disk.bus_path" => Some(disk.bus_path.clone()),
-        "disk.transport" => Some("virtio".to_owned()),
-        "disk.wwid" | "disk.uuid" | "disk.modalias" => Some(String::new()),
+        "disk.transport" => Some(disk.transport().to_owned()),
+        "disk.wwid" => Some(disk.wwid.clone()),
+        "disk.uuid" | "disk.modalias" => Some(String::new()),
         _ => None,
     }
 }

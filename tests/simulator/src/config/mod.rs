@@ -12,6 +12,7 @@ mod registration;
 mod text;
 mod validate;
 mod values;
+mod volumes;
 
 pub use change::Change;
 pub use diff::unified;
@@ -21,3 +22,4 @@ pub use install::Install;
 pub use network::Firewall;
 pub use registration::Registration;
 pub use validate::{Loaded, Partial, load, warnings};
+pub use volumes::UserVolume;

@@ -23,6 +23,7 @@ impl Node {
         let Some(before) = self.change(|state| state.config.replace(config.clone())) else {
             return;
         };
+        self.change(super::State::provision_volumes);
         // If certSANs or CAs change, the server gets a new key and certificate at once.
         if (before.cert_sans != config.cert_sans || before.accepted_cas != config.accepted_cas)
             && let Err(error) = self.renew_tls()

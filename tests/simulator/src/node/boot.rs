@@ -1,11 +1,12 @@
 //! Power and boot: off → booting → maintenance or running.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use tracing::warn;
 
+use super::slots::Boot;
 use super::{Node, Sequence, Stage};
 use crate::etcd::Etcd;
 use crate::spec::{Role, StartMode, ms};
@@ -33,6 +34,7 @@ impl Node {
                     state.ephemeral = true;
                     state.stage = Stage::Running;
                     state.booted = state.config_text();
+                    state.provision_volumes();
                     state.renew_boot()
                 })?;
                 if self.read(|state| state.is_control_plane() && state.member.is_none()) {
@@ -67,6 +69,7 @@ impl Node {
             state.installing = false;
             state.bootstrap = None;
             state.kubelet_restart = None;
+            state.flaps_until = None;
             state.logs = super::logs::Logs::default();
             // The files of a failed recovery keep etcd from starting.
             state.etcd_failure = state.etcd_failure.filter(|_| state.etcd_files);
@@ -78,7 +81,7 @@ impl Node {
         if self.read(|state| state.on) {
             return;
         }
-        let boots = self.change(|state| state.slots.boot());
+        let boot = self.change(|state| state.slots.boot());
         let renewed = self.change(|state| {
             state.images.boot(state.ephemeral);
             state.on = true;
@@ -98,10 +101,11 @@ impl Node {
         let node = Arc::clone(self);
         self.spawn(async move {
             tokio::time::sleep(ms(node.shared.timings.boot)).await;
-            if !boots {
-                return node.restart().await;
+            match boot {
+                Boot::Runs => node.start_services().await,
+                Boot::FallsBack => node.restart().await,
+                Boot::Hangs => {}
             }
-            node.start_services().await;
         });
     }
 
@@ -131,11 +135,17 @@ impl Node {
             return self.restart().await;
         }
         tokio::time::sleep(ms(self.shared.timings.runtime)).await;
+        let timings = &self.shared.timings;
         self.change(|state| {
             state.runtime = true;
             state.sequence = None;
+            state.kubelet_from = Instant::now() + ms(timings.kubelet);
+            state.node_ready_from = state.kubelet_from + ms(timings.node);
         });
         if self.is_worker() {
+            if self.minor_version() < 14 && timings.kubelet > 0 {
+                tokio::time::sleep(ms(timings.kubelet)).await;
+            }
             self.change(|state| state.unmet.clear());
             tokio::time::sleep(ms(self.shared.timings.ready)).await;
             self.change(|state| state.stage = Stage::Running);
@@ -158,7 +168,7 @@ impl Node {
         }
     }
 
-    fn is_worker(&self) -> bool {
+    pub(super) fn is_worker(&self) -> bool {
         self.read(|state| state.config.as_ref().map(|config| config.role)) == Some(Role::Worker)
     }
 

@@ -102,11 +102,6 @@ impl NodeHandle {
         self.node.read(|state| state.installs.clone())
     }
 
-    /// Lets the next boot of a new installation fail before its API starts. The machine then boots its other slot.
-    pub fn fail_next_boot(&self) {
-        self.node.change(|state| state.slots.fails_next_boot = true);
-    }
-
     /// Returns whether an ApplyConfiguration is in progress. It has no effect if its connection is closed now.
     pub fn is_applying(&self) -> bool {
         self.node.read(|state| state.applying)
@@ -116,17 +111,6 @@ impl NodeHandle {
     pub fn age_api_server(&self, seconds: i64) {
         self.node
             .change(|state| state.api_server.defined.1.seconds -= seconds);
-    }
-
-    /// Lets the first installation fail with this error, until it is `None` again.
-    pub fn fail_first_install(&self, error: Option<&str>) {
-        let error = error.map(str::to_owned);
-        self.node.change(|state| state.install_error = error);
-    }
-
-    /// Lets the next installer of an upgrade fail, without a change of the disk.
-    pub fn fail_next_install(&self) {
-        self.node.change(|state| state.fails_next_install = true);
     }
 
     /// Returns the node identity, which changes when STATE is wiped.

@@ -2,7 +2,6 @@
 //! memory.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use super::boot::POLL;
 use super::state::node_identity;
@@ -10,14 +9,18 @@ use super::{Node, Sequence, Stage};
 use crate::config::Install;
 use crate::spec::ms;
 
-/// Time between two pulls of the installer.
-const PULL_RETRY: Duration = Duration::from_millis(500);
+/// The log of the controllers after a failed installer.
+const FAILED_INSTALLER: &str = concat!(
+    r#"ERROR controller failed {"controller": "runtime.UnattendedInstallController", "#,
+    r#""error": "failed to run installer: task \"upgrade\" failed: exit code 7"}"#,
+    "\n"
+);
 
 /// What follows an installation.
 enum Next {
     Reboot,
     Boot,
-    /// The machine reboots, and has no configuration afterwards.
+    /// The machine stops its API, and reboots after a pause.
     Fail,
 }
 
@@ -49,13 +52,16 @@ impl Node {
             return self.start_services().await;
         }
         self.stop(Stage::Rebooting).await;
-        if matches!(next, Next::Fail) {
-            tokio::time::sleep(ms(timings.failure)).await;
-        }
+        let pause = match next {
+            Next::Fail => timings.failure,
+            Next::Reboot | Next::Boot => timings.kexec,
+        };
+        tokio::time::sleep(ms(pause)).await;
         self.restart().await;
     }
 
     async fn write_disk(&self, persist: bool) -> Next {
+        let mut logged = None;
         let (disk, next) = loop {
             let install = self.read(|state| state.config.as_ref()?.install.clone());
             let disk = install
@@ -72,19 +78,16 @@ impl Node {
                 ) if !has_schematic => {
                     tokio::time::sleep(POLL).await;
                 }
-                // Talos repeats the installer, and reports its error meanwhile.
-                (Some(_), Some(Install::Expression { .. }))
-                    if self.read(|state| state.install_error.is_some()) =>
-                {
-                    tokio::time::sleep(POLL).await;
-                }
-                // At stage `installing`, it repeats the pull, and only logs the error (read in `containers/image`).
-                (Some(_), Some(Install::Path(_) | Install::Selector(_)))
+                // Talos repeats the pull, and logs each error once (read in `containers/image`).
+                (Some(_), Some(_))
                     if let Some(error) = self.read(|state| state.install_error.clone()) =>
                 {
-                    let line = format!("retrying error: {error}\n");
-                    self.change(|state| state.logs.write("machined", line.as_bytes()));
-                    tokio::time::sleep(PULL_RETRY).await;
+                    if logged.as_ref() != Some(&error) {
+                        let line = format!("[talos] retrying error: {error}\n");
+                        self.change(|state| state.logs.write("kernel", line.as_bytes()));
+                        logged = Some(error);
+                    }
+                    tokio::time::sleep(POLL).await;
                 }
                 (Some(disk), Some(Install::Expression { reboots: false, .. })) => {
                     break (disk, Next::Boot);
@@ -102,6 +105,23 @@ impl Node {
             state.identity = node_identity();
             state.save(state.config.clone().filter(|_| persist));
         });
+        if self.change(|state| std::mem::take(&mut state.breaks_first_install)) {
+            return self.after_failed_installer();
+        }
         next
+    }
+
+    /// Talos has saved its configuration on a disk without a loader. With an `UnattendedInstallConfig`, it takes that for an installation.
+    fn after_failed_installer(&self) -> Next {
+        self.change(|state| {
+            state.slots.lose_loader();
+            if state.stage == Stage::Installing {
+                return Next::Fail;
+            }
+            state
+                .logs
+                .write("controller-runtime", FAILED_INSTALLER.as_bytes());
+            Next::Boot
+        })
     }
 }

@@ -1,5 +1,6 @@
 //! One simulated machine: its state, its API and its sequences.
 
+mod accidents;
 mod activate;
 mod api_server;
 mod apply;
@@ -18,12 +19,14 @@ mod state;
 pub(crate) use state::mac;
 mod tls;
 mod vip;
+mod volumes;
 
 pub use handle::NodeHandle;
 pub use images::Image;
 pub use sequence::ResetPlan;
 pub use state::{Machine, Sequence, Stage, State};
 pub(crate) use vip::Vip;
+pub use volumes::UserPartition;
 
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, Weak};

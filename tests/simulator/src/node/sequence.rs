@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::boot::POLL;
-use super::slots::Slots;
 use super::state::uuid;
 use super::{Image, Node, Sequence, Stage};
 use crate::etcd::RemoveError;
@@ -154,6 +153,10 @@ impl Node {
         };
         // If the API server does not respond, Talos continues, too.
         let _reported = tokio::time::timeout(KUBELET_TIMEOUT, reported).await;
+        let linger = self.shared.timings.linger;
+        if linger > 0 && self.is_worker() && !self.machine.spec.container {
+            tokio::time::sleep(ms(linger)).await;
+        }
     }
 
     async fn run_reset(self: &Arc<Self>, plan: ResetPlan) {
@@ -269,9 +272,7 @@ impl Node {
             state.ephemeral &= !named("EPHEMERAL");
             state.separate_partitions.retain(|label| !named(label));
             state.wiped = if all {
-                state.disks.iter_mut().for_each(|disk| disk.system = false);
-                // The machine boots from the medium with which it started.
-                state.slots = Slots::new(&self.machine.spec);
+                state.erase_system_disk(&self.machine.spec);
                 vec!["system disk".to_owned()]
             } else {
                 plan.labels.clone()

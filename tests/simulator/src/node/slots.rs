@@ -32,16 +32,34 @@ impl Release {
     }
 }
 
+/// How a boot ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Boot {
+    /// Talos starts.
+    Runs,
+    /// Talos fails, makes the other slot the default, and reboots.
+    FallsBack,
+    /// Nothing starts, and the slot stays the default.
+    Hangs,
+}
+
+#[derive(Clone)]
+struct Slot {
+    release: Release,
+    boot: Boot,
+}
+
 /// What a machine runs, and what it boots.
 pub struct Slots {
     /// The Talos of the current or last boot.
     pub running: Release,
-    /// Whether the next boot of a new installation fails.
-    pub fails_next_boot: bool,
-    /// The slot that the next boot uses.
-    default: Release,
-    /// The other slot, until the default one has been booted.
-    fallback: Option<Release>,
+    /// How the next installation boots.
+    pub next_installation: Boot,
+    /// Whether a person chooses the other slot in the menu of the next boot.
+    pub chooses_other: bool,
+    /// The slot that boots by itself.
+    default: Slot,
+    other: Option<Slot>,
 }
 
 impl Slots {
@@ -53,28 +71,47 @@ impl Slots {
             built: None,
         };
         Self {
-            default: running.clone(),
+            default: Slot {
+                release: running.clone(),
+                boot: Boot::Runs,
+            },
             running,
-            fails_next_boot: false,
-            fallback: None,
+            next_installation: Boot::Runs,
+            chooses_other: false,
+            other: None,
         }
     }
 
-    /// Writes the slot that is not the default, and makes it the default. So the second installation of a boot replaces the running version.
+    /// Writes the slot that is not the default, and makes it the default. So the second installation of a boot replaces the running version, and
+    /// so does the first one after a boot from the menu.
     pub(super) fn install(&mut self, mut release: Release) {
         release.platform = release.platform.or_else(|| self.running.platform.clone());
-        self.fallback = Some(std::mem::replace(&mut self.default, release));
+        let boot = std::mem::replace(&mut self.next_installation, Boot::Runs);
+        self.other = Some(std::mem::replace(&mut self.default, Slot { release, boot }));
     }
 
-    /// Boots the default slot. Returns false if that fails; the other slot is the default then.
-    pub(super) fn boot(&mut self) -> bool {
-        if let Some(fallback) = self.fallback.take()
-            && std::mem::take(&mut self.fails_next_boot)
-        {
-            self.default = fallback;
-            return false;
+    /// Leaves the disk with partitions, and without a loader.
+    pub(super) fn lose_loader(&mut self) {
+        self.default.boot = Boot::Hangs;
+    }
+
+    /// Makes the other slot the default.
+    pub(super) fn roll_back(&mut self) {
+        if let Some(other) = &mut self.other {
+            std::mem::swap(&mut self.default, other);
         }
-        self.running = self.default.clone();
-        true
+    }
+
+    /// Boots a slot.
+    pub(super) fn boot(&mut self) -> Boot {
+        let is_chosen = std::mem::take(&mut self.chooses_other);
+        let slot = self.other.as_ref().filter(|_| is_chosen);
+        let Slot { release, boot } = slot.unwrap_or(&self.default).clone();
+        match boot {
+            Boot::Runs => self.running = release,
+            Boot::FallsBack => self.roll_back(),
+            Boot::Hangs => {}
+        }
+        boot
     }
 }

@@ -13,6 +13,7 @@ use super::api_server::ApiServer;
 use super::images::Images;
 use super::logs::Logs;
 use super::slots::Slots;
+use super::volumes::UserPartition;
 use crate::config::{MachineConfig, Partial};
 use crate::data::Upload;
 use crate::pki::{Algorithm, Authority};
@@ -216,6 +217,16 @@ pub struct State {
     pub fails_next_install: bool,
     /// The error with which the first installation fails.
     pub install_error: Option<String>,
+    /// Whether the installer of the next first installation exits after it has written the partitions.
+    pub breaks_first_install: bool,
+    /// The time until which the checks of the container runtimes and of the kubelet fail.
+    pub flaps_until: Option<Instant>,
+    /// The time from which the kubelet of this boot runs.
+    pub kubelet_from: Instant,
+    /// The time from which its Node can be ready.
+    pub node_ready_from: Instant,
+    /// The partitions that Talos has created for user volumes.
+    pub user_partitions: Vec<UserPartition>,
     /// The images of the finished upgrades, for tests.
     pub installs: Vec<String>,
 }
@@ -285,6 +296,11 @@ impl State {
             installing: false,
             fails_next_install: false,
             install_error: None,
+            breaks_first_install: false,
+            flaps_until: None,
+            kubelet_from: Instant::now(),
+            node_ready_from: Instant::now(),
+            user_partitions: Vec::new(),
             installs: Vec::new(),
         }
     }
@@ -318,6 +334,16 @@ impl State {
     pub fn api_server_exits(&self) -> bool {
         let mut config = self.config.iter();
         self.is_control_plane() && config.any(|config| config.kubernetes.api_server_exits)
+    }
+
+    /// Returns whether health checks fail because of load.
+    pub fn flaps(&self) -> bool {
+        self.flaps_until.is_some_and(|end| Instant::now() < end)
+    }
+
+    /// Returns whether the process of the kubelet has started.
+    pub fn runs_kubelet(&self) -> bool {
+        self.runtime && self.kubelet_from <= Instant::now()
     }
 
     /// Returns the ID of its cluster, which is empty in maintenance mode.
@@ -364,6 +390,16 @@ impl State {
         self.identity = node_identity();
     }
 
+    /// Removes Talos from its disk. The machine then boots from the medium with which it started.
+    pub(super) fn erase_system_disk(&mut self, spec: &NodeSpec) {
+        for disk in self.disks.iter_mut().filter(|disk| disk.system) {
+            disk.system = false;
+            self.user_partitions
+                .retain(|partition| partition.disk != disk.name);
+        }
+        self.slots = Slots::new(spec);
+    }
+
     /// Returns the disk on which Talos is installed.
     pub fn system_disk(&self) -> Option<&DiskSpec> {
         self.disks.iter().find(|disk| disk.system)
@@ -383,6 +419,7 @@ impl State {
             "kubelet not running"
         };
         self.booted = self.config_text();
+        self.provision_volumes();
         self.started = Some(Instant::now());
         self.ephemeral = true;
         self.stage = Stage::Booting;

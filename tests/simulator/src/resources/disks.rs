@@ -70,14 +70,16 @@ fn disk(disk: &DiskSpec) -> Draft {
         model: firmware(&disk.model),
         serial: firmware(&disk.serial),
         bus_path: disk.bus_path.clone(),
-        transport: "virtio".to_owned(),
+        wwid: firmware(&disk.wwid),
+        transport: disk.transport().to_owned(),
+        rotational: disk.rotational,
         dev_path: format!("/dev/{}", disk.name),
         pretty_size: format!("{} GB", disk.size / 1_000_000_000),
         symlinks: disk.links(),
         ..specs::Disk::default()
     };
     let yaml = format!(
-        "dev_path: {}\nsize: {}\npretty_size: {}\nio_size: 512\nsector_size: 512\nreadonly: {}\ncdrom: false\nmodel: {}\nserial: {}\nbus_path: {}\ntransport: virtio\nsymlinks: {}\n",
+        "dev_path: {}\nsize: {}\npretty_size: {}\nio_size: 512\nsector_size: 512\nreadonly: {}\ncdrom: false\nmodel: {}\nserial: {}\nbus_path: {}\ntransport: {}\nsymlinks: {}\n",
         spec.dev_path,
         spec.size,
         spec.pretty_size,
@@ -85,6 +87,7 @@ fn disk(disk: &DiskSpec) -> Draft {
         disk.model,
         disk.serial,
         spec.bus_path,
+        spec.transport,
         json!(spec.symlinks),
     );
     draft("Disks.block.talos.dev", &disk.name, &spec, yaml)
@@ -147,7 +150,17 @@ fn talos_partitions(node: &Node) -> Vec<specs::DiscoveredVolume> {
         partition_index: index,
         ..specs::DiscoveredVolume::default()
     });
-    partitions.chain(separate).collect()
+    let user = node.read(|state| state.user_partitions.clone());
+    let user = user.into_iter().map(|partition| specs::DiscoveredVolume {
+        size: 10 << 30,
+        name: "xfs".to_owned(),
+        uuid: partition.uuid,
+        partition_label: partition.label,
+        partition_index: partition.index,
+        parent: partition.disk,
+        ..specs::DiscoveredVolume::default()
+    });
+    partitions.chain(separate).chain(user).collect()
 }
 
 fn partitions(
@@ -155,7 +168,12 @@ fn partitions(
     talos: &[specs::DiscoveredVolume],
     data: &[DataSpec],
 ) -> Vec<specs::DiscoveredVolume> {
-    let talos = talos.iter().filter(|_| disk.system).cloned();
+    // A user volume names its disk.
+    let is_here = |part: &&specs::DiscoveredVolume| match part.parent.as_str() {
+        "" => disk.system,
+        parent => parent == disk.name,
+    };
+    let talos = talos.iter().filter(is_here).cloned();
     let others = data_on(disk, data).filter_map(|data| {
         Some(specs::DiscoveredVolume {
             name: data.content.clone(),

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use super::Draft;
 use crate::config::Install;
-use crate::node::{Node, Stage};
+use crate::node::{Node, Stage, State};
 use crate::proto::specs;
 
 pub fn drafts(node: &Node, kind: &str) -> Vec<Draft> {
@@ -28,7 +28,7 @@ pub fn drafts(node: &Node, kind: &str) -> Vec<Draft> {
             )]
         }
         "ExtensionStatuses.runtime.talos.dev" => extensions(node),
-        "UnattendedInstallStatuses.runtime.talos.dev" => failed_install(node).into_iter().collect(),
+        "UnattendedInstallStatuses.runtime.talos.dev" => installation(node).into_iter().collect(),
         "PlatformMetadatas.talos.dev" => vec![platform(node)],
         "Versions.runtime.talos.dev" => {
             let version = node.release().version;
@@ -62,6 +62,13 @@ fn machine_status(node: &Node) -> Draft {
     }
     if stage == Stage::Running && node.read(|state| state.disk_full) {
         unmet.push(("services".to_owned(), "kubelet not healthy".to_owned()));
+    }
+    if stage == Stage::Running && node.read(State::flaps) {
+        let why = "containerd not healthy, cri not healthy, kubelet not healthy";
+        unmet.push(("services".to_owned(), why.to_owned()));
+    }
+    if stage == Stage::Running && !node.read(State::runs_kubelet) {
+        unmet.push(("services".to_owned(), "kubelet not running".to_owned()));
     }
     if node.read(|state| state.stage == Stage::Running && state.api_server_exits()) {
         let name = node.read(|state| state.hostname(&node.machine));
@@ -172,22 +179,22 @@ fn extensions(node: &Node) -> Vec<Draft> {
     drafts.collect()
 }
 
-/// The other phases are not simulated.
-fn failed_install(node: &Node) -> Option<Draft> {
-    let error = node.read(|state| {
+/// Talos reports no error while it repeats a pull, nor after it has taken the partitions of a failed installer for an installation.
+fn installation(node: &Node) -> Option<Draft> {
+    let (phase, word) = node.read(|state| {
         let install = state.config.as_ref()?.install.as_ref()?;
-        state
-            .install_error
-            .clone()
-            .filter(|_| matches!(install, Install::Expression { .. }))
+        matches!(install, Install::Expression { .. }).then(|| match state.system_disk() {
+            None => (1, "installing"),
+            Some(_) => (2, "installed"),
+        })
     })?;
-    let yaml = format!("phase: failed\nerror: {error:?}\n");
+    let (error, yaml) = (String::new(), format!("phase: {word}\n"));
     Some(Draft::new(
         "runtime",
         "UnattendedInstallStatuses.runtime.talos.dev",
         "unattended-install",
         "runtime.UnattendedInstallController",
-        &specs::UnattendedInstallStatus { error },
+        &specs::UnattendedInstallStatus { phase, error },
         yaml,
     ))
 }
@@ -344,7 +351,7 @@ pub fn services(node: &Node) -> Vec<Service> {
                 last_message: "connection refused",
                 ..Service::unhealthy("kubelet")
             }
-        } else if runtime {
+        } else if node.read(State::runs_kubelet) {
             Service::running("kubelet")
         } else {
             Service::preparing("kubelet")
@@ -353,6 +360,12 @@ pub fn services(node: &Node) -> Vec<Service> {
     services.push(Service::running("machined"));
     if control_plane {
         services.push(Service::running("trustd"));
+    }
+    if node.read(State::flaps) {
+        let loaded = ["containerd", "cri", "kubelet"];
+        for service in services.iter_mut().filter(|one| loaded.contains(&one.id)) {
+            *service = Service::unhealthy(service.id);
+        }
     }
     services
 }

@@ -10,8 +10,10 @@ use serde::Deserialize;
 
 use super::Draft;
 use super::disks::{PARTITIONS, partition_name};
-use crate::node::Node;
+use crate::config::UserVolume;
+use crate::node::{Node, UserPartition};
 use crate::proto::specs;
+use crate::spec::ms;
 
 pub fn drafts(node: &Node, kind: &str) -> Vec<Draft> {
     match kind {
@@ -130,8 +132,36 @@ fn volumes(node: &Node) -> Vec<Volume> {
         let names = node.read(|state| state.user_directories.clone());
         let directory = |name: &String| Volume::directory(&format!("u-{name}"));
         volumes.extend(names.iter().map(directory));
+        let declared = node.read(|state| Some(state.config.as_ref()?.volumes.clone()));
+        for volume in declared.unwrap_or_default() {
+            if !volumes.iter().any(|known| known.id == volume.id) {
+                volumes.push(declared_volume(node, &volume));
+            }
+        }
     }
     volumes
+}
+
+fn declared_volume(node: &Node, volume: &UserVolume) -> Volume {
+    let partitions = node.read(|state| state.user_partitions.clone());
+    let partition = partitions.iter().find(|known| known.label == volume.id);
+    let creation = ms(node.shared.timings.volume);
+    let status = match partition {
+        None => Volume::failed(&volume.id, "no disks matched for volume"),
+        Some(UserPartition { created, .. }) if created.elapsed() < creation => {
+            Volume::waiting(&volume.id)
+        }
+        Some(UserPartition { created, .. })
+            if volume.is_encrypted && created.elapsed() < creation * 2 =>
+        {
+            Volume::failed(&volume.id, "error opening encrypted volume")
+        }
+        Some(partition) => Volume::partition(&volume.id, &partition.disk, partition.index),
+    };
+    Volume {
+        user: true,
+        ..status
+    }
 }
 
 impl Volume {
@@ -142,6 +172,20 @@ impl Volume {
             user: false,
             proto: specs::VolumeStatus::default().encode_to_vec(),
             yaml,
+        }
+    }
+
+    fn failed(id: &str, why: &str) -> Self {
+        let spec = specs::VolumeStatus {
+            phase: 1,
+            error_message: why.to_owned(),
+            ..specs::VolumeStatus::default()
+        };
+        Self {
+            id: id.to_owned(),
+            user: false,
+            proto: spec.encode_to_vec(),
+            yaml: format!("phase: failed\ntype: partition\nerrorMessage: {why}\n"),
         }
     }
 

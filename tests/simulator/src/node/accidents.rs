@@ -1,0 +1,76 @@
+//! What tests let go wrong with installations and boots, and what a person does about it.
+
+use std::time::{Duration, Instant};
+
+use super::NodeHandle;
+use super::slots::Boot;
+use crate::spec::DiskSpec;
+
+impl NodeHandle {
+    /// Lets the pull of the first installation fail with this error, until it is `None` again.
+    pub fn fail_first_install(&self, error: Option<&str>) {
+        let error = error.map(str::to_owned);
+        self.node.change(|state| state.install_error = error);
+    }
+
+    /// Lets the installer of the next first installation exit after it has written the partitions.
+    pub fn break_first_install(&self) {
+        self.node.change(|state| state.breaks_first_install = true);
+    }
+
+    /// Lets the next installer of an upgrade fail, without a change of the disk.
+    pub fn fail_next_install(&self) {
+        self.node.change(|state| state.fails_next_install = true);
+    }
+
+    /// Lets the Talos of the next upgrade fail before its API starts. The machine then boots its other slot.
+    pub fn fail_next_boot(&self) {
+        self.node
+            .change(|state| state.slots.next_installation = Boot::FallsBack);
+    }
+
+    /// Lets the Talos of the next upgrade hang in each of its boots.
+    pub fn hang_next_boot(&self) {
+        self.node
+            .change(|state| state.slots.next_installation = Boot::Hangs);
+    }
+
+    /// Restarts the machine, and chooses the entry of its boot menu that is not the default.
+    pub fn boot_previous_entry(&self) {
+        self.node.switch_off();
+        self.node.change(|state| state.slots.chooses_other = true);
+        self.node.switch_on();
+    }
+
+    /// Switches the default entry and reboots, like `talosctl rollback`. The call is not recorded.
+    pub fn roll_back(&self) {
+        self.node.change(|state| state.slots.roll_back());
+        self.node.reboot();
+    }
+
+    /// Erases the system disk with a rescue system, and boots the installation medium.
+    pub fn erase_disk(&self) {
+        self.node.switch_off();
+        self.node.wipe_etcd();
+        self.node.change(|state| {
+            state.wipe_state();
+            state.ephemeral = false;
+            state.erase_system_disk(&self.node.machine.spec);
+        });
+        self.node.switch_on();
+    }
+
+    /// Plugs a disk in.
+    pub fn attach_disk(&self, disk: DiskSpec) {
+        self.node.change(|state| {
+            state.disks.push(disk);
+            state.provision_volumes();
+        });
+    }
+
+    /// Lets the health checks of containerd, the CRI and the kubelet fail for this time, as under load. A reboot ends that.
+    pub fn flap(&self, duration: Duration) {
+        let end = Instant::now() + duration;
+        self.node.change(|state| state.flaps_until = Some(end));
+    }
+}
