@@ -250,10 +250,11 @@ fn name_servers_have_the_form_of_the_contract() {
         objects.render().unwrap()
     };
     assert_eq!(
-        render("v1.11").documents()[0].value()["machine"]["network"]["nameservers"],
-        json!(["10.5.0.53"])
+        render("v1.11").documents()[0].value()["machine"]["network"],
+        json!({"nameservers": ["10.5.0.53"]})
     );
     for (contract, has_host_dns) in [("v1.12", false), ("v1.14", true)] {
+        assert_eq!(document(&render(contract), "DHCPv4Config"), None);
         let resolver = document(&render(contract), "ResolverConfig").unwrap();
         assert_eq!(resolver["nameservers"], json!([{"address": "10.5.0.53"}]));
         assert_eq!(resolver["hostDNS"].is_object(), has_host_dns, "{contract}");

@@ -31,7 +31,7 @@ type installedWorker struct {
 	address string
 	// systemDisk is the serial number or the path of that disk.
 	systemDisk string
-	// dataDisk is the path of another disk that is empty, or has only the volume of an earlier run. It is "" if there is none.
+	// dataDisk selects another disk that is empty, or has only the volume of an earlier run. It is "" if there is none.
 	dataDisk string
 }
 
@@ -64,11 +64,23 @@ func (c *cluster) readDisks(ctx context.Context, address string) (installedWorke
 			if disk.GetSystemDisk() {
 				worker.systemDisk = cmp.Or(disk.GetSerial(), disk.GetDeviceName())
 			} else if !disk.GetReadonly() && disk.GetSize() > 2<<30 && isFree(disk.GetDeviceName(), volumes) {
-				worker.dataDisk = disk.GetDeviceName()
+				worker.dataDisk = selector(disk)
 			}
 		}
 	}
 	return worker, err
+}
+
+// selector names a disk by a property that a reboot does not change.
+func selector(disk *storage.Disk) string {
+	switch {
+	case disk.GetWwid() != "":
+		return fmt.Sprintf("disk.wwid == %q", disk.GetWwid())
+	case disk.GetSerial() != "":
+		return fmt.Sprintf("disk.serial == %q", disk.GetSerial())
+	default:
+		return fmt.Sprintf("disk.bus_path == %q", disk.GetBusPath())
+	}
 }
 
 // isFree returns whether Talos has probed a disk, and has found nothing on it but the volume of an earlier run.
@@ -119,8 +131,10 @@ func volumeSurvives(ctx context.Context, s *suite) error {
 	if err != nil {
 		return err
 	}
-	selector := fmt.Sprintf("disk.dev_path == %q", s.worker.dataDisk)
-	object := fmt.Sprintf(storageObject, volumeName, clusterName, machine.Name, volumeName, selector)
+	if now, err := s.cluster.readDisks(ctx, s.worker.address); err != nil || now.dataDisk != s.worker.dataDisk {
+		return errors.Join(err, errors.New("the disk in the plan is no longer the empty one"))
+	}
+	object := fmt.Sprintf(storageObject, volumeName, clusterName, machine.Name, volumeName, s.worker.dataDisk+" && !system_disk")
 	if err := s.ichor.api.send(ctx, http.MethodPost, objects+"/talosstorages", object); err != nil {
 		return err
 	}

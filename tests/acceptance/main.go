@@ -147,7 +147,7 @@ func (s *suite) printPlan(out io.Writer) {
 		fmt.Fprintf(out, "  spare:          %s, for the control plane %s\n", s.spare, old)
 	}
 	if s.worker.address != "" {
-		fmt.Fprintf(out, "  wiped worker:   %s %s\n", s.worker.address, printable(s.worker.dataDisk))
+		fmt.Fprintf(out, "  for volume and reclaim: %s %s\n", s.worker.address, printable(s.worker.dataDisk))
 	}
 	fmt.Fprintln(out)
 	for _, c := range chapters {

@@ -7,35 +7,57 @@ use super::Settings;
 use super::facts::Facts;
 use super::hold::{Hold, approve};
 use super::order::is_new;
+use crate::node::health::Etcd;
+use crate::node::membership::ready;
 use crate::support::time::in_words;
+use ichor_crds::TalosMachine;
 use ichor_crds::conditions::machine::INSTALLING;
 
 /// Talos puts this into the error of an installer that has run, and so may have written to the disk.
 pub const INSTALLER_HAS_RUN: &str = "exit code";
 
+const MAY_NOT_BOOT: &str = "The disk may not boot";
+
 const ERASE_FIRST: &str = "erase its disk with a rescue system, because Talos would use the configuration there and not install again. Then boot Talos";
 
 /// Returns the hold of a machine that answers, and reports an error of its installation.
 pub(super) fn failing(facts: &Facts, settings: &Settings) -> Option<Hold> {
-    let why = facts.running()?.health.installation_error.as_ref()?;
-    let text = format!(
-        "{}, and approve it again: {}",
-        describe_failed_installation(why),
-        approve_again(facts)
-    );
+    let seen = facts.running()?;
+    let text = match &seen.health.installation_error {
+        Some(why) => format!(
+            "{}, and approve it again: {}",
+            describe_failed_installation(why, seen.health.etcd),
+            approve_again(facts)
+        ),
+        None => earlier_failure(&facts.machine, seen.boot_id.as_deref())?.to_owned(),
+    };
     Some(Hold::time(INSTALLING, text, settings.watch))
 }
 
+/// Talos's log forgets a failed installer. Only another boot shows that the disk works.
+fn earlier_failure<'a>(machine: &'a TalosMachine, boot_id: Option<&str>) -> Option<&'a str> {
+    let is_same_boot = machine.status.as_ref()?.boot_id.as_deref() == boot_id;
+    let message = ready(machine)?.message.as_str();
+    (is_same_boot && message.contains(MAY_NOT_BOOT)).then_some(message)
+}
+
 /// Returns an error of Talos, and the way back to maintenance mode.
-pub fn describe_failed_installation(why: &str) -> String {
-    if why.contains(INSTALLER_HAS_RUN) {
+pub fn describe_failed_installation(why: &str, etcd: Etcd) -> String {
+    if !why.contains(INSTALLER_HAS_RUN) {
         return format!(
-            "installation: {why}. The disk may not boot, even if Talos goes on from its boot medium. Unless another attempt succeeds, fix the \
-             cause that the console shows, and {ERASE_FIRST}"
+            "installation: {why}. Talos tries again. If the image or the disk is wrong, correct it, restart the machine"
         );
     }
+    // Talos joins etcd by itself, so it may have done that when somebody reads this.
+    let leave = match etcd {
+        Etcd::NotRead => "",
+        Etcd::Starting | Etcd::Absent | Etcd::Learner | Etcd::Member | Etcd::Unhealthy => {
+            "If the machine has joined the etcd of other control planes, first run talosctl etcd leave on it. "
+        }
+    };
     format!(
-        "installation: {why}. Talos tries again. If the image or the disk is wrong, correct it, restart the machine"
+        "installation: {why}. {MAY_NOT_BOOT}, even if Talos goes on from its boot medium. {leave}Unless another attempt succeeds, fix the \
+         cause that the console shows, and {ERASE_FIRST}"
     )
 }
 

@@ -14,6 +14,12 @@ pub(super) fn fill(draft: &mut Draft, machine: &TalosMachineSpec) -> Result<(), 
         return Ok(());
     };
     add_name_servers(draft, &network.nameservers)?;
+    // A patch may configure the link of a machine that names only its name servers.
+    let names_link =
+        network.interface.is_some() || network.addressing.is_some() || !network.routes.is_empty();
+    if !names_link && !network.nameservers.is_empty() {
+        return Ok(());
+    }
     let mac = match (&network.interface, machine.identity.macs.as_slice()) {
         (Some(mac), _) | (None, [mac]) => mac.to_ascii_lowercase(),
         // By default, Talos uses DHCP on every link.

@@ -16,6 +16,8 @@ const BYTES_MAX: usize = 4 << 20;
 /// Talos logs this, and then the cause, when it first repeats something for that cause.
 const RETRY: &str = "retrying error: ";
 const FAILED_PULL: &str = "failed to pull image ";
+/// Signs that a pull has got further. Talos 1.12 logs only the last one.
+const PROGRESS: [&str; 3] = [": downloading ", ": extracting", "running Talos installer"];
 const FAILED_INSTALLER: &str = "failed to run installer: ";
 const INSTALLED: &str = "install successful";
 
@@ -65,8 +67,7 @@ async fn text(mut log: Log) -> Result<String, TalosError> {
 
 /// Returns the cause of the last pull that was repeated, unless a later one has received a part of the image.
 fn failed_pull(log: &str) -> Option<String> {
-    let has_progress =
-        |line: &str| line.contains(": downloading ") || line.contains(": extracting");
+    let has_progress = |line: &str| PROGRESS.iter().any(|sign| line.contains(sign));
     let recent = log.lines().rev().take_while(|line| !has_progress(line));
     let mut causes = recent.filter_map(|line| Some(line.split_once(RETRY)?.1));
     let cause = causes.find(|cause| cause.contains("image"))?;
@@ -109,8 +110,12 @@ mod tests {
         );
         let missing = format!("failed to pull image \"{image}\": not found");
         assert_eq!(failed_pull(&log), Some(missing));
-        let recovered = format!("{log}pulling image {image}: extracting...\n");
-        assert_eq!(failed_pull(&recovered), None);
+        for later in [
+            "pulling image x: extracting...",
+            "running Talos installer v1.12.11",
+        ] {
+            assert_eq!(failed_pull(&format!("{log}{later}\n")), None);
+        }
     }
 
     #[test]

@@ -10,7 +10,7 @@ use crate::cli::outcome::Outcome;
 use crate::cli::screen::{Label, Line, Screen};
 use crate::runtime::{duration, names};
 use ichor_core::Parsed;
-use ichor_core::setup::discovery::{is_found, settings};
+use ichor_core::setup::discovery::{is_missing, settings};
 use ichor_crds::{NodeAddress, TalosCluster, TalosMachine};
 use kube::{Client, ResourceExt as _};
 use std::time::Duration;
@@ -105,7 +105,7 @@ fn report(found: &Found, cluster: &TalosCluster, added: Option<NodeAddress>) -> 
 /// Returns what a person can do next, and the command for it.
 fn next(found: &Found, cluster: &TalosCluster, added: Option<NodeAddress>) -> (String, String) {
     let name = cluster.name_any();
-    if let Some(first) = found.pending.iter().find(|machine| is_found(machine)) {
+    if let Some(first) = found.pending.iter().find(|machine| !is_missing(machine)) {
         // A new cluster starts with a control plane.
         let role = if cluster.spec.bootstrap && !found.has_control_plane {
             "controlplane"
@@ -140,7 +140,7 @@ fn next(found: &Found, cluster: &TalosCluster, added: Option<NodeAddress>) -> (S
 fn machine(machine: &Parsed<TalosMachine>) -> Line {
     let address = machine.dial_endpoint().unwrap_or("no address");
     let about = String::from_iter(rows::machine(machine).values);
-    if is_found(machine) {
+    if !is_missing(machine) {
         return Line::step(Label::Found, format!("{address}   {about}"));
     }
     let text = format!(
@@ -174,7 +174,6 @@ mod tests {
         let machine = json!({
             "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosMachine", "metadata": {"name": UUID},
             "spec": {"approval": "Pending", "endpoint": "10.5.1.18", "identity": {"uuid": UUID, "serial": "5B5RF18"}},
-            "status": {"stage": "maintenance"},
         });
         let pending = Parsed::read(&machine).filter(|_| has_machine);
         Found {
@@ -212,7 +211,7 @@ To approve a machine:
     fn a_machine_that_is_off_is_not_offered_for_approval() {
         let mut found = found(true, true);
         let mut off = TalosMachine::clone(&found.pending[0]);
-        off.status = None;
+        off.status.get_or_insert_default().stage = Some("unknown".to_owned());
         found.pending = vec![off.into()];
         let text = text(&found, &cluster(), None);
         assert!(text.contains("does not answer"), "{text}");

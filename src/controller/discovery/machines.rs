@@ -8,7 +8,7 @@ use crate::runtime::clock;
 use ichor_core::Notice;
 use ichor_core::machines::first_status;
 use ichor_core::setup::discovery::{
-    Decision, Finding, Incumbent, Place, Sighting, decide, expected_at, lost,
+    Decision, Finding, Incumbent, Place, Sighting, decide, expected_at, missed,
 };
 use ichor_core::support::text::{field, namespace_flag};
 use ichor_crds::{TalosCluster, TalosMachine};
@@ -73,8 +73,12 @@ pub async fn settle(
 pub async fn note_absence(context: &Context, address: IpAddr) -> anyhow::Result<()> {
     let known = context.stored.find(&Key::Address(address.into()));
     for machine in known.iter().filter(|machine| machine.is_complete()) {
-        if let Some(lost) = lost(machine, address) {
-            write_status(context, &lost).await?;
+        let Some(missing) = missed(machine, address) else {
+            continue;
+        };
+        match write_status(context, &missing).await {
+            Err(kube::Error::Api(status)) if status.is_not_found() => {}
+            written => drop(written?),
         }
     }
     Ok(())

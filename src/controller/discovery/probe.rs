@@ -52,15 +52,16 @@ async fn visit(context: &Context, round: &Round<'_>, address: IpAddr) -> anyhow:
         context.history.clear(round.name, address);
         return Ok(());
     }
-    if !accepts(context, address).await {
+    let looked = if accepts(context, address).await {
+        // The semaphores are never closed.
+        let _permit = context.reading.acquire().await.ok();
+        let looked = timeout(VISIT, Box::pin(look(context, round, address))).await;
+        looked.unwrap_or_else(|late| Err(late.into()))
+    } else {
         context.metrics.probed("silence");
         context.history.clear(round.name, address);
-        return Box::pin(machines::note_absence(context, address)).await;
-    }
-    // The semaphores are never closed.
-    let _permit = context.reading.acquire().await.ok();
-    let looked = timeout(VISIT, Box::pin(look(context, round, address))).await;
-    let looked = looked.unwrap_or_else(|late| Err(late.into()));
+        Box::pin(machines::note_absence(context, address)).await
+    };
     looked.map_err(|error| {
         context.history.fail(round.name, address);
         tracing::warn!(%address, error = %format!("{error:#}"), "the machine at an address could not be registered or reported");

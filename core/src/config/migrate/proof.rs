@@ -62,7 +62,9 @@ pub(super) fn shape(machine: &TalosMachine) -> String {
     let has_selector = spec.install.as_ref().map(|it| it.disk.is_none());
     let optional = (
         spec.hostname.is_some(),
-        spec.network.is_some(),
+        spec.network
+            .as_ref()
+            .map(|network| network.nameservers.is_empty()),
         has_selector,
     );
     let labels: Vec<_> = spec.labels.keys().collect();

@@ -89,6 +89,20 @@ fn the_error_of_an_installation_comes_first_and_has_its_remedy() {
 }
 
 #[test]
+fn a_failed_installer_holds_a_member_of_etcd_until_its_next_boot() {
+    let mut facts = control_plane(None, runs(1, Etcd::Member));
+    running(&mut facts).health.installation_error = Some("exit code 7".to_owned());
+    let status = reported(&facts).status;
+    assert!(ready(&status).2.contains("first run talosctl etcd leave"));
+
+    facts.machine.status = Some(status);
+    running(&mut facts).health.installation_error = None;
+    assert_eq!(ready(&reported(&facts).status).1, reason::INSTALLING);
+    running(&mut facts).boot_id = Some("another".to_owned());
+    assert_ne!(ready(&reported(&facts).status).1, reason::INSTALLING);
+}
+
+#[test]
 fn only_a_machine_that_never_ran_is_told_to_erase_its_disk() {
     for (node, stage, erases) in [
         (None, "maintenance", true),

@@ -17,7 +17,8 @@ use std::net::IpAddr;
 /// Maximum number of pending machines per cluster. There is a limit because anybody on the network can pretend to be any number of machines.
 pub const MAX_PENDING: usize = 4096;
 
-const MAINTENANCE: &str = "maintenance";
+/// The stage of a pending machine that was not in maintenance mode when its address was last probed.
+const UNKNOWN: &str = "unknown";
 
 /// A machine in maintenance mode. Strings are formatted for the status.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -172,14 +173,11 @@ fn update(place: Place<'_>, seen: &Sighting, machine: &TalosMachine) -> Decision
 fn observed(place: Place<'_>, seen: &Sighting, machine: &TalosMachine) -> TalosMachine {
     let mut machine = machine.clone();
     let moved = dialled(&machine) != Some(place.address);
-    let is_pending = machine.spec.approval == Approval::Pending;
     let status = machine.status.get_or_insert_default();
     status.hardware = Some(seen.hardware.clone());
     status.maintenance_fingerprint = Some(seen.fingerprint.clone());
     status.talos_version.clone_from(&seen.talos_version);
-    if is_pending {
-        status.stage = Some(MAINTENANCE.to_owned());
-    }
+    status.stage.take_if(|stage| stage == UNKNOWN);
     if moved {
         status.observed_endpoint = Some(place.address.to_string());
         status
@@ -189,20 +187,24 @@ fn observed(place: Place<'_>, seen: &Sighting, machine: &TalosMachine) -> TalosM
     machine
 }
 
-/// Whether a machine waits for approval, and was in maintenance mode when its address was last probed.
-pub fn is_found(machine: &TalosMachine) -> bool {
-    let stage = machine
-        .status
-        .as_ref()
-        .and_then(|status| status.stage.as_deref());
-    machine.spec.approval == Approval::Pending && stage == Some(MAINTENANCE)
+/// Whether a pending machine was missing when its address was last probed.
+pub fn is_missing(machine: &TalosMachine) -> bool {
+    let status = machine.status.as_ref();
+    status.is_some_and(|status| status.stage.as_deref() == Some(UNKNOWN))
 }
 
-/// Returns the TalosMachine without its stage, if it was found at this address, where nothing is in maintenance mode now.
-pub fn lost(machine: &TalosMachine, address: IpAddr) -> Option<TalosMachine> {
-    (is_found(machine) && dialled(machine) == Some(address)).then(|| {
+/// Returns the TalosMachine as missing, if it is pending at this address, where nothing is in maintenance mode now.
+pub fn missed(machine: &TalosMachine, address: IpAddr) -> Option<TalosMachine> {
+    let is_expected =
+        machine.spec.approval == Approval::Pending && dialled(machine) == Some(address);
+    // A machine that has run keeps its stage.
+    let is_new = machine
+        .status
+        .as_ref()
+        .is_some_and(|status| status.stage.is_none());
+    (is_expected && is_new).then(|| {
         let mut machine = machine.clone();
-        machine.status.get_or_insert_default().stage = None;
+        machine.status.get_or_insert_default().stage = Some(UNKNOWN.to_owned());
         machine
     })
 }

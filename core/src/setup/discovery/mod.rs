@@ -14,7 +14,7 @@ pub use configured::{KubernetesNode, Membership, report_configured};
 pub use finding::{CONFIGURED, Finding, Place, Reason, is_due};
 pub use known::Known;
 pub use maintenance::{
-    Decision, Incumbent, MAX_PENDING, Sighting, decide, expected_at, is_found, lost,
+    Decision, Incumbent, MAX_PENDING, Sighting, decide, expected_at, is_missing, missed,
 };
 pub use schedule::{LastRound, covers_all, next_round, settings};
 pub use targets::targets;

@@ -200,10 +200,11 @@ fn step(facts: &Facts<'_>, index: usize, member: &Member, seen: &Seen) -> Option
         Seen::Maintenance { disks, .. } => Some(configure(index, member, disks)),
         Seen::Configured(Configured {
             installation_error: Some(why),
+            etcd,
             ..
         }) => Some(Step::Wait(format!(
             "{name}: {}, and run the command again",
-            crate::machines::describe_failed_installation(why)
+            crate::machines::describe_failed_installation(why, *etcd)
         ))),
         Seen::Configured(seen) => match seen.etcd {
             Etcd::Absent => Some(bootstrap(facts, index, name)),
