@@ -188,7 +188,15 @@ async fn a_first_control_plane_whose_api_server_never_starts_does_not_run_until_
     ensure!(worker.in_maintenance(), "the worker has not waited");
     reboot_without_drain(&control_plane).await?;
 
+    cluster
+        .wait_for_message(&control_plane, "service kubelet restart")
+        .await?;
     cluster.patch_role("controlplane", &patch("v")).await?;
+    eventually("the repair", async || {
+        Ok((!has(&control_plane, "no-such-flag")?).then_some(()))
+    })
+    .await?;
+    control_plane.restart_kubelet();
     cluster.joined().await
 }
 

@@ -6,7 +6,7 @@ use ichor_crds::conditions::SHUTDOWN;
 use ichor_crds::{OperationPhase, TalosOperation};
 use ichor_ground::wait::promptly;
 use ichor_ground::{ClusterSetup, ensure_eq};
-use ichor_simulator::Timings;
+use ichor_simulator::{Action, Fault, Timings};
 use serde_json::json;
 use std::time::Duration;
 
@@ -67,7 +67,7 @@ async fn a_reboot_waits_for_health_and_a_shutdown_only_reports_it() -> Result<()
 #[tokio::test]
 async fn a_flap_before_a_reboot_does_not_end_the_wait_for_health() -> Result<()> {
     let setup = ClusterSetup {
-        workers: 1,
+        workers: 2,
         orphans: 0,
         timings: Timings {
             linger: 1000,
@@ -85,9 +85,12 @@ async fn a_flap_before_a_reboot_does_not_end_the_wait_for_health() -> Result<()>
     target.request("flap", reboot.clone()).await?;
     target.says("flap", "PodDisruptionBudget flap").await?;
     worker.flap(Duration::from_mins(10));
-    worker.set_pod_network(false);
+    worker.fault(Fault::on("Reboot", Action::Hold));
     let delete = ["delete", "pdb", "flap", "-n", "default"];
     target.cluster.kubectl().run(&delete).await?;
+    promptly("the request", || !worker.calls_of("Reboot").is_empty()).await?;
+    worker.set_pod_network(false);
+    worker.clear_faults();
     promptly("the reboot", || worker.boot_id() != boot).await?;
     target.says("flap", "network not ready").await?;
     ensure!(target.is_cordoned(&worker).await?, "it got Pods again");

@@ -251,6 +251,12 @@ async fn the_remedy_for_a_talos_that_hangs_keeps_the_one_that_works() -> Result<
     let (kubectl, worker) = (target.cluster.kubectl(), target.cluster.node("worker-1")?);
     worker.hang_next_boot();
     target.request("hung", upgrade("v1.14.3", None)).await?;
+    target.says("hung", "does not answer").await?;
+    // A change makes Ichor look at the machine before its next check.
+    let change = json!({"spec": {"powerCycle": false}});
+    kubectl
+        .merge("talosmachine", &worker.uuid().to_lowercase(), &change, &[])
+        .await?;
     eventually("the remedy", async || {
         let shown = run(kubectl, &["machine", "show", "hung-worker-1"], "").await?;
         check_order(&shown, &["previous entry", "talosctl rollback"]).map(Some)

@@ -11,7 +11,7 @@ pub const API_SERVER_UNSEEN: &str = "nothing shows that the API server on the ma
 
 /// The remedy for an API server that does not start.
 pub const API_SERVER_LOG: &str = "If this lasts, find its container with talosctl containers -k, read its log with talosctl logs -k CONTAINER, and \
-                                  correct its settings with a patch";
+                                  correct its settings with a patch. When the machine has that, run talosctl service kubelet restart";
 
 /// What shows whether a machine works. The default is a healthy worker.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

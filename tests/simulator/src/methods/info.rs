@@ -249,8 +249,7 @@ fn service_action(
         )));
     }
     if verb == "restart" {
-        node.change(|state| state.kubelet_restart = Some(crate::resources::timestamp()));
-        node.shared.kubelets.notify_one();
+        node.restart_kubelet();
     }
     let resp = format!("Service \"{id}\" {verb}ed");
     Ok(Reply::one(&pb::ServiceActionResponse {

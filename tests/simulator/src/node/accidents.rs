@@ -60,6 +60,11 @@ impl NodeHandle {
         self.node.switch_on();
     }
 
+    /// Restarts the kubelet, like `talosctl service kubelet restart`. The call is not recorded.
+    pub fn restart_kubelet(&self) {
+        self.node.restart_kubelet();
+    }
+
     /// Plugs a disk in.
     pub fn attach_disk(&self, disk: DiskSpec) {
         self.node.change(|state| {

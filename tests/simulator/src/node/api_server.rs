@@ -24,6 +24,8 @@ pub struct ApiServer {
     pub started: Option<Timestamp>,
     /// Whether the kubelet starts no new container.
     pub held: bool,
+    /// Whether the first one of this kubelet has exited. The kubelet then replaces no static Pod until it restarts.
+    pub is_stuck: bool,
     /// The time from which the process says that it is ready; `None` while none runs.
     pub ready_from: Option<Instant>,
     /// Time that a test adds to each start.
@@ -83,8 +85,17 @@ impl Node {
         });
     }
 
+    /// Restarts the kubelet.
+    pub(crate) fn restart_kubelet(&self) {
+        self.change(|state| {
+            state.kubelet_restart = Some(timestamp());
+            state.api_server.is_stuck = false;
+        });
+        self.shared.kubelets.notify_one();
+    }
+
     async fn until_kubelet_acts(&self) {
-        while self.read(|state| state.api_server.held) {
+        while self.read(|state| state.api_server.held || state.api_server.is_stuck) {
             sleep(POLL).await;
         }
     }
@@ -93,7 +104,9 @@ impl Node {
         self.use_images(|_| true);
         // Without an API server, the kubelet cannot authorize the request with which Talos reads its Pods.
         if self.read(State::api_server_exits) {
-            return self.change(|state| state.api_server.started = None);
+            return self.change(|state| {
+                state.api_server.is_stuck = state.api_server.started.take().is_none();
+            });
         }
         self.change(|state| {
             state.api_server.started = Some(timestamp());

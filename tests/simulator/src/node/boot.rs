@@ -63,6 +63,7 @@ impl Node {
             state.node_ready = false;
             state.api_server.defined.0 = 0;
             state.api_server.started = None;
+            state.api_server.is_stuck = false;
             state.api_server.ready_from = None;
             state.static_pods.clear();
             state.draining = false;

@@ -69,12 +69,12 @@ fn has_schematic(installer: &str, software: &Software) -> bool {
 fn fallen_back<F>(task: &Task, software: &Software) -> Progress<F> {
     let wanted = &software.goal.version;
     let running = if software.version == *wanted {
-        "another schematic"
+        format!("{wanted} with another schematic than the new image has")
     } else {
-        &software.version
+        format!("{} instead of {wanted}", software.version)
     };
     let why = format!(
-        "after its reboot, the machine runs {running} instead of {wanted}: Talos has fallen back, or has installed nothing. Check its console. \
+        "after its reboot, the machine runs {running}: Talos has fallen back, or has installed nothing. Check its console. \
          If you had to choose this version in the boot menu, run talosctl rollback first, so that the machine boots it by itself. Otherwise, \
          the installer overwrites it. Then resume the operation to install the image again"
     );
