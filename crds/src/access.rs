@@ -102,7 +102,7 @@ impl TalosAccessRequestSpec {
 /// A role in the Talos API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub enum TalosRole {
-    /// Read everything that is not secret.
+    /// Read the machines. That includes the token with which a Node joins, inline manifests and machine.env, but no key of a CA.
     #[serde(rename = "os:reader")]
     Reader,
     /// Read, reboot, shut down, and take snapshots of etcd.

@@ -135,6 +135,10 @@ pub struct TalosClusterSpec {
     /// Whether rollouts that reboot machines wait after each batch until Longhorn and Rook are no worse than before (default false). The commands that create or adopt a cluster set it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait_for_storage: Option<bool>,
+    /// Names of further CSI drivers whose data is not on the machines of the cluster, so that a wipe needs no confirmation of their claims. The usual ones for NFS, SMB, iSCSI and clouds are known.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 32), inner(length(max = 63)))]
+    pub external_storage_drivers: Vec<String>,
     /// Pauses the work on the machines of the cluster (default false): Ichor starts no change of a machine, but still reads and reports its state. It completes what it has begun, such as a reboot. Reclaims continue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<bool>,

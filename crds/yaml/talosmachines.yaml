@@ -208,7 +208,7 @@ spec:
                 - message: "must be a fingerprint as shown by the machine's console and status.maintenanceFingerprint: 44 characters of base64"
                   rule: self.matches('^[A-Za-z0-9+/]{43}=$')
               network:
-                description: Link, addresses and routes.
+                description: Link, addresses, routes and name servers.
                 properties:
                   addresses:
                     description: Static addresses in CIDR notation.
@@ -239,6 +239,18 @@ spec:
                     x-kubernetes-validations:
                     - message: must be a MAC address such as 02:00:0a:05:00:07, one of spec.identity.macs
                       rule: self.matches('^[0-9A-Fa-f]{2}(:[0-9A-Fa-f]{2}){5,19}$')
+                  nameservers:
+                    description: >-
+                      IP addresses of name servers. A machine with static addresses gets none from
+                      DHCP.
+                    items:
+                      maxLength: 64
+                      type: string
+                    maxItems: 8
+                    type: array
+                    x-kubernetes-validations:
+                    - message: must be IP addresses such as 10.5.0.1
+                      rule: self.all(a, isIP(a))
                   routes:
                     description: Static routes.
                     items:

@@ -856,8 +856,15 @@ spec:
                           type: boolean
                         lost:
                           description: >-
-                            Claims that lose their last copy, as NAMESPACE/NAME; "*" if there are too many.
-                            spec.confirmDataLoss must list them.
+                            Claims that lose their last copy or may, as NAMESPACE/NAME; "*" if there are
+                            too many. spec.confirmDataLoss must list them.
+                          items:
+                            maxLength: 317
+                            type: string
+                          maxItems: 1024
+                          type: array
+                        uncertain:
+                          description: Those of them of which Ichor does not know whether their data is wiped.
                           items:
                             maxLength: 317
                             type: string

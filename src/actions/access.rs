@@ -115,7 +115,7 @@ pub fn talosconfig(request: &TalosAccessRequest, key: PrivateKey) -> anyhow::Res
 pub fn rows(request: &TalosAccessRequest, warns: bool) -> Vec<Row> {
     let spec = &request.spec;
     let allows = match spec.role {
-        TalosRole::Reader => "read everything that is not secret",
+        TalosRole::Reader => "read the machines, including the token with which a Node joins",
         TalosRole::Operator => "read, reboot and shut down machines, and take snapshots of etcd",
         TalosRole::Admin => "wipe machines, and read the keys of the cluster",
     };

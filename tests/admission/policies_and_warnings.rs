@@ -56,7 +56,7 @@ const POLICIES: &[Policy] = &[
     },
     Policy {
         name: "ichor-bundles",
-        rule: "the secrets bundle of a TalosCluster cannot be deleted unless the cluster is abandoned or not ready, or the namespace is being deleted",
+        rule: "the secrets bundle of a TalosCluster cannot be deleted unless the cluster is abandoned or not ready, or the namespace is being deleted; the Secret of a rotated CA also stays while the cluster is not ready",
         message: "and cannot be deleted",
     },
     Policy {

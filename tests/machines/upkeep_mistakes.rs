@@ -126,6 +126,52 @@ async fn a_pruned_vip_and_a_mistyped_endpoint_wait_for_an_acceptance() -> Result
 }
 
 #[tokio::test]
+async fn the_key_of_a_rotated_ca_stays_protected_while_the_cluster_is_not_ready() -> Result<()> {
+    let cluster = NewCluster::start("sealed", &[]).await?;
+    cluster.approve().await?;
+    let kubectl = ground().await?.plane.kubectl();
+    kubectl
+        .run(&["create", "secret", "generic", "sealed-ca", "-n", NAMESPACE])
+        .await?;
+    let rotated = json!({"secret": "sealed-ca", "certificate": "new", "previous": "old"});
+    crate::machines::set_status(
+        "taloscluster",
+        "sealed",
+        &json!({"rotatedCAs": {"talos": rotated}}),
+    )
+    .await?;
+    let delete = async |name: &str| {
+        kubectl
+            .try_run(&[
+                "delete",
+                "secret",
+                name,
+                "-n",
+                NAMESPACE,
+                "--dry-run=server",
+            ])
+            .await
+    };
+    let unready = [
+        "wait",
+        "taloscluster/sealed",
+        "--for=condition=Ready=False",
+        "--timeout=60s",
+        "-n",
+        NAMESPACE,
+    ];
+    kubectl.run(&unready).await?;
+    eventually("the policy to protect only the rotated CA", async || {
+        let is_protected = delete("sealed-ca")
+            .await?
+            .err
+            .contains("has the keys of cluster sealed");
+        Ok((is_protected && delete("sealed").await?.ok).then_some(()))
+    })
+    .await
+}
+
+#[tokio::test]
 async fn other_keys_in_the_bundle_reach_no_machine() -> Result<()> {
     let mut cluster = NewCluster::converged("rekeyed", &["rekeyed-cp"]).await?;
     let (kubectl, node) = (

@@ -54,6 +54,10 @@ async fn a_blocked_drain_names_the_pod_and_ends_when_the_change_is_reverted() ->
         "spec": {"nodeName": node.name(), "containers": [{"name": "main", "image": "example.com/app"}]},
     });
     let kubectl = ground().await?.plane.kubectl();
+    // Only a Node whose Pods could run elsewhere is drained completely.
+    kubectl
+        .create_node("blocked-other", "6d0e8d7c-1111-4222-8333-0123456789ac")
+        .await?;
     // Its service account may not exist yet.
     eventually("the pod to be created", async || {
         kubectl.apply(&pod.to_string()).await.map(Some)

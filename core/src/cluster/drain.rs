@@ -3,7 +3,7 @@
 use crate::support::text::{LINE_MAX, listed, shorten};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::core::{Selector, SelectorExt as _};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
@@ -18,7 +18,13 @@ pub struct DrainSettings {
     pub force: bool,
     /// The namespace of Ichor, if this process runs on the Node.
     pub own_namespace: Option<String>,
+    /// Set if the machine reboots, and no other Node could take its pods: the claims that CSI drivers mount. Only their pods leave then, so that
+    /// the volumes are unmounted while their drivers run.
+    pub only_claims: Option<BTreeSet<String>>,
 }
+
+/// Time after which such a drain ends, whatever is left.
+const UNMOUNT: Duration = Duration::from_mins(2);
 
 impl Default for DrainSettings {
     fn default() -> Self {
@@ -27,6 +33,7 @@ impl Default for DrainSettings {
             delete_empty_dir_data: false,
             force: false,
             own_namespace: None,
+            only_claims: None,
         }
     }
 }
@@ -51,6 +58,8 @@ pub struct PodFacts {
     pub is_terminating: bool,
     /// Whether it has a claim or another volume that may be attached.
     pub has_claim: bool,
+    /// Its claims, each with its namespace.
+    pub claims: Vec<String>,
     /// Whether it came to the Node in spite of the cordon. Its replacement would come back, too.
     pub is_newcomer: bool,
     /// Whether it has the label of Ichor's pods.
@@ -112,8 +121,14 @@ pub fn plan<'a>(
         let is_own = pod.is_ichor && settings.own_namespace.as_ref() == Some(&pod.namespace);
         // Ichor's other replicas have only temporary files in their emptyDir.
         let loses_data = pod.has_empty_dir && !pod.is_ichor;
+        let is_forbidden = (loses_data && !settings.delete_empty_dir_data)
+            || (pod.controller == PodController::None && !settings.force);
+        let stays_for_reboot = settings.only_claims.as_ref().is_some_and(|mounted| {
+            is_forbidden || !pod.claims.iter().any(|claim| mounted.contains(claim))
+        });
         match pod.controller {
             PodController::DaemonSet | PodController::Kubelet => plan.keeps_claims |= pod.has_claim,
+            _ if stays_for_reboot => plan.keeps_claims |= pod.has_claim,
             _ if pod.is_terminating && is_unreachable => {}
             _ if pod.is_terminating => plan.terminating.push(pod),
             _ if pod.is_newcomer || is_own => plan.keeps_claims |= pod.has_claim,
@@ -124,6 +139,15 @@ pub fn plan<'a>(
     }
     if !plan.bare.is_empty() || !plan.with_data.is_empty() {
         plan.evict.clear();
+    }
+    // The other pods may serve their volumes.
+    if plan
+        .evict
+        .iter()
+        .chain(&plan.terminating)
+        .any(|pod| pod.has_claim)
+    {
+        plan.evict.retain(|pod| pod.has_claim);
     }
     plan
 }
@@ -163,6 +187,11 @@ impl DrainPlan<'_> {
         });
         match wait {
             None => Drain::Done,
+            Some(_)
+                if settings.only_claims.is_some() && waited >= UNMOUNT.min(settings.timeout) =>
+            {
+                Drain::Done
+            }
             Some(text) if waited < settings.timeout => Drain::Waiting(shorten(&text, LINE_MAX)),
             Some(text) => {
                 let text = format!("the drain has exceeded its time limit: {text}");

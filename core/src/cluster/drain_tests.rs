@@ -13,6 +13,7 @@ fn pod(name: &str, controller: PodController) -> PodFacts {
         has_empty_dir: false,
         is_terminating: false,
         has_claim: false,
+        claims: Vec::new(),
         is_newcomer: false,
         is_ichor: false,
     }
@@ -246,4 +247,43 @@ fn a_drain_waits_for_the_volumes_of_pods_that_leave() {
         let want = if waits { waiting } else { Drain::Done };
         assert_eq!(plan.state(None, Duration::ZERO, &settings), want);
     }
+}
+
+fn claiming(name: &str) -> PodFacts {
+    PodFacts {
+        has_claim: true,
+        claims: vec![format!("default/{name}")],
+        ..pod(name, PodController::Other)
+    }
+}
+
+#[test]
+fn pods_with_claims_leave_before_the_others() {
+    let evicted = |pods: &[PodFacts]| step(pods, &DrainSettings::default(), false).0;
+    assert_eq!(evicted(&[web(), claiming("db")]), ["db"]);
+    assert!(evicted(&[web(), terminating(claiming("db"))]).is_empty());
+    assert_eq!(evicted(&[web()]), ["web"]);
+}
+
+#[test]
+fn the_only_node_loses_only_pods_with_csi_claims_and_nothing_blocks_its_reboot() {
+    let settings = DrainSettings {
+        only_claims: Some(["default/db", "default/cache"].map(str::to_owned).into()),
+        ..DrainSettings::default()
+    };
+    let staying = [
+        web(),
+        claiming("monitor"),
+        with_data(claiming("cache")),
+        pod("bare", PodController::None),
+    ];
+    assert_eq!(step(&staying, &settings, false), (Vec::new(), Drain::Done));
+
+    let pods = [&staying[..], &[claiming("db")]].concat();
+    assert_eq!(step(&pods, &settings, false).0, ["db"]);
+    let after = |waited| {
+        plan(&pods, &settings, false).state(Some("a budget".to_owned()), waited, &settings)
+    };
+    assert_eq!(after(Duration::ZERO), Drain::Waiting("a budget".to_owned()));
+    assert_eq!(after(UNMOUNT), Drain::Done);
 }

@@ -8,6 +8,7 @@ pub mod drain;
 pub mod etcd;
 pub mod lease;
 pub mod manifests;
+pub mod nodes;
 pub mod quorum;
 pub mod skew;
 mod versions;

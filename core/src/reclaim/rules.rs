@@ -471,9 +471,14 @@ fn lost_claims(case: &Case) -> Option<Verdict> {
         let notes = Some(impact.notes()).filter(|it| !it.is_empty())?;
         return Some(Verdict::Hint(notes.join("; ")));
     }
+    let verb = if impact.uncertain.is_empty() {
+        "destroys"
+    } else {
+        "may destroy"
+    };
     let lost = crate::support::text::listed(&impact.lost);
     Some(Verdict::Warn(format!(
-        "the wipe destroys the last copy of these claims: {lost}"
+        "the wipe {verb} the last copy of these claims: {lost}"
     )))
 }
 

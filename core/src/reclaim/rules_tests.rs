@@ -571,6 +571,7 @@ fn a_node_that_is_ready_is_named_with_its_pods() {
     let pod = |name: &str, controller| PodFacts {
         node: String::new(),
         has_claim: false,
+        claims: Vec::new(),
         is_newcomer: false,
         is_ichor: false,
         namespace: "shop".to_owned(),

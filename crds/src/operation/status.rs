@@ -196,10 +196,14 @@ pub struct MachineOperationStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct VolumeCheck {
-    /// Claims that lose their last copy, as NAMESPACE/NAME; "*" if there are too many. spec.confirmDataLoss must list them.
+    /// Claims that lose their last copy or may, as NAMESPACE/NAME; "*" if there are too many. spec.confirmDataLoss must list them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 1024), inner(length(max = 317)))]
     pub lost: Vec<String>,
+    /// Those of them of which Ichor does not know whether their data is wiped.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 1024), inner(length(max = 317)))]
+    pub uncertain: Vec<String>,
     /// Whether Kubernetes did not answer, so that the loss is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unknown: Option<bool>,

@@ -6,10 +6,11 @@ mod objects;
 use self::objects::{Answer, Budget, Labelled, Pod, Refused};
 use super::object::NAME_MAX;
 use super::own::{CORDON, Cordon};
-use super::{AccessRefused, Nodes, OwnNode};
+use super::{AccessRefused, NODES, Nodes, OwnNode};
 use crate::runtime::{clock, duration};
 use http::StatusCode;
 use ichor_core::cluster::drain::{self, Drain, DrainSettings, PodFacts};
+use ichor_core::cluster::nodes::KubernetesNode;
 use ichor_crds::TalosCluster;
 use ichor_crds::text::bounded;
 use jiff::Timestamp;
@@ -24,6 +25,8 @@ const EVICTIONS: Duration = Duration::from_mins(1);
 const PODS_MAX: usize = 4096;
 /// Selects the pods that have not finished.
 const UNFINISHED: &str = "status.phase!=Succeeded,status.phase!=Failed";
+/// Nodes per page in the search for two schedulable ones. The first page has more than the control planes.
+const NODES_PAGE: u32 = 10;
 /// Maximum number of budgets that are named.
 const BUDGETS_MAX: usize = 8;
 
@@ -61,6 +64,23 @@ impl Nodes {
             return Ok(());
         }
         self.apply(CORDON, node, json!({})).await
+    }
+
+    /// Selects the Nodes whose pods another Node could take, now or when it is well again.
+    pub async fn with_another_schedulable(
+        &self,
+        mut names: Vec<String>,
+    ) -> Result<Vec<String>, AccessRefused> {
+        let which = ListParams::default()
+            .fields("spec.unschedulable=false")
+            .limit(NODES_PAGE);
+        let name = |node: KubernetesNode| {
+            node.is_schedulable()
+                .then(|| bounded(node.name(), NAME_MAX))
+        };
+        let schedulable = self.list(NODES, which, 2, name).await?;
+        names.retain(|name| schedulable.iter().any(|other| other != name));
+        Ok(names)
     }
 
     /// Evicts the pods of a Node that may be evicted now, and returns the state of the drain. `waited` is the time since its start.
@@ -214,6 +234,7 @@ mod tests {
                 delete_empty_dir_data,
                 force,
                 own_namespace: None,
+                only_claims: None,
             };
             assert_eq!(drain_settings(Some(&cluster)), want, "{settings}");
         }

@@ -1,17 +1,18 @@
 //! Reads where the data of a cluster is, and asks Longhorn to move the replicas of a node.
 
-use super::{AccessRefused, Nodes};
+use super::list::NODES_MAX;
+use super::{AccessRefused, NODES, Nodes};
 use http::StatusCode;
-use ichor_core::cluster::volumes::objects::{
-    CephDaemon, LocalVolume, LonghornNode, PersistentVolume,
-};
-use ichor_core::cluster::volumes::{Impact, Inventory, Wipe};
+use ichor_core::cluster::volumes::objects::{CephDaemon, LonghornNode};
+use ichor_core::cluster::volumes::{Impact, Inventory, PersistentVolume, Wipe};
 use ichor_crds::is_object_name;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kube::core::Request;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
+const VOLUMES: &str = "/api/v1/persistentvolumes";
 const LONGHORN: &str = "/apis/longhorn.io/v1beta2";
 /// Objects per page. These are smaller than Nodes, and there may be more.
 const PAGE: u32 = 250;
@@ -19,33 +20,53 @@ const PAGE: u32 = 250;
 const OBJECTS_MAX: usize = 100_000;
 
 impl Nodes {
-    /// Determines what a wipe does to the data of the cluster.
-    pub async fn impact(&self, wipe: &Wipe) -> Result<Impact, AccessRefused> {
+    /// Determines what a wipe does to the data of the cluster. `external_drivers` are those in its spec.
+    pub async fn impact(
+        &self,
+        wipe: &Wipe,
+        external_drivers: &[String],
+    ) -> Result<Impact, AccessRefused> {
         if wipe.nodes.is_empty() {
             return Ok(Impact::default());
         }
-        let is_wiped = |it: &LocalVolume| it.nodes.iter().any(|node| wipe.has_node(node));
-        let mut of_longhorn = Vec::new();
-        let keep = |it: PersistentVolume| {
-            of_longhorn.extend(it.claim_of_longhorn());
-            it.into_local().filter(is_wiped)
-        };
-        let all = ListParams::default().limit(PAGE);
-        let local = self.list("/api/v1/persistentvolumes", all, OBJECTS_MAX, keep);
+        let claim = |volume: PersistentVolume| volume.into_claim(external_drivers);
+        let claims = self.list(
+            VOLUMES,
+            ListParams::default().limit(PAGE),
+            OBJECTS_MAX,
+            claim,
+        );
         let daemons = ListParams::default().labels(CephDaemon::LABELS);
         let ceph = self.list("/apis/apps/v1/deployments", daemons, OBJECTS_MAX, Some);
         let replicas = async { Ok(self.replicas(wipe).await) };
-        let (local, ceph, replicas) = tokio::try_join!(local, ceph, replicas)?;
+        let (claims, ceph, replicas) = tokio::try_join!(claims, ceph, replicas)?;
         // Kubernetes has answered, so a fault of Longhorn must not make the loss unknown.
         let mut inventory = replicas.unwrap_or_else(|error| {
             tracing::warn!(%error, "Longhorn does not say where its replicas are");
             Inventory {
-                unplaced: of_longhorn,
+                is_longhorn_silent: true,
                 ..Inventory::default()
             }
         });
-        (inventory.local, inventory.ceph) = (local, ceph);
+        if !claims.is_empty() || !ceph.is_empty() {
+            let nodes = self.list(NODES, ListParams::default(), NODES_MAX, Some);
+            inventory.kubernetes_nodes = nodes.await?;
+        }
+        inventory.claims = claims;
+        inventory.ceph = ceph;
         Ok(Impact::of(wipe, &inventory))
+    }
+
+    /// Lists the claims whose volumes a CSI driver mounts.
+    pub async fn csi_claims(&self) -> Result<BTreeSet<String>, AccessRefused> {
+        let claim = |volume: PersistentVolume| volume.csi_claim();
+        let claims = self.list(
+            VOLUMES,
+            ListParams::default().limit(PAGE),
+            OBJECTS_MAX,
+            claim,
+        );
+        Ok(claims.await?.into_iter().collect())
     }
 
     /// Reads the part of the inventory that Longhorn has.

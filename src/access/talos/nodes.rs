@@ -105,9 +105,11 @@ impl Machines {
     /// Determines what a wipe does to the data of a cluster; `None` if its Kubernetes API does not say that, even at a second attempt.
     pub async fn impact(&self, cluster: &str, wipe: &Wipe) -> Option<Impact> {
         let access = self.administrator(cluster, None).await.ok()?;
+        let managed = self.cluster(cluster).await.ok()?;
+        let drivers = &managed.object.spec.external_storage_drivers;
         let read = async {
-            match Box::pin(access.impact(wipe)).await {
-                Err(_) => Box::pin(access.impact(wipe)).await,
+            match Box::pin(access.impact(wipe, drivers)).await {
+                Err(_) => Box::pin(access.impact(wipe, drivers)).await,
                 found => found,
             }
         };

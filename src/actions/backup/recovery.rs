@@ -227,7 +227,8 @@ impl Recovery {
             let wipe = self.wipe.as_ref().context("the restore has begun")?;
             let name = self.state.cluster.name_any();
             let kubernetes = Nodes::new(self.client().await?, &name, Vec::new());
-            Ok(kubernetes.impact(wipe).await?)
+            let drivers = &self.state.cluster.spec.external_storage_drivers;
+            Ok(kubernetes.impact(wipe, drivers).await?)
         };
         let found = DataLoss::read(Box::pin(impact)).await;
         found.unwrap_or_else(|_| DataLoss::as_recorded(self.snapshot.record.as_slice()))

@@ -17,4 +17,4 @@ pub use preview::{MachineUpgrade, Preview, preview};
 pub use progress::{about, headline, progress, stages, steps, title};
 pub use request::{ClusterRequest, NodeRequest, new_operation, new_restore, refusal};
 pub use state::{State, failure, message, unconfirmed_claims};
-pub use volumes::{DataLoss, lost};
+pub use volumes::{DataLoss, unconfirmed_losses};

@@ -165,7 +165,9 @@ pub async fn preview(
     let drained = drained.flat_map(|it| &it.machines).filter(|it| has_run(it));
     let nodes: Vec<String> = drained.filter_map(|it| node_of(it)).collect();
     if !nodes.is_empty() {
-        let pods = tokio::time::timeout(PODS, blocking_pods(client, &cluster, &nodes)).await;
+        let reboots = plan.batches.iter().any(Batch::reboots);
+        let pods =
+            tokio::time::timeout(PODS, blocking_pods(client, &cluster, nodes, reboots)).await;
         match pods
             .context("the Kubernetes API of the cluster does not answer")
             .flatten()
@@ -475,7 +477,8 @@ fn has_run(machine: &TalosMachine) -> bool {
 async fn blocking_pods(
     client: &Client,
     cluster: &TalosCluster,
-    nodes: &[String],
+    mut nodes: Vec<String>,
+    reboots: bool,
 ) -> anyhow::Result<Option<String>> {
     let name = cluster.name_any();
     let access = if cluster.spec.kubernetes_access == AccessMode::OwnCluster {
@@ -483,8 +486,12 @@ async fn blocking_pods(
     } else {
         as_administrator(client, cluster).await?
     };
+    // If the Nodes cannot be read, each counts as drained.
+    if reboots && let Ok(drained) = access.with_another_schedulable(nodes.clone()).await {
+        nodes = drained;
+    }
     Ok(access
-        .blocking_pods(nodes, &drain_settings(Some(cluster)))
+        .blocking_pods(&nodes, &drain_settings(Some(cluster)))
         .await?)
 }
 

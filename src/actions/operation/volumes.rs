@@ -1,8 +1,9 @@
 //! Says what an operation would do to the data of its cluster, with the rights of the user [name-lost-claims].
 
 use super::access::{PODS, as_administrator};
+use super::state::unconfirmed_claims;
 use crate::actions::rows::visible;
-use ichor_core::cluster::volumes::{Impact, Wipe};
+use ichor_core::cluster::volumes::{Impact, Wipe, by_certainty};
 use ichor_core::machines::node_of;
 use ichor_core::operations::{Procedure, Request};
 use ichor_core::support::text::listed;
@@ -15,6 +16,7 @@ use tokio::time::timeout;
 const LIMIT: Duration = Duration::from_secs(15);
 /// Maximum number of lost claims that are shown.
 const SHOWN: usize = 200;
+const MAY_BE_LOST: &str = "these claims MAY LOSE THEIR DATA";
 
 /// What a person learns about the data before an operation.
 #[derive(Debug, Default)]
@@ -27,7 +29,9 @@ pub struct DataLoss {
 
 impl DataLoss {
     fn of(impact: &Impact) -> Self {
-        let warnings = lost(&impact.lost).into_iter().chain(impact.notes());
+        let warnings = losses(&impact.lost, &impact.uncertain)
+            .into_iter()
+            .chain(impact.notes());
         Self {
             confirmation: impact.confirmation(),
             warnings: warnings.map(|it| visible(&it)).collect(),
@@ -51,7 +55,8 @@ impl DataLoss {
                 "Kubernetes does not answer, and no snapshot has a record of them",
             );
         };
-        let loss = lost(claims).unwrap_or_else(|| "no claim loses its last copy".to_owned());
+        let loss =
+            named(MAY_BE_LOST, claims).unwrap_or_else(|| "no claim loses its last copy".to_owned());
         Self {
             confirmation: impact.confirmation(),
             warnings: vec![visible(&format!(
@@ -70,17 +75,28 @@ impl DataLoss {
     }
 }
 
-/// Names the claims that a person confirms.
-pub fn lost(claims: &[String]) -> Option<String> {
+/// Names the claims that a person confirms. Ichor does not know what happens to the `uncertain` ones among them.
+fn losses(claims: &[String], uncertain: &[String]) -> Vec<String> {
+    let (lost, uncertain) = by_certainty(claims, uncertain);
+    let lost = named("these claims LOSE THEIR LAST COPY", &lost);
+    lost.into_iter()
+        .chain(named(MAY_BE_LOST, &uncertain))
+        .collect()
+}
+
+fn named(fate: &str, claims: &[String]) -> Option<String> {
     let (shown, rest) = claims.split_at(claims.len().min(SHOWN));
     let more = (!rest.is_empty()).then(|| format!(" and {} more", rest.len()));
-    (!claims.is_empty()).then(|| {
-        format!(
-            "these claims LOSE THEIR LAST COPY: {}{}",
-            shown.join(", "),
-            more.unwrap_or_default()
-        )
-    })
+    (!claims.is_empty())
+        .then(|| format!("{fate}: {}{}", shown.join(", "), more.unwrap_or_default()))
+}
+
+/// Names the claims for whose confirmation an operation waits.
+pub fn unconfirmed_losses(operation: &TalosOperation) -> String {
+    let entries = operation.status.iter().flat_map(|status| &status.machines);
+    let checks = entries.flat_map(|entry| &entry.volumes);
+    let uncertain: Vec<_> = checks.flat_map(|check| check.uncertain.clone()).collect();
+    losses(&unconfirmed_claims(operation), &uncertain).join("; ")
 }
 
 /// Determines the loss of an operation that wipes or removes machines.
@@ -101,7 +117,7 @@ pub async fn data_loss(
     let impact = async {
         Ok(as_administrator(client, cluster)
             .await?
-            .impact(&wipe)
+            .impact(&wipe, &cluster.spec.external_storage_drivers)
             .await?)
     };
     let why = match DataLoss::read(Box::pin(impact)).await {

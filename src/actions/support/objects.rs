@@ -17,9 +17,8 @@ use serde_json::Value;
 /// Number of lines that are read from the end of a Pod's log.
 const LOG_LINES: i64 = 20_000;
 /// The fields that may contain passwords, or repeat those that do.
-const OMITTED: [&str; 4] = [
+const OMITTED: [&str; 3] = [
     "/metadata/managedFields",
-    "/metadata/annotations/kubectl.kubernetes.io~1last-applied-configuration",
     "/spec/patch",
     "/spec/cni/cilium/values",
 ];
@@ -62,6 +61,24 @@ fn why(error: &anyhow::Error) -> String {
     }
 }
 
+/// The annotations of other tools may have a copy of the whole object.
+fn leave_out_secrets(object: &mut Value) {
+    let left_out = || Value::from("(left out)");
+    for pointer in OMITTED {
+        if let Some(field) = object.pointer_mut(pointer) {
+            *field = left_out();
+        }
+    }
+    let annotations = object
+        .pointer_mut("/metadata/annotations")
+        .and_then(Value::as_object_mut);
+    for (key, value) in annotations.into_iter().flatten() {
+        if !key.starts_with("ichor.maesh.dev/") {
+            *value = left_out();
+        }
+    }
+}
+
 type File = (String, anyhow::Result<String>);
 
 async fn kind<K: Namespaced>(client: &Client, scope: Scope<'_>) -> File {
@@ -79,11 +96,7 @@ async fn kind<K: Namespaced>(client: &Client, scope: Scope<'_>) -> File {
             {
                 continue;
             }
-            for pointer in OMITTED {
-                if let Some(field) = object.pointer_mut(pointer) {
-                    *field = Value::from("(left out)");
-                }
-            }
+            leave_out_secrets(&mut object);
             text += "---\n";
             text += &encode::yaml(&object, serde_saphyr::SerializerOptions::default())?;
         }
@@ -123,4 +136,23 @@ async fn own_logs(client: &Client, namespace: &str) -> anyhow::Result<Vec<File>>
         }
     }
     Ok(files)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    #[test]
+    fn only_the_annotations_of_ichor_stay() {
+        let annotations =
+            json!({"kapp.k14s.io/original": "password", "ichor.maesh.dev/retry": "true"});
+        let mut object =
+            json!({"metadata": {"annotations": annotations}, "spec": {"patch": "password"}});
+        super::leave_out_secrets(&mut object);
+        assert!(!object.to_string().contains("password"), "{object}");
+        assert_eq!(
+            object["metadata"]["annotations"]["ichor.maesh.dev/retry"],
+            "true"
+        );
+    }
 }

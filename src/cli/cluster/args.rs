@@ -259,6 +259,7 @@ impl SettingsArgs {
                 }
             }),
             wait_for_storage: Some(true),
+            external_storage_drivers: Vec::new(),
             drift_policy: None,
             reboot_policy: None,
             upgrade_policy: None,

@@ -9,7 +9,7 @@ use crate::cli::objects::find_operation;
 use crate::cli::outcome::Outcome;
 use crate::cli::output::resource_name;
 use crate::cli::screen::{Label, Line, Screen};
-use anyhow::{Context as _, ensure};
+use anyhow::ensure;
 use ichor_core::operations::Kind;
 use ichor_crds::TalosOperation;
 
@@ -101,8 +101,12 @@ pub async fn confirm_loss(args: &ConfirmArgs) -> anyhow::Result<Outcome> {
     let found = find_operation(&client, watch.end.kube.namespace(), name).await?;
     refuse_completed(&found)?;
     let claims = operation::unconfirmed_claims(&found);
-    let warning = operation::lost(&claims)
-        .with_context(|| format!("{} waits for no confirmation", resource_name(&found)))?;
+    ensure!(
+        !claims.is_empty(),
+        "{} waits for no confirmation",
+        resource_name(&found)
+    );
+    let warning = operation::unconfirmed_losses(&found);
     let mut screen = Screen::new(watch.end.output.is_some());
     screen.print(&[Line::step(Label::Warning, visible(&warning))])?;
     if !args.yes {

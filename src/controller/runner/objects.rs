@@ -27,6 +27,15 @@ impl Runner<'_> {
         let evictions = async {
             let (nodes, node) = self.own_node(&task.machine, name, lock).await?;
             let node = node.on_boot(boot_id);
+            let replaceable = nodes.with_another_schedulable(vec![name.to_owned()]);
+            if task.reboots() && Box::pin(replaceable).await?.is_empty() {
+                let administrator = self
+                    .services
+                    .machines
+                    .administrator(self.cluster, None)
+                    .await?;
+                settings.only_claims = Some(Box::pin(administrator.csi_claims()).await?);
+            }
             Ok(Drained {
                 cordoned: Some(nodes.cordon(&node).await?),
                 drain: nodes.drain_step(&node, &settings, task.waited).await?,

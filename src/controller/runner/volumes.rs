@@ -22,11 +22,25 @@ impl Runner<'_> {
             let why = Box::pin(self.delete_longhorn_node(&name)).await.err()?;
             return Some(format!("{left}, which Ichor could not ({why})"));
         }
-        let access = machines.as_leader(self.cluster).await.ok()?;
-        access.longhorn_node(&name).await.ok()??;
+        let node = async {
+            machines
+                .as_leader(self.cluster)
+                .await?
+                .longhorn_node(&name)
+                .await
+        };
+        match Box::pin(node).await {
+            Ok(node) => drop(node?),
+            Err(_) => return Some(format!("If the cluster has Longhorn: {left}")),
+        }
         let wipe = Wipe::of(&name, Fate::Abrupt);
-        let impact = Box::pin(machines.impact(self.cluster, &wipe)).await?;
-        impact.has_replicas.then_some(left)
+        let impact = Box::pin(machines.impact(self.cluster, &wipe)).await;
+        if impact.is_none_or(|impact| impact.has_replicas) {
+            return Some(left);
+        }
+        Some(format!(
+            "If Longhorn had a disk on EPHEMERAL, delete its node {name} before the machine joins again. Otherwise, that disk stays unready"
+        ))
     }
 
     /// Longhorn refuses this until it has noticed that the Node is gone.

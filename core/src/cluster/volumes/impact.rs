@@ -1,23 +1,25 @@
 //! Compares the places of data with what is wiped.
 
+use super::claims::{Claim, Place};
 use super::objects::{CephDaemon, LonghornVolume, Replica};
 use super::{Fate, Inventory, Wipe};
+use crate::cluster::nodes::KubernetesNode;
 use crate::support::text::listed;
 use ichor_crds::Snapshot;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 /// Confirms, or stands for, all claims.
 pub const ALL: &str = "*";
-const GUESSED: &str =
-    "Longhorn does not say where its replicas are, so all its claims count as lost";
 /// Maximum number of claims in a spec or a status.
 const CLAIMS_MAX: usize = 1024;
 
 /// What a wipe does to the data of a cluster. Each list is sorted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Impact {
-    /// The claims that lose their last copy. If no monitor of a Ceph cluster is left, its monitors count as such.
+    /// The claims that lose their last copy, or may. If a Ceph cluster loses its quorum, its monitors count as such.
     pub lost: Vec<String>,
+    /// Those of them of which Ichor does not know it.
+    pub uncertain: Vec<String>,
     /// The claims whose replicas are moved first.
     pub moved: Vec<String>,
     /// The claims that are left with fewer replicas.
@@ -30,29 +32,30 @@ pub struct Impact {
     pub is_rebuilding: bool,
     /// Whether Longhorn has a replica on what is wiped.
     pub has_replicas: bool,
-    /// Whether Longhorn has not said where its replicas are, so that all its claims count as lost.
-    pub is_guessed: bool,
 }
 
 impl Impact {
     /// Determines the impact of a wipe.
     pub fn of(wipe: &Wipe, inventory: &Inventory) -> Self {
-        let mut impact = Self {
-            lost: inventory.unplaced.clone(),
-            is_guessed: !inventory.unplaced.is_empty(),
-            ..Self::default()
+        let mut impact = Self::default();
+        let without_quorum = impact.add_ceph(wipe, inventory);
+        let is_in_other_ceph = |id: &String| {
+            let mut daemons = inventory.ceph.iter();
+            !without_quorum.contains(id) && daemons.any(|daemon| daemon.metadata.namespace == *id)
         };
-        for volume in &inventory.local {
-            if volume
-                .nodes
-                .iter()
-                .all(|it| wipe.destroys(it, volume.path.as_deref()))
-            {
-                impact.lost.push(volume.claim.clone());
-            } else if wipe.fate == Fate::Removed && volume.nodes.iter().all(|it| wipe.has_node(it))
-            {
-                impact.stranded.push(volume.claim.clone());
-            }
+        for claim in &inventory.claims {
+            let is_at_risk = match &claim.place {
+                Place::Path(path) => {
+                    impact.add_directory(wipe, &inventory.kubernetes_nodes, claim, path);
+                    continue;
+                }
+                Place::Longhorn => inventory.is_longhorn_silent,
+                Place::Ceph(id) => !without_quorum.is_empty() && !is_in_other_ceph(id),
+                Place::Unknown => !holders(wipe, &inventory.kubernetes_nodes, claim).is_empty(),
+            };
+            impact
+                .uncertain
+                .extend(is_at_risk.then(|| claim.name.clone()));
         }
         let mut replicas: HashMap<&str, Vec<&Replica>> = HashMap::new();
         for replica in &inventory.replicas {
@@ -65,9 +68,10 @@ impl Impact {
             let own = replicas.get(volume.metadata.name.as_str());
             impact.add_longhorn(wipe, inventory, volume, own.map_or(&[], Vec::as_slice));
         }
-        impact.add_ceph(wipe, &inventory.ceph);
+        impact.lost.extend_from_slice(&impact.uncertain);
         for list in [
             &mut impact.lost,
+            &mut impact.uncertain,
             &mut impact.moved,
             &mut impact.weakened,
             &mut impact.stranded,
@@ -79,6 +83,27 @@ impl Impact {
         impact
     }
 
+    fn add_directory(&mut self, wipe: &Wipe, nodes: &[KubernetesNode], claim: &Claim, path: &str) {
+        let holders = holders(wipe, nodes, claim);
+        if holders.is_empty() {
+            return;
+        }
+        let mut users = nodes.iter().filter(|node| claim.can_be_on(node)).peekable();
+        let is_placed = users.peek().is_some() || is_listed(wipe, claim);
+        let is_only_there = is_placed && users.all(|node| wipe.has_node(node.name()));
+        let destroyed = holders
+            .iter()
+            .filter(|node| wipe.destroys(node, path))
+            .count();
+        let list = match destroyed {
+            0 if wipe.fate == Fate::Removed && is_only_there => &mut self.stranded,
+            0 => return,
+            all if all == holders.len() && is_only_there => &mut self.lost,
+            _ => &mut self.uncertain,
+        };
+        list.push(claim.name.clone());
+    }
+
     fn add_longhorn(
         &mut self,
         wipe: &Wipe,
@@ -86,7 +111,7 @@ impl Impact {
         volume: &LonghornVolume,
         replicas: &[&Replica],
     ) {
-        let is_destroyed = |it: &Replica| wipe.destroys(it.node(), Some(&it.spec.disk_path));
+        let is_destroyed = |it: &Replica| wipe.destroys(it.node(), &it.spec.disk_path);
         let is_leaving = |it: &Replica| {
             is_destroyed(it) || (wipe.fate == Fate::Removed && wipe.has_node(it.node()))
         };
@@ -113,7 +138,10 @@ impl Impact {
         let is_rebuilding = replicas
             .iter()
             .any(|it| it.is_rebuilding() && !wipe.has_node(it.node()));
-        let list = if wipe.fate != Fate::Abrupt && !is_faulted && (has_place || is_rebuilding) {
+        let is_evictable =
+            |replica: &&Replica| inventory.nodes.iter().any(|node| node.can_evict(replica));
+        let can_move = wipe.fate != Fate::Abrupt && !is_faulted && leaving.iter().all(is_evictable);
+        let list = if can_move && (has_place || is_rebuilding) {
             self.is_rebuilding |= is_rebuilding;
             &mut self.moved
         } else if !staying.is_empty() {
@@ -126,18 +154,36 @@ impl Impact {
         list.push(volume.claim());
     }
 
-    /// Monitors keep their data on EPHEMERAL, and OSDs on disks of their own. Without any monitor, Ceph cannot read its OSDs.
-    fn add_ceph(&mut self, wipe: &Wipe, daemons: &[CephDaemon]) {
-        let is_wiped = |it: &CephDaemon| it.node().is_some_and(|node| wipe.has_node(node));
-        for daemon in daemons.iter().filter(|it| is_wiped(it)) {
-            let mut peers = daemons
-                .iter()
-                .filter(|it| it.is_monitor() && it.metadata.namespace == daemon.metadata.namespace);
-            if daemon.is_monitor() && peers.all(is_wiped) {
-                self.lost.push(daemon.name());
-            }
+    /// Monitors keep their data on EPHEMERAL, and OSDs on disks of their own. Without a quorum of monitors, Ceph cannot read its OSDs. Returns the
+    /// namespaces of the Cephs that lose it.
+    fn add_ceph(&mut self, wipe: &Wipe, inventory: &Inventory) -> BTreeSet<String> {
+        let is_wiped = |daemon: &CephDaemon| daemon.node().is_some_and(|node| wipe.has_node(node));
+        let is_ready = |name: &str| {
+            let mut nodes = inventory.kubernetes_nodes.iter();
+            nodes.any(|node| node.is_called(name) && node.is_ready())
+        };
+        let survives =
+            |monitor: &&CephDaemon| !is_wiped(monitor) && monitor.node().is_none_or(is_ready);
+        let mut without_quorum = BTreeSet::new();
+        for daemon in inventory.ceph.iter().filter(|daemon| is_wiped(daemon)) {
             self.ceph.push(daemon.name());
+            let namespace = &daemon.metadata.namespace;
+            let is_peer =
+                |other: &&CephDaemon| other.is_monitor() && other.metadata.namespace == *namespace;
+            let monitors = || inventory.ceph.iter().filter(is_peer);
+            let survivors = monitors().filter(survives).count();
+            if !daemon.is_monitor() || survivors * 2 > monitors().count() {
+                continue;
+            }
+            without_quorum.insert(namespace.clone());
+            let list = if monitors().all(is_wiped) {
+                &mut self.lost
+            } else {
+                &mut self.uncertain
+            };
+            list.push(daemon.name());
         }
+        without_quorum
     }
 
     /// Returns the impact of a restore as the newest of these snapshots has recorded it.
@@ -146,8 +192,10 @@ impl Impact {
             .iter()
             .find_map(|it| it.lost_in_restore.as_ref())?;
         let claims = record.iter().filter(|it| it.contains('/'));
+        // The record does not say which losses are certain.
         Some(Self {
-            lost: claims.cloned().collect(),
+            lost: claims.clone().cloned().collect(),
+            uncertain: claims.cloned().collect(),
             ..Self::default()
         })
     }
@@ -158,6 +206,14 @@ impl Impact {
             return vec![ALL.to_owned()];
         }
         self.lost.clone()
+    }
+
+    /// Returns the part of [`Self::confirmation`] that is not certain.
+    pub fn doubts(&self) -> Vec<String> {
+        if self.lost.len() > CLAIMS_MAX && !self.uncertain.is_empty() {
+            return vec![ALL.to_owned()];
+        }
+        self.uncertain.clone()
     }
 
     /// Returns the lost claims for the record of a snapshot, which must stay small. The last entry may count the rest.
@@ -201,10 +257,43 @@ impl Impact {
             ),
         ];
         let notes = notes.into_iter().filter(|(names, _)| !names.is_empty());
-        let notes = notes.map(|(names, text)| format!("{text}: {}", listed(names)));
-        let guessed = self.is_guessed.then(|| GUESSED.to_owned());
-        guessed.into_iter().chain(notes).collect()
+        notes
+            .map(|(names, text)| format!("{text}: {}", listed(names)))
+            .collect()
     }
+}
+
+/// Returns the wiped Nodes that may have the data of a claim. Of one that no longer exists, only the name is known.
+fn holders<'a>(wipe: &'a Wipe, nodes: &[KubernetesNode], claim: &Claim) -> Vec<&'a str> {
+    let may_have_matched = || {
+        let is_elsewhere = claim.affinity.as_ref().is_some_and(|selector| {
+            selector.is_by_name() || nodes.iter().filter(|node| selector.matches(node)).count() == 1
+        });
+        is_listed(wipe, claim) || !is_elsewhere
+    };
+    let may_hold = |name: &&str| {
+        let node = nodes.iter().find(|node| node.name() == *name);
+        node.map_or_else(may_have_matched, |node| claim.can_be_on(node))
+    };
+    wipe.nodes
+        .iter()
+        .map(String::as_str)
+        .filter(may_hold)
+        .collect()
+}
+
+/// Whether the affinity of a claim has the name of a wiped Node.
+fn is_listed(wipe: &Wipe, claim: &Claim) -> bool {
+    let selector = claim.affinity.as_ref();
+    selector.is_some_and(|selector| selector.lists(|name| wipe.has_node(name)))
+}
+
+/// Splits the claims that need a confirmation into those that are lost, and those that may be.
+pub fn by_certainty(lost: &[String], uncertain: &[String]) -> (Vec<String>, Vec<String>) {
+    let uncertain: BTreeSet<_> = uncertain.iter().collect();
+    let is_certain =
+        |claim: &String| !uncertain.contains(claim) && !uncertain.contains(&ALL.to_owned());
+    lost.iter().cloned().partition(is_certain)
 }
 
 /// Returns the claims that are lost, but not confirmed.

@@ -1,15 +1,20 @@
-//! Determines what a wipe does to the data of a cluster: local volumes, replicas of Longhorn, and daemons of Ceph [name-lost-claims].
+//! Determines what a wipe does to the data of a cluster: claims, replicas of Longhorn, and daemons of Ceph [name-lost-claims].
+//!
+//! A claim is safe only on evidence: storage outside the machines, a disk that is not wiped, or a copy on a ready Node.
 
+mod claims;
 mod impact;
 pub mod objects;
 #[cfg(test)]
 mod tests;
 
-pub use impact::{ALL, Impact, unconfirmed};
+pub use claims::{Claim, PersistentVolume};
+pub use impact::{ALL, Impact, by_certainty, unconfirmed};
 
+use super::nodes::KubernetesNode;
 use crate::node::membership::node_of;
 use ichor_crds::{MachineRole, TalosMachine};
-use objects::{CephDaemon, LocalVolume, LonghornNode, LonghornVolume, Replica, Setting};
+use objects::{CephDaemon, LonghornNode, LonghornVolume, Replica, Setting};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Where Talos mounts user volumes.
@@ -87,12 +92,12 @@ impl Wipe {
         self.node(name).is_some()
     }
 
-    /// Whether data on a Node is destroyed. An unknown place, which only a CSI driver knows, may be on EPHEMERAL.
-    fn destroys(&self, node: &str, path: Option<&str>) -> bool {
+    /// Whether the data at a path of a Node is destroyed.
+    fn destroys(&self, node: &str, path: &str) -> bool {
         let Some(node) = self.node(node) else {
             return false;
         };
-        let is_kept = |path: &str| match path.strip_prefix(USER_VOLUMES) {
+        let is_kept = match path.strip_prefix(USER_VOLUMES) {
             Some(rest) => {
                 let has_it = |it: &String| rest.split('/').next() == Some(it);
                 let kept = self.kept_mounts.get(node);
@@ -101,15 +106,17 @@ impl Wipe {
             // A block device, or the PCI address of one.
             None => path.starts_with("/dev/") || (!path.is_empty() && !path.starts_with('/')),
         };
-        !path.is_some_and(is_kept)
+        !is_kept
     }
 }
 
 /// The objects of a cluster that say where data is.
 #[derive(Debug, Default)]
 pub struct Inventory {
-    /// The local volumes on the wiped Nodes.
-    pub local: Vec<LocalVolume>,
+    /// The claims whose data may be on machines.
+    pub claims: Vec<Claim>,
+    /// The Nodes of Kubernetes.
+    pub kubernetes_nodes: Vec<KubernetesNode>,
     /// The healthy and unfinished replicas of Longhorn.
     pub replicas: Vec<Replica>,
     /// The volumes of Longhorn.
@@ -118,8 +125,8 @@ pub struct Inventory {
     pub nodes: Vec<LonghornNode>,
     /// The settings of Longhorn.
     pub settings: Vec<Setting>,
-    /// The claims of Longhorn, if it does not say where their replicas are.
-    pub unplaced: Vec<String>,
+    /// Whether Longhorn does not say where its replicas are.
+    pub is_longhorn_silent: bool,
     /// The monitors and OSDs of Rook.
     pub ceph: Vec<CephDaemon>,
 }

@@ -1,14 +1,12 @@
-//! The few fields of Kubernetes's, Longhorn's and Rook's objects that say where data is. A cluster may have ten thousand of each.
+//! The few fields of Longhorn's and Rook's objects that say where data is. A cluster may have ten thousand of each.
 
+use crate::cluster::nodes::{Condition, is_true};
 use ichor_crds::text::bounded;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
-/// The CSI driver of Longhorn, whose replicas say more than the affinity of its volumes.
-const LONGHORN: &str = "driver.longhorn.io";
-
 /// Returns the name of a namespaced object for people, and for `spec.confirmDataLoss`.
-fn qualified(namespace: &str, name: &str) -> String {
+pub fn qualified(namespace: &str, name: &str) -> String {
     bounded(&format!("{namespace}/{name}"), 317)
 }
 
@@ -21,99 +19,6 @@ pub struct Metadata {
     /// Its namespace.
     pub namespace: String,
     deletion_timestamp: Option<String>,
-}
-
-/// A PersistentVolume.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-pub struct PersistentVolume {
-    spec: VolumeSpec,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct VolumeSpec {
-    claim_ref: Option<Metadata>,
-    node_affinity: Affinity,
-    local: Option<Source>,
-    host_path: Option<Source>,
-    csi: Source,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct Source {
-    path: String,
-    driver: String,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct Affinity {
-    required: Selector,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct Selector {
-    node_selector_terms: Vec<Term>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct Term {
-    match_expressions: Vec<Requirement>,
-    match_fields: Vec<Requirement>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct Requirement {
-    key: String,
-    operator: String,
-    values: Vec<String>,
-}
-
-/// A claimed volume that only some Nodes can use.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LocalVolume {
-    /// Its claim.
-    pub claim: String,
-    /// These Nodes.
-    pub nodes: Vec<String>,
-    /// Its path there, unless a CSI driver provides it.
-    pub path: Option<String>,
-}
-
-impl PersistentVolume {
-    /// Returns its claim if Longhorn provides it.
-    pub fn claim_of_longhorn(&self) -> Option<String> {
-        let claim = self.spec.claim_ref.as_ref()?;
-        (self.spec.csi.driver == LONGHORN).then(|| qualified(&claim.namespace, &claim.name))
-    }
-
-    /// Returns it if it is local. Provisioners name the Node with keys such as `kubernetes.io/hostname` and `openebs.io/nodename`.
-    pub fn into_local(self) -> Option<LocalVolume> {
-        let spec = self.spec;
-        let claim = spec.claim_ref.filter(|_| spec.csi.driver != LONGHORN)?;
-        let names_node = |it: &Requirement| {
-            let last = it.key.rsplit('/').next().unwrap_or_default();
-            it.operator == "In"
-                && ["hostname", "node", "nodename", "nodeid", "metadata.name"].contains(&last)
-        };
-        let terms = spec.node_affinity.required.node_selector_terms.into_iter();
-        let requirements =
-            terms.flat_map(|it| it.match_expressions.into_iter().chain(it.match_fields));
-        let nodes: Vec<_> = requirements
-            .filter(names_node)
-            .flat_map(|it| it.values)
-            .collect();
-        (!nodes.is_empty()).then(|| LocalVolume {
-            claim: qualified(&claim.namespace, &claim.name),
-            nodes,
-            path: spec.local.or(spec.host_path).map(|it| it.path),
-        })
-    }
 }
 
 /// A Replica of Longhorn.
@@ -176,6 +81,7 @@ struct Placement {
     /// A number of bytes.
     size: String,
     data_locality: String,
+    data_engine: String,
     node_selector: Option<Vec<String>>,
     disk_selector: Option<Vec<String>>,
 }
@@ -236,7 +142,11 @@ impl LonghornVolume {
                 is_true(it.conditions.as_deref(), "Schedulable")
                     && self.has_room((disk, it), settings)
             });
-            disk.allow_scheduling && has_room && has_tags(&self.spec.disk_selector, &disk.tags)
+            let has_type = (disk.disk_type == "block") == (self.spec.data_engine == "v2");
+            disk.allow_scheduling
+                && has_type
+                && has_room
+                && has_tags(&self.spec.disk_selector, &disk.tags)
         });
         let conditions = node.status.conditions.as_deref();
         self.spec.data_locality != "strict-local"
@@ -264,12 +174,17 @@ impl LonghornNode {
         self.spec.allow_scheduling
     }
 
+    /// Whether it is the ready node of a replica. Longhorn evicts nothing from one that is down.
+    pub(super) fn can_evict(&self, replica: &Replica) -> bool {
+        self.metadata.name == replica.spec.node
+            && is_true(self.status.conditions.as_deref(), "Ready")
+    }
+
     /// Whether it is ready, and so is the very disk on which a replica was built.
     pub(super) fn has_disk_of(&self, replica: &Replica) -> bool {
         let is_ready = |it: &NodeStatus| is_true(it.conditions.as_deref(), "Ready");
         let mut disks = self.status.disk_status.iter().flatten();
-        self.metadata.name == replica.spec.node
-            && is_ready(&self.status)
+        self.can_evict(replica)
             && disks.any(|(_, it)| it.disk_uuid == replica.spec.disk && is_ready(it))
     }
 }
@@ -288,6 +203,7 @@ pub struct Setting {
 struct NodeSpec {
     allow_scheduling: bool,
     storage_reserved: i64,
+    disk_type: String,
     tags: Option<Vec<String>>,
     disks: Option<BTreeMap<String, NodeSpec>>,
 }
@@ -303,19 +219,6 @@ struct NodeStatus {
     storage_maximum: i64,
     storage_scheduled: i64,
     disk_status: Option<BTreeMap<String, NodeStatus>>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct Condition {
-    #[serde(rename = "type")]
-    kind: String,
-    status: String,
-}
-
-fn is_true(conditions: Option<&[Condition]>, kind: &str) -> bool {
-    let mut all = conditions.into_iter().flatten();
-    all.any(|it| it.kind == kind && it.status == "True")
 }
 
 /// The Deployment of a monitor or an OSD of Rook.

@@ -1,6 +1,5 @@
 //! Tables for [name-lost-claims].
 
-use super::objects::PersistentVolume;
 use super::*;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -25,8 +24,10 @@ fn wipe(nodes: &[&str], fate: Fate) -> Wipe {
 
 /// Names the lists that have the claim.
 fn verdict(impact: &Impact) -> String {
+    let (lost, uncertain) = by_certainty(&impact.lost, &impact.uncertain);
     let lists = [
-        ("lost", &impact.lost),
+        ("lost", &lost),
+        ("uncertain", &uncertain),
         ("moved", &impact.moved),
         ("weakened", &impact.weakened),
         ("stranded", &impact.stranded),
@@ -35,77 +36,80 @@ fn verdict(impact: &Impact) -> String {
     found.map(|it| it.0).collect()
 }
 
+/// Returns Nodes in one zone. A name ends with `!` if the Node is not ready.
+fn nodes(names: &str) -> Vec<KubernetesNode> {
+    let node = |text: &str| {
+        let name = text.trim_end_matches('!');
+        let labels =
+            json!({"kubernetes.io/hostname": &name[..1], "example.com/host": name, "zone": "one"});
+        let ready =
+            json!({"type": "Ready", "status": if name == text { "True" } else { "Unknown" }});
+        object(
+            json!({"metadata": {"name": name, "labels": labels}, "status": {"conditions": [ready]}}),
+        )
+    };
+    names.split(' ').map(node).collect()
+}
+
+/// Returns the claim `shop/db`, unless it is safe anywhere. `affinity` is `KEY=VALUE`, or empty.
+fn claims(source: &Value, affinity: &str) -> Vec<Claim> {
+    let mut spec = source.clone();
+    spec["claimRef"] = json!({"namespace": "shop", "name": "db"});
+    if let Some((key, value)) = affinity.split_once('=') {
+        let term = json!({"matchExpressions": [{"key": key, "operator": "In", "values": [value]}]});
+        spec["nodeAffinity"] = json!({"required": {"nodeSelectorTerms": [term]}});
+    }
+    let volume: PersistentVolume = object(json!({"spec": spec}));
+    Vec::from_iter(volume.into_claim(&["nas.example.com".to_owned()]))
+}
+
 #[test]
-fn a_local_volume_is_lost_unless_it_has_a_disk_of_its_own() {
-    let hostname = "kubernetes.io/hostname";
+#[rustfmt::skip]
+fn a_claim_is_safe_only_on_evidence() {
     let local = |path: &str| json!({"local": {"path": path}});
-    for (key, node, source, fate, want) in [
-        (
-            hostname,
-            "a",
-            json!({"hostPath": {"path": "/opt/local-path-provisioner/x"}}),
-            Fate::Reset,
-            "lost",
-        ),
-        (hostname, "a", local("/var/lib/data"), Fate::Reset, "lost"),
-        (
-            hostname,
-            "a",
-            local("/var/mnt/directory/x"),
-            Fate::Reset,
-            "lost",
-        ),
-        (
-            hostname,
-            "a",
-            local("/var/mnt/data-2/x"),
-            Fate::Reset,
-            "lost",
-        ),
-        (hostname, "a", local("/var/mnt/data/x"), Fate::Reset, ""),
-        (
-            hostname,
-            "a",
-            local("/var/mnt/data"),
-            Fate::Removed,
-            "stranded",
-        ),
-        (hostname, "a", local("/dev/sdb"), Fate::Reset, ""),
-        (hostname, "ab", local("/var/lib/data"), Fate::Reset, ""),
-        (
-            "openebs.io/nodename",
-            "a.example.com",
-            json!({"csi": {"driver": "zfs"}}),
-            Fate::Reset,
-            "lost",
-        ),
-        (
-            "topology.kubernetes.io/zone",
-            "a",
-            json!({"csi": {"driver": "ebs"}}),
-            Fate::Reset,
-            "",
-        ),
-        (
-            hostname,
-            "a",
-            json!({"csi": {"driver": "driver.longhorn.io"}}),
-            Fate::Reset,
-            "",
-        ),
+    let csi = |driver: &str| json!({"csi": {"driver": driver}});
+    let (here, there) = ("kubernetes.io/hostname=a", "kubernetes.io/hostname=b");
+    let (both, gone) = ("a.example.com b c", "b c");
+    let photos = json!({"hostPath": {"path": "/var/lib/photos"}});
+    for (source, affinity, existing, fate, want) in [
+        (photos.clone(), here, both, Fate::Reset, "lost"),
+        (photos.clone(), "", both, Fate::Reset, "uncertain"),
+        (photos, "", "a.example.com", Fate::Reset, "lost"),
+        (local("/var/mnt/directory/x"), here, both, Fate::Reset, "lost"),
+        (local("/var/mnt/data-2/x"), here, both, Fate::Reset, "lost"),
+        (local("/var/mnt/data/x"), here, both, Fate::Reset, ""),
+        (local("/var/mnt/data"), here, both, Fate::Removed, "stranded"),
+        (local("/dev/sdb"), here, both, Fate::Reset, ""),
+        (local("/var/lib/data"), there, both, Fate::Reset, ""),
+        // Any key counts.
+        (local("/var/lib/data"), "example.com/host=a.example.com", both, Fate::Reset, "lost"),
+        (local("/var/lib/data"), "example.com/host=b", both, Fate::Reset, ""),
+        (local("/var/lib/data"), "zone=one", both, Fate::Reset, "uncertain"),
+        // The Node was deleted before.
+        (local("/var/lib/data"), here, gone, Fate::Abrupt, "lost"),
+        (local("/var/lib/data"), "example.com/host=a.example.com", gone, Fate::Abrupt, "lost"),
+        (local("/var/lib/data"), "example.com/host=b", gone, Fate::Abrupt, ""),
+        (local("/var/lib/data"), "kubernetes.io/hostname=z", gone, Fate::Abrupt, ""),
+        (local("/var/lib/data"), "serial=1234", gone, Fate::Abrupt, "uncertain"),
+        (csi("linstor.csi.linbit.com"), "", both, Fate::Reset, "uncertain"),
+        (csi("zfs.csi.openebs.io"), here, both, Fate::Reset, "uncertain"),
+        (csi("zfs.csi.openebs.io"), there, both, Fate::Reset, ""),
+        (json!({"flexVolume": {}}), "", both, Fate::Reset, "uncertain"),
+        (csi("ebs.csi.aws.com"), "zone=one", both, Fate::Reset, ""),
+        (csi("nfs.csi.k8s.io"), "", both, Fate::Reset, ""),
+        (csi("nas.example.com"), "", both, Fate::Reset, ""),
+        (json!({"nfs": {"path": "/var/lib/x"}}), "", both, Fate::Reset, ""),
+        (json!({"iscsi": {}}), "", both, Fate::Reset, ""),
+        (csi("driver.longhorn.io"), here, both, Fate::Reset, ""),
+        (csi("rook.rbd.csi.ceph.com"), "", both, Fate::Reset, ""),
     ] {
-        let mut spec = source.clone();
-        spec["claimRef"] = json!({"namespace": "shop", "name": "db"});
-        spec["nodeAffinity"] = json!({"required": {"nodeSelectorTerms": [{"matchExpressions": [{"key": key, "operator": "In", "values": [node]}]}]}});
         let inventory = Inventory {
-            local: object::<PersistentVolume>(json!({"spec": spec}))
-                .into_local()
-                .into_iter()
-                .collect(),
+            claims: claims(&source, affinity),
+            kubernetes_nodes: nodes(existing),
             ..Inventory::default()
         };
         let impact = Impact::of(&wipe(&["a.example.com"], fate), &inventory);
-        assert_eq!(verdict(&impact), want, "{key} {node} {source}");
+        assert_eq!(verdict(&impact), want, "{source} {affinity} {existing}");
     }
 }
 
@@ -183,6 +187,13 @@ fn a_replica_is_moved_if_it_has_somewhere_to_go() {
             Fate::Reset,
             "lost",
         ),
+        (
+            "a b",
+            &json!({"dataEngine": "v2"}),
+            one,
+            Fate::Reset,
+            "weakened",
+        ),
         ("a", &json!({"used": 50}), one, Fate::Reset, "lost"),
         ("a b?", &json!({"used": 50}), one, Fate::Reset, "moved"),
         ("a+", &json!({"used": 50}), one, Fate::Removed, "stranded"),
@@ -217,40 +228,63 @@ fn the_settings_of_longhorn_say_whether_a_disk_has_room() {
 }
 
 #[test]
-fn a_claim_whose_replicas_are_not_known_counts_as_lost() {
-    let inventory = Inventory {
-        unplaced: vec!["shop/db".to_owned()],
-        ..Inventory::default()
-    };
+fn no_replica_leaves_a_node_that_is_down() {
+    let mut inventory = longhorn("a b", &json!({}));
+    inventory.nodes[0] = object(json!({"metadata": {"name": "a"}}));
     let impact = Impact::of(&wipe(&["a"], Fate::Reset), &inventory);
-    assert_eq!(verdict(&impact), "lost");
-    assert!(impact.notes()[0].starts_with("Longhorn does not say"));
+    assert_eq!(verdict(&impact), "weakened");
 }
 
 #[test]
-fn ceph_is_lost_only_with_its_last_monitor() {
+fn a_claim_whose_replicas_are_not_known_may_be_lost() {
+    let inventory = Inventory {
+        claims: claims(&json!({"csi": {"driver": "driver.longhorn.io"}}), ""),
+        is_longhorn_silent: true,
+        ..Inventory::default()
+    };
+    let impact = Impact::of(&wipe(&["a"], Fate::Reset), &inventory);
+    assert_eq!(verdict(&impact), "uncertain");
+}
+
+#[test]
+fn ceph_needs_a_quorum_of_monitors_on_ready_nodes() {
     let daemon = |(name, node): (&str, &str)| {
         let pod = json!({"nodeSelector": {"kubernetes.io/hostname": node}});
         object(
             json!({"metadata": {"namespace": "rook", "name": format!("rook-ceph-{name}")}, "spec": {"template": {"spec": pod}}}),
         )
     };
-    let inventory = Inventory {
-        ceph: [
+    let block = json!({"csi": {"driver": "rook.rbd.csi.ceph.com", "volumeAttributes": {"clusterID": "rook"}}});
+    for (existing, wiped, lost, uncertain) in [
+        ("a b c", &["b"][..], "", ""),
+        ("a! b c", &["b"], "", "mon-b shop/db"),
+        ("b c", &["b", "c"], "", "mon-b mon-c shop/db"),
+        ("a b c", &["b", "c"], "", "mon-b mon-c shop/db"),
+        ("a b c", &["a", "b", "c"], "mon-a mon-b mon-c", "shop/db"),
+        ("a! b! c d", &["d"], "", ""),
+    ] {
+        let daemons = [
             ("mon-a", "a"),
             ("mon-b", "b"),
-            ("osd-0", "a"),
-            ("osd-1", "c"),
-        ]
-        .map(daemon)
-        .into(),
-        ..Inventory::default()
-    };
-    let one = Impact::of(&wipe(&["a"], Fate::Reset), &inventory);
-    assert_eq!(one.ceph, ["rook/rook-ceph-mon-a", "rook/rook-ceph-osd-0"]);
-    assert!(one.lost.is_empty());
-    let both = Impact::of(&wipe(&["a", "b"], Fate::Abrupt), &inventory);
-    assert_eq!(both.lost, ["rook/rook-ceph-mon-a", "rook/rook-ceph-mon-b"]);
+            ("mon-c", "c"),
+            ("osd-0", "d"),
+        ];
+        let inventory = Inventory {
+            ceph: daemons.map(daemon).into(),
+            claims: claims(&block, ""),
+            kubernetes_nodes: nodes(existing),
+            ..Inventory::default()
+        };
+        let impact = Impact::of(&wipe(wiped, Fate::Abrupt), &inventory);
+        let short = |names: Vec<String>| names.join(" ").replace("rook/rook-ceph-", "");
+        let found = by_certainty(&impact.lost, &impact.uncertain);
+        assert_eq!(
+            [short(found.0), short(found.1)],
+            [lost, uncertain],
+            "{existing} {wiped:?}"
+        );
+        assert_eq!(impact.ceph.len(), wiped.len());
+    }
 }
 
 #[test]

@@ -120,23 +120,49 @@ impl Preset {
         }
         let causes = self.causes.and_then(|it| object.pointer(it)?.as_object());
         // Only names such as OSD_DOWN are shown, and no other value.
-        let is_code = |it: &&String| {
-            it.bytes()
+        let is_code = |name: &str| {
+            name.bytes()
                 .all(|it| it.is_ascii_uppercase() || it.is_ascii_digit() || it == b'_')
         };
-        let causes: Vec<_> = causes
+        let causes = causes
             .into_iter()
-            .flat_map(|it| it.keys())
-            .filter(is_code)
+            .flatten()
+            .filter(|(name, _)| is_code(name));
+        let problems: Vec<_> = causes
+            .map(|(name, details)| match count(details) {
+                Some(count) => named(&format!("reports {name} ({count})")),
+                None => named(&format!("reports {name}")),
+            })
             .collect();
-        match causes.as_slice() {
-            [] => vec![named(self.problem)],
-            all => all
-                .iter()
-                .map(|cause| named(&format!("reports {cause}")))
-                .collect(),
+        if problems.is_empty() {
+            return vec![named(self.problem)];
         }
+        problems
     }
+}
+
+/// Returns the number with which a message of Ceph begins, such as `4 osds down`.
+fn count(details: &Value) -> Option<u64> {
+    let mut parts = details["message"].as_str()?.split([' ', '/']);
+    parts.next()?.parse().ok()
+}
+
+/// Splits a problem into its name and its count.
+fn counted(problem: &str) -> (&str, Option<u64>) {
+    let split = || {
+        let (name, count) = problem.strip_suffix(')')?.rsplit_once(" (")?;
+        Some((name, Some(count.parse().ok()?)))
+    };
+    split().unwrap_or((problem, None))
+}
+
+/// Whether a problem was there before, and has not grown. Earlier releases have stored no count.
+fn is_known(baseline: &[String], problem: &str) -> bool {
+    let (name, count) = counted(problem);
+    let mut earlier = baseline.iter().map(|known| counted(known));
+    earlier.any(|(known, limit)| {
+        known == name && limit.is_none_or(|limit| count.is_some_and(|count| count <= limit))
+    })
 }
 
 /// Returns when the last machine of a rollout was uncordoned.
@@ -153,7 +179,7 @@ pub fn returned_at(status: &TalosOperationStatus) -> Option<Timestamp> {
 pub fn worse(baseline: &[String], found: Result<Vec<String>, String>) -> Option<Wait> {
     let why = match found {
         Ok(mut problems) => {
-            problems.retain(|it| !baseline.contains(it));
+            problems.retain(|problem| !is_known(baseline, problem));
             (!problems.is_empty()).then(|| {
                 format!(
                     "storage is worse than before the rollout: {}",
@@ -205,6 +231,29 @@ mod tests {
             assert_eq!(found.len(), want, "{found:?}");
         }
         assert!(problems("PodDisruptionBudget", &json!({}), None).is_empty());
+    }
+
+    #[test]
+    fn a_warning_that_has_grown_is_worse() {
+        let down = |message: &str| {
+            let ceph =
+                json!({"health": "HEALTH_WARN", "details": {"OSD_DOWN": {"message": message}}});
+            problems("CephCluster", &json!({"ceph": ceph}), None)
+        };
+        let without_count = vec!["CephCluster ns/x reports OSD_DOWN".to_owned()];
+        for (baseline, now, waits) in [
+            (down("1 osds down"), "4 osds down", true),
+            (down("1 osds down"), "1 osds down", false),
+            (down("10 osds down"), "9 osds down", false),
+            (down("1 osds down"), "some osds down", true),
+            (without_count, "4 osds down", false),
+        ] {
+            assert_eq!(
+                worse(&baseline, Ok(down(now))).is_some(),
+                waits,
+                "{baseline:?} {now}"
+            );
+        }
     }
 
     #[test]

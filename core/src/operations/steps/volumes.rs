@@ -1,7 +1,7 @@
 //! Keeps a wipe from destroying data that nobody has confirmed [name-lost-claims].
 
 use super::task::{Progress, State, Task};
-use crate::cluster::volumes::{Impact, unconfirmed};
+use crate::cluster::volumes::{Impact, by_certainty, unconfirmed};
 use crate::node::halt::Halt;
 use crate::support::text::listed;
 use ichor_crds::conditions::operation::DATA_LOSS_UNCONFIRMED;
@@ -15,6 +15,7 @@ pub(super) fn noted(task: &Task, impact: Option<&Impact>) -> Task {
     match impact {
         Some(impact) => {
             check.lost = impact.confirmation();
+            check.uncertain = impact.doubts();
             check.unknown = None;
         }
         None if is_first => check.unknown = Some(true),
@@ -25,20 +26,25 @@ pub(super) fn noted(task: &Task, impact: Option<&Impact>) -> Task {
 }
 
 /// Returns the wait of a task whose entry names lost claims that nobody has confirmed.
-pub(super) fn awaited_confirmation<F>(task: &Task, impact: Option<&Impact>) -> Option<Progress<F>> {
-    let lost = &task.entry.volumes.as_ref()?.lost;
-    let open = unconfirmed(lost, &task.terms.confirmed_losses);
-    if open.is_empty() {
-        return None;
-    }
-    let certainty = if impact.is_some_and(|impact| impact.is_guessed) {
-        "Longhorn does not say where its replicas are, so the wipe may"
-    } else {
-        "the wipe would"
+pub(super) fn awaited_confirmation<F>(task: &Task) -> Option<Progress<F>> {
+    let check = task.entry.volumes.as_ref()?;
+    let open = unconfirmed(&check.lost, &task.terms.confirmed_losses);
+    let losses = match by_certainty(&open, &check.uncertain) {
+        _ if open.is_empty() => return None,
+        (lost, uncertain) if uncertain.is_empty() => {
+            format!("would destroy the last copy of {}", listed(&lost))
+        }
+        (lost, uncertain) if lost.is_empty() => {
+            format!("may destroy the data of {}", listed(&uncertain))
+        }
+        (lost, uncertain) => format!(
+            "would destroy the last copy of {}, and may destroy the data of {}",
+            listed(&lost),
+            listed(&uncertain)
+        ),
     };
     let text = format!(
-        "{certainty} destroy the last copy of {}. Save the data, and then add these names to spec.confirmDataLoss",
-        listed(&open)
+        "the wipe {losses}. Save the data, and then add these names to spec.confirmDataLoss"
     );
     let halt = Halt::wait(DATA_LOSS_UNCONFIRMED, text);
     Some(task.in_progress(State::Halted(halt)))
@@ -60,10 +66,17 @@ pub(in crate::operations) fn result(entry: &MachineOperationStatus) -> Option<St
             ". Kubernetes did not answer, so it is not known whether a volume was lost".to_owned(),
         );
     }
-    (!check.lost.is_empty()).then(|| {
-        format!(
-            ". These claims have lost their data: {}",
-            listed(&check.lost)
-        )
-    })
+    let (lost, uncertain) = by_certainty(&check.lost, &check.uncertain);
+    let sentences = [
+        (lost, "These claims have lost their data"),
+        (
+            uncertain,
+            "Check these claims before you delete them; they may have lost their data",
+        ),
+    ];
+    let sentences = sentences.iter().filter(|(claims, _)| !claims.is_empty());
+    let text: Vec<_> = sentences
+        .map(|(claims, text)| format!(". {text}: {}", listed(claims)))
+        .collect();
+    (!text.is_empty()).then(|| text.concat())
 }

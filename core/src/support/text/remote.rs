@@ -5,6 +5,7 @@ use super::shorten;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use ichor_machineconfig::{Config, hidden_texts};
+use percent_encoding::percent_decode_str;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -51,16 +52,33 @@ impl Redactor {
         }
     }
 
-    /// Treats those values of a document as secrets whose fields are named like credentials.
+    /// Treats those values of a document as secrets whose fields are named like credentials, and the logins of its URLs.
     pub fn add_credentials(&mut self, document: &Value) {
         for (field, text) in leaves("", document) {
             if is_credential(field) {
                 self.add_spellings(field, &text);
+            } else if let Some(login) = login(&text) {
+                self.add_spellings("password", &format!("://{login}@"));
             }
         }
     }
 
     fn add_spellings(&mut self, field: &str, text: &str) {
+        self.add_encodings(field, text);
+        if let Ok(Ok(decoded)) = BASE64_STANDARD.decode(text).map(String::from_utf8) {
+            self.add_lines(field, &decoded);
+        }
+        // A client sends the login of a URL decoded, and then in base64.
+        if let Some(login) = login(text) {
+            let login = percent_decode_str(login).decode_utf8_lossy();
+            self.add_encodings("password", &login);
+            if let Some((_, password)) = login.split_once(':') {
+                self.add_encodings("password", password);
+            }
+        }
+    }
+
+    fn add_encodings(&mut self, field: &str, text: &str) {
         self.add_lines(field, text);
         self.add(field, &BASE64_STANDARD.encode(text));
         // The JSON encoder of Go, and URLs.
@@ -69,23 +87,24 @@ impl Redactor {
         for spelling in [in_json, in_url].iter().filter(|it| *it != text) {
             self.add_lines(field, spelling);
         }
-        if let Ok(Ok(decoded)) = BASE64_STANDARD.decode(text).map(String::from_utf8) {
-            self.add_lines(field, &decoded);
-        }
     }
 
     fn add_lines(&mut self, field: &str, text: &str) {
         for line in text.lines() {
             self.add(field, line);
             // With `/`, `?` or `#` in the password of a URL, an error quotes only a part of it.
-            let login = line
-                .split_once("://")
-                .and_then(|(_, rest)| rest.rsplit_once('@'));
-            for part in login
+            for part in login(line)
                 .iter()
-                .flat_map(|(login, _)| login.split([':', '/', '?', '#']))
+                .flat_map(|login| login.split([':', '/', '?', '#']))
             {
                 self.add("password", part);
+            }
+            // Kubernetes stores and logs the two halves of a bootstrap token apart.
+            if let Some((id, secret)) = line.split_once('.')
+                && (id.len(), secret.len()) == (6, 16)
+                && is_credential(field)
+            {
+                self.add(field, secret);
             }
             // Such as `PASSWORD=value` or `user:password`.
             if let Some((name, value)) = line.split_once(['=', ':']) {
@@ -201,6 +220,12 @@ fn escaped(text: &str, is_escaped: fn(char) -> bool, escape: fn(u32) -> String) 
         }
     };
     text.chars().map(spelling).collect()
+}
+
+/// Returns the user and the password of a URL.
+fn login(text: &str) -> Option<&str> {
+    let (_, rest) = text.split_once("://")?;
+    Some(rest.rsplit_once('@')?.0).filter(|login| !login.contains('\n'))
 }
 
 fn is_credential(name: &str) -> bool {

@@ -140,3 +140,25 @@ fn a_file_loses_the_values_of_secrets_and_keeps_its_other_lines() {
         assert_eq!(redactor.scrub(&file(line)), file(want));
     }
 }
+
+#[test]
+fn a_known_secret_is_removed_in_its_usual_encodings() {
+    let mut redactor = Redactor::default();
+    redactor.add_credentials(
+        &serde_json::json!({"http_proxy": "http://alice:s3%40cret%21x@proxy:3128"}),
+    );
+    redactor.add_secret(&serde_json::json!({"bootstraptoken": "a1b2c3.0123456789abcdef"}));
+    for secret in [
+        "s3%40cret%21x".to_owned(),
+        "s3@cret!x".to_owned(),
+        BASE64_STANDARD.encode("s3@cret!x"),
+        BASE64_STANDARD.encode("alice:s3@cret!x"),
+        "0123456789abcdef".to_owned(),
+    ] {
+        assert_eq!(
+            redactor.scrub(&format!("it was {secret} then")),
+            "it was (hidden) then",
+            "{secret}"
+        );
+    }
+}

@@ -1,6 +1,6 @@
 # The secrets bundle of a cluster and the Secrets of its rotated CAs cannot be deleted: without their keys, no machine can
-# be reached or added. The policy is evaluated for each TalosCluster. It does not protect the Secrets of a cluster that is
-# not ready, because an immutable Secret can only be repaired by deleting it.
+# be reached or added. The policy is evaluated for each TalosCluster. It does not protect the bundle of a cluster that is
+# not ready, because an immutable Secret can only be repaired by deleting it. The key of a rotated CA may have no other copy.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -33,7 +33,8 @@ spec:
       (params.spec.secretsBundleRef.name == oldObject.metadata.name || variables.hasRotatedKeys) &&
       !params.metadata.?deletionTimestamp.hasValue() &&
       params.metadata.?annotations[?'ichor.maesh.dev/abandon'].orValue('') != 'true' &&
-      !params.?status.?conditions.orValue([]).exists(it, it.type == 'Ready' && it.status == 'False')
+      (params.spec.secretsBundleRef.name != oldObject.metadata.name ||
+      !params.?status.?conditions.orValue([]).exists(it, it.type == 'Ready' && it.status == 'False'))
   validations:
   - expression: "!variables.inUse || namespaceObject.metadata.?deletionTimestamp.hasValue()"
     reason: Forbidden

@@ -253,6 +253,16 @@ spec:
                 x-kubernetes-validations:
                 - message: must be an https URL such as https://10.5.0.2:6443
                   rule: isURL(self) && url(self).getScheme() == 'https'
+              externalStorageDrivers:
+                description: >-
+                  Names of further CSI drivers whose data is not on the machines of the cluster,
+                  so that a wipe needs no confirmation of their claims. The usual ones for NFS,
+                  SMB, iSCSI and clouds are known.
+                items:
+                  maxLength: 63
+                  type: string
+                maxItems: 32
+                type: array
               healthChecks:
                 description: >-
                   Conditions that must hold before each batch of a rollout. Ichor reads the

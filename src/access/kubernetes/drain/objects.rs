@@ -4,12 +4,16 @@
 use super::NAME_MAX;
 use http::StatusCode;
 use ichor_core::cluster::drain::{PodController, PodFacts};
+use ichor_core::cluster::volumes::objects::qualified;
 use ichor_crds::text::bounded;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, Time};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
+
+/// Maximum number of claims that are kept of a pod.
+const CLAIMS_MAX: usize = 32;
 
 /// An eviction that the API server refused.
 pub(super) struct Refused {
@@ -113,14 +117,32 @@ struct Toleration {
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct PodVolume {
+    name: String,
     empty_dir: Option<IgnoredAny>,
-    persistent_volume_claim: Option<IgnoredAny>,
+    persistent_volume_claim: Option<ClaimReference>,
     ephemeral: Option<IgnoredAny>,
     iscsi: Option<IgnoredAny>,
     fc: Option<IgnoredAny>,
 }
 
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct ClaimReference {
+    claim_name: String,
+}
+
 impl Pod {
+    /// Returns the claim of a volume. Kubernetes names that of an ephemeral one after the pod.
+    fn claim(&self, volume: &PodVolume) -> Option<String> {
+        let name = match &volume.persistent_volume_claim {
+            Some(reference) => reference.claim_name.clone(),
+            None => volume
+                .ephemeral
+                .map(|_| format!("{}-{}", self.metadata.name, volume.name))?,
+        };
+        Some(qualified(&self.metadata.namespace, &name))
+    }
+
     /// Whether the pod came to its Node in spite of a cordon at this time. The scheduler may learn of a cordon a moment late.
     fn is_newcomer(&self, cordoned_at: Timestamp) -> bool {
         let tolerates = self.spec.tolerations.iter().any(|it| {
@@ -144,6 +166,8 @@ impl Pod {
             Some(_) => PodController::Other,
         };
         let volumes = || self.spec.volumes.iter();
+        let claims = volumes().filter_map(|volume| self.claim(volume));
+        let claims: Vec<_> = claims.take(CLAIMS_MAX).collect();
         PodFacts {
             namespace: bounded(&metadata.namespace, NAME_MAX),
             name: bounded(&metadata.name, NAME_MAX),
@@ -151,13 +175,9 @@ impl Pod {
             controller,
             node: bounded(&self.spec.node_name, NAME_MAX),
             has_empty_dir: volumes().any(|volume| volume.empty_dir.is_some()),
-            has_claim: volumes().any(|it| {
-                it.persistent_volume_claim
-                    .or(it.ephemeral)
-                    .or(it.iscsi)
-                    .or(it.fc)
-                    .is_some()
-            }),
+            has_claim: !claims.is_empty()
+                || volumes().any(|volume| volume.iscsi.or(volume.fc).is_some()),
+            claims,
             is_newcomer: self.is_newcomer(cordoned_at),
             is_ichor: metadata.labels.name == "ichor",
             is_terminating: metadata.deletion_timestamp.is_some(),

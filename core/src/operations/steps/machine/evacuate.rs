@@ -133,7 +133,7 @@ fn fate(task: &Task) -> Fate {
 /// `is_schedulable` says whether Longhorn may put replicas on the machine now. If the step watches, Longhorn must be asked to move them.
 fn checked<F>(task: &Task, impact: Option<&Impact>, is_schedulable: bool) -> Progress<F> {
     let task = volumes::noted(task, impact);
-    if let Some(wait) = volumes::awaited_confirmation(&task, impact) {
+    if let Some(wait) = volumes::awaited_confirmation(&task) {
         return wait;
     }
     let has_asked = volumes::evacuation(&task.entry).is_some();

@@ -87,7 +87,7 @@ impl Recheck {
             Self::Made(impact) => impact.map(|impact| with_confirmed(task, impact)),
         };
         let task = volumes::noted(task, impact.as_ref());
-        if let Some(wait) = volumes::awaited_confirmation(&task, impact.as_ref()) {
+        if let Some(wait) = volumes::awaited_confirmation(&task) {
             return Ok(wait.into());
         }
         let decision = machine
@@ -102,8 +102,13 @@ fn with_confirmed(task: &Task, mut impact: Impact) -> Impact {
     let earlier = task.entry.volumes.iter().flat_map(|check| &check.lost);
     let is_confirmed =
         |claim: &&String| unconfirmed(from_ref(*claim), &task.terms.confirmed_losses).is_empty();
+    let doubts = task.entry.volumes.iter().flat_map(|check| &check.uncertain);
+    let doubts = doubts.filter(|claim| is_confirmed(claim) && !impact.lost.contains(claim));
+    impact.uncertain.extend(doubts.cloned());
     impact.lost.extend(earlier.filter(is_confirmed).cloned());
-    impact.lost.sort_unstable();
-    impact.lost.dedup();
+    for list in [&mut impact.lost, &mut impact.uncertain] {
+        list.sort_unstable();
+        list.dedup();
+    }
     impact
 }

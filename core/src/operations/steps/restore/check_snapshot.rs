@@ -59,7 +59,7 @@ impl PlainStep for CheckSnapshot {
                 .filter(|recorded| task.entry.volumes.is_none() && !recorded.lost.is_empty()),
         };
         let task = volumes::noted(task, impact.as_ref());
-        if let Some(wait) = volumes::awaited_confirmation(&task, impact.as_ref()) {
+        if let Some(wait) = volumes::awaited_confirmation(&task) {
             return Ok(wait.into());
         }
         Ok(task

@@ -1,0 +1,156 @@
+//! Reads from a PersistentVolume where the data of its claim can be. Whatever Ichor does not recognize may be on any Node that can use the volume.
+
+use super::objects::{Metadata, qualified};
+use crate::cluster::nodes::{KubernetesNode, NodeSelector};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+
+/// The CSI driver of Longhorn, whose replicas say more than the affinity of its volumes.
+const LONGHORN: &str = "driver.longhorn.io";
+/// The end of the names of Ceph's CSI drivers. Rook puts its namespace before it.
+const CEPH: &str = ".csi.ceph.com";
+/// CSI drivers that keep no data on the machines: those for NFS, SMB and iSCSI, and those of hypervisors and clouds.
+const EXTERNAL_DRIVERS: [&str; 21] = [
+    "nfs.csi.k8s.io",
+    "smb.csi.k8s.io",
+    "iscsi.csi.k8s.io",
+    "csi.san.synology.com",
+    "csi.trident.netapp.io",
+    "csi.proxmox.sinextra.dev",
+    "csi.vsphere.vmware.com",
+    "cinder.csi.openstack.org",
+    "ebs.csi.aws.com",
+    "efs.csi.aws.com",
+    "s3.csi.aws.com",
+    "pd.csi.storage.gke.io",
+    "filestore.csi.storage.gke.io",
+    "disk.csi.azure.com",
+    "file.csi.azure.com",
+    "blob.csi.azure.com",
+    "csi.hetzner.cloud",
+    "dobs.csi.digitalocean.com",
+    "linodebs.csi.linode.com",
+    "csi.scaleway.com",
+    "blockvolume.csi.oraclecloud.com",
+];
+
+/// A PersistentVolume.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct PersistentVolume {
+    spec: VolumeSpec,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct VolumeSpec {
+    claim_ref: Option<Metadata>,
+    node_affinity: Affinity,
+    #[serde(rename = "local", alias = "hostPath")]
+    directory: Option<Directory>,
+    csi: Option<Csi>,
+    #[serde(
+        rename = "nfs",
+        alias = "iscsi",
+        alias = "fc",
+        alias = "awsElasticBlockStore",
+        alias = "azureDisk",
+        alias = "azureFile",
+        alias = "cinder",
+        alias = "gcePersistentDisk",
+        alias = "vsphereVolume"
+    )]
+    network: Option<IgnoredAny>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Affinity {
+    required: Option<NodeSelector>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Directory {
+    path: String,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Csi {
+    driver: String,
+    volume_attributes: Attributes,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Attributes {
+    #[serde(rename = "clusterID")]
+    cluster: String,
+}
+
+/// A claim whose data may be on machines of the cluster.
+#[derive(Debug)]
+pub struct Claim {
+    /// Its namespace and name.
+    pub(super) name: String,
+    pub(super) place: Place,
+    /// The Nodes that can use it; `None` for all.
+    pub(super) affinity: Option<NodeSelector>,
+}
+
+/// Where the data of a claim is.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Place {
+    /// At this path of a Node.
+    Path(String),
+    /// In the replicas of Longhorn.
+    Longhorn,
+    /// In the Ceph with this ID, which is usually the namespace of Rook.
+    Ceph(String),
+    /// Only its driver knows.
+    Unknown,
+}
+
+impl PersistentVolume {
+    /// Returns its claim, unless it has none, or the data is known to be outside the machines. `external_drivers` are those that the cluster names.
+    pub fn into_claim(self, external_drivers: &[String]) -> Option<Claim> {
+        let name = self.claim()?;
+        let is_external = |driver: &String| {
+            EXTERNAL_DRIVERS.contains(&driver.as_str()) || external_drivers.contains(driver)
+        };
+        let place = match (self.spec.directory, self.spec.csi) {
+            (Some(directory), _) => Place::Path(directory.path),
+            (None, Some(csi)) if is_external(&csi.driver) => return None,
+            (None, Some(csi)) if csi.driver == LONGHORN => Place::Longhorn,
+            (None, Some(csi)) if csi.driver.ends_with(CEPH) => {
+                Place::Ceph(csi.volume_attributes.cluster)
+            }
+            (None, None) if self.spec.network.is_some() => return None,
+            (None, _) => Place::Unknown,
+        };
+        Some(Claim {
+            name,
+            place,
+            affinity: self.spec.node_affinity.required,
+        })
+    }
+
+    /// Returns the name of its claim if a CSI driver mounts it.
+    pub fn csi_claim(&self) -> Option<String> {
+        self.spec.csi.as_ref().and(self.claim())
+    }
+
+    fn claim(&self) -> Option<String> {
+        let claim = self.spec.claim_ref.as_ref()?;
+        Some(qualified(&claim.namespace, &claim.name))
+    }
+}
+
+impl Claim {
+    pub(super) fn can_be_on(&self, node: &KubernetesNode) -> bool {
+        self.affinity
+            .as_ref()
+            .is_none_or(|selector| selector.matches(node))
+    }
+}
