@@ -8,7 +8,7 @@ use std::fmt;
 /// A setting with the new value that Ichor may send to machines.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, KubeSchema)]
 pub struct Acceptance {
-    /// "endpoint", "removeAddress", "sharedAddress", "cni", "kubePrism", "diskEncryption", "hostname", "closedPort", "withoutVIP", "tryAgain", "nextBoot", "otherSettings", or a path as "ichor config diff" prints it.
+    /// "endpoint", "removeAddress", "sharedAddress", "cni", "kubePrism", "diskEncryption", "hostname", "closedPort", "withoutVIP", "tryAgain", "nextBoot", "otherSettings", or a path as "ichor config diff" prints it. For operations: "overlay", "removeFromImage", "lastHealthyNode" or "closedBudget".
     #[schemars(length(min = 1, max = 512))]
     pub setting: String,
     /// Its new value, such as https://10.5.0.3:6443.
@@ -41,6 +41,25 @@ impl Acceptance {
     pub const NEXT_BOOT: &str = "nextBoot";
     /// The changes that do not fit into a status, by their number and a hash.
     pub const OTHER_SETTINGS: &str = "otherSettings";
+    /// An upgrade changes the overlay of a machine, such as `rpi_generic to none`.
+    pub const OVERLAY: &str = "overlay";
+    /// An automatic upgrade removes this extension or kernel argument, or installs this image of unknown content.
+    pub const REMOVE_FROM_IMAGE: &str = "removeFromImage";
+    /// This Node is drained although no other one is healthy.
+    pub const LAST_HEALTHY_NODE: &str = "lastHealthyNode";
+    /// A drain begins although this `PodDisruptionBudget` allows no eviction.
+    pub const CLOSED_BUDGET: &str = "closedBudget";
+
+    /// Whether it confirms a finding of an operation, and not a change of a configuration.
+    pub fn is_for_operations(&self) -> bool {
+        let settings = [
+            Self::OVERLAY,
+            Self::REMOVE_FROM_IMAGE,
+            Self::LAST_HEALTHY_NODE,
+            Self::CLOSED_BUDGET,
+        ];
+        settings.contains(&self.setting.as_str())
+    }
 
     /// Creates an acceptance.
     pub fn new(setting: impl Into<String>, value: impl Into<String>) -> Self {
@@ -76,6 +95,27 @@ pub struct RiskyChange {
 
 impl RiskyChange {
     /// Returns the entry of `spec.accept` that covers this change.
+    pub fn acceptance(&self) -> Acceptance {
+        Acceptance::new(&self.setting, &self.value)
+    }
+}
+
+/// A finding of the preflight that holds an operation.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+pub struct PreflightFinding {
+    /// The setting for spec.accept.
+    #[schemars(length(max = 512))]
+    pub setting: String,
+    /// The value for spec.accept.
+    #[schemars(length(max = 512))]
+    pub value: String,
+    /// What would happen, and the remedy.
+    #[schemars(length(max = 1024))]
+    pub message: String,
+}
+
+impl PreflightFinding {
+    /// Returns the entry of `spec.accept` that confirms it.
     pub fn acceptance(&self) -> Acceptance {
         Acceptance::new(&self.setting, &self.value)
     }

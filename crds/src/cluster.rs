@@ -137,12 +137,18 @@ pub struct TalosClusterSpec {
     pub wait_for_storage: Option<bool>,
     /// Names of further CSI drivers whose data is not on the machines of the cluster, so that a wipe needs no confirmation of their claims. The usual ones for NFS, SMB, iSCSI and clouds are known.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 32), inner(length(max = 63)))]
+    #[schemars(
+        length(max = 32),
+        inner(
+            length(max = 63),
+            regex(pattern = r"^[a-zA-Z0-9]([-_.a-zA-Z0-9]*[a-zA-Z0-9])?$")
+        )
+    )]
     pub external_storage_drivers: Vec<String>,
     /// Pauses the work on the machines of the cluster (default false): Ichor starts no change of a machine, but still reads and reports its state. It completes what it has begun, such as a reboot. Reclaims continue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<bool>,
-    /// Changes that a person has accepted although they could cut off the cluster, such as another endpoint. "ichor cluster accept" shows and adds them. Requires the verb "approve".
+    /// Changes that a person has accepted although they could cut off the cluster, such as another endpoint. "ichor cluster accept" shows and adds them. Entries from status.findings of an operation apply to all operations that a policy starts. Requires the verb "approve".
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 1024))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["setting".into(), "value".into()]))]
@@ -258,6 +264,9 @@ pub struct Discovery {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DrainSettings {
+    /// Whether a Node is drained before its machine is rebooted, upgraded or powered off (default true), also by a policy. A wipe always drains.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub enabled: Option<bool>,
     /// Time for the evictions, such as 10m (default). If it is not enough, the machine is not rebooted, and its conditions name the pods that remain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]

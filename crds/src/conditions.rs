@@ -115,6 +115,8 @@ pub mod operation {
     pub const EVACUATING: &str = "Evacuating";
     /// A wipe would destroy the last copy of claims that `spec.confirmDataLoss` does not list.
     pub const DATA_LOSS_UNCONFIRMED: &str = "DataLossUnconfirmed";
+    /// The preflight has a finding that `spec.accept` does not list.
+    pub const FINDING_UNCONFIRMED: &str = "FindingUnconfirmed";
     /// The machine is removed from etcd.
     pub const LEAVING_ETCD: &str = "LeavingEtcd";
     /// An image is pulled, installed or checked on the machine.

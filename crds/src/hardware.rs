@@ -49,6 +49,9 @@ pub struct BootImage {
     /// Whether it was started with Secure Boot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secure_boot: Option<bool>,
+    /// Whether systemd-boot has started it as a unified kernel image. Otherwise, an installed machine boots with GRUB.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uki: Option<bool>,
     /// Names of its system extensions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), inner(length(max = 64)))]

@@ -38,7 +38,7 @@ pub mod text;
 mod upgrade;
 mod uuid;
 
-pub use acceptance::{Acceptance, RiskyChange};
+pub use acceptance::{Acceptance, PreflightFinding, RiskyChange};
 pub use access::{
     AccessApproval, TalosAccessRequest, TalosAccessRequestSpec, TalosAccessRequestStatus, TalosRole,
 };

@@ -43,7 +43,8 @@ pub use node::NodeChanges;
 pub use patch::Patch;
 pub use protect::{Circumstances, Forbidden, Protected, Trial, protected_changes};
 pub use reject::{
-    Finding, Rejection, Weight, findings, is_label_key, is_label_value, size_in_bytes, size_problem,
+    Finding, Rejection, Weight, argument_number, findings, is_label_key, is_label_value,
+    size_in_bytes, size_problem,
 };
 pub use render::{
     Input, RankedPatch, RenderError, Running, Skipped, disk_expression, kubernetes_version, render,

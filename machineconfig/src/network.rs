@@ -135,10 +135,8 @@ pub fn api_server_port(config: &Config) -> u16 {
     ];
     let port_at = |(kind, pointer): (&str, &str)| {
         let document = config.documents().iter().find(|it| it.kind() == kind)?;
-        let port: u16 = match document.value().pointer(pointer)? {
-            Value::String(text) => text.parse().ok()?,
-            number => number.as_u64()?.try_into().ok()?,
-        };
+        let port = crate::argument_number(document.value().pointer(pointer)?)?;
+        let port = u16::try_from(port).ok()?;
         (port != 0).then_some(port)
     };
     places.into_iter().find_map(port_at).unwrap_or(6443)

@@ -14,6 +14,7 @@ mod reach;
 mod volumes;
 
 pub use labels::{is_label_key, is_label_value};
+pub use machine::argument_number;
 pub use volumes::{size_in_bytes, size_problem};
 
 use crate::config::{Config, Document};
@@ -412,6 +413,15 @@ fn at<'a>(value: &'a Value, path: &str) -> Option<&'a Value> {
 impl fmt::Display for Rejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Both {
+                field: field @ "machine.network.nameservers",
+                document,
+                ..
+            } => write!(
+                f,
+                "Talos rejects a configuration with both {field} and the document {document}; remove one of them. Before contract v1.12, \
+                 spec.network.nameservers of a TalosMachine sets the field"
+            ),
             Self::Both {
                 field,
                 document,

@@ -11,5 +11,5 @@ pub use clusters::keychain;
 pub(crate) use clusters::{CheckedSecrets, Clusters, CredentialUnavailable, Managed};
 pub use factory::{Factory, FactoryError};
 pub use kubernetes::{AccessRefused, Nodes, OwnNode};
-pub(crate) use kubernetes::{KubernetesAccess, ManifestMode, drain_settings};
+pub(crate) use kubernetes::{KubernetesAccess, ManifestMode};
 pub(crate) use talos::*;

@@ -22,13 +22,15 @@ pub struct Pending {
 }
 
 impl Pending {
-    /// Reads the changes from the statuses of the machines. Earlier entries are dropped, unless a machine may still need them.
+    /// Reads the changes from the statuses of the machines. Earlier entries are dropped, unless a machine or a policy may still need them.
     pub fn of<'a>(
         cluster: &TalosCluster,
         machines: impl IntoIterator<Item = &'a TalosMachine>,
     ) -> Self {
         let accepted = &cluster.spec.accept;
         let (mut changes, mut accept) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
+        let for_policies = accepted.iter().filter(|entry| entry.is_for_operations());
+        accept.extend(for_policies.cloned());
         for machine in machines.into_iter().filter(|it| it.is_approved()) {
             let awaited = machine.status.iter().flat_map(|it| &it.awaiting_acceptance);
             for change in awaited.clone() {

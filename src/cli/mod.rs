@@ -175,7 +175,7 @@ pub enum OperationCommand {
     Resume(operation::ResumeArgs),
     /// Cancel what an operation has not begun, and delete it.
     Cancel(operation::CancelArgs),
-    /// Confirm that a waiting operation may destroy the last copy of the claims that it names.
+    /// Confirm the findings that hold an operation, such as the claims that a wipe destroys.
     Confirm(operation::ConfirmArgs),
     /// Follow an operation until it is completed or you have to act.
     Follow(operation::FollowArgs),
@@ -243,7 +243,7 @@ fn execute(command: Command) -> ExitCode {
             OperationCommand::Pause(args) => block_on(operation::pause(&args)),
             OperationCommand::Resume(args) => block_on(operation::resume(&args)),
             OperationCommand::Cancel(args) => block_on(operation::cancel(&args)),
-            OperationCommand::Confirm(args) => block_on(operation::confirm_loss(&args)),
+            OperationCommand::Confirm(args) => block_on(operation::confirm_findings(&args)),
             OperationCommand::Follow(args) => block_on(operation::follow(&args)),
         }),
         Command::Talosconfig(args) => exit_code(block_on(access::talosconfig(&args))),

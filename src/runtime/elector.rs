@@ -34,6 +34,9 @@ pub struct Holder {
     observed: Option<Observed>,
     /// The Lease as last written by this process, so that a renewal does not have to read it again.
     written: Option<Lease>,
+    /// The Lease as last read or written, and whether it has gone back to an earlier state.
+    latest: Option<Lease>,
+    has_gone_back: bool,
     fence: Fence,
     /// The annotation for the time at which the first holder has written the Lease.
     first_write: Option<&'static str>,
@@ -49,6 +52,8 @@ impl Holder {
             settings,
             observed: None,
             written: None,
+            latest: None,
+            has_gone_back: false,
             fence: Fence::new(),
             first_write: None,
         }
@@ -85,6 +90,10 @@ impl Holder {
             return Ok(Attempt::Held);
         }
         let seen = self.api.get_opt(&self.name).await?;
+        if let Some((before, seen)) = self.latest.as_ref().zip(seen.as_ref()) {
+            self.has_gone_back |= lease::has_gone_back(before, seen, &self.identity);
+        }
+        self.latest.clone_from(&seen);
         let now = clock::monotonic();
         let before = self.observed.take();
         self.observed = seen
@@ -122,6 +131,7 @@ impl Holder {
         };
         match written {
             Ok(written) => {
+                self.latest = Some(written.clone());
                 self.written = Some(written);
                 self.fence.extend(sent, self.settings.renew_deadline);
                 Ok(Attempt::Held)
@@ -161,7 +171,7 @@ impl Holder {
     /// lease.
     ///
     /// # Errors
-    /// If the lease is lost. The process has to end.
+    /// If the lease is lost, or etcd was restored. The process has to end.
     pub async fn lead(
         mut self,
         leading: watch::Sender<bool>,
@@ -174,6 +184,14 @@ impl Holder {
                 () = stop.cancelled() => break,
                 outcome = attempt => outcome,
             };
+            if self.has_gone_back {
+                // A failure only makes the next process wait until the lease expires.
+                let _released = tokio::time::timeout(self.settings.retry, self.release()).await;
+                anyhow::bail!(
+                    "lease {} is in an earlier state, so etcd was restored. The next process starts all watches again",
+                    self.name
+                );
+            }
             match outcome {
                 Ok(Ok(Attempt::Held)) => {
                     if !held {
@@ -229,6 +247,32 @@ impl Holder {
 mod tests {
     use super::*;
     use crate::runtime::test_api_server::TestApiServer;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_leader_ends_when_etcd_is_restored_under_it() {
+        for revision in ["1", "1000000"] {
+            let server = TestApiServer::new(Duration::from_millis(10));
+            let leases = Api::namespaced(server.client(), "ichor-system");
+            let settings = Settings {
+                duration: Duration::from_mins(11),
+                renew_deadline: Duration::from_mins(10),
+                retry: Duration::from_secs(2),
+            };
+            let holder = Holder::new(leases, "leader".to_owned(), "one".to_owned(), settings);
+            let work = tokio::spawn(holder.lead(watch::channel(false).0, CancellationToken::new()));
+            tokio::time::sleep(Duration::from_mins(1)).await;
+            server.change_lease("leader", |lease| {
+                lease["metadata"]["resourceVersion"] = revision.into();
+                lease["spec"]["renewTime"] = "2020-01-01T00:00:00.000000Z".into();
+            });
+            let ended = tokio::time::timeout(Duration::from_mins(1), work).await;
+            let error = ended
+                .expect("an end")
+                .expect("no panic")
+                .expect_err("an error");
+            assert!(error.to_string().contains("etcd was restored"), "{error}");
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn one_request_that_hangs_does_not_end_the_leader() {

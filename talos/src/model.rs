@@ -298,6 +298,8 @@ pub struct BootImage {
     pub platform: String,
     /// Whether it was started with Secure Boot; `None` if the machine does not report it.
     pub secure_boot: Option<bool>,
+    /// Whether systemd-boot has started it as a unified kernel image; `None` if the machine does not report it.
+    pub uki: Option<bool>,
     /// Names of its system extensions.
     pub extensions: Vec<String>,
 }

@@ -98,6 +98,10 @@ var cases = map[string]struct{ fires, quiet []string }{
 		fires: []string{`ichor_operations_failed{job="ichor", instance="a"} 1x60` + "\n" + `ichor_operations_failed{job="ichor", instance="b"} 0x60`},
 		quiet: []string{`ichor_operations_failed{job="ichor"} 0x20 1x3 0x60`}, // resumed at once
 	},
+	"IchorOperationUnconfirmed": {
+		fires: []string{`ichor_operations_unconfirmed{job="ichor"} 1x60`},
+		quiet: []string{`ichor_operations_unconfirmed{job="ichor"} 0x20 1x3 0x60`}, // the cause is gone
+	},
 	"IchorOperationPaused": {
 		fires: []string{`ichor_operation_paused_seconds{job="ichor"} 3000+60x60`},
 		quiet: []string{`ichor_operation_paused_seconds{job="ichor"} 0+60x50 0x60`},

@@ -56,6 +56,7 @@ var later = map[string]string{
 	"ichor_backup_ready":                                 "exists only while the process is the leader",
 	"ichor_backup_stale":                                 "exists only while the process is the leader",
 	"ichor_operations_failed":                            "compared with a number, so it needs no increase",
+	"ichor_operations_unconfirmed":                       "compared with a number, so it needs no increase",
 	"ichor_operation_paused_seconds":                     "compared with a number, so it needs no increase",
 	"ichor_operation_machine_wait_seconds":               "compared with a number, so it needs no increase",
 	"ichor_serving_certificate_expiry_timestamp_seconds": "0 after the first check if there is no certificate",

@@ -27,6 +27,10 @@ struct Adopted {
 
 impl Adopted {
     async fn start(name: &str, factory: &str) -> Result<Self> {
+        Self::start_with(name, factory, "v1.13").await
+    }
+
+    async fn start_with(name: &str, factory: &str, contract: &'static str) -> Result<Self> {
         let machine = |role: &str, platform: &str, secure_boot| ExistingMachine {
             image: ImageSpec {
                 schematic: Some(BOARD.to_owned()),
@@ -36,7 +40,7 @@ impl Adopted {
                 secure_boot,
                 ..ImageSpec::default()
             },
-            ..ExistingMachine::new(&format!("{name}-{role}"), "v1.13", "v1.13.9", &[])
+            ..ExistingMachine::new(&format!("{name}-{role}"), contract, "v1.13.9", &[])
         };
         let plane = &ground().await?.plane;
         let machines = [
@@ -230,6 +234,10 @@ async fn adopted_machines_keep_their_schematic_until_the_spec_has_another() -> R
         ],
     )?;
     let name = failed.out.trim().rsplit('/').next().unwrap_or_default();
+    ensure!(
+        format!("{:?}", adopted.operations.get(name).await?.spec.accept)
+            .contains("rpi_generic to none")
+    );
     check_output(
         &adopted
             .ichor(&format!("operation resume {name} --watch"))
@@ -268,6 +276,72 @@ async fn adopted_machines_keep_their_schematic_until_the_spec_has_another() -> R
         serde_json::from_str::<Value>(&versions.out)?,
         json!(["v1.14.3"])
     );
+    Ok(())
+}
+
+/// The worker has GRUB, and a contract without `grubUseUKICmdline`.
+#[tokio::test]
+async fn a_policy_waits_for_a_changed_overlay_and_notices_an_ignored_kernel_argument() -> Result<()>
+{
+    let factory = ImageFactory::start().await?;
+    factory.add(BOARD, BOARD_TEXT);
+    let adopted = Adopted::start_with("edited", &factory.url(), "v1.11").await?;
+    let set = async |spec: Value| adopted.set("taloscluster", "edited", spec).await;
+    let nodes = adopted.cluster.fleet.nodes();
+    let kubectl = ground().await?.plane.kubectl();
+    let edit = json!({"spec": {"upgradePolicy": "automatic", "schematic": "customization: {extraKernelArgs: [intel_iommu=on]}"}});
+    let merged = kubectl.merge("taloscluster", "edited", &edit, &[]).await?;
+    ensure!(
+        merged
+            .err
+            .contains("the overlay changes from rpi_generic to none"),
+        "{merged:?}"
+    );
+    adopted.operation_says("FindingUnconfirmed").await?;
+    ensure!(
+        nodes.iter().all(|node| node.installs().is_empty()),
+        "a machine got the image"
+    );
+    let plan = adopted
+        .ichor("upgrade talos v1.13.9 --cluster edited --dry-run")
+        .await?;
+    check_output(
+        &plan,
+        0,
+        &["edited-worker: with GRUB, the installer ignores"],
+    )?;
+
+    set(json!({"accept": [{"setting": "overlay", "value": "rpi_generic to none"}]})).await?;
+    adopted
+        .operation_says(
+            "edited-worker: the kernel runs without these arguments of the image: intel_iommu=on",
+        )
+        .await?;
+    ensure_eq!(nodes[0].installs().len(), 1);
+    let patch = json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosConfigPatch", "metadata": {"name": "edited-grub", "namespace": NAMESPACE},
+        "spec": {"clusterRef": {"name": "edited"}, "patch": "machine: {install: {grubUseUKICmdline: true}}"},
+    });
+    kubectl.apply(&patch.to_string()).await?;
+    eventually("the patch", async || {
+        Ok(nodes[1]
+            .config()
+            .filter(|text| text.contains("grubUseUKICmdline: true"))
+            .map(drop))
+    })
+    .await?;
+    let mut all = adopted
+        .operations
+        .list(&kube::api::ListParams::default())
+        .await?
+        .items;
+    all.retain(|operation| operation.spec.cluster_ref.name == "edited");
+    let name = all[0].metadata.name.clone().unwrap_or_default();
+    let resumed = adopted
+        .ichor(&format!("operation resume {name} --watch"))
+        .await?;
+    check_output(&resumed, 0, &["2 of 2"])?;
+    ensure_eq!(nodes[1].installs().len(), 2);
     Ok(())
 }
 

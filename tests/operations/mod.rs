@@ -7,6 +7,7 @@ mod health;
 mod images;
 mod kubernetes;
 mod own_controller;
+mod preflight;
 mod rollouts;
 pub mod storage;
 mod surprises;
@@ -115,7 +116,7 @@ impl Target {
         deleted.await.map_err(|error| controller.explain(&error))
     }
 
-    /// Runs a pod on a Node, and waits until a budget forbids its eviction. All objects have the name of the cluster.
+    /// Runs a pod on a Node, and waits until a budget forbids its eviction. All objects have the name of the cluster. The budget has an owner, so the preflight expects it to open.
     async fn run_needed_pod(&self, node: &str) -> Result<()> {
         let name = &self.cluster.name;
         let labels = json!({"app": name});
@@ -129,14 +130,14 @@ impl Target {
             "spec": {"selector": selector, "template": {"metadata": {"labels": labels}, "spec": pod}},
         });
         let uid = self.create(&set, "uid").await?;
+        metadata["ownerReferences"] = json!([
+            {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": name, "uid": uid, "controller": true},
+        ]);
         let budget = json!({
             "apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": metadata,
             "spec": {"minAvailable": 1, "selector": selector},
         });
         self.create(&budget, "name").await?;
-        metadata["ownerReferences"] = json!([
-            {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": name, "uid": uid, "controller": true},
-        ]);
         let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": pod});
         self.create(&pod, "name").await?;
         let healthy = "--for=jsonpath={.status.currentHealthy}=1";

@@ -1,6 +1,9 @@
 //! Warns about installer images that are no longer published.
 
 use crate::versions::Minor;
+use ichor_core::config::image::Upgrade;
+use ichor_core::operations::preflight::overlay_change;
+use ichor_crds::{TalosClusterSpec, TalosMachine};
 
 /// Talos's generic installer up to v1.13. From v1.14 on, only the image factory publishes installers (siderolabs/talos,
 /// issue 13138 and pull request 13353).
@@ -20,6 +23,19 @@ pub(crate) fn unpublished_image_warning(path: &str, image: &str, version: &str) 
     (newest >= RETIRED_SINCE).then(|| {
         format!("{path}: {RETIRED} is not published for Talos {RETIRED_SINCE} and later; remove it, so that each machine gets its own image from the Image Factory")
     })
+}
+
+/// Says how the next upgrade changes the overlay of a machine in a cluster with this spec.
+pub(crate) fn overlay_warning(
+    machine: &TalosMachine,
+    cluster: &TalosClusterSpec,
+) -> Option<String> {
+    let upgrade = Upgrade::new(&cluster.talos_version, None, machine, cluster).ok()?;
+    let change = overlay_change(machine, &upgrade)?;
+    Some(format!(
+        "{}: {change}. An upgrade waits until a person confirms this",
+        machine.label()
+    ))
 }
 
 #[cfg(test)]

@@ -1,6 +1,9 @@
 //! Decides which pods of a Node are evicted before its machine reboots, by the rules of `kubectl drain`.
 
+use super::budgets::Budget;
 use crate::support::text::{LINE_MAX, listed, shorten};
+use crate::support::time::parse_duration;
+use ichor_crds::TalosCluster;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::core::{Selector, SelectorExt as _};
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +24,8 @@ pub struct DrainSettings {
     /// Set if the machine reboots, and no other Node could take its pods: the claims that CSI drivers mount. Only their pods leave then, so that
     /// the volumes are unmounted while their drivers run.
     pub only_claims: Option<BTreeSet<String>>,
+    /// Whether the instance managers of Longhorn stay. Their budget is closed while the Node has the last replica of a volume.
+    pub keeps_instance_managers: bool,
 }
 
 /// Time after which such a drain ends, whatever is left.
@@ -34,7 +39,56 @@ impl Default for DrainSettings {
             force: false,
             own_namespace: None,
             only_claims: None,
+            keeps_instance_managers: false,
         }
+    }
+}
+
+impl DrainSettings {
+    /// Returns how the machines of a cluster are drained. The CRD has checked the timeout.
+    pub fn of(cluster: Option<&TalosCluster>) -> Self {
+        let defaults = Self::default();
+        let Some(wanted) = cluster.and_then(|cluster| cluster.spec.drain.as_ref()) else {
+            return defaults;
+        };
+        let timeout = wanted.timeout.as_deref();
+        let timeout = timeout.and_then(|text| parse_duration(text).ok());
+        Self {
+            timeout: timeout.unwrap_or(defaults.timeout),
+            delete_empty_dir_data: wanted.delete_empty_dir_data.unwrap_or_default(),
+            force: wanted.force.unwrap_or_default(),
+            ..defaults
+        }
+    }
+}
+
+/// Whether the spec of a cluster switches off the drains that are no part of a wipe.
+pub fn is_switched_off(cluster: &TalosCluster) -> bool {
+    let settings = cluster.spec.drain.as_ref();
+    settings.is_some_and(|settings| settings.enabled == Some(false))
+}
+
+/// A pod that would block a drain.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Obstacle {
+    /// The pod.
+    pub pod: PodFacts,
+    /// The closed budgets over it. Without one, the settings forbid its eviction.
+    pub budgets: Vec<String>,
+}
+
+impl Obstacle {
+    /// Returns a pod with these labels if it is one.
+    pub fn of(
+        pod: PodFacts,
+        labels: &BTreeMap<String, String>,
+        closed: &[Budget],
+        settings: &DrainSettings,
+    ) -> Option<Self> {
+        let budgets = closed.iter().filter(|budget| budget.keeps(&pod, labels));
+        let budgets: Vec<_> = budgets.map(Budget::qualified_name).collect();
+        let forbidden = plan(std::slice::from_ref(&pod), settings, false).missing_settings();
+        (forbidden.is_some() || !budgets.is_empty()).then_some(Self { pod, budgets })
     }
 }
 
@@ -52,6 +106,8 @@ pub struct PodFacts {
     pub uid: String,
     /// What creates the pod again after its eviction.
     pub controller: PodController,
+    /// The kind of that controller, such as `ReplicaSet`; empty without one.
+    pub owner_kind: String,
     /// Whether it has an `emptyDir` volume.
     pub has_empty_dir: bool,
     /// Whether it is being deleted.
@@ -128,6 +184,7 @@ pub fn plan<'a>(
         });
         match pod.controller {
             PodController::DaemonSet | PodController::Kubelet => plan.keeps_claims |= pod.has_claim,
+            _ if settings.keeps_instance_managers && pod.owner_kind == "InstanceManager" => {}
             _ if stays_for_reboot => plan.keeps_claims |= pod.has_claim,
             _ if pod.is_terminating && is_unreachable => {}
             _ if pod.is_terminating => plan.terminating.push(pod),

@@ -10,6 +10,7 @@ fn pod(name: &str, controller: PodController) -> PodFacts {
         node: String::new(),
         uid: String::new(),
         controller,
+        owner_kind: String::new(),
         has_empty_dir: false,
         is_terminating: false,
         has_claim: false,
@@ -286,4 +287,50 @@ fn the_only_node_loses_only_pods_with_csi_claims_and_nothing_blocks_its_reboot()
     };
     assert_eq!(after(Duration::ZERO), Drain::Waiting("a budget".to_owned()));
     assert_eq!(after(UNMOUNT), Drain::Done);
+}
+
+#[test]
+fn a_drain_has_the_settings_of_its_cluster() {
+    for (settings, minutes, delete_empty_dir_data, force) in [
+        (serde_json::json!(null), 10, false, false),
+        (serde_json::json!({"timeout": "3m"}), 3, false, false),
+        (
+            serde_json::json!({"deleteEmptyDirData": true}),
+            10,
+            true,
+            false,
+        ),
+        (serde_json::json!({"force": true}), 10, false, true),
+    ] {
+        let spec = serde_json::json!({
+            "endpoint": "https://10.5.0.1:6443", "talosVersion": "v1.13.0", "kubernetesVersion": "v1.36.1",
+            "secretsBundleRef": {"name": "prod"}, "kubernetesAccess": "bundle", "bootstrap": true, "drain": settings,
+        });
+        let cluster = TalosCluster::new("prod", serde_json::from_value(spec).expect("a spec"));
+        let want = DrainSettings {
+            timeout: Duration::from_mins(minutes),
+            delete_empty_dir_data,
+            force,
+            ..DrainSettings::default()
+        };
+        assert_eq!(DrainSettings::of(Some(&cluster)), want, "{settings}");
+    }
+}
+
+#[test]
+fn an_instance_manager_stays_only_with_a_last_replica() {
+    let pods = [PodFacts {
+        owner_kind: "InstanceManager".to_owned(),
+        ..web()
+    }];
+    for keeps_instance_managers in [false, true] {
+        let settings = DrainSettings {
+            keeps_instance_managers,
+            ..DrainSettings::default()
+        };
+        assert_eq!(
+            plan(&pods, &settings, false).evict.is_empty(),
+            keeps_instance_managers
+        );
+    }
 }

@@ -88,6 +88,17 @@ pub fn observe(previous: Option<Observed>, lease: &Lease, now: Instant) -> Obser
     }
 }
 
+/// Whether a lease is in an earlier state than one that was seen before, as after a restore of etcd. Watches then wait for revisions that do not
+/// exist yet, and miss all changes until then. If the revisions have caught up, a holder still finds an earlier renewal of its own.
+pub fn has_gone_back(before: &Lease, now: &Lease, me: &str) -> bool {
+    let [before, now] = [before, now].map(Mark::of);
+    let revision = |mark: &Mark| mark.version.as_ref()?.parse::<u64>().ok();
+    let revisions = revision(&before).zip(revision(&now));
+    let is_mine = |mark: &Mark| mark.holder.as_deref() == Some(me);
+    revisions.is_some_and(|(before, now)| now < before)
+        || (is_mine(&before) && is_mine(&now) && now.renewed < before.renewed)
+}
+
 /// Decides what the process `me` does with `lease`.
 pub fn evaluate(
     lease: Option<&Lease>,

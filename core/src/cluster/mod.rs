@@ -1,6 +1,7 @@
 //! Decides what a TalosCluster reports about its secrets and versions, and builds its Events.
 
 pub mod access;
+pub mod budgets;
 pub mod database;
 pub mod defragment;
 pub mod disruption;

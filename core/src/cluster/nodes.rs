@@ -88,6 +88,33 @@ impl KubernetesNode {
     }
 }
 
+/// The schedulable Nodes of a cluster. If there are more healthy ones than are drained at once, both lists may be incomplete.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Capacity {
+    /// The names of those that are ready.
+    pub healthy: Vec<String>,
+    /// The names of the others.
+    pub sick: Vec<String>,
+}
+
+impl Capacity {
+    /// Whether another Node could take the Pods of these now.
+    pub fn has_healthy_beside(&self, nodes: &[String]) -> bool {
+        self.healthy.iter().any(|node| !nodes.contains(node))
+    }
+
+    /// Returns the other Nodes that could take their Pods when they are well again.
+    pub fn sick_beside(&self, nodes: &[String]) -> Vec<String> {
+        let others = self.sick.iter().filter(|node| !nodes.contains(node));
+        others.cloned().collect()
+    }
+
+    /// Whether there is another Node, ready or not.
+    pub fn has_any_beside(&self, nodes: &[String]) -> bool {
+        self.has_healthy_beside(nodes) || !self.sick_beside(nodes).is_empty()
+    }
+}
+
 /// The required node affinity of a volume.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]

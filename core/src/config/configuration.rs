@@ -409,7 +409,7 @@ fn install_disk(config: &Config) -> Vec<Option<&Value>> {
 }
 
 /// The settings of the installer image, by the kind of their document.
-const INSTALL_IMAGE: [(&str, &str); 2] = [
+pub(super) const INSTALL_IMAGE: [(&str, &str); 2] = [
     ("v1alpha1", "/machine/install/image"),
     ("UnattendedInstallConfig", "/installer/image"),
 ];
@@ -418,32 +418,6 @@ const INSTALL_IMAGE: [(&str, &str); 2] = [
 pub fn install_image(config: &Config) -> Option<&str> {
     let mut images = settings(config, &INSTALL_IMAGE).filter_map(|image| image?.as_str());
     images.find(|image| !image.is_empty())
-}
-
-/// What a configuration says about installations.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct InstallSettings {
-    /// The installer image.
-    pub image: Option<String>,
-    /// Whether the installer adds kernel arguments from the configuration.
-    pub has_kernel_args: bool,
-}
-
-impl InstallSettings {
-    /// Reads them from a configuration.
-    pub fn of(config: &Config) -> Self {
-        let mut documents = config.documents().iter();
-        let main = documents.find(|it| it.kind() == "v1alpha1");
-        let install = main.and_then(|it| it.value().pointer("/machine/install"));
-        let has_kernel_args = install.is_some_and(|it| {
-            it["extraKernelArgs"].get(0).is_some() && it["grubUseUKICmdline"] != true
-        });
-        let image = install_image(config).map(str::to_owned);
-        Self {
-            image,
-            has_kernel_args,
-        }
-    }
 }
 
 /// Returns the values of settings.

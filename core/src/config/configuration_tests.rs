@@ -280,24 +280,6 @@ fn a_patch_names_a_machine_only_while_its_spec_does_not() {
     );
 }
 
-#[test]
-fn kernel_arguments_count_unless_the_image_brings_its_own() {
-    for (install, want) in [
-        ("{}", false),
-        ("{extraKernelArgs: []}", false),
-        ("{extraKernelArgs: [quiet]}", true),
-        ("{extraKernelArgs: [quiet], grubUseUKICmdline: true}", false),
-    ] {
-        let text = format!("version: v1alpha1\nmachine: {{install: {install}}}\n");
-        let config = Config::parse(&text).expect("a configuration");
-        assert_eq!(
-            InstallSettings::of(&config).has_kernel_args,
-            want,
-            "{install}"
-        );
-    }
-}
-
 /// [contract-with-patches]
 #[test]
 fn a_patch_with_a_contract_is_used_only_under_that() {

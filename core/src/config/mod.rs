@@ -4,6 +4,7 @@ pub mod claims;
 pub mod configuration;
 pub mod fleet;
 pub mod image;
+pub mod install_settings;
 pub mod migrate;
 pub mod patch_text;
 pub mod risks;

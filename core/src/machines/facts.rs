@@ -196,8 +196,8 @@ pub struct RunningConfiguration {
     pub hash: String,
     /// Kubernetes version in it.
     pub kubernetes_version: Option<String>,
-    /// Installer image in it. Talos does not change it when it is upgraded.
-    pub install_image: Option<String>,
+    /// What it says about installations. Talos does not change the installer image when it is upgraded.
+    pub install: crate::config::install_settings::InstallSettings,
     /// Hash of the cluster's keys in it, if it is that of a control plane.
     pub keys: Option<String>,
     /// Whether `machine.features.rbac` is not true in it.

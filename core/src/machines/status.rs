@@ -130,8 +130,7 @@ fn show_image(status: &mut TalosMachineStatus, facts: &Facts) {
         {
             let mut updated = machine.clone();
             updated.status = Some(status.clone());
-            let configured = configuration.install_image.as_deref();
-            image::update_record(&mut updated, &cluster.spec, configured);
+            image::update_record(&mut updated, &cluster.spec, &configuration.install);
             status.image_record = updated
                 .status
                 .as_ref()

@@ -7,6 +7,7 @@ use super::rules::{missing_cluster, obstacle};
 use super::withdrawal::{is_automatic, is_unwanted, is_withdrawn};
 use super::{Halt, OperationFacts, Report, Settings};
 use crate::Next;
+use crate::cluster::drain;
 use crate::config::image::Registration;
 use crate::operations::steps::{Step, Task, Terms, UpgradeGoal};
 use crate::support::text::{hash, listed};
@@ -323,6 +324,7 @@ fn task(
             is_rollout: request.kind().is_rollout(),
             cycles_power: request.kind().cycles_power,
             is_unasked: is_automatic(&facts.operation),
+            skips_drain: drain::is_switched_off(cluster),
             confirmed_losses: facts.operation.spec.confirm_data_loss.clone(),
             attempt_id: attempt_id(&facts.operation),
             upgrade,

@@ -1,6 +1,7 @@
 //! Determines what waits for an operation: its machines [one-actor-per-machine], the configurations of its cluster, and other operations.
 
 use super::kinds::{Class, Holds, Kind, Request, Scope};
+use super::preflight::is_held;
 use super::reboot_policy::is_policy_reboot;
 use crate::Parsed;
 use crate::operations::steps::Step;
@@ -18,9 +19,9 @@ pub fn may_act_on(operation: &Parsed<TalosOperation>, name: &str) -> bool {
 /// Whether an unfinished operation is for the machine `name`, or in progress on it.
 fn acts_on(operation: &TalosOperation, name: &str) -> bool {
     let (kind, status) = (Kind::of(&operation.spec), operation.status.as_ref());
-    // A rollout or a restore that has failed lets a person repair its machine, also by a new installation.
+    // A rollout or a restore that has failed lets a person repair its machine, also by a new installation. So does any operation that is held.
     let has_failed = status.is_some_and(|it| it.failure_reason.is_some());
-    if is_over(operation) || (has_failed && kind.has_batches()) {
+    if is_over(operation) || is_held(operation) || (has_failed && kind.has_batches()) {
         return false;
     }
     let mut entries = status.into_iter().flat_map(|it| &it.machines);
@@ -113,9 +114,11 @@ fn lets_pass(other: &TalosOperation, new: &TalosOperationSpec) -> bool {
     let are_rotations = [new, &other.spec]
         .iter()
         .all(|it| Request::of(it).rotation().is_some());
-    is_paused
-        && !are_rotations
-        && (is_policy_reboot(other) || Kind::of(new).passes(Kind::of(&other.spec)))
+    let mut passed = Kind::of(&other.spec);
+    if is_held(other) {
+        passed.passed_by = &[Class::Direct, Class::Restore];
+    }
+    is_paused && !are_rotations && (is_policy_reboot(other) || Kind::of(new).passes(passed))
 }
 
 fn is_completed(operation: &TalosOperation) -> bool {

@@ -1,7 +1,7 @@
 //! Decides about TalosOperations (records 0067 and 0095).
 //!
 //! [`entry()`] decides whether an operation may continue: it may be paused, wait for a person, or be a copy. The planner of its kind (`kinds`)
-//! turns the request into batches of machines with steps, in one stage or several. [`next`] selects the machines to work on, `steps` decides about one step for
+//! turns the request into batches of machines with steps, in one stage or several. [`next`] selects the machines to work on, `preflight` checks them, `steps` decides about one step for
 //! each, and [`conclude`] turns their progress into one status. The shutdown of a cluster has its own state machine (`shutdown`).
 
 mod batch;
@@ -12,6 +12,7 @@ mod entry;
 mod kinds;
 mod notices;
 pub mod policy;
+pub mod preflight;
 pub mod reboot_policy;
 mod record;
 mod removal;
@@ -153,6 +154,8 @@ impl OperationFacts {
         }
         let status = self.operation.status.iter();
         let mut conditions = status.flat_map(|status| &status.conditions);
+        let has_limit =
+            |reason: &str| has_limit(reason, Kind::of(&self.operation.spec).is_rollout());
         let waiting = conditions.find(|one| one.type_ == WAITING && has_limit(&one.reason));
         let waited = waiting.map_or(Duration::ZERO, |one| self.since(one.last_transition_time.0));
         match halt {
@@ -185,7 +188,8 @@ pub fn known_since(operation: &TalosOperation) -> Option<Timestamp> {
 }
 
 /// Whether a wait with this reason has a limit [consent-expires]. A person may pause an operation for any time, and another request may take hours.
-fn has_limit(reason: &str) -> bool {
+/// A rollout that a finding holds goes on by itself, as it does when its window opens.
+fn has_limit(reason: &str, is_rollout: bool) -> bool {
     let has_none = [
         operation::COPIED,
         operation::PAUSED,
@@ -195,7 +199,8 @@ fn has_limit(reason: &str) -> bool {
         machine::OUTSIDE_WINDOW,
         machine::HEALTH_CHECK_FAILED,
     ];
-    !has_none.contains(&reason)
+    let is_held_rollout = is_rollout && reason == operation::FINDING_UNCONFIRMED;
+    !has_none.contains(&reason) && !is_held_rollout
 }
 
 fn in_progress(status: &TalosOperationStatus) -> impl Iterator<Item = &MachineOperationStatus> {

@@ -9,8 +9,8 @@ use ichor_crds::conditions::machine::DRAIN_BLOCKED;
 use ichor_crds::conditions::operation as reason;
 use ichor_crds::conditions::{COMPLETE, FAILED, SHUTDOWN, UNMANAGED_NODES, WAITING};
 use ichor_crds::{
-    MachineOperationPhase, MachineOperationStatus, OperationPhase, TalosOperation,
-    TalosOperationStatus, condition,
+    MachineOperationPhase, MachineOperationStatus, OperationPhase, PreflightFinding,
+    TalosOperation, TalosOperationStatus, condition,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
@@ -55,6 +55,12 @@ impl Draft {
     /// Begins a stage.
     pub(super) fn at_stage(mut self, stage: Option<&str>) -> Self {
         self.status.stage = stage.map(str::to_owned);
+        self
+    }
+
+    /// Replaces the findings that hold the operation.
+    pub(super) fn with_findings(mut self, findings: Vec<PreflightFinding>) -> Self {
+        self.status.findings = findings;
         self
     }
 
@@ -139,9 +145,11 @@ impl Draft {
             }
         }
         // The time of the condition is the start of a wait with a limit.
-        let is_limited = has_limit(wait.reason);
+        let is_rollout = self.is_rollout;
+        let is_limited = has_limit(wait.reason, is_rollout);
         let conditions = &mut self.status.conditions;
-        conditions.retain(|one| one.type_ != WAITING || has_limit(&one.reason) == is_limited);
+        conditions
+            .retain(|one| one.type_ != WAITING || has_limit(&one.reason, is_rollout) == is_limited);
         self.set(WAITING, true, wait.reason, &wait.message);
         self.set(COMPLETE, false, wait.reason, &wait.message);
         self
@@ -261,6 +269,7 @@ impl Draft {
         self.status.phase = OperationPhase::Completed;
         self.status.completed_at.get_or_insert(Time(self.now));
         self.status.storage_baseline = None;
+        self.status.findings.clear();
         self.status.failure_reason = None;
         self.clear(WAITING);
         self.clear(FAILED);

@@ -578,6 +578,7 @@ fn a_node_that_is_ready_is_named_with_its_pods() {
         name: name.to_owned(),
         uid: String::new(),
         controller,
+        owner_kind: String::new(),
         has_empty_dir: false,
         is_terminating: false,
     };

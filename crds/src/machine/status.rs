@@ -265,4 +265,7 @@ pub struct ImageRecord {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub installed_schematic: Option<String>,
+    /// Whether an installer would ignore the kernel arguments of its image: the machine boots with GRUB, and its configuration lacks machine.install.grubUseUKICmdline.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ignores_kernel_arguments: Option<bool>,
 }

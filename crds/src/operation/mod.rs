@@ -12,7 +12,7 @@ pub use status::{
     VolumeCheck,
 };
 
-use crate::{LocalReference, MachineTarget};
+use crate::{Acceptance, LocalReference, MachineTarget};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -94,10 +94,14 @@ pub struct TalosOperationSpec {
     /// Pauses the operation before its next request to a machine, such as an installation or a reboot. Set it to false to continue. A failed step runs again only with the annotation ichor.maesh.dev/retry=true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<bool>,
-    /// For an operation that wipes: the claims whose last copy it may destroy, as NAMESPACE/NAME, or "*" for all. It waits until all such claims are listed. Changing this requires the verb wipe.
+    /// For an operation that wipes: the claims whose last copy it may destroy, as NAMESPACE/NAME, or "*" for all. It waits until all such claims are listed. "unknown" lets it go on if the claims cannot be listed. Changing this requires the verb wipe.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 1024), inner(length(min = 1, max = 317)))]
     pub confirm_data_loss: Vec<String>,
+    /// The other findings of the preflight in spite of which the operation goes on, as status.findings names them. Changing this requires the same verb as creating the operation.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256))]
+    pub accept: Vec<Acceptance>,
     /// Required for kind talosUpgrade. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub talos_upgrade: Option<TalosUpgrade>,
@@ -138,6 +142,7 @@ impl TalosOperationSpec {
             kind,
             paused: None,
             confirm_data_loss: Vec::new(),
+            accept: Vec::new(),
             talos_upgrade: None,
             kubernetes_upgrade: None,
             cilium_upgrade: None,

@@ -1,5 +1,6 @@
 //! The status of a TalosOperation. It contains everything that a restarted controller requires [state-in-status].
 
+use crate::PreflightFinding;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -50,6 +51,10 @@ pub struct TalosOperationStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024), inner(length(max = 512)))]
     pub storage_baseline: Option<Vec<String>>,
+    /// Findings of the preflight that hold the operation before its next machine, until their cause is gone or spec.accept lists them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256))]
+    pub findings: Vec<PreflightFinding>,
     /// Start time. Absent while the operation waits for its first step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started_at: Option<Time>,
@@ -121,6 +126,10 @@ pub struct MachineOperationStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 640))]
     pub image: Option<String>,
+    /// In an upgrade: kernel arguments of that image which the machine must have afterwards.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(length(max = 256)))]
+    pub kernel_arguments: Vec<String>,
     /// Boot ID at the time of the record. A different one later means another boot. Absent if the machine did not respond.
     #[serde(default, rename = "bootID", skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
@@ -196,7 +205,7 @@ pub struct MachineOperationStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct VolumeCheck {
-    /// Claims that lose their last copy or may, as NAMESPACE/NAME; "*" if there are too many. spec.confirmDataLoss must list them.
+    /// Claims that lose their last copy or may, as NAMESPACE/NAME; "*" if there are too many, and "unknown" if they cannot be listed. spec.confirmDataLoss must list them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 1024), inner(length(max = 317)))]
     pub lost: Vec<String>,
@@ -207,6 +216,9 @@ pub struct VolumeCheck {
     /// Whether Kubernetes did not answer, so that the loss is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unknown: Option<bool>,
+    /// Whether the last replica of a volume of Longhorn stays on the machine. The drain then leaves its instance manager, whose budget is closed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub has_last_replica: Option<bool>,
     /// Whether Ichor asks Longhorn to move the replicas of the machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub evacuates: Option<bool>,

@@ -4,11 +4,13 @@
 use super::{Finding, Weight, at};
 use crate::config::Document;
 use crate::schema::MAIN;
+use serde_json::Value;
 
 const API_ACCESS: &str = "machine.features.kubernetesTalosAPIAccess";
 
 pub(super) fn check(document: &Document, is_worker: bool, found: &mut Vec<Finding>) {
     let value = document.value();
+    found.extend(unreadable_numbers(document));
     if document.kind() == MAIN {
         let is_enabled = at(value, API_ACCESS).is_some_and(|it| it["enabled"] == true);
         found.extend((is_worker && is_enabled).then(|| {
@@ -31,5 +33,49 @@ pub(super) fn check(document: &Document, is_worker: bool, found: &mut Vec<Findin
     if hostname.len() > 253 || !(1..=63).contains(&first.len()) {
         let text = "HostnameConfig: hostname may have at most 253 characters, and 1 to 63 before the first dot";
         found.push(Finding::invalid(text.to_owned()));
+    }
+}
+
+/// The arguments that Ichor reads as numbers, and whose programs do not start with anything else.
+const NUMBERS: [(&str, &str, &str); 3] = [
+    (
+        MAIN,
+        "cluster.etcd.extraArgs.quota-backend-bytes",
+        "a number of bytes, such as \"8589934592\" for 8 GiB",
+    ),
+    (MAIN, "cluster.apiServer.extraArgs.secure-port", "a port"),
+    ("KubeAPIServerConfig", "extraArgs.secure-port", "a port"),
+];
+
+fn unreadable_numbers(document: &Document) -> Vec<Finding> {
+    let own = NUMBERS.iter().filter(|(kind, ..)| *kind == document.kind());
+    let wrong = own.filter(|(_, path, _)| {
+        let range = if path.ends_with("port") {
+            1..=65_535
+        } else {
+            i64::MIN..=i64::MAX
+        };
+        at(document.value(), path).is_some_and(|value| {
+            !argument_number(value).is_some_and(|number| range.contains(&number))
+        })
+    });
+    wrong
+        .map(|(_, path, wanted)| {
+            Finding::invalid(format!(
+                "{path} must be {wanted}; the program does not start with another value"
+            ))
+        })
+        .collect()
+}
+
+/// Reads the value of an argument as a decimal number. Of a repeated one, a program takes the last.
+pub fn argument_number(value: &Value) -> Option<i64> {
+    match value {
+        Value::Array(all) => {
+            let numbers: Option<Vec<_>> = all.iter().map(argument_number).collect();
+            numbers?.pop()
+        }
+        Value::String(text) => text.parse().ok(),
+        other => other.as_i64(),
     }
 }

@@ -1,17 +1,16 @@
 //! Cordons and drains the Kubernetes Node of a machine before a reboot. Each call is one look at the Node and its pods; nothing waits for a
 //! pod.
 
-mod objects;
+pub(super) mod objects;
 
-use self::objects::{Answer, Budget, Labelled, Pod, Refused};
+use self::objects::{Answer, Labelled, Pod, Refused};
 use super::object::NAME_MAX;
 use super::own::{CORDON, Cordon};
-use super::{AccessRefused, NODES, Nodes, OwnNode};
-use crate::runtime::{clock, duration};
+use super::{AccessRefused, Nodes, OwnNode};
+use crate::runtime::clock;
 use http::StatusCode;
+use ichor_core::cluster::budgets::Budget;
 use ichor_core::cluster::drain::{self, Drain, DrainSettings, PodFacts};
-use ichor_core::cluster::nodes::KubernetesNode;
-use ichor_crds::TalosCluster;
 use ichor_crds::text::bounded;
 use jiff::Timestamp;
 use kube::api::{ListParams, PostParams};
@@ -22,29 +21,11 @@ use std::time::Duration;
 /// Time limit for all evictions of one step. The next step continues.
 const EVICTIONS: Duration = Duration::from_mins(1);
 /// Maximum number of pods that are read. A Node has a few hundred.
-const PODS_MAX: usize = 4096;
+pub(super) const PODS_MAX: usize = 4096;
 /// Selects the pods that have not finished.
-const UNFINISHED: &str = "status.phase!=Succeeded,status.phase!=Failed";
-/// Nodes per page in the search for two schedulable ones. The first page has more than the control planes.
-const NODES_PAGE: u32 = 10;
+pub(super) const UNFINISHED: &str = "status.phase!=Succeeded,status.phase!=Failed";
 /// Maximum number of budgets that are named.
 const BUDGETS_MAX: usize = 8;
-
-/// Returns how the machines of a cluster are drained.
-pub fn drain_settings(cluster: Option<&TalosCluster>) -> DrainSettings {
-    let defaults = DrainSettings::default();
-    let Some(wanted) = cluster.and_then(|cluster| cluster.spec.drain.as_ref()) else {
-        return defaults;
-    };
-    let timeout = wanted.timeout.as_deref();
-    let timeout = timeout.and_then(|text| duration::parse(text).ok());
-    DrainSettings {
-        timeout: timeout.unwrap_or(defaults.timeout),
-        delete_empty_dir_data: wanted.delete_empty_dir_data.unwrap_or_default(),
-        force: wanted.force.unwrap_or_default(),
-        ..defaults
-    }
-}
 
 impl Nodes {
     /// Cordons a Node. Returns whether Ichor must uncordon it, which is false if another client cordoned it before.
@@ -64,23 +45,6 @@ impl Nodes {
             return Ok(());
         }
         self.apply(CORDON, node, json!({})).await
-    }
-
-    /// Selects the Nodes whose pods another Node could take, now or when it is well again.
-    pub async fn with_another_schedulable(
-        &self,
-        mut names: Vec<String>,
-    ) -> Result<Vec<String>, AccessRefused> {
-        let which = ListParams::default()
-            .fields("spec.unschedulable=false")
-            .limit(NODES_PAGE);
-        let name = |node: KubernetesNode| {
-            node.is_schedulable()
-                .then(|| bounded(node.name(), NAME_MAX))
-        };
-        let schedulable = self.list(NODES, which, 2, name).await?;
-        names.retain(|name| schedulable.iter().any(|other| other != name));
-        Ok(names)
     }
 
     /// Evicts the pods of a Node that may be evicted now, and returns the state of the drain. `waited` is the time since its start.
@@ -120,23 +84,7 @@ impl Nodes {
     ) -> Result<Vec<PodFacts>, AccessRefused> {
         let which = ListParams::default().fields(&format!("spec.nodeName={node},{UNFINISHED}"));
         let keep = |pod: Pod| Some(pod.facts(cordoned_at.unwrap_or(Timestamp::MAX)));
-        self.list("/api/v1/pods", which, PODS_MAX, keep).await
-    }
-
-    /// Names the pods on these Nodes that the settings do not allow to evict.
-    pub async fn blocking_pods(
-        &self,
-        nodes: &[String],
-        settings: &DrainSettings,
-    ) -> Result<Option<String>, AccessRefused> {
-        let which = match nodes {
-            [node] => format!("spec.nodeName={node},{UNFINISHED}"),
-            _ => UNFINISHED.to_owned(),
-        };
-        let which = ListParams::default().fields(&which);
-        let keep = |pod: Pod| Some(pod.facts(Timestamp::MAX)).filter(|it| nodes.contains(&it.node));
-        let pods = self.list("/api/v1/pods", which, PODS_MAX, keep).await?;
-        Ok(drain::plan(&pods, settings, false).missing_settings())
+        self.list_all("/api/v1/pods", which, PODS_MAX, keep).await
     }
 
     /// Evicts pods. Returns why the first of those that were not evicted was not.
@@ -200,8 +148,9 @@ impl Nodes {
             pod.namespace
         );
         let applies = |budget: Budget| {
-            let name = bounded(&budget.metadata.name, NAME_MAX);
-            drain::covers(budget.spec.selector, &labels).then_some(name)
+            budget
+                .selects(&labels)
+                .then(|| bounded(budget.name(), NAME_MAX))
         };
         self.list(&path, ListParams::default(), BUDGETS_MAX, applies)
             .await
@@ -210,33 +159,4 @@ impl Nodes {
 
 fn pods_of(namespace: &str) -> String {
     format!("/api/v1/namespaces/{namespace}/pods")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_drain_has_the_settings_of_its_cluster() {
-        for (settings, minutes, delete_empty_dir_data, force) in [
-            (json!(null), 10, false, false),
-            (json!({"timeout": "3m"}), 3, false, false),
-            (json!({"deleteEmptyDirData": true}), 10, true, false),
-            (json!({"force": true}), 10, false, true),
-        ] {
-            let spec = json!({
-                "endpoint": "https://10.5.0.1:6443", "talosVersion": "v1.13.0", "kubernetesVersion": "v1.36.1",
-                "secretsBundleRef": {"name": "prod"}, "kubernetesAccess": "bundle", "bootstrap": true, "drain": settings,
-            });
-            let cluster = TalosCluster::new("prod", serde_json::from_value(spec).expect("a spec"));
-            let want = DrainSettings {
-                timeout: Duration::from_mins(minutes),
-                delete_empty_dir_data,
-                force,
-                own_namespace: None,
-                only_claims: None,
-            };
-            assert_eq!(drain_settings(Some(&cluster)), want, "{settings}");
-        }
-    }
 }

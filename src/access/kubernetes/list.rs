@@ -39,7 +39,22 @@ impl Nodes {
     pub async fn names(&self) -> Result<Vec<String>, AccessRefused> {
         let name = |node: PartialObjectMeta| Some(bounded(&node.metadata.name?, 253));
         let all = ListParams::default();
-        self.list(NODES, all, NODES_MAX, name).await
+        self.list_all(NODES, all, NODES_MAX, name).await
+    }
+
+    /// Lists like [`Self::list`], but fails instead of returning a part.
+    pub(super) async fn list_all<T: DeserializeOwned, K>(
+        &self,
+        path: &str,
+        which: ListParams,
+        max: usize,
+        keep: impl FnMut(T) -> Option<K>,
+    ) -> Result<Vec<K>, AccessRefused> {
+        let kept = self.list(path, which, max + 1, keep).await?;
+        if kept.len() > max {
+            return Err(self.unavailable("a list is too long"));
+        }
+        Ok(kept)
     }
 
     /// Lists the objects at `path`, and returns what `keep` makes of them. Ends when about `enough` are kept. `keep` must return small values,

@@ -10,6 +10,7 @@ mod list;
 mod manifests;
 mod object;
 mod own;
+mod preflight;
 mod readyz;
 mod removed;
 mod request;
@@ -19,7 +20,6 @@ mod settings;
 mod twins;
 mod volumes;
 
-pub use drain::drain_settings;
 pub use manifests::Mode as ManifestMode;
 pub use own::OwnNode;
 

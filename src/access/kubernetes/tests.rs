@@ -234,3 +234,75 @@ async fn a_recent_list_of_nodes_serves_until_their_number_changes() {
         assert_eq!(search.await.expect("a list"), want);
     }
 }
+
+/// Returns the number of requests with which the preflight reads a batch of two Nodes, in a cluster of this size.
+async fn requests_for_a_batch(size: usize) -> usize {
+    use ichor_core::operations::preflight::Facts;
+    let (listener, nodes) = listen().await;
+    let machine = |name: &str| {
+        let spec = json!({"approval": "Approved", "clusterRef": {"name": "prod"}, "role": "worker", "identity": {"uuid": name}});
+        json!({"metadata": {"name": name}, "spec": spec, "status": {"nodeName": name}})
+    };
+    let machines: Vec<_> =
+        serde_json::from_value(json!([machine("n0"), machine("n1")])).expect("machines");
+    let cluster = json!({"endpoint": "https://prod:6443", "talosVersion": "v1.14.3", "kubernetesVersion": "v1.36.2", "secretsBundleRef": {"name": "prod"}, "kubernetesAccess": "self"});
+    let cluster =
+        ichor_crds::TalosCluster::new("prod", serde_json::from_value(cluster).expect("a spec"));
+    let spec = json!({"clusterRef": {"name": "prod"}, "kind": "reboot", "rollingReboot": {"maxUnavailable": 2}});
+    let operation =
+        ichor_crds::TalosOperation::new("reboot", serde_json::from_value(spec).expect("a spec"));
+    let plan = ichor_core::operations::Procedure::of(&operation.spec, &cluster, &machines, None);
+    let facts = Facts {
+        operation: &operation,
+        cluster: &cluster,
+        machines: &machines,
+        plan: &plan.expect("a plan"),
+        now: jiff::Timestamp::UNIX_EPOCH,
+    };
+    let mut requests = 0;
+    let serve = async {
+        loop {
+            let (mut stream, _) = listener.accept().await.expect("a request");
+            let mut head = [0; 4096];
+            let length = stream.read(&mut head).await.expect("its head");
+            let head = String::from_utf8_lossy(&head[..length]);
+            let number = |key: &str| {
+                head.split_once(key)?
+                    .1
+                    .split(['&', ' '])
+                    .next()?
+                    .parse::<usize>()
+                    .ok()
+            };
+            let all = if head.contains("spec.nodeName") || head.contains("budgets") {
+                1
+            } else {
+                size
+            };
+            let first = number("continue=").unwrap_or_default();
+            let end = all.min(first + number("limit=").expect("a limit"));
+            let item = |index| json!({"metadata": {"name": format!("n{index}")}, "status": {"conditions": [{"type": "Ready", "status": "True"}]}});
+            let items: Vec<_> = (first..end).map(item).collect();
+            let body = json!({"metadata": {"continue": (end < all).then(|| end.to_string())}, "items": items});
+            let text = format!("HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n{body}");
+            stream.write_all(text.as_bytes()).await.expect("sent");
+            requests += 1;
+        }
+    };
+    tokio::select! {
+        (capacity, obstacles) = Box::pin(nodes.for_drains(&facts)) => assert!(capacity.is_ok() && obstacles.is_ok(), "{capacity:?} {obstacles:?}"),
+        () = serve => {}
+    }
+    requests
+}
+
+#[tokio::test]
+async fn the_preflight_of_a_batch_costs_the_same_in_a_larger_cluster() {
+    assert_eq!(
+        [
+            requests_for_a_batch(100).await,
+            requests_for_a_batch(1000).await
+        ],
+        [4, 4]
+    );
+}

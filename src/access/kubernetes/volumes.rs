@@ -30,26 +30,23 @@ impl Nodes {
             return Ok(Impact::default());
         }
         let claim = |volume: PersistentVolume| volume.into_claim(external_drivers);
-        let claims = self.list(
+        let claims = self.list_all(
             VOLUMES,
             ListParams::default().limit(PAGE),
             OBJECTS_MAX,
             claim,
         );
         let daemons = ListParams::default().labels(CephDaemon::LABELS);
-        let ceph = self.list("/apis/apps/v1/deployments", daemons, OBJECTS_MAX, Some);
+        let ceph = self.list_all("/apis/apps/v1/deployments", daemons, OBJECTS_MAX, Some);
         let replicas = async { Ok(self.replicas(wipe).await) };
         let (claims, ceph, replicas) = tokio::try_join!(claims, ceph, replicas)?;
-        // Kubernetes has answered, so a fault of Longhorn must not make the loss unknown.
+        // Kubernetes has answered, so a fault of Longhorn must not make the whole loss unknown. Claims without replicas may be lost.
         let mut inventory = replicas.unwrap_or_else(|error| {
             tracing::warn!(%error, "Longhorn does not say where its replicas are");
-            Inventory {
-                is_longhorn_silent: true,
-                ..Inventory::default()
-            }
+            Inventory::default()
         });
         if !claims.is_empty() || !ceph.is_empty() {
-            let nodes = self.list(NODES, ListParams::default(), NODES_MAX, Some);
+            let nodes = self.list_all(NODES, ListParams::default(), NODES_MAX, Some);
             inventory.kubernetes_nodes = nodes.await?;
         }
         inventory.claims = claims;
@@ -60,7 +57,7 @@ impl Nodes {
     /// Lists the claims whose volumes a CSI driver mounts.
     pub async fn csi_claims(&self) -> Result<BTreeSet<String>, AccessRefused> {
         let claim = |volume: PersistentVolume| volume.csi_claim();
-        let claims = self.list(
+        let claims = self.list_all(
             VOLUMES,
             ListParams::default().limit(PAGE),
             OBJECTS_MAX,
@@ -91,7 +88,7 @@ impl Nodes {
             return Ok(Vec::new());
         };
         let all = ListParams::default().limit(PAGE);
-        self.list(
+        self.list_all(
             &format!("{LONGHORN}/{}", resource.name),
             all,
             OBJECTS_MAX,

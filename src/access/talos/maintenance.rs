@@ -255,6 +255,7 @@ pub fn boot_image(seen: &ichor_talos::BootImage) -> BootImage {
         factory: field(&seen.factory, TEXT_MAX),
         platform: field(&seen.platform, 64),
         secure_boot: seen.secure_boot,
+        uki: seen.uki,
         extensions: texts(&seen.extensions, EXTENSIONS_MAX, 64),
     }
 }

@@ -10,7 +10,8 @@ use ichor_certs::Role;
 use ichor_core::Recorded;
 use ichor_core::cluster::access::lacks_rbac;
 use ichor_core::cluster::database::quota;
-use ichor_core::config::configuration::{hash, install_image, kubernetes_version};
+use ichor_core::config::configuration::{hash, kubernetes_version};
+use ichor_core::config::install_settings::InstallSettings;
 use ichor_core::config::risks::cluster_settings;
 use ichor_core::machines::{
     ControlPlaneSettings, Discovered, RunningConfiguration, Trace, control_plane_keys, is_same,
@@ -125,13 +126,14 @@ pub(super) fn configuration(
     }
     let config = Config::parse(text).ok();
     let version = config.as_ref().and_then(kubernetes_version);
-    let image = config.as_ref().and_then(install_image);
+    let mut install = InstallSettings::of(text).unwrap_or_default();
+    install.image = install.image.and_then(|image| field(&image, 512));
     let keys = config.as_ref().and_then(control_plane_keys);
     let of_control_plane = config.as_ref().filter(|_| keys.is_some());
     RunningConfiguration {
         hash,
         kubernetes_version: version.and_then(|version| field(version, 64)),
-        install_image: image.and_then(|image| field(image, 512)),
+        install,
         control_plane: of_control_plane.map(|it| Box::new(control_plane_settings(it))),
         lacks_rbac: config.as_ref().is_some_and(lacks_rbac),
         keys,

@@ -7,8 +7,8 @@ use super::volumes::{left, mounts, separate};
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use ichor_core::Recorded;
-use ichor_core::config::configuration::InstallSettings;
-use ichor_core::node::calls::{Answer, InstallCall, NotCarriedOut, Order, Power};
+use ichor_core::config::install_settings::InstallSettings;
+use ichor_core::node::calls::{Answer, Cause, InstallCall, NotCarriedOut, Order, Power};
 use ichor_core::support::text::remote;
 use ichor_crds::BootImage;
 use ichor_talos::{ApplyMode, Class, Connection, ResetRequest, UpgradeApi};
@@ -48,12 +48,17 @@ impl Machine {
         ))
     }
 
+    /// Reads the command line of its kernel.
+    pub async fn kernel_command_line(&self) -> Result<String, ReadError> {
+        Ok(self.connection.kernel_command_line().await?)
+    }
+
     /// Reads what its configuration says about installations.
     pub async fn install_settings(&self) -> Result<InstallSettings, ReadError> {
-        let config = self.current_configuration().await?;
-        Ok(config
-            .map(|(_, it)| InstallSettings::of(&it))
-            .unwrap_or_default())
+        let text = self.connection.configuration().await?;
+        let why = "the machine has not returned a configuration that Ichor can read";
+        text.and_then(|text| InstallSettings::of(&text))
+            .ok_or_else(|| ReadError::new(Cause::NotReady, why))
     }
 
     /// Completes the reading of the machine. The result is valid for a short time.

@@ -11,7 +11,7 @@ mod tests;
 pub use fingerprint::{TYPED, confirms_fingerprint, fingerprint};
 pub use installation::{Additions, Installation, VolumeDisk};
 pub use joining::{Joining, joining};
-pub use plan::{Approval, ApprovalRequest, NotApprovable, describe as describe_disk};
+pub use plan::{Approval, ApprovalRequest, NotApprovable, describe as describe_disk, name_server};
 pub use rows::hardware_rows;
 
 use super::error::{ActionError, bounded};

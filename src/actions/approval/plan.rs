@@ -9,6 +9,7 @@ use ichor_crds::{
     MachineNetwork, MachineRole, NodeAddress, Route, TalosMachine, TalosMachineSpec,
 };
 use ichor_machineconfig::network::is_link_local;
+use std::net::IpAddr;
 
 const APPROVED: &str = "this machine is already approved, and was not changed";
 
@@ -30,7 +31,7 @@ pub struct ApprovalRequest {
     /// The gateways of the default routes.
     pub gateways: Vec<NodeAddress>,
     /// The name servers.
-    pub nameservers: Vec<NodeAddress>,
+    pub nameservers: Vec<IpAddr>,
 }
 
 /// An approval for a person to confirm.
@@ -112,8 +113,7 @@ impl ApprovalRequest {
             spec.network = Some(network);
         }
         if !self.nameservers.is_empty() {
-            let servers = self.nameservers.iter().map(ToString::to_string);
-            spec.network.get_or_insert_default().nameservers = servers.collect();
+            spec.network.get_or_insert_default().nameservers = name_servers(&self.nameservers)?;
         }
         if link_with_current_mac(&spec, &hardware).is_some() {
             spec.network.get_or_insert_default().current_mac = Some(true);
@@ -294,4 +294,25 @@ pub fn describe(disk: &HardwareDisk) -> String {
     let about: Vec<_> = [disk.model.clone(), name].into_iter().flatten().collect();
     let about = (!about.is_empty()).then(|| about.join(", "));
     volume(&disk.path, disk.size, about.as_deref())
+}
+
+/// Reads the address of a name server.
+pub fn name_server(text: &str) -> Result<IpAddr, String> {
+    let address = text.trim().parse::<IpAddr>().ok();
+    address
+        .filter(|address| !address.is_unspecified() && !address.is_multicast())
+        .ok_or_else(|| {
+            "a name server must be an IP address without a port, such as 10.5.0.1".to_owned()
+        })
+}
+
+/// Returns each name server once, within the limit of the CRD.
+fn name_servers(addresses: &[IpAddr]) -> Result<Vec<String>, String> {
+    let mut seen = std::collections::HashSet::new();
+    let once = addresses.iter().filter(|address| seen.insert(**address));
+    let servers: Vec<_> = once.map(ToString::to_string).collect();
+    if servers.len() > 8 {
+        return Err("a machine can have at most 8 name servers; remove some".to_owned());
+    }
+    Ok(servers)
 }

@@ -15,7 +15,8 @@ use crate::access::{Nodes, pinned, restoring};
 use crate::actions::credentials::ClientConfig;
 use crate::actions::folder::StateFolder;
 use crate::actions::init::{Candidate, Event, InitError, Progress};
-use crate::actions::operation::{DataLoss, new_restore};
+use crate::actions::operation::{VOLUMES, in_time, new_restore};
+use crate::actions::rows::visible;
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
@@ -23,6 +24,7 @@ use futures::future::{join_all, try_join_all};
 use ichor_core::backup::{is_named, objects_of};
 use ichor_core::cluster::volumes::Wipe;
 use ichor_core::node::calls::Answer;
+use ichor_core::operations::preflight;
 use ichor_core::operations::{self, Entry, OperationFacts, Plan, Settings, Turn, step_label};
 use ichor_core::support::text::namespace_flag;
 use ichor_crds::conditions::COMPLETE;
@@ -222,7 +224,7 @@ impl Recovery {
     }
 
     /// Says which claims the restore destroys: by the running cluster, or else by the record of the snapshot.
-    pub async fn data_loss(&self) -> DataLoss {
+    pub async fn data_loss(&self) -> Vec<String> {
         let impact = async {
             let wipe = self.wipe.as_ref().context("the restore has begun")?;
             let name = self.state.cluster.name_any();
@@ -230,8 +232,12 @@ impl Recovery {
             let drivers = &self.state.cluster.spec.external_storage_drivers;
             Ok(kubernetes.impact(wipe, drivers).await?)
         };
-        let found = DataLoss::read(Box::pin(impact)).await;
-        found.unwrap_or_else(|_| DataLoss::as_recorded(self.snapshot.record.as_slice()))
+        let findings = match in_time(VOLUMES, impact).await {
+            Ok(impact) => preflight::of_impact(&impact),
+            Err(_) => preflight::as_recorded(self.snapshot.record.as_slice()),
+        };
+        let texts = preflight::texts(&findings);
+        texts.iter().map(|text| visible(text)).collect()
     }
 
     /// Returns an administrator's client for the endpoint of the cluster.

@@ -4,7 +4,8 @@ use super::state::failure;
 use crate::actions::error::{ActionError, bounded};
 use crate::actions::object::{patch_params, siblings};
 use ichor_core::backup::wiped::EtcdState;
-use ichor_crds::{RETRY, TalosOperation, YES};
+use ichor_core::operations::preflight::{unaccepted, unconfirmed_claims};
+use ichor_crds::{PreflightFinding, RETRY, TalosOperation, YES};
 use kube::api::{DeleteParams, Patch, Preconditions};
 use kube::{Client, ResourceExt as _};
 use serde_json::{Value, json};
@@ -61,19 +62,25 @@ pub async fn resume(
     patch(client, operation, "resuming the operation", change).await
 }
 
-/// Confirms these claims, and resumes the operation if it has waited too long for that.
-pub async fn confirm_loss(
+/// Confirms the findings in the status of this version of an operation, and resumes it if it has waited too long for that.
+pub async fn confirm(
     client: &Client,
     operation: &TalosOperation,
-    claims: &[String],
 ) -> Result<TalosOperation, ActionError> {
-    let mut change = json!({"metadata": {"uid": operation.uid()}});
-    change["spec"] =
-        json!({"confirmDataLoss": ([&operation.spec.confirm_data_loss, claims].concat())});
+    let mut spec = operation.spec.clone();
+    spec.confirm_data_loss.extend(unconfirmed_claims(operation));
+    let findings = unaccepted(operation).into_iter();
+    spec.accept
+        .extend(findings.map(PreflightFinding::acceptance));
+    let spec = json!(spec);
+    let mut change = json!({
+        "metadata": {"uid": operation.uid()},
+        "spec": {"confirmDataLoss": spec["confirmDataLoss"], "accept": spec["accept"]},
+    });
     if failure(operation).is_some() {
         change["metadata"]["annotations"] = json!({RETRY: YES});
     }
-    patch(client, operation, "confirming the loss", change).await
+    patch(client, operation, "confirming the findings", change).await
 }
 
 /// Returns the merge patch that resumes an operation. "`resume` on an operation that is Paused with a `failureReason` also writes the retry

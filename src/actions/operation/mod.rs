@@ -7,14 +7,14 @@ mod left_patches;
 mod planned;
 mod preview;
 mod progress;
+mod readings;
 mod request;
 mod state;
-mod volumes;
 
-pub use change::{CANCELLING, confirm_loss, delete, deletion_warning, pause, resume};
+pub use change::{CANCELLING, confirm, delete, deletion_warning, pause, resume};
 pub use planned::planned_machines;
 pub use preview::{MachineUpgrade, Preview, preview};
 pub use progress::{about, headline, progress, stages, steps, title};
+pub use readings::{VOLUMES, in_time};
 pub use request::{ClusterRequest, NodeRequest, new_operation, new_restore, refusal};
-pub use state::{State, failure, message, unconfirmed_claims};
-pub use volumes::{DataLoss, unconfirmed_losses};
+pub use state::{State, failure, message, unconfirmed_findings};

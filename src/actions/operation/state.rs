@@ -1,12 +1,11 @@
 //! What an operation needs from a person.
 
 use crate::actions::text::ichor_command;
-use ichor_core::cluster::volumes::unconfirmed;
 use ichor_core::operations::Kind;
+use ichor_core::operations::preflight::{losses, unaccepted, unconfirmed_claims};
 use ichor_crds::conditions::{COMPLETE, SHUTDOWN, WAITING, reclaim::UNREACHABLE};
 use ichor_crds::{COPIED, OperationPhase, RETRY, TalosOperation, YES, is_copied};
 use kube::ResourceExt as _;
-use std::collections::BTreeSet;
 
 /// The state of an operation for a person.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,7 +16,7 @@ pub enum State<'a> {
     ShutDown,
     /// A person paused it.
     Paused,
-    /// It would destroy data, and waits until a person confirms that.
+    /// It would destroy data or do other harm, and waits until a person confirms that.
     Unconfirmed,
     /// A step failed, for this reason.
     Failed(&'a str),
@@ -38,7 +37,7 @@ impl<'a> State<'a> {
             (OperationPhase::ShutDown, _) => Self::ShutDown,
             // "`spec.paused` still wins" (record 0095).
             (OperationPhase::Paused, _) if operation.spec.paused == Some(true) => Self::Paused,
-            _ if !unconfirmed_claims(operation).is_empty() => Self::Unconfirmed,
+            _ if !unconfirmed_findings(operation).is_empty() => Self::Unconfirmed,
             (_, Some(reason)) if !is_retried => Self::Failed(reason),
             _ => Self::Working,
         }
@@ -67,6 +66,13 @@ impl<'a> State<'a> {
                  kubectl delete talosoperation {name} -n {namespace}"
             ),
             Self::Paused => format!("It is paused. To continue: {}", command("resume")),
+            Self::Unconfirmed if unconfirmed_claims(operation).is_empty() => {
+                let fixed = match failure(operation) {
+                    Some(_) => format!("After fixing the cause: {}", command("resume")),
+                    None => "It goes on when the cause is gone".to_owned(),
+                };
+                format!("{fixed}. To go on anyway: {}", command("confirm"))
+            }
             Self::Unconfirmed => format!(
                 "Deleting the TalosOperation cancels it. To destroy the data: {}",
                 command("confirm")
@@ -82,12 +88,16 @@ impl<'a> State<'a> {
     }
 }
 
-/// Returns the claims for whose confirmation an operation waits.
-pub fn unconfirmed_claims(operation: &TalosOperation) -> Vec<String> {
-    let entries = operation.status.iter().flat_map(|it| &it.machines);
-    let checks = entries.flat_map(|it| &it.volumes);
-    let lost: BTreeSet<_> = checks.flat_map(|it| it.lost.clone()).collect();
-    unconfirmed(&Vec::from_iter(lost), &operation.spec.confirm_data_loss)
+/// Describes the findings for whose confirmation an operation waits. Hidden characters are not escaped.
+pub fn unconfirmed_findings(operation: &TalosOperation) -> Vec<String> {
+    let entries = operation.status.iter().flat_map(|status| &status.machines);
+    let checks = entries.flat_map(|entry| &entry.volumes);
+    let uncertain: Vec<_> = checks.flat_map(|check| check.uncertain.clone()).collect();
+    let others = unaccepted(operation).into_iter();
+    let mut texts: Vec<_> = others.map(|finding| finding.message.clone()).collect();
+    texts.dedup();
+    texts.extend(losses(&unconfirmed_claims(operation), &uncertain));
+    texts
 }
 
 fn has_notes(operation: &TalosOperation) -> bool {

@@ -242,7 +242,7 @@ async fn directly(args: &RestoreArgs, location: Location) -> Result<Outcome> {
             .to_owned()
     }));
     dialogue.screen.print(&operation::about(&plan))?;
-    let loss = Box::pin(recovery.data_loss()).await.warnings;
+    let loss = Box::pin(recovery.data_loss()).await;
     let loss: Vec<_> = loss
         .into_iter()
         .map(|it| Line::step(Label::Warning, it))

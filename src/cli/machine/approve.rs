@@ -94,8 +94,8 @@ pub struct ApproveArgs {
     #[arg(long, value_name = "ADDRESS,...", value_delimiter = ',')]
     gateways: Vec<NodeAddress>,
     /// Name servers. A machine with static addresses gets none from DHCP.
-    #[arg(long, value_name = "ADDRESS,...", value_delimiter = ',')]
-    nameservers: Vec<NodeAddress>,
+    #[arg(long, value_name = "ADDRESS,...", value_delimiter = ',', value_parser = approval::name_server)]
+    nameservers: Vec<std::net::IpAddr>,
     /// The whole fingerprint from the console, for scripts. Do not copy it from the TalosMachine: that would confirm any machine.
     #[arg(long, value_name = "FINGERPRINT", value_parser = fingerprint)]
     fingerprint: Vec<String>,

@@ -11,6 +11,7 @@ use crate::cli::output::resource_name;
 use crate::cli::screen::{Label, Line, Screen};
 use anyhow::ensure;
 use ichor_core::operations::Kind;
+use ichor_core::operations::preflight::unconfirmed_claims;
 use ichor_crds::TalosOperation;
 
 /// Pauses an operation.
@@ -94,24 +95,30 @@ pub async fn cancel(args: &CancelArgs) -> anyhow::Result<Outcome> {
     Ok(Outcome::Done)
 }
 
-/// Confirms the claims for which a wipe waits.
-pub async fn confirm_loss(args: &ConfirmArgs) -> anyhow::Result<Outcome> {
+/// Confirms the findings for which an operation waits.
+pub async fn confirm_findings(args: &ConfirmArgs) -> anyhow::Result<Outcome> {
     let (name, watch) = (&args.resume.name, &args.resume.watch);
     let client = watch.end.kube.client().await?;
     let found = find_operation(&client, watch.end.kube.namespace(), name).await?;
     refuse_completed(&found)?;
-    let claims = operation::unconfirmed_claims(&found);
+    let findings = operation::unconfirmed_findings(&found);
     ensure!(
-        !claims.is_empty(),
+        !findings.is_empty(),
         "{} waits for no confirmation",
         resource_name(&found)
     );
-    let warning = operation::unconfirmed_losses(&found);
     let mut screen = Screen::new(watch.end.output.is_some());
-    screen.print(&[Line::step(Label::Warning, visible(&warning))])?;
+    for finding in &findings {
+        screen.print(&[Line::step(Label::Warning, visible(finding))])?;
+    }
     if !args.yes {
+        let effect = if unconfirmed_claims(&found).is_empty() {
+            "go on anyway"
+        } else {
+            "destroy their data"
+        };
         let (question, wrong) = (
-            format!("Type {name} to destroy their data: "),
+            format!("Type {name} to {effect}: "),
             format!("that is not {name}"),
         );
         if let Some(outcome) = Answers::new()
@@ -121,7 +128,7 @@ pub async fn confirm_loss(args: &ConfirmArgs) -> anyhow::Result<Outcome> {
             return Ok(outcome);
         }
     }
-    let confirmed = operation::confirm_loss(&client, &found, &claims).await?;
+    let confirmed = operation::confirm(&client, &found).await?;
     let mut text = format!("{} confirmed", resource_name(&confirmed));
     if State::of(&confirmed) == State::Paused {
         text = format!("{text}. {}", State::Paused.next(&confirmed));

@@ -1,7 +1,7 @@
 //! `ichor operation follow`, and `--watch` of other commands. The API server may go away with its cluster, and come back.
 
 use super::args::{EndArgs, FollowArgs, WatchArgs};
-use crate::actions::operation::{State, headline, message, steps, unconfirmed_losses};
+use crate::actions::operation::{State, headline, message, steps, unconfirmed_findings};
 use crate::actions::text::ichor_command;
 use crate::cli::follow::{Follower, Update, still_trying};
 use crate::cli::objects::find_operation;
@@ -115,8 +115,8 @@ fn ending(operation: &TalosOperation) -> Option<(Line, Outcome)> {
             format!("the step failed: {}. {next}", reason.trim_end_matches('.'))
         }
         State::Unconfirmed => {
-            let claims = unconfirmed_losses(operation);
-            format!("{claims}. {next}")
+            let findings = unconfirmed_findings(operation).join("; ");
+            format!("{findings}. {next}")
         }
         State::Paused | State::Copied => next,
     };

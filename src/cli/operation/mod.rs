@@ -7,7 +7,7 @@ mod rollout;
 mod start;
 
 pub use args::{CancelArgs, ConfirmArgs, EXIT_CODES, FollowArgs, PauseArgs, ResumeArgs, StartArgs};
-pub use change::{cancel, confirm_loss, pause, resume};
+pub use change::{cancel, confirm_findings, pause, resume};
 pub use follow::{follow, go_on};
 pub use rollout::RolloutArgs;
 pub use start::{about, ask, confirm, create, start};

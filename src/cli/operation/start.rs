@@ -29,7 +29,7 @@ pub async fn start(client: &Client, plan: &Plan, start: &StartArgs) -> anyhow::R
 }
 
 /// Shows what will happen, and asks the questions. Returns the outcome of the command unless the operation is to be created. It then
-/// confirms the claims that were shown.
+/// confirms the findings that were shown.
 pub async fn confirm(
     client: &Client,
     plan: &mut Plan,
@@ -55,17 +55,14 @@ pub async fn confirm(
     let mut lines = about(plan);
     if request != Request::Shutdown {
         let preview = Box::pin(preview(client, &plan.operation, true)).await?;
-        plan.operation
-            .spec
-            .confirm_data_loss
-            .clone_from(&preview.lost_claims);
+        preview.confirm_in(&mut plan.operation.spec);
         if is_rollout && preview.batches.is_empty() {
             let what = if request.kind().version.is_some() {
                 "an upgrade"
             } else {
                 "a reboot"
             };
-            lines = described(&preview, false);
+            lines = described(&preview);
             lines.push(Line::step(
                 Label::Done,
                 format!("no selected machine needs {what}"),
@@ -75,7 +72,7 @@ pub async fn confirm(
                 return Ok(Some(Outcome::Done));
             }
         } else {
-            lines.extend(described(&preview, start.dry_run));
+            lines.extend(described(&preview));
         }
     }
     screen.print(&lines)?;
@@ -118,7 +115,7 @@ pub fn about(plan: &Plan) -> Vec<Line> {
 }
 
 /// Lists the batches with their steps, and the warnings.
-fn described(preview: &Preview, is_dry_run: bool) -> Vec<Line> {
+fn described(preview: &Preview) -> Vec<Line> {
     let mut lines = vec![Line::Plain(String::new())];
     if !preview.batches.is_empty() {
         let batches = preview.batches.iter().zip(1_usize..);
@@ -146,10 +143,7 @@ fn described(preview: &Preview, is_dry_run: bool) -> Vec<Line> {
             .iter()
             .map(|it| Line::Plain(format!("  {it}"))),
     );
-    let unchecked = preview.unchecked.iter().filter(|_| is_dry_run);
-    let unchecked =
-        unchecked.map(|why| format!("the Pods that would block a drain are not known: {why}"));
-    let warnings = preview.warnings.iter().cloned().chain(unchecked);
+    let warnings = preview.warnings.iter();
     lines.extend(warnings.map(|text| Line::step(Label::Warning, text)));
     lines
 }

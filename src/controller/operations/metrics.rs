@@ -3,6 +3,8 @@
 use crate::kit::{Store, Stored};
 use crate::runtime::clock;
 use crate::runtime::metrics::gauge;
+use ichor_core::operations::is_over;
+use ichor_core::operations::preflight::{unaccepted, unconfirmed_claims};
 use ichor_crds::conditions::WAITING;
 use ichor_crds::{MachineOperationPhase, OperationPhase, TalosOperation, TalosOperationStatus};
 use k8s_openapi::jiff::Timestamp;
@@ -30,6 +32,7 @@ struct PhaseLabels {
 pub struct OperationMetrics {
     failures: Counter,
     failed: Gauge,
+    unconfirmed: Gauge,
     paused: Gauge,
     overdue: Gauge,
     stored: Family<PhaseLabels, Gauge>,
@@ -48,6 +51,11 @@ impl OperationMetrics {
             "ichor_operations_failed",
             "Operations that wait for a person because a step failed; reported by the leader",
             metrics.failed.clone(),
+        );
+        registry.register(
+            "ichor_operations_unconfirmed",
+            "Operations that wait until a person confirms a finding of the preflight; reported by the leader",
+            metrics.unconfirmed.clone(),
         );
         registry.register(
             "ichor_operation_paused_seconds",
@@ -92,6 +100,10 @@ impl OperationMetrics {
         let failed = statuses.iter().flatten();
         let failed = failed.filter(|status| status.failure_reason.is_some());
         self.failed.set(gauge(failed.count()));
+        let unconfirmed = operations.iter().filter(|one| {
+            !is_over(one) && (!unaccepted(one).is_empty() || !unconfirmed_claims(one).is_empty())
+        });
+        self.unconfirmed.set(gauge(unconfirmed.count()));
         let longest = |since: fn(&TalosOperationStatus) -> Option<Timestamp>| {
             let times = statuses.iter().flatten().filter_map(|status| since(status));
             let first = times.min();

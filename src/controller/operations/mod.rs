@@ -12,6 +12,7 @@ mod deleted;
 mod execute;
 mod look;
 mod metrics;
+mod preflight;
 mod run;
 mod shutdown;
 mod storage;

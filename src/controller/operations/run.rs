@@ -2,6 +2,7 @@
 
 use super::context::{Context, purpose};
 use super::execute::{request, write_machine};
+use super::preflight;
 use crate::access::Fresh;
 use crate::controller::runner::send;
 use crate::runtime::clock;
@@ -11,6 +12,7 @@ use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use ichor_core::Parsed;
 use ichor_core::cluster::disruption::Transition as _;
+use ichor_core::operations::preflight::needs_preflight;
 use ichor_core::operations::steps::{Lock, Progress, State, StepError, Task};
 use ichor_core::operations::{
     Halt, Kind, OperationFacts, Plan, Report, Request, Start, Turn, conclude, halted, may_act_on,
@@ -28,6 +30,12 @@ pub async fn step(context: &Context, facts: &mut OperationFacts) -> anyhow::Resu
     let settings = &context.settings;
     let tasks = match next(facts, settings) {
         Turn::Report(report) => return Ok(*report),
+        Turn::Continue(tasks) if needs_preflight(&tasks) => {
+            match Box::pin(preflight::check(context, facts, &tasks)).await {
+                Some(report) => return Ok(report),
+                None => tasks,
+            }
+        }
         Turn::Continue(tasks) => tasks,
         Turn::Start(tasks) if installs_cilium(facts) => tasks,
         Turn::Start(tasks) => match Box::pin(before_batch(context, facts, &tasks)).await? {
@@ -61,6 +69,13 @@ async fn before_batch(
     facts: &OperationFacts,
     tasks: &[Task],
 ) -> Result<Option<Report>, kube::Error> {
+    let preflight = || Box::pin(preflight::check(context, facts, tasks));
+    // A finding stays in sight when the maintenance window closes.
+    if !facts.status().findings.is_empty()
+        && let Some(report) = preflight().await
+    {
+        return Ok(Some(report));
+    }
     let runner = context.runner(&facts.operation);
     if !tasks.is_empty()
         && Kind::of(&facts.operation.spec).start != Start::AtOnce
@@ -69,6 +84,9 @@ async fn before_batch(
         return Ok(Some(halted(facts, Halt::Wait(wait), &context.settings)));
     }
     if let Some(report) = super::storage::await_storage(context, facts, tasks).await {
+        return Ok(Some(report));
+    }
+    if let Some(report) = preflight().await {
         return Ok(Some(report));
     }
     super::backup::snapshot_first(context, facts).await
@@ -151,7 +169,9 @@ async fn steps(
 /// Cleans up after a deleted operation: removes the condition `Removal`, and takes back the cordons of machines that are not away.
 pub async fn forget(context: &Context, operation: &TalosOperation) {
     for name in worked_on(operation).unwrap_or_default() {
-        let found = context.machines_live.get_opt(&name).await.ok().flatten();
+        // Nothing repeats this, so an older version of the machine is better than a cordon that stays.
+        let found = context.machines_live.get_opt(&name).await;
+        let found = found.unwrap_or_else(|_| Some(Parsed::clone(&*context.machines.get(&name)?)));
         let Some(machine) = found.and_then(Parsed::into_complete) else {
             continue;
         };

@@ -1,9 +1,9 @@
 //! Changes the Kubernetes objects of a machine: drains, uncordons or deletes its Node, and deletes its TalosMachine.
 
 use super::Runner;
-use crate::access::{AccessRefused, Nodes, OwnNode, drain_settings, node_of};
+use crate::access::{AccessRefused, Nodes, OwnNode, node_of};
 use crate::runtime::fence::Fence;
-use ichor_core::cluster::drain::Drain;
+use ichor_core::cluster::drain::{Drain, DrainSettings};
 use ichor_core::operations::steps::{Change, Drained, StepError, Task};
 use ichor_core::support::text::listed;
 use ichor_crds::TalosMachine;
@@ -20,15 +20,18 @@ impl Runner<'_> {
         lock: Option<&Fence>,
     ) -> Result<Drained, String> {
         let cluster = self.services.clusters.named(self.cluster);
-        let mut settings = drain_settings(cluster.as_ref().map(|cluster| &***cluster));
+        let mut settings = DrainSettings::of(cluster.as_ref().map(|cluster| &***cluster));
         if self.services.own_node.as_deref() == Some(name) {
             settings.own_namespace = task.machine.namespace();
         }
+        let mut checks = task.entry.volumes.iter();
+        settings.keeps_instance_managers = checks.any(|check| check.has_last_replica == Some(true));
+        let own = [name.to_owned()];
         let evictions = async {
             let (nodes, node) = self.own_node(&task.machine, name, lock).await?;
             let node = node.on_boot(boot_id);
-            let replaceable = nodes.with_another_schedulable(vec![name.to_owned()]);
-            if task.reboots() && Box::pin(replaceable).await?.is_empty() {
+            let capacity = Box::pin(nodes.capacity(own.len())).await?;
+            if task.reboots() && !capacity.has_any_beside(&own) {
                 let administrator = self
                     .services
                     .machines
@@ -36,10 +39,15 @@ impl Runner<'_> {
                     .await?;
                 settings.only_claims = Some(Box::pin(administrator.csi_claims()).await?);
             }
-            Ok(Drained {
-                cordoned: Some(nodes.cordon(&node).await?),
-                drain: nodes.drain_step(&node, &settings, task.waited).await?,
-            })
+            let mut cordoned = nodes.cordon(&node).await?;
+            let drain = nodes.drain_step(&node, &settings, task.waited).await?;
+            // The evicted Pods must run somewhere until a person comes. A resume cordons the Node again.
+            let has_failed = matches!(drain, Drain::Blocked(_)) && task.fails_if_blocked();
+            if has_failed && !capacity.has_healthy_beside(&own) {
+                cordoned &= Box::pin(self.uncordon(&task.machine)).await != Change::Done;
+            }
+            let cordoned = Some(cordoned);
+            Ok(Drained { cordoned, drain })
         };
         let drain = match evictions.await {
             Ok(drained) => return Ok(drained),

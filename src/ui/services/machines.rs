@@ -11,7 +11,7 @@ use crate::actions::register::register_address;
 use crate::actions::rows::visible;
 use crate::actions::{discovery, object};
 use crate::ui::dialog::Dialog;
-use crate::ui::error::failed;
+use crate::ui::error::{failed, invalid};
 use crate::ui::state::Ui;
 use connectrpc::{RequestContext, Response, ServiceRequest, ServiceResult};
 use ichor_api as api;
@@ -72,7 +72,9 @@ impl api::MachineService for Ui {
             .iter()
             .map(|it| fields::address("gateway", it));
         let nameservers = request.nameservers.iter();
-        let nameservers = nameservers.map(|address| fields::address("name server", address));
+        let nameservers = nameservers.map(|address| {
+            approval::name_server(address).map_err(|why| invalid("name server", why))
+        });
         let wanted = ApprovalRequest {
             cluster: fields::cluster(&request.cluster)?,
             role: fields::role(&request.role)?,

@@ -232,11 +232,8 @@ async fn describe(
             .await
             .map_err(failed)?,
     };
-    // The digest covers the spec, so a person confirms only the claims that the review has shown.
-    plan.operation
-        .spec
-        .confirm_data_loss
-        .clone_from(&preview.lost_claims);
+    // The digest covers the spec, so a person confirms only the findings that the review has shown.
+    preview.confirm_in(&mut plan.operation.spec);
     let spec = &plan.operation.spec;
     let batch = |machines: &[String], steps: Vec<&str>| api::Batch {
         machines: machines.iter().map(|it| visible(it)).collect(),

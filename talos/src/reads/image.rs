@@ -60,9 +60,16 @@ impl Connection {
             definition: schematic.extra_info,
             schematic: schematic.version,
             platform: platform.unwrap_or_default().platform,
+            uki: security.as_ref().map(|state| state.booted_with_uki),
             secure_boot: security.map(|it| it.secure_boot),
             extensions: others.into_iter().map(|it| it.name).collect(),
         })
+    }
+
+    /// The command line of the running kernel, which may contain secrets. This requires os:admin.
+    pub async fn kernel_command_line(&self) -> Result<String, TalosError> {
+        let bytes = self.read_file("/proc/cmdline").await?;
+        Ok(String::from_utf8_lossy(&bytes).trim().to_owned())
     }
 }
 

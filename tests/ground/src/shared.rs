@@ -48,6 +48,7 @@ impl SharedWorld {
         } else {
             let world: &World = Box::leak(Box::new(Box::pin(start).await?));
             let has_fixtures = leftovers::has_cluster(&world.plane).await?;
+            add_spare_node(world).await?;
             std::thread::spawn(move || self.tend(world, has_fixtures));
             let uses = Vec::new();
             current.insert(Running { world, uses })
@@ -89,4 +90,16 @@ fn delete_older(world: &World, time: SystemTime) -> Result<()> {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_all().build()?;
     runtime.block_on(leftovers::delete_older(&world.plane, time))
+}
+
+/// Adds a healthy Node of no machine. A drain then does the same whichever other tests run beside it.
+async fn add_spare_node(world: &World) -> Result<()> {
+    let status = serde_json::json!({"conditions": [{"type": "Ready", "status": "True"}]});
+    let node = serde_json::json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "spare"}, "status": status});
+    world
+        .plane
+        .kubectl()
+        .apply(&node.to_string())
+        .await
+        .map(drop)
 }

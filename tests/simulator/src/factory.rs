@@ -61,6 +61,7 @@ struct Schematic {
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 struct Customization {
+    extra_kernel_args: Vec<String>,
     system_extensions: Extensions,
 }
 
@@ -177,6 +178,13 @@ async fn extensions(
         .ok_or(StatusCode::NOT_FOUND)
 }
 
+/// Returns the kernel arguments in the text of a schematic.
+pub fn kernel_arguments(text: &str) -> Vec<String> {
+    let schematic: Value = serde_saphyr::from_str(text).unwrap_or_default();
+    serde_json::from_value(schematic["customization"]["extraKernelArgs"].clone())
+        .unwrap_or_default()
+}
+
 /// Names of extensions are not checked before a pull.
 async fn register(
     State(store): State<Shared>,
@@ -185,15 +193,23 @@ async fn register(
     arrive(&store).await;
     let schematic: Schematic =
         serde_saphyr::from_str(&body).map_err(|_| StatusCode::BAD_REQUEST)?;
+    let arguments = schematic.customization.extra_kernel_args;
     let extensions = schematic
         .customization
         .system_extensions
         .official_extensions;
-    let mut text = match extensions.as_slice() {
-        [] => "customization: {}\n",
-        _ => "customization:\n    systemExtensions:\n        officialExtensions:\n",
+    let mut text = "customization:".to_owned();
+    let is_empty = arguments.is_empty() && extensions.is_empty();
+    text.push_str(if is_empty { " {}\n" } else { "\n" });
+    if !arguments.is_empty() {
+        text.push_str("    extraKernelArgs:\n");
     }
-    .to_owned();
+    for argument in &arguments {
+        let _ = writeln!(text, "        - {argument}");
+    }
+    if !extensions.is_empty() {
+        text.push_str("    systemExtensions:\n        officialExtensions:\n");
+    }
     for name in &extensions {
         let _ = writeln!(text, "            - {name}");
     }

@@ -196,6 +196,13 @@ pub struct ImageSpec {
     pub factory: String,
 }
 
+impl ImageSpec {
+    /// Whether systemd-boot starts it. A simulated machine without Secure Boot has GRUB.
+    pub fn has_sd_boot(&self) -> bool {
+        self.secure_boot
+    }
+}
+
 impl Default for ImageSpec {
     fn default() -> Self {
         let empty = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba";

@@ -2,6 +2,7 @@
 
 use super::objects::{Metadata, qualified};
 use crate::cluster::nodes::{KubernetesNode, NodeSelector};
+use ichor_crds::text::bounded;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
@@ -79,6 +80,7 @@ struct Directory {
 #[serde(default, rename_all = "camelCase")]
 struct Csi {
     driver: String,
+    volume_handle: String,
     volume_attributes: Attributes,
 }
 
@@ -104,35 +106,39 @@ pub struct Claim {
 pub(super) enum Place {
     /// At this path of a Node.
     Path(String),
-    /// In the replicas of Longhorn.
-    Longhorn,
+    /// In the replicas of this volume of Longhorn.
+    Longhorn(String),
     /// In the Ceph with this ID, which is usually the namespace of Rook.
     Ceph(String),
-    /// Only its driver knows.
-    Unknown,
+    /// Only its driver knows. A CSI driver has a name.
+    Unknown(Option<String>),
 }
 
 impl PersistentVolume {
     /// Returns its claim, unless it has none, or the data is known to be outside the machines. `external_drivers` are those that the cluster names.
     pub fn into_claim(self, external_drivers: &[String]) -> Option<Claim> {
         let name = self.claim()?;
+        let affinity = self.spec.node_affinity.required;
+        // A volume that only named Nodes can use contradicts the spec.
+        let is_pinned = affinity.as_ref().is_some_and(NodeSelector::is_by_name);
         let is_external = |driver: &String| {
-            EXTERNAL_DRIVERS.contains(&driver.as_str()) || external_drivers.contains(driver)
+            EXTERNAL_DRIVERS.contains(&driver.as_str())
+                || (external_drivers.contains(driver) && !is_pinned)
         };
         let place = match (self.spec.directory, self.spec.csi) {
             (Some(directory), _) => Place::Path(directory.path),
+            (None, Some(csi)) if csi.driver == LONGHORN => Place::Longhorn(csi.volume_handle),
             (None, Some(csi)) if is_external(&csi.driver) => return None,
-            (None, Some(csi)) if csi.driver == LONGHORN => Place::Longhorn,
             (None, Some(csi)) if csi.driver.ends_with(CEPH) => {
                 Place::Ceph(csi.volume_attributes.cluster)
             }
             (None, None) if self.spec.network.is_some() => return None,
-            (None, _) => Place::Unknown,
+            (None, csi) => Place::Unknown(csi.map(|csi| bounded(&csi.driver, 63))),
         };
         Some(Claim {
             name,
             place,
-            affinity: self.spec.node_affinity.required,
+            affinity,
         })
     }
 

@@ -10,6 +10,8 @@ use std::collections::{BTreeSet, HashMap};
 
 /// Confirms, or stands for, all claims.
 pub const ALL: &str = "*";
+/// Confirms, or says, that the claims cannot be listed.
+pub const UNKNOWN: &str = "unknown";
 /// Maximum number of claims in a spec or a status.
 const CLAIMS_MAX: usize = 1024;
 
@@ -28,6 +30,10 @@ pub struct Impact {
     pub stranded: Vec<String>,
     /// The monitors and OSDs on the machines.
     pub ceph: Vec<String>,
+    /// The CSI drivers of the uncertain claims whose place Ichor does not know.
+    pub unknown_drivers: Vec<String>,
+    /// The claims whose last replica stays on the machine, so that Longhorn keeps the budget of its instance manager closed.
+    pub last_replicas: Vec<String>,
     /// Whether Longhorn is building a replica for one of the claims that are moved.
     pub is_rebuilding: bool,
     /// Whether Longhorn has a replica on what is wiped.
@@ -43,26 +49,32 @@ impl Impact {
             let mut daemons = inventory.ceph.iter();
             !without_quorum.contains(id) && daemons.any(|daemon| daemon.metadata.namespace == *id)
         };
-        for claim in &inventory.claims {
-            let is_at_risk = match &claim.place {
-                Place::Path(path) => {
-                    impact.add_directory(wipe, &inventory.kubernetes_nodes, claim, path);
-                    continue;
-                }
-                Place::Longhorn => inventory.is_longhorn_silent,
-                Place::Ceph(id) => !without_quorum.is_empty() && !is_in_other_ceph(id),
-                Place::Unknown => !holders(wipe, &inventory.kubernetes_nodes, claim).is_empty(),
-            };
-            impact
-                .uncertain
-                .extend(is_at_risk.then(|| claim.name.clone()));
-        }
         let mut replicas: HashMap<&str, Vec<&Replica>> = HashMap::new();
         for replica in &inventory.replicas {
             replicas
                 .entry(&replica.spec.volume_name)
                 .or_default()
                 .push(replica);
+        }
+        for claim in &inventory.claims {
+            let is_at_risk = match &claim.place {
+                Place::Path(path) => {
+                    impact.add_directory(wipe, &inventory.kubernetes_nodes, claim, path);
+                    continue;
+                }
+                Place::Longhorn(volume) => !replicas.contains_key(volume.as_str()),
+                Place::Ceph(id) => !without_quorum.is_empty() && !is_in_other_ceph(id),
+                Place::Unknown(driver) => {
+                    let may_be_there =
+                        !holders(wipe, &inventory.kubernetes_nodes, claim).is_empty();
+                    let driver = driver.clone().filter(|_| may_be_there);
+                    impact.unknown_drivers.extend(driver);
+                    may_be_there
+                }
+            };
+            impact
+                .uncertain
+                .extend(is_at_risk.then(|| claim.name.clone()));
         }
         for volume in &inventory.volumes {
             let own = replicas.get(volume.metadata.name.as_str());
@@ -76,6 +88,8 @@ impl Impact {
             &mut impact.weakened,
             &mut impact.stranded,
             &mut impact.ceph,
+            &mut impact.unknown_drivers,
+            &mut impact.last_replicas,
         ] {
             list.sort_unstable();
             list.dedup();
@@ -141,7 +155,11 @@ impl Impact {
         let is_evictable =
             |replica: &&Replica| inventory.nodes.iter().any(|node| node.can_evict(replica));
         let can_move = wipe.fate != Fate::Abrupt && !is_faulted && leaving.iter().all(is_evictable);
-        let list = if can_move && (has_place || is_rebuilding) {
+        let moves = can_move && (has_place || is_rebuilding);
+        if !moves && staying.is_empty() {
+            self.last_replicas.push(volume.claim());
+        }
+        let list = if moves {
             self.is_rebuilding |= is_rebuilding;
             &mut self.moved
         } else if !staying.is_empty() {
@@ -254,6 +272,15 @@ impl Impact {
             (
                 &self.ceph,
                 "these daemons of Ceph are on the machines. Monitors lose their data, and the OSDs of a removed machine are yours to purge",
+            ),
+            (
+                &self.last_replicas,
+                "a drain does not wait for Longhorn's instance manager, whose budget stays closed for the last replica of these claims",
+            ),
+            (
+                &self.unknown_drivers,
+                "Ichor cannot tell where these CSI drivers keep their data. If that is not on the machines, add them to \
+                 spec.externalStorageDrivers of the TalosCluster",
             ),
         ];
         let notes = notes.into_iter().filter(|(names, _)| !names.is_empty());

@@ -9,7 +9,7 @@ pub mod objects;
 mod tests;
 
 pub use claims::{Claim, PersistentVolume};
-pub use impact::{ALL, Impact, by_certainty, unconfirmed};
+pub use impact::{ALL, Impact, UNKNOWN, by_certainty, unconfirmed};
 
 use super::nodes::KubernetesNode;
 use crate::node::membership::node_of;
@@ -125,8 +125,6 @@ pub struct Inventory {
     pub nodes: Vec<LonghornNode>,
     /// The settings of Longhorn.
     pub settings: Vec<Setting>,
-    /// Whether Longhorn does not say where its replicas are.
-    pub is_longhorn_silent: bool,
     /// The monitors and OSDs of Rook.
     pub ceph: Vec<CephDaemon>,
 }

@@ -100,7 +100,7 @@ fn a_claim_is_safe_only_on_evidence() {
         (csi("nas.example.com"), "", both, Fate::Reset, ""),
         (json!({"nfs": {"path": "/var/lib/x"}}), "", both, Fate::Reset, ""),
         (json!({"iscsi": {}}), "", both, Fate::Reset, ""),
-        (csi("driver.longhorn.io"), here, both, Fate::Reset, ""),
+        (csi("nas.example.com"), "kubernetes.io/hostname=a", both, Fate::Reset, "uncertain"),
         (csi("rook.rbd.csi.ceph.com"), "", both, Fate::Reset, ""),
     ] {
         let inventory = Inventory {
@@ -237,13 +237,31 @@ fn no_replica_leaves_a_node_that_is_down() {
 
 #[test]
 fn a_claim_whose_replicas_are_not_known_may_be_lost() {
-    let inventory = Inventory {
-        claims: claims(&json!({"csi": {"driver": "driver.longhorn.io"}}), ""),
-        is_longhorn_silent: true,
-        ..Inventory::default()
-    };
-    let impact = Impact::of(&wipe(&["a"], Fate::Reset), &inventory);
-    assert_eq!(verdict(&impact), "uncertain");
+    for (volume, want) in [("pvc-1", ""), ("pvc-2", "uncertain")] {
+        let source = json!({"csi": {"driver": "driver.longhorn.io", "volumeHandle": volume}});
+        let mut inventory = longhorn("b", &json!({}));
+        inventory.claims = claims(&source, "");
+        let impact = Impact::of(&wipe(&["a"], Fate::Reset), &inventory);
+        assert_eq!(verdict(&impact), want);
+    }
+}
+
+#[test]
+fn a_drain_does_not_wait_for_the_instance_manager_of_a_last_replica() {
+    let strict = json!({"dataLocality": "strict-local"});
+    for (replicas, placement, stays) in [
+        ("a", &strict, true),
+        ("a", &json!({}), false),
+        ("a b c", &json!({}), false),
+    ] {
+        let impact = Impact::of(&wipe(&["a"], Fate::Reset), &longhorn(replicas, placement));
+        let is_said = impact.notes().concat().contains("instance manager");
+        assert_eq!(
+            (!impact.last_replicas.is_empty(), is_said),
+            (stays, stays),
+            "{replicas} {placement}"
+        );
+    }
 }
 
 #[test]

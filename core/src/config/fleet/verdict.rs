@@ -95,6 +95,9 @@ impl Fleet<'_> {
                 add(&mut verdict.known, text);
             }
         }
+        if let Some(text) = crate::cluster::database::quota_below_size(machine, before, after) {
+            verdict.note(concealed.message(&text), false, true);
+        }
         let runs = self.kubernetes_release();
         for problem in runs
             .into_iter()

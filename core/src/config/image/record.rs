@@ -3,21 +3,29 @@
 use super::installed::new_installation;
 use super::source::Source;
 use super::upgrade::Upgrade;
+use crate::config::install_settings::InstallSettings;
 use crate::support::text::field;
 use ichor_crds::{ImageRecord, TalosClusterSpec, TalosMachine};
 
-/// Updates the record in the status of a machine after a new reading. `configured` is the installer in the configuration that it runs.
+/// Updates the record in the status of a machine after a new reading. `install` is from the configuration that it runs.
 ///
 /// The first record takes the specs as they are, because nobody knows whether a person wrote them for this machine. From then on, other specs are
 /// a request until the machine runs their image.
 pub fn update_record(
     machine: &mut TalosMachine,
     cluster: &TalosClusterSpec,
-    configured: Option<&str>,
+    install: &InstallSettings,
 ) {
     let source = Source::of(&machine.spec, cluster).ok().flatten();
     let named = source.map(|it| it.identity()).unwrap_or_default();
-    record_of(machine, &named).configured = configured.and_then(|it| field(it, 512));
+    let ignores_arguments = machine.status.as_ref().and_then(|status| {
+        let version = status.talos_version.as_deref()?;
+        let ignores = install.ignores_image_args(version, status.running_image.as_deref()?);
+        ignores.then_some(true)
+    });
+    let record = record_of(machine, &named);
+    record.configured = install.image.as_deref().and_then(|it| field(it, 512));
+    record.ignores_kernel_arguments = ignores_arguments;
     if let Some(image) = new_installation(machine, cluster).map(str::to_owned) {
         let status = machine.status.as_ref();
         let schematic = status.and_then(|it| it.running_image.as_ref()?.schematic.clone());

@@ -93,7 +93,11 @@ impl Case {
     }
 
     fn observe(&mut self, configured: &str) {
-        update_record(&mut self.machine, &self.cluster, Some(configured));
+        let install = crate::config::install_settings::InstallSettings {
+            image: Some(configured.to_owned()),
+            ..Default::default()
+        };
+        update_record(&mut self.machine, &self.cluster, &install);
     }
 
     fn edit(&mut self, named: &str) {

@@ -47,7 +47,20 @@ pub struct Choice {
     pub kept: Option<String>,
 }
 
+/// The content of the image that a machine runs, and of another one that it gets. `None` if it is not known.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Exchange {
+    /// The image that it runs.
+    pub old: Option<Schematic>,
+    /// The image that it gets.
+    pub new: Option<Schematic>,
+}
+
 impl Upgrade {
+    /// How a machine with GRUB gets the kernel arguments of its image.
+    pub const FOR_GRUB: &str = "From Talos v1.12, set machine.install.grubUseUKICmdline to true in a patch. Before that, repeat the arguments in \
+                                machine.install.extraKernelArgs";
+
     /// Describes the upgrade of a machine to a version. `image` is that of the operation. The error says why it is refused.
     pub fn new(
         version: &str,
@@ -134,18 +147,39 @@ impl Upgrade {
         self.schematic_of(&self.choose(runs).ok()?.image)
     }
 
+    /// Compares an installer with what a machine runs; `None` if only the version may differ.
+    pub fn exchange(&self, image: &str, runs: &BootImage) -> Option<Exchange> {
+        let is_same = match Installer::parse(image).schematic() {
+            Some(wanted) => Some(wanted) == running_schematic(runs),
+            None => self.is_same_private(image, runs),
+        };
+        (!is_same).then(|| Exchange {
+            old: content(runs),
+            new: self.content_of(image),
+        })
+    }
+
+    /// Returns the kernel arguments that an installer adds, as far as they are known.
+    pub fn kernel_arguments(&self, image: &str, runs: &BootImage) -> Vec<String> {
+        let exchange = self.exchange(image, runs);
+        let content = exchange.map_or_else(|| content(runs), |exchange| exchange.new);
+        content
+            .iter()
+            .flat_map(Schematic::added_arguments)
+            .collect()
+    }
+
     /// Describes what a machine gains (`+`) and loses (`-`) with an installer, as far as that is known.
     pub fn changes(&self, image: &str, runs: &BootImage) -> Vec<String> {
-        let wanted = Installer::parse(image).schematic();
-        let mut changes = match (content(runs), self.content_of(image)) {
-            _ if wanted.is_some() && wanted == running_schematic(runs) => Vec::new(),
-            _ if wanted.is_none() && self.is_same_private(image, runs) => Vec::new(),
-            (Some(old), Some(new)) => {
+        let exchange = self.exchange(image, runs);
+        let mut changes = match exchange.map(|exchange| (exchange.old, exchange.new)) {
+            None => Vec::new(),
+            Some((Some(old), Some(new))) => {
                 let added = new.beyond(&old).into_iter().map(|it| format!("+{it}"));
                 let lost = old.beyond(&new).into_iter().map(|it| format!("-{it}"));
                 added.chain(lost).collect()
             }
-            (old, _) => {
+            Some((old, _)) => {
                 let parts = old.map_or_else(|| runs.extensions.clone(), |it| it.parts());
                 vec![match parts.as_slice() {
                     [] => "another image".to_owned(),

@@ -3,10 +3,11 @@
 use super::request::Request;
 use super::rollout::is_control_plane;
 use super::{Cluster, Planner, is_member};
+use crate::cluster::drain::is_switched_off;
 use crate::cluster::volumes::Fate;
 use crate::config::image::Upgrade;
 use crate::config::target::includes;
-use crate::operations::steps::{Purpose, Step, Terms};
+use crate::operations::steps::{Purpose, Step, Task, Terms};
 use ichor_crds::{TalosCluster, TalosMachine, TalosOperationSpec};
 
 /// Maximum number of machines in the status of an operation.
@@ -34,7 +35,18 @@ pub struct Batch<'a> {
     pub steps: Vec<Step>,
 }
 
-impl Batch<'_> {
+impl<'a> Batch<'a> {
+    /// Creates a batch with those of the steps that have an effect.
+    fn new(cluster: &TalosCluster, machines: Vec<&'a TalosMachine>, steps: &[Step]) -> Self {
+        let skips_drain = is_switched_off(cluster) && !steps.contains(&Step::Reset);
+        let has_effect = |step: &&Step| {
+            let is_skipped = skips_drain && matches!(step, Step::Drain | Step::Uncordon);
+            !is_skipped && machines.iter().any(|machine| step.applies(machine))
+        };
+        let steps = steps.iter().filter(has_effect).cloned().collect();
+        Self { machines, steps }
+    }
+
     /// Whether it drains its machines.
     pub fn drains(&self) -> bool {
         self.steps.contains(&Step::Drain)
@@ -98,6 +110,21 @@ impl<'a> Procedure<'a> {
         Ok(all)
     }
 
+    /// Describes the batch that these tasks start. A machine that is skipped is no part of it.
+    pub fn of_tasks(cluster: &TalosCluster, tasks: &'a [Task]) -> Self {
+        let tasks = || tasks.iter().filter(|task| task.steps != [Step::Uncordon]);
+        let machines = || tasks().map(|task| &task.machine).collect();
+        let first = tasks().next();
+        let batch = first.map(|task| Batch::new(cluster, machines(), &task.steps));
+        let goal =
+            |task: &'a Task| Some((&task.machine, task.terms.upgrade.as_ref()?.upgrade.clone()));
+        Self {
+            batches: Vec::from_iter(batch),
+            upgrades: tasks().filter_map(goal).collect(),
+            ..Self::default()
+        }
+    }
+
     pub(in crate::operations) fn of_stage(
         planner: &dyn Planner,
         spec: &TalosOperationSpec,
@@ -141,11 +168,7 @@ impl<'a> Procedure<'a> {
         let stops_one = batches.iter().flatten().any(|it| is_control_plane(it));
         let etcd =
             without_spare(&steps, &planner.terms()).filter(|_| stops_one && control_planes <= 2);
-        let batch = |machines: Vec<&'a TalosMachine>| {
-            let applies = |step: &&Step| machines.iter().any(|it| step.applies(it));
-            let steps = steps.iter().filter(applies).cloned().collect();
-            Batch { machines, steps }
-        };
+        let batch = |machines| Batch::new(object, machines, &steps);
         Ok(Self {
             batches: batches.into_iter().map(batch).collect(),
             held,

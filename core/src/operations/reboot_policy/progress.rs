@@ -3,12 +3,13 @@
 use super::is_policy_reboot;
 use super::start::{is_open, unconfirmed};
 use crate::node::halt::Wait;
-use ichor_crds::conditions::{WAITING, machine as reason, reclaim};
+use ichor_crds::conditions::{WAITING, machine as reason, operation, reclaim};
 use ichor_crds::{MachineOperationPhase, MachineOperationStatus, TalosCluster, TalosOperation};
 use kube::ResourceExt as _;
 
 /// The waits of an operation that its machines report with the same reason.
-const SHARED: [&str; 7] = [
+const SHARED: [&str; 8] = [
+    operation::FINDING_UNCONFIRMED,
     reason::CLUSTER_LOCK_HELD,
     reason::CLUSTER_SHUTTING_DOWN,
     reason::DRAIN_BLOCKED,

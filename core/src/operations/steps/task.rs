@@ -49,6 +49,8 @@ pub struct Terms {
     pub is_rollout: bool,
     /// The machine reboots through its firmware.
     pub cycles_power: bool,
+    /// The cluster has switched off the drains that are no part of a wipe.
+    pub skips_drain: bool,
     /// The claims that may lose their last copy.
     pub confirmed_losses: Vec<String>,
     /// The cluster is new, and has never had a Kubernetes API to wait for.
@@ -126,6 +128,11 @@ impl Task {
     /// Whether the machine reboots, and must be healthy again afterwards.
     pub fn reboots(&self) -> bool {
         self.has(Purpose::Reboot)
+    }
+
+    /// Whether a blocked drain pauses the operation. Nobody has asked for a reboot of the policy, so nobody would resume that.
+    pub fn fails_if_blocked(&self) -> bool {
+        self.terms.staged.is_none()
     }
 
     /// Whether the task waits while the endpoint or another API server is down [ask-the-api-server]. A machine that does not run may need the

@@ -1,7 +1,7 @@
 //! Keeps a wipe from destroying data that nobody has confirmed [name-lost-claims].
 
 use super::task::{Progress, State, Task};
-use crate::cluster::volumes::{Impact, by_certainty, unconfirmed};
+use crate::cluster::volumes::{Impact, UNKNOWN, by_certainty, unconfirmed};
 use crate::node::halt::Halt;
 use crate::support::text::listed;
 use ichor_crds::conditions::operation::DATA_LOSS_UNCONFIRMED;
@@ -17,6 +17,7 @@ pub(super) fn noted(task: &Task, impact: Option<&Impact>) -> Task {
             check.lost = impact.confirmation();
             check.uncertain = impact.doubts();
             check.unknown = None;
+            check.has_last_replica = (!impact.last_replicas.is_empty()).then_some(true);
         }
         None if is_first => check.unknown = Some(true),
         // What was found before still needs its confirmation.
@@ -25,10 +26,27 @@ pub(super) fn noted(task: &Task, impact: Option<&Impact>) -> Task {
     task
 }
 
+/// Returns the task with a first check that could not list the claims. A person must confirm that.
+pub(super) fn unlisted(task: &Task) -> Task {
+    let mut task = noted(task, None);
+    let check = task.entry.volumes.get_or_insert_default();
+    if check.unknown == Some(true) {
+        check.lost = vec![UNKNOWN.to_owned()];
+    }
+    task
+}
+
 /// Returns the wait of a task whose entry names lost claims that nobody has confirmed.
 pub(super) fn awaited_confirmation<F>(task: &Task) -> Option<Progress<F>> {
     let check = task.entry.volumes.as_ref()?;
     let open = unconfirmed(&check.lost, &task.terms.confirmed_losses);
+    if open == [UNKNOWN] {
+        let text = format!(
+            "the volumes of the cluster cannot be listed, so it is not known which claims the wipe destroys. The controller's log says why. \
+             To go on anyway, add {UNKNOWN} to spec.confirmDataLoss"
+        );
+        return Some(task.in_progress(State::Halted(Halt::wait(DATA_LOSS_UNCONFIRMED, text))));
+    }
     let losses = match by_certainty(&open, &check.uncertain) {
         _ if open.is_empty() => return None,
         (lost, uncertain) if uncertain.is_empty() => {

@@ -7,7 +7,7 @@ use ichor_core::cluster::drain::{PodController, PodFacts};
 use ichor_core::cluster::volumes::objects::qualified;
 use ichor_crds::text::bounded;
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
@@ -59,7 +59,7 @@ impl Answer {
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-pub(super) struct Pod {
+pub(in crate::access::kubernetes) struct Pod {
     metadata: PodMetadata,
     spec: PodSpec,
 }
@@ -72,7 +72,7 @@ struct PodMetadata {
     uid: String,
     creation_timestamp: Option<Time>,
     deletion_timestamp: Option<IgnoredAny>,
-    labels: PodLabels,
+    labels: BTreeMap<String, String>,
     owner_references: Vec<OwnerReference>,
     annotations: PodAnnotations,
 }
@@ -90,13 +90,6 @@ struct OwnerReference {
 struct PodAnnotations {
     #[serde(rename = "kubernetes.io/config.mirror")]
     mirror: Option<IgnoredAny>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct PodLabels {
-    #[serde(rename = "app.kubernetes.io/name")]
-    name: String,
 }
 
 #[derive(Default, Deserialize)]
@@ -154,10 +147,16 @@ impl Pod {
         after.is_some_and(|after| after >= if tolerates { 0.0 } else { 10.0 })
     }
 
+    pub fn labels(&self) -> &BTreeMap<String, String> {
+        &self.metadata.labels
+    }
+
     pub fn facts(&self, cordoned_at: Timestamp) -> PodFacts {
         let metadata = &self.metadata;
         let mut owners = metadata.owner_references.iter();
-        let controller = match owners.find(|owner| owner.controller) {
+        let owner = owners.find(|owner| owner.controller);
+        let application = metadata.labels.get("app.kubernetes.io/name");
+        let controller = match owner {
             _ if metadata.annotations.mirror.is_some() => PodController::Kubelet,
             None => PodController::None,
             Some(owner) if owner.kind == "DaemonSet" && owner.api_version == "apps/v1" => {
@@ -173,13 +172,14 @@ impl Pod {
             name: bounded(&metadata.name, NAME_MAX),
             uid: bounded(&metadata.uid, NAME_MAX),
             controller,
+            owner_kind: owner.map_or_else(String::new, |owner| bounded(&owner.kind, NAME_MAX)),
             node: bounded(&self.spec.node_name, NAME_MAX),
             has_empty_dir: volumes().any(|volume| volume.empty_dir.is_some()),
             has_claim: !claims.is_empty()
                 || volumes().any(|volume| volume.iscsi.or(volume.fc).is_some()),
             claims,
             is_newcomer: self.is_newcomer(cordoned_at),
-            is_ichor: metadata.labels.name == "ichor",
+            is_ichor: application.is_some_and(|name| name == "ichor"),
             is_terminating: metadata.deletion_timestamp.is_some(),
         }
     }
@@ -195,25 +195,6 @@ pub(super) struct Labelled {
 #[serde(default)]
 pub(super) struct Labels {
     pub labels: BTreeMap<String, String>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-pub(super) struct Budget {
-    pub metadata: BudgetMetadata,
-    pub spec: BudgetSpec,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-pub(super) struct BudgetMetadata {
-    pub name: String,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-pub(super) struct BudgetSpec {
-    pub selector: Option<LabelSelector>,
 }
 
 #[cfg(test)]

@@ -7,7 +7,8 @@ use async_trait::async_trait;
 use ichor_core::cilium::ControlPlane;
 use ichor_core::cluster::defragment::Members;
 use ichor_core::cluster::etcd::Etcd;
-use ichor_core::config::configuration::{InstallSettings, Rendered};
+use ichor_core::config::configuration::Rendered;
+use ichor_core::config::install_settings::InstallSettings;
 use ichor_core::node::calls::Cause;
 use ichor_core::operations::steps::{
     Components, Connection, Contact, Presence, Report, StepError, Task,
@@ -151,6 +152,10 @@ impl Connection<Fresh> for Visit<'_> {
 
     async fn image(&self) -> Result<BootImage, StepError> {
         self.read(self.machine.image()).await
+    }
+
+    async fn kernel_command_line(&self) -> Result<String, StepError> {
+        self.read(self.machine.kernel_command_line()).await
     }
 
     async fn install_settings(&self) -> Result<InstallSettings, StepError> {

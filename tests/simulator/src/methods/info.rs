@@ -202,6 +202,14 @@ fn read(node: &Node, request: &pb::ReadRequest) -> Result<Reply, Status> {
         "/proc/sys/kernel/random/boot_id" => Ok(data(
             format!("{}\n", node.read(|state| state.boot_id.clone())).into_bytes(),
         )),
+        "/proc/cmdline" => {
+            let release = node.release();
+            let platform = release.platform.unwrap_or_default();
+            let arguments = release.kernel_arguments.join(" ");
+            let line =
+                format!("talos.platform={platform} console=tty0 slab_nomerge pti=on {arguments}");
+            Ok(data(format!("{}\n", line.trim_end()).into_bytes()))
+        }
         "/etc/hostname" => Ok(data(
             format!("{}\n", node.read(|state| state.hostname(&node.machine))).into_bytes(),
         )),

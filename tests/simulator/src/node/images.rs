@@ -39,6 +39,7 @@ impl Image {
             schematic: repository.split('/').find(is_schematic).map(str::to_owned),
             platform: None,
             built: None,
+            kernel_arguments: Vec::new(),
         };
         // From 1.10 on, the kernel arguments are a part of the image.
         if release.minor() >= 10 {

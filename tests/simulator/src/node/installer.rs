@@ -23,15 +23,28 @@ impl Node {
         self.spawn(async move {
             let send = |progress| drop(sender.unbounded_send(progress));
             let print = |line: &str| send(Progress::Message(format!("{line}\n")));
-            let code = node.run_installer(&image, print).await;
+            let code = node
+                .run_installer(&image, node.minor_version() >= 14, print)
+                .await;
             node.change(|state| state.installing = false);
             send(Progress::ExitCode(code));
         });
         receiver
     }
 
-    /// Runs the installer, and returns its exit code.
-    pub(super) async fn run_installer(&self, image: &Image, print: impl Fn(&str)) -> i32 {
+    /// Whether the configuration lets GRUB use the command line of the image (read in `cmd/installer/cmd/installer/install.go`).
+    fn wants_image_arguments(&self) -> bool {
+        let text = self.read(super::State::config_text).unwrap_or_default();
+        text.contains("grubUseUKICmdline: true") || text.contains("kind: UnattendedInstallConfig")
+    }
+
+    /// Runs the installer, and returns its exit code. From 1.14, the newer call tells it to give GRUB the arguments of its image (`lifecycle.go`).
+    pub(super) async fn run_installer(
+        &self,
+        image: &Image,
+        takes_arguments: bool,
+        print: impl Fn(&str),
+    ) -> i32 {
         let (host, new) = (self.release(), &image.release);
         let failure = |code| if new.minor() < 14 { 1 } else { code };
         print("running pre-flight checks");
@@ -45,6 +58,17 @@ impl Node {
         if self.change(|state| std::mem::take(&mut state.fails_next_install)) {
             print("failed to install bootloader: input/output error");
             return failure(FAILED);
+        }
+        let mut new = new.clone();
+        if takes_arguments || self.machine.spec.image.has_sd_boot() || self.wants_image_arguments()
+        {
+            let own = &self.machine.spec.image;
+            let text = match &new.built {
+                Some((built, _)) => built.text.as_str(),
+                None if new.schematic == own.schematic => &own.definition,
+                None => "",
+            };
+            new.kernel_arguments = crate::factory::kernel_arguments(text);
         }
         self.change(|state| {
             state.slots.install(new.clone());

@@ -85,7 +85,7 @@ impl Node {
                 node.drain(Stage::Upgrading).await;
                 node.stop_kubelet(Stage::Upgrading).await;
                 node.stop_etcd();
-                let code = node.run_installer(&image, |_| {}).await;
+                let code = node.run_installer(&image, false, |_| {}).await;
                 node.stop_services().await;
                 if code != 0 {
                     tokio::time::sleep(ms(timings.failure)).await;

@@ -14,6 +14,8 @@ pub struct Release {
     pub platform: Option<String>,
     /// What a simulated factory has put into it, and the URL of that factory.
     pub built: Option<(Built, String)>,
+    /// The arguments of its schematic that the loader passes to the kernel.
+    pub kernel_arguments: Vec<String>,
 }
 
 impl Release {
@@ -69,6 +71,7 @@ impl Slots {
             schematic: spec.image.schematic.clone(),
             platform: Some(spec.image.platform.clone()),
             built: None,
+            kernel_arguments: crate::factory::kernel_arguments(&spec.image.definition),
         };
         Self {
             default: Slot {

@@ -15,6 +15,7 @@ pub fn drafts(node: &Node, kind: &str) -> Vec<Draft> {
             let secure_boot = node.machine.spec.image.secure_boot;
             let spec = specs::SecurityState {
                 secure_boot,
+                booted_with_uki: node.machine.spec.image.has_sd_boot(),
                 ..specs::SecurityState::default()
             };
             let owner = "runtime.SecurityStateController";

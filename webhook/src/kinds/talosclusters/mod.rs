@@ -100,6 +100,7 @@ impl AdmissionKind for TalosCluster {
         bundle::missing,
         bundle::malformed,
         warning::installer,
+        warning::overlays,
         endpoint::default_port,
         upgrade::not_upgraded,
     ];
@@ -138,7 +139,9 @@ impl AdmissionKind for TalosCluster {
             }
         };
         let machines = async {
-            let changes = upgrade::needs_machines(facts) || shape::raised_contract(facts).is_some();
+            let changes = upgrade::needs_machines(facts)
+                || shape::raised_contract(facts).is_some()
+                || warning::changes_image(facts);
             if changes && !is_corrected(facts) {
                 machines(facts, lookups).await
             } else {

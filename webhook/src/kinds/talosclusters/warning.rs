@@ -2,7 +2,7 @@
 
 use super::{Facts, Snapshot};
 use crate::common::short;
-use crate::installer_image::unpublished_image_warning;
+use crate::installer_image::{overlay_warning, unpublished_image_warning};
 use crate::kinds::talosconfigpatches::trial::broken_by;
 use ichor_core::setup::discovery::DISCOVER_NOW;
 use ichor_core::support::text::namespace_flag;
@@ -35,6 +35,23 @@ pub(super) fn unaccepted_endpoint(snapshot: &Snapshot) -> Option<String> {
             namespace_flag(Some(&facts.namespace))
         )
     })
+}
+
+/// Whether an update names another image.
+pub(super) fn changes_image(facts: &Facts) -> bool {
+    facts.change_of_spec().is_some_and(|(new, old)| {
+        new.schematic != old.schematic || new.install_image != old.install_image
+    })
+}
+
+/// Warns about the first machine whose overlay the new image changes.
+pub(super) fn overlays(snapshot: &Snapshot) -> Option<String> {
+    let spec = snapshot
+        .facts
+        .spec()
+        .filter(|_| changes_image(&snapshot.facts))?;
+    let mut machines = snapshot.findings.machines.iter();
+    machines.find_map(|machine| overlay_warning(machine, spec))
 }
 
 /// Warns about an image that the machines cannot pull.

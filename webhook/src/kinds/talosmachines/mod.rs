@@ -84,6 +84,7 @@ impl AdmissionKind for TalosMachine {
         warning::shared_uuid,
         warning::abandoned,
         warning::installer,
+        warning::overlay,
         render::findings,
         cluster_missing,
     ];

@@ -1,7 +1,7 @@
 //! Warnings about valid requests that are probably mistakes [warn-about-likely-mistakes].
 
 use super::{Snapshot, approves};
-use crate::installer_image::unpublished_image_warning;
+use crate::installer_image::{overlay_warning, unpublished_image_warning};
 use ichor_crds::ABANDON;
 
 /// Configurations are sent only to a machine with the approved certificate [pin-maintenance-certificate]. The warning does not
@@ -38,4 +38,14 @@ pub(super) fn installer(snapshot: &Snapshot) -> Option<String> {
     let cluster = snapshot.findings.cluster.as_ref()?.found()?;
     let version = &cluster.spec.talos_version;
     unpublished_image_warning("spec.install.image", install.image.as_ref()?, version)
+}
+
+/// Warns if another image changes the overlay of the machine.
+pub(super) fn overlay(snapshot: &Snapshot) -> Option<String> {
+    let facts = &snapshot.facts;
+    let (spec, old) = facts.change_of_spec()?;
+    let cluster = snapshot.findings.cluster.as_ref()?.found()?;
+    let mut machine = ichor_crds::TalosMachine::new(&facts.name, spec.clone());
+    machine.status = facts.status().cloned();
+    overlay_warning(&machine, &cluster.spec).filter(|_| spec.install != old.install)
 }

@@ -2,7 +2,7 @@
 
 use super::Facts;
 use crate::field::FieldError;
-use ichor_core::cluster::volumes::ALL;
+use ichor_core::cluster::volumes::{ALL, UNKNOWN};
 use ichor_core::operations::Request;
 
 /// Requires the name of the machine in `confirm`, as typed or resolved. A restore and `force` require the name of the
@@ -73,13 +73,22 @@ pub(super) fn claim_names(facts: &Facts) -> Vec<FieldError> {
     let is_name = |it: &str| !it.is_empty() && !it.contains(['/', '*', ',', ' ']);
     let is_valid = |entry: &str| match entry.split_once('/') {
         Some((namespace, name)) => is_name(namespace) && is_name(name),
-        None => entry == ALL,
+        None => [ALL, UNKNOWN].contains(&entry),
     };
     let mut entries = facts
         .spec()
         .into_iter()
         .flat_map(|it| &it.confirm_data_loss);
-    let why = "each entry must be one NAMESPACE/NAME, or \"*\" for all claims";
+    let why = "each entry must be one NAMESPACE/NAME, \"*\" for all claims, or \"unknown\" for claims that cannot be listed";
     let wrong = entries.find(|it| !is_valid(it));
     Vec::from_iter(wrong.map(|it| FieldError::invalid("spec.confirmDataLoss", it, why)))
+}
+
+/// Refuses an entry of `spec.accept` that can match no finding.
+pub(super) fn accepted_settings(facts: &Facts) -> Vec<FieldError> {
+    let mut entries = facts.spec().into_iter().flat_map(|spec| &spec.accept);
+    let why = "the setting must be overlay, removeFromImage, lastHealthyNode or closedBudget, as in status.findings. Claims belong in \
+               spec.confirmDataLoss";
+    let wrong = entries.find(|entry| !entry.is_for_operations());
+    Vec::from_iter(wrong.map(|entry| FieldError::invalid("spec.accept", &entry.setting, why)))
 }

@@ -62,6 +62,7 @@ impl AdmissionKind for TalosOperation {
         blank::target,
         consent::confirmation,
         consent::claim_names,
+        consent::accepted_settings,
         immutable::only_paused_changes,
         immutable::started_restore_cannot_pause,
     ];
@@ -88,7 +89,7 @@ impl AdmissionKind for TalosOperation {
         copies::copied,
     ];
 
-    /// To start a copy, a caller needs the verb for new operations of the kind, or `update`. To confirm a loss of data, it needs the verb, too.
+    /// To start a copy, a caller needs the verb for new operations of the kind, or `update`. To confirm a finding, it needs the verb, too.
     fn permission(facts: &Facts) -> Option<Permission> {
         let update = || Permission {
             verb: "update",
@@ -100,9 +101,9 @@ impl AdmissionKind for TalosOperation {
         if facts.is_started {
             return Some(facts.spec().and_then(permission).unwrap_or_else(update));
         }
-        let confirms = facts
-            .change_of_spec()
-            .filter(|(new, old)| new.confirm_data_loss != old.confirm_data_loss);
+        let confirms = facts.change_of_spec().filter(|(new, old)| {
+            new.confirm_data_loss != old.confirm_data_loss || new.accept != old.accept
+        });
         facts
             .created()
             .or(confirms.map(|it| it.0))

@@ -163,6 +163,26 @@ impl Schematic {
         all.unwrap_or_default()
     }
 
+    /// Returns the words that it adds to the command line. An argument that begins with `-` removes another one.
+    pub fn added_arguments(&self) -> Vec<String> {
+        let added = self.kernel_arguments().iter();
+        let words = added.flat_map(|argument| argument.split_whitespace());
+        words
+            .filter(|word| !word.starts_with('-'))
+            .map(str::to_owned)
+            .collect()
+    }
+
+    /// Returns its extensions, kernel arguments and options that `new` lacks. Another value is no loss.
+    pub fn dropped_by(&self, new: &Self) -> Vec<String> {
+        let name = |part: &str| part.split('=').next().unwrap_or(part).to_owned();
+        let mut kept: Vec<_> = new.parts().iter().map(|part| name(part)).collect();
+        kept.extend(self.overlay().map(|own| format!("overlay {own}")));
+        let mut own = self.parts();
+        own.retain(|part| !kept.contains(&name(part)));
+        own
+    }
+
     /// Names everything that a machine gets from it.
     pub fn parts(&self) -> Vec<String> {
         let extensions = self.extensions().iter();

@@ -110,8 +110,12 @@ fn running<F: Proof>(
     if let Some(progress) = baseline.progress(task) {
         return Ok(progress.into());
     }
-    let is_pointless = task.wipes() && lacks_cluster(&report, etcd);
-    Ok(match report.node_name.filter(|_| !is_pointless) {
+    let is_skipped = if task.wipes() {
+        lacks_cluster(&report, etcd)
+    } else {
+        task.terms.skips_drain
+    };
+    Ok(match report.node_name.filter(|_| !is_skipped) {
         Some(node) => Action::Drain {
             node,
             boot_id: report.boot_id,
@@ -138,11 +142,8 @@ fn drained<F>(task: &Task, result: Result<Drained, String>) -> Progress<F> {
     let mut progress = match drain {
         Drain::Done => task.finished(None),
         Drain::Waiting(text) => task.watching(&text),
-        // Nobody has asked for it, so nobody would resume it.
-        Drain::Blocked(why) if task.terms.staged.is_some() => {
-            halted(Halt::wait(DRAIN_BLOCKED, why))
-        }
-        Drain::Blocked(why) => halted(Halt::Fail(why)),
+        Drain::Blocked(why) if task.fails_if_blocked() => halted(Halt::Fail(why)),
+        Drain::Blocked(why) => halted(Halt::wait(DRAIN_BLOCKED, why)),
     };
     progress.entry.cordoned = cordoned.or(progress.entry.cordoned);
     progress

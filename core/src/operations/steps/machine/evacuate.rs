@@ -8,7 +8,7 @@ use crate::cluster::volumes::{Fate, Impact, Wipe};
 use crate::node::halt::Halt;
 use crate::operations::steps::action::{Action, Decision};
 use crate::operations::steps::declaration::{Declaration, Purpose};
-use crate::operations::steps::error::StepError;
+use crate::operations::steps::error::{Read, StepError};
 use crate::operations::steps::reader::{Proof, Reader, Report};
 use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::{Progress, State, Task};
@@ -36,8 +36,8 @@ pub(in crate::operations::steps) enum Facts {
 pub(in crate::operations::steps) enum Storage {
     /// The machine has no Node, or its cluster has no Kubernetes API yet.
     WithoutNode,
-    /// Kubernetes does not answer.
-    Unknown,
+    /// The volumes cannot be listed. If that is an outage of the API servers, the step waits for them instead of a person.
+    Unknown(Read<()>),
     /// No replica has to move.
     InPlace(Impact),
     /// Replicas have to move from this node of Longhorn, if that still exists.
@@ -75,7 +75,10 @@ impl PlainStep for Evacuate {
                     Some(impact) => {
                         Storage::Moving(impact, reader.longhorn_node(node).await?.map(Box::new))
                     }
-                    None => Storage::Unknown,
+                    None if task.begins_alone() => Storage::Unknown(StepError::as_fact(
+                        reader.require_api_servers(task).await,
+                    )?),
+                    None => Storage::Unknown(Ok(())),
                 }
             }
             None => Storage::WithoutNode,
@@ -103,7 +106,10 @@ impl PlainStep for Evacuate {
         };
         Ok(match *storage {
             Storage::WithoutNode => task.finished(None).into(),
-            Storage::Unknown => checked(task, None, false).into(),
+            Storage::Unknown(api_servers) => {
+                api_servers?;
+                checked(&volumes::unlisted(task), None, false).into()
+            }
             Storage::InPlace(impact) | Storage::Moving(impact, None) => {
                 checked(task, Some(&impact), false).into()
             }

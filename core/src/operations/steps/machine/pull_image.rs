@@ -53,7 +53,8 @@ impl PlainStep for PullImage {
     fn decide<F: Proof>(&self, task: &Task, facts: Facts<F>) -> Decision<F> {
         let software = &facts.software;
         if software.needs_nothing()? {
-            return Ok(task.after(Step::Verify.id(), None).into());
+            let note = software.lack();
+            return Ok(task.after(Step::Verify.id(), note.as_deref()).into());
         }
         require_stoppable(task, &facts.report, facts.etcd.as_ref())?;
         let image = software.installer().map_err(StepError::Fail)?;
@@ -64,6 +65,7 @@ impl PlainStep for PullImage {
         // The status names the image first, because the pull may take minutes.
         if task.entry.image.as_ref() != Some(&image) {
             let mut progress = task.in_progress(State::Advanced);
+            progress.entry.kernel_arguments = software.expected_arguments(&image);
             progress.entry.image = Some(image);
             return Ok(progress.into());
         }

@@ -3,13 +3,14 @@
 //! Talos has two slots, and an installation writes the one that is not the default. A second installation on the same boot would overwrite the
 //! running version, to which Talos falls back. So the TalosMachine keeps the record of each installation, which outlives its operation.
 
-use crate::config::configuration::InstallSettings;
 use crate::config::image::Upgrade;
+use crate::config::install_settings::InstallSettings;
 use crate::node::calls::{InstallCall, Order};
 use crate::operations::steps::Step;
 use crate::operations::steps::error::StepError;
 use crate::operations::steps::reader::{Connection, Report};
 use crate::operations::steps::task::{Progress, State, Task};
+use crate::support::text::listed;
 use crate::support::version::Minor;
 use ichor_crds::conditions::reclaim::NOT_READY;
 use ichor_crds::{BootImage, InstallationRecord};
@@ -17,6 +18,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 /// The first version with the `LifecycleService`.
 const LIFECYCLE: Minor = Minor::new(1, 13);
+/// Maximum number of kernel arguments in a status, and the length of each.
+const ARGUMENTS_MAX: usize = 64;
+const ARGUMENT_MAX: usize = 256;
 
 /// The way out of a new Talos that hangs before it can fall back. Its slot is still the default, so the next installer would write the other one.
 pub const IF_IT_HANGS: &str = "If its console shows that the new Talos hangs, restart the machine, and choose the previous entry of its boot menu. \
@@ -38,6 +42,10 @@ pub(in crate::operations::steps) struct Software {
     settings: InstallSettings,
     /// Whether the machine starts, and would be mistaken for one without a schematic.
     lacks_extensions: bool,
+    /// The command line of its kernel. It is read only if an image has kernel arguments.
+    command_line: Option<String>,
+    /// The kernel arguments that it must have after the upgrade, and lacks now.
+    missing_arguments: Vec<String>,
 }
 
 impl Software {
@@ -65,7 +73,7 @@ impl Software {
         let last_installed = status.and_then(|status| status.installation.as_deref());
         let last_image = status.and_then(|status| status.running_image.as_deref());
         let had_schematic = last_image.is_some_and(|image| image.schematic.is_some());
-        Ok(Some(Self {
+        let mut software = Self {
             goal: goal.upgrade.clone(),
             version: report.version.clone(),
             installed: last_installed
@@ -74,7 +82,61 @@ impl Software {
             lacks_extensions: report.is_at("booting") && image.schematic.is_none() && had_schematic,
             image,
             settings,
-        }))
+            command_line: None,
+            missing_arguments: Vec::new(),
+        };
+        let expected = &task.entry.kernel_arguments;
+        if !expected.is_empty() || !software.image_arguments().is_empty() {
+            software.command_line = Some(connection.kernel_command_line().await?);
+        }
+        let missing = expected.iter().filter(|word| !software.has_argument(word));
+        software.missing_arguments = missing.cloned().collect();
+        Ok(Some(software))
+    }
+
+    fn image_arguments(&self) -> Vec<String> {
+        let image = self.installer().into_iter();
+        image
+            .flat_map(|image| self.goal.kernel_arguments(&image, &self.image))
+            .collect()
+    }
+
+    fn has_argument(&self, argument: &str) -> bool {
+        let mut words = self.command_line.iter().flat_map(|line| line.split(' '));
+        // Talos may write an argument without a value as `name=`.
+        words.any(|word| word.trim_end_matches('=') == argument.trim_end_matches('='))
+    }
+
+    /// Returns the kernel arguments by which the upgrade is judged. One that the machine has ignored before does not fail it.
+    pub(super) fn expected_arguments(&self, image: &str) -> Vec<String> {
+        let exchange = self.goal.exchange(image, &self.image);
+        let is_new = |word: &String| {
+            exchange.as_ref().is_some_and(|exchange| {
+                let mut old = exchange.old.iter();
+                old.all(|old| !old.added_arguments().contains(word))
+            })
+        };
+        let mut arguments = self.image_arguments();
+        arguments.retain(|word| {
+            let is_owed = is_new(word) || self.missing_arguments.contains(word);
+            word.len() <= ARGUMENT_MAX && (is_owed || self.has_argument(word))
+        });
+        arguments.truncate(ARGUMENTS_MAX);
+        arguments
+    }
+
+    /// Names the missing kernel arguments.
+    pub(super) fn lack(&self) -> Option<String> {
+        let missing = listed(&self.missing_arguments);
+        (!self.missing_arguments.is_empty())
+            .then(|| format!("the kernel runs without these arguments of the image: {missing}"))
+    }
+
+    /// Whether a person has changed the configuration, so that another installation adds the missing kernel arguments.
+    fn gains_arguments(&self) -> bool {
+        !self.missing_arguments.is_empty()
+            && (self.settings.has_kernel_args
+                || !self.settings.ignores_image_args(&self.version, &self.image))
     }
 
     /// Waits until the machine says which extensions it has.
@@ -94,7 +156,7 @@ impl Software {
                 "the installer has failed on this boot, and may have written a part of the image. Reboot the machine, and resume the operation",
             )),
             Some(_) => Ok(false),
-            None => Ok(self.goal.is_reached(&self.version, &self.image)),
+            None => Ok(self.goal.is_reached(&self.version, &self.image) && !self.gains_arguments()),
         }
     }
 

@@ -1,10 +1,10 @@
-//! Checks that the machine runs the installed version.
+//! Checks that the machine runs the installed version, with the kernel arguments of its image.
 
 use super::upgrade::Software;
-use crate::config::image::{EMPTY_SCHEMATIC, Installer};
+use crate::config::image::{EMPTY_SCHEMATIC, Installer, Upgrade};
 use crate::node::halt::Halt;
 use crate::operations::steps::Step;
-use crate::operations::steps::action::Decision;
+use crate::operations::steps::action::{Action, Change, Decision};
 use crate::operations::steps::declaration::{Declaration, Lock, Purpose};
 use crate::operations::steps::error::StepError;
 use crate::operations::steps::reader::{Proof, Reader};
@@ -46,11 +46,33 @@ impl PlainStep for Verify {
             }
             None => software.goal.is_reached(&software.version, &software.image),
         };
-        if is_reached {
-            return Ok(task.finished(task.entry.message.as_deref()).into());
+        if !is_reached {
+            return Ok(fallen_back(task, &software).into());
         }
-        Ok(fallen_back(task, &software).into())
+        Ok(match software.lack() {
+            // The machine works, so it takes Pods while the operation is paused.
+            Some(lack) => Action::Uncordon(Box::new(move |task, change| {
+                without_arguments(task, &lack, &change)
+            })),
+            None => task.finished(task.entry.message.as_deref()).into(),
+        })
     }
+}
+
+/// A resume installs the image once more, if the configuration has changed for that. Otherwise, it accepts the lack.
+fn without_arguments<F>(task: &Task, lack: &str, uncordon: &Change) -> Progress<F> {
+    let why = format!(
+        "{lack}. With GRUB, the installer ignores them. {}. Then resume the operation. Without such a patch, a resume goes on without them",
+        Upgrade::FOR_GRUB
+    );
+    let mut progress = from_the_start(task, why);
+    if progress.entry.warned.replace(true).is_some() {
+        progress.entry.kernel_arguments.clear();
+    }
+    if *uncordon == Change::Done {
+        progress.entry.cordoned = None;
+    }
+    progress
 }
 
 fn has_schematic(installer: &str, software: &Software) -> bool {
@@ -65,7 +87,6 @@ fn has_schematic(installer: &str, software: &Software) -> bool {
         .is_none_or(|installed| installed == running)
 }
 
-/// Fails, so that a resume begins again on this boot.
 fn fallen_back<F>(task: &Task, software: &Software) -> Progress<F> {
     let wanted = &software.goal.version;
     let running = if software.version == *wanted {
@@ -78,6 +99,11 @@ fn fallen_back<F>(task: &Task, software: &Software) -> Progress<F> {
          If you had to choose this version in the boot menu, run talosctl rollback first, so that the machine boots it by itself. Otherwise, \
          the installer overwrites it. Then resume the operation to install the image again"
     );
+    from_the_start(task, why)
+}
+
+/// Fails, so that a resume begins again on this boot.
+fn from_the_start<F>(task: &Task, why: String) -> Progress<F> {
     let entry = MachineOperationStatus {
         image: None,
         boot_id: None,

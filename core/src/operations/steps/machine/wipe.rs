@@ -2,7 +2,7 @@
 
 use super::members::leaves_by_itself;
 use crate::cluster::etcd::Etcd;
-use crate::cluster::volumes::{Fate, Impact, Wipe, unconfirmed};
+use crate::cluster::volumes::{Fate, Impact, UNKNOWN, Wipe, unconfirmed};
 use crate::node::calls::{Cause, EtcdAnswer};
 use crate::node::membership::node_of;
 use crate::operations::steps::action::Decision;
@@ -100,6 +100,7 @@ impl Recheck {
 /// Adds the claims that the first check has found, and a person has confirmed. Only that check asks the machine about its volumes.
 fn with_confirmed(task: &Task, mut impact: Impact) -> Impact {
     let earlier = task.entry.volumes.iter().flat_map(|check| &check.lost);
+    let earlier = earlier.filter(|claim| *claim != UNKNOWN);
     let is_confirmed =
         |claim: &&String| unconfirmed(from_ref(*claim), &task.terms.confirmed_losses).is_empty();
     let doubts = task.entry.volumes.iter().flat_map(|check| &check.uncertain);

@@ -3,7 +3,8 @@
 use crate::cilium::ControlPlane;
 use crate::cluster::defragment::Members;
 use crate::cluster::etcd::Etcd;
-use crate::config::configuration::{InstallSettings, Rendered};
+use crate::config::configuration::Rendered;
+use crate::config::install_settings::InstallSettings;
 use crate::node::calls::ReadFailure;
 use crate::operations::steps::error::StepError;
 use async_trait::async_trait;
@@ -64,6 +65,9 @@ pub trait Connection<F>: Send + Sync {
 
     /// Reads the image that the machine runs.
     async fn image(&self) -> Result<BootImage, StepError>;
+
+    /// Reads the command line of its kernel, which may contain secrets.
+    async fn kernel_command_line(&self) -> Result<String, StepError>;
 
     /// Reads what its configuration says about installations.
     async fn install_settings(&self) -> Result<InstallSettings, StepError>;

@@ -23,6 +23,8 @@ pub struct RestartPods {
 }
 
 pub enum Facts {
+    /// An earlier operation has finished this rotation.
+    Rotated,
     /// The start of the step is not stored yet. It marks the workloads, so that each is restarted once.
     NotStarted,
     Started {
@@ -53,6 +55,9 @@ impl PlainStep for RestartPods {
         let record = keychain
             .new_cas()
             .record_at(ClusterCa::Kubernetes, Some(RotationPass::Issue))?;
+        if record.pass.is_none() {
+            return Ok(Facts::Rotated);
+        }
         let Some(restarted_at) = started_at(task) else {
             return Ok(Facts::NotStarted);
         };
@@ -62,6 +67,7 @@ impl PlainStep for RestartPods {
 
     fn decide<F: Proof>(&self, task: &Task, facts: Facts) -> Decision<F> {
         Ok(match facts {
+            Facts::Rotated => task.finished(None).into(),
             Facts::NotStarted => task.in_progress(State::Advanced).into(),
             Facts::Started {
                 pods: Err(halt), ..

@@ -159,3 +159,28 @@ fn workloads_restart_one_at_a_time_and_pods_that_never_restart_need_a_person() {
         assert_eq!(progress.entry.warned.is_some(), is_resumed || want == "fails");
     }
 }
+
+#[test]
+fn a_finished_rotation_that_is_created_again_restarts_no_pod() {
+    let mut fake = at_pass(Kubernetes, Issue);
+    let mut rotated = fake.cas.cluster.rotated_cas().clone();
+    let record = rotated.get(Kubernetes).cloned().expect("a record");
+    rotated.set(
+        Kubernetes,
+        RotatedCa {
+            pass: None,
+            ..record
+        },
+    );
+    fake.cas = Arc::new(new_cas(Some(rotated)));
+    let task = task_at(
+        Step::RestartPods(RestartPods {
+            rotation: rotation(),
+        }),
+        "none",
+        110,
+    );
+    let action = decided(&task, &fake);
+    assert!(matches!(action, Action::None(_)));
+    assert!(outcome(&succeeded(&task, action)).starts_with("done"));
+}

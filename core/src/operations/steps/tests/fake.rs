@@ -5,7 +5,8 @@ use crate::cluster::defragment::Members;
 use crate::cluster::etcd::Etcd;
 use crate::cluster::volumes::objects::LonghornNode;
 use crate::cluster::volumes::{Impact, Wipe};
-use crate::config::configuration::{InstallSettings, Rendered};
+use crate::config::configuration::Rendered;
+use crate::config::install_settings::InstallSettings;
 use crate::config::rotation::in_use;
 use crate::node::calls::{Cause, ReadFailure, Stage};
 use crate::operations::steps::{
@@ -321,6 +322,10 @@ impl<F: Proof + Sync + Clone> Connection<F> for &Fake<F> {
 
     async fn image(&self) -> Result<BootImage, StepError> {
         Ok(BootImage::default())
+    }
+
+    async fn kernel_command_line(&self) -> Result<String, StepError> {
+        Ok(String::new())
     }
 
     async fn install_settings(&self) -> Result<InstallSettings, StepError> {

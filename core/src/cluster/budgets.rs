@@ -1,0 +1,120 @@
+//! Recognises the `PodDisruptionBudgets` that never let a drain end.
+
+use super::drain::{PodFacts, covers};
+use super::volumes::objects::qualified;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use std::collections::BTreeMap;
+
+/// A `PodDisruptionBudget`.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Budget {
+    metadata: Metadata,
+    spec: Spec,
+    status: Status,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Metadata {
+    name: String,
+    namespace: String,
+    owner_references: Vec<IgnoredAny>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Spec {
+    selector: Option<LabelSelector>,
+    min_available: Option<IntOrString>,
+    max_unavailable: Option<IntOrString>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Status {
+    expected_pods: u32,
+}
+
+impl Budget {
+    /// Returns its name.
+    pub fn name(&self) -> &str {
+        &self.metadata.name
+    }
+
+    /// Returns its name with its namespace.
+    pub fn qualified_name(&self) -> String {
+        qualified(&self.metadata.namespace, &self.metadata.name)
+    }
+
+    /// Whether it selects a Pod of its namespace with these labels.
+    pub fn selects(&self, labels: &BTreeMap<String, String>) -> bool {
+        covers(self.spec.selector.clone(), labels)
+    }
+
+    /// Whether it allows no eviction even when all its Pods are ready. One with an owner is left to its operator, which opens it in a drain.
+    pub fn is_closed(&self) -> bool {
+        let expected = u64::from(self.status.expected_pods.max(1));
+        let allows_none = match (&self.spec.max_unavailable, &self.spec.min_available) {
+            (Some(unavailable), _) => scaled(unavailable, expected).is_none_or(|pods| pods == 0),
+            (None, Some(available)) => {
+                scaled(available, expected).is_none_or(|pods| pods >= expected)
+            }
+            (None, None) => false,
+        };
+        allows_none && self.metadata.owner_references.is_empty()
+    }
+
+    /// Whether it is over this Pod of a Deployment or a `StatefulSet`. Longhorn opens those over its own kinds of Pods, and Ichor stays.
+    pub fn keeps(&self, pod: &PodFacts, labels: &BTreeMap<String, String>) -> bool {
+        matches!(pod.owner_kind.as_str(), "ReplicaSet" | "StatefulSet")
+            && !pod.is_ichor
+            && !pod.is_terminating
+            && pod.namespace == self.metadata.namespace
+            && self.selects(labels)
+    }
+}
+
+/// Returns a number of Pods. Kubernetes rounds a percentage up.
+fn scaled(value: &IntOrString, expected: u64) -> Option<u64> {
+    match value {
+        IntOrString::Int(pods) => u64::try_from(*pods).ok(),
+        IntOrString::String(text) => {
+            let percent: u32 = text.strip_suffix('%')?.parse().ok()?;
+            Some((u64::from(percent) * expected).div_ceil(100))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{from_value, json};
+
+    #[test]
+    fn a_budget_is_closed_if_it_needs_every_pod_and_has_no_owner() {
+        for (spec, expected, owners, want) in [
+            (json!({"minAvailable": 1}), 1, 0, true),
+            (json!({"minAvailable": 1}), 2, 0, false),
+            (json!({"minAvailable": 1}), 1, 1, false),
+            (json!({"minAvailable": 0}), 1, 0, false),
+            (json!({"minAvailable": "80%"}), 4, 0, true),
+            (json!({"minAvailable": "80%"}), 5, 0, false),
+            (json!({"minAvailable": "most"}), 5, 0, true),
+            (json!({"maxUnavailable": 0}), 9, 0, true),
+            (json!({"maxUnavailable": "0%"}), 9, 0, true),
+            (json!({"maxUnavailable": "1%"}), 1, 0, false),
+            (json!({"maxUnavailable": 1}), 0, 0, false),
+            (json!({}), 1, 0, false),
+        ] {
+            let metadata = json!({"ownerReferences": vec![json!({}); owners]});
+            let budget =
+                json!({"metadata": metadata, "spec": spec, "status": {"expectedPods": expected}});
+            let parsed: Budget = from_value(budget.clone()).expect("a budget");
+            assert_eq!(parsed.is_closed(), want, "{budget}");
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! Reads what the configuration of a machine means for its next installer.
+
+use super::configuration::INSTALL_IMAGE;
+use crate::support::version::Minor;
+use ichor_crds::BootImage;
+use serde_json::Value;
+
+/// What a configuration says about installations.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct InstallSettings {
+    /// The installer image.
+    pub image: Option<String>,
+    /// Whether the installer adds kernel arguments from the configuration.
+    pub has_kernel_args: bool,
+    /// Whether the installer gives GRUB the kernel arguments of its image.
+    pub has_image_args: bool,
+}
+
+impl InstallSettings {
+    /// Reads them from the text of a configuration, which may have fields that Ichor does not know. `None` if it is not YAML.
+    pub fn of(text: &str) -> Option<Self> {
+        let documents: Vec<Value> = serde_saphyr::from_multiple(text).ok()?;
+        let of_kind = |kind: &str| {
+            let mut all = documents.iter().filter(|document| document.is_object());
+            all.find(|document| document["kind"].as_str().unwrap_or("v1alpha1") == kind)
+        };
+        let install = of_kind("v1alpha1").map_or(&Value::Null, |main| &main["machine"]["install"]);
+        let uses_image = install["grubUseUKICmdline"] == true;
+        let images = INSTALL_IMAGE.iter();
+        let mut images = images.filter_map(|(kind, field)| of_kind(kind)?.pointer(field)?.as_str());
+        Some(Self {
+            image: images.find(|image| !image.is_empty()).map(str::to_owned),
+            has_kernel_args: install["extraKernelArgs"].get(0).is_some() && !uses_image,
+            has_image_args: uses_image || of_kind("UnattendedInstallConfig").is_some(),
+        })
+    }
+
+    /// Whether an upgrade of a machine with this version and image would ignore the kernel arguments of the new image. From v1.14, the newer
+    /// calls always take them (`lifecycle.go`).
+    pub fn ignores_image_args(&self, version: &str, runs: &BootImage) -> bool {
+        let is_forced =
+            !self.has_kernel_args && Minor::of(version).is_some_and(|own| own >= Minor::new(1, 14));
+        runs.uki != Some(true) && !self.has_image_args && !is_forced
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn grub_gets_the_arguments_of_an_image_only_if_it_is_told_to() {
+        let legacy = "machine: {newer: 1, install: {extraKernelArgs: [quiet]}}";
+        for (text, version, uki, has_kernel_args, ignores) in [
+            ("machine: {install: {}}", "v1.13.9", false, false, true),
+            ("machine: {install: {}}", "v1.13.9", true, false, false),
+            ("machine: {install: {}}", "v1.14.0", false, false, false),
+            (
+                "machine: {install: {extraKernelArgs: []}}",
+                "v1.13.9",
+                false,
+                false,
+                true,
+            ),
+            (legacy, "v1.14.0", false, true, true),
+            (
+                "machine: {install: {extraKernelArgs: [quiet], grubUseUKICmdline: true}}",
+                "v1.12.9",
+                false,
+                false,
+                false,
+            ),
+            (
+                "machine: {}\n---\nkind: UnattendedInstallConfig",
+                "v1.13.9",
+                false,
+                false,
+                false,
+            ),
+        ] {
+            let settings = InstallSettings::of(text).expect("YAML");
+            let runs = BootImage {
+                uki: Some(uki),
+                ..BootImage::default()
+            };
+            let found = (
+                settings.has_kernel_args,
+                settings.ignores_image_args(version, &runs),
+            );
+            assert_eq!(found, (has_kernel_args, ignores), "{text} {version}");
+        }
+        assert_eq!(InstallSettings::of("machine: {"), None);
+    }
+}

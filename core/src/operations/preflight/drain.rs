@@ -1,0 +1,145 @@
+//! Checks whether the drains of a plan can end, and where their Pods go.
+
+use super::{Facts, Finding, Hold, Readings, Verdict, by_machine, judge};
+use crate::cluster::drain::{self, DrainSettings, Obstacle};
+use crate::node::membership::is_running;
+use crate::operations::kinds::{Batch, Request};
+use crate::operations::steps::always_drains;
+use crate::support::text::listed;
+use ichor_crds::Acceptance;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Pods that the drain settings protect stop the drain, which then names them.
+pub(super) fn forbidden_pods(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
+    let emptied = emptied_nodes(facts, readings);
+    if emptied.is_empty() {
+        return Vec::new();
+    }
+    let question = "which Pods would block a drain";
+    judge(&readings.obstacles, question, |obstacles| {
+        let pods = obstacles.iter().map(|obstacle| &obstacle.pod);
+        let pods: Vec<_> = pods
+            .filter(|pod| emptied.contains(&pod.node))
+            .cloned()
+            .collect();
+        let settings = DrainSettings::of(Some(facts.cluster));
+        let missing = drain::plan(&pods, &settings, false).missing_settings();
+        Vec::from_iter(
+            missing.map(|why| Finding::warning(format!("a drain would be blocked: {why}"))),
+        )
+    })
+}
+
+/// Ichor leaves Pods on their Node, but the older Upgrade call evicts them.
+pub(super) fn without_evictions(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
+    if !matches!(facts.request(), Request::TalosUpgrade(_)) {
+        return Vec::new();
+    }
+    let drains = facts.drains();
+    let mut found = Vec::new();
+    for batch in &facts.plan.batches {
+        let mut drained = drains.iter();
+        let nodes = drained.find(|(other, _)| std::ptr::eq(*other, batch));
+        let case = match (nodes, &readings.capacity) {
+            (None, _) if batch.drains() => continue,
+            (None, _) => "even with --no-drain or spec.drain.enabled: false",
+            (Some((_, nodes)), Ok(capacity)) if capacity.has_any_beside(nodes) => continue,
+            (Some(_), Ok(_) | Err(_)) => "even if no other Node can take its Pods",
+        };
+        let older = batch.machines.iter().filter(|machine| {
+            let status = machine.status.as_ref();
+            let version = status.and_then(|status| status.talos_version.as_deref());
+            version.is_some_and(always_drains)
+        });
+        let text = format!("Talos before v1.13 drains the Node itself, {case}");
+        found.extend(older.map(|machine| (machine.label(), Finding::warning(&text))));
+    }
+    by_machine(found)
+}
+
+/// If the other Nodes are sick, the evicted Pods run nowhere.
+pub(super) fn last_healthy_node(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
+    let drains = facts.drains();
+    if drains.is_empty() {
+        return Vec::new();
+    }
+    let question = "whether a healthy Node is left";
+    let found = judge(&readings.capacity, question, |capacity| {
+        let last = drains.iter().filter_map(|(_, nodes)| {
+            let sick = capacity.sick_beside(nodes);
+            let is_last = !capacity.healthy.is_empty() && !capacity.has_healthy_beside(nodes);
+            (is_last && !sick.is_empty()).then(|| without_healthy(&capacity.healthy, &sick))
+        });
+        last.collect()
+    });
+    required(facts, found)
+}
+
+fn without_healthy(healthy: &[String], sick: &[String]) -> Finding {
+    let text = format!(
+        "the drain of {} leaves no healthy Node, because these are not ready: {}. Repair them first",
+        listed(healthy),
+        listed(sick)
+    );
+    let entries = healthy
+        .iter()
+        .map(|node| Acceptance::new(Acceptance::LAST_HEALTHY_NODE, node));
+    Finding::warning(text).holding(Hold::UntilAccepted(entries.collect()))
+}
+
+/// Such a budget never lets the drain end, which has evicted all other Pods by then.
+pub(super) fn closed_budgets(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
+    let emptied = emptied_nodes(facts, readings);
+    if emptied.is_empty() {
+        return Vec::new();
+    }
+    let question = "whether a PodDisruptionBudget never allows an eviction";
+    let found = judge(&readings.obstacles, question, |obstacles| {
+        let mut pods: BTreeMap<&String, Vec<String>> = BTreeMap::new();
+        for Obstacle { pod, budgets } in obstacles {
+            for budget in budgets.iter().filter(|_| emptied.contains(&pod.node)) {
+                pods.entry(budget).or_default().push(pod.to_string());
+            }
+        }
+        pods.into_iter()
+            .map(|(budget, pods)| closed(budget, &pods))
+            .collect()
+    });
+    required(facts, found)
+}
+
+fn closed(budget: &str, pods: &[String]) -> Finding {
+    let text = format!(
+        "PodDisruptionBudget {budget} allows no eviction even when all its Pods are ready, so the drain waits for {} until it fails. \
+         Add a replica, relax the budget, or delete these Pods during the drain",
+        listed(pods)
+    );
+    let entry = Acceptance::new(Acceptance::CLOSED_BUDGET, budget);
+    Finding::warning(text).holding(Hold::UntilAccepted(vec![entry]))
+}
+
+/// Returns the Nodes from which all Pods are evicted. If the other Nodes are not known, these are all that are drained.
+fn emptied_nodes(facts: &Facts<'_>, readings: &Readings) -> BTreeSet<String> {
+    let keeps_pods = |batch: &Batch<'_>, nodes: &[String]| {
+        let capacity = readings.capacity.as_ref();
+        batch.reboots() && capacity.is_ok_and(|capacity| !capacity.has_any_beside(nodes))
+    };
+    let drains = facts.drains().into_iter();
+    drains
+        .filter(|(batch, nodes)| !keeps_pods(batch, nodes))
+        .flat_map(|(_, nodes)| nodes)
+        .collect()
+}
+
+/// Lets a failed read hold the drain of a machine that runs. For another one, the operation may be what repairs the Kubernetes API.
+fn required(facts: &Facts<'_>, mut found: Vec<Finding>) -> Vec<Finding> {
+    let drains = facts.drains();
+    let mut machines = drains.iter().flat_map(|(batch, _)| &batch.machines);
+    let is_needed = machines.any(|machine| is_running(machine));
+    for finding in &mut found {
+        if is_needed && matches!(finding.verdict, Verdict::Unread(_)) {
+            finding.hold = Hold::UntilRead;
+        }
+    }
+    found
+}

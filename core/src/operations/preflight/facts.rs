@@ -1,0 +1,123 @@
+//! What the checks are given, and which readings a plan needs.
+
+use super::Components;
+use crate::cluster::drain::Obstacle;
+use crate::cluster::nodes::Capacity;
+use crate::cluster::volumes::{Impact, Wipe};
+use crate::node::membership::node_of;
+use crate::operations::kinds::{Batch, Kind, Procedure, Request};
+use ichor_crds::{Snapshot, TalosCluster, TalosMachine, TalosOperation};
+use k8s_openapi::jiff::Timestamp;
+
+/// What was read, or why it was not.
+pub type Reading<T> = Result<T, String>;
+
+/// An operation with its plan.
+#[derive(Clone, Copy, Debug)]
+pub struct Facts<'a> {
+    /// The operation.
+    pub operation: &'a TalosOperation,
+    /// Its cluster.
+    pub cluster: &'a TalosCluster,
+    /// The machines of the cluster, as far as they were read.
+    pub machines: &'a [TalosMachine],
+    /// The whole plan, or the batch that starts now.
+    pub plan: &'a Procedure<'a>,
+    /// The time.
+    pub now: Timestamp,
+}
+
+/// What was read for the checks. Each reading fails until it is made.
+#[derive(Clone, Debug)]
+pub struct Readings {
+    /// The Nodes that take Pods.
+    pub capacity: Reading<Capacity>,
+    /// The Pods that would block a drain.
+    pub obstacles: Reading<Vec<Obstacle>>,
+    /// What the wipe does to the volumes.
+    pub impact: Reading<Impact>,
+    /// The snapshots of the backup that is restored. Their records replace a missing impact.
+    pub snapshots: Vec<Snapshot>,
+    /// The problems of Longhorn and Rook; `None` if the cluster has neither.
+    pub storage: Reading<Option<Vec<String>>>,
+    /// Why the first failing health check of the cluster fails.
+    pub failed_check: Reading<Option<String>>,
+    /// The APIs in use that the new Kubernetes removes.
+    pub removed_apis: Reading<Vec<String>>,
+    /// The components of Kubernetes in the rendered configurations.
+    pub components: Reading<Components>,
+    /// What the Image Factory lacks.
+    pub factory: Reading<Vec<String>>,
+}
+
+impl Default for Readings {
+    fn default() -> Self {
+        Self {
+            capacity: unread(),
+            obstacles: unread(),
+            impact: unread(),
+            snapshots: Vec::new(),
+            storage: unread(),
+            failed_check: unread(),
+            removed_apis: unread(),
+            components: unread(),
+            factory: unread(),
+        }
+    }
+}
+
+fn unread<T>() -> Reading<T> {
+    Err("not read".to_owned())
+}
+
+impl<'a> Facts<'a> {
+    /// Returns the request of the operation.
+    pub fn request(&self) -> Request<'a> {
+        Request::of(&self.operation.spec)
+    }
+
+    pub(super) fn kind(&self) -> Kind<'a> {
+        self.request().kind()
+    }
+
+    /// Returns each batch that is drained, with the names of its Nodes.
+    pub fn drains(&self) -> Vec<(&'a Batch<'a>, Vec<String>)> {
+        let nodes = |batch: &'a Batch<'a>| {
+            let machines = batch.machines.iter().filter(|machine| has_run(machine));
+            let nodes: Vec<_> = machines.filter_map(|machine| node_of(machine)).collect();
+            (batch.drains() && !nodes.is_empty()).then_some((batch, nodes))
+        };
+        self.plan.batches.iter().filter_map(nodes).collect()
+    }
+
+    /// Whether the plan reboots, powers off or wipes a machine.
+    pub fn stops_machines(&self) -> bool {
+        self.plan.batches.iter().any(Batch::stops_machines)
+    }
+
+    /// Whether the health checks of the cluster matter.
+    pub fn needs_health_checks(&self) -> bool {
+        !self.cluster.spec.health_checks.is_empty()
+            && (self.kind().is_rollout() || self.stops_machines())
+    }
+
+    /// Returns what the plan wipes, if that has a Node.
+    pub fn wipe(&self) -> Option<Wipe> {
+        let wipe = if self.request().restore().is_some() {
+            Wipe::of_restore(self.machines)
+        } else {
+            let mut batches = self.plan.batches.iter();
+            let (batch, fate) = batches.find_map(|batch| Some((batch, batch.fate()?)))?;
+            Wipe::of(&node_of(batch.machines.first()?)?, fate)
+        };
+        (!wipe.nodes.is_empty()).then_some(wipe)
+    }
+}
+
+/// Whether Ichor has seen the machine run, so that it may have Pods.
+pub(super) fn has_run(machine: &TalosMachine) -> bool {
+    let status = machine.status.as_ref();
+    status.is_some_and(|status| {
+        status.node_name.is_some() || status.stage.as_deref() == Some("running")
+    })
+}

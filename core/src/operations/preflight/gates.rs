@@ -1,0 +1,47 @@
+//! Checks what the operation would wait for: a maintenance window, the health checks of its cluster, and storage.
+
+use super::{Facts, Finding, Readings, judge};
+use crate::operations::kinds::Start;
+use crate::operations::steps::window::closed;
+use crate::support::text::listed;
+
+pub(super) fn window(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
+    let wait = match facts.kind().start {
+        Start::Gated => closed(&facts.cluster.spec.maintenance_windows, facts.now),
+        Start::AtOnce => None,
+    };
+    Vec::from_iter(wait.map(|wait| Finding::warning(wait.message)))
+}
+
+pub(super) fn health_checks(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
+    if !facts.needs_health_checks() {
+        return Vec::new();
+    }
+    let question = "whether the health checks pass";
+    judge(&readings.failed_check, question, |failure| {
+        failure.iter().map(Finding::warning).collect()
+    })
+}
+
+pub(super) fn storage(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
+    if !facts.stops_machines() {
+        return Vec::new();
+    }
+    let question = "whether Longhorn or Rook has problems";
+    judge(&readings.storage, question, |problems| {
+        let mut found = Vec::new();
+        let Some(problems) = problems else {
+            return found;
+        };
+        if !problems.is_empty() {
+            let text = format!("storage has problems already: {}", listed(problems));
+            found.push(Finding::warning(text));
+        }
+        if facts.kind().is_rollout() && facts.cluster.spec.wait_for_storage.is_none() {
+            found.push(Finding::warning(
+                "the cluster has Longhorn or Rook, but the rollout does not wait for them. Set spec.waitForStorage of the TalosCluster",
+            ));
+        }
+        found
+    })
+}

@@ -1,0 +1,152 @@
+//! Checks what machines lose with the image of an upgrade [keep-what-runs].
+
+use super::{Facts, Finding, Hold, Readings, by_machine, judge};
+use crate::config::image::{Exchange, Installer, Schematic, Upgrade};
+use crate::operations::withdrawal::is_automatic;
+use crate::support::text::listed;
+use crate::support::version::is_older;
+use ichor_crds::text::bounded;
+use ichor_crds::{Acceptance, BootImage, TalosMachine};
+
+pub(super) fn warnings(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
+    if facts.plan.upgrades.is_empty() {
+        return Vec::new();
+    }
+    let all = facts.plan.upgrades.iter().flat_map(|(machine, upgrade)| {
+        let texts = warnings_for(machine, upgrade).into_iter();
+        texts.map(|text| (machine.label(), Finding::warning(text)))
+    });
+    let mut found = by_machine(all);
+    let question = "whether the Image Factory has the image";
+    found.extend(judge(&readings.factory, question, |missing| {
+        let paused = |why| Finding::warning(format!("the upgrade would pause: {why}"));
+        missing.iter().map(paused).collect()
+    }));
+    found
+}
+
+fn warnings_for(machine: &TalosMachine, upgrade: &Upgrade) -> Vec<String> {
+    let mut texts = Vec::new();
+    let Some(status) = &machine.status else {
+        return texts;
+    };
+    let version = status.talos_version.iter();
+    let newer = version.filter(|version| is_older(&upgrade.version, version));
+    texts.extend(newer.map(|version| format!("this is a downgrade from {version}")));
+    let Some(runs) = running_image(machine) else {
+        return texts;
+    };
+    let choice = match upgrade.choose(runs) {
+        Ok(choice) => choice,
+        Err(why) => return vec![format!("the upgrade would pause: {why}")],
+    };
+    let kept = choice.kept.iter();
+    texts.extend(kept.map(|why| format!("the running image is kept, because {why}")));
+    let changes = upgrade.changes(&choice.image, runs);
+    if changes.iter().any(|change| !change.starts_with('+')) {
+        texts.push("another image can remove extensions, an overlay or kernel arguments".into());
+    }
+    let record = status.image_record.as_ref();
+    let arguments = upgrade.kernel_arguments(&choice.image, runs);
+    if record.is_some_and(|record| record.ignores_kernel_arguments == Some(true))
+        && !arguments.is_empty()
+    {
+        texts.push(format!(
+            "with GRUB, the installer ignores the kernel arguments of the image: {}. {}",
+            listed(&arguments),
+            Upgrade::FOR_GRUB
+        ));
+    }
+    texts
+}
+
+/// A board does not start with the wrong overlay, and its loader cannot fall back. Nobody sees what a policy drops.
+pub(super) fn lost_parts(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
+    let is_by_policy = is_automatic(facts.operation);
+    let mut found = Vec::new();
+    for (machine, upgrade) in &facts.plan.upgrades {
+        let Some(runs) = running_image(machine) else {
+            // Without a request, an upgrade keeps whatever runs.
+            if upgrade.is_requested() {
+                let why = "the machine has not reported its image yet";
+                let question = "what the new image lacks";
+                let finding = Finding::unread(question, why).holding(Hold::UntilRead);
+                found.push((machine.label(), finding));
+            }
+            continue;
+        };
+        // Without an installer, the first step fails.
+        let Ok(choice) = upgrade.choose(runs) else {
+            continue;
+        };
+        let Some(exchange) = upgrade.exchange(&choice.image, runs) else {
+            continue;
+        };
+        let dropped = dropped(&exchange, &choice.image, runs).filter(|_| is_by_policy);
+        let findings = overlay(&exchange).into_iter().chain(dropped);
+        found.extend(findings.map(|finding| (machine.label(), finding)));
+    }
+    by_machine(found)
+}
+
+/// Says how an upgrade to the image in the specs changes the overlay of a machine.
+pub fn overlay_change(machine: &TalosMachine, upgrade: &Upgrade) -> Option<String> {
+    let runs = running_image(machine)?;
+    let exchange = upgrade.exchange(&upgrade.choose(runs).ok()?.image, runs)?;
+    Some(overlay(&exchange)?.text)
+}
+
+fn overlay(exchange: &Exchange) -> Option<Finding> {
+    let [old, new] = [&exchange.old, &exchange.new].map(|content| match content {
+        Some(schematic) => schematic.overlay().unwrap_or("none"),
+        None => "unknown",
+    });
+    let has_one = [&exchange.old, &exchange.new]
+        .into_iter()
+        .flatten()
+        .any(|schematic| schematic.overlay().is_some());
+    if !has_one || old == new {
+        return None;
+    }
+    let text = format!(
+        "the overlay changes from {old} to {new}, and a machine with the wrong one does not boot. \
+         Give each kind of board its own spec.install.schematic, with its overlay"
+    );
+    let finding = match (&exchange.old, &exchange.new) {
+        (Some(_), Some(_)) => Finding::warning(text),
+        (None, _) | (_, None) => Finding::unknown(text),
+    };
+    let entry = Acceptance::new(
+        Acceptance::OVERLAY,
+        bounded(&format!("{old} to {new}"), 512),
+    );
+    Some(finding.holding(Hold::UntilAccepted(vec![entry])))
+}
+
+fn dropped(exchange: &Exchange, image: &str, runs: &BootImage) -> Option<Finding> {
+    let entry = |value: &str| Acceptance::new(Acceptance::REMOVE_FROM_IMAGE, bounded(value, 512));
+    if let (Some(old), Some(new)) = (&exchange.old, &exchange.new) {
+        let parts = old.dropped_by(new);
+        let text = format!(
+            "the new image lacks {}. Put that back into the schematic",
+            listed(&parts)
+        );
+        let hold = Hold::UntilAccepted(parts.iter().map(|part| entry(part)).collect());
+        return (!parts.is_empty()).then(|| Finding::warning(text).holding(hold));
+    }
+    let parts = exchange.old.as_ref().map(Schematic::parts);
+    if parts.as_ref().is_some_and(Vec::is_empty) {
+        return None;
+    }
+    let parts = match parts.unwrap_or_else(|| runs.extensions.clone()).as_slice() {
+        [] => "parts of the running one".to_owned(),
+        parts => listed(parts),
+    };
+    let name = Installer::parse(image).repository;
+    let text = format!("Ichor cannot compare the images, so {name} may lack {parts}");
+    Some(Finding::unknown(text).holding(Hold::UntilAccepted(vec![entry(name)])))
+}
+
+fn running_image(machine: &TalosMachine) -> Option<&BootImage> {
+    machine.status.as_ref()?.running_image.as_deref()
+}

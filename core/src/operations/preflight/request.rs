@@ -1,0 +1,109 @@
+//! Checks the request itself for what a person may have overlooked.
+
+use super::facts::has_run;
+use super::{Facts, Finding, Readings};
+use crate::cluster::versions;
+use crate::operations::kinds::{Request, Scope, is_control_plane};
+use crate::support::text::listed;
+use crate::support::version::is_older;
+use ichor_crds::TalosMachine;
+use ichor_crds::conditions::{READY, machine::CURRENT_CONFIG_UNAVAILABLE};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::ResourceExt as _;
+use std::collections::BTreeSet;
+
+pub(super) fn etcd(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
+    Vec::from_iter(facts.plan.etcd.map(Finding::warning))
+}
+
+pub(super) fn surprises(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
+    let cluster = facts.cluster;
+    let differs = cluster
+        .status
+        .iter()
+        .any(|status| !status.manifests.is_empty());
+    let is_pointless =
+        matches!(facts.request(), Request::ApplyManifests(_)) && cluster.is_managed() && !differs;
+    let is_paused = facts.kind().is_rollout() && cluster.spec.paused == Some(true);
+    let texts = [
+        joined_replacement(facts),
+        not_gone(facts),
+        kubelet_versions(facts),
+        is_pointless.then(|| "no object differed at the last comparison".to_owned()),
+        is_paused.then(|| "the operation waits while the cluster is paused".to_owned()),
+    ];
+    texts.into_iter().flatten().map(Finding::warning).collect()
+}
+
+/// Names the machines that an upgrade skips, and those that did not answer at their last check.
+pub(super) fn machines_left_out(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
+    let held = facts.plan.held.iter();
+    let skipped = held.map(|(machine, why)| format!("{} is skipped: {why}", machine.label()));
+    let machines = facts.plan.batches.iter().flat_map(|batch| &batch.machines);
+    let away: BTreeSet<_> = machines
+        .filter(|machine| {
+            ready(machine).is_some_and(|ready| ready.reason == CURRENT_CONFIG_UNAVAILABLE)
+        })
+        .map(|machine| machine.label())
+        .collect();
+    let awaited = (facts.kind().skips_held && !away.is_empty()).then(|| {
+        format!(
+            "the upgrade would wait for machines that do not answer: {}. To skip one, set spec.upgradeHold of its TalosMachine",
+            listed(&Vec::from_iter(away))
+        )
+    });
+    skipped.chain(awaited).map(Finding::warning).collect()
+}
+
+fn joined_replacement(facts: &Facts<'_>) -> Option<String> {
+    let new = named(facts, &facts.kind().replacement()?.replacement)?;
+    let members = facts.machines.iter();
+    let members = members
+        .filter(|machine| is_control_plane(machine) && has_run(machine))
+        .count();
+    has_run(new).then(|| {
+        format!(
+            "{} has joined already, so this only removes a control plane: {} of {members} will remain",
+            new.label(),
+            members.saturating_sub(1)
+        )
+    })
+}
+
+fn not_gone(facts: &Facts<'_>) -> Option<String> {
+    let unreachable = match facts.kind().scope {
+        Scope::Node(node) => node.unreachable,
+        Scope::Replacement(block) => block.unreachable,
+        Scope::Cluster(_) => None,
+    };
+    let machine = named(facts, facts.kind().machine()?)?;
+    (unreachable == Some(true) && ready(machine)?.status == "True").then(|| {
+        format!(
+            "{} was ready at its last check; the operation pauses unless it is gone",
+            machine.label()
+        )
+    })
+}
+
+fn kubelet_versions(facts: &Facts<'_>) -> Option<String> {
+    let (version, _) = facts.new_kubernetes()?;
+    let machines = facts.machines.iter();
+    let running: Vec<_> = machines
+        .filter_map(|machine| versions(machine)[1])
+        .collect();
+    if let Some(newer) = running.iter().find(|own| is_older(version, own)) {
+        return Some(format!("this is a downgrade from {newer}"));
+    }
+    let is_reached = !running.is_empty() && running.iter().all(|own| *own == version);
+    is_reached.then(|| format!("all kubelets already run {version}"))
+}
+
+fn named<'a>(facts: &Facts<'a>, name: &str) -> Option<&'a TalosMachine> {
+    let mut machines = facts.machines.iter();
+    machines.find(|machine| machine.name_any() == name)
+}
+
+fn ready(machine: &TalosMachine) -> Option<&Condition> {
+    let mut conditions = machine.status.as_ref()?.conditions.iter();
+    conditions.find(|condition| condition.type_ == READY)
+}

@@ -1,0 +1,427 @@
+use super::*;
+use crate::cluster::budgets::Budget;
+use crate::cluster::drain::{DrainSettings, Obstacle, PodController, PodFacts};
+use crate::cluster::nodes::Capacity;
+use crate::cluster::volumes::Impact;
+use crate::config::image::Schematic;
+use crate::operations::steps::Task;
+use crate::operations::tests::{SETTINGS, at, machine, snapshot};
+use crate::operations::{OperationFacts, Procedure, Turn, may_act_on, needs_lock, next, waits_for};
+use crate::{Next, Parsed};
+use ichor_crds::{AUTOMATIC, OperationKind, OperationPhase, TalosOperationSpec};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+const BOARD: &str = "overlay: {image: siderolabs/sbc-raspberrypi, name: rpi_generic}";
+const ISCSI: &str =
+    "customization: {systemExtensions: {officialExtensions: [siderolabs/iscsi-tools]}}";
+const IOMMU: &str = "customization: {extraKernelArgs: [intel_iommu=on]}";
+const EMPTY: &str = "customization: {}";
+
+fn object<T: DeserializeOwned>(value: Value) -> T {
+    serde_json::from_value(value).expect("an object")
+}
+
+fn names(text: &str) -> Vec<String> {
+    text.split_whitespace().map(str::to_owned).collect()
+}
+
+fn spec(mut request: Value) -> TalosOperationSpec {
+    request["clusterRef"] = json!({"name": "prod"});
+    object(request)
+}
+
+fn on_a(kind: &str) -> Value {
+    json!({"kind": kind, "node": {"name": "a", "machine": "a", "confirm": "a"}})
+}
+
+fn upgrade() -> Value {
+    json!({"kind": "talosUpgrade", "talosUpgrade": {"version": "v1.14.3", "target": {"machines": ["a"]}}})
+}
+
+/// A request, and a cluster with the ready workers `a` and `b`, in which every reading is fine.
+struct Case {
+    facts: OperationFacts,
+    readings: Readings,
+}
+
+impl Case {
+    fn new(request: Value) -> Self {
+        let ready = json!({"type": "Ready", "status": "True", "reason": "Converged", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+        let worker = |name| {
+            let mut worker = machine(name, name, "worker");
+            worker.status = object(json!({
+                "nodeName": name, "talosVersion": "v1.13.9", "kubernetesVersion": "v1.36.1", "conditions": [ready], "imageRecord": {},
+            }));
+            worker
+        };
+        let mut facts = snapshot(OperationKind::Shutdown);
+        facts.operation.spec = spec(request);
+        facts.machines = vec![worker("a"), worker("b")];
+        let readings = Readings {
+            capacity: Ok(Capacity {
+                healthy: names("a b"),
+                sick: Vec::new(),
+            }),
+            obstacles: Ok(Vec::new()),
+            impact: Ok(Impact::default()),
+            snapshots: Vec::new(),
+            storage: Ok(None),
+            failed_check: Ok(None),
+            removed_apis: Ok(Vec::new()),
+            components: Ok(Components::default()),
+            factory: Ok(Vec::new()),
+        };
+        Self { facts, readings }.running(EMPTY)
+    }
+
+    fn status(&mut self) -> &mut ichor_crds::TalosMachineStatus {
+        self.facts.machines[0].status.get_or_insert_default()
+    }
+
+    fn cluster(&mut self) -> &mut ichor_crds::TalosClusterSpec {
+        &mut self.facts.cluster.as_mut().expect("a cluster").spec
+    }
+
+    /// Gives `a` the image of a schematic.
+    fn running(mut self, text: &str) -> Self {
+        let id = Schematic::parse(text).expect("a schematic").id();
+        let image =
+            json!({"schematic": id, "definition": text, "platform": "metal", "secureBoot": false});
+        self.status().running_image = object(image);
+        self
+    }
+
+    /// Puts a schematic or an image into the spec.
+    fn wanting(mut self, text: &str) -> Self {
+        let cluster = self.cluster();
+        let field = if text.contains(": ") {
+            &mut cluster.schematic
+        } else {
+            &mut cluster.install_image
+        };
+        *field = Some(text.to_owned());
+        self
+    }
+
+    fn by_policy(mut self) -> Self {
+        let labels = [(AUTOMATIC.to_owned(), "true".to_owned())];
+        self.facts.operation.metadata.labels = Some(labels.into());
+        self.cluster().upgrade_policy = Some(ichor_crds::UpgradePolicy::Automatic);
+        self
+    }
+
+    fn nodes(mut self, healthy: &str, sick: &str) -> Self {
+        self.readings.capacity = Ok(Capacity {
+            healthy: names(healthy),
+            sick: names(sick),
+        });
+        self
+    }
+
+    /// Runs a Pod of this kind of owner on `a`, under a budget.
+    fn guarded(mut self, owner_kind: &str, mut budget: Value) -> Self {
+        let pod = PodFacts {
+            namespace: "shop".to_owned(),
+            name: "db-0".to_owned(),
+            node: "a".to_owned(),
+            uid: String::new(),
+            controller: PodController::Other,
+            owner_kind: owner_kind.to_owned(),
+            has_empty_dir: false,
+            is_terminating: false,
+            has_claim: false,
+            claims: Vec::new(),
+            is_newcomer: false,
+            is_ichor: false,
+        };
+        budget["metadata"]["name"] = json!("db");
+        budget["metadata"]["namespace"] = json!("shop");
+        budget["spec"]["selector"] = json!({});
+        let budget: Budget = object(budget);
+        let closed = Vec::from_iter(budget.is_closed().then_some(budget));
+        let obstacle = Obstacle::of(pod, &BTreeMap::new(), &closed, &DrainSettings::default());
+        self.readings.obstacles = Ok(Vec::from_iter(obstacle));
+        self
+    }
+
+    fn check<T>(&self, plan: &Procedure<'_>, run: impl FnOnce(&Facts<'_>) -> T) -> T {
+        run(&Facts {
+            operation: &self.facts.operation,
+            cluster: self.facts.cluster.as_ref().expect("a cluster"),
+            machines: &self.facts.machines,
+            plan,
+            now: self.facts.now,
+        })
+    }
+
+    fn plan(&self) -> Procedure<'_> {
+        let cluster = self.facts.cluster.as_ref().expect("a cluster");
+        Procedure::of(
+            &self.facts.operation.spec,
+            cluster,
+            &self.facts.machines,
+            None,
+        )
+        .expect("a plan")
+    }
+
+    fn in_the_plan(&self) -> Vec<Finding> {
+        self.check(&self.plan(), |facts| findings(facts, &self.readings))
+    }
+
+    fn tasks(&mut self) -> Vec<Task> {
+        loop {
+            match next(&self.facts, &SETTINGS) {
+                Turn::Start(tasks) | Turn::Continue(tasks) => return tasks,
+                Turn::Report(report) => {
+                    assert_ne!(report.next, Next::OnEvent, "{report:?}");
+                    self.facts.operation.status = report.status;
+                }
+            }
+        }
+    }
+
+    fn in_the_controller(&mut self) -> Vec<Finding> {
+        let tasks = self.tasks();
+        let plan = Procedure::of_tasks(self.facts.cluster.as_ref().expect("a cluster"), &tasks);
+        self.check(&plan, |facts| findings(facts, &self.readings))
+    }
+
+    /// Runs the preflight as the controller does. Returns whether it has written a status instead of starting.
+    fn reconcile(&mut self) -> bool {
+        let found = self.in_the_controller();
+        let report = hold(&self.facts, &found, &SETTINGS);
+        report
+            .map(|report| self.facts.operation.status = report.status)
+            .is_some()
+    }
+}
+
+fn closed() -> Value {
+    json!({"spec": {"minAvailable": 1}, "status": {"expectedPods": 1}})
+}
+
+/// Returns cases with what a person must accept, and with words of a finding.
+#[rustfmt::skip]
+fn cases() -> Vec<(Case, &'static str, &'static str)> {
+    let reboot = || Case::new(on_a("reboot"));
+    let by_hand = || Case::new(upgrade());
+    let by_policy = || by_hand().by_policy();
+    let other = format!("factory.talos.dev/metal-installer/{}", "a".repeat(64));
+    let mut owned = closed();
+    owned["metadata"] = json!({"ownerReferences": [{"kind": "CephCluster"}]});
+    let with = |mut case: Case, change: fn(&mut Case)| { change(&mut case); case };
+    let older: fn(&mut Case) = |case| case.status().talos_version = Some("v1.12.9".to_owned());
+    let grub: fn(&mut Case) = |case| case.status().image_record = object(json!({"ignoresKernelArguments": true}));
+    let without_drain: fn(&mut Case) = |case| case.cluster().drain = object(json!({"enabled": false}));
+    let to_13 = || Case::new(json!({"kind": "talosUpgrade", "talosUpgrade": {"version": "v1.13.9", "target": {"machines": ["a"]}}}));
+    let kubernetes = |version| {
+        let mut case = Case::new(json!({"kind": "kubernetesUpgrade", "kubernetesUpgrade": {"version": version}}));
+        case.facts.machines[0].spec.role = Some(ichor_crds::MachineRole::ControlPlane);
+        case
+    };
+    vec![
+        (reboot(), "", ""),
+        (reboot().nodes("a", "b"), "lastHealthyNode=a", "because these are not ready: b"),
+        (reboot().nodes("a c", "b"), "", ""),
+        (reboot().nodes("b", "a"), "", ""),
+        (reboot().nodes("", "a b"), "", ""),
+        (reboot().nodes("a", ""), "", ""),
+        (with(reboot().nodes("a", "b"), without_drain), "", ""),
+        (with(Case::new(on_a("reset")).nodes("a", "b"), without_drain), "lastHealthyNode=a", "no healthy Node"),
+        (reboot().guarded("StatefulSet", closed()), "closedBudget=shop/db", "waits for shop/db-0"),
+        (reboot().guarded("ReplicaSet", json!({"spec": {"maxUnavailable": 0}})), "closedBudget=shop/db", "allows no eviction"),
+        (reboot().guarded("StatefulSet", closed()).nodes("a", ""), "", ""),
+        (Case::new(on_a("reset")).guarded("StatefulSet", closed()).nodes("a", ""), "closedBudget=shop/db", "shop/db"),
+        // Longhorn's instance managers, Rook's OSDs and CloudNativePG's primaries.
+        (by_policy().guarded("InstanceManager", closed()), "", ""),
+        (by_policy().guarded("ReplicaSet", owned.clone()), "", ""),
+        (by_policy().guarded("Cluster", owned), "", ""),
+        (by_policy().running(BOARD), "", ""),
+        (by_policy().running(BOARD).wanting(ISCSI), "overlay=rpi_generic to none", "does not boot"),
+        (by_hand().running(BOARD).wanting(ISCSI), "overlay=rpi_generic to none", "does not boot"),
+        (by_policy().wanting(BOARD), "overlay=none to rpi_generic", "from none to rpi_generic"),
+        (by_hand().running(BOARD).wanting(&other), "overlay=rpi_generic to unknown", "to unknown"),
+        (by_policy().running(BOARD).wanting(&format!("{BOARD}\n{ISCSI}")), "", ""),
+        (by_policy().running(ISCSI).wanting(EMPTY), "removeFromImage=iscsi-tools", "lacks iscsi-tools"),
+        (by_hand().running(ISCSI).wanting(EMPTY), "", "can remove extensions"),
+        (by_policy().running(IOMMU).wanting(ISCSI), "removeFromImage=kernel argument intel_iommu=on", "lacks kernel argument"),
+        (by_policy().running(IOMMU).wanting(&IOMMU.replace("=on", "=off")), "", "can remove extensions"),
+        (by_policy().running(ISCSI).wanting("example.com/installer"), "removeFromImage=example.com/installer", "may lack iscsi-tools"),
+        (by_policy().wanting(&other), "", "can remove extensions"),
+        (with(by_hand().wanting(IOMMU), grub), "", "ignores the kernel arguments of the image: intel_iommu=on. From Talos v1.12, set"),
+        (with(by_hand().running(IOMMU), grub), "", "ignores the kernel arguments"),
+        (by_hand().wanting(IOMMU), "", ""),
+        (with(to_13(), older), "", ""),
+        (with(to_13().nodes("a", ""), older), "", "drains the Node itself, even if no other Node"),
+        (with(with(to_13(), older), without_drain), "", "drains the Node itself, even with --no-drain"),
+        (with(by_hand().running(ISCSI).wanting(EMPTY), |case| case.status().image_record = None), "", "the running image is kept"),
+        (with(by_hand(), |case| case.status().conditions[0].reason = "CurrentConfigUnavailable".to_owned()), "", "set spec.upgradeHold"),
+        (with(by_hand(), |case| case.readings.factory = Ok(names("missing"))), "", "would pause: missing"),
+        (with(reboot(), |case| case.readings.storage = Ok(Some(names("degraded")))), "", "problems already: degraded"),
+        (with(Case::new(on_a("reset")), |case| case.readings.impact = Ok(Impact { lost: names("shop/db"), ..Impact::default() })), "shop/db", "LAST COPY"),
+        (with(Case::new(on_a("reset")), |case| case.readings.impact = Err("forbidden".to_owned())), "unknown", "NOT KNOWN"),
+        (with(Case::new(on_a("remove")), |case| {
+            case.facts.operation.spec.node.as_mut().expect("a node").unreachable = Some(true);
+            case.readings.impact = Err("down".to_owned());
+        }), "", "a was ready at its last check"),
+        (kubernetes("v1.36.0"), "", "a downgrade from v1.36.1"),
+        (kubernetes("v1.36.1"), "", "already run v1.36.1"),
+        (with(kubernetes("v1.37.0"), |case| case.readings.removed_apis = Ok(names("old"))), "", "APIs that are in use: old"),
+        (with(Case::new(json!({"kind": "replaceControlPlane", "replaceControlPlane": {"machine": "a", "replacement": "b", "confirm": "a"}})), |case| {
+            case.facts.machines.iter_mut().for_each(|machine| machine.spec.role = Some(ichor_crds::MachineRole::ControlPlane));
+        }), "", "1 of 2 will remain"),
+    ]
+}
+
+#[test]
+fn each_check_names_its_objects_and_what_confirms_it() {
+    for (row, (case, want, words)) in cases().into_iter().enumerate() {
+        let found = case.in_the_plan();
+        let (accepted, claims) = consent(&found);
+        let accepted = accepted
+            .iter()
+            .map(|entry| format!("{}={}", entry.setting, entry.value));
+        let all: Vec<_> = accepted.chain(claims).collect();
+        let said = texts(&found).join("\n");
+        assert_eq!(all.join(", "), want, "row {row}: {said}");
+        assert!(
+            said.contains(words) && said.is_empty() == words.is_empty(),
+            "row {row}: {said}"
+        );
+    }
+}
+
+#[test]
+fn the_plan_and_the_controller_find_the_same() {
+    for (row, (mut case, ..)) in cases().into_iter().enumerate() {
+        if case.plan().batches.len() == 1 {
+            assert_eq!(case.in_the_plan(), case.in_the_controller(), "row {row}");
+        }
+    }
+}
+
+/// Tries every set of failed reads on every case [unknown-is-not-safe].
+#[test]
+fn no_failed_read_turns_a_finding_into_safe() {
+    fn fail<T>(reading: &mut Reading<T>) {
+        *reading = Err("refused".to_owned());
+    }
+    let reads: [fn(&mut Readings); 8] = [
+        |all| fail(&mut all.capacity),
+        |all| fail(&mut all.obstacles),
+        |all| fail(&mut all.impact),
+        |all| fail(&mut all.storage),
+        |all| fail(&mut all.failed_check),
+        |all| fail(&mut all.removed_apis),
+        |all| fail(&mut all.components),
+        |all| fail(&mut all.factory),
+    ];
+    let weight = |found: Vec<Finding>| found.iter().map(|one| one.hold != Hold::Warning).max();
+    for (row, (case, ..)) in cases().into_iter().enumerate() {
+        case.check(&case.plan(), |facts| {
+            let known = CHECKS.map(|check| weight(check(facts, &case.readings)));
+            for set in 1..1_u32 << reads.len() {
+                let mut readings = case.readings.clone();
+                let failing = reads
+                    .iter()
+                    .enumerate()
+                    .filter(|(bit, _)| set >> bit & 1 == 1);
+                failing.for_each(|(_, fail)| fail(&mut readings));
+                for (index, check) in CHECKS
+                    .iter()
+                    .enumerate()
+                    .filter(|(index, _)| known[*index].is_some())
+                {
+                    assert!(
+                        weight(check(facts, &readings)) >= known[index],
+                        "row {row}, check {index}, reads {set:b}"
+                    );
+                }
+            }
+        });
+    }
+}
+
+#[test]
+fn a_plan_says_once_what_it_has_not_checked() {
+    let mut case = Case::new(on_a("reboot"));
+    case.readings.capacity = Err("forbidden".to_owned());
+    case.readings.obstacles = Err("forbidden".to_owned());
+    let said = texts(&case.in_the_plan());
+    let want = "not checked (forbidden): which Pods would block a drain; whether a healthy Node is left; whether a PodDisruptionBudget never allows an eviction";
+    assert_eq!(said, [want]);
+    assert!(
+        case.reconcile() && !is_held(&case.facts.operation),
+        "it waits for the read, and for no person"
+    );
+
+    // The reboot may be what repairs the API.
+    case.status().conditions.clear();
+    assert!(!case.reconcile());
+}
+
+#[test]
+fn a_held_operation_blocks_no_repair_and_goes_on_when_the_cause_is_gone() {
+    let mut case = Case::new(on_a("reboot")).nodes("a", "b");
+    let is_free = |case: &Case| {
+        let operation = &case.facts.operation;
+        let repair = spec(json!({"kind": "reboot", "node": {"name": "b"}}));
+        !needs_lock(operation)
+            && !waits_for(&repair, operation)
+            && !may_act_on(&Parsed::from(operation.clone()), "a")
+    };
+    assert!(!is_free(&case));
+    assert!(case.reconcile() && is_free(&case));
+    case = case.nodes("a b", "");
+    assert!(case.reconcile() && case.facts.status().findings.is_empty() && !is_free(&case));
+    assert!(!case.reconcile());
+}
+
+#[test]
+fn only_a_rollout_is_held_for_longer_than_15_minutes() {
+    for (request, fails) in [(on_a("reboot"), true), (upgrade(), false)] {
+        let mut case = Case::new(request).nodes("a", "b");
+        case.reconcile();
+        case.facts.now = at(100 + 15 * 60);
+        case.reconcile();
+        let status = case.facts.status();
+        assert_eq!(
+            (status.phase, status.failure_reason.is_some()),
+            (OperationPhase::Paused, fails)
+        );
+        assert!(is_held(&case.facts.operation));
+    }
+}
+
+#[test]
+fn the_spec_of_a_cluster_confirms_only_for_its_policies() {
+    for (is_by_policy, in_cluster, waits) in [
+        (true, true, false),
+        (true, false, false),
+        (false, true, true),
+        (false, false, false),
+    ] {
+        let mut case = Case::new(upgrade()).running(BOARD).wanting(ISCSI);
+        if is_by_policy {
+            case = case.by_policy();
+        }
+        let (entries, _) = consent(&case.in_the_plan());
+        if in_cluster {
+            case.cluster().accept = entries;
+        } else {
+            case.facts.operation.spec.accept = entries;
+        }
+        assert_eq!(case.reconcile(), waits, "{is_by_policy} {in_cluster}");
+    }
+}
+
+#[test]
+fn a_machine_whose_steps_have_begun_is_not_checked_again() {
+    let mut tasks = Case::new(on_a("reboot")).tasks();
+    assert!(needs_preflight(&tasks));
+    tasks[0].entry.phase = ichor_crds::MachineOperationPhase::InProgress;
+    assert!(!needs_preflight(&tasks));
+}

@@ -1,0 +1,95 @@
+//! Reads what the checks of a drain need. The plan and the controller both read it here.
+
+use super::drain::objects::Pod;
+use super::drain::{PODS_MAX, UNFINISHED};
+use super::object::NAME_MAX;
+use super::{AccessRefused, NODES, Nodes};
+use futures::future::try_join_all;
+use ichor_core::cluster::budgets::Budget;
+use ichor_core::cluster::drain::{DrainSettings, Obstacle};
+use ichor_core::cluster::nodes::{Capacity, KubernetesNode};
+use ichor_core::operations::preflight::{Facts, Reading};
+use ichor_crds::text::bounded;
+use jiff::Timestamp;
+use kube::api::ListParams;
+use std::collections::BTreeSet;
+
+/// Nodes that a page has beyond those that are looked for. The control planes take no Pods.
+const SPARE_NODES: u32 = 10;
+/// Maximum number of Nodes that are not ready, and are named.
+const SICK_MAX: usize = 4096;
+/// Maximum number of budgets that allow no eviction.
+const BUDGETS_MAX: usize = 10_000;
+/// Budgets or Pods per page.
+const PAGE: u32 = 250;
+
+impl Nodes {
+    /// Reads the Nodes that take Pods, and the Pods that would block the drains of a plan.
+    pub async fn for_drains(
+        &self,
+        facts: &Facts<'_>,
+    ) -> (Reading<Capacity>, Reading<Vec<Obstacle>>) {
+        let drains: Vec<_> = facts.drains().into_iter().map(|(_, nodes)| nodes).collect();
+        let largest = drains.iter().map(Vec::len).max().unwrap_or_default();
+        let settings = DrainSettings::of(Some(facts.cluster));
+        let (capacity, obstacles) = tokio::join!(
+            Box::pin(self.capacity(largest)),
+            Box::pin(self.obstacles(&drains, &settings))
+        );
+        (
+            capacity.map_err(|refused| refused.to_string()),
+            obstacles.map_err(|refused| refused.to_string()),
+        )
+    }
+
+    /// Lists the schedulable Nodes, until more than `drained` healthy ones are known. So the cost does not grow with the cluster.
+    pub async fn capacity(&self, drained: usize) -> Result<Capacity, AccessRefused> {
+        let page = u32::try_from(drained).map_or(PAGE, |nodes| PAGE.min(nodes + SPARE_NODES));
+        let which = ListParams::default()
+            .fields("spec.unschedulable=false")
+            .limit(page);
+        let mut sick = Vec::new();
+        let healthy = |node: KubernetesNode| {
+            let name = node
+                .is_schedulable()
+                .then(|| bounded(node.name(), NAME_MAX))?;
+            if node.is_ready() {
+                return Some(name);
+            }
+            sick.extend((sick.len() < SICK_MAX).then_some(name));
+            None
+        };
+        let healthy = self.list(NODES, which, drained + 1, healthy).await?;
+        Ok(Capacity { healthy, sick })
+    }
+
+    /// `drains` has the Nodes of each batch. The Pods of a single batch are read by Node, so that the cost does not grow with the cluster.
+    async fn obstacles(
+        &self,
+        drains: &[Vec<String>],
+        settings: &DrainSettings,
+    ) -> Result<Vec<Obstacle>, AccessRefused> {
+        let all = ListParams::default().limit(PAGE);
+        let closed = |budget: Budget| budget.is_closed().then_some(budget);
+        let path = "/apis/policy/v1/poddisruptionbudgets";
+        let budgets = self.list_all(path, all, BUDGETS_MAX, closed).await?;
+        let nodes: BTreeSet<_> = drains.iter().flatten().collect();
+        let selectors = match drains {
+            [batch] => batch
+                .iter()
+                .map(|node| format!("spec.nodeName={node},{UNFINISHED}"))
+                .collect(),
+            _ => vec![UNFINISHED.to_owned()],
+        };
+        let obstacle = |pod: Pod| {
+            let facts = pod.facts(Timestamp::MAX);
+            let is_drained = nodes.contains(&facts.node);
+            is_drained.then(|| Obstacle::of(facts, pod.labels(), &budgets, settings))?
+        };
+        let lists = selectors.iter().map(|selector| {
+            let which = ListParams::default().fields(selector);
+            self.list_all("/api/v1/pods", which, PODS_MAX, obstacle)
+        });
+        Ok(try_join_all(lists).await?.into_iter().flatten().collect())
+    }
+}

@@ -1,0 +1,190 @@
+//! Reads what the preflight of a plan needs, with the rights of the user.
+
+use super::access::{PODS, as_administrator};
+use crate::access::{Factory, Nodes};
+use crate::actions::config::{read_cluster, render};
+use futures::future::join_all;
+use ichor_core::config::image::{Installer, Origin, factory_url};
+use ichor_core::operations::preflight::{Components, Facts, Reading, Readings};
+use ichor_core::operations::steps::check;
+use ichor_core::support::version::Minor;
+use ichor_crds::{AccessMode, Snapshot, TalosCluster, TalosEtcdBackup};
+use kube::{Api, Client, ResourceExt as _};
+use std::time::Duration;
+
+/// Time limit for reading the volumes of the cluster, whose API may be down.
+pub const VOLUMES: Duration = Duration::from_secs(15);
+
+/// Makes the readings that a plan needs. `allow_local_addresses` is for the Image Factory.
+pub(super) async fn read(
+    client: &Client,
+    facts: &Facts<'_>,
+    allow_local_addresses: bool,
+) -> Readings {
+    let cluster = facts.cluster;
+    let mut readings = Readings::default();
+    let administrator = in_time(PODS, as_administrator(client, cluster)).await;
+    let access = || {
+        administrator
+            .as_ref()
+            .map_err(|why| anyhow::anyhow!("{why}"))
+    };
+    let drains = async {
+        if facts.drains().is_empty() {
+            return;
+        }
+        let own = Nodes::new(client.clone(), &cluster.name_any(), Vec::new());
+        let read = in_time(PODS, async {
+            let nodes = match cluster.spec.kubernetes_access {
+                AccessMode::OwnCluster => &own,
+                AccessMode::Bundle => access()?,
+            };
+            Ok(nodes.for_drains(facts).await)
+        });
+        (readings.capacity, readings.obstacles) = match read.await {
+            Ok(both) => both,
+            Err(why) => (Err(why.clone()), Err(why)),
+        };
+    };
+    let gates = async {
+        if facts.needs_health_checks() {
+            let read = async { failed_check(access()?, cluster).await };
+            readings.failed_check = in_time(PODS, read).await;
+        }
+    };
+    let storage = async {
+        if facts.stops_machines() {
+            readings.storage = in_time(PODS, async { storage_problems(access()?).await }).await;
+        }
+    };
+    let impact = async {
+        let Some(wipe) = facts.wipe() else { return };
+        let drivers = &cluster.spec.external_storage_drivers;
+        let read = async { Ok(access()?.impact(&wipe, drivers).await?) };
+        readings.impact = in_time(VOLUMES, read).await;
+        if readings.impact.is_err() {
+            readings.snapshots = snapshots(client, facts).await;
+        }
+    };
+    let kubernetes = async {
+        if let Some((version, target)) = facts.new_kubernetes() {
+            let read = async { Ok(access()?.removed_apis(target).await?) };
+            readings.removed_apis = in_time(PODS, read).await;
+            readings.components = Box::pin(components(client, cluster, version, target)).await;
+        }
+    };
+    let factory = async {
+        let mut missing = Box::pin(missing_extensions(facts, allow_local_addresses)).await;
+        missing.extend(Box::pin(missing_version(facts, allow_local_addresses)).await);
+        readings.factory = Ok(missing);
+    };
+    tokio::join!(drains, gates, storage, impact, kubernetes, factory);
+    readings
+}
+
+/// Makes a read of the cluster's API within a time limit.
+pub async fn in_time<T>(
+    limit: Duration,
+    read: impl Future<Output = anyhow::Result<T>>,
+) -> Reading<T> {
+    match tokio::time::timeout(limit, Box::pin(read)).await {
+        Ok(read) => read.map_err(|error| error.to_string()),
+        Err(_) => Err("the Kubernetes API of the cluster does not answer".to_owned()),
+    }
+}
+
+/// Returns why the first health check of the cluster that does not pass fails.
+async fn failed_check(access: &Nodes, cluster: &TalosCluster) -> anyhow::Result<Option<String>> {
+    for (index, spec) in cluster.spec.health_checks.iter().enumerate() {
+        let why = match check::Check::new(spec) {
+            Ok(check) => access.check(&check).await?,
+            Err((field, why)) => Some(format!("{field} {why}")),
+        };
+        if let Some(why) = why {
+            return Ok(Some(check::failed(index, &why).message));
+        }
+    }
+    Ok(None)
+}
+
+async fn storage_problems(access: &Nodes) -> anyhow::Result<Option<Vec<String>>> {
+    if !access.has_storage().await? {
+        return Ok(None);
+    }
+    Ok(Some(access.storage_problems(None).await?))
+}
+
+/// Returns the snapshots of the backup that is restored. Without any, the plan says that the loss is not known.
+async fn snapshots(client: &Client, facts: &Facts<'_>) -> Vec<Snapshot> {
+    let Some(restore) = facts.request().restore() else {
+        return Vec::new();
+    };
+    let namespace = facts.operation.namespace().unwrap_or_default();
+    let backups = Api::<TalosEtcdBackup>::namespaced(client.clone(), &namespace);
+    let read = async { Ok(backups.get(&restore.backup_ref.name).await?) };
+    let status = in_time(PODS, read).await.map(|backup| backup.status);
+    status.ok().flatten().unwrap_or_default().snapshots
+}
+
+/// Renders the configurations, without the patches in Secrets.
+async fn components(
+    client: &Client,
+    cluster: &TalosCluster,
+    version: &str,
+    target: Minor,
+) -> Reading<Components> {
+    let mut components = Components::default();
+    if !cluster.is_managed() {
+        return Ok(components);
+    }
+    let objects = read_cluster(client, cluster.clone()).await;
+    let mut objects = objects.map_err(|error| error.to_string())?;
+    objects
+        .patches
+        .retain(|patch| patch.spec.secret_ref.is_none());
+    for machine in &objects.machines {
+        let hold = machine.spec.upgrade_hold.as_ref();
+        if hold.is_some_and(|why| !why.is_empty()) {
+            continue;
+        }
+        match render(&objects.objects(machine), None, None) {
+            Ok(config) => components.add(machine, &config, version, target),
+            Err(_) => components.unrendered.push(machine.label()),
+        }
+    }
+    Ok(components)
+}
+
+/// Asks the Image Factory whether it has the parts of each schematic that machines get. If it does not answer, the pull shows that.
+async fn missing_extensions(facts: &Facts<'_>, allow_local_addresses: bool) -> Vec<String> {
+    let mut schematics = Vec::new();
+    for (machine, upgrade) in &facts.plan.upgrades {
+        let status = machine.status.as_ref();
+        let runs = status.and_then(|status| status.running_image.as_deref());
+        let own = runs.and_then(|runs| upgrade.schematic_for(runs));
+        let own = own.map(|schematic| (schematic, &upgrade.version));
+        schematics.extend(own.filter(|own| !schematics.contains(own)));
+    }
+    let checks = schematics
+        .into_iter()
+        .map(|(schematic, version)| Factory::look_ahead(schematic, version, allow_local_addresses));
+    let errors = join_all(checks).await.into_iter().filter_map(Result::err);
+    errors.map(|error| error.to_string()).collect()
+}
+
+/// Asks the Image Factory whether it has the version, if the cluster names a factory or a schematic, and a machine pulls from there.
+async fn missing_version(facts: &Facts<'_>, allow_local_addresses: bool) -> Option<String> {
+    let spec = &facts.cluster.spec;
+    spec.image_factory.as_ref().or(spec.schematic.as_ref())?;
+    let url = factory_url(spec);
+    let (_, host) = url.split_once("://")?;
+    let version = facts.plan.upgrades.iter().find_map(|(machine, upgrade)| {
+        let runs = machine.status.as_ref()?.running_image.as_deref()?;
+        let image = upgrade.choose(runs).ok()?.image;
+        let origin = Installer::parse(&image).origin();
+        matches!(origin, Origin::Factory { registry, .. } if registry == host)
+            .then_some(&upgrade.version)
+    })?;
+    let missing = Factory::look_for_version(&url, version, allow_local_addresses).await;
+    Some(missing.err()?.to_string())
+}

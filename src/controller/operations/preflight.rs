@@ -1,0 +1,31 @@
+//! Runs the preflight before an operation touches its next machines.
+
+use super::context::Context;
+use ichor_core::operations::preflight::{self, Facts, Readings};
+use ichor_core::operations::steps::Task;
+use ichor_core::operations::{OperationFacts, Procedure, Report};
+
+/// Returns what the operation does instead of starting these tasks. It reads only for the checks that can hold it.
+pub async fn check(context: &Context, snapshot: &OperationFacts, tasks: &[Task]) -> Option<Report> {
+    // An operation without its cluster has no tasks.
+    let cluster = snapshot.cluster.as_ref()?;
+    let facts = Facts {
+        operation: &snapshot.operation,
+        cluster,
+        machines: &snapshot.machines,
+        plan: &Procedure::of_tasks(cluster, tasks),
+        now: snapshot.now,
+    };
+    let mut readings = Readings::default();
+    if !facts.drains().is_empty() {
+        let machines = &context.services.machines;
+        let name = &snapshot.operation.spec.cluster_ref.name;
+        let access = async { machines.nodes(&machines.cluster(name).await?, None) };
+        (readings.capacity, readings.obstacles) = match access.await {
+            Ok(nodes) => Box::pin(nodes.for_drains(&facts)).await,
+            Err(refused) => (Err(refused.to_string()), Err(refused.to_string())),
+        };
+    }
+    let findings = preflight::findings(&facts, &readings);
+    preflight::hold(snapshot, &findings, &context.settings)
+}

@@ -1,0 +1,200 @@
+//! Tests the wiring of the preflight. Each test has its own Kubernetes API, because the findings depend on all its Nodes.
+
+use super::storage::Storage;
+use super::{Target, failure, ground};
+use crate::cli::terminal::{check_output, run};
+use anyhow::{Result, ensure};
+use ichor_crds::conditions::operation::{DATA_LOSS_UNCONFIRMED, FINDING_UNCONFIRMED};
+use ichor_ground::kubectl::CommandOutput;
+use ichor_ground::pki::KubernetesCa;
+use ichor_ground::{ClusterSetup, ControlPlane, Kubectl, ensure_eq, eventually};
+use serde_json::{Value, json};
+
+async fn start(name: &str, workers: u8) -> Result<(Target, ControlPlane)> {
+    ground().await?;
+    let kubernetes = ControlPlane::start_unaudited(KubernetesCa::generate()?).await?;
+    let setup = ClusterSetup {
+        access: "bundle",
+        workers,
+        orphans: 0,
+        kubernetes: "v1.35.0",
+        adjust: |node| "v1.14.0".clone_into(&mut node.talos_version),
+        ..ClusterSetup::new(name)
+    };
+    Ok((Target::start_in(&kubernetes, &setup).await?, kubernetes))
+}
+
+async fn ichor(target: &Target, line: &str) -> Result<CommandOutput> {
+    let words: Vec<_> = line.split(' ').collect();
+    run(target.cluster.kubectl(), &words, "").await
+}
+
+/// Runs the only Pod of a `StatefulSet`. With a claim, a budget forbids its eviction.
+async fn run_pod(kubectl: &Kubectl, name: &str, node: &str, claim: Option<&str>) -> Result<()> {
+    let labels = json!({"app": name});
+    let selector = json!({"matchLabels": labels});
+    let mut metadata = json!({"name": name, "namespace": "default", "labels": labels});
+    let volumes =
+        claim.map(|claim| json!([{"name": "data", "persistentVolumeClaim": {"claimName": claim}}]));
+    let pod = json!({"nodeName": node, "containers": [{"name": "main", "image": "example.com/app"}], "volumes": volumes});
+    let set = json!({
+        "apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": metadata,
+        "spec": {"selector": selector, "template": {"metadata": {"labels": labels}, "spec": pod}},
+    });
+    kubectl.apply(&set.to_string()).await?;
+    if claim.is_some() {
+        let spec = json!({"minAvailable": 1, "selector": selector});
+        let budget = json!({"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": metadata, "spec": spec});
+        kubectl.apply(&budget.to_string()).await?;
+    }
+    let uid = get(kubectl, &format!("statefulset/{name}"), "{.metadata.uid}").await?;
+    metadata["ownerReferences"] = json!([{"apiVersion": "apps/v1", "kind": "StatefulSet", "name": name, "uid": uid, "controller": true}]);
+    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": pod});
+    kubectl.apply(&pod.to_string()).await?;
+    wait(kubectl, &format!("pod/{name}"), "condition=Ready").await
+}
+
+async fn get(kubectl: &Kubectl, object: &str, path: &str) -> Result<String> {
+    let format = format!("jsonpath={path}");
+    kubectl
+        .run(&["get", object, "-n", "default", "-o", &format])
+        .await
+}
+
+async fn wait(kubectl: &Kubectl, object: &str, condition: &str) -> Result<()> {
+    let condition = format!("--for={condition}");
+    let wait = ["wait", object, "-n", "default", &condition, "--timeout=90s"];
+    kubectl.run(&wait).await.map(drop)
+}
+
+async fn add_volume(kubectl: &Kubectl, claim: &str, mut spec: Value) -> Result<()> {
+    spec["capacity"] = json!({"storage": "1Gi"});
+    spec["accessModes"] = json!(["ReadWriteOnce"]);
+    spec["claimRef"] = json!({"namespace": "default", "name": claim});
+    let volume = json!({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": claim}, "spec": spec});
+    kubectl.apply(&volume.to_string()).await.map(drop)
+}
+
+/// [unknown-is-not-safe]
+#[tokio::test]
+async fn work_from_kubectl_waits_until_a_finding_is_gone_or_confirmed() -> Result<()> {
+    let (target, kubernetes) = start("held", 2).await?;
+    let kubectl = kubernetes.kubectl();
+    let healthy = target.cluster.node("worker-1")?;
+    let sick = target.cluster.node("worker-2")?;
+    sick.set_pod_network(false);
+    wait(&kubectl, "node/held-worker-2", "condition=Ready=false").await?;
+    let finding = "leaves no healthy Node, because these are not ready: held-worker-2";
+    check_output(
+        &ichor(&target, "cluster reboot held --dry-run").await?,
+        0,
+        &[finding],
+    )?;
+    let reboot = json!({"kind": "reboot", "node": {"name": "held-worker-1"}});
+    target.request("held", reboot.clone()).await?;
+    target.waits("held", FINDING_UNCONFIRMED, finding).await?;
+    let shown = ichor(&target, "status").await?;
+    ensure!(shown.out.contains("Unconfirmed"), "{shown:?}");
+    let repair = ichor(&target, "node reboot held-worker-2 --yes --watch").await?;
+    check_output(&repair, 0, &["has rebooted"])?;
+    ensure!(!target.is_cordoned(&healthy).await?, "it was cordoned");
+    sick.set_pod_network(true);
+    target.completed("held").await?;
+    ensure_eq!(target.reboots(), [0, 1, 1]);
+
+    run_pod(&kubectl, "db", "held-worker-1", Some("photos")).await?;
+    let plan = ichor(&target, "node reboot held-worker-1 --dry-run -o yaml").await?;
+    check_output(
+        &plan,
+        0,
+        &["default/db allows no eviction", "setting: closedBudget"],
+    )?;
+    target.request("held-budget", reboot).await?;
+    target
+        .waits("held-budget", FINDING_UNCONFIRMED, "default/db")
+        .await?;
+    ensure!(!target.is_cordoned(&healthy).await?, "it was cordoned");
+    let followed = ichor(&target, "operation follow held-budget").await?;
+    check_output(&followed, 3, &["ichor operation confirm held-budget"])?;
+    let confirmed = ichor(&target, "operation confirm held-budget --yes").await?;
+    check_output(&confirmed, 0, &["allows no eviction", "confirmed"])?;
+    target.says("held-budget", "cannot be evicted").await?;
+    target.set(json!({"drain": {"enabled": false}})).await?;
+    target.completed("held-budget").await?;
+    ensure!(!target.is_cordoned(&healthy).await?, "it is still cordoned");
+
+    kubectl
+        .run(&["delete", "pdb", "db", "-n", "default"])
+        .await?;
+    add_volume(
+        &kubectl,
+        "photos",
+        json!({"hostPath": {"path": "/var/lib/photos"}}),
+    )
+    .await?;
+    let reset =
+        json!({"kind": "reset", "node": {"name": "held-worker-1", "confirm": "held-worker-1"}});
+    target.request("held-reset", reset).await?;
+    target
+        .waits(
+            "held-reset",
+            DATA_LOSS_UNCONFIRMED,
+            "may destroy the data of default/photos",
+        )
+        .await?;
+    ensure_eq!(target.cluster.resets(), 0);
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_only_node_upgrades_by_policy_and_stays_schedulable_after_a_failed_drain() -> Result<()>
+{
+    let (target, kubernetes) = start("alone", 1).await?;
+    let kubectl = kubernetes.kubectl();
+    let worker = target.cluster.node("worker-1")?;
+    let storage = Storage::install(kubernetes.kubectl()).await?;
+    let csi = |driver: &str| json!({"csi": {"driver": driver, "volumeHandle": "pvc-1"}});
+    tokio::try_join!(
+        storage.node("alone-worker-1"),
+        storage.volume("healthy"),
+        storage.replica(1, "alone-worker-1"),
+        storage.ceph(2999),
+        add_volume(&kubectl, "data", csi("driver.longhorn.io")),
+        add_volume(&kubectl, "share", csi("nfs.csi.k8s.io")),
+        run_pod(&kubectl, "app", "alone-worker-1", Some("data")),
+        run_pod(&kubectl, "provisioner", "alone-worker-1", None),
+    )?;
+    let policy = json!({"upgradePolicy": "automatic", "talosVersion": "v1.14.3", "waitForStorage": true, "drain": {"timeout": "10s"}});
+    target.set(policy).await?;
+    eventually("the upgrade", async || {
+        let is_done = worker.talos_version() == "v1.14.3" && !target.is_cordoned(&worker).await?;
+        Ok(is_done.then_some(()))
+    })
+    .await?;
+    ensure_eq!(
+        get(&kubectl, "pod/provisioner", "{.metadata.deletionTimestamp}").await?,
+        ""
+    );
+
+    kubectl
+        .run(&[
+            "run",
+            "bare",
+            "-n",
+            "default",
+            "--image=example.com/app",
+            r#"--overrides={"spec":{"nodeName":"alone-worker-1"}}"#,
+        ])
+        .await?;
+    let accept = json!([{"setting": "closedBudget", "value": "default/app"}]);
+    let power_off =
+        json!({"kind": "powerOff", "node": {"name": "alone-worker-1"}, "accept": accept});
+    target.request("alone-off", power_off).await?;
+    target
+        .seen("alone-off", |seen| {
+            failure(seen).is_some_and(|why| why.contains("default/bare"))
+        })
+        .await?;
+    ensure!(!target.is_cordoned(&worker).await?, "no Node takes Pods");
+    Ok(())
+}
