@@ -49,13 +49,14 @@ spec:
               accept:
                 description: >-
                   Changes that a person has accepted although they could cut off the cluster,
-                  such as another endpoint. "ichor cluster accept" shows and adds them. Requires the
-                  verb "approve".
+                  such as another endpoint. "ichor cluster accept" shows and adds them. Entries from
+                  status.findings of an operation apply to all operations that a policy starts.
+                  Requires the verb "approve".
                 items:
                   description: A setting with the new value that Ichor may send to machines.
                   properties:
                     setting:
-                      description: "\"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"kubePrism\", \"diskEncryption\", \"hostname\", \"closedPort\", \"withoutVIP\", \"tryAgain\", \"nextBoot\", \"otherSettings\", or a path as \"ichor config diff\" prints it."
+                      description: "\"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"kubePrism\", \"diskEncryption\", \"hostname\", \"closedPort\", \"withoutVIP\", \"tryAgain\", \"nextBoot\", \"otherSettings\", or a path as \"ichor config diff\" prints it. For operations: \"overlay\", \"removeFromImage\", \"lastHealthyNode\" or \"closedBudget\"."
                       maxLength: 512
                       minLength: 1
                       type: string
@@ -223,6 +224,11 @@ spec:
                       Whether pods with emptyDir volumes are evicted (default false). They lose the
                       data in these volumes.
                     type: boolean
+                  enabled:
+                    description: >-
+                      Whether a Node is drained before its machine is rebooted, upgraded or powered
+                      off (default true), also by a policy. A wipe always drains.
+                    type: boolean
                   force:
                     description: >-
                       Whether pods without a controller are evicted (default false). Nothing creates
@@ -260,6 +266,7 @@ spec:
                   SMB, iSCSI and clouds are known.
                 items:
                   maxLength: 63
+                  pattern: ^[a-zA-Z0-9]([-_.a-zA-Z0-9]*[a-zA-Z0-9])?$
                   type: string
                 maxItems: 32
                 type: array

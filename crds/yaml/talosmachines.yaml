@@ -419,7 +419,7 @@ spec:
                   description: A setting with the new value that Ichor may send to machines.
                   properties:
                     setting:
-                      description: "\"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"kubePrism\", \"diskEncryption\", \"hostname\", \"closedPort\", \"withoutVIP\", \"tryAgain\", \"nextBoot\", \"otherSettings\", or a path as \"ichor config diff\" prints it."
+                      description: "\"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"kubePrism\", \"diskEncryption\", \"hostname\", \"closedPort\", \"withoutVIP\", \"tryAgain\", \"nextBoot\", \"otherSettings\", or a path as \"ichor config diff\" prints it. For operations: \"overlay\", \"removeFromImage\", \"lastHealthyNode\" or \"closedBudget\"."
                       maxLength: 512
                       minLength: 1
                       type: string
@@ -563,6 +563,11 @@ spec:
                       secureBoot:
                         description: Whether it was started with Secure Boot.
                         type: boolean
+                      uki:
+                        description: >-
+                          Whether systemd-boot has started it as a unified kernel image. Otherwise, an
+                          installed machine boots with GRUB.
+                        type: boolean
                     type: object
                   disks:
                     description: Disks, one of which can be set in spec.install.disk.
@@ -699,6 +704,18 @@ spec:
                       the first installation.
                     maxLength: 512
                     type: string
+                  extraKernelArguments:
+                    description: >-
+                      Present if the configuration has machine.install.extraKernelArgs. It lists only
+                      those that the running schematic has, too.
+                    items:
+                      maxLength: 256
+                      type: string
+                    maxItems: 64
+                    type: array
+                  ignoresKernelArguments:
+                    description: "Whether an installer would ignore the kernel arguments of its image: the machine boots with GRUB, and its configuration lacks machine.install.grubUseUKICmdline."
+                    type: boolean
                   installed:
                     description: >-
                       Installer image from which Ichor has last installed a version that the machine
@@ -903,6 +920,11 @@ spec:
                     type: string
                   secureBoot:
                     description: Whether it was started with Secure Boot.
+                    type: boolean
+                  uki:
+                    description: >-
+                      Whether systemd-boot has started it as a unified kernel image. Otherwise, an
+                      installed machine boots with GRUB.
                     type: boolean
                 type: object
               stage:

@@ -49,6 +49,29 @@ spec:
           spec:
             description: A single operation on a cluster or on one of its machines.
             properties:
+              accept:
+                description: >-
+                  The other findings of the preflight in spite of which the operation goes on, as
+                  status.findings names them. Changing this requires the same verb as creating the
+                  operation.
+                items:
+                  description: A setting with the new value that Ichor may send to machines.
+                  properties:
+                    setting:
+                      description: "\"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"kubePrism\", \"diskEncryption\", \"hostname\", \"closedPort\", \"withoutVIP\", \"tryAgain\", \"nextBoot\", \"otherSettings\", or a path as \"ichor config diff\" prints it. For operations: \"overlay\", \"removeFromImage\", \"lastHealthyNode\" or \"closedBudget\"."
+                      maxLength: 512
+                      minLength: 1
+                      type: string
+                    value:
+                      description: Its new value, such as https://10.5.0.3:6443.
+                      maxLength: 512
+                      type: string
+                  required:
+                  - setting
+                  - value
+                  type: object
+                maxItems: 256
+                type: array
               applyManifests:
                 description: Optional for kind applyManifests. Immutable.
                 properties:
@@ -131,7 +154,7 @@ spec:
                 - name
                 type: object
               confirmDataLoss:
-                description: "For an operation that wipes: the claims whose last copy it may destroy, as NAMESPACE/NAME, or \"*\" for all. It waits until all such claims are listed. Changing this requires the verb wipe."
+                description: "For an operation that wipes: the claims whose last copy it may destroy, as NAMESPACE/NAME, or \"*\" for all. It waits until all such claims are listed. \"unknown\" lets it go on if the claims cannot be listed. Changing this requires the verb wipe."
                 items:
                   maxLength: 317
                   minLength: 1
@@ -726,6 +749,32 @@ spec:
                   ichor.maesh.dev/retry=true runs the step again.
                 maxLength: 2048
                 type: string
+              findings:
+                description: >-
+                  Findings of the preflight that hold the operation before its next machine,
+                  until their cause is gone or spec.accept lists them.
+                items:
+                  description: A finding of the preflight that holds an operation.
+                  properties:
+                    message:
+                      description: What would happen, and the remedy.
+                      maxLength: 1024
+                      type: string
+                    setting:
+                      description: The setting for spec.accept.
+                      maxLength: 512
+                      type: string
+                    value:
+                      description: The value for spec.accept.
+                      maxLength: 512
+                      type: string
+                  required:
+                  - message
+                  - setting
+                  - value
+                  type: object
+                maxItems: 256
+                type: array
               fromVersion:
                 description: "For an upgrade: version before the operation."
                 maxLength: 64
@@ -794,6 +843,13 @@ spec:
                       description: "In an upgrade: image that the machine gets."
                       maxLength: 640
                       type: string
+                    kernelArguments:
+                      description: "In an upgrade: kernel arguments of that image which the machine must have afterwards."
+                      items:
+                        maxLength: 256
+                        type: string
+                      maxItems: 64
+                      type: array
                     message:
                       description: What the machine is waiting for, why it is held or why it failed.
                       maxLength: 1024
@@ -854,10 +910,16 @@ spec:
                         evacuates:
                           description: Whether Ichor asks Longhorn to move the replicas of the machine.
                           type: boolean
+                        hasLastReplica:
+                          description: >-
+                            Whether the last replica of a volume of Longhorn stays on the machine. The
+                            drain then leaves its instance manager, whose budget is closed.
+                          type: boolean
                         lost:
                           description: >-
                             Claims that lose their last copy or may, as NAMESPACE/NAME; "*" if there are
-                            too many. spec.confirmDataLoss must list them.
+                            too many, and "unknown" if they cannot be listed. spec.confirmDataLoss must list
+                            them.
                           items:
                             maxLength: 317
                             type: string

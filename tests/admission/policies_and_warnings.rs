@@ -187,6 +187,12 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     ),
     (
         "TalosMachine",
+        "overlay",
+        "another image changes the overlay of a machine",
+        "…. An upgrade waits until a person confirms this",
+    ),
+    (
+        "TalosMachine",
         "installer",
         "an installer image that is not published for the version",
         "…: … is not published for Talos … and later; remove it, so that each machine gets its own image from the Image Factory",
@@ -310,6 +316,12 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
         "default_port",
         "an endpoint without a port",
         "spec.endpoint has no port, so it means port 443, but control planes listen on port 6443: add :6443, or :443 for a load balancer",
+    ),
+    (
+        "TalosCluster",
+        "overlays",
+        "another image changes the overlay of a machine",
+        "…. An upgrade waits until a person confirms this",
     ),
     (
         "TalosCluster",

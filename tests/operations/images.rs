@@ -372,8 +372,12 @@ async fn an_earlier_adoption_keeps_the_schematic_and_a_corrected_version_ends_a_
     set(json!({"upgradePolicy": "automatic"})).await?;
     adopted.cluster_says("upgrades keep the image").await?;
 
+    let accept = json!([
+        {"setting": "overlay", "value": "rpi_generic to unknown"},
+        {"setting": "removeFromImage", "value": "r.invalid/missing/installer"},
+    ]);
     set(
-        json!({"talosVersion": "v1.13.40", "installImage": "r.invalid/missing/installer:v1.13.40"}),
+        json!({"accept": accept, "talosVersion": "v1.13.40", "installImage": "r.invalid/missing/installer:v1.13.40"}),
     )
     .await?;
     adopted

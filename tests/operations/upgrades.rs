@@ -247,25 +247,25 @@ async fn an_installation_that_may_have_finished_is_not_repeated_by_a_new_operati
 
 #[tokio::test]
 async fn the_remedy_for_a_talos_that_hangs_keeps_the_one_that_works() -> Result<()> {
-    let target = start("hung", 1, 1, |it| it.talos_version = "v1.13.9".to_owned()).await?;
+    let target = start("noboot", 1, 1, |it| it.talos_version = "v1.13.9".to_owned()).await?;
     let (kubectl, worker) = (target.cluster.kubectl(), target.cluster.node("worker-1")?);
     worker.hang_next_boot();
-    target.request("hung", upgrade("v1.14.3", None)).await?;
-    target.says("hung", "does not answer").await?;
+    target.request("noboot", upgrade("v1.14.3", None)).await?;
+    target.says("noboot", "does not answer").await?;
     // A change makes Ichor look at the machine before its next check.
     let change = json!({"spec": {"powerCycle": false}});
     kubectl
         .merge("talosmachine", &worker.uuid().to_lowercase(), &change, &[])
         .await?;
     eventually("the remedy", async || {
-        let shown = run(kubectl, &["machine", "show", "hung-worker-1"], "").await?;
+        let shown = run(kubectl, &["machine", "show", "noboot-worker-1"], "").await?;
         check_order(&shown, &["previous entry", "talosctl rollback"]).map(Some)
     })
     .await?;
 
     worker.boot_previous_entry();
     target
-        .says("hung", "runs v1.13.9 instead of v1.14.3")
+        .says("noboot", "runs v1.13.9 instead of v1.14.3")
         .await?;
     let boot = worker.boot_id();
     worker.roll_back();
@@ -273,8 +273,8 @@ async fn the_remedy_for_a_talos_that_hangs_keeps_the_one_that_works() -> Result<
         worker.boot_id() != boot && worker.serving()
     })
     .await?;
-    target.retry("hung").await?;
-    target.completed("hung").await?;
+    target.retry("noboot").await?;
+    target.completed("noboot").await?;
     ensure_eq!(worker.talos_version(), "v1.14.3");
     worker.boot_previous_entry();
     promptly("the other slot", || worker.serving()).await?;

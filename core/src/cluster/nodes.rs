@@ -6,8 +6,12 @@ use std::collections::BTreeMap;
 const HOSTNAME: &str = "kubernetes.io/hostname";
 /// The only field that a selector can name.
 const NAME: &str = "metadata.name";
-/// Kubernetes sets such taints while a Node is not well.
-const CONDITION_TAINTS: &str = "node.kubernetes.io/";
+/// Kubernetes, a cloud provider and Cilium set taints that begin so while a Node is not well.
+const CONDITION_TAINTS: [&str; 3] = [
+    "node.kubernetes.io/",
+    "node.cloudprovider.kubernetes.io/",
+    "node.cilium.io/agent-not-ready",
+];
 
 /// A Node.
 #[derive(Debug, Default, Deserialize)]
@@ -78,7 +82,9 @@ impl KubernetesNode {
     /// Whether Pods without tolerations may run on it when it is well.
     pub fn is_schedulable(&self) -> bool {
         let repels = |taint: &Taint| {
-            taint.effect != "PreferNoSchedule" && !taint.key.starts_with(CONDITION_TAINTS)
+            let mut prefixes = CONDITION_TAINTS.iter();
+            taint.effect != "PreferNoSchedule"
+                && !prefixes.any(|prefix| taint.key.starts_with(prefix))
         };
         !self.spec.unschedulable && !self.spec.taints.iter().any(repels)
     }
@@ -213,6 +219,7 @@ mod tests {
                 taint("node-role.kubernetes.io/control-plane", "NoSchedule"),
                 false,
             ),
+            (taint("node.cilium.io/agent-not-ready", "NoSchedule"), true),
             (taint("slow", "PreferNoSchedule"), true),
         ] {
             let node: KubernetesNode = from_value(json!({"spec": spec})).expect("a Node");

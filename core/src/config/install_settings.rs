@@ -1,6 +1,7 @@
 //! Reads what the configuration of a machine means for its next installer.
 
 use super::configuration::INSTALL_IMAGE;
+use crate::support::text::hash;
 use crate::support::version::Minor;
 use ichor_crds::BootImage;
 use serde_json::Value;
@@ -14,6 +15,8 @@ pub struct InstallSettings {
     pub has_kernel_args: bool,
     /// Whether the installer gives GRUB the kernel arguments of its image.
     pub has_image_args: bool,
+    /// The hashes of the arguments from the configuration, which may be secret.
+    kernel_args: Vec<String>,
 }
 
 impl InstallSettings {
@@ -28,11 +31,21 @@ impl InstallSettings {
         let uses_image = install["grubUseUKICmdline"] == true;
         let images = INSTALL_IMAGE.iter();
         let mut images = images.filter_map(|(kind, field)| of_kind(kind)?.pointer(field)?.as_str());
+        let arguments = install["extraKernelArgs"].as_array().into_iter().flatten();
+        let words = arguments
+            .filter_map(Value::as_str)
+            .flat_map(str::split_whitespace);
         Some(Self {
+            kernel_args: words.map(hash).collect(),
             image: images.find(|image| !image.is_empty()).map(str::to_owned),
             has_kernel_args: install["extraKernelArgs"].get(0).is_some() && !uses_image,
             has_image_args: uses_image || of_kind("UnattendedInstallConfig").is_some(),
         })
+    }
+
+    /// Whether the installer adds this argument from the configuration.
+    pub fn adds(&self, argument: &str) -> bool {
+        self.has_kernel_args && self.kernel_args.contains(&hash(argument))
     }
 
     /// Whether an upgrade of a machine with this version and image would ignore the kernel arguments of the new image. From v1.14, the newer
@@ -86,6 +99,10 @@ mod tests {
             let found = (
                 settings.has_kernel_args,
                 settings.ignores_image_args(version, &runs),
+            );
+            assert_eq!(
+                (settings.adds("quiet"), settings.adds("other")),
+                (has_kernel_args, false)
             );
             assert_eq!(found, (has_kernel_args, ignores), "{text} {version}");
         }

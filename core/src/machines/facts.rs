@@ -4,6 +4,7 @@ use super::comparison::Upkeep;
 use super::trial::Trial;
 use crate::Parsed;
 use crate::config::configuration::Rendered;
+use crate::config::install_settings::InstallSettings;
 use crate::node::calls::ReadFailure;
 use crate::node::disks::Disk;
 use crate::node::health::Health;
@@ -197,7 +198,7 @@ pub struct RunningConfiguration {
     /// Kubernetes version in it.
     pub kubernetes_version: Option<String>,
     /// What it says about installations. Talos does not change the installer image when it is upgraded.
-    pub install: crate::config::install_settings::InstallSettings,
+    pub install: Box<InstallSettings>,
     /// Hash of the cluster's keys in it, if it is that of a control plane.
     pub keys: Option<String>,
     /// Whether `machine.features.rbac` is not true in it.

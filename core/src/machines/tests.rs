@@ -135,7 +135,7 @@ fn runs(number: u8, etcd: Etcd) -> Reading {
         configuration: Some(RunningConfiguration {
             hash: "hash".to_owned(),
             kubernetes_version: Some("v1.36.1".to_owned()),
-            install: crate::config::install_settings::InstallSettings::default(),
+            install: Box::default(),
             ..RunningConfiguration::default()
         }),
         health: Health {

@@ -268,4 +268,8 @@ pub struct ImageRecord {
     /// Whether an installer would ignore the kernel arguments of its image: the machine boots with GRUB, and its configuration lacks machine.install.grubUseUKICmdline.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ignores_kernel_arguments: Option<bool>,
+    /// Present if the configuration has machine.install.extraKernelArgs. It lists only those that the running schematic has, too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64), inner(length(max = 256)))]
+    pub extra_kernel_arguments: Option<Vec<String>>,
 }

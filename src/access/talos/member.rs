@@ -133,7 +133,7 @@ pub(super) fn configuration(
     RunningConfiguration {
         hash,
         kubernetes_version: version.and_then(|version| field(version, 64)),
-        install,
+        install: Box::new(install),
         control_plane: of_control_plane.map(|it| Box::new(control_plane_settings(it))),
         lacks_rbac: config.as_ref().is_some_and(lacks_rbac),
         keys,

@@ -7,6 +7,9 @@ use ichor_core::operations::{OperationFacts, Procedure, Report};
 
 /// Returns what the operation does instead of starting these tasks. It reads only for the checks that can hold it.
 pub async fn check(context: &Context, snapshot: &OperationFacts, tasks: &[Task]) -> Option<Report> {
+    if tasks.is_empty() {
+        return preflight::hold(snapshot, &[], &context.settings);
+    }
     // An operation without its cluster has no tasks.
     let cluster = snapshot.cluster.as_ref()?;
     let facts = Facts {

@@ -30,13 +30,17 @@ pub async fn step(context: &Context, facts: &mut OperationFacts) -> anyhow::Resu
     let settings = &context.settings;
     let tasks = match next(facts, settings) {
         Turn::Report(report) => return Ok(*report),
-        Turn::Continue(tasks) if needs_preflight(&tasks) => {
-            match Box::pin(preflight::check(context, facts, &tasks)).await {
-                Some(report) => return Ok(report),
-                None => tasks,
+        Turn::Continue(tasks) => {
+            let (mut new, mut begun): (Vec<_>, Vec<_>) =
+                tasks.into_iter().partition(needs_preflight);
+            match Box::pin(preflight::check(context, facts, &new)).await {
+                Some(report) if begun.is_empty() || new.is_empty() => return Ok(report),
+                // The other machines of the batch are finished first.
+                Some(_) => {}
+                None => begun.append(&mut new),
             }
+            begun
         }
-        Turn::Continue(tasks) => tasks,
         Turn::Start(tasks) if installs_cilium(facts) => tasks,
         Turn::Start(tasks) => match Box::pin(before_batch(context, facts, &tasks)).await? {
             Some(report) => return Ok(report),

@@ -39,11 +39,21 @@ impl Runner<'_> {
                     .await?;
                 settings.only_claims = Some(Box::pin(administrator.csi_claims()).await?);
             }
+            let is_last = !capacity.has_healthy_beside(&own) && settings.only_claims.is_none();
+            // The reboot policy tries again without a person, which would evict the Pods each time.
+            if is_last && !task.fails_if_blocked() && task.waited >= settings.timeout {
+                nodes.uncordon(&node).await?;
+                let why = "the drain has exceeded its time limit, and goes on when another Node is healthy";
+                return Ok(Drained {
+                    cordoned: Some(false),
+                    drain: Drain::Blocked(why.to_owned()),
+                });
+            }
             let mut cordoned = nodes.cordon(&node).await?;
             let drain = nodes.drain_step(&node, &settings, task.waited).await?;
             // The evicted Pods must run somewhere until a person comes. A resume cordons the Node again.
             let has_failed = matches!(drain, Drain::Blocked(_)) && task.fails_if_blocked();
-            if has_failed && !capacity.has_healthy_beside(&own) {
+            if has_failed && is_last {
                 cordoned &= Box::pin(self.uncordon(&task.machine)).await != Change::Done;
             }
             let cordoned = Some(cordoned);

@@ -147,6 +147,7 @@ func TestWipeWithoutWebhook(t *testing.T) {
 		{"with the verb alone", wanda, create, operation("name: wanda", "etcdRestore", restore), ""},
 		{"by an admin", ada, create, operation("name: ada", "remove", node(runs)), ""},
 		{"a loss of data, confirmed by an operator", olga, confirm, "", refused("remove machines")},
+		{"another finding of a wipe, accepted by an operator", olga, patched("talosoperation", "ada", `{"spec":{"accept":[{"setting":"closedBudget","value":"shop/db"}]}}`), "", refused("remove machines")},
 		{"a loss of data, confirmed by an admin", ada, confirm, "", ""},
 	})
 }

@@ -18,4 +18,4 @@ pub use installer::{Installer, Origin, PUBLIC_FACTORY, running_schematic, same_i
 pub use record::update_record;
 pub use schematic::{EMPTY_SCHEMATIC, Schematic};
 pub use source::{Registration, Source, factory_url};
-pub use upgrade::{Choice, Exchange, Upgrade};
+pub use upgrade::{Choice, Exchange, Upgrade, running_arguments};

@@ -2,7 +2,7 @@
 
 use super::installed::new_installation;
 use super::source::Source;
-use super::upgrade::Upgrade;
+use super::upgrade::{Upgrade, running_arguments};
 use crate::config::install_settings::InstallSettings;
 use crate::support::text::field;
 use ichor_crds::{ImageRecord, TalosClusterSpec, TalosMachine};
@@ -23,7 +23,18 @@ pub fn update_record(
         let ignores = install.ignores_image_args(version, status.running_image.as_deref()?);
         ignores.then_some(true)
     });
+    let image = machine
+        .status
+        .iter()
+        .flat_map(|status| &status.running_image);
+    let arguments = image.flat_map(|image| running_arguments(image));
+    let repeated = arguments.filter(|argument| install.adds(argument));
+    let repeated = repeated
+        .filter_map(|argument| field(&argument, 256))
+        .take(64)
+        .collect();
     let record = record_of(machine, &named);
+    record.extra_kernel_arguments = install.has_kernel_args.then_some(repeated);
     record.configured = install.image.as_deref().and_then(|it| field(it, 512));
     record.ignores_kernel_arguments = ignores_arguments;
     if let Some(image) = new_installation(machine, cluster).map(str::to_owned) {

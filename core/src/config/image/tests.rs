@@ -93,10 +93,8 @@ impl Case {
     }
 
     fn observe(&mut self, configured: &str) {
-        let install = crate::config::install_settings::InstallSettings {
-            image: Some(configured.to_owned()),
-            ..Default::default()
-        };
+        let text = format!("machine: {{install: {{image: '{configured}'}}}}");
+        let install = crate::config::install_settings::InstallSettings::of(&text).expect("YAML");
         update_record(&mut self.machine, &self.cluster, &install);
     }
 

@@ -58,8 +58,8 @@ pub struct Exchange {
 
 impl Upgrade {
     /// How a machine with GRUB gets the kernel arguments of its image.
-    pub const FOR_GRUB: &str = "From Talos v1.12, set machine.install.grubUseUKICmdline to true in a patch. Before that, repeat the arguments in \
-                                machine.install.extraKernelArgs";
+    pub const FOR_GRUB: &str = "Repeat them in machine.install.extraKernelArgs with a patch. From Talos v1.12, you can instead remove that field, and \
+                                set machine.install.grubUseUKICmdline to true";
 
     /// Describes the upgrade of a machine to a version. `image` is that of the operation. The error says why it is refused.
     pub fn new(
@@ -411,6 +411,15 @@ impl Upgrade {
         }
         self.schematic_of(image).map(|it| it.schematic.clone())
     }
+}
+
+/// Returns the kernel arguments in the schematic that a machine runs, as far as that is known.
+pub fn running_arguments(runs: &BootImage) -> Vec<String> {
+    let content = content(runs);
+    content
+        .iter()
+        .flat_map(Schematic::added_arguments)
+        .collect()
 }
 
 /// Returns the content of the image that a machine runs, if that is known.

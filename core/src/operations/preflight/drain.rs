@@ -49,9 +49,13 @@ pub(super) fn without_evictions(facts: &Facts<'_>, readings: &Readings) -> Vec<F
         let older = batch.machines.iter().filter(|machine| {
             let status = machine.status.as_ref();
             let version = status.and_then(|status| status.talos_version.as_deref());
+            let record = status.and_then(|status| status.image_record.as_ref());
             version.is_some_and(always_drains)
+                || record.is_some_and(|record| record.extra_kernel_arguments.is_some())
         });
-        let text = format!("Talos before v1.13 drains the Node itself, {case}");
+        let text = format!(
+            "before v1.13, or with machine.install.extraKernelArgs, Talos drains the Node itself, {case}"
+        );
         found.extend(older.map(|machine| (machine.label(), Finding::warning(&text))));
     }
     by_machine(found)

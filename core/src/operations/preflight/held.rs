@@ -5,28 +5,48 @@ use crate::Next;
 use crate::cluster::volumes::unconfirmed;
 use crate::operations::steps::{Step, Task, volumes};
 use crate::operations::withdrawal::is_automatic;
-use crate::operations::{Halt, OperationFacts, Report, Settings, halted};
+use crate::operations::{Halt, Kind, OperationFacts, Report, Settings, halted};
 use crate::support::text::{LINE_MAX, shorten};
 use ichor_crds::conditions::operation::{FINDING_UNCONFIRMED, IN_PROGRESS};
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
-use ichor_crds::{Acceptance, MachineOperationPhase, PreflightFinding, TalosOperation};
+use ichor_crds::{
+    Acceptance, MachineOperationPhase, MachineOperationStatus, PreflightFinding, TalosOperation,
+};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Maximum number of findings in a spec or a status.
 pub(super) const FINDINGS_MAX: usize = 256;
 
-/// Whether these tasks are about to touch their machines. A machine whose steps have begun is finished.
-pub fn needs_preflight(tasks: &[Task]) -> bool {
-    let mut entries = tasks.iter().map(|task| &task.entry);
-    entries.all(|entry| entry.phase == MachineOperationPhase::Pending)
+/// Whether a task is about to touch its machine. One whose steps have begun is finished, unless an edit has given it another image. A wipe that has
+/// only checked its volumes may have waited for days.
+pub fn needs_preflight(task: &Task) -> bool {
+    let entry = &task.entry;
+    let chosen = || {
+        let runs = task.machine.status.as_ref()?.running_image.as_deref()?;
+        let choice = task.terms.upgrade.as_ref()?.upgrade.choose(runs);
+        Some(choice.ok()?.image)
+    };
+    let has_new_image = entry.step.as_deref() == Some(Step::PullImage.id())
+        && (entry.image.is_none() || entry.image != chosen());
+    entry.phase == MachineOperationPhase::Pending || has_new_image || is_at_first_check(entry)
+}
+
+fn is_at_first_check(entry: &MachineOperationStatus) -> bool {
+    entry.step.as_deref() == Some(Step::Evacuate.id()) && volumes::evacuation(entry).is_none()
 }
 
 /// Returns what the operation does instead of starting the machines with these findings.
 pub fn hold(facts: &OperationFacts, findings: &[Finding], settings: &Settings) -> Option<Report> {
     let unread = findings.iter().filter(|one| one.hold == Hold::UntilRead);
     if let Some(text) = texts(&Vec::from_iter(unread.cloned())).first() {
-        let halt = Halt::wait(KUBERNETES_UNAVAILABLE, shorten(text, LINE_MAX));
+        let remedy = if is_automatic(&facts.operation) || Kind::of(&facts.operation.spec).wipes() {
+            ""
+        } else {
+            ". If the API stays down, delete the operation, and create it again with --no-drain"
+        };
+        let text = format!("{}{remedy}", shorten(text, LINE_MAX / 2));
+        let halt = Halt::wait(KUBERNETES_UNAVAILABLE, text);
         return Some(halted(facts, halt, settings));
     }
     let open = open_findings(facts, findings);
@@ -97,9 +117,6 @@ pub fn unconfirmed_claims(operation: &TalosOperation) -> Vec<String> {
 /// Whether an operation waits for a person, and has not touched its next machine.
 pub fn is_held(operation: &TalosOperation) -> bool {
     let mut entries = operation.status.iter().flat_map(|status| &status.machines);
-    let is_at_first_check = entries.any(|entry| {
-        entry.step.as_deref() == Some(Step::Evacuate.id()) && volumes::evacuation(entry).is_none()
-    });
     !unaccepted(operation).is_empty()
-        || (is_at_first_check && !unconfirmed_claims(operation).is_empty())
+        || (entries.any(is_at_first_check) && !unconfirmed_claims(operation).is_empty())
 }

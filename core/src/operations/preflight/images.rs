@@ -1,7 +1,7 @@
 //! Checks what machines lose with the image of an upgrade [keep-what-runs].
 
 use super::{Facts, Finding, Hold, Readings, by_machine, judge};
-use crate::config::image::{Exchange, Installer, Schematic, Upgrade};
+use crate::config::image::{Exchange, Installer, Schematic, Upgrade, running_arguments};
 use crate::operations::withdrawal::is_automatic;
 use crate::support::text::listed;
 use crate::support::version::is_older;
@@ -46,18 +46,41 @@ fn warnings_for(machine: &TalosMachine, upgrade: &Upgrade) -> Vec<String> {
     if changes.iter().any(|change| !change.starts_with('+')) {
         texts.push("another image can remove extensions, an overlay or kernel arguments".into());
     }
-    let record = status.image_record.as_ref();
-    let arguments = upgrade.kernel_arguments(&choice.image, runs);
-    if record.is_some_and(|record| record.ignores_kernel_arguments == Some(true))
-        && !arguments.is_empty()
-    {
-        texts.push(format!(
+    texts
+}
+
+/// The machine may have these arguments from its disk image, and may need them for its network.
+pub(super) fn ignored_arguments(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
+    let ignored = |machine: &TalosMachine, upgrade: &Upgrade| {
+        let record = machine.status.as_ref()?.image_record.as_ref()?;
+        let runs = running_image(machine)?;
+        let image = upgrade.choose(runs).ok()?.image;
+        let mut arguments = upgrade.kernel_arguments(&image, runs);
+        let repeated = record.extra_kernel_arguments.as_deref().unwrap_or_default();
+        arguments.retain(|argument| !repeated.contains(argument));
+        let version = machine.status.as_ref()?.talos_version.as_deref();
+        let is_installed = version.is_some_and(|version| upgrade.is_reached(version, runs));
+        if record.ignores_kernel_arguments != Some(true) || arguments.is_empty() || is_installed {
+            return None;
+        }
+        let finding = Finding::warning(format!(
             "with GRUB, the installer ignores the kernel arguments of the image: {}. {}",
             listed(&arguments),
             Upgrade::FOR_GRUB
         ));
-    }
-    texts
+        let own = running_arguments(runs);
+        arguments.retain(|argument| is_automatic(facts.operation) && own.contains(argument));
+        let entries = arguments
+            .iter()
+            .map(|argument| removal(&format!("kernel argument {argument}")));
+        let hold = match arguments.as_slice() {
+            [] => Hold::Warning,
+            [..] => Hold::UntilAccepted(entries.collect()),
+        };
+        Some((machine.label(), finding.holding(hold)))
+    };
+    let upgrades = facts.plan.upgrades.iter();
+    by_machine(upgrades.filter_map(|(machine, upgrade)| ignored(machine, upgrade)))
 }
 
 /// A board does not start with the wrong overlay, and its loader cannot fall back. Nobody sees what a policy drops.
@@ -124,14 +147,13 @@ fn overlay(exchange: &Exchange) -> Option<Finding> {
 }
 
 fn dropped(exchange: &Exchange, image: &str, runs: &BootImage) -> Option<Finding> {
-    let entry = |value: &str| Acceptance::new(Acceptance::REMOVE_FROM_IMAGE, bounded(value, 512));
     if let (Some(old), Some(new)) = (&exchange.old, &exchange.new) {
         let parts = old.dropped_by(new);
         let text = format!(
             "the new image lacks {}. Put that back into the schematic",
             listed(&parts)
         );
-        let hold = Hold::UntilAccepted(parts.iter().map(|part| entry(part)).collect());
+        let hold = Hold::UntilAccepted(parts.iter().map(|part| removal(part)).collect());
         return (!parts.is_empty()).then(|| Finding::warning(text).holding(hold));
     }
     let parts = exchange.old.as_ref().map(Schematic::parts);
@@ -144,7 +166,11 @@ fn dropped(exchange: &Exchange, image: &str, runs: &BootImage) -> Option<Finding
     };
     let name = Installer::parse(image).repository;
     let text = format!("Ichor cannot compare the images, so {name} may lack {parts}");
-    Some(Finding::unknown(text).holding(Hold::UntilAccepted(vec![entry(name)])))
+    Some(Finding::unknown(text).holding(Hold::UntilAccepted(vec![removal(name)])))
+}
+
+fn removal(part: &str) -> Acceptance {
+    Acceptance::new(Acceptance::REMOVE_FROM_IMAGE, bounded(part, 512))
 }
 
 fn running_image(machine: &TalosMachine) -> Option<&BootImage> {

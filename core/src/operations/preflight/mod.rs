@@ -27,7 +27,7 @@ use ichor_crds::Acceptance;
 type Check = fn(&Facts<'_>, &Readings) -> Vec<Finding>;
 
 /// The checks, in the order of a plan. The data comes last, next to the question.
-const CHECKS: [Check; 15] = [
+const CHECKS: [Check; 16] = [
     kubernetes::removed_apis,
     kubernetes::components,
     request::etcd,
@@ -39,6 +39,7 @@ const CHECKS: [Check; 15] = [
     drain::without_evictions,
     request::machines_left_out,
     images::warnings,
+    images::ignored_arguments,
     images::lost_parts,
     drain::last_healthy_node,
     drain::closed_budgets,

@@ -215,6 +215,7 @@ fn cases() -> Vec<(Case, &'static str, &'static str)> {
     let with = |mut case: Case, change: fn(&mut Case)| { change(&mut case); case };
     let older: fn(&mut Case) = |case| case.status().talos_version = Some("v1.12.9".to_owned());
     let grub: fn(&mut Case) = |case| case.status().image_record = object(json!({"ignoresKernelArguments": true}));
+    let repeated: fn(&mut Case) = |case| case.status().image_record = object(json!({"ignoresKernelArguments": true, "extraKernelArguments": ["intel_iommu=on"]}));
     let without_drain: fn(&mut Case) = |case| case.cluster().drain = object(json!({"enabled": false}));
     let to_13 = || Case::new(json!({"kind": "talosUpgrade", "talosUpgrade": {"version": "v1.13.9", "target": {"machines": ["a"]}}}));
     let kubernetes = |version| {
@@ -235,9 +236,11 @@ fn cases() -> Vec<(Case, &'static str, &'static str)> {
         (reboot().guarded("ReplicaSet", json!({"spec": {"maxUnavailable": 0}})), "closedBudget=shop/db", "allows no eviction"),
         (reboot().guarded("StatefulSet", closed()).nodes("a", ""), "", ""),
         (Case::new(on_a("reset")).guarded("StatefulSet", closed()).nodes("a", ""), "closedBudget=shop/db", "shop/db"),
-        // Longhorn's instance managers, Rook's OSDs and CloudNativePG's primaries.
+        // Longhorn's instance managers, Rook's OSDs, Longhorn's CSI Pods, Rook's monitors, and CloudNativePG's primaries.
         (by_policy().guarded("InstanceManager", closed()), "", ""),
         (by_policy().guarded("ReplicaSet", owned.clone()), "", ""),
+        (by_policy().guarded("ReplicaSet", json!({"spec": {"minAvailable": 1}, "status": {"expectedPods": 3}})), "", ""),
+        (by_policy().guarded("ReplicaSet", json!({"spec": {"maxUnavailable": 1}, "status": {"expectedPods": 3}})), "", ""),
         (by_policy().guarded("Cluster", owned), "", ""),
         (by_policy().running(BOARD), "", ""),
         (by_policy().running(BOARD).wanting(ISCSI), "overlay=rpi_generic to none", "does not boot"),
@@ -251,8 +254,12 @@ fn cases() -> Vec<(Case, &'static str, &'static str)> {
         (by_policy().running(IOMMU).wanting(&IOMMU.replace("=on", "=off")), "", "can remove extensions"),
         (by_policy().running(ISCSI).wanting("example.com/installer"), "removeFromImage=example.com/installer", "may lack iscsi-tools"),
         (by_policy().wanting(&other), "", "can remove extensions"),
-        (with(by_hand().wanting(IOMMU), grub), "", "ignores the kernel arguments of the image: intel_iommu=on. From Talos v1.12, set"),
+        (with(by_hand().wanting(IOMMU), grub), "", "ignores the kernel arguments of the image: intel_iommu=on. Repeat them in"),
         (with(by_hand().running(IOMMU), grub), "", "ignores the kernel arguments"),
+        (with(by_policy().running(IOMMU), grub), "removeFromImage=kernel argument intel_iommu=on", "ignores the kernel arguments"),
+        (with(by_policy().wanting(IOMMU), grub), "", "ignores the kernel arguments"),
+        (with(by_policy().running(IOMMU), repeated), "", ""),
+        (with(by_policy().nodes("a", ""), repeated), "", "drains the Node itself"),
         (by_hand().wanting(IOMMU), "", ""),
         (with(to_13(), older), "", ""),
         (with(to_13().nodes("a", ""), older), "", "drains the Node itself, even if no other Node"),
@@ -419,9 +426,28 @@ fn the_spec_of_a_cluster_confirms_only_for_its_policies() {
 }
 
 #[test]
-fn a_machine_whose_steps_have_begun_is_not_checked_again() {
-    let mut tasks = Case::new(on_a("reboot")).tasks();
-    assert!(needs_preflight(&tasks));
-    tasks[0].entry.phase = ichor_crds::MachineOperationPhase::InProgress;
-    assert!(!needs_preflight(&tasks));
+fn a_machine_whose_steps_have_begun_is_checked_again_only_for_another_image_or_a_wipe() {
+    let same = format!(
+        "factory.talos.dev/metal-installer/{}:v1.14.3",
+        crate::config::image::EMPTY_SCHEMATIC
+    );
+    for (request, step, image, want) in [
+        (on_a("reboot"), "draining", None, false),
+        (on_a("reset"), "checking the volumes", None, true),
+        (upgrade(), "pulling the image", None, true),
+        (
+            upgrade(),
+            "pulling the image",
+            Some("example.com/earlier:v1.14.3"),
+            true,
+        ),
+        (upgrade(), "pulling the image", Some(&same), false),
+        (upgrade(), "installing", Some(&same), false),
+    ] {
+        let mut task = Case::new(request).tasks().remove(0);
+        assert!(needs_preflight(&task));
+        task.entry = crate::operations::tests::begun(step);
+        task.entry.image = image.map(str::to_owned);
+        assert_eq!(needs_preflight(&task), want, "{step} {image:?}");
+    }
 }

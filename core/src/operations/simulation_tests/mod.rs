@@ -363,6 +363,7 @@ impl World {
             configuration: Some(machine.configuration.clone()),
             is_member_gone: !machine.is_member,
             silent_for,
+            impact: Some(crate::cluster::volumes::Impact::default()),
             ..Fake::on_boot(&machine.boot.to_string(), index)
         };
         fake.report.is_control_plane = index < 3;

@@ -19,13 +19,14 @@ spec:
       resources: [talosoperations]
       operations: [CREATE, UPDATE]
       scope: Namespaced
-  # The CRD makes kind and block immutable. A copy is started when its mark is removed. A wipe may wait for confirmDataLoss.
+  # The CRD makes kind and block immutable. A copy is started when its mark is removed. A wipe may wait for confirmDataLoss or accept.
   matchConditions:
   - name: created-or-started
     expression: >-
       request.operation == 'CREATE' || ('ichor.maesh.dev/copied' in oldObject.metadata.?annotations.orValue({}) &&
       !('ichor.maesh.dev/copied' in object.metadata.?annotations.orValue({}))) ||
-      object.spec.?confirmDataLoss.orValue([]) != oldObject.spec.?confirmDataLoss.orValue([])
+      object.spec.?confirmDataLoss.orValue([]) != oldObject.spec.?confirmDataLoss.orValue([]) ||
+      object.spec.?accept.orValue([]) != oldObject.spec.?accept.orValue([])
   variables:
   - name: doing # empty if nothing is wiped
     expression: >-

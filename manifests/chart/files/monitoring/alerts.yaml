@@ -79,6 +79,13 @@ spec:
       annotations:
         summary: A step of an operation has failed
         description: "{{ $value }} TalosOperations wait for a person. ichor operation list -n ichor-system shows them, and ichor operation show NAME -n ichor-system explains the reason and how to continue."
+    - alert: IchorOperationUnconfirmed
+      expr: max(ichor_operations_unconfirmed{job="ichor"}) > 0
+      for: 5m
+      labels: {severity: warning}
+      annotations:
+        summary: An operation would do harm that nobody has confirmed
+        description: "{{ $value }} TalosOperations are held. ichor operation list -n ichor-system shows them, and ichor operation show NAME -n ichor-system names the finding and its remedy."
     - alert: IchorOperationPaused
       expr: max(ichor_operation_paused_seconds{job="ichor"}) > 3600
       labels: {severity: warning}

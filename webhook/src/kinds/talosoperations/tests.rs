@@ -594,6 +594,30 @@ fn operation_of(cluster: &str) -> Value {
     operation("shutdown", &[("/spec/clusterRef/name", json!(cluster))])
 }
 
+/// [unknown-is-not-safe]
+#[tokio::test]
+async fn accepting_a_finding_requires_the_verb_of_the_creation() {
+    let entry = |setting: &str| {
+        [(
+            "/spec/accept",
+            json!([{"setting": setting, "value": "shop/db"}]),
+        )]
+    };
+    for (kind, want) in [("reboot", ""), ("reset", "requires verb \"wipe\"")] {
+        let old = stored(&create(two(), &node(kind, "cp-1")).await.object);
+        let operator = Stub {
+            verb: Ok(Access::Denied),
+            ..two()
+        };
+        update(operator, &old, &with(old.clone(), &entry("closedBudget")))
+            .await
+            .check(want);
+        update(two(), &old, &with(old.clone(), &entry("budget")))
+            .await
+            .check("as in status.findings");
+    }
+}
+
 /// [name-lost-claims]
 #[tokio::test]
 async fn confirming_a_loss_of_data_requires_the_verb_wipe() {

@@ -174,8 +174,15 @@ fn a_wipe_waits_until_each_lost_claim_is_confirmed() {
 }
 
 #[test]
-fn a_dead_cluster_stays_repairable_and_the_result_says_that_the_loss_is_unknown() {
+fn a_wipe_whose_claims_cannot_be_listed_needs_a_confirmation_of_only_that() {
     let mut task = wipe(Step::Evacuate);
+    assert_eq!(look(&mut task, None), "waits");
+    task.terms.confirmed_losses = claims(&["unknown"]);
+    let listed = Impact {
+        lost: claims(&["shop/db"]),
+        ..Impact::default()
+    };
+    assert_eq!(look(&mut task.clone(), Some(&listed)), "waits");
     assert_eq!(look(&mut task, None), "goes on");
     assert!(volumes::result(&task.entry).is_some_and(|text| text.contains("not known")));
 }

@@ -134,9 +134,9 @@ impl Software {
 
     /// Whether a person has changed the configuration, so that another installation adds the missing kernel arguments.
     fn gains_arguments(&self) -> bool {
-        !self.missing_arguments.is_empty()
-            && (self.settings.has_kernel_args
-                || !self.settings.ignores_image_args(&self.version, &self.image))
+        let takes_all = !self.settings.ignores_image_args(&self.version, &self.image);
+        let mut missing = self.missing_arguments.iter();
+        missing.any(|argument| takes_all || self.settings.adds(argument))
     }
 
     /// Waits until the machine says which extensions it has.
