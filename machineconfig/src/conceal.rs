@@ -1,5 +1,6 @@
 //! Hides the values of patches that come from Secrets, also in fields that are normally shown [never-show-secrets].
 
+use crate::derive::secret;
 use crate::network::address;
 use crate::{Error, Patch, Secrets, Typos};
 use ichor_crds::text::{bounded, quoted};
@@ -16,6 +17,8 @@ pub(crate) const HIDDEN: &str = "(hidden)";
 pub struct Concealed {
     values: BTreeSet<String>,
     stray_keys: BTreeSet<String>,
+    /// The texts that the reader of a diff knows from patches.
+    known: BTreeSet<String>,
     /// The key of the digests that distinguish hidden values.
     key: Option<[u8; 32]>,
 }
@@ -36,6 +39,30 @@ impl Concealed {
     /// Also hides the keys that these typos have split from values, such as `tiger` in `{password: green,tiger}`.
     pub fn add_typos(&mut self, typos: Typos) {
         self.stray_keys.extend(typos.stray_keys());
+    }
+
+    /// Lets [`Self::diff`] show the values of a patch that its reader has read or written. Concealed values, fields for
+    /// credentials, and texts that look like credentials stay hidden.
+    pub fn reveal(&mut self, patch: &Patch) {
+        for value in patch.values() {
+            self.add_known(value);
+        }
+    }
+
+    fn add_known(&mut self, value: &Value) {
+        match value {
+            Value::String(text) if !secret::is_text(text) => drop(self.known.insert(text.clone())),
+            // A number or a boolean of a JSON patch may become a text.
+            Value::Number(_) | Value::Bool(_) => drop(self.known.insert(value.to_string())),
+            Value::Array(items) => items.iter().for_each(|item| self.add_known(item)),
+            Value::Object(fields) => fields.values().for_each(|field| self.add_known(field)),
+            Value::String(_) | Value::Null => {}
+        }
+    }
+
+    /// Whether this is a text of a revealed patch.
+    pub(crate) fn is_known(&self, value: &Value) -> bool {
+        value.as_str().is_some_and(|text| self.known.contains(text))
     }
 
     /// Whether a key of a map is a part of a value.

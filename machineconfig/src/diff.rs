@@ -3,6 +3,7 @@
 use crate::conceal::{Concealed, HIDDEN};
 use crate::config::{Config, Document, Id};
 use crate::decode::below;
+use crate::derive::secret;
 use crate::effects::{self, Effect};
 use crate::{normalize, schema};
 use base64::Engine as _;
@@ -231,6 +232,8 @@ struct Place {
     path: String,
     /// Whether its texts are shown.
     shown: bool,
+    /// Whether it is in a field for credentials, where even known texts are hidden.
+    is_credential: bool,
     /// The effect of a parent that is added or removed as a whole.
     effect: Option<Effect>,
     /// The path to show instead, if the key may be secret.
@@ -242,6 +245,7 @@ impl Place {
         Self {
             path: String::new(),
             shown: is_shown(document.kind()),
+            is_credential: false,
             effect: None,
             hidden_path: None,
         }
@@ -251,6 +255,7 @@ impl Place {
         Self {
             path: below(&self.path, key),
             shown: self.shown || (is_shown(key) && !self.is_free_form()),
+            is_credential: self.is_credential || secret::is_credential(key),
             effect: self.effect,
             hidden_path: None,
         }
@@ -306,10 +311,12 @@ impl<'a> Comparison<'a> {
                 let path = place.hidden_path.as_ref().unwrap_or(&place.path);
                 let path = bounded(&format!("{}{path}", self.prefix), 512);
                 let is_concealed = |it: &Value| self.concealed.contains(&text(it));
-                let shown = |it: &Value| {
-                    let is_public = place.shown || !(it.is_string() || has_parts(it));
+                let shown = |value: &Value| {
+                    let is_known = !place.is_credential && self.concealed.is_known(value);
+                    let is_plain = !(value.is_string() || has_parts(value));
+                    let is_public = place.shown || is_known || is_plain;
                     // A machine can have any text in its configuration.
-                    (is_public && !is_concealed(it)).then(|| bounded(&text(it), 256))
+                    (is_public && !is_concealed(value)).then(|| bounded(&text(value), 256))
                 };
                 // What a value from a Secret replaces is probably its previous version.
                 let current = |it| shown(it).filter(|_| !new.is_some_and(is_concealed));

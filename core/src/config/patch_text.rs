@@ -94,3 +94,22 @@ pub fn concealed<'a>(specs: impl IntoIterator<Item = &'a TalosConfigPatchSpec>) 
     }
     concealed
 }
+
+/// Like [`concealed`], for the person who has just read or supplied these patches: a diff shows the values of the inline ones. Nothing that is
+/// stored or logged may use this [never-show-secrets].
+pub fn concealed_from_reader<'a>(
+    specs: impl IntoIterator<Item = &'a TalosConfigPatchSpec>,
+) -> Concealed {
+    let specs: Vec<_> = specs.into_iter().collect();
+    let mut hidden = concealed(specs.iter().copied());
+    for spec in specs {
+        // A typo can move a password out of its field.
+        if spec.secret_ref.is_none()
+            && Typos::of(&spec.patch).first().is_none()
+            && let Ok(patch) = parse(spec)
+        {
+            hidden.reveal(&patch);
+        }
+    }
+    hidden
+}

@@ -1,7 +1,7 @@
 //! Derives the patch that turns one configuration into another. It consists of settings that are independent of each other, so that
 //! they can be distributed over several patches.
 
-mod secret;
+pub(crate) mod secret;
 
 use crate::config::{Config, Document, Id};
 use crate::merge::merge;

@@ -42,6 +42,12 @@ pub(super) fn is_field(name: &str) -> bool {
     FIELDS.contains(&name) || has_word(name)
 }
 
+/// Whether a preview hides the texts below a field, even from their author. Unlike [`is_field`], it includes short and misspelled names.
+pub(crate) fn is_credential(name: &str) -> bool {
+    let lower = name.to_ascii_lowercase();
+    is_field(name) || lower.contains("pass") || lower.ends_with("key") || lower.ends_with("keys")
+}
+
 /// Whether a value has a text that may be secret. `is_below` says that it is below a secret field.
 pub(super) fn is_in(value: &Value, is_below: bool) -> bool {
     match value {
@@ -56,7 +62,7 @@ pub(super) fn is_in(value: &Value, is_below: bool) -> bool {
 }
 
 /// A key, an argument such as `token=…`, or a URL with a user or a query.
-fn is_text(text: &str) -> bool {
+pub(crate) fn is_text(text: &str) -> bool {
     text.contains("PRIVATE KEY")
         || (text.contains('=') && has_word(text))
         || (text.contains("://") && text.contains(['@', '?']))

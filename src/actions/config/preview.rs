@@ -6,7 +6,7 @@ use super::overrides::overrides;
 use super::patch::replace_patches;
 use ichor_core::config::configuration::{ConfigurationError, Objects};
 use ichor_core::config::fleet::{Fleet, Verdict};
-use ichor_core::config::patch_text::concealed;
+use ichor_core::config::patch_text::{concealed, concealed_from_reader};
 use ichor_core::config::risks::Risks;
 use ichor_core::config::target::applies;
 use ichor_core::machines::patches::hostnames;
@@ -238,7 +238,10 @@ fn compare(
         return Err(ConfigurationError::Unusable(refusal.clone()));
     }
     let patches = before.patches.iter().chain(&after.patches);
-    let concealed = concealed(patches.map(|it| &it.spec));
+    let specs = patches.map(|patch| &patch.spec);
+    let shown = concealed_from_reader(specs.clone()).diff(&old, &new);
+    // Entries for spec.accept must be those of the controller, which reveals nothing.
+    let concealed = concealed(specs);
     let differences = concealed.diff(&old, &new);
     let risks = Risks::of(&after.machine, &old, &new, &differences, &concealed);
     // The entry for a hidden value has a digest, which requires the cluster's secrets.
@@ -257,7 +260,7 @@ fn compare(
         .chain(entries)
         .chain(reboot)
         .collect();
-    Ok((differences, warnings))
+    Ok((shown, warnings))
 }
 
 impl Preview {

@@ -3,6 +3,7 @@
 use super::error::ConfigError;
 use super::redact;
 use ichor_core::config::configuration::Objects;
+use ichor_core::config::patch_text::concealed_from_reader;
 use ichor_machineconfig::{Config, Difference, Secrets, protected_changes};
 
 /// Renders the configuration of a machine. `current` is the one that it runs, if it was read. Without `secrets`, placeholders take their
@@ -43,14 +44,15 @@ pub fn redacted(
 }
 
 /// Lists the differences between the configuration that a machine runs and the rendered one. Without `secrets`, fields that contain secrets
-/// are not compared.
+/// are not compared. The values of inline patches are shown, so the result is only for the user who has read `objects`.
 pub fn compare(
     objects: &Objects,
     current: &Config,
     secrets: Option<&Secrets>,
 ) -> Result<Vec<Difference>, ConfigError> {
     let rendered = render_known(objects, Some(current), secrets)?;
-    let mut found = objects.concealed().diff(current, &rendered);
+    let specs = objects.patches.iter().map(|patch| &patch.spec);
+    let mut found = concealed_from_reader(specs).diff(current, &rendered);
     if secrets.is_none() {
         let other = objects.render_unpatched(Some(current), &Secrets::placeholders("unknown"))?;
         let secret = protected_changes(&other, &public(objects, Some(current))?);

@@ -411,3 +411,75 @@ fn a_warning_about_an_override_quotes_no_part_of_a_password() {
         "{warnings:?}"
     );
 }
+
+/// Returns a cluster with one worker and these stored patches.
+fn one_worker(patches: Vec<TalosConfigPatch>) -> ClusterObjects {
+    // This contract has one document, as JSON patches require.
+    let mut objects = objects("v1.11", "worker");
+    objects.machine.spec.cluster_ref = Some(LocalReference::new("prod"));
+    ClusterObjects {
+        cluster: objects.cluster,
+        machines: vec![objects.machine],
+        patches,
+        storages: Vec::new(),
+    }
+}
+
+/// [never-show-secrets]
+#[test]
+fn a_preview_shows_what_the_user_wrote_except_credentials() {
+    let cluster = one_worker(Vec::new());
+    #[rustfmt::skip]
+    let rows = [
+        ("machine: {kubelet: {extraArgs: {max-pods: 250}}}", "max-pods: (none) -> 250"),
+        ("- {op: add, path: /machine/kubelet/extraArgs, value: {max-pods: 250}}", "max-pods: (none) -> 250"),
+        ("machine: {kernel: {modules: [{name: nvme_tcp}]}}", "name: (none) -> nvme_tcp"),
+        ("machine: {files: [{op: create, path: /var/a, content: hunter2}]}", "path: (none) -> /var/a"),
+        ("machine: {env: {OTHER: hunter2}}", "OTHER: (none) -> (hidden)"),
+        ("machine: {registries: {config: {a: {auth: {username: b, password: hunter2}}}}}", "password: (none) -> (hidden)"),
+        ("machine: {kubelet: {extraConfig: {login: {key: hunter2}}}}", "key: (none) -> (hidden)"),
+        ("machine: {kubelet: {extraConfig: {url: 'https://a:hunter2@example.com'}}}", "url: (none) -> (hidden)"),
+    ];
+    for (text, want) in rows {
+        let shown = cluster.preview(&cluster.machines, &[patch_of(text)])[0].to_string();
+        assert!(shown.contains(want), "{text}: {shown}");
+        assert!(!shown.contains("hunter2"), "{text}: {shown}");
+    }
+}
+
+#[test]
+fn a_preview_shows_a_replaced_value_unless_it_is_from_a_secret() {
+    let pods = |count: u16| {
+        patch_of(&format!(
+            "machine: {{kubelet: {{extraArgs: {{max-pods: {count}}}}}}}"
+        ))
+    };
+    let sealed = |count: u16| {
+        let mut patch = pods(count);
+        patch.spec.secret_ref = Some(ichor_crds::PatchSecretRef::new("s"));
+        patch
+    };
+    for (stored, new, want) in [
+        (pods(200), pods(250), "max-pods: 200 -> 250"),
+        (sealed(200), pods(250), "max-pods: (hidden) -> 250"),
+        (pods(200), sealed(250), "max-pods: (hidden) -> (hidden)"),
+    ] {
+        let cluster = one_worker(vec![stored]);
+        let shown = cluster.preview(&cluster.machines, &[new])[0].to_string();
+        assert!(shown.contains(want), "{shown}");
+    }
+}
+
+#[test]
+fn a_comparison_shows_the_value_of_a_patch_but_not_that_of_the_machine() {
+    let mut objects = objects("v1.13", "worker");
+    objects.set_patch(patch_of("machine: {kubelet: {extraArgs: {max-pods: 200}}}"));
+    let current = render(&objects, None, None).expect("rendered");
+    objects.patches = vec![patch_of("machine: {kubelet: {extraArgs: {max-pods: 250}}}")];
+    let found = compare(&objects, &current, None).expect("compared");
+    let found: Vec<_> = found.iter().map(ToString::to_string).collect();
+    assert_eq!(
+        found,
+        ["machine.kubelet.extraArgs.max-pods: (hidden) -> 250"]
+    );
+}

@@ -26,8 +26,9 @@ pub enum ConfigCommand {
     Render(RenderArgs),
     /// Compare the configuration that a machine runs with the rendered one, or preview a patch.
     ///
-    /// Each line has a field, its value on the machine, and the rendered value. Strings that may be secret are hidden. Ichor keeps the
-    /// versions and the installer image that the machine runs, because only operations change them.
+    /// Each line has a field, its value on the machine, and the rendered value. Values from inline patches are shown. Credentials, values from
+    /// Secrets and other strings that may be secret are hidden. Ichor keeps the versions and the installer image that the machine runs, because
+    /// only operations change them.
     ///
     /// With only --cluster, all its machines are compared.
     ///

@@ -3,6 +3,7 @@
 use crate::stub::{Stub, cluster};
 use crate::test_webhook::{TestResponse, create, object, update, with};
 use ichor_core::config::configuration::Objects;
+use ichor_core::config::patch_text::concealed_from_reader;
 use ichor_core::machines::patches::report;
 use ichor_crds::{TalosConfigPatch, TalosMachine};
 use ichor_machineconfig::{Config, Effect, Secrets};
@@ -74,6 +75,7 @@ proptest! {
             runtime.block_on(admit(&text, is_secret))
         });
         let mut output = reconcile(&text, is_secret);
+        output.extend(preview(&text, is_secret));
         output.extend(answers.map(|it| format!("{} {:?} {}", it.message, it.warnings, it.audit)));
         output.push(log.0.lock().expect("a log").clone());
         let output = output.join("\n");
@@ -106,6 +108,19 @@ async fn a_password_with_a_comma_is_refused_unless_it_is_stored() {
         let [created, _] = admit(text, is_secret).await;
         created.check(remedy);
         assert!(!created.message.contains("tiger77"), "{}", created.message);
+    }
+}
+
+#[test]
+fn only_a_preview_shows_the_values_of_an_inline_patch() {
+    let text = "machine: {kubelet: {extraArgs: {max-pods: 250, password: tiger77}}}";
+    for (is_secret, want) in [(false, "250"), (true, "(hidden)")] {
+        let shown = preview(text, is_secret).join("\n");
+        let line = format!("max-pods: (none) -> {want}");
+        assert!(shown.contains(&line), "{shown}");
+        assert!(!shown.contains("tiger77"), "{shown}");
+        let reported = reconcile(text, is_secret).join("\n");
+        assert!(!reported.contains("\"250\""), "{reported}");
     }
 }
 
@@ -151,6 +166,20 @@ fn objects(text: &str, is_secret: bool) -> Objects {
         patches: vec![patch],
         storages: Vec::new(),
     }
+}
+
+/// Returns the differences that the author of a patch sees; none if the patch is rejected.
+fn preview(text: &str, is_secret: bool) -> Vec<String> {
+    let secrets = Secrets::placeholders("a");
+    let mut objects = objects(text, is_secret);
+    let concealed = concealed_from_reader([&objects.patches[0].spec]);
+    let Ok(patched) = objects.render(None, &secrets) else {
+        return Vec::new();
+    };
+    objects.patches.clear();
+    let unpatched = objects.render(None, &secrets).expect("a configuration");
+    let differences = concealed.diff(&unpatched, &patched);
+    differences.iter().map(ToString::to_string).collect()
 }
 
 /// Returns what the controller says while a stored patch is rolled out, and while it is taken back.
