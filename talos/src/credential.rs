@@ -112,6 +112,11 @@ impl Credential {
         })
     }
 
+    /// The end of the client certificate's validity.
+    pub fn expires_at(&self) -> Timestamp {
+        self.validity.1
+    }
+
     /// The CA certificates to verify nodes with.
     pub fn ca(&self) -> &[CertificateDer<'static>] {
         &self.ca

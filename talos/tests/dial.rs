@@ -173,13 +173,6 @@ async fn a_wrong_clock_of_a_node_is_detected() {
     let fleet = fleet().await;
     let node = fleet.node("cp-1").expect("node");
     let credential = minted(&fleet, ClientRole::Admin);
-    let expired = odd(
-        &fleet,
-        &ClientOptions {
-            not_after: time::OffsetDateTime::now_utc() - time::Duration::minutes(1),
-            ..ClientOptions::with_roles(&["os:admin"])
-        },
-    );
     let later = Dialer::new(DialerOptions {
         clock: Arc::new(|| now() + Duration::from_mins(1)),
         ..options()
@@ -193,7 +186,6 @@ async fn a_wrong_clock_of_a_node_is_detected() {
             Kind::ClientCertificateTime,
             "it is valid by the clock here",
         ),
-        (0, &expired, Kind::ClientCertificateTime, "it expired at 2"),
         (
             hours(3),
             &credential,
@@ -212,15 +204,42 @@ async fn a_wrong_clock_of_a_node_is_detected() {
             Kind::NodeCertificateTime,
             "expired at 2011",
         ),
+        (
+            hours(24) - now().as_second(),
+            &credential,
+            Kind::NodeCertificateTime,
+            "expired at 197",
+        ),
     ] {
         node.set_clock_offset(offset).await.expect("clock");
         let (class, kind, text) = refused(node.address(), credential).await;
         assert_eq!((class, kind), (Class::Refused, want), "{text}");
         assert!(text.contains(words), "{words}: {text}");
-        assert!(text.contains("compare the clocks"), "{text}");
+        for remedy in ["compare the clocks", "console", "NTP"] {
+            assert!(text.contains(remedy), "{text}");
+        }
+        assert!(!text.contains("talosctl"), "{text}");
         let again = later.connect(node.address(), credential).await;
         assert_eq!(again.expect_err("refused").to_string(), text);
     }
+}
+
+#[tokio::test]
+async fn an_expired_talosconfig_is_not_blamed_on_the_clocks() {
+    let fleet = fleet().await;
+    let expired = odd(
+        &fleet,
+        &ClientOptions {
+            not_after: time::OffsetDateTime::now_utc() - time::Duration::minutes(1),
+            ..ClientOptions::with_roles(&["os:admin"])
+        },
+    );
+    let node = fleet.node("cp-1").expect("node");
+    let (_, kind, text) = refused(node.address(), &expired).await;
+    assert_eq!(kind, Kind::ClientCertificateTime, "{text}");
+    assert!(text.contains("it expired at 2"), "{text}");
+    assert!(text.contains("use a newer talosconfig"), "{text}");
+    assert!(!text.contains("clocks"), "{text}");
 }
 
 #[tokio::test]

@@ -282,11 +282,7 @@ async fn clock_skew_is_reported() -> Result<()> {
     let orphan = cluster.node("orphan-1")?;
     orphan.set_clock_offset(-3600).await?;
     let request = Request::create(&alice, orphan.address(), "clocks").await?;
-    let words = [
-        "it is valid by the clock here",
-        "compare the clocks",
-        "talosctl time",
-    ];
+    let words = ["it is valid by the clock here", "compare the clocks", "NTP"];
     wait_for_condition(&request, conditions::reclaim::TALOS_CONNECT_FAILED, &words).await?;
     orphan.set_clock_offset(3 * 86_400).await?;
     let words = [

@@ -5,6 +5,7 @@ use ichor_core::setup::adopt::{Blocked, Plan};
 use ichor_core::support::text::listed;
 use ichor_crds::ABANDON;
 use ichor_talos::{Class, TalosError};
+use jiff::Timestamp;
 use std::fmt::Display;
 
 /// Maximum number of machines in a message.
@@ -19,6 +20,11 @@ pub enum AdoptError {
     /// There is no address to begin with.
     #[error("the talosconfig has no endpoints and no nodes; name a control plane with --nodes")]
     NoAddress,
+    /// The certificate of the talosconfig has expired.
+    #[error(
+        "the talosconfig expired at {0}; use a newer one, or give the file of talosctl gen secrets with --bundle. --add-machine needs neither"
+    )]
+    Expired(Timestamp),
     /// No machine can be read.
     #[error("no machine can be read: {0}")]
     Machine(TalosError),

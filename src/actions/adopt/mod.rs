@@ -1,12 +1,14 @@
 //! Adopts a running cluster, or one of its machines: reads the machines and the stored objects, plans, and writes [adopt-what-runs]. No
 //! machine is changed.
 
+mod credential;
 mod error;
 mod files;
 mod members;
 mod stored;
 mod write;
 
+pub use credential::{credential_from_bundle, unexpired};
 pub use error::AdoptError;
 pub use files::{documents, read_patches, write_files};
 pub use stored::check_installed;

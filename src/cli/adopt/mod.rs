@@ -132,14 +132,16 @@ async fn connect(
 }
 
 async fn request(args: &AdoptArgs, client: Option<&Client>) -> anyhow::Result<Request> {
-    let (credential, members) = match (args.add_machine, client) {
-        (Some(address), Some(client)) if args.talosconfig.is_none() => {
-            (own_credential(args, client).await?, Members::Add(address))
-        }
-        _ => from_talosconfig(args).await?,
-    };
     let bundle = args.bundle.as_deref();
     let bundle = bundle.map(|path| file::input(path, "secrets bundle"));
+    let bundle = bundle.transpose()?;
+    let (credential, members) = match (args.add_machine, client, bundle.as_deref()) {
+        (Some(address), Some(client), _) if args.talosconfig.is_none() => {
+            (own_credential(args, client).await?, Members::Add(address))
+        }
+        (None, _, Some(bundle)) if !uses_talosconfig(args) => from_bundle(args, bundle)?,
+        (_, _, bundle) => from_talosconfig(args, bundle).await?,
+    };
     let files = args.patches.as_deref().map(adopt::read_patches);
     Ok(Request {
         files: files.transpose()?.unwrap_or_default(),
@@ -147,7 +149,7 @@ async fn request(args: &AdoptArgs, client: Option<&Client>) -> anyhow::Result<Re
         namespace: args.connect.namespace.clone(),
         credential,
         members,
-        bundle: bundle.transpose()?,
+        bundle,
         access: args.kubernetes_access.map(Into::into),
     })
 }
@@ -160,13 +162,36 @@ async fn own_credential(args: &AdoptArgs, client: &Client) -> anyhow::Result<Cre
     Ok(access.credential)
 }
 
-async fn from_talosconfig(args: &AdoptArgs) -> anyhow::Result<(Credential, Members)> {
+/// With a bundle, the default talosconfig is needed only for its addresses.
+fn uses_talosconfig(args: &AdoptArgs) -> bool {
+    let is_named = args.talosconfig.is_some() || args.context.is_some();
+    is_named || (args.nodes.is_empty() && default_talosconfig().is_ok_and(|path| path.exists()))
+}
+
+fn from_bundle(args: &AdoptArgs, bundle: &str) -> anyhow::Result<(Credential, Members)> {
+    anyhow::ensure!(
+        !args.nodes.is_empty(),
+        "there is no talosconfig with addresses; name a control plane with --nodes"
+    );
+    let credential = adopt::credential_from_bundle(bundle, clock::now())?;
+    let members = Members::Find {
+        endpoints: Vec::new(),
+        nodes: args.nodes.clone(),
+    };
+    Ok((credential, members))
+}
+
+async fn from_talosconfig(
+    args: &AdoptArgs,
+    bundle: Option<&str>,
+) -> anyhow::Result<(Credential, Members)> {
     let path = args.talosconfig.clone();
     let path = path.map_or_else(default_talosconfig, Ok)?;
     let unusable = || format!("{} cannot be used", file::name(&path));
     let talosconfig = Talosconfig::parse(&file::input(&path, "talosconfig")?);
     let (talosconfig, context) = (talosconfig.with_context(unusable)?, args.context.as_deref());
     let credential = talosconfig.context(context).with_context(unusable)?;
+    let credential = adopt::unexpired(credential, bundle, clock::now()).with_context(unusable)?;
     if let Some(address) = args.add_machine {
         return Ok((credential, Members::Add(address)));
     }

@@ -11,8 +11,9 @@ use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
 
-/// The remedy if a certificate is valid by only one of two clocks [tolerate-clock-skew].
-const COMPARE: &str = "compare the clocks (talosctl time)";
+/// The remedy if a certificate is valid by only one of two clocks [tolerate-clock-skew]. `talosctl time` may fail in
+/// the same handshake.
+const COMPARE: &str = "compare the clocks. If the console of the machine shows a wrong time, let it reach a time server (NTP, UDP port 123)";
 
 /// The connection attempt: address, time and credential.
 pub(super) struct Attempt<'a> {
@@ -153,6 +154,14 @@ impl Attempt<'_> {
                 Kind::ClientCa,
                 "rejects the client certificate: it trusts another CA",
             ),
+            AlertDescription::CertificateExpired if let Some(end) = self.talosconfig_end() => {
+                refused(
+                    Kind::ClientCertificateTime,
+                    &format!(
+                        "rejects the client certificate: it expired at {end}; use a newer talosconfig"
+                    ),
+                )
+            }
             AlertDescription::CertificateExpired => {
                 let validity = self.credential.map(|credential| credential.validity);
                 let defect = validity.and_then(|validity| self.defect(validity));
@@ -180,6 +189,12 @@ impl Attempt<'_> {
             ),
             _ => refused(Kind::Handshake, "refuses the TLS handshake"),
         }
+    }
+
+    /// The end of a talosconfig that has expired by the clock here. If the node rejects it too, the clocks agree.
+    fn talosconfig_end(&self) -> Option<Timestamp> {
+        let credential = self.credential.filter(|credential| !credential.is_minted)?;
+        Some(credential.expires_at()).filter(|end| *end < self.now)
     }
 
     /// Why a certificate is not valid, if it is not. The text has no time but that of the certificate: it becomes a

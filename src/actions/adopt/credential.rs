@@ -1,0 +1,53 @@
+//! Chooses the credential with which the machines are read.
+
+use super::AdoptError;
+use ichor_certs::{Role, SecretsBundle, mint};
+use ichor_talos::Credential;
+use jiff::Timestamp;
+
+/// Returns the credential of a talosconfig. If it has expired, the secrets bundle replaces it.
+pub fn unexpired(
+    credential: Credential,
+    bundle: Option<&str>,
+    now: Timestamp,
+) -> Result<Credential, AdoptError> {
+    let end = credential.expires_at();
+    if now <= end {
+        return Ok(credential);
+    }
+    credential_from_bundle(bundle.ok_or(AdoptError::Expired(end))?, now)
+}
+
+/// Makes an administrator's certificate that stays in memory [short-lived-credentials].
+pub fn credential_from_bundle(text: &str, now: Timestamp) -> Result<Credential, AdoptError> {
+    let bundle = SecretsBundle::parse(text.as_bytes()).map_err(AdoptError::bundle)?;
+    let ca = bundle.os_ca(now).map_err(AdoptError::bundle)?;
+    let certificate = mint::mint_client(ca, Role::Admin, now).map_err(AdoptError::bundle)?;
+    Credential::minted(ca, &certificate).map_err(AdoptError::bundle)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::runtime::clock;
+    use std::time::Duration;
+
+    #[test]
+    fn an_expired_talosconfig_is_named_or_replaced_by_the_bundle() {
+        let now = clock::now();
+        let created = ichor_certs::bundle::create(now).expect("a bundle");
+        let bundle = created.as_str();
+        let own = credential_from_bundle(bundle, now).expect("a credential");
+        for given in [None, Some(bundle)] {
+            let kept = unexpired(own.clone(), given, now + Duration::from_mins(5));
+            assert_eq!(kept.expect("valid").expires_at(), own.expires_at());
+        }
+        let later = now + Duration::from_hours(30 * 24);
+        let error = unexpired(own.clone(), None, later).expect_err("expired");
+        let text = error.to_string();
+        assert!(text.starts_with("the talosconfig expired at 2"), "{text}");
+        assert!(text.contains("--bundle"), "{text}");
+        let renewed = unexpired(own, Some(bundle), later).expect("renewed");
+        assert!(renewed.expires_at() > later);
+    }
+}
