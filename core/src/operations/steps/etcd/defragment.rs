@@ -1,7 +1,7 @@
 //! Releases the unused space in the database of the machine's member of etcd. The call is recorded: if it stalls the API server of Ichor's own
 //! cluster, the controller loses its lease, and the next one must not stall it again [at-most-once].
 
-use super::{read_members, unobserved};
+use super::{MAY_BE_LOST, read_members, unobserved};
 use crate::cluster::database::unused;
 use crate::cluster::defragment::{Members, name};
 use crate::cluster::etcd::Etcd;
@@ -61,10 +61,7 @@ impl CallingStep for Defragment {
         if task.entry.accepted_at.is_some() || is_compact {
             return Ok(task.finished(None));
         }
-        unobserved(
-            task,
-            "the database has not shrunk. The disk needs room for a copy of it",
-        )
+        unobserved(task, "the database has not shrunk", MAY_BE_LOST)
     }
 
     /// The call reboots nothing, and Talos answers when it is done.

@@ -1,6 +1,6 @@
 //! For the whole cluster: disarms the alarm NOSPACE of etcd if there is room again, and reports the sizes [disarm-only-nospace].
 
-use super::{read_members, unobserved};
+use super::{MAY_BE_LOST, read_members, unobserved};
 use crate::cluster::defragment::{Members, RAISE_QUOTA};
 use crate::cluster::etcd::Etcd;
 use crate::node::calls::{Method, Order};
@@ -59,9 +59,11 @@ impl CallingStep for DisarmAlarms {
 
     fn judge<F>(&self, task: &Task, members: Members) -> Result<Progress<F>, StepError> {
         if members.needs_disarming()? {
-            let text =
-                format!("etcd still has the alarm NOSPACE, or has raised it again. {RAISE_QUOTA}");
-            return unobserved(task, &text);
+            if task.entry.accepted_at.is_none() {
+                return unobserved(task, "etcd still has the alarm NOSPACE", MAY_BE_LOST);
+            }
+            let text = "etcd still has the alarm NOSPACE, or has raised it again";
+            return unobserved(task, text, RAISE_QUOTA);
         }
         Ok(summary(task, &members))
     }

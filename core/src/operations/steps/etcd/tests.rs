@@ -122,6 +122,27 @@ fn a_member_is_defragmented_once_and_only_while_all_are_healthy() {
     check(&Step::Defragment, &rows);
 }
 
+#[test]
+fn a_call_without_an_answer_may_be_lost() {
+    let unanswered: Change = |task, all| {
+        full(task, all);
+        overdue(task);
+    };
+    for step in [Step::Defragment, Step::DisarmAlarms] {
+        let why = outcome(step, unanswered);
+        assert!(why.contains("the request may be lost"), "{why}");
+        assert!(why.ends_with("resume the operation"), "{why}");
+        assert!(!why.contains("disk") && !why.contains("quota"), "{why}");
+    }
+    let answered = outcome(Step::DisarmAlarms, |task, all| {
+        full(task, all);
+        overdue(task);
+        task.entry.accepted_at = Some(Time(at(95)));
+    });
+    assert!(answered.contains("quota"), "{answered}");
+    assert!(!answered.contains("may be lost"), "{answered}");
+}
+
 /// [disarm-only-nospace]
 #[test]
 fn only_nospace_is_disarmed_and_only_if_every_member_has_room() {
