@@ -1,7 +1,10 @@
 //! Compares the identity that a machine reports with that of its TalosMachine.
 
 use crate::node::identity::has_mac;
-use ichor_crds::{IdentityMatch, MachineIdentity, TalosMachine};
+use crate::support::text::namespace_flag;
+use ichor_crds::text::bounded;
+use ichor_crds::{ABANDON, IdentityMatch, MachineIdentity, TalosMachine};
+use kube::ResourceExt as _;
 
 /// Whether the reported identity matches the TalosMachine.
 pub fn is_same(machine: &TalosMachine, seen: &MachineIdentity) -> bool {
@@ -32,6 +35,36 @@ pub fn has_other_parts(machine: &TalosMachine, seen: &MachineIdentity) -> bool {
     let has_board = uuids.is_some_and(|(own, seen)| own.same_board(seen));
     let has_card = seen.macs.iter().any(|mac| has_mac(own, mac));
     (has_board || has_card) && !is_same(machine, seen)
+}
+
+/// Whether only the UUID differs. A new firmware or a new Talos may report another one for the same board.
+pub(super) fn has_new_uuid(machine: &TalosMachine, seen: &MachineIdentity) -> bool {
+    let own = &machine.spec.identity;
+    let has_card = seen.macs.iter().any(|mac| has_mac(own, mac));
+    has_card && own.serial == seen.serial && compare(own, seen) == IdentityMatch::Different
+}
+
+/// Says what to do if a machine runs with the CA of its cluster, and only its UUID differs. Only a person can decide that it is the same
+/// machine [match-whole-identity].
+pub fn describe_new_uuid(machine: &TalosMachine, seen: &MachineIdentity) -> Option<String> {
+    if !has_new_uuid(machine, seen) {
+        return None;
+    }
+    let cluster = &machine.spec.cluster_ref.as_ref()?.name;
+    let address = machine.dial_endpoint()?;
+    let uuid = bounded(&seen.uuid, 64);
+    let namespace = machine.metadata.namespace.as_deref();
+    let object = format!(
+        "talosmachine {} -n {}",
+        machine.name_any(),
+        namespace.unwrap_or("ichor-system")
+    );
+    Some(format!(
+        "the UUID of the machine at {address} has changed to {uuid}; its serial number, a MAC address and its CA are the same. If it is the same \
+         machine, delete its unfinished operation, if it has one. Then replace its TalosMachine: kubectl annotate {object} {ABANDON}=true && \
+         kubectl delete {object} && ichor adopt --cluster {cluster} --add-machine {address}{}",
+        namespace_flag(namespace)
+    ))
 }
 
 /// Compares a reported identity with a TalosMachine. One with other parts is a conflict.

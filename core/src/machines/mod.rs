@@ -42,7 +42,7 @@ pub use facts::{
     Stored, Trace, Waiting, configures_machines, lacks_configuration, rebooted_on, replaces,
     request,
 };
-pub use identity::{has_other_parts, is_same, recognise};
+pub use identity::{describe_new_uuid, has_other_parts, is_same, recognise};
 pub use installation::{INSTALLER_HAS_RUN, describe_failed_installation};
 pub use keys::{control_plane_keys, keys_differ, keys_hash};
 pub use moved::{may_have_moved, other_addresses};

@@ -4,7 +4,7 @@
 use super::facts::{Facts, Reading, Stored, configures_machines};
 use super::hardware;
 use super::hold::{Hold, approve};
-use super::identity::compare;
+use super::identity::{compare, describe_new_uuid, has_new_uuid};
 use super::order::{etcd_reason, is_joining, is_next, precedes};
 use super::readiness::pace;
 use super::reboot::is_rebooting;
@@ -243,6 +243,11 @@ fn connection(facts: &Facts, settings: &Settings) -> Option<Hold> {
 /// Another machine may have taken over the address [match-whole-identity].
 fn identity(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let seen = facts.identity()?;
+    if facts.running().is_some()
+        && let Some(text) = describe_new_uuid(&facts.machine, seen)
+    {
+        return Some(Hold::person(reason::IDENTITY_MISMATCH, text).with_recheck(settings.probe));
+    }
     let (reason, text) = match compare(&facts.machine.spec.identity, seen) {
         IdentityMatch::Same => return None,
         IdentityMatch::Conflict if facts.running().is_some() => (
@@ -254,6 +259,11 @@ fn identity(facts: &Facts, settings: &Settings) -> Option<Hold> {
             reason::CONFLICT,
             "the machine at this address has the same UUID, but a different serial number or different MAC addresses. If parts were replaced, \
              delete the TalosMachine, and discovery will create a new one",
+        ),
+        IdentityMatch::Different if has_new_uuid(&facts.machine, seen) => (
+            reason::IDENTITY_MISMATCH,
+            "the machine at this address has the same serial number and a MAC address in common, but its UUID has changed. If it is the same \
+             machine, abandon and delete the TalosMachine, and discovery will create a new one",
         ),
         IdentityMatch::Different => (
             reason::IDENTITY_MISMATCH,

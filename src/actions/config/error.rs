@@ -69,6 +69,9 @@ pub enum ConfigError {
     /// Another machine has the address.
     #[error("{0} is the address of another machine, with a different UUID; correct spec.endpoint")]
     OtherMachine(IpAddr),
+    /// Only the UUID of the machine differs. The text has the remedy.
+    #[error("{0}")]
+    NewUuid(String),
     /// The machine has no configuration.
     #[error("{0} has no configuration yet")]
     NoConfiguration(IpAddr),

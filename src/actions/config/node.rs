@@ -1,6 +1,8 @@
 //! Reads the configuration that a machine runs.
 
 use super::error::ConfigError;
+use crate::access::machine_identity;
+use ichor_core::machines::describe_new_uuid;
 use ichor_crds::{NodeAddress, TalosMachine};
 use ichor_machineconfig::Config;
 use ichor_talos::{Connection, Credential, Dialer};
@@ -18,7 +20,11 @@ pub async fn connect(
     };
     let address = address.ip();
     let connection = dialer.connect(address, credential).await?;
-    let found = connection.identity().await?.machine().system_uuid();
+    let identity = machine_identity(&connection.identity().await?);
+    if let Some(text) = describe_new_uuid(machine, &identity) {
+        return Err(ConfigError::NewUuid(text));
+    }
+    let found = identity.system_uuid();
     let uuids = found.zip(machine.spec.identity.system_uuid());
     if !uuids.is_some_and(|(found, own)| found.same_board(own)) {
         return Err(ConfigError::OtherMachine(address));

@@ -5,7 +5,9 @@ use crate::access::{self, Managed, ReadError};
 use crate::runtime::fence::Fence;
 use futures::future::join_all;
 use ichor_core::cluster::etcd::Etcd;
-use ichor_core::machines::{has_other_parts, is_same, other_addresses, recognise};
+use ichor_core::machines::{
+    describe_new_uuid, has_other_parts, is_same, other_addresses, recognise,
+};
 use ichor_core::node::calls::Cause;
 use ichor_core::operations::steps::Presence;
 use ichor_core::support::text::namespace_flag;
@@ -41,6 +43,9 @@ impl Runner<'_> {
         let (name, identity) = (machine.name_any(), &seen.description.identity);
         if is_same(machine, identity) {
             return Ok(seen);
+        }
+        if let Some(text) = describe_new_uuid(machine, identity) {
+            return Err(ReadError::new(Cause::InvalidAddress, text));
         }
         if has_other_parts(machine, identity) {
             // Only a person can know whether it is the same machine.

@@ -351,6 +351,24 @@ fn a_machine_is_ready_when_it_runs_and_its_member_of_etcd_votes() {
 }
 
 #[test]
+fn a_changed_uuid_is_named_with_its_remedy() {
+    let mut member = facts(machine(1, "worker"), runs(1, Etcd::NotRead));
+    member.cluster = Ok(existing());
+    running(&mut member).identity.uuid = uuid(2);
+    let report = reported(&member);
+    let (_, found, message) = ready(&report.status);
+    assert_eq!(found, reason::IDENTITY_MISMATCH);
+    for part in [
+        format!("has changed to {}", uuid(2)),
+        format!("kubectl delete talosmachine {} -n ichor-system", uuid(1)),
+        "ichor adopt --cluster prod --add-machine 10.5.0.1".to_owned(),
+    ] {
+        assert!(message.contains(&part), "{message}");
+    }
+    assert!(!message.contains("spec.endpoint"), "{message}");
+}
+
+#[test]
 fn the_identity_of_a_running_machine_is_compared() {
     // The UUID of the first machine in the other byte order.
     let swapped = "44454c4c-4200-1035-8052-b4c04f463101";
@@ -358,7 +376,7 @@ fn the_identity_of_a_running_machine_is_compared() {
         (uuid(1).as_str(), "SN-1", reason::APPLIED),
         (swapped, "SN-1", reason::APPLIED),
         (swapped, "other", reason::CONFLICT),
-        (uuid(2).as_str(), "SN-1", reason::IDENTITY_MISMATCH),
+        (uuid(2).as_str(), "SN-2", reason::IDENTITY_MISMATCH),
     ] {
         let mut facts = facts(machine(1, "worker"), runs(1, Etcd::NotRead));
         // A machine that runs is read in every cluster.

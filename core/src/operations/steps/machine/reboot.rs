@@ -4,7 +4,7 @@ use super::returned::{has_returned, returned, unhealthy};
 use super::stop::{cycles_power, require_staged_boot, require_stoppable, required_boot_id};
 use super::upgrade::{IF_IT_HANGS, Software, installation};
 use crate::cluster::etcd::Etcd;
-use crate::node::calls::{EtcdAnswer, InstallCall, Method, Order, Power, Stage};
+use crate::node::calls::{Cause, EtcdAnswer, InstallCall, Method, Order, Power, Stage};
 use crate::node::effect::{Call, Effect};
 use crate::node::presence::Presence;
 use crate::operations::steps::action::Decision;
@@ -46,6 +46,8 @@ pub(in crate::operations::steps) struct Machine<F> {
 pub(in crate::operations::steps) enum Evidence {
     /// The machine runs on a new boot, with this result of the health check.
     Back { problem: Option<String> },
+    /// Something answers, but its identity or a certificate is wrong. The text has the remedy.
+    Unusable(String),
     /// It is not back yet, and this answers at its address.
     Awaited(Presence),
 }
@@ -109,6 +111,14 @@ impl CallingStep for Reboot {
         let reader = reader.cluster()?;
         let presence = reader.sighting(task).await?.presence;
         let effect = Call::from(&task.entry).judge(&presence);
+        if effect == Effect::Unknown {
+            let contact = StepError::as_fact(reader.connect(task).await)?;
+            if let Ok(Contact::Failed(failure)) = contact
+                && matches!(failure.cause, Cause::InvalidAddress | Cause::Rejected)
+            {
+                return Ok(Evidence::Unusable(failure.message));
+            }
+        }
         if !matches!(
             effect,
             Effect::Rebooted {
@@ -131,6 +141,11 @@ impl CallingStep for Reboot {
                 problem: Some(problem),
             } => return unhealthy(task, &problem),
             Evidence::Back { problem: None } => return Ok(settled(task)),
+            // A machine that starts may not have found its time server yet.
+            Evidence::Unusable(why) if task.waited < task.limits.overdue => {
+                return Ok(task.watching(&why));
+            }
+            Evidence::Unusable(why) => return Err(StepError::Fail(why)),
             Evidence::Awaited(presence) => presence,
         };
         let pending = match Call::from(&task.entry).judge(&presence) {

@@ -2,7 +2,7 @@
 
 use crate::cluster::volumes::Impact;
 use crate::config::image::Upgrade;
-use crate::node::calls::{Cause, Stage};
+use crate::node::calls::{Cause, ReadFailure, Stage};
 use crate::operations::steps::tests::{Fake, decided, made, outcome, succeeded, task};
 use crate::operations::steps::{Action, Presence, Step, Task, UpgradeGoal, record, volumes};
 use crate::operations::tests::{LIMITS, at};
@@ -326,4 +326,24 @@ fn only_an_upgrade_that_does_not_return_names_the_boot_menu_and_the_rollback() {
         got.contains("boot menu. Then run talosctl rollback"),
         "{got}"
     );
+}
+
+#[test]
+fn a_machine_that_returns_with_another_uuid_or_a_wrong_clock_is_not_called_missing() {
+    #[rustfmt::skip]
+    let rows = [
+        (Cause::InvalidAddress, SOON, "watches"),
+        (Cause::InvalidAddress, LIMITS.overdue, "fails: its own remedy"),
+        (Cause::Rejected, LIMITS.overdue, "fails: its own remedy"),
+        (Cause::NotReady, LIMITS.overdue, "fails: the machine did not come back"),
+    ];
+    for (cause, waited, want) in rows {
+        let fake = Fake {
+            presence: Presence::Unclear,
+            failure: Some(ReadFailure::new(cause, "its own remedy")),
+            ..Fake::new()
+        };
+        let got = outcome(&made(&recorded(Step::Reboot, "Reboot", waited), &fake));
+        assert!(got.starts_with(want), "{cause:?}: {got}");
+    }
 }
