@@ -7,6 +7,7 @@ use crate::actions::rows::{self, visible};
 use crate::actions::text::{WIDTH, lay_out};
 use crate::cli::answers::Answers;
 use crate::cli::connect::dialer;
+use crate::cli::etcd_status::{self, EtcdStatusArgs};
 use crate::cli::init::reporter;
 use crate::cli::operation::{EXIT_CODES, StartArgs, start};
 use crate::cli::outcome::Outcome;
@@ -31,9 +32,11 @@ const DIRECT: &str = "If etcd is too full to store an operation";
 /// The subcommands for etcd.
 #[derive(Debug, clap::Subcommand)]
 pub enum EtcdCommand {
+    /// Show the members of etcd, its leader, and the sizes of its databases.
+    Status(Box<EtcdStatusArgs>),
     /// Release the unused space in the database of etcd, and disarm the alarm NOSPACE.
     #[command(long_about = LONG_ABOUT)]
-    Defragment(DefragmentArgs),
+    Defragment(Box<DefragmentArgs>),
 }
 
 /// Arguments of `ichor etcd defragment`.
@@ -63,7 +66,14 @@ pub struct DefragmentArgs {
 }
 
 /// Runs the command.
-pub async fn run(EtcdCommand::Defragment(args): &EtcdCommand) -> Result<Outcome> {
+pub async fn run(command: &EtcdCommand) -> Result<Outcome> {
+    match command {
+        EtcdCommand::Status(args) => Box::pin(etcd_status::run(args)).await,
+        EtcdCommand::Defragment(args) => Box::pin(defragment(args)).await,
+    }
+}
+
+async fn defragment(args: &DefragmentArgs) -> Result<Outcome> {
     if let Some(path) = &args.bundle {
         let bundle = file::input(path, "secrets bundle")?;
         let repair = Box::pin(Repair::at(&args.control_planes, &bundle, dialer())).await?;

@@ -4,6 +4,7 @@ use crate::actions::cluster::find_cluster;
 use crate::actions::images::talos_versions;
 use crate::actions::operation::ClusterRequest;
 use crate::actions::plan::{Plan, obsolete, version};
+use crate::actions::releases::{Release, kubernetes_releases};
 use crate::cli::operation::{EXIT_CODES, RolloutArgs, StartArgs, start};
 use crate::cli::outcome::Outcome;
 use crate::cli::output::{self, OutputFormat};
@@ -41,9 +42,9 @@ pub struct CommonArgs {
 /// Arguments of `ichor upgrade kubernetes`.
 #[derive(Debug, clap::Args)]
 pub struct KubernetesArgs {
-    /// Version of Kubernetes, such as v1.36.1.
-    #[arg(id = "target_version", value_name = "VERSION", value_parser = version)]
-    version: String,
+    /// Version of Kubernetes, such as v1.36.1. Without it, the command says which minor releases fit the cluster.
+    #[arg(id = "target_version", value_name = "VERSION", value_parser = version, required_if_eq("yes", "true"))]
+    version: Option<String>,
     /// Maximum number of workers whose kubelet is upgraded at the same time [default: 1].
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(i32).range(1..=100))]
     max_unavailable: Option<i32>,
@@ -112,11 +113,16 @@ pub async fn run(command: &UpgradeCommand) -> anyhow::Result<Outcome> {
                     .await?
             }
         }
-        UpgradeCommand::Kubernetes(args) => ClusterRequest {
-            version: args.version.clone(),
-            max_unavailable: args.max_unavailable,
-            ..ClusterRequest::default()
-        },
+        UpgradeCommand::Kubernetes(args) => {
+            let Some(version) = args.version.clone() else {
+                return Box::pin(list_releases(&client, &cluster, &args.common)).await;
+            };
+            ClusterRequest {
+                version,
+                max_unavailable: args.max_unavailable,
+                ..ClusterRequest::default()
+            }
+        }
         UpgradeCommand::Cilium(args) => ClusterRequest {
             version: args.version.clone(),
             ..ClusterRequest::default()
@@ -153,4 +159,30 @@ async fn list_versions(
         output::write(&format!("{}\n", versions.join("\n")))?;
     }
     Ok(Outcome::Done)
+}
+
+/// Prints the minor releases of Kubernetes to which a cluster can be upgraded, the newest first.
+async fn list_releases(
+    client: &Client,
+    cluster: &TalosCluster,
+    args: &CommonArgs,
+) -> anyhow::Result<Outcome> {
+    let releases = kubernetes_releases(client, cluster).await?;
+    if let Some(format @ (OutputFormat::Json | OutputFormat::Yaml)) = args.start.watch.end.output {
+        let all = releases.iter();
+        let fitting = all.filter(|release| release.refusals.is_empty());
+        let fitting: Vec<_> = fitting.map(|release| release.minor.to_string()).collect();
+        output::print(&fitting, format)?;
+    } else {
+        output::write(&releases.iter().map(release_line).collect::<String>())?;
+    }
+    Ok(Outcome::Done)
+}
+
+fn release_line(release: &Release) -> String {
+    let minor = release.minor;
+    if release.refusals.is_empty() {
+        return format!("{minor} fits. Name one of its patch releases: {minor}.N\n");
+    }
+    format!("{minor} does not fit: {}\n", release.refusals.join("; "))
 }

@@ -1,0 +1,189 @@
+//! `ichor etcd status`: the members of etcd, its leader, and the sizes of its databases.
+
+use super::connect::{KubeArgs, dialer};
+use super::objects::Table;
+use super::outcome::Outcome;
+use super::output;
+use crate::actions::cluster::find_cluster;
+use crate::actions::etcd::{ControlPlane, EtcdReport, read_etcd};
+use crate::actions::live::Keyring;
+use crate::actions::text::{WIDTH, lay_out};
+use crate::runtime::names;
+use ichor_core::cluster::database::format_bytes;
+use ichor_crds::{EtcdAlarm, EtcdDatabase};
+use ichor_talos::{EtcdMember, EtcdStatus};
+
+const COLUMNS: [&str; 8] = [
+    "member", "id", "role", "healthy", "size", "in-use", "quota", "alarms",
+];
+const UNKNOWN: &str = "unknown";
+const STORED: &str = "A row with ~ is what Ichor has last stored. Its sizes are rounded to 1/64 of the quota, and are at least that large.";
+
+/// Arguments of `ichor etcd status`.
+#[derive(Debug, clap::Args)]
+#[command(after_long_help = "\
+It requires the role ichor-inspector or the right to read the cluster's secrets bundle, and a route to port 50000 of the control planes.
+Otherwise, it shows what Ichor has stored.")]
+pub struct EtcdStatusArgs {
+    /// Name of the cluster, if there are several.
+    #[arg(long, value_name = "NAME", value_parser = names::object)]
+    cluster: Option<String>,
+    #[command(flatten)]
+    kube: KubeArgs,
+}
+
+/// Prints the members.
+pub async fn run(args: &EtcdStatusArgs) -> anyhow::Result<Outcome> {
+    let client = args.kube.client().await?;
+    let cluster = find_cluster(&client, args.kube.namespace(), args.cluster.as_deref()).await?;
+    let report = Box::pin(read_etcd(&client, &cluster, &Keyring::in_home(), &dialer())).await?;
+    output::write(&(lines(&report).join("\n") + "\n"))?;
+    Ok(Outcome::Done)
+}
+
+fn lines(report: &EtcdReport) -> Vec<String> {
+    let known = &report.control_planes;
+    let is_shown = |member: &EtcdMember| {
+        known.iter().any(|machine| match &machine.live {
+            Some(status) => status.member_id == member.id,
+            None => machine.name == member.hostname,
+        })
+    };
+    let others = report.listed.iter().filter(|member| !is_shown(member));
+    let rows = known.iter().map(machine_row).chain(others.map(other_row));
+    let mut lines = Table::new(COLUMNS, rows).lines(false);
+    let has_stored = known
+        .iter()
+        .any(|machine| machine.live.is_none() && machine.stored.is_some());
+    let gaps = report.gaps.iter().map(String::as_str);
+    for note in has_stored.then_some(STORED).into_iter().chain(gaps) {
+        lines.push(String::new());
+        lines.extend(lay_out(note, WIDTH));
+    }
+    lines
+}
+
+fn machine_row(machine: &ControlPlane) -> [String; 8] {
+    let name = machine.name.as_str();
+    match (&machine.live, &machine.stored) {
+        (Some(status), stored) => live_row(name, status, stored.as_ref()),
+        (None, Some(stored)) => stored_row(name, stored),
+        (None, None) => unknown_row(name, UNKNOWN),
+    }
+}
+
+fn live_row(name: &str, status: &EtcdStatus, stored: Option<&EtcdDatabase>) -> [String; 8] {
+    let role = if status.learner {
+        "learner"
+    } else if status.leader == status.member_id {
+        "leader"
+    } else {
+        "follower"
+    };
+    [
+        name.to_owned(),
+        format!("{:016x}", status.member_id),
+        role.to_owned(),
+        if status.is_healthy() { "yes" } else { "no" }.to_owned(),
+        format_bytes(status.db_size),
+        format_bytes(status.db_size_in_use),
+        stored.map_or_else(|| UNKNOWN.to_owned(), quota),
+        alarms(&status.alarms),
+    ]
+}
+
+fn stored_row(name: &str, stored: &EtcdDatabase) -> [String; 8] {
+    let role = if stored.leader {
+        "~leader"
+    } else {
+        "~follower"
+    };
+    [
+        name.to_owned(),
+        UNKNOWN.to_owned(),
+        role.to_owned(),
+        UNKNOWN.to_owned(),
+        format!("~{}", format_bytes(stored.size_bytes)),
+        format!("~{}", format_bytes(stored.used_bytes)),
+        quota(stored),
+        alarms(&stored.alarms),
+    ]
+}
+
+/// Returns the row of a member that belongs to no approved control plane. It has no host name while it joins.
+fn other_row(member: &EtcdMember) -> [String; 8] {
+    let name = if member.hostname.is_empty() {
+        UNKNOWN
+    } else {
+        member.hostname.as_str()
+    };
+    unknown_row(name, &format!("{:016x}", member.id))
+}
+
+fn unknown_row(name: &str, id: &str) -> [String; 8] {
+    let mut row = [UNKNOWN; 8];
+    row[0] = name;
+    row[1] = id;
+    row.map(str::to_owned)
+}
+
+/// The quota is in the configuration, which `os:reader` may not read. So it always comes from the status.
+fn quota(stored: &EtcdDatabase) -> String {
+    let bytes = stored.quota_bytes;
+    bytes.map_or_else(|| "none".to_owned(), format_bytes)
+}
+
+fn alarms(raised: &[EtcdAlarm]) -> String {
+    if raised.is_empty() {
+        return "none".to_owned();
+    }
+    let all = EtcdAlarm::ALL.into_iter();
+    let raised = all.filter(|alarm| raised.contains(alarm));
+    raised.map(EtcdAlarm::name).collect::<Vec<_>>().join(",")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_member_is_shown_with_what_is_known_about_it() {
+        let stored = EtcdDatabase {
+            size_bytes: 32 << 20,
+            used_bytes: 32 << 20,
+            quota_bytes: Some(2 << 30),
+            ..EtcdDatabase::default()
+        };
+        let leader = EtcdStatus {
+            member_id: 1,
+            leader: 1,
+            errors: 1,
+            db_size: 4 << 20,
+            db_size_in_use: 3 << 20,
+            alarms: vec![EtcdAlarm::NoSpace],
+            ..EtcdStatus::default()
+        };
+        let machine = |name: &str, live| ControlPlane {
+            name: name.to_owned(),
+            live,
+            stored: Some(stored.clone()),
+        };
+        let member = |id| EtcdMember {
+            id,
+            hostname: format!("cp-{id}"),
+            ..EtcdMember::default()
+        };
+        let report = EtcdReport {
+            control_planes: vec![machine("cp-1", Some(leader)), machine("cp-2", None)],
+            listed: vec![member(1), member(2), member(3)],
+            gaps: vec!["cp-2 cannot be read".to_owned()],
+        };
+        let text = lines(&report).join("\n");
+        let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
+        let want = "MEMBER ID ROLE HEALTHY SIZE IN-USE QUOTA ALARMS \
+            cp-1 0000000000000001 leader yes 4 MiB 3 MiB 2.0 GiB NOSPACE \
+            cp-2 unknown ~follower unknown ~32 MiB ~32 MiB 2.0 GiB none \
+            cp-3 0000000000000003 unknown unknown unknown unknown unknown unknown";
+        assert_eq!(words, format!("{want} {STORED} cp-2 cannot be read"));
+    }
+}
