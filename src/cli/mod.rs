@@ -14,6 +14,7 @@ mod creation;
 mod dry_run;
 mod errors;
 mod etcd;
+mod etcd_status;
 mod follow;
 mod init;
 mod interrupt;
@@ -25,6 +26,7 @@ mod outcome;
 mod output;
 mod reclaim;
 pub mod reference;
+mod scope;
 mod screen;
 mod secret;
 mod status;
@@ -48,7 +50,7 @@ const KUBECTL_CREATE_PLUGIN: &str = "kubectl-create-machinereclaim";
 
 /// Ichor runs Talos Linux clusters from Kubernetes objects.
 #[derive(Debug, Parser)]
-#[command(name = "ichor", version, propagate_version = true)]
+#[command(name = "ichor", version, propagate_version = true, after_help = scope::HELP)]
 pub struct Cli {
     /// The subcommand.
     #[command(subcommand)]
@@ -82,7 +84,7 @@ pub enum Command {
     /// Back up etcd, and restore it.
     #[command(subcommand)]
     Backup(Box<backup::BackupCommand>),
-    /// Defragment etcd.
+    /// Show the members of etcd, and defragment it.
     #[command(subcommand)]
     Etcd(Box<etcd::EtcdCommand>),
     /// Show, pause, resume, cancel and follow operations.
@@ -120,8 +122,7 @@ pub enum ClusterCommand {
     /// List clusters.
     List(objects::ListArgs),
     /// Show a cluster, its state, and the next step.
-    #[command(mut_arg("name", |name| name.help("Name of the cluster")))]
-    Show(objects::ShowArgs),
+    Show(objects::ShowClusterArgs),
     /// Show the changes that could cut off a cluster, and accept them.
     Accept(cluster::AcceptArgs),
     /// Print the links of the ISO, the disk image and PXE for new machines of a cluster.
@@ -196,8 +197,10 @@ fn run(args: Vec<OsString>) -> ExitCode {
 }
 
 fn dispatch(command: clap::Command, args: Vec<OsString>) -> ExitCode {
-    let matches = command.get_matches_from(args);
-    match Cli::from_arg_matches(&matches) {
+    let default = std::env::var_os(scope::VARIABLE);
+    let default = default.as_ref().map(|name| name.to_string_lossy());
+    let matches = scope::parse(command, args, default.as_deref());
+    match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(cli) => execute(cli.command),
         Err(error) => error.exit(),
     }

@@ -5,18 +5,17 @@ use crate::actions::rows::{self, visible};
 use crate::cli::answers::Answers;
 use crate::cli::connect::KubeArgs;
 use crate::cli::outcome::Outcome;
+use crate::cli::scope::{self, ClusterName};
 use crate::cli::screen::{Label, Line, Screen};
-use crate::runtime::names;
 use ichor_core::support::text::listed;
 
 /// Arguments of `ichor cluster accept`.
 #[derive(Debug, clap::Args)]
 pub struct AcceptArgs {
-    /// Name of the cluster.
-    #[arg(value_name = "NAME", value_parser = names::object)]
-    name: String,
-    /// Do not ask for the name of the cluster.
-    #[arg(long)]
+    #[command(flatten)]
+    cluster: ClusterName,
+    /// Do not ask for the name of the cluster, which must then be on the command line.
+    #[arg(long, requires = scope::NAMED)]
     yes: bool,
     /// Change nothing, and print spec.accept for the file of the TalosCluster.
     #[arg(long, conflicts_with = "yes")]
@@ -27,8 +26,9 @@ pub struct AcceptArgs {
 
 /// Shows the changes that wait, and accepts them.
 pub async fn accept(args: &AcceptArgs) -> anyhow::Result<Outcome> {
-    let (name, namespace) = (&args.name, args.kube.namespace());
+    let namespace = args.kube.namespace();
     let client = args.kube.client().await?;
+    let name = &scope::or_only(&client, namespace, args.cluster.given()).await?;
     let (cluster, pending) = acceptance::pending(&client, namespace, name).await?;
     let mut screen = Screen::new(args.print);
     if pending.changes.is_empty() {

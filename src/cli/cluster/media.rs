@@ -6,14 +6,13 @@ use crate::actions::rows::visible;
 use crate::cli::connect::KubeArgs;
 use crate::cli::outcome::Outcome;
 use crate::cli::output;
-use crate::runtime::names;
+use crate::cli::scope::ClusterName;
 
 /// Arguments of `ichor cluster media`.
 #[derive(Debug, clap::Args)]
 pub struct MediaArgs {
-    /// Name of the cluster.
-    #[arg(value_name = "NAME", value_parser = names::object)]
-    name: String,
+    #[command(flatten)]
+    cluster: ClusterName,
     /// Architecture of the machine.
     #[arg(long, value_name = "ARCH", default_value = "amd64", value_parser = ["amd64", "arm64"])]
     arch: String,
@@ -27,7 +26,7 @@ pub struct MediaArgs {
 /// Prints the links of the media from which a new machine of a cluster boots.
 pub async fn media(args: &MediaArgs) -> anyhow::Result<Outcome> {
     let client = args.kube.client().await?;
-    let cluster = find_cluster(&client, args.kube.namespace(), Some(&args.name)).await?;
+    let cluster = find_cluster(&client, args.kube.namespace(), args.cluster.given()).await?;
     let hardware = Hardware {
         architecture: &args.arch,
         secure_boot: args.secure_boot,

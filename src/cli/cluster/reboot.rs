@@ -5,23 +5,23 @@ use crate::actions::operation::ClusterRequest;
 use crate::actions::plan::Plan;
 use crate::cli::operation::{EXIT_CODES, RolloutArgs, StartArgs, start};
 use crate::cli::outcome::Outcome;
-use crate::runtime::names;
+use crate::cli::scope::{self, ClusterName};
 use ichor_crds::OperationKind;
+use kube::ResourceExt as _;
 
 /// Arguments of `ichor cluster reboot`.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = EXIT_CODES)]
 pub struct RebootArgs {
-    /// Name of the cluster.
-    #[arg(value_name = "NAME", value_parser = names::object)]
-    name: String,
+    #[command(flatten)]
+    cluster: ClusterName,
     #[command(flatten)]
     rollout: RolloutArgs,
     /// Only the machines whose new configuration requires a reboot.
     #[arg(long)]
     required: bool,
-    /// Do not ask for the name of the cluster.
-    #[arg(long)]
+    /// Do not ask for the name of the cluster, which must then be on the command line.
+    #[arg(long, requires = scope::NAMED)]
     yes: bool,
     #[command(flatten)]
     start: StartArgs,
@@ -29,8 +29,10 @@ pub struct RebootArgs {
 
 /// Reboots the machines of a cluster.
 pub async fn reboot(args: &RebootArgs) -> anyhow::Result<Outcome> {
-    let (name, kube) = (&args.name, &args.start.watch.end.kube);
+    let kube = &args.start.watch.end.kube;
     let client = kube.client().await?;
+    let cluster = find_cluster(&client, kube.namespace(), args.cluster.given()).await?;
+    let name = &cluster.name_any();
     let request = ClusterRequest {
         only_required: args.required,
         ..args
@@ -39,7 +41,6 @@ pub async fn reboot(args: &RebootArgs) -> anyhow::Result<Outcome> {
             .await?
     };
     let operation = request.build(OperationKind::Reboot, name, kube.namespace());
-    let cluster = find_cluster(&client, kube.namespace(), Some(name)).await?;
     let plan = Plan::of_cluster(operation, &cluster).unless(args.yes);
     Box::pin(start(&client, &plan, &args.start)).await
 }

@@ -5,19 +5,20 @@ use crate::actions::plan::Plan;
 use crate::actions::rotation::{Origin, Rotation, across_rotation};
 use crate::cli::operation::{EXIT_CODES, StartArgs, confirm, create, go_on};
 use crate::cli::outcome::Outcome;
+use crate::cli::scope::{self, ClusterName};
 use crate::cli::screen::{Label, Line, Screen};
 use crate::runtime::{file, names};
 use ichor_core::cluster::runs_ichor;
 use ichor_crds::ClusterCa;
+use kube::ResourceExt as _;
 use std::path::PathBuf;
 
 /// Arguments of `ichor cluster rotate-ca`.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = EXIT_CODES, group = clap::ArgGroup::new("cas").required(true).multiple(true))]
 pub struct RotateArgs {
-    /// Name of the cluster.
-    #[arg(value_name = "NAME", value_parser = names::object)]
-    name: String,
+    #[command(flatten)]
+    cluster: ClusterName,
     /// Rotate the CA of the Talos API. Every talosconfig stops working.
     #[arg(long, group = "cas")]
     talos: bool,
@@ -37,8 +38,8 @@ pub struct RotateArgs {
     /// Maximum number of workers whose kubelet restarts at the same time [default: 1].
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(i32).range(1..=100), requires = "kubernetes")]
     max_unavailable: Option<i32>,
-    /// Do not ask for the name of the cluster.
-    #[arg(long)]
+    /// Do not ask for the name of the cluster, which must then be on the command line.
+    #[arg(long, requires = scope::NAMED)]
     yes: bool,
     #[command(flatten)]
     start: StartArgs,
@@ -59,7 +60,7 @@ pub async fn rotate(args: &RotateArgs) -> anyhow::Result<Outcome> {
         .collect();
     let (watch, kube) = (&args.start.watch, &args.start.watch.end.kube);
     let mut client = kube.client().await?;
-    let cluster = find_cluster(&client, kube.namespace(), Some(&args.name)).await?;
+    let cluster = find_cluster(&client, kube.namespace(), args.cluster.given()).await?;
     let rotation = Box::pin(Rotation::prepare(
         &client,
         &cluster,
@@ -90,7 +91,7 @@ pub async fn rotate(args: &RotateArgs) -> anyhow::Result<Outcome> {
     if let Some(path) = kubeconfig {
         let text = format!(
             "your kubeconfig of {} stops working in the second pass. For 30 days, this one works from then on: {}",
-            args.name,
+            cluster.name_any(),
             path.display()
         );
         screen.print(&[Line::step(Label::Warning, text)])?;

@@ -7,6 +7,7 @@ use crate::actions::text::{WIDTH, ichor_command, lay_out};
 use crate::cli::connect::KubeArgs;
 use crate::cli::follow::{Follower, update};
 use crate::cli::outcome::Outcome;
+use crate::cli::scope;
 use crate::cli::screen::{Label, Line, Screen};
 use crate::runtime::{duration, names};
 use ichor_core::Parsed;
@@ -22,9 +23,9 @@ use tokio::time::Instant;
     after_long_help = "Exit codes: 0 done, 1 refused or failed, 2 wrong usage, 4 --timeout passed, but discovery continues."
 )]
 pub struct DiscoverArgs {
-    /// Cluster for the new machines.
+    /// Cluster for the new machines, if there are several.
     #[arg(long, value_name = "NAME", value_parser = names::object)]
-    cluster: String,
+    cluster: Option<String>,
     /// Maximum time to wait for the result.
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse)]
     timeout: Duration,
@@ -46,28 +47,31 @@ pub struct AddArgs {
 pub async fn add(args: &AddArgs) -> anyhow::Result<Outcome> {
     let AddArgs { address, discover } = args;
     let client = discover.kube.client().await?;
-    let (namespace, cluster) = (discover.kube.namespace(), &discover.cluster);
+    let namespace = discover.kube.namespace();
+    let cluster = &scope::or_only(&client, namespace, discover.cluster.as_deref()).await?;
     let registration = register_address(&client, namespace, cluster, *address).await?;
     let text = registration.describe(&address.to_string(), cluster);
     let mut screen = Screen::new(false);
     screen.print(&[Line::step(Label::Request, text)])?;
-    run(&client, discover, screen, Some(*address)).await
+    run(&client, discover, cluster, screen, Some(*address)).await
 }
 
 /// Runs the discovery of a cluster at once, and lists what it found.
 pub async fn discover(args: &DiscoverArgs) -> anyhow::Result<Outcome> {
     let client = args.kube.client().await?;
-    run(&client, args, Screen::new(false), None).await
+    let cluster = scope::or_only(&client, args.kube.namespace(), args.cluster.as_deref()).await?;
+    run(&client, args, &cluster, Screen::new(false), None).await
 }
 
 /// Runs the discovery. `added` is an address that was added for it.
 async fn run(
     client: &Client,
     args: &DiscoverArgs,
+    cluster: &str,
     mut screen: Screen,
     added: Option<NodeAddress>,
 ) -> anyhow::Result<Outcome> {
-    let (namespace, cluster) = (args.kube.namespace(), &args.cluster);
+    let namespace = args.kube.namespace();
     let deadline = Instant::now() + args.timeout;
     let mut seen = discovery::request(client, namespace, cluster).await?;
     let mut follower = Follower::new(client, &seen);
@@ -112,7 +116,7 @@ fn next(found: &Found, cluster: &TalosCluster, added: Option<NodeAddress>) -> (S
         } else {
             "worker"
         };
-        let approve = format!("machine approve {} --role {role}", first.name_any());
+        let approve = format!("machine approve {} --role {role}", first.label());
         return ("To approve a machine".to_owned(), approve);
     }
     let add = format!("machine add ADDRESS --cluster {name}");

@@ -8,6 +8,7 @@ pub use crate::actions::find::{find_machine, find_operation};
 use super::connect::{KubeArgs, dialer};
 use super::outcome::Outcome;
 use super::output::{self, OutputFormat};
+use super::scope::{self, ClusterName};
 use crate::actions::find::{check_cluster, find, machines_of, named, stored_machine};
 use crate::actions::live::{self, Keyring, Monitor, Vitals};
 use crate::actions::object::{self, Namespaced, of_cluster};
@@ -90,6 +91,22 @@ pub struct ShowArgs {
     /// Name of the object.
     #[arg(value_name = "NAME", value_parser = machine_name)]
     name: String,
+    #[command(flatten)]
+    view: ViewArgs,
+}
+
+/// Arguments of `ichor cluster show`.
+#[derive(Debug, clap::Args)]
+pub struct ShowClusterArgs {
+    #[command(flatten)]
+    cluster: ClusterName,
+    #[command(flatten)]
+    view: ViewArgs,
+}
+
+/// Flags of every `show`.
+#[derive(Debug, clap::Args)]
+struct ViewArgs {
     /// Print the object in this format, instead of a description with the next step.
     #[arg(
         short,
@@ -141,7 +158,7 @@ pub async fn list_machines(args: &ClusterListArgs) -> anyhow::Result<Outcome> {
 /// Lists operations.
 pub async fn list_operations(args: &ClusterListArgs) -> anyhow::Result<Outcome> {
     let cluster = args.cluster.as_deref();
-    let reboot = ichor_command("node reboot NAME", args.list.kube.namespace());
+    let reboot = ichor_command("machine reboot NAME", args.list.kube.namespace());
     let next = format!("To start one, for example: {reboot}");
     list::<TalosOperation>(&args.list, cluster, &next).await
 }
@@ -164,11 +181,12 @@ pub async fn list_access_requests(args: &ListArgs) -> anyhow::Result<Outcome> {
 }
 
 /// Shows a cluster with its machines.
-pub async fn show_cluster(args: &ShowArgs) -> anyhow::Result<Outcome> {
-    let client = args.kube.client().await?;
-    let (name, namespace) = (&args.name, args.kube.namespace());
-    let found = find::<TalosCluster>(&client, namespace, name).await?;
-    let Some(cluster) = describable::<TalosCluster>(&client, args, &found).await? else {
+pub async fn show_cluster(args: &ShowClusterArgs) -> anyhow::Result<Outcome> {
+    let client = args.view.kube.client().await?;
+    let namespace = args.view.kube.namespace();
+    let name = scope::or_only(&client, namespace, args.cluster.given()).await?;
+    let found = find::<TalosCluster>(&client, namespace, &name).await?;
+    let Some(cluster) = describable::<TalosCluster>(&client, &args.view, &found).await? else {
         return Ok(Outcome::Done);
     };
     let machines = machines_of(&client, namespace, &cluster.name_any()).await?;
@@ -182,9 +200,10 @@ pub async fn show_cluster(args: &ShowArgs) -> anyhow::Result<Outcome> {
 /// Shows a machine.
 pub async fn show_machine(args: &ShowMachineArgs) -> anyhow::Result<Outcome> {
     let (cluster, args) = (args.cluster.as_deref(), &args.show);
-    let client = args.kube.client().await?;
-    let found = stored_machine(&client, args.kube.namespace(), cluster, &args.name).await?;
-    let Some(machine) = describable::<TalosMachine>(&client, args, &found).await? else {
+    let client = args.view.kube.client().await?;
+    let namespace = args.view.kube.namespace();
+    let found = stored_machine(&client, namespace, cluster, &args.name).await?;
+    let Some(machine) = describable::<TalosMachine>(&client, &args.view, &found).await? else {
         return Ok(Outcome::Done);
     };
     let name = machine.name_any();
@@ -203,7 +222,7 @@ pub async fn show_machine(args: &ShowMachineArgs) -> anyhow::Result<Outcome> {
             let named = cluster.map_or(args.name.clone(), |it| {
                 format!("{} --cluster {it}", args.name)
             });
-            let live = vitals_view(&vitals, &named, args.kube.namespace(), clock::now());
+            let live = vitals_view(&vitals, &named, namespace, clock::now());
             view = with_vitals(view, live, &machine);
         }
         Err(error) => view.rows = vec![paragraph("not shown", &format!("{error:#}"))],
@@ -219,10 +238,10 @@ async fn read_vitals(client: &Client, machine: &TalosMachine) -> anyhow::Result<
 
 /// Shows an operation with the progress of its machines.
 pub async fn show_operation(args: &ShowArgs) -> anyhow::Result<Outcome> {
-    let client = args.kube.client().await?;
-    let (name, namespace) = (&args.name, args.kube.namespace());
-    let found = find::<TalosOperation>(&client, namespace, name).await?;
-    let Some(operation) = describable::<TalosOperation>(&client, args, &found).await? else {
+    let client = args.view.kube.client().await?;
+    let namespace = args.view.kube.namespace();
+    let found = find::<TalosOperation>(&client, namespace, &args.name).await?;
+    let Some(operation) = describable::<TalosOperation>(&client, &args.view, &found).await? else {
         return Ok(Outcome::Done);
     };
     let controller = overview::read_controller(&client, namespace).await;
@@ -273,9 +292,10 @@ async fn print_table<K: Assessed + Namespaced>(
     if K::kind(&()) == TalosMachine::kind(&()) {
         table.sort_by(&["Cluster", "Hostname", "Address"]);
         table.show_if_different("Cluster");
-        if format == Format::Wide {
-            states::add_versions(&mut table, &inventory);
-        }
+        states::add_versions(&mut table, &inventory, format == Format::Wide);
+    } else if K::kind(&()) == TalosOperation::kind(&()) {
+        table.sort_by_creation();
+        table.add_requesters();
     }
     let lines = table.lines(format == Format::Wide);
     output::write(&(lines.join("\n") + "\n"))?;
@@ -286,7 +306,7 @@ async fn print_table<K: Assessed + Namespaced>(
 /// Prints the object if `-o` is set. Otherwise, returns it for its description.
 async fn describable<K: Assessed + Namespaced>(
     client: &Client,
-    args: &ShowArgs,
+    args: &ViewArgs,
     found: &DynamicObject,
 ) -> anyhow::Result<Option<Parsed<K>>> {
     let Some(format) = args.output else {

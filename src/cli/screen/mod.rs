@@ -64,6 +64,14 @@ impl Label {
         }
     }
 
+    /// Returns a text in the colour of the label, if it has one and `colours` is set.
+    pub fn paint(self, text: &str, colours: bool) -> String {
+        match self.colour() {
+            Some(colour) if colours => format!("\u{1b}[{colour}m{text}\u{1b}[0m"),
+            Some(_) | None => text.to_owned(),
+        }
+    }
+
     /// Returns the number of the colour in an escape sequence.
     fn colour(self) -> Option<&'static str> {
         match self {
@@ -100,10 +108,7 @@ impl Line {
         }
         let word = label.word();
         let gap = LABEL - columns(word);
-        let head = match label.colour() {
-            Some(colour) if colours => format!("\u{1b}[{colour}m{word}\u{1b}[0m{:gap$}", ""),
-            _ => format!("{word}{:gap$}", ""),
-        };
+        let head = format!("{}{:gap$}", label.paint(word, colours), "");
         let indent = format!("\n{:LABEL$}", "");
         format!("{head}{}", parts.join(&indent))
             .trim_end()
@@ -131,6 +136,11 @@ impl Screen {
             colours: terminal && colours_wanted(|name| std::env::var(name).ok()),
             spinner: (terminal && std::io::stderr().is_terminal()).then(ProgressBar::hidden),
         }
+    }
+
+    /// Whether the output has colours.
+    pub fn has_colours(&self) -> bool {
+        self.colours
     }
 
     /// Prints the lines.

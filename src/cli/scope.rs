@@ -1,0 +1,199 @@
+//! Chooses the cluster of a command: the one on the command line, or else the one in `ICHOR_CLUSTER`, or else the only one.
+//!
+//! The variable is not an `env` of clap, which would count as a typed flag in conflicts, and together with `--yes`.
+
+use crate::actions::cluster::find_cluster;
+use crate::runtime::names;
+use clap::error::ErrorKind;
+use clap::{ArgMatches, Command};
+use kube::{Client, ResourceExt as _};
+use std::ffi::OsString;
+
+/// The variable with the default of `--cluster`.
+pub const VARIABLE: &str = "ICHOR_CLUSTER";
+/// Describes the variable in the help of the program.
+pub const HELP: &str = "\
+ICHOR_CLUSTER sets the default of --cluster. It is ignored with --yes and --write, and never chooses the cluster that a machine joins.";
+/// The ID of the group of [`ClusterName`]. `--yes` requires it.
+pub const NAMED: &str = "named_cluster";
+
+/// With these flags, a command changes something without a question. Only its command line may say what.
+const UNASKED: [&str; 2] = ["yes", "write"];
+/// In these commands, an optional `--cluster` moves a machine to that cluster.
+const JOINING: [&str; 2] = ["approve", "reclaim"];
+
+/// The cluster of a command below `ichor cluster`.
+#[derive(Debug, clap::Args)]
+#[group(id = "named_cluster", multiple = false)]
+pub struct ClusterName {
+    /// Name of the cluster [default: $ICHOR_CLUSTER, or the only one].
+    #[arg(value_name = "NAME", value_parser = names::object)]
+    name: Option<String>,
+    /// The same as NAME.
+    #[arg(long, value_name = "NAME", value_parser = names::object)]
+    cluster: Option<String>,
+}
+
+impl ClusterName {
+    /// Returns the name, if there is one.
+    pub fn given(&self) -> Option<&str> {
+        self.name.as_deref().or(self.cluster.as_deref())
+    }
+}
+
+/// Returns the given name, or else that of the only cluster.
+pub async fn or_only(
+    client: &Client,
+    namespace: &str,
+    given: Option<&str>,
+) -> anyhow::Result<String> {
+    match given {
+        Some(name) => Ok(name.to_owned()),
+        None => Ok(find_cluster(client, namespace, None).await?.name_any()),
+    }
+}
+
+/// Parses a command line. `default` is the value of [`VARIABLE`]. It is added as `--cluster` if the command line can take that flag.
+pub fn parse(
+    program: Command,
+    mut args: Vec<OsString>,
+    default: Option<&str>,
+) -> Result<ArgMatches, clap::Error> {
+    let (command, position) = subcommand(&program, &args);
+    let takes_cluster = command
+        .get_arguments()
+        .any(|flag| flag.get_long() == Some("cluster"));
+    let Some(default) = default.filter(|name| takes_cluster && !name.is_empty()) else {
+        return program.try_get_matches_from(args);
+    };
+    let typed = program.clone().try_get_matches_from(&args);
+    if typed.is_ok() && JOINING.contains(&command.get_name()) {
+        return typed;
+    }
+    if let Err(why) = names::object(default) {
+        let text = format!("{VARIABLE} is {why}\n");
+        return typed.and(Err(clap::Error::raw(ErrorKind::ValueValidation, text)));
+    }
+    args.insert(position, format!("--cluster={default}").into());
+    // This fails if the command line names a cluster, or has a flag that excludes one.
+    let completed = program.try_get_matches_from(args).ok();
+    let completed = completed.filter(|matches| !is_unasked(matches));
+    completed.map_or(typed, Ok)
+}
+
+/// Returns the subcommand that the first words name, and the position of the word after them.
+fn subcommand<'a>(program: &'a Command, args: &[OsString]) -> (&'a Command, usize) {
+    let mut command = program;
+    let mut position = 1;
+    while let Some(word) = args.get(position)
+        && let Some(inner) = command.find_subcommand(word)
+    {
+        command = inner;
+        position += 1;
+    }
+    (command, position)
+}
+
+fn is_unasked(matches: &ArgMatches) -> bool {
+    if let Some((_, inner)) = matches.subcommand() {
+        return is_unasked(inner);
+    }
+    UNASKED
+        .iter()
+        .any(|flag| matches!(matches.try_get_one::<bool>(flag), Ok(Some(true))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::Cli;
+    use clap::CommandFactory as _;
+
+    /// Returns the value of `--cluster`, which is empty if there is none.
+    fn cluster(line: &str, default: Option<&str>) -> Result<String, ErrorKind> {
+        let words = std::iter::once("ichor").chain(line.split(' '));
+        let parsed = parse(Cli::command(), words.map(OsString::from).collect(), default);
+        let parsed = parsed.map_err(|error| error.kind())?;
+        let mut matches = &parsed;
+        while let Some((_, inner)) = matches.subcommand() {
+            matches = inner;
+        }
+        let name = matches.try_get_one::<String>("cluster").ok().flatten();
+        Ok(name.cloned().unwrap_or_default())
+    }
+
+    #[test]
+    fn a_cluster_is_named_by_the_flag_the_variable_or_not_at_all() {
+        for line in [
+            "status",
+            "cluster show",
+            "cluster accept",
+            "cluster media",
+            "cluster reboot",
+            "cluster rotate-ca --talos",
+            "cluster shutdown",
+            "machine list",
+            "machine discover",
+            "machine add 10.5.0.7",
+            "node reboot worker-7",
+            "operation list",
+            "upgrade kubernetes",
+            "etcd status",
+            "etcd defragment",
+            "config render worker-7",
+            "talosconfig",
+        ] {
+            assert_eq!(cluster(line, None), Ok(String::new()), "{line}");
+            assert_eq!(cluster(line, Some("lab")), Ok("lab".into()), "{line}");
+            let named = format!("{line} --cluster prod");
+            assert_eq!(cluster(&named, Some("lab")), Ok("prod".into()), "{line}");
+        }
+    }
+
+    #[test]
+    fn the_variable_does_not_change_these_command_lines() {
+        for line in [
+            "cluster list",
+            "cluster reboot prod",
+            "cluster shutdown prod --yes",
+            "upgrade talos v1.14.3 --yes",
+            "etcd defragment --yes",
+            "etcd defragment --bundle secrets.yaml --control-planes 10.5.0.2",
+            "node power-off worker-7 --yes",
+            "backup restore nightly",
+            "backup restore --from snapshots --yes",
+            "machine approve worker-7 --role worker",
+            "machine reclaim 10.5.0.7 --talosconfig file",
+            "talosconfig --request access-x7k2p",
+        ] {
+            assert_eq!(cluster(line, Some("lab")), Ok(String::new()), "{line}");
+        }
+        assert_eq!(cluster("status", Some("")), Ok(String::new()));
+    }
+
+    #[test]
+    fn a_command_that_does_not_ask_requires_the_name_on_its_command_line() {
+        for line in [
+            "cluster accept --yes",
+            "cluster reboot --yes",
+            "cluster rotate-ca --talos --yes",
+            "cluster shutdown --yes",
+            "config migrate --contract v1.14 --write",
+        ] {
+            for default in [None, Some("lab")] {
+                let missing = Err(ErrorKind::MissingRequiredArgument);
+                assert_eq!(cluster(line, default), missing, "{line}");
+                let named = format!("{line} --cluster prod");
+                assert_eq!(cluster(&named, default), Ok("prod".into()), "{line}");
+            }
+        }
+    }
+
+    #[test]
+    fn wrong_names_are_rejected() {
+        let twice = cluster("cluster reboot prod --cluster lab", None);
+        assert_eq!(twice, Err(ErrorKind::ArgumentConflict));
+        let invalid = cluster("status", Some("a/secrets"));
+        assert_eq!(invalid, Err(ErrorKind::ValueValidation));
+    }
+}
