@@ -151,11 +151,8 @@ pub fn steps(operation: &TalosOperation, now: Timestamp) -> Vec<Step> {
     };
     let width = machines.clone().map(|machine| columns(&name(machine)));
     let width = width.max().unwrap_or_default();
-    let stage = operation.status.as_ref().and_then(|it| it.stage.as_ref());
-    let stage = stage
-        .filter(|_| Kind::of(&operation.spec).is_rollout())
-        .map(|it| format!("{}: ", visible(it)));
-    let prefix = stage.unwrap_or_default();
+    let stage = stage_title(operation).filter(|_| Kind::of(&operation.spec).is_rollout());
+    let prefix = stage.map_or_else(String::new, |title| format!("{}: ", visible(&title)));
     let step = |machine: &MachineOperationStatus| {
         let (name, doing) = (name(machine), visible(state(operation, machine)));
         let message = visible(machine.message.as_deref().unwrap_or_default());
@@ -167,6 +164,14 @@ pub fn steps(operation: &TalosOperation, now: Timestamp) -> Vec<Step> {
         }
     };
     machines.map(step).collect()
+}
+
+/// Returns the title of the stage in the status. A stage that the request does not have is shown as it is stored.
+fn stage_title(operation: &TalosOperation) -> Option<String> {
+    let stored = operation.status.as_ref()?.stage.as_deref()?;
+    let mut titles = stage_titles(&operation.spec).into_iter();
+    let known = titles.find(|(name, _)| *name == stored);
+    Some(known.map_or_else(|| stored.to_owned(), |(_, title)| title))
 }
 
 fn state<'a>(operation: &TalosOperation, machine: &'a MachineOperationStatus) -> &'a str {
@@ -257,6 +262,14 @@ mod tests {
         ] {
             assert_eq!(headline(&operation(&spec, &status)), want);
         }
+    }
+
+    #[test]
+    fn the_line_of_a_machine_has_the_title_of_its_stage() {
+        let spec = json!({"kind": "caRotation", "caRotation": {"secretRef": {"name": "new"}, "talos": true}});
+        let status = json!({"phase": "InProgress", "stage": "talos-accept", "machines": [{"name": "cp-1", "phase": "Pending"}]});
+        let steps = steps(&operation(&spec, &status), Timestamp::UNIX_EPOCH);
+        assert_eq!(steps[0].line, "accept the new Talos CA: cp-1   waiting");
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use super::{View, name_and_creator, unreported};
 use crate::actions::operation::{State, failure, headline, message, stages, steps};
 use crate::actions::rows::{Row, list, paragraph, row};
+use ichor_core::overview::minute;
 use ichor_crds::{MachineOperationPhase, TalosOperation};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
@@ -13,6 +14,7 @@ pub fn operation_view(operation: &TalosOperation, planned: &[String], now: Times
         row("operation", name_and_creator(operation)),
         row("progress", headline(operation)),
     ];
+    rows.extend(dates(operation));
     let stages = stages(operation);
     let is_past = State::of(operation) == State::Completed && !stages.is_empty();
     let stages = stages.into_iter().map(|stage| {
@@ -46,6 +48,26 @@ pub fn operation_view(operation: &TalosOperation, planned: &[String], now: Times
         (state, _) => state.next(operation),
     };
     View { rows, next }
+}
+
+/// Says when an operation was created, and when it has started and ended.
+fn dates(operation: &TalosOperation) -> Vec<Row> {
+    let status = operation.status.as_ref();
+    let times = [
+        ("created", operation.metadata.creation_timestamp.as_ref()),
+        (
+            "started",
+            status.and_then(|status| status.started_at.as_ref()),
+        ),
+        (
+            "ended",
+            status.and_then(|status| status.completed_at.as_ref()),
+        ),
+    ];
+    let rows = times
+        .into_iter()
+        .filter_map(|(label, time)| Some(row(label, minute(time?.0))));
+    rows.collect()
 }
 
 #[cfg(test)]
@@ -82,6 +104,16 @@ mod tests {
             "  next        After fixing the cause: ichor operation resume reboot-x7k2p9wd",
         ];
         assert_eq!(lines(&status), want);
+    }
+
+    #[test]
+    fn an_operation_has_its_dates() {
+        let status = json!({"phase": "Completed", "startedAt": "2026-11-30T23:58:00Z", "completedAt": "2026-12-01T00:03:00Z"});
+        let want = [
+            "  started     2026-11-30 23:58 UTC",
+            "  ended       2026-12-01 00:03 UTC",
+        ];
+        assert_eq!(lines(&status)[2..4], want);
     }
 
     #[test]

@@ -51,9 +51,10 @@ fn state(assessment: &Assessment) -> String {
     }
 }
 
-/// Adds the versions that machines run.
-pub(super) fn add_versions(table: &mut Table, inventory: &Inventory) {
-    for (product, column) in ["Talos", "Kubernetes"].into_iter().enumerate() {
+/// Adds the version of Talos that machines run. A wide table also gets that of Kubernetes.
+pub(super) fn add_versions(table: &mut Table, inventory: &Inventory, is_wide: bool) {
+    let columns = std::iter::once("Talos").chain(is_wide.then_some("Kubernetes"));
+    for (product, column) in columns.enumerate() {
         table.set(column, |name, _| {
             let version = inventory.machine_versions(name)[product];
             version.unwrap_or_default().to_owned()

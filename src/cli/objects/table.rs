@@ -5,12 +5,14 @@ use crate::actions::object::Namespaced;
 use crate::actions::text::columns;
 use http::HeaderValue;
 use http::header::ACCEPT;
+use ichor_crds::REQUESTED_BY;
 use ichor_crds::text::escape;
 use kube::Client;
 use kube::api::ListParams;
 use kube::core::Request;
 use serde::Deserialize;
 use serde_json::Value;
+use std::collections::BTreeMap;
 
 /// Media type of a list as a table.
 const TABLE: &str = "application/json;as=Table;g=meta.k8s.io;v=v1";
@@ -35,6 +37,23 @@ struct Column {
 #[derive(Debug, Deserialize)]
 struct Row {
     cells: Vec<Value>,
+    #[serde(default)]
+    object: RowObject,
+}
+
+/// The part of an object that the API server sends with its row.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct RowObject {
+    metadata: RowMetadata,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct RowMetadata {
+    /// In UTC and with a fixed width, so the order of the texts is that of the times.
+    creation_timestamp: Option<String>,
+    annotations: BTreeMap<String, String>,
 }
 
 impl Table {
@@ -50,6 +69,7 @@ impl Table {
             rows: Some(
                 rows.map(|cells| Row {
                     cells: cells.map(Value::from).into(),
+                    object: RowObject::default(),
                 })
                 .collect(),
             ),
@@ -83,6 +103,26 @@ impl Table {
             keys.collect::<Vec<_>>()
         };
         self.rows.get_or_insert_default().sort_by_cached_key(key);
+    }
+
+    /// Sorts the rows by the creation of their objects, the oldest first.
+    pub fn sort_by_creation(&mut self) {
+        let rows = self.rows.get_or_insert_default();
+        rows.sort_by_cached_key(|row| row.object.metadata.creation_timestamp.clone());
+    }
+
+    /// Adds a last column with the user who has created each object.
+    pub fn add_requesters(&mut self) {
+        let position = self.column_definitions.len();
+        self.column_definitions.push(Column {
+            name: "Requester".to_owned(),
+            priority: 0,
+        });
+        for row in self.rows.iter_mut().flatten() {
+            let user = row.object.metadata.annotations.get(REQUESTED_BY).cloned();
+            row.cells.resize(position, Value::Null);
+            row.cells.push(user.map_or(Value::Null, Value::String));
+        }
     }
 
     /// Shows a column of wide tables in every table, if the rows differ in it.
@@ -221,6 +261,22 @@ mod tests {
         assert_eq!(table.lines(false), ["HOST", "w", "", "cp-2", "cp-10"]);
         table.show_if_different("Cluster");
         assert_eq!(table.lines(false)[4], "prod      cp-10");
+    }
+
+    #[test]
+    fn rows_are_sorted_by_time_and_say_who_asked() {
+        let table = json!({
+            "columnDefinitions": [{"name": "Name"}],
+            "rows": [
+                {"cells": ["reboot"], "object": {"metadata": {"creationTimestamp": "2026-12-02T08:00:00Z", "annotations": {REQUESTED_BY: "alice"}}}},
+                {"cells": ["upgrade"], "object": {"metadata": {"creationTimestamp": "2026-12-01T09:00:00Z"}}},
+            ],
+        });
+        let mut table: Table = serde_json::from_value(table).expect("a table");
+        table.sort_by_creation();
+        table.add_requesters();
+        let want = ["NAME      REQUESTER", "upgrade", "reboot    alice"];
+        assert_eq!(table.lines(false), want);
     }
 
     #[test]
