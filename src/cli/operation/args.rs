@@ -37,8 +37,18 @@ pub struct CancelArgs {
 
 /// Arguments of `ichor operation resume`.
 #[derive(Debug, clap::Args)]
-#[command(after_long_help = EXIT_CODES)]
 pub struct ResumeArgs {
+    /// Let a rollout run outside its maintenance window. Health checks and locks still apply. Requires "update" on the TalosCluster.
+    #[arg(long)]
+    pub(super) now: bool,
+    #[command(flatten)]
+    pub(super) operation: ContinueArgs,
+}
+
+/// Arguments of commands that let an operation continue.
+#[derive(Debug, clap::Args)]
+#[command(after_long_help = EXIT_CODES)]
+pub struct ContinueArgs {
     /// Name of the operation.
     #[arg(value_name = "NAME", value_parser = names::object)]
     pub name: String,
@@ -112,7 +122,7 @@ pub struct ConfirmArgs {
     #[arg(long)]
     pub(super) yes: bool,
     #[command(flatten)]
-    pub(super) resume: ResumeArgs,
+    pub(super) operation: ContinueArgs,
 }
 
 #[cfg(test)]
@@ -130,6 +140,16 @@ mod tests {
             (
                 "operation resume reboot-x7k2p9wd --watch --timeout 5m",
                 None,
+            ),
+            ("operation resume reboot-x7k2p9wd --now --watch", None),
+            (
+                "operation confirm reboot-x7k2p9wd --now",
+                Some(ErrorKind::UnknownArgument),
+            ),
+            // A script whose variable is empty must not succeed.
+            (
+                "upgrade kubernetes --yes",
+                Some(ErrorKind::MissingRequiredArgument),
             ),
             ("operation follow reboot-x7k2p9wd -o json", None),
             ("cluster shutdown prod --yes --watch", None),

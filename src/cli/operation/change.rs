@@ -30,9 +30,10 @@ pub async fn pause(args: &PauseArgs) -> anyhow::Result<Outcome> {
 
 /// Resumes an operation. If a step has failed, it runs again.
 pub async fn resume(args: &ResumeArgs) -> anyhow::Result<Outcome> {
-    let kube = &args.watch.end.kube;
+    let watch = &args.operation.watch;
+    let kube = &watch.end.kube;
     let client = kube.client().await?;
-    let found = find_operation(&client, kube.namespace(), &args.name).await?;
+    let found = find_operation(&client, kube.namespace(), &args.operation.name).await?;
     refuse_completed(&found)?;
     ensure!(
         State::of(&found) != State::Unconfirmed || failure(&found).is_some(),
@@ -40,9 +41,14 @@ pub async fn resume(args: &ResumeArgs) -> anyhow::Result<Outcome> {
         resource_name(&found),
         State::Unconfirmed.next(&found)
     );
-    let resumed = operation::resume(&client, &found).await?;
-    let waits = message(&found)
-        .filter(|_| State::of(&found) == State::Working && Kind::of(&found.spec).is_rollout());
+    let resumed = if args.now {
+        operation::resume_now(&client, &found).await?
+    } else {
+        operation::resume(&client, &found).await?
+    };
+    let waits = message(&found).filter(|_| {
+        !args.now && State::of(&found) == State::Working && Kind::of(&found.spec).is_rollout()
+    });
     let text = match (failure(&found), waits) {
         (Some(reason), _) => format!("re-running the step that failed: {reason}"),
         (None, Some(why)) => format!(
@@ -51,9 +57,13 @@ pub async fn resume(args: &ResumeArgs) -> anyhow::Result<Outcome> {
         ),
         (None, None) => format!("{} resumed", resource_name(&resumed)),
     };
-    let mut screen = Screen::new(args.watch.end.output.is_some());
+    let mut screen = Screen::new(watch.end.output.is_some());
     screen.print(&[Line::step(Label::Request, text)])?;
-    go_on(&client, resumed, &args.watch, screen).await
+    if args.now {
+        let text = "the rollout may now run outside its maintenance window. Health checks and locks still apply";
+        screen.print(&[Line::step(Label::Done, text)])?;
+    }
+    go_on(&client, resumed, watch, screen).await
 }
 
 /// Deletes an operation that is not completed.
@@ -97,7 +107,8 @@ pub async fn cancel(args: &CancelArgs) -> anyhow::Result<Outcome> {
 
 /// Confirms the findings for which an operation waits.
 pub async fn confirm_findings(args: &ConfirmArgs) -> anyhow::Result<Outcome> {
-    let (name, watch) = (&args.resume.name, &args.resume.watch);
+    let name = &args.operation.name;
+    let watch = &args.operation.watch;
     let client = watch.end.kube.client().await?;
     let found = find_operation(&client, watch.end.kube.namespace(), name).await?;
     refuse_completed(&found)?;
