@@ -6,6 +6,9 @@ use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::sync::{Mutex, PoisonError};
 
+/// Identifies the warning about the reboot of one of two control planes. The plan of every operation that reboots has its own.
+const IN_THE_PLAN: &str = "so etcd has no quorum";
+
 /// Prints each warning once, even if the API server repeats it.
 #[derive(Debug, Default)]
 pub struct Warnings {
@@ -16,11 +19,29 @@ impl Warnings {
     /// Prints the new warnings of the response on standard error.
     pub fn print<B>(&self, response: Response<B>) -> Response<B> {
         for text in warnings(response.headers()) {
-            let mut printed = self.printed.lock().unwrap_or_else(PoisonError::into_inner);
-            if printed.insert(text.clone()) {
+            if self.is_new(&text) {
                 writeln!(std::io::stderr(), "Warning: {text}").ok();
             }
         }
         response
+    }
+
+    fn is_new(&self, text: &str) -> bool {
+        let mut printed = self.printed.lock().unwrap_or_else(PoisonError::into_inner);
+        !text.contains(IN_THE_PLAN) && printed.insert(text.to_owned())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_warning_is_printed_once_and_not_beside_the_plan() {
+        let warnings = Warnings::default();
+        assert!(warnings.is_new("power the machine off first"));
+        assert!(!warnings.is_new("power the machine off first"));
+        let quorum = "the cluster has two control planes, so etcd has no quorum and the Kubernetes API is down while one of them reboots";
+        assert!(!warnings.is_new(quorum));
     }
 }

@@ -1,11 +1,13 @@
 //! `ichor machine logs`.
 
+use crate::actions::config::ConfigError;
 use crate::actions::live::{self, KERNEL, Keyring, LogReader};
 use crate::cli::connect::{KubeArgs, dialer};
-use crate::cli::objects::{find_machine, machine_name};
+use crate::cli::objects::{find_machine, machine_name, remark};
 use crate::cli::outcome::Outcome;
 use crate::runtime::{clock, names};
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
+use ichor_talos::Connection;
 use std::io::{ErrorKind, Write as _};
 use std::time::Duration;
 
@@ -24,7 +26,7 @@ pub struct LogsArgs {
     /// Service of Talos, such as kubelet, etcd or controller-runtime.
     #[arg(value_name = "SERVICE", default_value = KERNEL)]
     service: String,
-    /// Keep printing new lines.
+    /// Keep printing new lines, until the machine reboots.
     #[arg(short, long)]
     follow: bool,
     /// Start with this number of the last lines [default: all].
@@ -47,29 +49,49 @@ pub async fn logs(args: &LogsArgs) -> anyhow::Result<Outcome> {
         let connection = access.connect(&machine, &dialer()).await?;
         let log = LogReader::open(&connection, &args.service, tail, args.follow).await?;
         if !args.follow {
-            return print(log, false).await;
+            return print(log).await.map(|_| Outcome::Done);
         }
         // Talos keeps the connection open, so the rights of the caller are checked again here.
         let left = clock::elapsed(clock::now(), access.expires_at).max(RENEWAL_MIN);
-        if let Ok(ended) = tokio::time::timeout(left, print(log, true)).await {
+        if let Ok(ended) = tokio::time::timeout(left, follow(log, &connection)).await {
             return ended;
         }
         tail = Some(0);
     }
 }
 
-async fn print(mut log: LogReader, follows: bool) -> anyhow::Result<Outcome> {
+/// Prints a log until the machine ends it. A reboot ends the log, or closes its connection.
+async fn follow(log: LogReader, connection: &Connection) -> anyhow::Result<Outcome> {
+    match print(log).await {
+        Ok(ClosedBy::Reader) => return Ok(Outcome::Done),
+        Ok(ClosedBy::Machine) => {}
+        Err(error) => {
+            let is_closed = error.is::<ConfigError>() && connection.log_names().await.is_err();
+            if !is_closed {
+                return Err(error);
+            }
+        }
+    }
+    remark(
+        "The machine has ended the log or the connection, as it does when it reboots. To read on, run the command again.",
+    );
+    Ok(Outcome::Done)
+}
+
+/// The side that has ended a log.
+enum ClosedBy {
+    Machine,
+    Reader,
+}
+
+async fn print(mut log: LogReader) -> anyhow::Result<ClosedBy> {
     while let Some(lines) = log.lines().await? {
         let text: String = lines.iter().flat_map(|line| [line, "\n"]).collect();
         match std::io::stdout().write_all(text.as_bytes()) {
             // The reader may not need the rest, like head.
-            Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(Outcome::Done),
+            Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(ClosedBy::Reader),
             written => written.context("writing to standard output")?,
         }
     }
-    ensure!(
-        !follows,
-        "the machine has ended the log, as it does when it reboots; run the command again"
-    );
-    Ok(Outcome::Done)
+    Ok(ClosedBy::Machine)
 }

@@ -40,15 +40,11 @@ pub async fn confirm(
     let spec = plan.operation.spec.clone();
     let request = Request::of(&spec);
     let is_rollout = request.kind().is_rollout();
-    match refusal(client, &plan.operation).await? {
-        Some(text) if start.dry_run && is_rollout => {
-            screen.print(&[Line::step(Label::Warning, text)])?;
-        }
-        Some(text) => {
-            screen.print_last(&[Line::step(Label::Refused, text)]);
-            return Ok(Some(Outcome::Failed));
-        }
-        None => {}
+    // The plan of a rollout can be seen while another operation runs. Admission then warns about that one.
+    let is_only_plan = start.dry_run && is_rollout;
+    if !is_only_plan && let Some(text) = refusal(client, &plan.operation).await? {
+        screen.print_last(&[Line::step(Label::Refused, text)]);
+        return Ok(Some(Outcome::Failed));
     }
     // Nobody should type a name for an operation that admission refuses.
     object::create(client, &plan.operation, true).await?;
