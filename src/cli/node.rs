@@ -1,4 +1,4 @@
-//! `ichor node`: operations on one machine (record 0095).
+//! `ichor machine reboot|reset|remove|power-off|replace`: operations on one machine (record 0095).
 
 use crate::actions::operation::NodeRequest;
 use crate::actions::plan::Plan;
@@ -39,7 +39,7 @@ pub struct NodeArgs {
     start: StartArgs,
 }
 
-/// Arguments of `ichor node reboot` and `ichor node power-off`.
+/// Arguments of `ichor machine reboot` and `ichor machine power-off`.
 #[derive(Debug, clap::Args)]
 pub struct PowerArgs {
     /// Do not ask for the name of the machine.
@@ -52,7 +52,7 @@ pub struct PowerArgs {
     node: NodeArgs,
 }
 
-/// Arguments of `ichor node reboot`.
+/// Arguments of `ichor machine reboot`.
 #[derive(Debug, clap::Args)]
 pub struct RebootArgs {
     /// Reboot through the firmware instead of with kexec, which hangs some boards.
@@ -62,7 +62,7 @@ pub struct RebootArgs {
     power: PowerArgs,
 }
 
-/// Arguments of `ichor node reset`.
+/// Arguments of `ichor machine reset`.
 #[derive(Debug, clap::Args)]
 pub struct ResetArgs {
     /// Continue even if etcd loses its quorum or its last control plane; you must also type the name of the cluster.
@@ -72,7 +72,7 @@ pub struct ResetArgs {
     node: NodeArgs,
 }
 
-/// Arguments of `ichor node remove`.
+/// Arguments of `ichor machine remove`.
 #[derive(Debug, clap::Args)]
 pub struct RemoveArgs {
     /// Remove a machine that is gone, without wiping it. Power it off first.
@@ -82,7 +82,7 @@ pub struct RemoveArgs {
     reset: ResetArgs,
 }
 
-/// Arguments of `ichor node replace`.
+/// Arguments of `ichor machine replace`.
 #[derive(Debug, clap::Args)]
 pub struct ReplaceArgs {
     /// Name of the new machine, which must be approved as a control plane of the cluster.

@@ -1,9 +1,8 @@
 //! Generates the reference of the command line, `docs/reference/cli.md`, from the definitions of the commands [generated-files-stay-current].
 
 use super::connect::KubeArgs;
-use super::node::NodeCommand;
 use super::{Cli, create::CreateCli};
-use clap::{Args as _, Command, CommandFactory, Subcommand as _};
+use clap::{Args as _, Command, CommandFactory};
 use std::fmt::Write as _;
 use std::iter;
 
@@ -52,14 +51,8 @@ fn section(text: &mut String, command: &mut Command, name: &str) {
     // Writing to a String cannot fail.
     let _ = write!(text, "\n## {name}\n\n```text\n{own}\n```\n{link}");
     for subcommand in command.get_subcommands_mut() {
-        // Both nouns have all subcommands, and each is described once.
-        let operates = NodeCommand::has_subcommand(subcommand.get_name());
-        let is_repeated = name
-            == if operates {
-                "ichor machine"
-            } else {
-                "ichor node"
-            };
+        // It has the subcommands of "ichor machine".
+        let is_repeated = name == "ichor node";
         if subcommand.get_name() != "help" && !subcommand.is_hide_set() && !is_repeated {
             let name = format!("{name} {}", subcommand.get_name());
             section(text, subcommand, &name);

@@ -140,10 +140,10 @@ fn image(runs: &BootImage, is_outdated: bool) -> Vec<rows::Row> {
 }
 
 fn next(machine: &TalosMachine, state: State<'_>) -> String {
-    let (name, namespace) = (machine.name_any(), machine.namespace().unwrap_or_default());
+    let namespace = machine.namespace().unwrap_or_default();
     let label = visible(&machine.label());
     let command = |arguments: &str| ichor_command(arguments, &namespace);
-    let approve = |flags: &str| command(&format!("machine approve {name} {flags}"));
+    let approve = |flags: &str| command(&format!("machine approve {label} {flags}"));
     let cluster = machine.spec.cluster_ref.as_ref();
     let cluster = cluster.map_or("NAME", |cluster| cluster.name.as_str());
     let status = machine.status.as_ref();
@@ -187,7 +187,10 @@ fn next(machine: &TalosMachine, state: State<'_>) -> String {
             command(&format!("cluster accept {cluster}"))
         ),
         State::Waiting(reasons::REBOOT_REQUIRED) => {
-            format!("To reboot it: {}", command(&format!("node reboot {label}")))
+            format!(
+                "To reboot it: {}",
+                command(&format!("machine reboot {label}"))
+            )
         }
         State::Trying(reasons::RENDER_FAILED | reasons::DRY_RUN_FAILED) => {
             format!(
@@ -351,7 +354,7 @@ mod tests {
             (
                 "Approved",
                 json!([not_ready("RebootRequired"), stalled]),
-                "ichor node reboot 4c4c4544-0042-3510-8052-b4c04f463133",
+                "ichor machine reboot 4c4c4544-0042-3510-8052-b4c04f463133",
             ),
         ] {
             let mut machine = machine(approval, &json!({"conditions": conditions}));

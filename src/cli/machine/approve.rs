@@ -198,7 +198,7 @@ pub async fn approve(args: &ApproveArgs) -> anyhow::Result<Outcome> {
         return Box::pin(wait(&client, &machines, screen, args.timeout)).await;
     }
     let (whose, show) = match machines.as_slice() {
-        [one] => ("its", format!("machine show {}", one.name_any())),
+        [one] => ("its", format!("machine show {}", one.label())),
         _ => ("their", "machine list".to_owned()),
     };
     let show = ichor_command(&show, namespace);
