@@ -358,6 +358,10 @@ async fn clusters_and_machines_are_listed_and_shown() -> Result<()> {
         "ichor machine list --cluster visible",
     ];
     check_order(&ready.await?, &words)?;
+    let mut command = tokio::process::Command::new(crate::common::ichor());
+    command.env("ICHOR_CLUSTER", "visible");
+    let output = viewer.exec(command, &["cluster", "show"], "").await?;
+    check_output(&output, 0, &["cluster visible"])?;
     let output = show("cluster list").await?;
     check_output(&output, 0, &["NAME", "ENDPOINT", "TALOS", "visible"])?;
     ensure!(!output.out.contains("REASON"), "{output:?}");
@@ -367,6 +371,7 @@ async fn clusters_and_machines_are_listed_and_shown() -> Result<()> {
 
     let output = show("machine list --cluster visible").await?;
     check_output(&output, 0, &["HOSTNAME", &uuid, &hostname])?;
+    check_output(&output, 0, &["STATE TALOS", &worker.talos_version()])?;
     ensure!(output.out.lines().count() == 3, "{output:?}");
     let output = show("machine list --cluster visible -o json").await?;
     let list: Value = serde_json::from_str(&output.out)?;
@@ -390,6 +395,8 @@ async fn clusters_and_machines_are_listed_and_shown() -> Result<()> {
 
     for line in [
         "cluster show none",
+        "cluster show --cluster none",
+        "status --cluster none",
         "machine show none",
         "machine list --cluster none",
         "machine list --cluster none -o json",

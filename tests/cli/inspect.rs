@@ -114,6 +114,13 @@ async fn a_sick_machine_is_read_with_the_rights_of_each_person() -> Result<()> {
     })
     .await?;
 
+    let command = inspector.command(&format!("{logs} -f --tail 1"));
+    let following = Running::of(command, &inspector.kubectl, Stdio::piped())?;
+    following.wait_for_output("a new line").await?;
+    worker.drop_connections().await?;
+    following.expect_exit(0, &["when it reboots"]).await?;
+
+    Box::pin(check_etcd(&viewer, &inspector)).await?;
     Box::pin(check_planned(&admin)).await?;
     Box::pin(check_archive(&cluster, &admin)).await?;
 
@@ -143,6 +150,14 @@ async fn a_sick_machine_is_read_with_the_rights_of_each_person() -> Result<()> {
         "{summary:?}"
     );
     Ok(())
+}
+
+/// Only an inspector sees the members as they are now.
+async fn check_etcd(viewer: &Person, inspector: &Person) -> Result<()> {
+    let line = "etcd status --cluster sick";
+    let words = ["sick-cp-1 unknown", "for the role ichor-inspector"];
+    check_output(&viewer.run(line).await?, 0, &words)?;
+    check_output(&inspector.run(line).await?, 0, &["sick-cp-1", "leader yes"])
 }
 
 /// An operation that was created with a pause has no machines in its status.

@@ -85,7 +85,7 @@ async fn record_0095_a_failed_operation_is_shown_and_resumed() -> Result<()> {
     }});
     set_status("talosoperation", "upgrade-1", &failed).await?;
     let output = try_line(&alice, "operation list --cluster upgraded", "").await?;
-    check_order(&output, &["PHASE", "upgrade-1", "Paused"])?;
+    check_order(&output, &["PHASE", "REQUESTER", "upgrade-1", "Paused"])?;
     let hint = "ichor operation resume upgrade-1";
     let output = try_line(&alice, "operation show upgrade-1", "").await?;
     check_order(
@@ -271,6 +271,12 @@ async fn record_0095_a_machine_is_rebooted_after_its_name_was_typed() -> Result<
         "ichor operation show upgrade-3",
     ];
     check_output(&output, 1, &words)?;
+    let output = try_line(&alice, "cluster reboot --cluster tended --dry-run", "").await?;
+    let warnings = crate::cli::terminal::one_line(&output);
+    ensure!(
+        warnings.matches("is not finished").count() == 1,
+        "{output:?}"
+    );
     let output = try_line(&alice, "cluster shutdown tended", "").await?;
     check_output(&output, 3, &["nothing was changed"])?;
     let words = [

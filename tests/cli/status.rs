@@ -75,6 +75,9 @@ async fn a_viewer_sees_one_state_of_machines_clusters_and_the_controller() -> Re
     );
     ensure!(status["clusters"]["prod"]["state"] == "Working", "{status}");
 
+    let output = ichor_as(&viewer, "upgrade kubernetes").await?;
+    check_output(&output, 0, &["fits. Name one of its patch releases"])?;
+
     let name = worker.hostname();
     check_output(
         &ichor_as(&admin, &format!("node power-off {name} --yes")).await?,
@@ -92,7 +95,7 @@ async fn a_viewer_sees_one_state_of_machines_clusters_and_the_controller() -> Re
     let output = ichor_as(&viewer, "cluster list").await?;
     check_order(&output, &["READY", "STATE", "prod", "False", "PoweredOff"])?;
     check_output(
-        &ichor_as(&viewer, "cluster show prod").await?,
+        &ichor_as(&viewer, "cluster show").await?,
         0,
         &["ready no: 1 of 2"],
     )?;
@@ -104,6 +107,9 @@ async fn a_viewer_sees_one_state_of_machines_clusters_and_the_controller() -> Re
     worker.power_off();
     let output = status_with(&viewer, &format!("BROKEN {name}")).await?;
     check_output(&output, 1, &["Unreachable, and not ready since"])?;
+    let hint = format!("ichor machine show {name} --cluster prod");
+    let output = ichor_as(&viewer, "status --cluster prod").await?;
+    check_output(&output, 1, &[&hint])?;
 
     // The Lease is made older, so that the test does not wait for a minute.
     world.controller.kill().await?;
