@@ -48,7 +48,10 @@ use serde::{Deserialize, Serialize};
         name = "Age",
         type_ = "date",
         json_path = ".metadata.creationTimestamp"
-    )
+    ),
+    printcolumn(name = "Healthy", type_ = "string", json_path = ".status.healthyMachines"),
+    printcolumn(name = "Running-Talos", type_ = "string", json_path = ".status.runningTalos"),
+    printcolumn(name = "Running-Kubernetes", type_ = "string", json_path = ".status.runningKubernetes")
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("self.?bootstrap.orValue(false) == oldSelf.?bootstrap.orValue(false)").message("bootstrap cannot change after creation; create another cluster").field_path(".bootstrap"))]
@@ -353,6 +356,22 @@ pub struct TalosClusterStatus {
     /// Number of approved machines that are ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready_machines: Option<i32>,
+    /// Healthy machines and approved machines, such as 2/3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 32))]
+    pub healthy_machines: Option<String>,
+    /// Talos versions that the machines run, separated by commas.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 1040))]
+    pub running_talos: Option<String>,
+    /// Kubernetes versions that the machines run, separated by commas.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 1040))]
+    pub running_kubernetes: Option<String>,
+    /// Operations that the policies will create after the present ones, in order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8))]
+    pub upcoming: Vec<crate::UpcomingOperation>,
     /// Number of machines that wait for approval.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pending_machines: Option<i32>,
@@ -402,7 +421,7 @@ pub struct TalosClusterStatus {
     /// Progress of the handover of Cilium.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cni_handover: Option<CniHandoverStatus>,
-    /// Conditions. "Ready" is true while Ichor can manage the cluster.
+    /// Conditions. "Ready" is true while Ichor can manage the cluster, and "Healthy" while all approved machines are healthy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]

@@ -2,6 +2,8 @@
 
 /// The object is in its desired state. Works with `kubectl wait --for=condition=Ready`.
 pub const READY: &str = "Ready";
+/// A TalosMachine, or every machine of a TalosCluster, works. A change that waits does not affect it.
+pub const HEALTHY: &str = "Healthy";
 /// The object is not `Ready` yet, or the request is in progress. Only present while it is true.
 pub const RECONCILING: &str = "Reconciling";
 /// The object does not become `Ready` before a person acts, or the request failed. Only present while it is true.
@@ -109,6 +111,8 @@ pub mod operation {
     pub const COPIED: &str = "Copied";
     /// `paused` is set in the spec.
     pub const PAUSED: &str = "Paused";
+    /// An older rollout that has waited for the maintenance window goes first.
+    pub const QUEUED: &str = "Queued";
     /// The operation has started.
     pub const IN_PROGRESS: &str = "InProgress";
     /// Ichor looks which volumes a wipe destroys, or moves their replicas.
@@ -191,6 +195,20 @@ pub mod access {
     pub const ROLES_IGNORED: &str = "RolesIgnored";
     /// The signing request or the duration cannot be used.
     pub const INVALID: &str = "Invalid";
+}
+
+/// Reasons of the condition `Healthy`.
+pub mod health {
+    /// The machine, or every machine of the cluster, passes the health check.
+    pub const HEALTHY: &str = "Healthy";
+    /// The machine runs, but fails the health check. For a cluster: one of its machines is not healthy.
+    pub const UNHEALTHY: &str = "Unhealthy";
+    /// The machine cannot be read, or another one answers at its address.
+    pub const UNREACHABLE: &str = "Unreachable";
+    /// The machine does not run as part of its cluster.
+    pub const NOT_RUNNING: &str = "NotRunning";
+    /// The cluster has no approved machine, or one that has not been read.
+    pub const NOT_KNOWN: &str = "NotKnown";
 }
 
 /// Reasons of the conditions of a TalosCluster.

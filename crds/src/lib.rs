@@ -87,7 +87,8 @@ pub use storage::{
 };
 pub use target::{LabelOperator, LabelRequirement, MachineSelector, MachineTarget};
 pub use upgrade::{
-    AutomaticReboot, AutomaticUpgrade, ManifestObject, ManifestState, UpgradePolicy,
+    AutomaticReboot, AutomaticUpgrade, ManifestObject, ManifestState, UpcomingOperation,
+    UpgradePolicy,
 };
 pub use uuid::{SystemUuid, UuidError};
 

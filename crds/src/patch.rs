@@ -40,6 +40,11 @@ use serde::{Deserialize, Serialize};
         name = "Age",
         type_ = "date",
         json_path = ".metadata.creationTimestamp"
+    ),
+    printcolumn(
+        name = "Configured",
+        type_ = "integer",
+        json_path = ".status.configuredMachines"
     )
 )]
 #[serde(rename_all = "camelCase")]
@@ -119,7 +124,10 @@ pub struct TalosConfigPatchStatus {
     /// Number of approved machines that match the target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machines: Option<i32>,
-    /// Number of these machines whose applied configuration contains the current patch.
+    /// Number of these machines that run the current patch, whether they are ready or not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub configured_machines: Option<i32>,
+    /// Number of these machines that are ready, and whose applied configuration contains the current patch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub applied_machines: Option<i32>,
     /// Resource version of the Secret of secretRef when it was last read.

@@ -15,6 +15,18 @@ pub enum UpgradePolicy {
     Automatic,
 }
 
+/// An operation that a policy will create.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct UpcomingOperation {
+    /// Kind of the operation.
+    pub kind: crate::OperationKind,
+    /// Version to which it upgrades.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub version: Option<String>,
+}
+
 /// The last operation that the reboot policy has started.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]

@@ -8,13 +8,15 @@ use crate::actions::find::check_cluster;
 use crate::actions::overview;
 use crate::actions::rows::visible;
 use crate::actions::text::{WIDTH, ichor_command, lay_out};
+use crate::actions::view::agenda_lines;
 use crate::runtime::{clock, names};
 use ichor_core::overview::{Assessment, Inventory, Item, Level};
 use serde_json::json;
+use std::collections::BTreeMap;
 
 /// The long description of the command.
 pub const LONG_ABOUT: &str = "\
-Show what is broken, what waits for a person, and what is in progress, in all clusters or in one.
+Show what is broken, what waits for a person, what is in progress and what comes next, in all clusters or in one.
 
 Exit codes: 0 nothing needs a person, 1 something is broken or not known, 2 wrong usage, 3 something waits for a person.";
 
@@ -58,9 +60,13 @@ pub async fn run(args: &StatusArgs) -> anyhow::Result<Outcome> {
     let level = items
         .first()
         .map_or(Level::Working, |it| it.assessment.level);
+    let upcoming: BTreeMap<_, _> = clusters
+        .iter()
+        .map(|(name, _)| (*name, inventory.agenda.of(name, now)))
+        .collect();
     if let Some(format) = args.output {
-        let clusters: std::collections::BTreeMap<_, _> = clusters.into_iter().collect();
-        let all = json!({"state": level, "controller": inventory.controller, "clusters": clusters, "items": items});
+        let clusters: BTreeMap<_, _> = clusters.into_iter().collect();
+        let all = json!({"state": level, "controller": inventory.controller, "clusters": clusters, "items": items, "upcoming": upcoming});
         let format = match format {
             Format::Json => OutputFormat::Json,
             Format::Yaml => OutputFormat::Yaml,
@@ -69,6 +75,11 @@ pub async fn run(args: &StatusArgs) -> anyhow::Result<Outcome> {
     } else {
         let colours = Screen::new(false).has_colours();
         let mut lines = lines(&items, &inventory, args.kube.namespace(), colours);
+        for (name, agenda) in upcoming.iter().filter(|(_, it)| !it.is_empty()) {
+            lines.push(visible(&format!("UPCOMING in cluster {name}")));
+            lines.extend(agenda_lines(agenda).iter().map(|line| format!("  {line}")));
+            lines.push(String::new());
+        }
         lines.extend(clusters.iter().map(|(name, cluster)| {
             label(cluster.level).paint(&summary(name, cluster, &items), colours)
         }));
@@ -138,9 +149,9 @@ fn summary(name: &str, cluster: &Assessment, items: &[Item]) -> String {
 /// Returns a section for each state, with an empty line after it.
 fn lines(items: &[Item], inventory: &Inventory, namespace: &str, colours: bool) -> Vec<String> {
     let mut lines = Vec::new();
-    for section in items.chunk_by(|one, other| one.assessment.level == other.assessment.level) {
-        let level = section[0].assessment.level;
-        lines.push(label(level).paint(&level.in_words().to_uppercase(), colours));
+    for section in items.chunk_by(|one, other| one.assessment.word == other.assessment.word) {
+        let state = &section[0].assessment;
+        lines.push(label(state.level).paint(&state.in_words().to_uppercase(), colours));
         for item in section {
             let is_named = item.cluster.is_empty() || item.kind == "TalosCluster";
             let cluster = if is_named {
@@ -148,10 +159,12 @@ fn lines(items: &[Item], inventory: &Inventory, namespace: &str, colours: bool) 
             } else {
                 format!(" in cluster {}", item.cluster)
             };
-            lines.push(visible(&format!(
-                "  {}{cluster}: {}",
-                item.subject, item.assessment.reason
-            )));
+            // The reason of an operation would be a second word for its state.
+            let cause = match item.kind {
+                "TalosOperation" => item.assessment.word,
+                _ => &item.assessment.reason,
+            };
+            lines.push(visible(&format!("  {}{cluster}: {cause}", item.subject)));
             let message = lay_out(&item.assessment.message, WIDTH - 4);
             lines.extend(message.iter().map(|line| format!("    {line}")));
             let is_sick = item.kind == "TalosMachine" && item.assessment.level == Level::Broken;

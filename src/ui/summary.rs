@@ -10,6 +10,7 @@ use crate::actions::{backup, operation};
 use crate::runtime::clock;
 use ichor_api::{self as api, Health, Objects};
 use ichor_core::cluster::access;
+use ichor_core::cluster::database::format_rounded;
 use ichor_core::overview::{Assessment, Inventory, Item, Level, awaits_approval};
 use ichor_crds::text::escape_lines;
 use ichor_crds::{
@@ -83,6 +84,7 @@ pub fn state(assessment: &Assessment) -> api::State {
     api::State {
         health: health.into(),
         reason: visible(&assessment.reason),
+        word: assessment.word.to_owned(),
         message: if is_plain {
             String::new()
         } else {
@@ -136,6 +138,8 @@ fn etcd(database: &ichor_crds::EtcdDatabase) -> api::Etcd {
         size: database.size_bytes.unsigned_abs(),
         used: database.used_bytes.unsigned_abs(),
         quota: database.quota_bytes.unwrap_or_default().unsigned_abs(),
+        size_text: format_rounded(database, database.size_bytes),
+        used_text: format_rounded(database, database.used_bytes),
         alarms: database
             .alarms
             .iter()
@@ -314,6 +318,10 @@ pub fn patch(patch: &TalosConfigPatch) -> api::Patch {
         priority: spec.priority,
         machines: status.machines.unwrap_or_default(),
         applied_machines: status.applied_machines.unwrap_or_default(),
+        configured_machines: status
+            .configured_machines
+            .or(status.applied_machines)
+            .unwrap_or_default(),
         secret: text(spec.secret_ref.as_ref().map(|it| &it.name)),
         ..api::Patch::default()
     }

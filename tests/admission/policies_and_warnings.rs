@@ -95,6 +95,11 @@ const POLICIES: &[Policy] = &[
         message: "cannot set spec.talosUpgrade.image: requires verb \"update\" on talosclusters.ichor.maesh.dev",
     },
     Policy {
+        name: "ichor-windows",
+        rule: "setting `ignoreMaintenanceWindows` in a TalosOperation requires verb `update` on the TalosCluster",
+        message: "cannot run a rollout outside its maintenance window: requires verb \"update\" on talosclusters.ichor.maesh.dev",
+    },
+    Policy {
         name: "ichor-machine-images",
         rule: "changing the installer image of a TalosMachine requires verb `update` on the TalosCluster",
         message: "cannot change spec.install.image of machines in namespace",

@@ -103,8 +103,8 @@ var cases = map[string]struct{ fires, quiet []string }{
 		quiet: []string{`ichor_operations_unconfirmed{job="ichor"} 0x20 1x3 0x60`}, // the cause is gone
 	},
 	"IchorOperationPaused": {
-		fires: []string{`ichor_operation_paused_seconds{job="ichor"} 3000+60x60`},
-		quiet: []string{`ichor_operation_paused_seconds{job="ichor"} 0+60x50 0x60`},
+		fires: []string{`ichor_operations_delayed{job="ichor"} 1x60`},
+		quiet: []string{`ichor_operations_delayed{job="ichor"} 1x50 0x60`},
 	},
 	"IchorMachineOverdue": {
 		fires: []string{`ichor_operation_machine_wait_seconds{job="ichor"} 1200+60x60`},
@@ -146,8 +146,8 @@ var cases = map[string]struct{ fires, quiet []string }{
 			waits("BootstrapLost", false, "9000x60"), waits("AwaitingApproval", false, "9000x60"), waits("NotRunning", true, "9000x60")},
 	},
 	"IchorMachineNotReady": {
-		fires: []string{waits("CurrentConfigUnavailable", true, "3000+60x60")},
-		quiet: []string{waits("CurrentConfigUnavailable", true, "0+60x50 0x60"), waits("Installing", false, "9000x60")},
+		fires: []string{unhealthy("3000+60x60")},
+		quiet: []string{unhealthy("0+60x50 0x60"), waits("RebootRequired", true, "9000x60")},
 	},
 	"IchorMachineDrifted": {
 		fires: []string{waits("NodeDrifted", true, "3000+60x60"), waits("KubernetesUnavailable", true, "3000+60x60")},
@@ -205,6 +205,10 @@ func clusters(reason, values string) string {
 
 func waits(reason string, joined bool, values string) string {
 	return fmt.Sprintf("ichor_machine_wait_seconds{job=\"ichor\", reason=%q, joined=\"%t\"} %s", reason, joined, values)
+}
+
+func unhealthy(values string) string {
+	return `ichor_machine_unhealthy_seconds{job="ichor", reason="Unhealthy"} ` + values
 }
 
 func authority(ca, ends string) string {
@@ -283,7 +287,33 @@ func TestAlertsFireOnlyWhenTheyShould(t *testing.T) {
 	}
 }
 
-// Each reason for which a member of a cluster is not ready has exactly one alert.
+// The last half hour of a week of waiting, and the first half hour of the window.
+func TestAWeekOfWaitingForAWindowFiresOnlyForASickMachine(t *testing.T) {
+	week := strings.Join([]string{
+		waits("OutsideMaintenanceWindow", true, "603000+60x29 stale"),
+		waits("ClusterTransitioning", true, "_x30 604800+60x30"),
+		`ichor_machines{job="ichor", reason="OutsideMaintenanceWindow"} 3x29 stale`,
+		`ichor_machines{job="ichor", reason="ClusterTransitioning"} _x30 2x30`,
+		`ichor_operation_paused_seconds{job="ichor"} 603000+60x29 0x30`,
+		`ichor_operations_delayed{job="ichor"} 0x60`,
+		`up{job="ichor"} 1x60`,
+		at("a", leader) + `1x60`,
+	}, "\n") + "\n"
+	engine := promqltest.NewTestEngineWithOpts(t, promql.EngineOpts{MaxSamples: 100_000, Timeout: time.Minute})
+	for values, want := range map[string][]string{"0x60": nil, "3000+60x60": {"IchorMachineNotReady"}} {
+		var fired []string
+		for name, rule := range alerts(t) {
+			if lasts(t, engine, rule.Expr, week+unhealthy(values)) >= rule.For {
+				fired = append(fired, name)
+			}
+		}
+		if !slices.Equal(fired, want) {
+			t.Errorf("%v fire, not %v", fired, want)
+		}
+	}
+}
+
+// Each reason for which a healthy member of a cluster is not ready has exactly one alert.
 func TestEveryReasonOfAMemberHasOneAlert(t *testing.T) {
 	selectors := map[string]*parser.VectorSelector{}
 	for name, rule := range alerts(t) {
@@ -305,6 +335,13 @@ func TestEveryReasonOfAMemberHasOneAlert(t *testing.T) {
 	}
 	// The machine is ready, its drain has a time limit, or a person has rejected it.
 	without := []string{"Applied", "Converged", "DriftCorrected", "Draining", "Rejected"}
+	// A closed window is no fault, and the last reason is only for Events.
+	without = append(without, "OutsideMaintenanceWindow", "TalosWarning")
+	// The machine is not known to be healthy, so IchorMachineNotReady fires.
+	without = append(without, "AwaitingBootstrap", "AwaitingControlPlane", "BootstrapLost", "Bootstrapping", "ClusterNotFound",
+		"CurrentConfigUnavailable", "ExistingCluster", "IdentityMismatch", "InstallDiskRefused", "Installing", "Joining",
+		"MaintenanceCertificateChanged", "NotRunning", "RecordedNotObserved", "RestoreDeleted", "SecretsBundleUnavailable",
+		"TalosClientNotConfigured", "TalosConnectFailed", "Unhealthy")
 	for _, found := range reasons {
 		reason := found[1]
 		if slices.Contains(without, reason) {

@@ -77,7 +77,7 @@ async fn a_full_etcd_is_reported_backed_up_and_repaired() -> Result<()> {
     shows(
         &kubectl,
         "full",
-        &["of a quota of 32 MiB", "every machine is ready"],
+        &["of a quota of 32 MiB", "every machine is healthy"],
     )
     .await?;
 
@@ -107,7 +107,7 @@ async fn a_full_etcd_is_reported_backed_up_and_repaired() -> Result<()> {
     );
     let recorded = desk.ok(&snapshots).await?;
     ensure!(desk.listed().await?.contains(&recorded), "{recorded}");
-    shows(&kubectl, "full", &["every machine is ready"]).await?;
+    shows(&kubectl, "full", &["every machine is healthy"]).await?;
 
     // Only the record of the first defragmentation would keep the policy from starting another one today.
     desk.ok(&format!(
@@ -139,7 +139,7 @@ async fn the_command_line_repairs_the_full_etcd_that_stores_the_objects() -> Res
     let (etcd, nodes) = (SmallEtcd(plane.etcd()), cluster.fleet.nodes());
     cluster.fleet.set_etcd_data("own", etcd.clone())?;
     adopt(&kubectl, &cluster).await?;
-    shows(&kubectl, "own", &["every machine is ready"]).await?;
+    shows(&kubectl, "own", &["every machine is healthy"]).await?;
     let folder = tempfile::tempdir()?;
     let snapshots = format!("--snapshot-dir={}", folder.path().display());
     let defragment = async |flags: &[&str], typed: &str| {

@@ -354,7 +354,7 @@ async fn clusters_and_machines_are_listed_and_shown() -> Result<()> {
     let words = [
         "cluster visible",
         "machines 1 control plane, 1 worker",
-        "ready yes: every machine is ready",
+        "ready yes: every machine is healthy",
         "ichor machine list --cluster visible",
     ];
     check_order(&ready.await?, &words)?;

@@ -89,7 +89,7 @@ async fn a_viewer_sees_one_state_of_machines_clusters_and_the_controller() -> Re
         &output,
         &[
             "Powered off by",
-            "Cluster prod is partly powered off: 1 of 2 machines ready",
+            "Cluster prod is partly powered off: 1 of 2 machines healthy",
         ],
     )?;
     let output = ichor_as(&viewer, "cluster list").await?;

@@ -99,15 +99,31 @@ pub fn is_nearly_full(database: &EtcdDatabase) -> bool {
 
 /// `640 MiB of a quota of 2.0 GiB, 256 MiB in use`
 pub fn describe(database: &EtcdDatabase) -> String {
+    describe_with(database, format_bytes)
+}
+
+/// Does the same for the rounded sizes in a status.
+pub fn describe_rounded(database: &EtcdDatabase) -> String {
+    describe_with(database, |bytes| format_rounded(database, bytes))
+}
+
+fn describe_with(database: &EtcdDatabase, format: impl Fn(i64) -> String) -> String {
     let quota = database.quota_bytes.map_or_else(
         || "without a quota".to_owned(),
         |it| format!("of a quota of {}", format_bytes(it)),
     );
-    let size = format_bytes(database.size_bytes);
-    format!(
-        "{size} {quota}, {} in use",
-        format_bytes(database.used_bytes)
-    )
+    let size = format(database.size_bytes);
+    format!("{size} {quota}, {} in use", format(database.used_bytes))
+}
+
+/// Formats a size in a status. The first step stands for everything below the second one.
+pub fn format_rounded(database: &EtcdDatabase, bytes: i64) -> String {
+    let step = database.quota_bytes.unwrap_or(DEFAULT_QUOTA) / STEPS;
+    if bytes <= step {
+        format!("less than {}", format_bytes(2 * step))
+    } else {
+        format!("about {}", format_bytes(bytes))
+    }
 }
 
 /// Formats a size with powers of 1024, as the documentation of etcd does.
@@ -149,6 +165,14 @@ mod tests {
             let new = round(&sized(size, used), Some(DEFAULT_QUOTA), stored.as_ref());
             assert_eq!(new, sized(want_size, want_used), "{size} {used}");
             stored = Some(new);
+        }
+    }
+
+    #[test]
+    fn a_rounded_size_is_true_as_it_is_written() {
+        for (size, want) in [(4, "less than 64 MiB"), (100, "about 96 MiB")] {
+            let stored = round(&sized(size, size), Some(DEFAULT_QUOTA), None);
+            assert_eq!(format_rounded(&stored, stored.size_bytes), want);
         }
     }
 

@@ -7,16 +7,19 @@ pub mod defragment;
 pub mod disruption;
 pub mod drain;
 pub mod etcd;
+mod health;
 pub mod lease;
 pub mod manifests;
 pub mod nodes;
+pub mod policies;
 pub mod quorum;
 pub mod skew;
 mod versions;
 pub mod vip;
 pub mod volumes;
 
-pub use versions::{add_versions, versions};
+pub use health::{add_health, affects_health};
+pub use versions::versions;
 
 use crate::Notice;
 use ichor_crds::conditions::{BOOTSTRAP_LOST, PAUSED, READY, cluster as reason};

@@ -1,5 +1,6 @@
 //! Compares the versions that the machines of a cluster run with those in its spec.
 
+use crate::config::image::Upgrade;
 use crate::support::text::namespace_flag;
 use crate::support::version::is_older;
 use ichor_crds::conditions::{VERSIONS_DIFFER, cluster as reason};
@@ -10,10 +11,49 @@ use kube::ResourceExt;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of versions in the CRD.
-const VERSIONS_MAX: usize = 16;
+pub(super) const VERSIONS_MAX: usize = 16;
 
 /// The names of the machines that run each version.
 type Running<'a> = BTreeMap<&'a str, BTreeSet<&'a str>>;
+
+/// A machine that runs another installer image than the specs have.
+struct OtherImage<'a> {
+    name: &'a str,
+    /// The message of its condition.
+    report: &'a str,
+    /// The extensions and other parts that it would gain.
+    lacks: Vec<String>,
+}
+
+fn lacked_parts(cluster: &TalosCluster, machine: &TalosMachine) -> Option<Vec<String>> {
+    let status = machine.status.as_ref()?;
+    let runs = status.running_image.as_deref()?;
+    let version = status.talos_version.as_deref()?;
+    let upgrade = Upgrade::new(version, None, machine, &cluster.spec).ok()?;
+    upgrade.gains(&upgrade.choose(runs).ok()?.image, runs)
+}
+
+/// `4 machines lack iscsi-tools`, with the `remedy`. If what they lack is not known, it has the report of the first.
+fn other_images(images: &[OtherImage<'_>], remedy: &str) -> Option<String> {
+    let first = images.first()?;
+    let alike = images.iter().filter(|it| it.lacks == first.lacks).count();
+    let lacks = crate::support::text::listed(&first.lacks);
+    let (text, named) = match alike {
+        _ if first.lacks.is_empty() => {
+            let text = format!(
+                "{} has another installer image: {}",
+                first.name, first.report
+            );
+            (text, 1)
+        }
+        1 => (format!("{} lacks {lacks}{remedy}", first.name), 1),
+        _ => (format!("{alike} machines lack {lacks}{remedy}"), alike),
+    };
+    Some(match images.len() - named {
+        0 => text,
+        more => format!("{text}; the image also differs on {more} more"),
+    })
+}
 
 /// Returns what a machine reports that has joined its cluster: its versions of Talos and Kubernetes, and how its installer image differs from that
 /// of the specs.
@@ -33,7 +73,7 @@ pub fn versions(machine: &TalosMachine) -> [Option<&str>; 3] {
 
 /// Adds the versions of the machines that run to the status of their cluster. Only clusters that Ichor configures or upgrades have them.
 /// `policy` says what the upgrade policy does about a difference.
-pub fn add_versions<'a>(
+pub(super) fn add_versions<'a>(
     status: &mut TalosClusterStatus,
     cluster: &TalosCluster,
     machines: impl Iterator<Item = &'a TalosMachine>,
@@ -44,7 +84,7 @@ pub fn add_versions<'a>(
         return;
     }
     let (mut talos, mut kubernetes) = (Running::new(), Running::new());
-    let mut images: BTreeSet<(&str, &str)> = BTreeSet::new();
+    let mut images: Vec<OtherImage<'_>> = Vec::new();
     for machine in machines.filter(|machine| machine.is_approved()) {
         let [talos_version, kubernetes_version, image] = versions(machine);
         let name = machine.hostname().or(machine.metadata.name.as_deref());
@@ -55,15 +95,14 @@ pub fn add_versions<'a>(
         if let Some(version) = kubernetes_version {
             kubernetes.entry(version).or_default().insert(name);
         }
-        images.extend(image.map(|image| (name, image)));
+        images.extend(image.map(|report| OtherImage {
+            name,
+            report,
+            lacks: lacked_parts(cluster, machine).unwrap_or_default(),
+        }));
     }
-    let text = difference(
-        cluster,
-        &talos,
-        &kubernetes,
-        images.first(),
-        policy.is_some(),
-    );
+    images.sort_by_key(|it| it.name);
+    let text = difference(cluster, &talos, &kubernetes, &images, policy.is_some());
     let why = policy.unwrap_or(match cluster.spec.upgrade_policy {
         Some(UpgradePolicy::Automatic) => "the upgrade policy starts nothing for this",
         _ => "editing the TalosCluster does not upgrade its machines",
@@ -93,12 +132,12 @@ fn listed(versions: Running<'_>) -> Vec<String> {
     versions.map(str::to_owned).collect()
 }
 
-/// Returns what differs, and the commands that upgrade it. `image` is the name of a machine with another installer image, and what it reports.
+/// Returns what differs, and the commands that upgrade it.
 fn difference(
     cluster: &TalosCluster,
     talos: &Running<'_>,
     kubernetes: &Running<'_>,
-    image: Option<&(&str, &str)>,
+    images: &[OtherImage<'_>],
     has_policy: bool,
 ) -> Option<String> {
     let spec = &cluster.spec;
@@ -122,8 +161,8 @@ fn difference(
     let talos = describe("Talos", talos, talos_version);
     // This upgrade also installs another image.
     let talos = talos.or_else(|| {
-        let (machine, text) = image?;
-        Some(format!("{machine} has another installer image: {text}"))
+        let remedy = format!(" (ichor upgrade talos {talos_version} --cluster {name}{namespace})");
+        other_images(images, if has_policy { "" } else { &remedy })
     });
     let kubernetes = describe("Kubernetes", kubernetes, kubernetes_version);
     let all: Vec<String> = talos.into_iter().chain(kubernetes).collect();
@@ -167,6 +206,29 @@ mod tests {
             Timestamp::UNIX_EPOCH,
         );
         machine
+    }
+
+    #[test]
+    fn machines_that_lack_an_extension_are_counted() {
+        let image = |name, lacks: &[&str]| OtherImage {
+            name,
+            report: "why",
+            lacks: lacks.iter().map(ToString::to_string).collect(),
+        };
+        let lacking = |name| image(name, &["iscsi-tools"]);
+        for (images, want) in [
+            (vec![lacking("a")], "a lacks iscsi-tools"),
+            (
+                ["a", "b", "c", "d"].map(lacking).into(),
+                "4 machines lack iscsi-tools",
+            ),
+            (
+                vec![image("a", &[]), lacking("b")],
+                "a has another installer image: why; the image also differs on 1 more",
+            ),
+        ] {
+            assert_eq!(other_images(&images, "").as_deref(), Some(want));
+        }
     }
 
     #[test]

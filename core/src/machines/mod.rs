@@ -33,7 +33,7 @@ mod upkeep;
 mod versions;
 
 pub use crate::node::address::{addresses, is_spec_endpoint};
-pub use crate::node::membership::{is_running, node_of};
+pub use crate::node::membership::{health, is_running, node_of};
 pub use api_server::record_answers;
 pub use bootstrap::needs_evidence;
 pub use comparison::{Comparison, Outcome, Upkeep, change};

@@ -1,14 +1,15 @@
 //! Decides whether a machine that runs as part of its cluster is also healthy [one-health-check].
 
 use super::Settings;
-use super::facts::Facts;
+use super::facts::{Facts, Reading};
 use super::hold::Hold;
+use super::identity::is_same;
 use super::reboot::is_rebooting;
 use super::trial::Trial;
 use crate::node::health::Node;
-use crate::node::membership::{has_joined, is_running, ready};
-use ichor_crds::conditions::machine as reason;
-use ichor_crds::{Acceptance, TalosMachineStatus};
+use crate::node::membership::{has_joined, health, is_running, ready};
+use ichor_crds::conditions::{HEALTHY, health as health_reason, machine as reason};
+use ichor_crds::{Acceptance, TalosMachineStatus, condition};
 use std::time::Duration;
 
 /// The message of a machine that is ready although its Node is not.
@@ -24,6 +25,39 @@ pub(super) fn unhealthy(facts: &Facts, settings: &Settings) -> Option<Hold> {
         problem,
         pace(facts, settings),
     ))
+}
+
+/// Sets the condition `Healthy` from the reading alone, so that no waiting change affects it. A machine that was not read has none.
+pub(super) fn show_health(status: &mut TalosMachineStatus, facts: &Facts) {
+    let unreachable = |text: &str| (health_reason::UNREACHABLE, text.to_owned());
+    let not_running = |text: &str| (health_reason::NOT_RUNNING, text.to_owned());
+    let (why, text) = match &facts.reading {
+        Reading::Nothing => return status.conditions.retain(|it| it.type_ != HEALTHY),
+        Reading::Failed(_) => unreachable("the machine cannot be read"),
+        Reading::Maintenance(_) => not_running("the machine is in maintenance mode"),
+        Reading::Running(seen) if !is_same(&facts.machine, &seen.identity) => {
+            unreachable("another machine answers at its address")
+        }
+        Reading::Running(_) if status.node_name.is_none() => {
+            not_running("the machine has not joined its cluster")
+        }
+        Reading::Running(seen) => match seen.health.problem() {
+            Some(problem) if !awaits_pod_network(facts) => (health_reason::UNHEALTHY, problem),
+            _ if seen.stage.as_deref() != Some("running") => {
+                not_running("Talos is not at stage running")
+            }
+            Some(_) | None => (health_reason::HEALTHY, String::new()),
+        },
+    };
+    condition(
+        &mut status.conditions,
+        HEALTHY,
+        why == health_reason::HEALTHY,
+        why,
+        &text,
+        facts.machine.metadata.generation,
+        facts.now,
+    );
 }
 
 /// Whether the machine only lacks the pod network of a cluster that has never had one. It counts as ready, because people and tools wait for
@@ -62,6 +96,7 @@ pub fn needs_node(facts: &Facts) -> bool {
     facts.running().is_some_and(|seen| {
         let was_healthy = is_running(machine)
             && ready(machine).is_some_and(|it| it.reason != reason::UNHEALTHY)
+            && health(machine).is_none_or(|it| it.status == "True")
             && status.is_some_and(|it| it.boot_id == seen.boot_id);
         !was_healthy && seen.stage.as_deref() == Some("running")
     })

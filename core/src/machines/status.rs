@@ -5,7 +5,7 @@ use super::comparison::Upkeep;
 use super::facts::{Facts, Reading, configures_machines};
 use super::hold::Hold;
 use super::identity::is_same;
-use super::readiness::{NO_POD_NETWORK, awaits_pod_network, note_pod_network};
+use super::readiness::{NO_POD_NETWORK, awaits_pod_network, note_pod_network, show_health};
 use super::rules::pending;
 use super::trial::Trial;
 use super::tries;
@@ -80,6 +80,7 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
         &text
     };
     set_ready(&mut status, machine, is_ready, reason, text, facts.now);
+    show_health(&mut status, facts);
     show_pause(&mut status, facts);
     status
 }

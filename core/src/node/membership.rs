@@ -1,6 +1,6 @@
 //! Reads from the status of a machine whether it is part of its cluster.
 
-use ichor_crds::conditions::{READY, machine as reason, reclaim};
+use ichor_crds::conditions::{HEALTHY, READY, machine as reason, reclaim};
 use ichor_crds::{TalosMachine, node_name};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -88,4 +88,10 @@ pub(crate) fn is_silent(machine: &TalosMachine) -> bool {
 pub(crate) fn ready(machine: &TalosMachine) -> Option<&Condition> {
     let mut conditions = machine.status.as_ref()?.conditions.iter();
     conditions.find(|condition| condition.type_ == READY)
+}
+
+/// Returns the condition `Healthy`. Without it, the health of the machine is not known.
+pub fn health(machine: &TalosMachine) -> Option<&Condition> {
+    let mut conditions = machine.status.as_ref()?.conditions.iter();
+    conditions.find(|condition| condition.type_ == HEALTHY)
 }

@@ -4,7 +4,7 @@ use super::conclude::{halted, reported, said};
 use super::kinds::{Kind, Planner, Procedure, Request, Scope, is_member, next_stage, planner};
 use super::reboot_policy::{self, is_policy_reboot};
 use super::rules::{missing_cluster, obstacle};
-use super::withdrawal::{is_automatic, is_unwanted, is_withdrawn};
+use super::withdrawal::{WITHDRAWN, is_automatic, is_unwanted, is_withdrawn};
 use super::{Halt, OperationFacts, Report, Settings};
 use crate::Next;
 use crate::cluster::drain;
@@ -181,8 +181,7 @@ fn withdrawn(facts: &OperationFacts) -> Report {
     draft
         .machines()
         .retain(|it| !matches!(it.phase, Pending | InProgress));
-    let text = "the upgrade has stopped, because the TalosCluster no longer asks for it. Machines that are upgraded keep their version";
-    draft.completed(text).report(Next::OnEvent)
+    draft.completed(WITHDRAWN).report(Next::OnEvent)
 }
 
 fn stored(

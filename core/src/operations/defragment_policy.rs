@@ -25,6 +25,8 @@ const INTERVAL: Duration = Duration::from_hours(24);
 pub enum Decision {
     /// Nothing is due.
     Nothing,
+    /// It is due, and waits for the other operations and for the control planes.
+    Later,
     /// It decides again after this time, when a maintenance window opens. An operation that waited for it would block other rollouts.
     After(Duration),
     /// It creates this operation, and records the time. If it exists already, a process was killed before it wrote the status.
@@ -50,8 +52,14 @@ pub fn decide(
         .filter_map(|it| completion(it))
         .chain(last);
     let is_recent = earlier.any(|at| elapsed(at.0, now) < INTERVAL);
-    if !is_wanted || !is_calm || is_recent || !status.etcd.as_ref().is_some_and(is_due) {
+    let is_under_way = operations
+        .iter()
+        .any(|it| it.spec.kind == OperationKind::EtcdDefragment && !is_over(it));
+    if !is_wanted || is_under_way || is_recent || !status.etcd.as_ref().is_some_and(is_due) {
         return Decision::Nothing;
+    }
+    if !is_calm {
+        return Decision::Later;
     }
     let windows = &spec.maintenance_windows;
     if window::closed(windows, now).is_none() {
@@ -146,7 +154,7 @@ mod tests {
             (json!({"spec": {"defragmentPolicy": null}}), "Nothing"),
             (json!({"spec": {"defragmentPolicy": "manual"}}), "Nothing"),
             (json!({"spec": {"paused": true}}), "Nothing"),
-            (json!({"isDown": true}), "Nothing"),
+            (json!({"isDown": true}), "Later"),
             (json!({"status": {"etcd": null}}), "Nothing"),
             (json!({"status": {"etcd": etcd(128, 32, &[])}}), "Nothing"),
             (json!({"status": {"etcd": etcd(1024, 544, &[])}}), "Nothing"),

@@ -13,6 +13,7 @@ mod kinds;
 mod notices;
 pub mod policy;
 pub mod preflight;
+pub mod queue;
 pub mod reboot_policy;
 mod record;
 mod removal;
@@ -50,6 +51,7 @@ pub use notices::{deletion, notices};
 pub use record::answered;
 pub use removal::{moved, removal, without_removal};
 pub use transition::{has_had_effect, needs_lock, only_reboot, outstanding_calls};
+pub use withdrawal::was_withdrawn;
 
 use crate::Next;
 use crate::operations::steps::Limits;
@@ -193,6 +195,7 @@ fn has_limit(reason: &str, is_rollout: bool) -> bool {
     let has_none = [
         operation::COPIED,
         operation::PAUSED,
+        operation::QUEUED,
         machine::CLUSTER_SHUTTING_DOWN,
         machine::CLUSTER_TRANSITIONING,
         machine::CLUSTER_LOCK_HELD,

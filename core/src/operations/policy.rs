@@ -3,7 +3,7 @@
 //! A goal is a version with its installer image. The status of the cluster keeps each goal for which an operation was started, or that needed
 //! none, for as long as the specs have it. So only a change of the specs starts an operation, or a machine that joins late or whose hold ends.
 
-use super::kinds::{Request, hold};
+use super::kinds::{Kind, Request, hold};
 use super::reboot_policy::is_policy_reboot;
 use super::withdrawal::{CATCH_UP, is_automatic, is_corrected};
 use crate::cluster::skew::{self, Product, Running};
@@ -14,8 +14,8 @@ use crate::support::version::{Minor, is_older};
 use ichor_crds::conditions::VERSIONS_DIFFER;
 use ichor_crds::{
     AUTOMATIC, AutomaticUpgrade, KubernetesUpgrade, MachineOperationPhase, OperationKind,
-    TalosCluster, TalosMachine, TalosOperation, TalosOperationSpec, TalosUpgrade, UpgradePolicy,
-    YES,
+    TalosCluster, TalosMachine, TalosOperation, TalosOperationSpec, TalosUpgrade,
+    UpcomingOperation, UpgradePolicy, YES,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
@@ -39,6 +39,8 @@ pub struct Decision {
     pub handled: Vec<AutomaticUpgrade>,
     /// Why machines differ from the specs, or what is done about it.
     pub note: Option<String>,
+    /// The upgrades that follow the present operations, in order.
+    pub upcoming: Vec<UpcomingOperation>,
 }
 
 /// What the specs ask of the machines, for Talos or Kubernetes.
@@ -230,11 +232,43 @@ pub fn decide(
             ))
         }
     };
+    let present = operations.iter().copied().filter(|it| !is_over(it));
+    let present: Vec<_> = present.chain(&start).collect();
     Decision {
+        upcoming: upcoming(cluster, &wishes, &handled, &present),
         start,
         handled,
         note: note.or(on_hold),
     }
+}
+
+/// Returns the upgrades that no `present` operation completes, and that the policy will start.
+fn upcoming(
+    cluster: &TalosCluster,
+    wishes: &[Wish<'_>],
+    handled: &[AutomaticUpgrade],
+    present: &[&TalosOperation],
+) -> Vec<UpcomingOperation> {
+    let is_busy = present.iter().any(|it| !is_policy_reboot(it));
+    let is_covered = |wish: &Wish<'_>| {
+        present.iter().any(|it| {
+            it.spec.kind == wish.spec(cluster).kind
+                && Kind::of(&it.spec).version == Some(wish.version)
+        })
+    };
+    let follows = |wish: &&Wish<'_>| {
+        let is_owed = is_new(wish, handled) || (is_busy && wish.step.is_some());
+        // The upgrade of the other product may make it compatible.
+        is_owed && !wish.is_downgrade && (wish.is_compatible || is_busy) && !is_covered(wish)
+    };
+    let mut open: Vec<_> = wishes.iter().filter(follows).collect();
+    open.sort_by_key(|wish| !wish.is_compatible);
+    open.into_iter()
+        .map(|wish| UpcomingOperation {
+            kind: wish.spec(cluster).kind,
+            version: Some(wish.version.to_owned()),
+        })
+        .collect()
 }
 
 /// Returns a record for each goal in the specs; `None` without the policy.

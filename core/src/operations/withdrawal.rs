@@ -14,6 +14,15 @@ use kube::ResourceExt as _;
 /// Ends the prefix in the name of an operation to a version on the way to that of the spec.
 pub(super) const CATCH_UP: &str = "catch-up-";
 
+/// The result of a withdrawn upgrade. Stored statuses have it, so it can never change.
+pub(super) const WITHDRAWN: &str = "the upgrade has stopped, because the TalosCluster no longer asks for it. Machines that are upgraded keep their version";
+
+/// Whether an operation has ended because it was withdrawn. Its phase is `Completed`.
+pub fn was_withdrawn(operation: &TalosOperation) -> bool {
+    let mut conditions = operation.status.iter().flat_map(|it| &it.conditions);
+    conditions.any(|it| it.message == WITHDRAWN)
+}
+
 /// Whether Ichor has started the operation by itself.
 pub(super) fn is_automatic(operation: &TalosOperation) -> bool {
     Kind::of(&operation.spec).is_rollout() && operation.labels().contains_key(AUTOMATIC)

@@ -1,7 +1,7 @@
 //! Assesses a cluster by its conditions and its machines, and finds what a person should do about it.
 
 use super::machine::{Etcd, MachineDigest};
-use super::{Assessment, Level};
+use super::{Assessment, Level, SCHEDULED};
 use crate::backup::wiped::deleted_restore;
 use crate::cluster::database::{is_nearly_full, percent_of_quota};
 use crate::cluster::defragment::CORRUPT;
@@ -258,7 +258,7 @@ pub(super) fn assess_by_machines(machines: &[(&MachineDigest, Level)]) -> Assess
     let level = levels.clone().min().unwrap_or(Level::Working);
     let reason = match level {
         Level::Working | Level::Inactive => {
-            return Assessment::new(Level::Working, READY, "every machine is ready");
+            return Assessment::new(Level::Working, READY, "every machine is healthy");
         }
         Level::PoweredOff if levels.max() == Some(level) => {
             return Assessment::new(level, "PoweredOff", "every machine is powered off");
@@ -269,20 +269,37 @@ pub(super) fn assess_by_machines(machines: &[(&MachineDigest, Level)]) -> Assess
         Level::Waiting => "AwaitsDecision",
         Level::InProgress => "InProgress",
     };
-    let (all, names) = (machines.len(), not_ready(machines));
-    let text = format!(
-        "{} of {all} machines ready. Not ready: {}",
-        all - names.len(),
-        listed(&names)
-    );
-    Assessment::new(level, reason, text)
+    let is_healthy = |it: &(&MachineDigest, Level)| it.0.is_healthy_at(it.1);
+    let (healthy, others): (Vec<_>, Vec<_>) = machines.iter().copied().partition(is_healthy);
+    let (scheduled, healthy_others): (Vec<_>, Vec<_>) =
+        healthy.iter().copied().partition(|it| it.0.is_scheduled());
+    let groups = [
+        ("Not healthy", labels(others.iter())),
+        ("Not up to date", not_ready(&healthy_others)),
+        ("Waiting for the maintenance window", not_ready(&scheduled)),
+    ];
+    let mut sentences = vec![format!(
+        "{} of {} machines healthy",
+        healthy.len(),
+        machines.len()
+    )];
+    let named = groups.iter().filter(|(_, names)| !names.is_empty());
+    sentences.extend(named.map(|(title, names)| format!("{title}: {}", listed(names))));
+    let assessment = Assessment::new(level, reason, sentences.join(". "));
+    let mut unready = machines.iter().filter(|it| it.1 != Level::Working);
+    if unready.all(|it| it.0.is_scheduled() && it.1 == Level::InProgress) {
+        return assessment.called(SCHEDULED);
+    }
+    assessment
 }
 
 fn not_ready(machines: &[(&MachineDigest, Level)]) -> Vec<String> {
-    let mut others: Vec<_> = machines
-        .iter()
-        .filter(|it| it.1 != Level::Working)
-        .collect();
-    others.sort_by_key(|(machine, level)| (*level, &machine.label));
-    others.iter().map(|it| it.0.label.clone()).collect()
+    labels(machines.iter().filter(|it| it.1 != Level::Working))
+}
+
+/// Returns the labels of machines, the most urgent first.
+fn labels<'a>(machines: impl Iterator<Item = &'a (&'a MachineDigest, Level)>) -> Vec<String> {
+    let mut sorted: Vec<_> = machines.collect();
+    sorted.sort_by_key(|(machine, level)| (*level, &machine.label));
+    sorted.iter().map(|it| it.0.label.clone()).collect()
 }

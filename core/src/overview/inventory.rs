@@ -2,7 +2,7 @@
 
 use super::cluster::{ClusterDigest, Surroundings, assess_by_machines};
 use super::machine::MachineDigest;
-use super::{Activities, Assessment, Item, Level};
+use super::{Activities, Agenda, Assessment, Item, Level};
 use crate::support::text::listed;
 use k8s_openapi::jiff::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,6 +31,8 @@ pub enum Digest {
 pub struct Inventory {
     /// How the controller is.
     pub controller: Assessment,
+    /// The coming work.
+    pub agenda: Agenda,
     clusters: BTreeMap<String, ClusterDigest>,
     machines: BTreeMap<String, MachineDigest>,
     /// The names of the approved machines, by cluster.
@@ -50,6 +52,7 @@ impl Inventory {
     pub fn new(controller: Assessment) -> Self {
         Self {
             controller,
+            agenda: Agenda::default(),
             clusters: BTreeMap::new(),
             machines: BTreeMap::new(),
             members: BTreeMap::new(),
@@ -141,6 +144,25 @@ impl Inventory {
         } else {
             last
         }
+    }
+
+    /// Whether a machine is healthy; `None` if it is not approved, or its status is old.
+    pub fn is_healthy(&self, name: &str, now: Timestamp) -> Option<bool> {
+        let machine = self.machines.get(name).filter(|it| it.is_approved)?;
+        let level = self.machine(name, now).level;
+        (level != Level::NotKnown).then(|| machine.is_healthy_at(level))
+    }
+
+    /// Returns the numbers of healthy and of approved machines in a cluster, such as `2/3`, or `Unknown`.
+    pub fn healthy_machines(&self, cluster: &str, now: Timestamp) -> String {
+        if self.cluster(cluster, now).level == Level::NotKnown {
+            return "Unknown".to_owned();
+        }
+        let machines = self.levels(cluster, now);
+        let healthy = machines
+            .iter()
+            .filter(|(it, level)| it.is_healthy_at(*level));
+        format!("{}/{}", healthy.count(), machines.len())
     }
 
     /// Says how a cluster is.
@@ -247,7 +269,7 @@ impl Inventory {
         all.extend(self.others.values().filter(|it| !is_repeated(it)).cloned());
         all.extend(machines);
         all.retain(|it| it.assessment.level < Level::Working);
-        all.sort_by_key(|it| it.assessment.level);
+        all.sort_by_key(|it| (it.assessment.level, it.assessment.word));
         all
     }
 

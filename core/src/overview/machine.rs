@@ -1,14 +1,16 @@
-//! Assesses a machine by its condition `Ready`, and by what operations do to it.
+//! Assesses a machine by its conditions `Healthy` and `Ready`, and by what operations do to it.
 
 use super::activities::{Activities, Activity, RESTART};
-use super::{Assessment, Level, minute};
+use super::{Assessment, Level, SCHEDULED, minute};
 use crate::cluster::access::is_control_plane;
 use crate::cluster::skew::Running;
 use crate::machines::{ALSO_UNHEALTHY, NO_POD_NETWORK};
 use crate::node::health::NO_LEADER;
-use crate::node::membership::{has_joined, is_in_maintenance, is_running, ready};
+use crate::node::membership::{has_joined, health, is_in_maintenance, is_ready, is_running, ready};
 use ichor_crds::conditions::operation::STEP_FAILED;
-use ichor_crds::conditions::{READY, STALLED, VERSIONS_DIFFER, machine as reason};
+use ichor_crds::conditions::{
+    READY, STALLED, VERSIONS_DIFFER, health::UNHEALTHY, machine as reason,
+};
 use ichor_crds::{Approval, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -72,6 +74,7 @@ pub struct MachineDigest {
     /// Whether the specs have another image than it runs.
     pub(super) has_other_image: bool,
     pub(super) is_control_plane: bool,
+    is_healthy: bool,
     pub(super) is_paused: bool,
     pub(super) lacks_pod_network: bool,
     /// The versions of Talos and Kubernetes that it runs.
@@ -110,6 +113,8 @@ impl MachineDigest {
             is_approved: machine.is_approved(),
             has_other_image: is_true(machine, VERSIONS_DIFFER),
             is_control_plane: is_control_plane(machine),
+            // An earlier release has written no condition `Healthy`.
+            is_healthy: health(machine).map_or_else(|| is_ready(machine), |it| it.status == "True"),
             is_paused: spec.paused == Some(true),
             lacks_pod_network: ready(machine).is_some_and(|it| it.message == NO_POD_NETWORK),
             versions: [running.talos, running.kubernetes].map(|it| it.map(str::to_owned)),
@@ -119,6 +124,16 @@ impl MachineDigest {
             own,
             boot_id: status.and_then(|it| it.boot_id.clone()),
         }
+    }
+
+    /// Whether it is healthy in this state. The status of a machine that was just powered off is still from before.
+    pub(super) fn is_healthy_at(&self, level: Level) -> bool {
+        self.is_healthy && level != Level::PoweredOff
+    }
+
+    /// Whether a change of it waits for a maintenance window.
+    pub(super) fn is_scheduled(&self) -> bool {
+        self.own.word == SCHEDULED
     }
 
     /// Assesses the machine with this name.
@@ -199,13 +214,27 @@ fn assess_by_status(machine: &TalosMachine) -> Assessment {
     if ready.message.starts_with(ALSO_UNHEALTHY) {
         return Assessment::new(Level::Broken, reason::UNHEALTHY, &ready.message);
     }
+    let waits_its_turn = [reason::CLUSTER_LOCK_HELD, reason::CLUSTER_TRANSITIONING];
+    if let Some(fault) = fault(machine).filter(|_| waits_its_turn.contains(&ready.reason.as_str()))
+    {
+        return Assessment::new(Level::Broken, reason::UNHEALTHY, &fault.message);
+    }
     let level = match ready.reason.as_str() {
         reason::CURRENT_CONFIG_UNAVAILABLE => return unreachable(ready),
         why if DECISIONS.contains(&why) => Level::Waiting,
         why if IN_PROGRESS.contains(&why) && !is_true(machine, STALLED) => Level::InProgress,
         _ => Level::Broken,
     };
-    Assessment::new(level, &ready.reason, &ready.message)
+    let assessment = Assessment::new(level, &ready.reason, &ready.message);
+    if level == Level::InProgress && ready.reason == reason::OUTSIDE_WINDOW {
+        return assessment.called(SCHEDULED);
+    }
+    assessment
+}
+
+/// Returns the condition `Healthy` of a machine that runs, but fails the health check.
+fn fault(machine: &TalosMachine) -> Option<&Condition> {
+    health(machine).filter(|it| it.reason == UNHEALTHY)
 }
 
 /// The condition has only the time at which the machine stopped being ready. It may have answered for longer.
@@ -233,6 +262,9 @@ fn deadline(machine: &TalosMachine, why: &str) -> Option<Timestamp> {
     // A machine that Ichor has only adopted joined long before Ichor saw that.
     let applied = status.applied_at.as_ref();
     let joined = applied.and(status.joined_at.as_ref());
+    // A change explains no fault that is older.
+    let sick_since = fault(machine).map(|it| &it.last_transition_time);
+    let applied = applied.filter(|it| sick_since.is_none_or(|since| since >= *it));
     let times = [applied, joined, rebooted, unready];
     let last = times.into_iter().flatten().max()?;
     let is_booting = !has_joined(machine) || reboot.is_some_and(|it| it.drain_started_at.is_some());

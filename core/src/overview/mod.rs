@@ -5,6 +5,7 @@
 //! was switched off on purpose.
 
 mod activities;
+mod agenda;
 mod cluster;
 mod controller;
 mod inventory;
@@ -13,6 +14,7 @@ mod machine;
 mod tests;
 
 pub use activities::Activities;
+pub use agenda::{Agenda, Appointment};
 pub use cluster::{ClusterDigest, ETCD_FULL, QUORUM_LOST};
 pub use controller::{LEADER_LEASE, controller, controller_not_known};
 pub use inventory::{Digest, Inventory};
@@ -41,19 +43,21 @@ pub enum Level {
 }
 
 impl Level {
-    /// Returns the state as a part of a sentence.
-    pub fn in_words(self) -> &'static str {
+    fn word(self) -> &'static str {
         match self {
-            Self::Broken => "broken",
-            Self::NotKnown => "not known",
-            Self::Waiting => "waiting for a person",
-            Self::PoweredOff => "powered off",
-            Self::InProgress => "in progress",
-            Self::Working => "working",
-            Self::Inactive => "inactive",
+            Self::Broken => "Broken",
+            Self::NotKnown => "NotKnown",
+            Self::Waiting => "Waiting",
+            Self::PoweredOff => "PoweredOff",
+            Self::InProgress => "InProgress",
+            Self::Working => "Working",
+            Self::Inactive => "Inactive",
         }
     }
 }
+
+/// The word for what waits for a maintenance window.
+pub const SCHEDULED: &str = "Scheduled";
 
 /// A state with its cause. The texts may come from machines, and are not escaped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -65,6 +69,9 @@ pub struct Assessment {
     pub reason: String,
     /// The cause and the remedy. It may be empty.
     pub message: String,
+    /// The state for people, in lists, `show`, `ichor status` and the page. It is the name of the level, or a more exact one.
+    #[serde(skip)]
+    pub word: &'static str,
 }
 
 impl Assessment {
@@ -74,15 +81,30 @@ impl Assessment {
             level,
             reason: reason.to_owned(),
             message: message.into(),
+            word: level.word(),
         }
     }
 
-    /// Returns the state as a part of a sentence.
-    pub fn in_words(&self) -> &'static str {
+    /// Gives the state a more exact word.
+    #[must_use]
+    pub fn called(self, word: &'static str) -> Self {
+        Self { word, ..self }
+    }
+
+    /// Returns the word as a part of a sentence.
+    pub fn in_words(&self) -> String {
         if self.reason == cluster::PARTLY_POWERED_OFF {
-            return "partly powered off";
+            return "partly powered off".to_owned();
         }
-        self.level.in_words()
+        if self.word == Level::Waiting.word() {
+            return "waiting for a person".to_owned();
+        }
+        let mut text = String::new();
+        for letter in self.word.chars() {
+            text.extend((letter.is_uppercase() && !text.is_empty()).then_some(' '));
+            text.push(letter.to_ascii_lowercase());
+        }
+        text
     }
 }
 

@@ -118,6 +118,98 @@ fn a_fault_is_never_shown_as_progress() {
     }
 }
 
+fn with_health(mut machine: Value, is_healthy: bool) -> Value {
+    let health = if is_healthy {
+        condition("Healthy", "True", "Healthy", "")
+    } else {
+        condition("Healthy", "False", "Unhealthy", "the kubelet is dead")
+    };
+    let conditions = machine["status"]["conditions"].as_array_mut();
+    conditions.expect("conditions").push(health);
+    machine
+}
+
+#[test]
+fn health_and_a_waiting_change_are_two_facts() {
+    let window = "2 of 2 machines healthy. Waiting for the maintenance window: a";
+    let outdated = "2 of 2 machines healthy. Not up to date: a";
+    let sick = "1 of 2 machines healthy. Not healthy: a";
+    for (reason, is_healthy, word, message) in [
+        ("Converged", true, "Working", "every machine is healthy"),
+        ("OutsideMaintenanceWindow", true, "Scheduled", window),
+        ("RebootRequired", true, "Waiting", outdated),
+        ("ClusterLockHeld", true, "InProgress", outdated),
+        ("ClusterLockHeld", false, "Broken", sick),
+        ("Unhealthy", false, "Broken", sick),
+    ] {
+        let machines = [
+            with_health(machine("a", reason), is_healthy),
+            with_health(machine("b", "Converged"), true),
+        ];
+        let all = inventory(cluster(), &machines);
+        let whole = all.cluster("prod", now());
+        assert_eq!(all.machine("a", now()).word, word, "{reason}");
+        assert_eq!((whole.word, whole.message.as_str()), (word, message));
+    }
+}
+
+#[test]
+fn a_change_does_not_turn_an_older_fault_into_a_start() {
+    for (sick_since, want) in [("11:45", Broken), ("11:59", InProgress)] {
+        let mut sick = with_health(machine("a", "Unhealthy"), false);
+        sick["status"]["appliedAt"] = "2026-12-01T11:58:00Z".into();
+        sick["status"]["conditions"][1]["lastTransitionTime"] =
+            format!("2026-12-01T{sick_since}:00Z").into();
+        let found = inventory(cluster(), &[sick]).machine("a", now());
+        assert_eq!(found.level, want, "{sick_since}");
+    }
+}
+
+#[test]
+fn the_agenda_has_operations_then_policies_and_a_backup_at_its_time() {
+    let mut windowed = cluster();
+    windowed["spec"]["maintenanceWindows"] = json!([{"schedule": "0 2 * * sat", "duration": "4h"}]);
+    let mut agenda = Agenda::default();
+    agenda.add_cluster(
+        &serde_json::from_value(windowed).expect("a cluster"),
+        ["Kubernetes".to_owned()].into_iter(),
+    );
+    for (name, created, phase) in [
+        ("younger", "11:00", "Paused"),
+        ("older", "10:00", "Paused"),
+        ("done", "09:00", "Completed"),
+    ] {
+        let operation = json!({
+            "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation",
+            "metadata": {"name": name, "creationTimestamp": format!("2026-12-01T{created}:00Z")},
+            "spec": {"clusterRef": {"name": "prod"}, "kind": "reboot", "rollingReboot": {}}, "status": {"phase": phase},
+        });
+        let operation = serde_json::from_value(operation).expect("an operation");
+        agenda.add_operation(
+            &operation,
+            name.to_owned(),
+            &Assessment::new(InProgress, "", ""),
+        );
+    }
+    let backup = json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosEtcdBackup", "metadata": {"name": "nightly"},
+        "spec": {"clusterRef": {"name": "prod"}, "schedule": "0 3 * * *", "destination": {}},
+        "status": {"nextScheduleTime": "2026-12-02T03:00:00Z"},
+    });
+    agenda.add_backup(&serde_json::from_value(backup).expect("a backup"));
+    let found = agenda.of("prod", now()).into_iter();
+    let found: Vec<_> = found
+        .map(|it| format!("{}: {}", it.when, it.subject))
+        .collect();
+    let want = [
+        "2026-12-02 03:00 UTC: Backup nightly",
+        "Sat 2026-12-05 02:00 UTC: older",
+        "Sat 2026-12-05 02:00 UTC: younger",
+        "Sat 2026-12-05 02:00 UTC: Kubernetes",
+    ];
+    assert_eq!(found, want);
+}
+
 #[test]
 fn an_approval_waits_for_a_person_and_is_no_fault_of_the_cluster() {
     for (approval, want) in [("Pending", Waiting), ("Rejected", Inactive)] {

@@ -42,6 +42,8 @@ use std::collections::BTreeMap;
     printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].reason"),
     printcolumn(name = "Paused", type_ = "boolean", json_path = ".spec.paused", priority = 1),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
+    printcolumn(name = "Healthy", type_ = "string", json_path = ".status.conditions[?(@.type==\"Healthy\")].status"),
+    printcolumn(name = "Talos", type_ = "string", json_path = ".status.talosVersion"),
     // Objects that were approved under earlier rules remain valid.
     validation = Rule::new("self.spec.approval != 'Approved' || has(self.spec.maintenanceFingerprint) || self.spec.?adopted.orValue(false) || (has(self.status) && has(self.status.appliedHash)) || (oldSelf.hasValue() && oldSelf.value().spec.approval == 'Approved' && !has(oldSelf.value().spec.maintenanceFingerprint))")
         .message("an approved machine requires maintenanceFingerprint; to compare it with the machine's console: ichor machine approve NAME")

@@ -123,7 +123,7 @@ pub struct TalosMachineStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     pub rebooted_by_change: Option<String>,
-    /// Conditions: "Ready" and "Removal".
+    /// Conditions. "Healthy" is true while the machine works, and "Ready" if it also runs its declared configuration.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]

@@ -94,6 +94,9 @@ pub struct TalosOperationSpec {
     /// Pauses the operation before its next request to a machine, such as an installation or a reboot. Set it to false to continue. A failed step runs again only with the annotation ichor.maesh.dev/retry=true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<bool>,
+    /// Lets a rollout run outside the maintenance windows of its cluster (default false). Health checks and locks still hold. Setting it requires the verb update on the TalosCluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ignore_maintenance_windows: Option<bool>,
     /// For an operation that wipes: the claims whose last copy it may destroy, as NAMESPACE/NAME, or "*" for all. It waits until all such claims are listed. "unknown" lets it go on if the claims cannot be listed. Changing this requires the verb wipe.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 1024), inner(length(min = 1, max = 317)))]
@@ -141,6 +144,7 @@ impl TalosOperationSpec {
             cluster_ref: LocalReference::new(cluster),
             kind,
             paused: None,
+            ignore_maintenance_windows: None,
             confirm_data_loss: Vec::new(),
             accept: Vec::new(),
             talos_upgrade: None,

@@ -62,6 +62,16 @@ pub async fn resume(
     patch(client, operation, "resuming the operation", change).await
 }
 
+/// Resumes a rollout, and lets it run outside the maintenance windows of its cluster.
+pub async fn resume_now(
+    client: &Client,
+    operation: &TalosOperation,
+) -> Result<TalosOperation, ActionError> {
+    let mut change = resumption(operation);
+    change["spec"]["ignoreMaintenanceWindows"] = json!(true);
+    patch(client, operation, "resuming the operation", change).await
+}
+
 /// Confirms the findings in the status of this version of an operation, and resumes it if it has waited too long for that.
 pub async fn confirm(
     client: &Client,

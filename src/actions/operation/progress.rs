@@ -1,22 +1,25 @@
 //! The progress of an operation as text.
 
 use super::request::kind_name;
-use super::state::phase;
+use super::state::{phase, word};
 use crate::actions::rows::visible;
 use crate::actions::text::{clock, columns, words};
 use crate::runtime::clock::elapsed;
 use ichor_core::operations::step_label;
 use ichor_core::operations::{Kind, Request, stage_titles};
-use ichor_crds::{MachineOperationPhase, MachineOperationStatus, OperationPhase, TalosOperation};
+use ichor_crds::{
+    MachineOperationPhase, MachineOperationStatus, OperationKind, OperationPhase, TalosOperation,
+};
 use k8s_openapi::jiff::Timestamp;
 use std::cmp::Ordering;
 
 /// `talosUpgrade v1.14.2 → v1.14.3   cluster prod   InProgress   2 of 6`
 pub fn headline(operation: &TalosOperation) -> String {
-    let (phase, cluster) = (phase(operation), &operation.spec.cluster_ref.name);
+    let cluster = &operation.spec.cluster_ref.name;
     let line = format!(
-        "{}   cluster {cluster}   {phase:?}   {}",
+        "{}   cluster {cluster}   {}   {}",
         subject(operation),
+        word(operation),
         progress(operation)
     );
     visible(line.trim_end())
@@ -105,7 +108,7 @@ pub fn stages(operation: &TalosOperation) -> Vec<Stage> {
 
 /// `Talos upgrade v1.14.3`, or `Power off worker-7`
 pub fn title(operation: &TalosOperation) -> String {
-    let title = words(&format!("{:?}", operation.spec.kind)).replace("Ca rotation", "CA rotation");
+    let title = kind_title(operation.spec.kind);
     let Some(about) = about(operation) else {
         return title;
     };
@@ -114,6 +117,11 @@ pub fn title(operation: &TalosOperation) -> String {
         .find(|it| it.name == about)
         .and_then(|it| it.hostname.as_deref());
     format!("{title} {}", hostname.unwrap_or(about))
+}
+
+/// `Talos upgrade`
+pub fn kind_title(kind: OperationKind) -> String {
+    words(&format!("{kind:?}")).replace("Ca rotation", "CA rotation")
 }
 
 /// Returns the kind of an operation, and what it is about: a version, a machine or a snapshot.
@@ -246,8 +254,8 @@ mod tests {
             ),
             (
                 json!({"kind": "powerOff", "node": {"name": "10.5.0.7"}}),
-                json!({"phase": "Paused", "machines": machines(&["Pending"])}),
-                "powerOff 10.5.0.7   cluster prod   Paused   0 of 1",
+                json!({"phase": "Paused", "failureReason": "why", "machines": machines(&["Pending"])}),
+                "powerOff 10.5.0.7   cluster prod   Failed   0 of 1",
             ),
             (
                 json!({"kind": "shutdown"}),

@@ -1,9 +1,14 @@
 //! What an operation needs from a person.
 
 use crate::actions::text::ichor_command;
-use ichor_core::operations::Kind;
 use ichor_core::operations::preflight::{losses, unaccepted, unconfirmed_claims};
-use ichor_crds::conditions::{COMPLETE, SHUTDOWN, WAITING, reclaim::UNREACHABLE};
+use ichor_core::operations::queue::{is_scheduled, waiting_reason};
+use ichor_core::operations::{Kind, Request, was_withdrawn};
+use ichor_core::overview::SCHEDULED;
+use ichor_crds::conditions::operation::COMPLETED;
+use ichor_crds::conditions::{
+    COMPLETE, SHUTDOWN, WAITING, machine::OUTSIDE_WINDOW, reclaim::UNREACHABLE,
+};
 use ichor_crds::{COPIED, OperationPhase, RETRY, TalosOperation, YES, is_copied};
 use kube::ResourceExt as _;
 
@@ -60,6 +65,9 @@ impl<'a> State<'a> {
             Self::Working if is_unreachable(operation) => format!(
                 "The machine does not answer, so check its power and its console. To cancel: kubectl delete talosoperation {name} -n {namespace}"
             ),
+            Self::Working if waiting_reason(operation) == Some(OUTSIDE_WINDOW) => {
+                format!("{cancel}To start it now: {}", command("resume --now"))
+            }
             Self::Working => format!("{cancel}To follow it: {}", command("follow")),
             Self::ShutDown => format!(
                 "Power on all machines. The operation then completes by itself. If a machine never returns: \
@@ -88,6 +96,33 @@ impl<'a> State<'a> {
     }
 }
 
+/// Returns the word for the state of an operation. Its phase says less: `Paused` and `Completed` each stand for several states.
+pub fn word(operation: &TalosOperation) -> &'static str {
+    match State::of(operation) {
+        State::Working if is_scheduled(operation) => SCHEDULED,
+        State::Working if waiting_reason(operation).is_some() => "Delayed",
+        State::Working if phase(operation) == OperationPhase::Pending => "Pending",
+        State::Working => "InProgress",
+        State::ShutDown => "ShutDown",
+        State::Paused => "Paused",
+        State::Unconfirmed => "Unconfirmed",
+        State::Failed(_) => "Failed",
+        State::Copied => "Inactive",
+        State::Completed if was_withdrawn(operation) => "Cancelled",
+        State::Completed if has_no_machine(operation) => "NothingToDo",
+        State::Completed => COMPLETED,
+    }
+}
+
+/// Whether a reboot or an upgrade of Talos has found no machine to work on.
+fn has_no_machine(operation: &TalosOperation) -> bool {
+    let selects_machines = matches!(
+        Request::of(&operation.spec),
+        Request::RollingReboot(_) | Request::TalosUpgrade(_)
+    );
+    selects_machines && operation.status.iter().all(|it| it.machines.is_empty())
+}
+
 /// Describes the findings for whose confirmation an operation waits. Hidden characters are not escaped.
 pub fn unconfirmed_findings(operation: &TalosOperation) -> Vec<String> {
     let entries = operation.status.iter().flat_map(|status| &status.machines);
@@ -106,8 +141,7 @@ fn has_notes(operation: &TalosOperation) -> bool {
 }
 
 fn is_unreachable(operation: &TalosOperation) -> bool {
-    let mut conditions = operation.status.iter().flat_map(|it| &it.conditions);
-    conditions.any(|one| one.type_ == WAITING && one.reason == UNREACHABLE)
+    waiting_reason(operation) == Some(UNREACHABLE)
 }
 
 /// Returns the phase of an operation.
@@ -148,6 +182,64 @@ mod tests {
             "status": {"phase": phase, "failureReason": failure},
         });
         serde_json::from_value(operation).expect("an operation")
+    }
+
+    #[test]
+    fn each_state_has_one_word() {
+        let withdrawn = "the upgrade has stopped, because the TalosCluster no longer asks for it. Machines that are upgraded keep their version";
+        let done = json!([{"name": "a", "phase": "Completed"}]);
+        for (phase, kind, reason, message, machines, want) in [
+            (
+                "Paused",
+                WAITING,
+                OUTSIDE_WINDOW,
+                "",
+                json!([]),
+                "Scheduled",
+            ),
+            (
+                "Paused",
+                WAITING,
+                "ClusterLockHeld",
+                "",
+                json!([]),
+                "Delayed",
+            ),
+            (
+                "InProgress",
+                COMPLETE,
+                "Upgrading",
+                "",
+                json!([]),
+                "InProgress",
+            ),
+            (
+                "Completed",
+                COMPLETE,
+                COMPLETED,
+                withdrawn,
+                json!([]),
+                "Cancelled",
+            ),
+            (
+                "Completed",
+                COMPLETE,
+                COMPLETED,
+                "",
+                json!([]),
+                "NothingToDo",
+            ),
+            ("Completed", COMPLETE, COMPLETED, "", done, "Completed"),
+        ] {
+            let condition = json!({"type": kind, "status": "True", "reason": reason, "message": message, "lastTransitionTime": "2026-12-01T00:00:00Z"});
+            let upgrade = json!({
+                "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation", "metadata": {"name": "x"},
+                "spec": {"clusterRef": {"name": "prod"}, "kind": "talosUpgrade", "talosUpgrade": {"version": "v1.14.3"}},
+                "status": {"phase": phase, "machines": machines, "conditions": [condition]},
+            });
+            let upgrade = serde_json::from_value(upgrade).expect("an operation");
+            assert_eq!(word(&upgrade), want);
+        }
     }
 
     #[test]

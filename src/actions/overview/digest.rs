@@ -3,7 +3,7 @@
 use crate::actions::conditions::{find, if_true};
 use crate::actions::{operation, reclaim};
 use ichor_core::overview::{
-    Activities, Assessment, ClusterDigest, Digest, Inventory, Item, Level, MachineDigest,
+    Activities, Agenda, Assessment, ClusterDigest, Digest, Inventory, Item, Level, MachineDigest,
     controller_not_known,
 };
 use ichor_core::{InPart, cluster::access};
@@ -22,6 +22,9 @@ pub trait Assessed: InPart {
 
     /// Returns what the overview keeps of the object.
     fn digest(&self, now: Timestamp) -> Digest;
+
+    /// Adds the coming work of the object. Most kinds have none.
+    fn add_work(&self, _: &mut Agenda) {}
 }
 
 impl Assessed for TalosCluster {
@@ -29,6 +32,15 @@ impl Assessed for TalosCluster {
 
     fn digest(&self, _: Timestamp) -> Digest {
         Digest::Cluster(ClusterDigest::of(self))
+    }
+
+    fn add_work(&self, agenda: &mut Agenda) {
+        let upcoming = self.status.iter().flat_map(|it| &it.upcoming);
+        let subjects = upcoming.map(|it| match &it.version {
+            Some(version) => format!("{} {version}", operation::kind_title(it.kind)),
+            None => operation::kind_title(it.kind),
+        });
+        agenda.add_cluster(self, subjects);
     }
 }
 
@@ -62,6 +74,10 @@ impl Assessed for TalosOperation {
         );
         Digest::Operation(item, Activities::of(self, now))
     }
+
+    fn add_work(&self, agenda: &mut Agenda) {
+        agenda.add_operation(self, operation::title(self), &assess_operation(self));
+    }
 }
 
 impl Assessed for TalosEtcdBackup {
@@ -75,6 +91,10 @@ impl Assessed for TalosEtcdBackup {
             subject,
             assess_backup(self),
         ))
+    }
+
+    fn add_work(&self, agenda: &mut Agenda) {
+        agenda.add_backup(self);
     }
 }
 
@@ -150,7 +170,8 @@ pub fn assess_operation(object: &TalosOperation) -> Assessment {
         format!("{phase:?}"),
         operation::message(object).unwrap_or_default(),
     );
-    match State::of(object) {
+    let word = operation::word(object);
+    let assessment = match State::of(object) {
         State::Working if phase == OperationPhase::Paused => {
             Assessment::new(Level::InProgress, "Waiting", message)
         }
@@ -164,8 +185,11 @@ pub fn assess_operation(object: &TalosOperation) -> Assessment {
         State::Copied => {
             Assessment::new(Level::Inactive, "NotCarriedOut", State::Copied.next(object))
         }
-        State::Completed => Assessment::new(Level::Working, &name, message),
-    }
+        State::Completed if word == name => Assessment::new(Level::Working, &name, message),
+        // It was cancelled, or had nothing to do.
+        State::Completed => Assessment::new(Level::Inactive, &name, message),
+    };
+    assessment.called(word)
 }
 
 /// Says how a backup is.
@@ -207,11 +231,12 @@ pub fn assess_reclaim(request: &MachineReclaim) -> Assessment {
     let waits = if_true(&status.conditions, WAITING).filter(|_| level == Level::InProgress);
     let message = status.result.as_deref().or(reclaim::objection(request));
     let message = message.or(waits.map(|it| it.message.as_str()));
-    Assessment::new(
-        level,
-        &format!("{:?}", status.phase),
-        message.unwrap_or_default(),
-    )
+    let phase = format!("{:?}", status.phase);
+    let assessment = Assessment::new(level, &phase, message.unwrap_or_default());
+    if level == Level::Working {
+        return assessment.called("Done");
+    }
+    assessment
 }
 
 /// Says how a patch is.
@@ -220,10 +245,15 @@ pub fn assess_patch(patch: &TalosConfigPatch) -> Assessment {
     let Some(ready) = find(conditions, READY) else {
         return unreported();
     };
+    let mut statuses = patch.status.iter();
+    let is_applied =
+        statuses.any(|it| it.machines.is_some() && it.configured_machines == it.machines);
     let level = match ready.reason.as_str() {
-        _ if ready.status == "True" => return Assessment::new(Level::Working, READY, ""),
         reason::RENDER_FAILED | reason::CLUSTER_NOT_FOUND => Level::Broken,
         reason::EXISTING_CLUSTER => Level::Waiting,
+        _ if ready.status == "True" || is_applied => {
+            return Assessment::new(Level::Working, READY, "").called("Applied");
+        }
         _ => Level::InProgress,
     };
     Assessment::new(level, &ready.reason, &ready.message)
@@ -236,7 +266,7 @@ pub fn assess_access(request: &TalosAccessRequest, now: Timestamp) -> Assessment
         access::State::Approved(_) => Assessment::new(Level::InProgress, "Approved", ""),
         access::State::Blocked(reason, why) => Assessment::new(Level::Broken, reason, why),
         access::State::Issued(end) => {
-            Assessment::new(Level::Working, "Issued", format!("valid until {end}"))
+            Assessment::new(Level::Working, "Issued", format!("valid until {end}")).called("Issued")
         }
         access::State::Ended(reason, why) => Assessment::new(Level::Inactive, reason, why),
     }

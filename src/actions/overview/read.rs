@@ -178,6 +178,7 @@ impl<'a> Reader<'a> {
     fn insert<K: Assessed>(&mut self, object: &K) {
         self.inventory
             .insert(&object.name_any(), object.digest(clock::now()));
+        object.add_work(&mut self.inventory.agenda);
     }
 
     /// Adds the objects of a kind, or notes that the user may not read them. `each` sees every object.

@@ -8,7 +8,7 @@ use crate::actions::conditions::if_true;
 use crate::actions::rows::{Row, paragraph, row, visible};
 use crate::actions::text::ichor_command;
 use ichor_core::cluster::database;
-use ichor_core::overview::{Assessment, ETCD_FULL, Inventory, Level, QUORUM_LOST};
+use ichor_core::overview::{Appointment, Assessment, ETCD_FULL, Inventory, Level, QUORUM_LOST};
 use ichor_core::{Parsed, setup::discovery};
 use ichor_crds::conditions::{BOOTSTRAP_LOST, cluster as reasons};
 use ichor_crds::{
@@ -87,13 +87,30 @@ pub fn cluster_view(
             .filter(|it| !is_shown(it))
             .map(|it| paragraph("warning", &it.message)),
     );
+    let agenda = inventory.agenda.of(&cluster.name_any(), now);
+    rows.push(Row {
+        label: "upcoming",
+        values: agenda_lines(&agenda).into_iter().collect(),
+    });
     let next = next(cluster, &status.conditions, &counts, &assessment);
     View { rows, next }
 }
 
-/// `about 640 MiB of a quota of 2.0 GiB, 256 MiB in use, alarm NOSPACE`
+/// `Sat 2027-01-02 02:00 UTC   Talos upgrade v1.14.3 (talos-upgrade-4f2a91c0)`, for each appointment.
+pub fn agenda_lines(agenda: &[Appointment]) -> Vec<String> {
+    let width = agenda.iter().map(|it| it.when.len()).max();
+    let width = width.unwrap_or_default();
+    let line = |it: &Appointment| {
+        let name = it.operation.as_ref().map(|name| format!(" ({name})"));
+        let name = name.unwrap_or_default();
+        visible(&format!("{:width$}   {}{name}", it.when, it.subject))
+    };
+    agenda.iter().map(line).collect()
+}
+
+/// `about 640 MiB of a quota of 2.0 GiB, about 256 MiB in use, alarm NOSPACE`
 fn etcd(database: &EtcdDatabase) -> Row {
-    let mut parts = vec![format!("about {}", database::describe(database))];
+    let mut parts = vec![database::describe_rounded(database)];
     let alarms = database.alarms.iter();
     parts.extend(alarms.map(|it| format!("alarm {}", it.name())));
     row("etcd", parts.join(", "))
@@ -329,7 +346,7 @@ mod tests {
             "  secrets     Secret prod-bundle-x7k2p9qd, cluster ID R59LxzvB1go+qenA5oxGZUHE3SYNo9mrLbaHfND3EkI=",
             "  machines    1 control plane, 2 workers, 1 waiting for approval",
             "  state       in progress",
-            "  ready       no: 0 of 3 machines ready. Not ready: a, b, c",
+            "  ready       no: 0 of 3 machines healthy. Not healthy: a, b, c",
             r"  warning     etcd did not \u{1b}start",
             "",
             "  next        Approve or reject the machines that wait. To list them:",
@@ -344,7 +361,7 @@ mod tests {
             (
                 64,
                 json!([]),
-                "about 64 MiB of a quota of 2.0 GiB, 32 MiB in use\n",
+                "about 64 MiB of a quota of 2.0 GiB, less than 64 MiB in use\n",
             ),
             (1792, json!([]), "etcd has reached 87% of its quota"),
             (
@@ -398,10 +415,10 @@ mod tests {
         let usable = cluster(&json!([condition("Ready", "True", "Ready", "")]));
         for (states, want) in [
             (&[][..], "no: it has no approved machine yet"),
-            (&["True", "True"], "yes: every machine is ready"),
+            (&["True", "True"], "yes: every machine is healthy"),
             (
                 &["True", "False"],
-                "no: 1 of 2 machines ready. Not ready: False",
+                "no: 1 of 2 machines healthy. Not healthy: False",
             ),
         ] {
             let machines = states.iter().map(|ready| {

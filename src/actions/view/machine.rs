@@ -1,6 +1,8 @@
 //! The view of a TalosMachine.
 
-use super::{State, TRYING, View, WAITING, other_conditions, state_rows, stopped, unreported};
+use super::{
+    State, TRYING, View, WAITING, health_row, other_conditions, state_rows, stopped, unreported,
+};
 use crate::actions::conditions::if_true;
 use crate::actions::inspection::role_name;
 use crate::actions::rows::{self, list, row, visible};
@@ -18,6 +20,7 @@ pub fn machine_view(machine: &TalosMachine, assessment: &Assessment) -> View {
     let conditions = machine.status.as_ref().map_or(&[][..], |it| &it.conditions);
     let mut rows = machine_rows(machine);
     rows.extend(state_rows(assessment));
+    rows.extend(health_row(conditions, assessment));
     rows.extend(other_conditions(conditions));
     let next = match assessment.level {
         Level::NotKnown => stopped(&machine.namespace().unwrap_or_default()),

@@ -9,7 +9,7 @@ mod operation;
 mod vitals;
 
 pub use change::machine_view_with_change;
-pub use cluster::{cluster_view, versions_cell};
+pub use cluster::{agenda_lines, cluster_view, versions_cell};
 pub use history::last_operations;
 pub use machine::{machine_rows, machine_view, with_vitals};
 pub use operation::operation_view;
@@ -20,7 +20,7 @@ use super::rows::{Row, paragraph, row, visible};
 use super::text::ichor_command;
 use ichor_core::overview::{Assessment, Level};
 use ichor_crds::REQUESTED_BY;
-use ichor_crds::conditions::{CILIUM, PAUSED, READY, RECONCILING, REMOVAL, STALLED};
+use ichor_crds::conditions::{CILIUM, HEALTHY, PAUSED, READY, RECONCILING, REMOVAL, STALLED};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 
@@ -96,9 +96,18 @@ fn state_rows(assessment: &Assessment) -> [Row; 2] {
     };
     let ready = format!("{answer}: {}", assessment.message);
     [
-        row("state", assessment.in_words().to_owned()),
+        row("state", assessment.in_words()),
         paragraph("ready", ready.trim_end_matches(": ")),
     ]
+}
+
+/// Returns the row for the condition `Healthy`, unless the status is old.
+fn health_row(conditions: &[Condition], assessment: &Assessment) -> Option<Row> {
+    let health = find(conditions, HEALTHY).filter(|_| assessment.level != Level::NotKnown)?;
+    let is_healthy = health.status == "True" && assessment.level != Level::PoweredOff;
+    let answer = if is_healthy { "yes" } else { "no" };
+    let text = format!("{answer}: {}", health.message);
+    Some(paragraph("healthy", text.trim_end_matches(": ")))
 }
 
 /// Returns a row for each condition besides `Ready` that is true, or is about Cilium.
@@ -106,6 +115,7 @@ fn other_conditions(conditions: &[Condition]) -> impl Iterator<Item = Row> {
     conditions.iter().filter_map(|condition| {
         let label = match condition.type_.as_str() {
             CILIUM => "cilium",
+            HEALTHY => return None,
             _ if condition.status != "True" => return None,
             // These say the same as `Ready`, for tools that do not know Ichor.
             READY | RECONCILING | STALLED => return None,

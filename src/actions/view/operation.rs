@@ -97,7 +97,7 @@ mod tests {
         });
         let want = [
             "  operation   reboot-x7k2p9wd, created by alice",
-            "  progress    reboot worker-7   cluster prod   Paused   0 of 1",
+            "  progress    reboot worker-7   cluster prod   Failed   0 of 1",
             "  machines    worker-7   rebooting   10:00",
             "  failed      worker-7 did not return within 10m",
             "",
@@ -123,7 +123,7 @@ mod tests {
         let status = json!({"phase": "Paused", "conditions": [condition]});
         let want = [
             "  operation   reboot-x7k2p9wd, created by alice",
-            "  progress    reboot worker-7   cluster prod   Paused",
+            "  progress    reboot worker-7   cluster prod   Delayed",
             "  message     cluster prod is locked by talosoperation/upgrade-9xk4m",
             "",
             "  next        To follow it: ichor operation follow reboot-x7k2p9wd",

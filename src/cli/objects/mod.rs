@@ -293,6 +293,7 @@ async fn print_table<K: Assessed + Namespaced>(
         table.sort_by(&["Cluster", "Hostname", "Address"]);
         table.show_if_different("Cluster");
         states::add_versions(&mut table, &inventory, format == Format::Wide);
+        states::add_health(&mut table, &inventory);
     } else if K::kind(&()) == TalosOperation::kind(&()) {
         table.sort_by_creation();
         table.add_requesters();

@@ -5,13 +5,15 @@ use crate::actions::overview::Assessed;
 use crate::actions::view::versions_cell;
 use crate::runtime::clock;
 use ichor_core::overview::{Assessment, Inventory, Level};
-use ichor_crds::conditions::READY;
 use ichor_crds::{TalosAccessRequest, TalosCluster, TalosMachine};
 
 /// Completes a table of this kind.
 pub(super) fn add<K: Assessed>(table: &mut Table, inventory: &Inventory) {
     let now = clock::now();
+    // The columns that kubectl shows after `Age` would move those that scripts know.
+    table.remove("Healthy");
     if K::KIND == TalosMachine::KIND {
+        table.remove("Talos");
         add_state(table, |name| inventory.machine(name, now));
         // A host name from DHCP or the platform is in no spec.
         table.set("Hostname", |name, own| {
@@ -20,14 +22,18 @@ pub(super) fn add<K: Assessed>(table: &mut Table, inventory: &Inventory) {
         });
     } else if K::KIND == TalosCluster::KIND {
         for (product, column) in ["Talos", "Kubernetes"].into_iter().enumerate() {
+            table.remove(&format!("Running-{column}"));
             table.set(column, |name, wanted| {
                 versions_cell(&inventory.versions(name)[product], wanted)
             });
         }
         table.set("Reason", |name, _| inventory.cluster(name, now).reason);
         add_state(table, |name| inventory.cluster(name, now));
+        table.set("Healthy", |name, _| inventory.healthy_machines(name, now));
     } else {
-        table.set("State", |name, _| state(&inventory.other(K::KIND, name)));
+        table.set("State", |name, _| {
+            inventory.other(K::KIND, name).word.to_owned()
+        });
     }
     if K::KIND == TalosAccessRequest::KIND {
         // An inspection needs no approval, and an expired request gets none.
@@ -43,14 +49,6 @@ pub(super) fn add<K: Assessed>(table: &mut Table, inventory: &Inventory) {
     }
 }
 
-/// A request that went well is `Completed` or `Issued`. `Working` would suggest that it still runs.
-fn state(assessment: &Assessment) -> String {
-    match assessment.level {
-        Level::Working if assessment.reason != READY => assessment.reason.clone(),
-        level => format!("{level:?}"),
-    }
-}
-
 /// Adds the version of Talos that machines run. A wide table also gets that of Kubernetes.
 pub(super) fn add_versions(table: &mut Table, inventory: &Inventory, is_wide: bool) {
     let columns = std::iter::once("Talos").chain(is_wide.then_some("Kubernetes"));
@@ -60,6 +58,19 @@ pub(super) fn add_versions(table: &mut Table, inventory: &Inventory, is_wide: bo
             version.unwrap_or_default().to_owned()
         });
     }
+}
+
+/// Adds whether machines are healthy.
+pub(super) fn add_health(table: &mut Table, inventory: &Inventory) {
+    let now = clock::now();
+    table.set("Healthy", |name, _| {
+        let cell = match inventory.is_healthy(name, now) {
+            Some(true) => "True",
+            Some(false) => "False",
+            None => "Unknown",
+        };
+        cell.to_owned()
+    });
 }
 
 /// Sets the column `Ready`, and adds `State`. Each cell is one word, for scripts that split lines.
@@ -72,5 +83,5 @@ fn add_state(table: &mut Table, assess: impl Fn(&str) -> Assessment) {
         };
         ready.to_owned()
     });
-    table.set("State", |name, _| format!("{:?}", assess(name).level));
+    table.set("State", |name, _| assess(name).word.to_owned());
 }

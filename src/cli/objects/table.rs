@@ -153,6 +153,18 @@ impl Table {
         }
     }
 
+    /// Removes a column, if the table has it.
+    pub fn remove(&mut self, name: &str) {
+        let Some(at) = self.position(name) else {
+            return;
+        };
+        for row in self.rows.iter_mut().flatten() {
+            row.cells.resize(self.column_definitions.len(), Value::Null);
+            row.cells.remove(at);
+        }
+        self.column_definitions.remove(at);
+    }
+
     fn position(&self, name: &str) -> Option<usize> {
         let mut columns = self.column_definitions.iter();
         columns.position(|column| column.name == name)

@@ -1,6 +1,5 @@
-//! Reconciles TalosClusters: reports whether their secrets bundle is usable, their cluster ID, the versions that their machines run, the size of
-//! etcd, and outdated manifests. Starts the operations of the policies for upgrades, reboots and defragmentation, and the installation or handover
-//! of Cilium.
+//! Reconciles TalosClusters: reports whether their secrets bundle is usable, their cluster ID, the health and the versions of their machines, the
+//! size of etcd, and outdated manifests. Creates the operations of their policies (`ichor_core::cluster::policies`).
 
 mod looks;
 mod metrics;
@@ -18,12 +17,12 @@ use crate::runtime::clock;
 use ichor_core::Notice;
 use ichor_core::backup::wiped::{self, EtcdState};
 use ichor_core::cilium::{self, ControlPlane, Found};
-use ichor_core::cluster::{Secrets, add_versions, notices, report, versions};
+use ichor_core::cluster::policies::{self, POLICIES};
+use ichor_core::cluster::{Secrets, add_health, affects_health, notices, report, versions};
 use ichor_core::cluster::{database, vip};
 use ichor_core::config::rotation;
 use ichor_core::machines::{configures_machines, is_running, keys_differ, keys_hash};
-use ichor_core::operations::is_over;
-use ichor_core::operations::{defragment_policy, policy, reboot_policy};
+use ichor_core::operations::{is_over, reboot_policy};
 use ichor_core::support::text::remote;
 use ichor_crds::{ManifestObject, TalosCluster, TalosClusterStatus, TalosMachine, TalosOperation};
 use ichor_machineconfig::Keys;
@@ -108,12 +107,13 @@ pub fn add(_: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc<Se
         .on_bundle_change(move |name| waker.wake(name));
 }
 
-/// Whether a machine runs other versions, keys, virtual addresses or manifests, should run another image or reboot, or reports another database of etcd.
+/// Whether a machine has another health, runs other versions, keys, virtual addresses or manifests, should run another image or reboot, or reports another database of etcd.
 fn running_changed(before: &TalosMachine, now: &TalosMachine) -> bool {
     let [old_vips, new_vips] =
         [before, now].map(|it| it.status.iter().flat_map(|it| &it.virtual_addresses));
     let [old_etcd, new_etcd] = [before, now].map(|it| database::of_cluster(&[it]));
     versions(before) != versions(now)
+        || affects_health(before, now)
         || old_etcd != new_etcd
         || reboot_policy::affects_policy(before, now)
         || old_vips.ne(new_vips)
@@ -178,12 +178,6 @@ impl ClusterReconciler {
         let ca_expiry = managed.as_ref().ok().map(ca_expiry);
         let secrets = self.secrets(&cluster, managed, now).await?;
         let is_usable = matches!(secrets, Secrets::Usable(_));
-        let mut next = Next::After(match secrets {
-            Secrets::Usable(_) => REREAD,
-            Secrets::Differ(_) | Secrets::Unavailable(_) | Secrets::Conflict(_) => {
-                self.services.recheck
-            }
-        });
         let mut status = report(&cluster, secrets, now);
         // The times stay while the bundle cannot be read.
         status.ca_expiry = ca_expiry.unwrap_or(status.ca_expiry);
@@ -203,55 +197,42 @@ impl ClusterReconciler {
         status.etcd = database::of_cluster(&approved);
         let operations = self.operations.all();
         let operations = operations.iter().map(|it| &***it);
-        let operations: Vec<_> = operations
+        let mut operations: Vec<_> = operations
             .filter(|it| it.spec.cluster_ref.name == cluster.name_any())
             .collect();
         wiped::report(&mut status, &cluster, &operations, &approved, now);
-        let mut note = None;
-        if is_usable {
-            let decision = policy::decide(&cluster, &machines, &operations);
-            if let Err(refusal) = self.start(decision.start.as_ref()).await? {
-                (note, next) = (
-                    Some(format!(
-                        "the upgrade policy could not start its operation ({refusal})"
-                    )),
-                    Next::After(self.services.recheck),
-                );
-            } else {
-                (note, status.automatic_upgrades) = (decision.note, decision.handled);
-            }
-        }
-        // An operation leaves out a machine that cannot be decoded completely.
+        let source = ichor_core::cluster::manifests::source(approved.iter().copied())
+            .filter(|it| is_usable && cluster.is_managed() && is_running(it));
+        let seen = source.and_then(|it| self.read_objects(&mut status, &cluster, it, &operations));
+        let latest = match reboot_policy::unconfirmed(&cluster, &operations) {
+            Some(name) => self.new_operations.get_opt(name).await?,
+            None => None,
+        };
+        operations.extend(&latest);
         let complete = stored.iter().filter(|it| it.is_complete());
         let complete: Vec<_> = complete.map(|it| &***it).collect();
-        if !self
-            .reboot(&mut status, &cluster, &complete, &operations)
-            .await?
-        {
-            next = Next::After(self.services.recheck);
-        }
-        if is_usable
-            && let Some(due) = self
-                .defragment(&mut status, &cluster, &approved, &operations)
-                .await?
-            && let Next::After(usual) = next
-        {
-            next = Next::After(usual.min(due));
-        }
-        add_versions(
-            &mut status,
-            &cluster,
-            machines.into_iter(),
-            note.as_deref(),
+        let facts = policies::Facts {
+            cluster: &cluster,
+            is_usable,
+            machines: &machines,
+            complete_machines: &complete,
+            control_planes: &approved,
+            operations: &operations,
+            cilium: seen
+                .as_deref()
+                .map(|it| it.as_ref().map_err(String::as_str)),
+            is_handover_known: self.is_handover_known(&cluster),
             now,
-        );
-        let source = ichor_core::cluster::manifests::source(approved.into_iter())
-            .filter(|it| is_usable && cluster.is_managed() && is_running(it));
-        self.add_objects(&mut status, &cluster, source, &operations)
-            .await?;
-        if cilium::is_polled(&cluster, &status) || wiped::deleted_restore(&status).is_some() {
-            next = Next::After(self.services.recheck);
+        };
+        let mut again = Box::pin(self.follow_policies(&facts, &mut status)).await?;
+        add_health(&mut status, &cluster, &machines, now);
+        if !is_usable
+            || cilium::is_polled(&cluster, &status)
+            || wiped::deleted_restore(&status).is_some()
+        {
+            again = self.services.recheck;
         }
+        let next = Next::After(again);
         status::write(&self.api, &self.events, &**cluster, status, next).await?;
         if cilium::handover(&cluster) != ichor_crds::CniHandover::Automatic {
             self.known.set(cluster.name_any(), ());
@@ -259,120 +240,60 @@ impl ClusterReconciler {
         Ok(next)
     }
 
-    /// Carries out the reboot policy. Returns false if its operation was refused.
-    async fn reboot(
+    /// Creates the operations that the policies ask for. Returns the time after which they must decide again.
+    async fn follow_policies(
         &self,
+        facts: &policies::Facts<'_>,
         status: &mut TalosClusterStatus,
-        cluster: &TalosCluster,
-        machines: &[&TalosMachine],
-        operations: &[&TalosOperation],
-    ) -> Result<bool, kube::Error> {
-        let latest = match reboot_policy::unconfirmed(cluster, operations) {
-            Some(name) => self.new_operations.get_opt(name).await?,
-            None => None,
-        };
-        let operations: Vec<_> = operations.iter().copied().chain(&latest).collect();
-        let decision = reboot_policy::decide(cluster, machines, &operations);
-        let Err(refusal) = self.start(decision.start.as_ref()).await? else {
-            status.automatic_reboot = decision.record;
-            return Ok(true);
-        };
-        status.automatic_reboot.get_or_insert_default().refusal = Some(refusal);
-        Ok(false)
-    }
-
-    /// Carries out the defragment policy. Returns the time after which it must decide again.
-    async fn defragment(
-        &self,
-        status: &mut TalosClusterStatus,
-        cluster: &TalosCluster,
-        control_planes: &[&TalosMachine],
-        operations: &[&TalosOperation],
-    ) -> Result<Option<Duration>, kube::Error> {
-        let now = clock::now();
-        let operation =
-            match defragment_policy::decide(cluster, status, control_planes, operations, now) {
-                defragment_policy::Decision::Nothing => return Ok(None),
-                defragment_policy::Decision::After(time) => return Ok(Some(time)),
-                defragment_policy::Decision::Start(operation) => operation,
-            };
-        if let Err(refusal) = self.start(Some(&operation)).await? {
-            tracing::warn!(
-                refusal,
-                "the defragment policy could not start its operation"
-            );
-            return Ok(Some(self.services.recheck));
+    ) -> Result<Duration, kube::Error> {
+        let mut again = REREAD;
+        status.upcoming.clear();
+        for policy in POLICIES {
+            let mut outcome = policy(facts, status, None);
+            if let Err(refusal) = self.start(outcome.start.as_ref()).await? {
+                tracing::warn!(refusal, "a policy could not start its operation");
+                outcome = policy(facts, status, Some(&refusal));
+                again = again.min(self.services.recheck);
+            }
+            again = again.min(outcome.again.unwrap_or(REREAD));
+            *status = outcome.status;
         }
-        status.last_automatic_defragment = Some(Time(now));
-        Ok(None)
+        Ok(again)
     }
 
-    /// Adds what is known about the manifests and about Cilium, which are read through the control plane `source`.
-    async fn add_objects(
+    /// Reports the manifests, and returns what is known about Cilium. Both are read through the control plane `source`.
+    fn read_objects(
         &self,
         status: &mut TalosClusterStatus,
         cluster: &TalosCluster,
-        source: Option<&TalosMachine>,
+        source: &TalosMachine,
         operations: &[&TalosOperation],
-    ) -> Result<(), kube::Error> {
-        let (name, now, services) = (cluster.name_any(), clock::now(), || {
-            Arc::clone(&self.services)
-        });
+    ) -> Option<Arc<Result<(Found, ControlPlane), String>>> {
+        let name = cluster.name_any();
+        let services = || Arc::clone(&self.services);
         let ended = operations.iter().filter(|it| is_over(it)).count();
-        let mut seen = None;
-        if let Some(machine) = source {
-            let state = digest((&cluster.metadata.uid, looks::state(machine), ended));
-            let read = || looks::manifests(services(), name.clone(), machine.clone());
-            if let Some(Ok(objects)) = self
-                .manifests
-                .look(name.clone(), (state, AGAIN), read)
-                .as_deref()
-            {
-                ichor_core::cluster::manifests::report(status, cluster, objects.clone(), now);
-            }
-            if cilium::settings(cluster).is_some() {
-                let again = if cilium::is_polled(cluster, status) {
-                    self.services.recheck
-                } else {
-                    AGAIN
-                };
-                let read = || looks::cilium(services(), name.clone(), machine.clone());
-                seen = self.cilium.look(
-                    name.clone(),
-                    (digest((state, cluster.metadata.generation)), again),
-                    read,
-                );
-            }
+        let state = digest((&cluster.metadata.uid, looks::state(source), ended));
+        let read = || looks::manifests(services(), name.clone(), source.clone());
+        let manifests = self.manifests.look(name.clone(), (state, AGAIN), read);
+        if let Some(Ok(objects)) = manifests.as_deref() {
+            ichor_core::cluster::manifests::report(status, cluster, objects.clone(), clock::now());
         }
-        let is_new = cluster
-            .metadata
-            .creation_timestamp
-            .as_ref()
-            .is_some_and(|it| it.0.as_second() >= self.since.as_second());
-        let seen = seen
-            .as_deref()
-            .map(|it| it.as_ref().map_err(String::as_str));
-        let facts = cilium::Facts {
-            cluster,
-            unfinished: ichor_core::operations::unfinished_cilium_upgrade(operations),
-            seen,
-            is_known: is_new || self.known.get(&name).is_some(),
+        cilium::settings(cluster)?;
+        let again = if cilium::is_polled(cluster, status) {
+            self.services.recheck
+        } else {
+            AGAIN
         };
-        if let Err(why) = self
-            .start(cilium::report(status, facts, now).as_ref())
-            .await?
-        {
-            let why = format!("its operation is refused ({why})");
-            cilium::report(
-                status,
-                cilium::Facts {
-                    seen: Some(Err(&why)),
-                    ..facts
-                },
-                now,
-            );
-        }
-        Ok(())
+        let state = digest((state, cluster.metadata.generation));
+        let read = || looks::cilium(services(), name.clone(), source.clone());
+        self.cilium.look(name.clone(), (state, again), read)
+    }
+
+    /// Whether this process has seen the creation of the cluster, or has seen it without an automatic handover.
+    fn is_handover_known(&self, cluster: &TalosCluster) -> bool {
+        let created = cluster.metadata.creation_timestamp.as_ref();
+        created.is_some_and(|it| it.0.as_second() >= self.since.as_second())
+            || self.known.get(&cluster.name_any()).is_some()
     }
 
     /// Creates an operation that follows from the spec. The inner error says why admission has refused it.

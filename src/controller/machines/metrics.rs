@@ -2,9 +2,9 @@
 
 use crate::kit::{Store, Stored};
 use crate::runtime::clock;
-use ichor_core::machines::reboot_since;
+use ichor_core::machines::{health, reboot_since};
 use ichor_crds::TalosMachine;
-use ichor_crds::conditions::machine::AWAITING_APPROVAL;
+use ichor_crds::conditions::machine::{AWAITING_APPROVAL, UNHEALTHY};
 use ichor_crds::conditions::{READY, RECONCILING, STALLED};
 use k8s_openapi::jiff::Timestamp;
 use prometheus_client::encoding::EncodeLabelSet;
@@ -31,6 +31,7 @@ struct WaitLabels {
 pub struct MachineMetrics {
     stored: Family<ReasonLabels, Gauge>,
     waits: Family<WaitLabels, Gauge>,
+    unhealthy: Family<ReasonLabels, Gauge>,
 }
 
 impl MachineMetrics {
@@ -46,6 +47,11 @@ impl MachineMetrics {
             "ichor_machine_wait_seconds",
             "Longest time for which a TalosMachine has been waiting, in seconds, by reason; reported by the leader",
             metrics.waits.clone(),
+        );
+        registry.register(
+            "ichor_machine_unhealthy_seconds",
+            "Longest time for which a member of a cluster has not been healthy, in seconds, by reason; reported by the leader",
+            metrics.unhealthy.clone(),
         );
         metrics
     }
@@ -64,7 +70,13 @@ impl MachineMetrics {
         };
         let mut numbers = HashMap::from([(ReasonLabels { reason }, 0)]);
         let mut waits = HashMap::from([(none_pending, 0)]);
+        let reason = UNHEALTHY.to_owned();
+        let mut unhealthy = HashMap::from([(ReasonLabels { reason }, 0)]);
         for machine in machines {
+            if let Some((labels, seconds)) = sickness(machine, now) {
+                let longest = unhealthy.entry(labels).or_default();
+                *longest = seconds.max(*longest);
+            }
             *numbers.entry(ready_reason(machine)).or_default() += 1;
             if let Some((labels, seconds)) = wait(machine, now) {
                 let longest = waits.entry(labels).or_default();
@@ -73,6 +85,7 @@ impl MachineMetrics {
         }
         replace(&self.stored, numbers);
         replace(&self.waits, waits);
+        replace(&self.unhealthy, unhealthy);
     }
 }
 
@@ -98,6 +111,17 @@ fn wait(machine: &TalosMachine, now: Timestamp) -> Option<(WaitLabels, i64)> {
     };
     let since = reboot_since(machine).unwrap_or(progress.last_transition_time.0);
     Some((labels, now.as_second() - since.as_second()))
+}
+
+/// Returns for how many seconds an approved member has not been healthy. If it could not be read at all, its condition `Ready` says why.
+fn sickness(machine: &TalosMachine, now: Timestamp) -> Option<(ReasonLabels, i64)> {
+    let status = machine.status.as_ref()?;
+    let is_member = machine.is_approved() && status.node_name.is_some();
+    let ready = || status.conditions.iter().find(|one| one.type_ == READY);
+    let condition = health(machine).or_else(ready)?;
+    let reason = condition.reason.clone();
+    let seconds = now.as_second() - condition.last_transition_time.0.as_second();
+    (is_member && condition.status != "True").then_some((ReasonLabels { reason }, seconds))
 }
 
 /// Replaces all series of a family.
@@ -156,6 +180,24 @@ mod tests {
         }
         machine.status = Some(status);
         Arc::new(machine.into())
+    }
+
+    #[test]
+    fn only_a_member_that_is_not_known_to_be_healthy_is_sick() {
+        for (node, is_healthy, want) in [
+            (Some("a"), Some(true), None),
+            (Some("a"), Some(false), Some(300)),
+            (Some("a"), None, Some(1200)),
+            (None, Some(false), None),
+        ] {
+            let mut waiting = TalosMachine::clone(&machine(node, &[(100, CLUSTER_TRANSITIONING)]));
+            if let Some(is_healthy) = is_healthy {
+                let all = &mut waiting.status.get_or_insert_default().conditions;
+                condition(all, "Healthy", is_healthy, UNHEALTHY, "", None, at(1000));
+            }
+            let seconds = sickness(&waiting, at(1300)).map(|(_, seconds)| seconds);
+            assert_eq!(seconds, want, "{node:?} {is_healthy:?}");
+        }
     }
 
     #[test]

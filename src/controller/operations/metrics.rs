@@ -5,6 +5,7 @@ use crate::runtime::clock;
 use crate::runtime::metrics::gauge;
 use ichor_core::operations::is_over;
 use ichor_core::operations::preflight::{unaccepted, unconfirmed_claims};
+use ichor_core::operations::queue::is_scheduled;
 use ichor_crds::conditions::WAITING;
 use ichor_crds::{MachineOperationPhase, OperationPhase, TalosOperation, TalosOperationStatus};
 use k8s_openapi::jiff::Timestamp;
@@ -34,6 +35,7 @@ pub struct OperationMetrics {
     failed: Gauge,
     unconfirmed: Gauge,
     paused: Gauge,
+    delayed: Gauge,
     overdue: Gauge,
     stored: Family<PhaseLabels, Gauge>,
 }
@@ -61,6 +63,11 @@ impl OperationMetrics {
             "ichor_operation_paused_seconds",
             "Longest time for which an operation has been paused although no step failed, in seconds; reported by the leader",
             metrics.paused.clone(),
+        );
+        registry.register(
+            "ichor_operations_delayed",
+            "Operations that are paused although no step failed, except for a maintenance window; reported by the leader",
+            metrics.delayed.clone(),
         );
         registry.register(
             "ichor_operation_machine_wait_seconds",
@@ -104,6 +111,10 @@ impl OperationMetrics {
             !is_over(one) && (!unaccepted(one).is_empty() || !unconfirmed_claims(one).is_empty())
         });
         self.unconfirmed.set(gauge(unconfirmed.count()));
+        let delayed = operations.iter().filter(|one| {
+            one.status.as_ref().and_then(paused_since).is_some() && !is_scheduled(one)
+        });
+        self.delayed.set(gauge(delayed.count()));
         let longest = |since: fn(&TalosOperationStatus) -> Option<Timestamp>| {
             let times = statuses.iter().flatten().filter_map(|status| since(status));
             let first = times.min();

@@ -13,7 +13,8 @@ use futures::stream::FuturesUnordered;
 use ichor_core::Parsed;
 use ichor_core::cluster::disruption::Transition as _;
 use ichor_core::operations::preflight::needs_preflight;
-use ichor_core::operations::steps::{Lock, Progress, State, StepError, Task};
+use ichor_core::operations::queue::older_rollout;
+use ichor_core::operations::steps::{Lock, Progress, State, StepError, Task, Wait};
 use ichor_core::operations::{
     Halt, Kind, OperationFacts, Plan, Report, Request, Start, Turn, conclude, halted, may_act_on,
     moved, next, without_removal, worked_on,
@@ -80,10 +81,9 @@ async fn before_batch(
     {
         return Ok(Some(report));
     }
-    let runner = context.runner(&facts.operation);
     if !tasks.is_empty()
         && Kind::of(&facts.operation.spec).start != Start::AtOnce
-        && let Some(wait) = runner.gate_for(facts.cluster.as_ref(), tasks).await
+        && let Some(wait) = gate(context, facts, tasks).await
     {
         return Ok(Some(halted(facts, Halt::Wait(wait), &context.settings)));
     }
@@ -94,6 +94,16 @@ async fn before_batch(
         return Ok(Some(report));
     }
     super::backup::snapshot_first(context, facts).await
+}
+
+/// Returns what a rollout waits for before these tasks: the gates of its cluster, or an older rollout.
+async fn gate(context: &Context, facts: &OperationFacts, tasks: &[Task]) -> Option<Wait> {
+    let runner = context.runner(&facts.operation);
+    runner.gate_for(facts, tasks).await.or_else(|| {
+        let all = context.store.all();
+        let complete = all.iter().filter(|it| it.is_complete());
+        older_rollout(facts, complete.map(|it| &***it))
+    })
 }
 
 /// Whether an operation installs Cilium. A cluster without a pod network cannot wait for a window, a health check or a snapshot.

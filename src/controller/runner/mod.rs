@@ -18,9 +18,10 @@ use crate::controller::services::Services;
 use crate::controller::sources::SourceReader;
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
+use ichor_core::operations::OperationFacts;
 use ichor_core::operations::steps::{Progress, StepError, Task, Wait, decide, window};
+use ichor_crds::EtcdRestore;
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
-use ichor_crds::{EtcdRestore, TalosCluster};
 use kube::ResourceExt;
 use reader::StepReader;
 use std::time::Duration;
@@ -63,9 +64,11 @@ impl<'a> Runner<'a> {
     }
 
     /// Returns what a rollout waits for before it starts its next machines: a maintenance window, or a health check.
-    async fn gate(&self, cluster: Option<&TalosCluster>) -> Option<Wait> {
-        let (cluster, failed) = (cluster?, &self.services.failed_checks);
-        let closed = || window::closed(&cluster.spec.maintenance_windows, clock::now());
+    async fn gate(&self, facts: &OperationFacts) -> Option<Wait> {
+        let cluster = facts.cluster.as_ref()?;
+        let failed = &self.services.failed_checks;
+        let windows = window::binding(cluster, &facts.operation.spec);
+        let closed = || window::closed(windows, clock::now());
         if closed().is_some() || cluster.spec.health_checks.is_empty() {
             return closed();
         }
@@ -88,8 +91,8 @@ impl<'a> Runner<'a> {
     }
 
     /// Returns what an operation waits for before it starts these tasks: a window, a health check, or an API server [ask-the-api-server].
-    pub async fn gate_for(&self, cluster: Option<&TalosCluster>, tasks: &[Task]) -> Option<Wait> {
-        if let Some(wait) = self.gate(cluster).await {
+    pub async fn gate_for(&self, facts: &OperationFacts, tasks: &[Task]) -> Option<Wait> {
+        if let Some(wait) = self.gate(facts).await {
             return Some(wait);
         }
         // A control plane is alone in its batch.

@@ -49,7 +49,7 @@ export function MachineMap({ cluster, machines }: { cluster: string; machines: M
 
 function Tile({ machine, isDense }: { machine: Machine; isDense: boolean }): JSX.Element {
   const versions = [machine.talosVersion, machine.kubernetesVersion].filter(Boolean).join(" · ");
-  const state = words(machine.state?.reason ?? "");
+  const state = words(machine.state?.word ?? "");
   const title = `${nameOf(machine)}: ${state}, ${versions}`;
   return (
     <Link

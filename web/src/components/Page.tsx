@@ -36,7 +36,7 @@ export function Badge({ tone, children }: { tone: Tone; children: ReactNode }): 
 }
 
 export function Status({ state }: { state?: State }): JSX.Element {
-  return <Badge tone={toneOf(state)}>{words(state?.reason ?? "Unknown")}</Badge>;
+  return <Badge tone={toneOf(state)}>{words(state?.word ?? "NotKnown")}</Badge>;
 }
 
 export function Note({ tone, role, children }: { tone: Tone; role?: "alert" | "status"; children: ReactNode }): JSX.Element {

@@ -14,7 +14,7 @@ import { ClusterCard } from "./Overview";
 export function ClusterPage({ name }: { name: string }): JSX.Element {
   const cluster = useLive().clusters.find((it) => it.name === name);
   // Its message changes with every machine of a rollout, and each reading lists all machines.
-  const version = [cluster?.state?.reason, cluster?.talosVersion, cluster?.kubernetesVersion].join();
+  const version = [cluster?.state?.word, cluster?.state?.reason, cluster?.talosVersion, cluster?.kubernetesVersion].join();
   const { details, error } = useDetails("TalosCluster", name, version);
   return (
     <Page title={name} about={cluster?.endpoint} state={cluster?.state} actions={cluster && <ClusterActions cluster={cluster} />}>
@@ -57,10 +57,10 @@ function Database({ cluster: { etcd } }: { cluster: Cluster }): JSX.Element {
           </Note>
         ))}
         {etcd && etcd.quota > 0 && (
-          <Meter label="Size" percent={percent(etcd.size, etcd.quota)} about={`${size(etcd.size, 1024)} of ${size(etcd.quota, 1024)}`} />
+          <Meter label="Size" percent={percent(etcd.size, etcd.quota)} about={`${etcd.sizeText} of ${size(etcd.quota, 1024)}`} />
         )}
         {etcd ? (
-          <Meter label="In use" percent={percent(etcd.used, etcd.quota || etcd.size)} about={size(etcd.used, 1024)} />
+          <Meter label="In use" percent={percent(etcd.used, etcd.quota || etcd.size)} about={etcd.usedText} />
         ) : (
           <Text size="sm" c="dimmed">
             No member has reported its size.

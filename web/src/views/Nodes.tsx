@@ -26,6 +26,7 @@ function searchable(it: Machine): string {
     roleOf(it.role),
     it.talosVersion,
     it.kubernetesVersion,
+    words(it.state?.word ?? ""),
     words(it.state?.reason ?? ""),
   ]
     .join(" ")

@@ -16,7 +16,7 @@ const SHOWN_MAX = 200;
 export function OperationPage({ name }: { name: string }): JSX.Element {
   const { operations, machines } = useLive();
   const operation = operations.find((it) => it.name === name);
-  const { details, error } = useDetails("TalosOperation", name, operation?.state?.reason);
+  const { details, error } = useDetails("TalosOperation", name, operation?.state?.word);
   const pausing = useCall();
   if (!operation)
     return (

@@ -62,7 +62,7 @@ export function Patches(): JSX.Element {
               ["Cluster", (it) => it.cluster],
               ["Target", (it) => targetOf(it, machines), "wide"],
               ["Priority", (it) => it.priority, "wide"],
-              ["Applied", (it) => `${it.appliedMachines} of ${it.machines}`, "wide"],
+              ["Applied", (it) => `${it.configuredMachines} of ${it.machines}`, "wide"],
             ]}
           />
         </Card>

@@ -169,6 +169,12 @@ impl Upgrade {
             .collect()
     }
 
+    /// Returns the extensions and other parts that a machine gains with an installer; `None` if they are not known.
+    pub fn gains(&self, image: &str, runs: &BootImage) -> Option<Vec<String>> {
+        let exchange = self.exchange(image, runs)?;
+        Some(exchange.new?.beyond(&exchange.old?))
+    }
+
     /// Describes what a machine gains (`+`) and loses (`-`) with an installer, as far as that is known.
     pub fn changes(&self, image: &str, runs: &BootImage) -> Vec<String> {
         let exchange = self.exchange(image, runs);

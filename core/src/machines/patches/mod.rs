@@ -7,6 +7,7 @@ mod tests;
 use crate::config::patch_text::{other_contract, typo_warning};
 use crate::config::target::applies;
 use crate::machines::{Stored, configures_machines};
+use crate::node::membership::{is_in_maintenance, ready};
 use crate::support::text::listed;
 use ichor_crds::conditions::{READY, WAITING, machine as reason};
 use ichor_crds::{TalosCluster, TalosConfigPatch, TalosConfigPatchStatus, TalosMachine, condition};
@@ -130,6 +131,13 @@ pub fn report(
         Some(typo) => format!("{text}. The patch {typo}"),
         None => text,
     };
+    let configured = seen.iter().filter(|one| runs_patch(one, patch)).count();
+    // A new leader cannot verify a machine whose next change waits.
+    let is_unverified = seen.iter().any(|one| one.verified.is_none());
+    let earlier = status
+        .configured_machines
+        .filter(|_| is_current && is_unverified);
+    status.configured_machines = i32::try_from(configured).ok().max(earlier);
     status.observed_generation = generation;
     status.machines = machines;
     status.applied_machines = i32::try_from(seen.len() - pending.len()).ok();
@@ -146,6 +154,13 @@ fn has_patch(seen: &Seen, patch: &TalosConfigPatch) -> bool {
     is_ready(&seen.machine)
         && status.applied_hash.as_deref().map(short) == Some(verified.configuration)
         && verified.patches.contains(&revision(patch))
+}
+
+/// Whether a machine has run the current patch, and has not drifted since. It may be sick, or wait for a later change.
+fn runs_patch(seen: &Seen, patch: &TalosConfigPatch) -> bool {
+    let has_drifted = ready(&seen.machine).is_some_and(|it| it.reason == reason::NODE_DRIFTED);
+    let mut patches = seen.verified.iter().flat_map(|it| &it.patches);
+    !has_drifted && !is_in_maintenance(&seen.machine) && patches.any(|it| *it == revision(patch))
 }
 
 fn is_ready(machine: &TalosMachine) -> bool {

@@ -170,7 +170,15 @@ pub fn blocks(spec: &TalosOperationSpec) -> serde_json::Map<String, serde_json::
         return serde_json::Map::new();
     };
     fields.retain(|name, _| {
-        !["clusterRef", "kind", "paused", "confirmDataLoss", "accept"].contains(&name.as_str())
+        ![
+            "clusterRef",
+            "kind",
+            "paused",
+            "ignoreMaintenanceWindows",
+            "confirmDataLoss",
+            "accept",
+        ]
+        .contains(&name.as_str())
     });
     fields
 }

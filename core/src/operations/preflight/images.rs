@@ -133,7 +133,7 @@ fn overlay(exchange: &Exchange) -> Option<Finding> {
     }
     let text = format!(
         "the overlay changes from {old} to {new}, and a machine with the wrong one does not boot. \
-         Give each kind of board its own spec.install.schematic, with its overlay"
+         A confirmation covers every machine with this change. Give each kind of board its own spec.install.schematic, with its overlay"
     );
     let finding = match (&exchange.old, &exchange.new) {
         (Some(_), Some(_)) => Finding::warning(text),

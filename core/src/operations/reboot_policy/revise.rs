@@ -57,7 +57,8 @@ fn revise(entry: &mut MachineOperationStatus, cluster: &TalosCluster, snapshot: 
         let started = entry.started_at.as_ref();
         let is_under_way = status.phase != OperationPhase::Paused
             && started.is_some_and(|it| elapsed(it.0, snapshot.now) < CONSENT);
-        let is_closed = window::closed(&cluster.spec.maintenance_windows, snapshot.now).is_some();
+        let windows = window::binding(cluster, &snapshot.operation.spec);
+        let is_closed = window::closed(windows, snapshot.now).is_some();
         if due.is_none() {
             skip(entry, "it needs no reboot any more, or is left alone");
         } else if is_closed && !is_under_way {

@@ -3,10 +3,21 @@
 use crate::node::halt::Wait;
 use crate::support::time::cron::Schedule;
 use crate::support::time::parse_duration;
-use ichor_crds::MaintenanceWindow;
 use ichor_crds::conditions::machine::OUTSIDE_WINDOW;
+use ichor_crds::{MaintenanceWindow, TalosCluster, TalosOperationSpec};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned};
+
+/// Returns the maintenance windows that a rollout must keep: those of its cluster, unless a person has let it run now.
+pub fn binding<'a>(
+    cluster: &'a TalosCluster,
+    spec: &TalosOperationSpec,
+) -> &'a [MaintenanceWindow] {
+    match spec.ignore_maintenance_windows {
+        Some(true) => &[],
+        Some(false) | None => &cluster.spec.maintenance_windows,
+    }
+}
 
 /// Returns what a rollout waits for if the cluster has maintenance windows and none is open. A window that is not valid never opens.
 pub fn closed(windows: &[MaintenanceWindow], now: Timestamp) -> Option<Wait> {
@@ -14,8 +25,7 @@ pub fn closed(windows: &[MaintenanceWindow], now: Timestamp) -> Option<Wait> {
         _ if windows.is_empty() => return None,
         Some(start) if start.timestamp() <= now => return None,
         Some(start) => {
-            let start = start.strftime("%a %Y-%m-%d %H:%M %Z");
-            format!("the next maintenance window opens on {start}")
+            format!("the next maintenance window opens on {}", in_words(&start))
         }
         None => {
             "no maintenance window ever opens; correct spec.maintenanceWindows of the TalosCluster"
@@ -24,6 +34,11 @@ pub fn closed(windows: &[MaintenanceWindow], now: Timestamp) -> Option<Wait> {
     };
     let reason = OUTSIDE_WINDOW;
     Some(Wait { reason, message })
+}
+
+/// `Sat 2026-12-26 22:00 CET`
+pub fn in_words(start: &Zoned) -> String {
+    start.strftime("%a %Y-%m-%d %H:%M %Z").to_string()
 }
 
 /// Returns the start of the window that is open, or else of the next one.

@@ -24,7 +24,7 @@ pub(crate) async fn run(alice: &Person, edge: &Fleet, prod: &GroundCluster) -> R
     eventually("the cluster edge to be healthy", async || {
         let shown = alice.run_unseen(SHOW).await?;
         ensure!(
-            shown.contains("every machine is ready") && !shown.contains("Differ"),
+            shown.contains("every machine is healthy") && !shown.contains("Differ"),
             "{shown}"
         );
         Ok(Some(()))

@@ -1,0 +1,124 @@
+//! Reports in the status of a cluster how many of its machines are healthy, and which versions they run.
+
+use super::versions::{VERSIONS_MAX, versions};
+use crate::node::membership::health;
+use crate::support::text::listed;
+use ichor_crds::conditions::{HEALTHY, health as reason};
+use ichor_crds::{TalosCluster, TalosClusterStatus, TalosMachine, condition};
+use k8s_openapi::jiff::Timestamp;
+use std::collections::BTreeSet;
+
+/// Returns whether an approved machine is healthy; `None` if that is not known.
+fn is_healthy(machine: &TalosMachine) -> Option<bool> {
+    health(machine).map(|condition| condition.status == "True")
+}
+
+/// Whether a change of a machine changes the health of its cluster.
+pub fn affects_health(before: &TalosMachine, now: &TalosMachine) -> bool {
+    before.is_approved() != now.is_approved() || is_healthy(before) != is_healthy(now)
+}
+
+/// Sets the condition `Healthy`, and the fields for the columns of kubectl.
+pub fn add_health(
+    status: &mut TalosClusterStatus,
+    cluster: &TalosCluster,
+    machines: &[&TalosMachine],
+    now: Timestamp,
+) {
+    let approved = machines.iter().copied().filter(|it| it.is_approved());
+    let running = |product: usize| {
+        let all = approved.clone().filter_map(|it| versions(it)[product]);
+        let distinct: BTreeSet<&str> = all.collect();
+        let distinct: Vec<&str> = distinct.into_iter().take(VERSIONS_MAX).collect();
+        (!distinct.is_empty()).then(|| distinct.join(","))
+    };
+    status.running_talos = running(0);
+    status.running_kubernetes = running(1);
+
+    let labels = |state: Option<bool>| {
+        let found = approved.clone().filter(|it| is_healthy(it) == state);
+        let mut labels: Vec<_> = found.map(TalosMachine::label).collect();
+        labels.sort_unstable();
+        labels
+    };
+    let sick = labels(Some(false));
+    let unread = labels(None);
+    let total = approved.clone().count();
+    let healthy = total - sick.len() - unread.len();
+    status.healthy_machines = Some(format!("{healthy}/{total}"));
+
+    let count = format!("{healthy} of {total} machines are healthy");
+    let (why, text) = if !sick.is_empty() {
+        let text = format!("{count}. Not healthy: {}", listed(&sick));
+        (reason::UNHEALTHY, text)
+    } else if !unread.is_empty() {
+        let text = format!("{count}. Not read: {}", listed(&unread));
+        (reason::NOT_KNOWN, text)
+    } else if total == 0 {
+        (reason::NOT_KNOWN, "it has no approved machine".to_owned())
+    } else {
+        (reason::HEALTHY, count)
+    };
+    condition(
+        &mut status.conditions,
+        HEALTHY,
+        why == reason::HEALTHY,
+        why,
+        &text,
+        cluster.metadata.generation,
+        now,
+    );
+    let mut conditions = status.conditions.iter_mut();
+    if let Some(unknown) = conditions.find(|it| it.reason == reason::NOT_KNOWN) {
+        "Unknown".clone_into(&mut unknown.status);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::operations::tests::{at, machine, snapshot};
+    use ichor_crds::OperationKind;
+
+    #[test]
+    fn a_cluster_is_healthy_only_if_every_machine_is_known_to_be() {
+        let cluster = snapshot(OperationKind::Reboot).cluster.expect("a cluster");
+        let member = |(is_healthy, version): &(Option<bool>, &str)| {
+            let mut member = machine("a", "cp-1", "controlplane");
+            let status = member.status.get_or_insert_default();
+            status.node_name = Some("cp-1".to_owned());
+            status.talos_version = Some((*version).to_owned());
+            if let Some(is_healthy) = *is_healthy {
+                condition(
+                    &mut status.conditions,
+                    HEALTHY,
+                    is_healthy,
+                    "x",
+                    "",
+                    None,
+                    at(0),
+                );
+            }
+            member
+        };
+        let well = (Some(true), "v1");
+        for (members, want, count, running) in [
+            (vec![], "Unknown", "0/0", None),
+            (vec![well, well], "True", "2/2", Some("v1")),
+            (
+                vec![well, (Some(false), "v2")],
+                "False",
+                "1/2",
+                Some("v1,v2"),
+            ),
+            (vec![well, (None, "v1")], "Unknown", "1/2", Some("v1")),
+        ] {
+            let members: Vec<_> = members.iter().map(member).collect();
+            let mut status = TalosClusterStatus::default();
+            add_health(&mut status, &cluster, &Vec::from_iter(&members), at(0));
+            assert_eq!(status.conditions[0].status, want, "{count}");
+            assert_eq!(status.healthy_machines.as_deref(), Some(count));
+            assert_eq!(status.running_talos.as_deref(), running);
+        }
+    }
+}

@@ -1,0 +1,149 @@
+//! The policies of a cluster, which create operations by themselves. Each is a pure function in [`POLICIES`].
+
+use super::versions::add_versions;
+use crate::cilium::{self, ControlPlane, Found};
+use crate::operations::{defragment_policy, policy, reboot_policy, unfinished_cilium_upgrade};
+use ichor_crds::{
+    OperationKind, TalosCluster, TalosClusterStatus, TalosMachine, TalosOperation,
+    UpcomingOperation,
+};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::Timestamp;
+use std::time::Duration;
+
+/// What the policies know about a cluster.
+pub struct Facts<'a> {
+    /// The cluster, with its stored status.
+    pub cluster: &'a TalosCluster,
+    /// Whether its secrets can be used.
+    pub is_usable: bool,
+    /// Its machines.
+    pub machines: &'a [&'a TalosMachine],
+    /// Those that can be decoded completely. An operation leaves out the others.
+    pub complete_machines: &'a [&'a TalosMachine],
+    /// Its approved control planes.
+    pub control_planes: &'a [&'a TalosMachine],
+    /// Its operations.
+    pub operations: &'a [&'a TalosOperation],
+    /// What it has of Cilium, or why that cannot be read; `None` while it is being read.
+    pub cilium: Option<Result<&'a (Found, ControlPlane), &'a str>>,
+    /// See [`cilium::Facts::is_known`].
+    pub is_handover_known: bool,
+    /// The current time.
+    pub now: Timestamp,
+}
+
+/// What a policy does now, and what it will do.
+#[derive(Debug)]
+pub struct Outcome {
+    /// The operation to create. If it exists already, a process was killed before it wrote the status.
+    pub start: Option<TalosOperation>,
+    /// The status of the cluster once that operation exists. The policy appends its later operations to `upcoming`.
+    pub status: TalosClusterStatus,
+    /// The time after which it must decide again.
+    pub again: Option<Duration>,
+}
+
+impl Outcome {
+    fn unchanged(status: &TalosClusterStatus) -> Self {
+        Self {
+            start: None,
+            status: status.clone(),
+            again: None,
+        }
+    }
+}
+
+/// Decides with the status so far. If admission refuses its operation, it is asked again with that refusal, and then starts nothing.
+pub type Policy = fn(&Facts<'_>, &TalosClusterStatus, refusal: Option<&str>) -> Outcome;
+
+/// All policies, in the order in which they decide.
+pub const POLICIES: [Policy; 4] = [upgrade, reboot, defragment, install_cilium];
+
+fn upgrade(facts: &Facts<'_>, status: &TalosClusterStatus, refusal: Option<&str>) -> Outcome {
+    let mut outcome = Outcome::unchanged(status);
+    let mut note =
+        refusal.map(|why| format!("the upgrade policy could not start its operation ({why})"));
+    if facts.is_usable && refusal.is_none() {
+        let decision = policy::decide(facts.cluster, facts.machines, facts.operations);
+        note = decision.note;
+        outcome.start = decision.start;
+        outcome.status.automatic_upgrades = decision.handled;
+        outcome.status.upcoming.extend(decision.upcoming);
+    }
+    add_versions(
+        &mut outcome.status,
+        facts.cluster,
+        facts.machines.iter().copied(),
+        note.as_deref(),
+        facts.now,
+    );
+    outcome
+}
+
+fn reboot(facts: &Facts<'_>, status: &TalosClusterStatus, refusal: Option<&str>) -> Outcome {
+    let mut outcome = Outcome::unchanged(status);
+    let record = &mut outcome.status.automatic_reboot;
+    if let Some(why) = refusal {
+        record.get_or_insert_default().refusal = Some(why.to_owned());
+        return outcome;
+    }
+    let decision = reboot_policy::decide(facts.cluster, facts.complete_machines, facts.operations);
+    *record = decision.record;
+    outcome.start = decision.start;
+    outcome
+}
+
+fn defragment(facts: &Facts<'_>, status: &TalosClusterStatus, refusal: Option<&str>) -> Outcome {
+    use defragment_policy::Decision;
+    let mut outcome = Outcome::unchanged(status);
+    if !facts.is_usable || refusal.is_some() {
+        return outcome;
+    }
+    let decision = defragment_policy::decide(
+        facts.cluster,
+        status,
+        facts.control_planes,
+        facts.operations,
+        facts.now,
+    );
+    let upcoming = UpcomingOperation {
+        kind: OperationKind::EtcdDefragment,
+        version: None,
+    };
+    match decision {
+        Decision::Nothing => {}
+        Decision::Later => outcome.status.upcoming.push(upcoming),
+        Decision::After(time) => {
+            outcome.status.upcoming.push(upcoming);
+            outcome.again = Some(time);
+        }
+        Decision::Start(operation) => {
+            outcome.status.last_automatic_defragment = Some(Time(facts.now));
+            outcome.start = Some(*operation);
+        }
+    }
+    outcome
+}
+
+fn install_cilium(
+    facts: &Facts<'_>,
+    status: &TalosClusterStatus,
+    refusal: Option<&str>,
+) -> Outcome {
+    let mut outcome = Outcome::unchanged(status);
+    let read = cilium::Facts {
+        cluster: facts.cluster,
+        unfinished: unfinished_cilium_upgrade(facts.operations),
+        seen: facts.cilium,
+        is_known: facts.is_handover_known,
+    };
+    outcome.start = cilium::report(&mut outcome.status, read, facts.now);
+    if let Some(why) = refusal {
+        let why = format!("its operation is refused ({why})");
+        let seen = Some(Err(why.as_str()));
+        let refused = cilium::Facts { seen, ..read };
+        outcome.start = cilium::report(&mut outcome.status, refused, facts.now);
+    }
+    outcome
+}

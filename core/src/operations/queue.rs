@@ -1,0 +1,103 @@
+//! Orders the rollouts of a cluster with maintenance windows. When a window opens, they start in the order of their creation.
+
+use super::steps::window;
+use super::{Kind, OperationFacts, Start, Wait, is_over};
+use ichor_crds::conditions::operation::{AWAITING_SNAPSHOT, QUEUED};
+use ichor_crds::conditions::{WAITING, machine::OUTSIDE_WINDOW};
+use ichor_crds::{MachineOperationPhase, OperationPhase, TalosOperation};
+use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt as _;
+
+/// Returns the place of an operation in the order.
+pub fn place(operation: &TalosOperation) -> (Option<Timestamp>, String) {
+    let created = operation.metadata.creation_timestamp.as_ref();
+    (created.map(|time| time.0), operation.name_any())
+}
+
+/// Returns the reason for which an operation waits, if it goes on by itself.
+pub fn waiting_reason(operation: &TalosOperation) -> Option<&str> {
+    let mut conditions = operation.status.as_ref()?.conditions.iter();
+    let waiting = conditions.find(|it| it.type_ == WAITING)?;
+    Some(&waiting.reason)
+}
+
+/// Whether an operation waits for a maintenance window, or for its turn in one.
+pub fn is_scheduled(operation: &TalosOperation) -> bool {
+    matches!(waiting_reason(operation), Some(OUTSIDE_WINDOW | QUEUED))
+}
+
+/// Returns the older rollout for which this one waits. One that has failed, or waits for anything else, holds up no other.
+pub fn older_rollout<'a>(
+    facts: &OperationFacts,
+    others: impl Iterator<Item = &'a TalosOperation>,
+) -> Option<Wait> {
+    let own = &facts.operation;
+    let windows = window::binding(facts.cluster.as_ref()?, &own.spec);
+    let mut entries = own.status.iter().flat_map(|it| &it.machines);
+    let has_begun = entries.any(|it| it.phase == MachineOperationPhase::Completed);
+    if windows.is_empty() || has_begun {
+        return None;
+    }
+    let is_ahead = |other: &&TalosOperation| {
+        other.spec.cluster_ref == own.spec.cluster_ref
+            && place(other) < place(own)
+            && Kind::of(&other.spec).start == Start::Gated
+            && goes_on(other)
+    };
+    let first = others.filter(is_ahead).min_by_key(|other| place(other))?;
+    let text = format!("talosoperation/{} goes first", first.name_any());
+    Some(Wait::new(QUEUED, text))
+}
+
+fn goes_on(operation: &TalosOperation) -> bool {
+    let phase = operation.status.as_ref().map(|it| it.phase);
+    let is_moving = phase == Some(OperationPhase::InProgress)
+        || is_scheduled(operation)
+        || waiting_reason(operation) == Some(AWAITING_SNAPSHOT);
+    is_moving && !is_over(operation) && operation.metadata.deletion_timestamp.is_none()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::operations::tests::{at, snapshot};
+    use ichor_crds::{MaintenanceWindow, OperationKind};
+    use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+    use serde_json::json;
+
+    #[test]
+    fn a_rollout_waits_for_an_older_one_that_goes_on_by_itself() {
+        let waits = |reason: &str| {
+            let waiting = json!({"type": WAITING, "status": "True", "reason": reason, "message": "", "lastTransitionTime": "2026-12-01T00:00:00Z"});
+            json!({"phase": "Paused", "conditions": [waiting]})
+        };
+        let failed = json!({"phase": "Paused", "failureReason": "why"});
+        for (created, status, has_windows, is_now, want) in [
+            (1, waits(OUTSIDE_WINDOW), true, false, true),
+            (1, json!({"phase": "InProgress"}), true, false, true),
+            (3, waits(OUTSIDE_WINDOW), true, false, false),
+            (1, waits(OUTSIDE_WINDOW), true, true, false),
+            (1, json!({"phase": "InProgress"}), false, false, false),
+            (1, waits("ClusterLockHeld"), true, false, false),
+            (1, waits("Paused"), true, false, false),
+            (1, failed, true, false, false),
+            (1, json!({"phase": "Completed"}), true, false, false),
+        ] {
+            let mut facts = snapshot(OperationKind::EtcdDefragment);
+            facts.operation.metadata.creation_timestamp = Some(Time(at(2)));
+            let mut other = facts.operation.clone();
+            other.metadata.creation_timestamp = Some(Time(at(created)));
+            other.status = serde_json::from_value(status.clone()).expect("a status");
+            facts.operation.spec.ignore_maintenance_windows = Some(is_now);
+            let cluster = facts.cluster.as_mut().expect("a cluster");
+            cluster.spec.maintenance_windows =
+                Vec::from_iter(has_windows.then(MaintenanceWindow::default));
+            let wait = older_rollout(&facts, [&other].into_iter());
+            assert_eq!(
+                wait.is_some(),
+                want,
+                "{created} {status} {has_windows} {is_now}"
+            );
+        }
+    }
+}
