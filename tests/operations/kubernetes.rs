@@ -27,16 +27,16 @@ const COMPONENTS: [&str; 4] = [
 ];
 
 /// An adopted cluster in its own control plane.
-struct Home {
+pub(super) struct Home {
     /// How often a lost change of the configuration was resumed.
     resumed: AtomicUsize,
-    world: World,
-    cluster: ExistingCluster,
+    pub(super) world: World,
+    pub(super) cluster: ExistingCluster,
     client: kube::Client,
 }
 
 impl Home {
-    async fn start() -> Result<Self> {
+    pub(super) async fn start(names: &[&str]) -> Result<Self> {
         let flags = [
             ("--operation-watch-interval", "500ms"),
             ("--operation-observe-timeout", "5s"),
@@ -45,8 +45,8 @@ impl Home {
             ("--machine-probe-interval", "5s"),
         ];
         let world = World::start_with(common::ichor(), &flags).await?;
-        let names = ["cp-1", "cp-2", "cp-3", "worker-1", "worker-2", "worker-3"];
-        let machines = names.map(|it| ExistingMachine::new(it, "v1.13", "v1.13.9", &[MIRROR]));
+        let machine = |name: &&str| ExistingMachine::new(name, "v1.13", "v1.13.9", &[MIRROR]);
+        let machines: Vec<_> = names.iter().map(machine).collect();
         let cluster = ExistingCluster::start(&world.plane, "home", &machines).await?;
         let client = world.plane.client().await?;
         let home = Self {
@@ -65,7 +65,7 @@ impl Home {
         Ok(home)
     }
 
-    async fn ichor(&self, line: &str) -> Result<CommandOutput> {
+    pub(super) async fn ichor(&self, line: &str) -> Result<CommandOutput> {
         run(
             &self.world.plane.kubectl(),
             &line.split(' ').collect::<Vec<_>>(),
@@ -74,7 +74,7 @@ impl Home {
         .await
     }
 
-    async fn kubectl(&self, line: &str) -> Result<String> {
+    pub(super) async fn kubectl(&self, line: &str) -> Result<String> {
         self.world
             .plane
             .kubectl()
@@ -114,7 +114,7 @@ impl Home {
     }
 
     /// Waits until all machines are ready with these versions, and so run what Ichor renders.
-    async fn converged(&self, talos: &str, kubernetes: &str) -> Result<()> {
+    pub(super) async fn converged(&self, talos: &str, kubernetes: &str) -> Result<()> {
         let machines: Api<TalosMachine> = Api::namespaced(self.client.clone(), NAMESPACE);
         eventually("the machines to be ready", async || {
             for machine in machines.list(&ListParams::default()).await? {
@@ -137,7 +137,7 @@ impl Home {
         .await
     }
 
-    async fn set(&self, spec: Value) -> Result<()> {
+    pub(super) async fn set(&self, spec: Value) -> Result<()> {
         let change = json!({"spec": spec});
         eventually("the change to be admitted", async || {
             let merged = self
@@ -173,7 +173,7 @@ impl Home {
         .await
     }
 
-    async fn operations(&self) -> Result<Vec<TalosOperation>> {
+    pub(super) async fn operations(&self) -> Result<Vec<TalosOperation>> {
         let operations: Api<TalosOperation> = Api::namespaced(self.client.clone(), NAMESPACE);
         Ok(operations.list(&ListParams::default()).await?.items)
     }
@@ -311,7 +311,8 @@ fn planned(plan: &CommandOutput, step: &str) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_follows_its_spec_although_the_controller_is_killed_at_each_step() -> Result<()> {
-    let mut home = Home::start().await?;
+    let mut home =
+        Home::start(&["cp-1", "cp-2", "cp-3", "worker-1", "worker-2", "worker-3"]).await?;
     let talos = home.ichor("upgrade talos v1.14.3 --dry-run").await?;
     let kubernetes = home.ichor("upgrade kubernetes 1.33.1 --dry-run").await?;
     check_order(
@@ -337,7 +338,7 @@ async fn a_cluster_follows_its_spec_although_the_controller_is_killed_at_each_st
     check_output(
         &home.ichor(&format!("operation follow {first}")).await?,
         0,
-        &["no longer asks for it"],
+        &["Cancelled", "no longer asks for it"],
     )?;
     home.kubectl(&format!("delete talosoperation {first} -n {NAMESPACE}"))
         .await?;

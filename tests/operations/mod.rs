@@ -13,6 +13,7 @@ pub mod storage;
 mod surprises;
 mod upgrades;
 mod volumes;
+mod window;
 
 use crate::common;
 use anyhow::{Context as _, Result, ensure};

@@ -34,10 +34,10 @@ fn about(request: &NodeRequest<'_>) -> Vec<String> {
             "Ichor powers the machine off WITHOUT A DRAIN. It stays off until you start it again."
         }
         OperationKind::Reboot => {
-            "Ichor drains the machine, reboots it, and waits until it is back."
+            "Ichor reboots the machine in the steps below, and waits until it is back."
         }
         OperationKind::PowerOff => {
-            "Ichor drains the machine and powers it off. It stays off until you start it again."
+            "Ichor powers the machine off in the steps below. It stays off until you start it again."
         }
         OperationKind::Reset => {
             "Ichor drains the machine and wipes it: everything on STATE and EPHEMERAL will be lost, and so will separate \

@@ -200,7 +200,7 @@ pub struct RenderArgs {
 #[derive(Debug, Args)]
 pub struct DiffArgs {
     /// Name or hostname of a TalosMachine.
-    #[arg(value_name = "MACHINE", value_parser = names::machine, required_unless_present_any = ["cluster", "contract"])]
+    #[arg(value_name = "MACHINE", value_parser = names::machine)]
     pub name: Option<String>,
     /// Cluster of the machine. Without MACHINE, compare all its machines, or show what --patch would change on them.
     #[arg(long, value_name = "NAME", value_parser = names::object)]

@@ -84,18 +84,20 @@ async fn diff(args: &DiffArgs) -> anyhow::Result<ExitCode> {
         let objects = read_cluster(&client, &connect.namespace, args.cluster.as_deref()).await?;
         return show(&objects.preview_contract(&objects.select(&args.machines)?, contract));
     }
-    match (
-        args.name.as_deref(),
-        args.cluster.as_deref(),
-        &args.common.patch,
-    ) {
-        (None, Some(cluster), Some(patch)) => preview(args, cluster, patch).await,
-        (None, Some(cluster), None) => Box::pin(compare_all(args, cluster)).await,
-        (name, cluster, _) => {
-            let differs =
-                Box::pin(compare(name.unwrap_or_default(), cluster, &args.common)).await?;
-            Ok(ExitCode::from(u8::from(differs)))
-        }
+    let common = &args.common;
+    if let Some(name) = &args.name {
+        let differs = Box::pin(compare(name, args.cluster.as_deref(), common)).await?;
+        return Ok(ExitCode::from(u8::from(differs)));
+    }
+    let client = common
+        .connect
+        .client(common.kube_context.as_deref())
+        .await?;
+    let cluster =
+        super::scope::or_only(&client, &common.connect.namespace, args.cluster.as_deref()).await?;
+    match &common.patch {
+        Some(patch) => preview(args, &cluster, patch).await,
+        None => Box::pin(compare_all(args, &cluster)).await,
     }
 }
 
