@@ -11,6 +11,7 @@ pub mod machines;
 pub mod node;
 pub mod operations;
 pub mod overview;
+pub mod policies;
 pub mod reclaim;
 pub mod setup;
 pub mod support;

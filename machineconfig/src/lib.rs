@@ -4,6 +4,7 @@
 //! Patches work like Talos's own patcher [patch-like-talos]. The required data about Talos's documents is in
 //! `data/talos.json`, which `tests/oracle` generates from Talos's published types.
 
+mod arguments;
 mod component;
 mod conceal;
 mod config;
@@ -31,6 +32,7 @@ mod trust;
 mod typos;
 mod yaml;
 
+pub use arguments::argument_number;
 pub use component::{Component, at_version, image_version, without_variant};
 pub use conceal::Concealed;
 pub use config::{Config, Document};
@@ -43,8 +45,7 @@ pub use node::NodeChanges;
 pub use patch::Patch;
 pub use protect::{Circumstances, Forbidden, Protected, Trial, protected_changes};
 pub use reject::{
-    Finding, Rejection, Weight, argument_number, findings, is_label_key, is_label_value,
-    size_in_bytes, size_problem,
+    Finding, Rejection, Weight, findings, is_label_key, is_label_value, size_in_bytes, size_problem,
 };
 pub use render::{
     Input, RankedPatch, RenderError, Running, Skipped, disk_expression, kubernetes_version, render,

@@ -14,7 +14,6 @@ mod reach;
 mod volumes;
 
 pub use labels::{is_label_key, is_label_value};
-pub use machine::argument_number;
 pub use volumes::{size_in_bytes, size_problem};
 
 use crate::config::{Config, Document};

@@ -89,7 +89,11 @@ async fn record_0095_a_destroyed_etcd_is_restored_and_a_failed_restore_is_resume
     check_output(
         &paused,
         3,
-        &["is LOST", "LAST COPY: shop/db", "no space left on device"],
+        &[
+            "is LOST",
+            "MAY LOSE THEIR DATA: shop/db",
+            "no space left on device",
+        ],
     )?;
 
     let name = desk

@@ -87,28 +87,6 @@ impl Cluster {
         for operation in self.running_operations() {
             self.check_result(operation).await?;
         }
-        eventually("the condition Healthy", async || {
-            self.check_health().await.map(Some)
-        })
-        .await
-    }
-
-    /// No released version has written the condition `Healthy`.
-    async fn check_health(&self) -> Result<()> {
-        let kinds = "talosclusters,talosmachines";
-        let arguments = ["get", kinds, "-n", NAMESPACE, "-o", "json"];
-        let all: Value = serde_json::from_str(&self.site.kubectl.run(&arguments).await?)?;
-        for object in all["items"].as_array().into_iter().flatten() {
-            let conditions = object["status"]["conditions"].as_array();
-            let mut conditions = conditions.into_iter().flatten();
-            let is_ready = conditions
-                .clone()
-                .any(|it| it["type"] == "Ready" && it["status"] == "True");
-            ensure!(
-                !is_ready || conditions.any(|it| it["type"] == "Healthy"),
-                "{object}"
-            );
-        }
         Ok(())
     }
 
@@ -251,6 +229,13 @@ impl Cluster {
         let mut conditions = status["conditions"].as_array().into_iter().flatten();
         let is_done = conditions.any(|one| one["type"] == wanted && one["status"] == "True");
         ensure!(is_done && status["reboot"].is_null(), "{status}");
+        // No released version has written the condition `Healthy`.
+        let mut conditions = status["conditions"].as_array().into_iter().flatten();
+        let has_health = stored["kind"] == "TalosCluster" || stored["kind"] == "TalosMachine";
+        ensure!(
+            !has_health || conditions.any(|one| one["type"] == "Healthy"),
+            "{status}"
+        );
         let restarted = [
             &stored["status"]["machines"][0]["hostname"],
             &stored["status"]["nodeName"],

@@ -1,9 +1,9 @@
 //! Recognises the `PodDisruptionBudgets` that never let a drain end.
 
-use super::drain::{PodFacts, covers};
 use super::volumes::objects::qualified;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use kube::core::{Selector, SelectorExt as _};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
@@ -68,14 +68,17 @@ impl Budget {
         allows_none && self.metadata.owner_references.is_empty()
     }
 
-    /// Whether it is over this Pod of a Deployment or a `StatefulSet`. Longhorn opens those over its own kinds of Pods, and Ichor stays.
-    pub fn keeps(&self, pod: &PodFacts, labels: &BTreeMap<String, String>) -> bool {
-        matches!(pod.owner_kind.as_str(), "ReplicaSet" | "StatefulSet")
-            && !pod.is_ichor
-            && !pod.is_terminating
-            && pod.namespace == self.metadata.namespace
-            && self.selects(labels)
+    /// Whether it is over a Pod in this namespace with these labels.
+    pub fn is_over(&self, namespace: &str, labels: &BTreeMap<String, String>) -> bool {
+        namespace == self.metadata.namespace && self.selects(labels)
     }
+}
+
+/// Whether a `PodDisruptionBudget` with this selector applies to a pod with these labels. An empty selector applies to every pod of its
+/// namespace, and a missing one to none.
+pub fn covers(selector: Option<LabelSelector>, labels: &BTreeMap<String, String>) -> bool {
+    let selector = selector.map(Selector::try_from);
+    selector.is_some_and(|selector| selector.is_ok_and(|it| it.matches(labels)))
 }
 
 /// Returns a number of Pods. Kubernetes rounds a percentage up.

@@ -1,42 +1,14 @@
 //! Interprets the sizes of the database of etcd, rounds them for statuses, and puts them in words.
 
+pub use crate::config::etcd_quota::{DEFAULT_QUOTA, quota};
 use ichor_crds::conditions::{READY, machine::CURRENT_CONFIG_UNAVAILABLE};
 use ichor_crds::{EtcdAlarm, EtcdDatabase, TalosMachine};
-use ichor_machineconfig::{Config, argument_number};
 
 pub(crate) const MIB: i64 = 1 << 20;
-/// The quota of an etcd without `quota-backend-bytes`.
-pub const DEFAULT_QUOTA: i64 = 2048 * MIB;
 /// A status has sizes in multiples of this fraction of the quota.
 const STEPS: i64 = 64;
 /// Share of the quota from which a database is nearly full, as in the alert.
 const NEARLY_FULL_PERCENT: i64 = 80;
-
-/// Returns the quota in the configuration of a control plane; `None` if it is switched off. Talos does not report the quota that etcd runs with.
-pub fn quota(config: &Config) -> Option<i64> {
-    let mut documents = config.documents().iter();
-    let main = documents.find(|it| it.kind() == "v1alpha1");
-    let pointer = "/cluster/etcd/extraArgs/quota-backend-bytes";
-    let bytes = main.and_then(|it| argument_number(it.value().pointer(pointer)?));
-    match bytes {
-        None | Some(0) => Some(DEFAULT_QUOTA),
-        Some(bytes) => (bytes > 0).then_some(bytes),
-    }
-}
-
-/// Says why a machine must not get the quota of `after`: its database is larger already, so etcd would refuse all writes.
-pub fn quota_below_size(machine: &TalosMachine, before: &Config, after: &Config) -> Option<String> {
-    let database = machine.status.as_ref()?.etcd.as_deref()?;
-    let new = quota(after)?;
-    let is_lowered = quota(before).is_none_or(|old| new < old);
-    (is_lowered && new <= database.size_bytes).then(|| {
-        format!(
-            "the quota of etcd would be {new} bytes, but its database has about {} already, so etcd would refuse all writes. Raise \
-             cluster.etcd.extraArgs.quota-backend-bytes, or defragment first",
-            database.size_bytes
-        )
-    })
-}
 
 /// Returns a database for the status of its machine. A size keeps its `stored` value until it differs by a whole step, because even an idle
 /// etcd grows and shrinks with each compaction [steady-state-writes-nothing].
@@ -201,49 +173,5 @@ mod tests {
         };
         assert_eq!(of_cluster(&all.each_ref()), Some(want));
         assert_eq!(of_cluster(&[]), None);
-    }
-
-    #[test]
-    fn a_quota_that_etcd_cannot_read_or_has_exceeded_is_refused() {
-        let config = |quota: &str| {
-            let text =
-                format!("cluster: {{etcd: {{extraArgs: {{quota-backend-bytes: {quota}}}}}}}");
-            Config::parse(&text).expect("a configuration")
-        };
-        let mut machine = crate::operations::tests::machine("a", "a", "controlplane");
-        machine.status.get_or_insert_default().etcd = Some(Box::new(sized(128, 32)));
-        for (before, after, is_unreadable, is_exceeded) in [
-            ("'0'", "'8589934592'", false, false),
-            ("'0'", "8Gi", true, false),
-            ("'0'", "['8Gi', '8589934592']", true, false),
-            ("'0'", "'8192'", false, true),
-            ("'8192'", "'8192'", false, false),
-        ] {
-            let findings = ichor_machineconfig::findings(&config(after));
-            let is_named = findings
-                .iter()
-                .any(|found| found.text.contains("a number of bytes"));
-            let refusal = quota_below_size(&machine, &config(before), &config(after));
-            assert_eq!(
-                (is_named, refusal.is_some()),
-                (is_unreadable, is_exceeded),
-                "{after}"
-            );
-        }
-    }
-
-    #[test]
-    fn the_quota_is_read_as_etcd_reads_it() {
-        for (arguments, want) in [
-            ("{}", Some(DEFAULT_QUOTA)),
-            ("{quota-backend-bytes: '0'}", Some(DEFAULT_QUOTA)),
-            ("{quota-backend-bytes: '8589934592'}", Some(8 << 30)),
-            ("{quota-backend-bytes: ['1', '4096']}", Some(4096)),
-            ("{quota-backend-bytes: '-1'}", None),
-        ] {
-            let text = format!("cluster: {{etcd: {{extraArgs: {arguments}}}}}");
-            let config = Config::parse(&text).expect("a configuration");
-            assert_eq!(quota(&config), want, "{arguments}");
-        }
     }
 }

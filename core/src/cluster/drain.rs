@@ -4,8 +4,6 @@ use super::budgets::Budget;
 use crate::support::text::{LINE_MAX, listed, shorten};
 use crate::support::time::parse_duration;
 use ichor_crds::TalosCluster;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
-use kube::core::{Selector, SelectorExt as _};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
@@ -85,7 +83,12 @@ impl Obstacle {
         closed: &[Budget],
         settings: &DrainSettings,
     ) -> Option<Self> {
-        let budgets = closed.iter().filter(|budget| budget.keeps(&pod, labels));
+        // Longhorn opens the budgets over its own kinds of Pods, and Ichor stays.
+        let may_be_kept = matches!(pod.owner_kind.as_str(), "ReplicaSet" | "StatefulSet")
+            && !pod.is_ichor
+            && !pod.is_terminating;
+        let keeps = |budget: &&Budget| may_be_kept && budget.is_over(&pod.namespace, labels);
+        let budgets = closed.iter().filter(keeps);
         let budgets: Vec<_> = budgets.map(Budget::qualified_name).collect();
         let forbidden = plan(std::slice::from_ref(&pod), settings, false).missing_settings();
         (forbidden.is_some() || !budgets.is_empty()).then_some(Self { pod, budgets })
@@ -280,13 +283,6 @@ impl DrainPlan<'_> {
 fn names(pods: &[&PodFacts]) -> String {
     let names: Vec<String> = pods.iter().map(ToString::to_string).collect();
     listed(&names)
-}
-
-/// Whether a `PodDisruptionBudget` with this selector applies to a pod with these labels. An empty selector applies to every pod of its
-/// namespace, and a missing one to none.
-pub fn covers(selector: Option<LabelSelector>, labels: &BTreeMap<String, String>) -> bool {
-    let selector = selector.map(Selector::try_from);
-    selector.is_some_and(|selector| selector.is_ok_and(|it| it.matches(labels)))
 }
 
 /// Explains why a pod was not evicted. `budgets` has the budgets that apply to it if they are the reason, and `answer` is what the API

@@ -187,7 +187,11 @@ fn a_budget_covers_the_pods_that_its_selector_matches() {
         (expression("Unknown"), false),
     ] {
         let parsed = serde_json::from_value(selector.clone()).expect("a selector");
-        assert_eq!(covers(parsed, &labels), want, "{selector}");
+        assert_eq!(
+            crate::cluster::budgets::covers(parsed, &labels),
+            want,
+            "{selector}"
+        );
     }
 }
 

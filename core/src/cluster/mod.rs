@@ -11,7 +11,6 @@ mod health;
 pub mod lease;
 pub mod manifests;
 pub mod nodes;
-pub mod policies;
 pub mod quorum;
 pub mod skew;
 mod versions;
@@ -19,7 +18,7 @@ pub mod vip;
 pub mod volumes;
 
 pub use health::{add_health, affects_health};
-pub use versions::versions;
+pub use versions::{add_versions, versions};
 
 use crate::Notice;
 use ichor_crds::conditions::{BOOTSTRAP_LOST, PAUSED, READY, cluster as reason};

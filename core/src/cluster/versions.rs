@@ -73,7 +73,7 @@ pub fn versions(machine: &TalosMachine) -> [Option<&str>; 3] {
 
 /// Adds the versions of the machines that run to the status of their cluster. Only clusters that Ichor configures or upgrades have them.
 /// `policy` says what the upgrade policy does about a difference.
-pub(super) fn add_versions<'a>(
+pub fn add_versions<'a>(
     status: &mut TalosClusterStatus,
     cluster: &TalosCluster,
     machines: impl Iterator<Item = &'a TalosMachine>,

@@ -2,6 +2,7 @@
 
 pub mod claims;
 pub mod configuration;
+pub mod etcd_quota;
 pub mod fleet;
 pub mod image;
 pub mod install_settings;

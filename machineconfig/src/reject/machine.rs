@@ -2,6 +2,7 @@
 //! `v1alpha1/v1alpha1_validation.go` in `pkg/machinery/config/types`).
 
 use super::{Finding, Weight, at};
+use crate::arguments::argument_number;
 use crate::config::Document;
 use crate::schema::MAIN;
 use serde_json::Value;
@@ -66,16 +67,4 @@ fn unreadable_numbers(document: &Document) -> Vec<Finding> {
             ))
         })
         .collect()
-}
-
-/// Reads the value of an argument as a decimal number. Of a repeated one, a program takes the last.
-pub fn argument_number(value: &Value) -> Option<i64> {
-    match value {
-        Value::Array(all) => {
-            let numbers: Option<Vec<_>> = all.iter().map(argument_number).collect();
-            numbers?.pop()
-        }
-        Value::String(text) => text.parse().ok(),
-        other => other.as_i64(),
-    }
 }

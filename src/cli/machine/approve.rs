@@ -57,8 +57,8 @@ const OTHER_FINGERPRINT: &str = "Talos issues a new certificate at each boot, an
   # A machine with several disks
   ichor machine approve NAME --role worker --hostname worker-8 --disk S4YNNE0N801234
 
-  # A control plane with a static address
-  ichor machine approve NAME --role controlplane --addresses 10.5.0.11/24 --gateways 10.5.0.1 --nameservers 10.5.0.1
+  # A worker with a static address
+  ichor machine approve NAME --role worker --addresses 10.5.0.11/24 --gateways 10.5.0.1
 
   # Three workers; the command asks for the fingerprint of each
   ichor machine approve NAME NAME NAME --role worker --hostname worker-1,worker-2,worker-3

@@ -1,5 +1,5 @@
 //! Reconciles TalosClusters: reports whether their secrets bundle is usable, their cluster ID, the health and the versions of their machines, the
-//! size of etcd, and outdated manifests. Creates the operations of their policies (`ichor_core::cluster::policies`).
+//! size of etcd, and outdated manifests. Creates the operations of their policies (`ichor_core::policies`).
 
 mod looks;
 mod metrics;
@@ -17,12 +17,12 @@ use crate::runtime::clock;
 use ichor_core::Notice;
 use ichor_core::backup::wiped::{self, EtcdState};
 use ichor_core::cilium::{self, ControlPlane, Found};
-use ichor_core::cluster::policies::{self, POLICIES};
 use ichor_core::cluster::{Secrets, add_health, affects_health, notices, report, versions};
 use ichor_core::cluster::{database, vip};
 use ichor_core::config::rotation;
 use ichor_core::machines::{configures_machines, is_running, keys_differ, keys_hash};
 use ichor_core::operations::{is_over, reboot_policy};
+use ichor_core::policies::{self, POLICIES};
 use ichor_core::support::text::remote;
 use ichor_crds::{ManifestObject, TalosCluster, TalosClusterStatus, TalosMachine, TalosOperation};
 use ichor_machineconfig::Keys;

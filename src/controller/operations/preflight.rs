@@ -2,8 +2,8 @@
 
 use super::context::Context;
 use ichor_core::operations::preflight::{self, Facts, Readings};
-use ichor_core::operations::steps::Task;
-use ichor_core::operations::{OperationFacts, Procedure, Report};
+use ichor_core::operations::steps::{StepError, Task};
+use ichor_core::operations::{Halt, Kind, OperationFacts, Procedure, Report, halted};
 
 /// Returns what the operation does instead of starting these tasks. It reads only for the checks that can hold it.
 pub async fn check(context: &Context, snapshot: &OperationFacts, tasks: &[Task]) -> Option<Report> {
@@ -28,6 +28,15 @@ pub async fn check(context: &Context, snapshot: &OperationFacts, tasks: &[Task])
             Ok(nodes) => Box::pin(nodes.for_drains(&facts)).await,
             Err(refused) => (Err(refused.to_string()), Err(refused.to_string())),
         };
+    }
+    // A shutdown or another request may have taken the API down. A rollout waits for that without a limit.
+    if readings.capacity.is_err()
+        && !facts.drains().is_empty()
+        && Kind::of(&snapshot.operation.spec).is_rollout()
+        && let Err(busy) = context.runner(&snapshot.operation).lock().await
+        && let StepError::Wait(wait) = StepError::from(busy)
+    {
+        return Some(halted(snapshot, Halt::Wait(wait), &context.settings));
     }
     let findings = preflight::findings(&facts, &readings);
     preflight::hold(snapshot, &findings, &context.settings)

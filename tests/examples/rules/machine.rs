@@ -153,6 +153,12 @@ fn network() -> Vec<Case> {
         ),
         rule(
             WORKER,
+            "must be IP addresses such as 10.5.0.1",
+            json!({"network": {"nameservers": ["router"]}}),
+            json!({"network": {"nameservers": ["10.5.0.1"]}}),
+        ),
+        rule(
+            WORKER,
             "a route requires a gateway, or a network that is on the link itself, such as 10.5.0.1/32",
             json!({"network": {"routes": [{"network": "0.0.0.0/0"}]}}),
             json!({"network": {"routes": [{"network": "10.9.0.1/32"}, {"gateway": "10.9.0.1"}]}}),

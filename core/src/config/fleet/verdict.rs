@@ -95,7 +95,7 @@ impl Fleet<'_> {
                 add(&mut verdict.known, text);
             }
         }
-        if let Some(text) = crate::cluster::database::quota_below_size(machine, before, after) {
+        if let Some(text) = crate::config::etcd_quota::quota_below_size(machine, before, after) {
             verdict.note(concealed.message(&text), false, true);
         }
         let runs = self.kubernetes_release();

@@ -4,6 +4,7 @@
 //! line and the page show the findings of the whole plan. The controller runs the same list for each batch, and [`hold`] stops the batch until
 //! a person has confirmed the findings that need it.
 
+mod components;
 mod data;
 mod drain;
 mod facts;
@@ -15,11 +16,11 @@ mod request;
 #[cfg(test)]
 mod tests;
 
+pub use components::Components;
 pub use data::{as_recorded, losses, of_impact};
 pub use facts::{Facts, Reading, Readings};
 pub use held::{hold, is_held, needs_preflight, unaccepted, unconfirmed_claims};
 pub use images::overlay_change;
-pub use kubernetes::Components;
 
 use crate::support::text::listed;
 use ichor_crds::Acceptance;

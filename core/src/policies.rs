@@ -1,7 +1,7 @@
 //! The policies of a cluster, which create operations by themselves. Each is a pure function in [`POLICIES`].
 
-use super::versions::add_versions;
 use crate::cilium::{self, ControlPlane, Found};
+use crate::cluster::add_versions;
 use crate::operations::{defragment_policy, policy, reboot_policy, unfinished_cilium_upgrade};
 use ichor_crds::{
     OperationKind, TalosCluster, TalosClusterStatus, TalosMachine, TalosOperation,
