@@ -130,10 +130,12 @@ async fn a_broken_stream_is_uncertain_and_still_installs() {
 async fn a_failed_boot_falls_back_unless_a_second_install_replaced_the_old_version() {
     for (installs, version) in [(1, "v1.13.9"), (2, "v1.14.0")] {
         let (_fleet, node, connection) = machine("v1.13.9").await;
-        for _ in 0..installs {
+        for number in 1..=installs {
+            if number == installs {
+                node.fail_next_boot();
+            }
             install(&connection, "v1.14.0").await.expect("installed");
         }
-        node.fail_next_boot();
         boots(&node, connection.reboot()).await;
         assert_eq!(node.talos_version(), version);
     }

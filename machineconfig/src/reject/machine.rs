@@ -5,7 +5,6 @@ use super::{Finding, Weight, at};
 use crate::arguments::argument_number;
 use crate::config::Document;
 use crate::schema::MAIN;
-use serde_json::Value;
 
 const API_ACCESS: &str = "machine.features.kubernetesTalosAPIAccess";
 
