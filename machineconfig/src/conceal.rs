@@ -60,6 +60,11 @@ impl Concealed {
         }
     }
 
+    /// Whether any patch was revealed.
+    pub(crate) fn has_known(&self) -> bool {
+        !self.known.is_empty()
+    }
+
     /// Whether this is a text of a revealed patch.
     pub(crate) fn is_known(&self, value: &Value) -> bool {
         value.as_str().is_some_and(|text| self.known.contains(text))

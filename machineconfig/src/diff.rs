@@ -58,7 +58,10 @@ fn differences(current: &Config, rendered: &Config, concealed: &Concealed) -> Ve
         match old.remove(&new.id) {
             Some(old) if old.value == new.value => {}
             Some(old) => compare_documents(old, new, concealed, &mut found),
-            None => add(&mut found, whole(new, true)),
+            None => {
+                add(&mut found, whole(new, true));
+                add_known_settings(new, concealed, &mut found);
+            }
         }
     }
     let documents = current.documents().iter();
@@ -122,10 +125,7 @@ fn add(found: &mut Vec<Difference>, difference: Difference) {
 /// The difference of a document that only one of the configurations has. Its effect is the greatest one of its
 /// settings.
 fn whole(document: &Document, added: bool) -> Difference {
-    let mut settings = normalize::of(document);
-    if let Some(fields) = settings.as_object_mut() {
-        fields.retain(|key, _| !["apiVersion", "kind", "name"].contains(&key.as_str()));
-    }
+    let settings = settings_of(document);
     let mut found = Vec::new();
     let (old, new) = if added {
         (None, Some(&settings))
@@ -143,6 +143,34 @@ fn whole(document: &Document, added: bool) -> Difference {
         rendered: new.map(|_| PRESENT.to_owned()),
         effect: effect(&found),
     }
+}
+
+/// Adds those settings of a new document that the reader has written.
+fn add_known_settings(document: &Document, concealed: &Concealed, found: &mut Vec<Difference>) {
+    if !concealed.has_known() {
+        return;
+    }
+    let mut all = Vec::new();
+    let settings = settings_of(document);
+    Comparison::of(document, concealed, &mut all).compare(
+        None,
+        Some(&settings),
+        Place::top(document),
+    );
+    for setting in all {
+        let value = setting.rendered.as_deref();
+        if value.is_some_and(|text| concealed.is_known(&text.into())) {
+            add(found, setting);
+        }
+    }
+}
+
+fn settings_of(document: &Document) -> Value {
+    let mut settings = normalize::of(document);
+    if let Some(fields) = settings.as_object_mut() {
+        fields.retain(|key, _| !["apiVersion", "kind", "name"].contains(&key.as_str()));
+    }
+    settings
 }
 
 const PRESENT: &str = "(present)";

@@ -176,16 +176,11 @@ spec:
       annotations:
         summary: A machine cannot be drained for its reboot
         description: Its Node is cordoned, and other machines of the cluster wait for it. ichor machine list -n ichor-system shows which machine it is, and ichor machine show NAME -n ichor-system names the pods that cannot be evicted.
-    # The time includes a closed maintenance window, so the wait for a turn counts again only a day after the window has opened.
     - alert: IchorChangeWaits
       expr: >-
         max by (reason) (ichor_machine_wait_seconds{job="ichor", joined="true",
         reason=~"Cluster(LockHeld|ShuttingDown|Transitioning)|HealthCheckFailed|OperationInProgress|Paused|RebootRequired"})
         > 86400
-        unless (
-          max by (reason) (ichor_machines{job="ichor", reason!~"Paused|RebootRequired"})
-          and on () max_over_time(ichor_machines{job="ichor", reason="OutsideMaintenanceWindow"}[1d]) > 0
-        )
       labels: {severity: warning}
       annotations:
         summary: A change of a machine has been waiting for more than a day, with reason {{ $labels.reason }}

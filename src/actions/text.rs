@@ -1,7 +1,9 @@
 //! Formats texts for people. Long lines are wrapped, but commands are not, and hidden characters are escaped.
 
 use ichor_core::support::text::namespace_flag;
+use ichor_crds::TalosMachine;
 use ichor_crds::text::escape_lines;
+use kube::ResourceExt as _;
 use std::time::Duration;
 
 /// Width of a line of text.
@@ -9,6 +11,14 @@ pub const WIDTH: usize = 88;
 
 /// Programs whose commands are never wrapped.
 const PROGRAMS: [&str; 3] = ["ichor ", "kubectl ", "talosctl "];
+
+/// Returns the words by which a command finds a machine. Another cluster may have a machine with the same host name.
+pub fn machine_words(machine: &TalosMachine) -> String {
+    match machine.hostname().zip(machine.spec.cluster_ref.as_ref()) {
+        Some((hostname, cluster)) => format!("{hostname} --cluster {}", cluster.name),
+        None => machine.name_any(),
+    }
+}
 
 /// Wraps a text to lines of at most `width` columns. If a paragraph with a command is too long, the command gets its own line. It is
 /// indented by two columns and never wrapped, so that it can be copied.

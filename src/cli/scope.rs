@@ -13,7 +13,7 @@ use std::ffi::OsString;
 pub const VARIABLE: &str = "ICHOR_CLUSTER";
 /// Describes the variable in the help of the program.
 pub const HELP: &str = "\
-ICHOR_CLUSTER sets the default of --cluster. It is ignored with --yes and --write, and never chooses the cluster that a machine joins.";
+ICHOR_CLUSTER sets the default of --cluster. With --yes or --write, and in machine approve, name the cluster on the command line.";
 /// The ID of the group of [`ClusterName`]. `--yes` requires it.
 pub const NAMED: &str = "named_cluster";
 
@@ -76,9 +76,19 @@ pub fn parse(
     }
     args.insert(position, format!("--cluster={default}").into());
     // This fails if the command line names a cluster, or has a flag that excludes one.
-    let completed = program.try_get_matches_from(args).ok();
-    let completed = completed.filter(|matches| !is_unasked(matches));
-    completed.map_or(typed, Ok)
+    let Ok(completed) = program.try_get_matches_from(args) else {
+        return typed;
+    };
+    if is_unasked(&completed) {
+        // Without the variable, the command might act on another cluster than it names.
+        let text =
+            format!("{VARIABLE} is set, but this command asks no question; add --cluster NAME\n");
+        return typed.and(Err(clap::Error::raw(
+            ErrorKind::MissingRequiredArgument,
+            text,
+        )));
+    }
+    Ok(completed)
 }
 
 /// Returns the subcommand that the first words name, and the position of the word after them.
@@ -156,12 +166,8 @@ mod tests {
             "cluster list",
             "cluster reboot prod",
             "cluster shutdown prod --yes",
-            "upgrade talos v1.14.3 --yes",
-            "etcd defragment --yes",
             "etcd defragment --bundle secrets.yaml --control-planes 10.5.0.2",
-            "node power-off worker-7 --yes",
             "backup restore nightly",
-            "backup restore --from snapshots --yes",
             "machine approve worker-7 --role worker",
             "machine reclaim 10.5.0.7 --talosconfig file",
             "talosconfig --request access-x7k2p",
@@ -186,6 +192,20 @@ mod tests {
                 let named = format!("{line} --cluster prod");
                 assert_eq!(cluster(&named, default), Ok("prod".into()), "{line}");
             }
+        }
+    }
+
+    #[test]
+    fn a_command_that_does_not_ask_never_ignores_the_variable() {
+        for line in [
+            "upgrade talos v1.14.3 --yes",
+            "etcd defragment --yes",
+            "node power-off worker-7 --yes",
+            "backup restore --from snapshots --yes",
+        ] {
+            assert_eq!(cluster(line, None), Ok(String::new()), "{line}");
+            let missing = Err(ErrorKind::MissingRequiredArgument);
+            assert_eq!(cluster(line, Some("lab")), missing, "{line}");
         }
     }
 

@@ -291,7 +291,7 @@ func TestAlertsFireOnlyWhenTheyShould(t *testing.T) {
 func TestAWeekOfWaitingForAWindowFiresOnlyForASickMachine(t *testing.T) {
 	week := strings.Join([]string{
 		waits("OutsideMaintenanceWindow", true, "603000+60x29 stale"),
-		waits("ClusterTransitioning", true, "_x30 604800+60x30"),
+		waits("ClusterTransitioning", true, "_x30 0+60x30"),
 		`ichor_machines{job="ichor", reason="OutsideMaintenanceWindow"} 3x29 stale`,
 		`ichor_machines{job="ichor", reason="ClusterTransitioning"} _x30 2x30`,
 		`ichor_operation_paused_seconds{job="ichor"} 603000+60x29 0x30`,

@@ -17,7 +17,7 @@ use crate::node::membership::{MAINTENANCE, ready};
 use crate::support::status::set_progress;
 use crate::support::text::field;
 use crate::support::version::Minor;
-use ichor_crds::conditions::{PAUSED, READY, STALLED, VERSIONS_DIFFER};
+use ichor_crds::conditions::{PAUSED, READY, RECONCILING, STALLED, VERSIONS_DIFFER};
 use ichor_crds::conditions::{cluster as cluster_reason, machine as reason};
 use ichor_crds::{TalosCluster, TalosMachine, TalosMachineStatus, condition};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -79,6 +79,11 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
     } else {
         &text
     };
+    // The time of a wait, which alerts measure, starts again when the window opens.
+    let was_scheduled = ready(machine).is_some_and(|it| it.reason == reason::OUTSIDE_WINDOW);
+    if was_scheduled && reason != reason::OUTSIDE_WINDOW {
+        status.conditions.retain(|it| it.type_ != RECONCILING);
+    }
     set_ready(&mut status, machine, is_ready, reason, text, facts.now);
     show_health(&mut status, facts);
     show_pause(&mut status, facts);

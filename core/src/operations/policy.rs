@@ -201,6 +201,8 @@ pub fn decide(
     let unfinished = operations
         .iter()
         .find(|it| !is_over(it) && !is_policy_reboot(it));
+    // Nothing follows an upgrade that a person has cancelled.
+    let is_stopped = unfinished.is_none() && next.is_some_and(|wish| !is_new(wish, &handled));
     let (mut start, flag) = (None, namespace_flag(cluster.metadata.namespace.as_deref()));
     let note = match (next, unfinished) {
         (None, _) => open.next().map(|wish| {
@@ -215,7 +217,7 @@ pub fn decide(
             "an operation is not finished (ichor operation show {}{flag})",
             other.name_any()
         )),
-        (Some(wish), None) if !is_new(wish, &handled) => Some(
+        (Some(_), None) if is_stopped => Some(
             "the upgrade policy has handled these versions before, and does not start again; use ichor upgrade"
                 .to_owned(),
         ),
@@ -235,7 +237,11 @@ pub fn decide(
     let present = operations.iter().copied().filter(|it| !is_over(it));
     let present: Vec<_> = present.chain(&start).collect();
     Decision {
-        upcoming: upcoming(cluster, &wishes, &handled, &present),
+        upcoming: if is_stopped {
+            Vec::new()
+        } else {
+            upcoming(cluster, &wishes, &handled, &present)
+        },
         start,
         handled,
         note: note.or(on_hold),

@@ -149,6 +149,7 @@ fn only_another_change_of_the_spec_follows_a_deleted_operation() {
         world.reconcile().contains("does not start again"),
         "nor does Kubernetes follow"
     );
+    assert_eq!(world.decision().upcoming, []);
     world.want(["v1.14.4", "v1.36.1"]);
     assert_eq!(world.reconcile(), "TalosUpgrade");
 }

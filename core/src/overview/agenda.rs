@@ -2,6 +2,7 @@
 
 use super::{Assessment, Level, minute};
 use crate::operations::queue::place;
+use crate::operations::reboot_policy::is_policy_reboot;
 use crate::operations::steps::window;
 use crate::operations::{Kind, Start, is_over};
 use ichor_crds::{
@@ -44,6 +45,8 @@ enum Due {
 struct Work {
     subject: String,
     due: Due,
+    /// Whether the policies create nothing until a person has acted on it.
+    stops_policies: bool,
     /// The creation time and the name of its operation.
     place: Option<(Option<Timestamp>, String)>,
 }
@@ -70,6 +73,7 @@ impl Agenda {
         calendar.work.extend(subjects.map(|subject| Work {
             subject,
             due: Due::InWindow,
+            stops_policies: false,
             place: None,
         }));
     }
@@ -101,6 +105,7 @@ impl Agenda {
         calendar.work.push(Work {
             subject,
             due,
+            stops_policies: due == Due::AfterPerson && !is_policy_reboot(operation),
             place: Some(place(operation)),
         });
     }
@@ -116,6 +121,7 @@ impl Agenda {
         self.0.entry(cluster).or_default().work.push(Work {
             subject: format!("Backup {}", backup.name_any()),
             due: Due::At(next.0),
+            stops_policies: false,
             place: None,
         });
     }
@@ -129,10 +135,17 @@ impl Agenda {
         work.sort_by_key(|it| (it.due != Due::Running, it.place.is_none(), it.place.clone()));
         let mut all = Vec::new();
         let mut is_blocked = false;
+        let mut last_operation = None;
         for one in work {
             // The policies create nothing while another operation is unfinished.
-            let (when, not_before) = calendar.time(one.due, is_blocked && one.place.is_none(), now);
-            is_blocked |= one.due == Due::AfterPerson;
+            let (when, mut not_before) =
+                calendar.time(one.due, is_blocked && one.place.is_none(), now);
+            is_blocked |= one.stops_policies;
+            if one.place.is_some() {
+                last_operation = last_operation.max(not_before);
+            } else if one.due == Due::InWindow {
+                not_before = not_before.max(last_operation);
+            }
             all.push(Appointment {
                 subject: one.subject.clone(),
                 operation: one.place.clone().map(|(_, name)| name),

@@ -273,8 +273,13 @@ pub(super) fn assess_by_machines(machines: &[(&MachineDigest, Level)]) -> Assess
     let (healthy, others): (Vec<_>, Vec<_>) = machines.iter().copied().partition(is_healthy);
     let (scheduled, healthy_others): (Vec<_>, Vec<_>) =
         healthy.iter().copied().partition(|it| it.0.is_scheduled());
+    // A machine that is broken has said enough, also to an earlier release.
+    let (unread, sick): (Vec<_>, Vec<_>) = (others.into_iter()).partition(|it| {
+        it.0.is_healthy.is_none() && !matches!(it.1, Level::Broken | Level::PoweredOff)
+    });
     let groups = [
-        ("Not healthy", labels(others.iter())),
+        ("Not healthy", labels(sick.iter())),
+        ("Health not known", labels(unread.iter())),
         ("Not up to date", not_ready(&healthy_others)),
         ("Waiting for the maintenance window", not_ready(&scheduled)),
     ];

@@ -146,11 +146,12 @@ impl Inventory {
         }
     }
 
-    /// Whether a machine is healthy; `None` if it is not approved, or its status is old.
+    /// Whether a machine is healthy; `None` if it is not approved, was not read, or its status is old.
     pub fn is_healthy(&self, name: &str, now: Timestamp) -> Option<bool> {
         let machine = self.machines.get(name).filter(|it| it.is_approved)?;
         let level = self.machine(name, now).level;
-        (level != Level::NotKnown).then(|| machine.is_healthy_at(level))
+        (level != Level::NotKnown && machine.is_healthy.is_some())
+            .then(|| machine.is_healthy_at(level))
     }
 
     /// Returns the numbers of healthy and of approved machines in a cluster, such as `2/3`, or `Unknown`.

@@ -74,7 +74,8 @@ pub struct MachineDigest {
     /// Whether the specs have another image than it runs.
     pub(super) has_other_image: bool,
     pub(super) is_control_plane: bool,
-    is_healthy: bool,
+    /// `None` if it was not read.
+    pub(super) is_healthy: Option<bool>,
     pub(super) is_paused: bool,
     pub(super) lacks_pod_network: bool,
     /// The versions of Talos and Kubernetes that it runs.
@@ -114,7 +115,8 @@ impl MachineDigest {
             has_other_image: is_true(machine, VERSIONS_DIFFER),
             is_control_plane: is_control_plane(machine),
             // An earlier release has written no condition `Healthy`.
-            is_healthy: health(machine).map_or_else(|| is_ready(machine), |it| it.status == "True"),
+            is_healthy: (health(machine).map(|it| it.status == "True"))
+                .or_else(|| is_ready(machine).then_some(true)),
             is_paused: spec.paused == Some(true),
             lacks_pod_network: ready(machine).is_some_and(|it| it.message == NO_POD_NETWORK),
             versions: [running.talos, running.kubernetes].map(|it| it.map(str::to_owned)),
@@ -128,7 +130,7 @@ impl MachineDigest {
 
     /// Whether it is healthy in this state. The status of a machine that was just powered off is still from before.
     pub(super) fn is_healthy_at(&self, level: Level) -> bool {
-        self.is_healthy && level != Level::PoweredOff
+        self.is_healthy == Some(true) && level != Level::PoweredOff
     }
 
     /// Whether a change of it waits for a maintenance window.

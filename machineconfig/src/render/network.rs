@@ -54,7 +54,7 @@ fn add_name_servers(draft: &mut Draft, servers: &[String]) -> Result<(), RenderE
         draft.add(&json!({"apiVersion": "v1alpha1", "kind": RESOLVER}))?;
     }
     let servers = servers.iter().map(|address| json!({"address": address}));
-    draft.set(RESOLVER, "", "nameservers", Value::from_iter(servers));
+    draft.set(RESOLVER, "", "nameservers", servers.collect::<Value>());
     Ok(())
 }
 

@@ -435,6 +435,8 @@ fn a_preview_shows_what_the_user_wrote_except_credentials() {
         ("- {op: add, path: /machine/kubelet/extraArgs, value: {max-pods: 250}}", "max-pods: (none) -> 250"),
         ("machine: {kernel: {modules: [{name: nvme_tcp}]}}", "name: (none) -> nvme_tcp"),
         ("machine: {files: [{op: create, path: /var/a, content: hunter2}]}", "path: (none) -> /var/a"),
+        ("{apiVersion: v1alpha1, kind: TimeSyncConfig, ntp: {servers: [ntp.example.com]}}", "(none) -> ntp.example.com"),
+        ("{apiVersion: v1alpha1, kind: RegistryAuthConfig, name: r.example, username: b, password: hunter2}", "r.example: (none) -> (present)"),
         ("machine: {env: {OTHER: hunter2}}", "OTHER: (none) -> (hidden)"),
         ("machine: {registries: {config: {a: {auth: {username: b, password: hunter2}}}}}", "password: (none) -> (hidden)"),
         ("machine: {kubelet: {extraConfig: {login: {key: hunter2}}}}", "key: (none) -> (hidden)"),

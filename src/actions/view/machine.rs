@@ -6,7 +6,7 @@ use super::{
 use crate::actions::conditions::if_true;
 use crate::actions::inspection::role_name;
 use crate::actions::rows::{self, list, row, visible};
-use crate::actions::text::ichor_command;
+use crate::actions::text::{ichor_command, machine_words};
 use ichor_core::config::image::Schematic;
 use ichor_core::operations::steps::IF_IT_HANGS;
 use ichor_core::overview::{Assessment, Level};
@@ -144,7 +144,7 @@ fn image(runs: &BootImage, is_outdated: bool) -> Vec<rows::Row> {
 
 fn next(machine: &TalosMachine, state: State<'_>) -> String {
     let namespace = machine.namespace().unwrap_or_default();
-    let label = visible(&machine.label());
+    let label = visible(&machine_words(machine));
     let command = |arguments: &str| ichor_command(arguments, &namespace);
     let approve = |flags: &str| command(&format!("machine approve {label} {flags}"));
     let cluster = machine.spec.cluster_ref.as_ref();

@@ -5,7 +5,7 @@ use crate::actions::approval::{self, Approval, ApprovalRequest, Installation, TY
 use crate::actions::approval::{confirms_fingerprint, fingerprint, hardware_rows};
 use crate::actions::find::{find_machine, find_new_machine};
 use crate::actions::rows::{Row, row, visible};
-use crate::actions::text::{WIDTH, ichor_command, lay_out};
+use crate::actions::text::{WIDTH, ichor_command, lay_out, machine_words};
 use crate::cli::answers::Answers;
 use crate::cli::connect::KubeArgs;
 use crate::cli::errors;
@@ -198,7 +198,7 @@ pub async fn approve(args: &ApproveArgs) -> anyhow::Result<Outcome> {
         return Box::pin(wait(&client, &machines, screen, args.timeout)).await;
     }
     let (whose, show) = match machines.as_slice() {
-        [one] => ("its", format!("machine show {}", one.label())),
+        [one] => ("its", format!("machine show {}", machine_words(one))),
         _ => ("their", "machine list".to_owned()),
     };
     let show = ichor_command(&show, namespace);

@@ -3,7 +3,7 @@
 use crate::actions::discovery::{self, Found};
 use crate::actions::register::register_address;
 use crate::actions::rows;
-use crate::actions::text::{WIDTH, ichor_command, lay_out};
+use crate::actions::text::{WIDTH, ichor_command, lay_out, machine_words};
 use crate::cli::connect::KubeArgs;
 use crate::cli::follow::{Follower, update};
 use crate::cli::outcome::Outcome;
@@ -116,7 +116,7 @@ fn next(found: &Found, cluster: &TalosCluster, added: Option<NodeAddress>) -> (S
         } else {
             "worker"
         };
-        let approve = format!("machine approve {} --role {role}", first.label());
+        let approve = format!("machine approve {} --role {role}", machine_words(first));
         return ("To approve a machine".to_owned(), approve);
     }
     let add = format!("machine add ADDRESS --cluster {name}");

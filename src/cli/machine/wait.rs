@@ -1,7 +1,7 @@
 //! `ichor machine approve --wait`: follows an approved machine until it is a member of its cluster.
 
 use crate::actions::approval::{Joining, joining};
-use crate::actions::text::ichor_command;
+use crate::actions::text::{ichor_command, machine_words};
 use crate::cli::follow::{Follower, update};
 use crate::cli::outcome::Outcome;
 use crate::cli::output::resource_name;
@@ -27,7 +27,7 @@ pub async fn until_ready(
     loop {
         screen.show_spinner("waiting for the machine");
         if !update(&mut follower, &mut machine, &name, screen, began + timeout).await? {
-            let show = format!("machine show {}", approved.label());
+            let show = format!("machine show {}", machine_words(approved));
             let show = ichor_command(&show, &approved.namespace().unwrap_or_default());
             let text = format!("Timed out; Ichor continues. To see the progress: {show}");
             screen.print(&[Line::step(Label::Waiting, text)])?;

@@ -206,3 +206,25 @@ fn members_of_etcd_without_api_servers_are_repaired_one_at_a_time() {
     };
     assert!(plan.turn.is_some_and(|turn| turn.alone && !turn.repairs));
 }
+
+#[test]
+fn the_time_of_a_wait_does_not_include_a_closed_window() {
+    use crate::support::status::set_progress;
+    let week = Duration::from_hours(7 * 24);
+    let long_ago = ago(week).expect("a time");
+    for (before, since) in [
+        (reason::OUTSIDE_WINDOW, now()),
+        (reason::CLUSTER_LOCK_HELD, long_ago.0),
+    ] {
+        let mut facts = super::upkeep::member(super::upkeep::joined("worker"), "", "");
+        let conditions = &mut facts.machine.status.get_or_insert_default().conditions;
+        conditions.clear();
+        ichor_crds::condition(conditions, READY, false, before, "", None, long_ago.0);
+        set_progress(conditions, false, long_ago.0);
+        let mut report = report_turn(&facts, week, &SETTINGS);
+        set_progress(&mut report.status.conditions, false, now());
+        let mut all = report.status.conditions.iter();
+        let progress = all.find(|it| it.type_ == "Reconciling").expect("progress");
+        assert_eq!(progress.last_transition_time.0, since, "{before}");
+    }
+}
