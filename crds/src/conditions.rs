@@ -304,11 +304,15 @@ pub mod machine {
     pub const REBOOTING: &str = "Rebooting";
     /// The machine tries a change of its network, which Ichor confirms on a new connection.
     pub const TRYING_NETWORK: &str = "TryingNetwork";
+    /// The machine tries a change of the only API server, which Ichor confirms once that server works with it.
+    pub const TRYING_API_SERVER: &str = "TryingAPIServer";
 
     /// A change could cut off the cluster, so a person must accept it.
     pub const AWAITING_ACCEPTANCE: &str = "AwaitingAcceptance";
     /// The secrets bundle has other keys than the machines run.
     pub const BUNDLE_DIFFERS: &str = "BundleDiffers";
+    /// A machine was never healthy with a change, and Talos or a person has undone it. Ichor does not send it again by itself.
+    pub const CHANGE_UNDONE: &str = "ChangeUndone";
     /// A change of the network was not confirmed in time, on this machine or on another one of its cluster.
     pub const NETWORK_TRY_FAILED: &str = "NetworkTryFailed";
     /// The controller has no configuration for Talos clients.

@@ -1,6 +1,7 @@
 //! What a person who works from Git needs to know about an edit.
 
 use kube::Resource;
+use kube::api::ObjectMeta;
 use serde::Serialize;
 use serde_json::json;
 
@@ -24,9 +25,8 @@ const TOOLS: [(&str, [&str; 2], [&str; 2]); 2] = [
     ),
 ];
 
-/// Returns a warning if Flux or Argo CD manages the object.
-pub fn warning<K: Resource<DynamicType = ()>>(object: &K) -> Option<String> {
-    let meta = object.meta();
+/// Returns the tool that manages an object, if Flux or Argo CD does.
+pub fn tool(meta: &ObjectMeta) -> Option<&'static str> {
     let marks = [&meta.labels, &meta.annotations];
     let is_marked = |key: &&str| {
         marks
@@ -44,6 +44,12 @@ pub fn warning<K: Resource<DynamicType = ()>>(object: &K) -> Option<String> {
     let (tool, ..) = TOOLS
         .iter()
         .find(|(_, marks, managers)| marks.iter().any(is_marked) || managers.iter().any(manages))?;
+    Some(tool)
+}
+
+/// Returns a warning if Flux or Argo CD manages the object.
+pub fn warning<K: Resource<DynamicType = ()>>(object: &K) -> Option<String> {
+    let tool = tool(object.meta())?;
     Some(format!(
         "{tool} manages this {}, and may revert the change. Make it in Git instead, or there too.",
         K::kind(&())

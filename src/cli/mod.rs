@@ -11,6 +11,7 @@ mod config;
 mod connect;
 mod create;
 mod creation;
+mod direct;
 mod dry_run;
 mod errors;
 mod etcd;
@@ -21,6 +22,7 @@ mod interrupt;
 mod machine;
 mod node;
 mod objects;
+mod offline;
 mod operation;
 mod outcome;
 mod output;
@@ -133,6 +135,10 @@ pub enum ClusterCommand {
     RotateCa(Box<cluster::RotateArgs>),
     /// Shut down all machines of a cluster.
     Shutdown(cluster::ShutdownArgs),
+    /// Write the keys, a talosconfig, the configurations and the patches of a cluster, for talosctl.
+    Export(cluster::ExportArgs),
+    /// Export a cluster, and remove its objects from Ichor. No machine changes.
+    Leave(cluster::LeaveArgs),
 }
 
 /// The subcommands for machines.
@@ -224,6 +230,8 @@ fn execute(command: Command) -> ExitCode {
             ClusterCommand::Reboot(args) => block_on(cluster::reboot(&args)),
             ClusterCommand::RotateCa(args) => block_on(cluster::rotate(&args)),
             ClusterCommand::Shutdown(args) => block_on(cluster::shutdown(&args)),
+            ClusterCommand::Export(args) => block_on(cluster::export(&args)),
+            ClusterCommand::Leave(args) => block_on(cluster::leave(&args)),
         }),
         Command::Machine(command) | Command::Node(command) => exit_code(match *command {
             MachineCommand::List(args) => block_on(objects::list_machines(&args)),

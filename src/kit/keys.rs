@@ -1,7 +1,7 @@
 //! Keys by which reconcilers find objects, in addition to their names.
 
 use ichor_core::InPart;
-use ichor_core::machines::{addresses, has_failed_try, is_trying};
+use ichor_core::machines::{addresses, has_failed_try, is_trying, reports_undone_change};
 use ichor_crds::{
     LocalReference, MachineIdentity, MachineReclaim, MachineRole, NodeAddress, Selectable,
     SystemUuid, TalosAccessRequest, TalosCluster, TalosConfigPatch, TalosMachine, TalosOperation,
@@ -42,6 +42,8 @@ pub enum Key {
     FailedTry(String),
     /// The same, for machines whose try is open.
     OpenTry(String),
+    /// The same, for machines that report an undone change.
+    UndoneChange(String),
     /// SMBIOS UUID of the machine. Both byte orders of a UUID give the same key.
     Uuid(SystemUuid),
     /// An address of the machine.
@@ -98,6 +100,7 @@ impl Kind for TalosMachine {
         let control_plane = cluster.filter(|_| is_control_plane);
         let failed_try = cluster.filter(|_| has_failed_try(self));
         let open_try = cluster.filter(|_| is_trying(self));
+        let undone = cluster.filter(|_| reports_undone_change(self));
         let status = self.status.as_ref();
         let dialled = self.dial_endpoint().and_then(|text| text.parse().ok());
         let keys = [
@@ -105,6 +108,7 @@ impl Kind for TalosMachine {
             control_plane.map(|cluster| Key::ControlPlane(cluster.name.clone())),
             failed_try.map(|cluster| Key::FailedTry(cluster.name.clone())),
             open_try.map(|cluster| Key::OpenTry(cluster.name.clone())),
+            undone.map(|cluster| Key::UndoneChange(cluster.name.clone())),
             Key::uuid(&spec.identity),
             spec.hostname.as_deref().and_then(node_name).map(Key::Node),
             status.and_then(|it| it.node_name.clone()).map(Key::Node),

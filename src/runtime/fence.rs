@@ -48,6 +48,15 @@ impl Fence {
         self.until.store(0, Ordering::SeqCst);
     }
 
+    /// Waits for the next renewal, at most until the deadline.
+    pub async fn extended(&self) -> Result<(), LeaseLost> {
+        let before = self.deadline()?;
+        while self.deadline()? <= before {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        Ok(())
+    }
+
     /// Returns the deadline for a call that starts now.
     pub fn deadline(&self) -> Result<Instant, LeaseLost> {
         let until = self.start + Duration::from_nanos(self.until.load(Ordering::SeqCst));

@@ -302,6 +302,7 @@ async fn both_cas_are_rotated_through_crashes_and_an_older_snapshot_restores() -
         .await?;
     std::fs::copy(kubectl.kubeconfig(), home.desk.path("old.kubeconfig"))?;
     let older = home.desk.listed().await?.remove(0);
+    home.ok("ichor cluster export --out git").await?;
 
     let rotate = "ichor cluster rotate-ca home --talos --kubernetes --out new";
     let plan = home.desk.sh(&format!("{rotate} --dry-run"), "").await?;
@@ -397,7 +398,56 @@ async fn both_cas_are_rotated_through_crashes_and_an_older_snapshot_restores() -
     home.converged(4).await?;
     let mut nodes = home.cluster.fleet.nodes().iter();
     ensure!(nodes.all(|it| it.applies().is_empty()));
-    home.have_only("new/secrets.yaml")
+    home.have_only("new/secrets.yaml")?;
+    Box::pin(only_the_new_bundle_renders_offline(&home)).await?;
+    Box::pin(leaves_with_the_new_cas(&home)).await
+}
+
+/// The folder `git` has the objects and the keys from before the rotation [a-way-out].
+async fn only_the_new_bundle_renders_offline(home: &Home) -> Result<()> {
+    let offline = "--kubeconfig /nonexistent --objects git/objects.yaml --file made --bundle";
+    for command in ["config render cp-1 --show-secrets", "talosconfig"] {
+        let refused = home
+            .desk
+            .sh(&format!("ichor {command} {offline} git/secrets.yaml"), "")
+            .await?;
+        check_output(&refused, 1, &["has other keys", "add --bundle FILE"])?;
+        ensure!(!home.desk.path("made").exists(), "{command}");
+    }
+    let name = home.node("cp-1")?.uuid().to_lowercase();
+    let wanted = home
+        .ok(&format!(
+            "kubectl get talosmachine {name} -n {NAMESPACE} -o jsonpath={{.status.configHash}}"
+        ))
+        .await?;
+    home.ok("ichor backup now home").await?;
+    let from_backup = format!(
+        "--kubeconfig /nonexistent --file made --from {}/backups/prod --ca-file ca.crt --identity key.txt",
+        home.desk.s3.endpoint
+    );
+    for source in [format!("{offline} new/secrets.yaml"), from_backup] {
+        let made = home
+            .desk
+            .sh(
+                &format!("rm -f made; ichor config render cp-1 --show-secrets {source}"),
+                "",
+            )
+            .await?;
+        check_output(&made, 0, &["the machine runs this configuration"])?;
+        let text = std::fs::read_to_string(home.desk.path("made"))?;
+        ensure_eq!(ichor_core::config::configuration::hash(&text), wanted);
+    }
+    Ok(())
+}
+
+async fn leaves_with_the_new_cas(home: &Home) -> Result<()> {
+    let left = home.desk.sh("ichor cluster leave", "home\n").await?;
+    check_output(&left, 0, &["Ichor has left cluster home"])?;
+    let talosconfig = std::fs::read_to_string(home.desk.path("home-export/talosconfig"))?;
+    ensure_eq!(home.accepting(&talosconfig, &talosconfig).await?, 4);
+    let mut nodes = home.cluster.fleet.nodes().iter();
+    ensure!(nodes.all(|it| it.applies().is_empty()));
+    home.have_only("home-export/secrets.yaml")
 }
 
 async fn only_new_credentials_work(home: &Home) -> Result<()> {

@@ -1,5 +1,8 @@
 //! Tests `ichor adopt` with clusters of Talos's own generator [adopt-what-runs].
 
+#[path = "adopt_way_out.rs"]
+mod way_out;
+
 use crate::cli::running::{Running, program};
 use crate::cli::terminal::{check_order, check_output, run};
 use crate::common::{ichor, world};

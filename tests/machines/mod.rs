@@ -31,6 +31,7 @@ async fn ground() -> Result<&'static World> {
         ("--machine-settle-time", "1s"),
         ("--machine-bootstrap-timeout", "5s"),
         ("--machine-try-timeout", "15s"),
+        ("--machine-api-try-timeout", "15s"),
         ("--machine-try-delay", "1s"),
         ("--storage-interval", "3s"),
         ("--operation-watch-interval", "500ms"),

@@ -24,6 +24,8 @@ mod requeues;
 mod secret;
 #[path = "upkeep_unchanged.rs"]
 mod unchanged;
+#[path = "upkeep_undone.rs"]
+mod undone;
 
 use super::{NewCluster, ground};
 use anyhow::{Context as _, Result, bail, ensure};
@@ -245,6 +247,7 @@ async fn a_patch_and_drift_are_applied_without_a_reboot() -> Result<()> {
     cluster.patch(&sysctl("vm.first")).await?;
     cluster.all_have("vm.first").await?;
     cluster.patch_is_reported().await?;
+    cluster.has_reason(&worker, CONVERGED).await?;
 
     let config = worker.config().context("a configuration")?;
     worker.edit_config(&config.replace("vm.first", "vm.drift"))?;

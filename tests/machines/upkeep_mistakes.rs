@@ -25,7 +25,7 @@ impl NewCluster {
     }
 
     /// Waits until all machines run what the objects say, and forgets their calls.
-    async fn settled(&self) -> Result<()> {
+    pub(super) async fn settled(&self) -> Result<()> {
         self.all_report(CONVERGED).await?;
         self.fleet.nodes().iter().for_each(NodeHandle::forget_calls);
         Ok(())
@@ -46,7 +46,7 @@ impl NewCluster {
     }
 
     /// Runs `ichor cluster accept`.
-    async fn accept(&self, flags: &[&str], typed: &str) -> Result<CommandOutput> {
+    pub(super) async fn accept(&self, flags: &[&str], typed: &str) -> Result<CommandOutput> {
         let args = [&["cluster", "accept", self.name, "-n", NAMESPACE], flags].concat();
         let kubectl = ground().await?.plane.kubectl();
         let program = Command::new(common::ichor());
@@ -65,7 +65,7 @@ impl NewCluster {
 }
 
 /// Returns the modes of the configurations that a machine got, without dry runs.
-fn sent(node: &NodeHandle) -> Vec<Mode> {
+pub(super) fn sent(node: &NodeHandle) -> Vec<Mode> {
     let real = node.applies().into_iter().filter(|(_, dry_run)| !dry_run);
     let mut modes: Vec<Mode> = real.map(|(mode, _)| mode).collect();
     // A confirmation is repeated if its status could not be written.
@@ -306,7 +306,7 @@ fn firewall(subnet: &str) -> String {
 
 impl NewCluster {
     /// Waits until a machine would boot with a configuration that contains a text.
-    async fn is_saved(&self, node: &NodeHandle, text: &str) -> Result<()> {
+    pub(super) async fn is_saved(&self, node: &NodeHandle, text: &str) -> Result<()> {
         eventually("the change to be permanent", async || {
             let saved = node.persistent_config().context("a configuration")?;
             ensure!(saved.contains(text), "{:?}", self.ready(node).await?);

@@ -90,7 +90,7 @@ async fn healthy_machines_wait_for_their_window_and_the_work_runs_as_listed() ->
     // The operations must differ in their times of creation, which have whole seconds.
     let first = home.operations().await?.remove(0);
     let created = first.creation_timestamp().context("a time")?.0;
-    let is_later = || jiff::Timestamp::now().as_second() > created.as_second();
+    let is_later = || ichor::runtime::clock::now().as_second() > created.as_second();
     eventually("the next second", async || Ok(is_later().then_some(()))).await?;
     home.set(json!({"talosVersion": "v1.14.3", "kubernetesVersion": "v1.33.1"}))
         .await?;

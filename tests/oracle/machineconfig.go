@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"strings"
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
@@ -25,6 +26,7 @@ func genConfig(_ context.Context, args []string) (any, error) {
 	disk := set.String("install-disk", "/dev/sda", "disk Talos is installed on")
 	image := set.String("install-image", "", "installer image; empty leaves the choice to the node")
 	sans := set.String("cert-sans", "", "further names and addresses for the certificates, separated by commas")
+	patches := set.String("patches", "", "files with patches to apply in this order, separated by commas")
 	repeat := set.Duration("repeat", 0, "generate it repeatedly for this time, and print only how often per second of CPU time")
 	out := set.String("out", "", "write the configuration to this file instead")
 
@@ -59,6 +61,20 @@ func genConfig(_ context.Context, args []string) (any, error) {
 	text, err := generateConfig(bundle, options)
 	if err != nil {
 		return nil, err
+	}
+
+	for _, name := range splitWords(*patches) {
+		patch, err := readInput(name)
+		if err != nil {
+			return nil, err
+		}
+
+		patched := applyPatch(string(text), string(patch))
+		if patched.Error != "" {
+			return nil, fmt.Errorf("%s: %s", name, patched.Error)
+		}
+
+		text = []byte(patched.Result)
 	}
 
 	return emit(text, *out)

@@ -42,6 +42,19 @@ const NETWORK_KINDS: [&str; 22] = [
 /// The same settings in the main document.
 const NETWORK_FIELDS: [&str; 2] = ["machine.network.interfaces", "machine.network.kubespan"];
 
+/// The starts of the paths of the API server's settings. Its CAs change only in a rotation.
+const API_SERVER_PATHS: [&str; 9] = [
+    "cluster.apiServer",
+    "cluster.controlPlane.localAPIServerPort",
+    "KubeAPIServerConfig",
+    "KubeAdmissionControlConfig",
+    "KubeAuditPolicyConfig",
+    "KubeAuthenticationConfig",
+    "KubeAuthorizerConfig",
+    "KubeEtcdEncryptionConfig",
+    "KubeServiceAccountConfig",
+];
+
 /// What is risky about a change of a machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Risks {
@@ -53,6 +66,8 @@ pub struct Risks {
     pub network: Option<String>,
     /// These changes one by one.
     network_changes: Vec<RiskyChange>,
+    /// The changes of the API server's settings.
+    pub api_server: Vec<RiskyChange>,
     /// The address that replaces the one that Ichor dials.
     pub moves_to: Option<IpAddr>,
 }
@@ -99,6 +114,7 @@ impl Risks {
             keys: Keys::of_config(current).replaced_in(&Keys::of_config(rendered)),
             network: (!network_changes.is_empty()).then_some(network),
             network_changes,
+            api_server: api_server_changes(differences),
             moves_to,
         }
     }
@@ -162,6 +178,15 @@ fn network_changes(
     settings.retain(|it| !it.path.starts_with("document "));
     let all = changed.into_iter().chain(&settings);
     all.map(of_difference).collect()
+}
+
+fn api_server_changes(differences: &[Difference]) -> Vec<RiskyChange> {
+    let is_of_api_server = |difference: &&Difference| {
+        let path = difference.path.trim_start_matches("document ");
+        API_SERVER_PATHS.iter().any(|it| path.starts_with(it))
+    };
+    let changed = differences.iter().filter(is_of_api_server);
+    changed.map(of_difference).collect()
 }
 
 fn network_hash(config: &Config) -> String {

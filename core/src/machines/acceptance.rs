@@ -1,7 +1,7 @@
 //! The rules that keep a risky change from a machine: until a person accepts it [accept-risky-changes], or for good [keys-never-change].
 
 use super::reboot::recorded;
-use super::tries;
+use super::{tries, unproven};
 use crate::cluster::vip;
 use crate::config::configuration::{Update, hash};
 use crate::config::risks::{change, cluster_settings, of_difference};
@@ -10,8 +10,8 @@ use crate::machines::{Facts, Settings, Upkeep, keys_differ};
 use crate::support::text::{LINE_MAX, listed, namespace_flag, shorten};
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{Acceptance, RiskyChange, TalosCluster};
-use ichor_machineconfig::Config;
 use ichor_machineconfig::network::virtual_addresses;
+use ichor_machineconfig::{Config, Effect};
 use kube::ResourceExt;
 
 /// Maximum number of changes in a status.
@@ -50,10 +50,13 @@ pub(super) fn keys(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Optio
     Some(Hold::person(reason::BUNDLE_DIFFERS, text).with_recheck(settings.recheck))
 }
 
-/// `AwaitingAcceptance`, and `NetworkTryFailed` for a change that was tried before.
+/// `AwaitingAcceptance`, and `NetworkTryFailed` or `ChangeUndone` for a change that was sent before.
 pub(super) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let (cluster, update) = (facts.cluster.as_ref().ok()?, upkeep.update()?);
-    let again = tries::same_failed_try(facts, update);
+    let failed_try = tries::same_failed_try(facts, update);
+    let again = failed_try
+        .clone()
+        .or_else(|| unproven::undone(facts, update));
     let required = again.iter().cloned().chain(risky(facts, upkeep, update));
     let required = within_limit(required.collect());
     let is_missing = |it: &RiskyChange| !cluster.spec.accept.contains(&it.acceptance());
@@ -64,7 +67,7 @@ pub(super) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) ->
     }
     let missing = shorten(&listed(&missing), LINE_MAX);
     let command = accept_command(cluster);
-    let (reason, text) = if again.as_ref().is_some_and(is_missing) {
+    let (reason, text) = if failed_try.as_ref().is_some_and(is_missing) {
         let staged = recorded(facts)
             .map(|_| " Do not reboot it: an earlier change is staged, and may contain the same.");
         let text = format!(
@@ -73,6 +76,18 @@ pub(super) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) ->
             staged.unwrap_or_default()
         );
         (reason::NETWORK_TRY_FAILED, text)
+    } else if again.as_ref().is_some_and(is_missing) {
+        let paths: Vec<String> = update
+            .differences
+            .iter()
+            .map(|it| it.path.clone())
+            .collect();
+        let text = format!(
+            "the machine was never seen healthy with its last change, and Talos or a person has undone it. It differs from its objects in {}. \
+             Correct the objects, or send the change again: {command}",
+            shorten(&listed(&paths), LINE_MAX)
+        );
+        (reason::CHANGE_UNDONE, text)
     } else if has_record(facts) && !update.corrections.is_empty() {
         let text = format!(
             "this release of Ichor follows Talos more closely, and would change the machine: {missing}. Edit the patches, or accept it: {command}"
@@ -155,6 +170,10 @@ fn risky(facts: &Facts, upkeep: &Upkeep, update: &Update) -> Vec<RiskyChange> {
     let shared = shared.map(|it| change(Acceptance::SHARED_ADDRESS, &it.to_string(), None));
     let guarded = update.risks.to_accept(upkeep.effect()).cloned();
     let mut changes: Vec<_> = guarded.chain(shared).collect();
+    // Talos cannot try a change that needs a reboot.
+    if upkeep.effect() != Effect::Immediate && tries::risks_only_api_server(facts, update) {
+        changes.extend(update.risks.api_server.iter().cloned());
+    }
     let unexplained = if has_record(facts) {
         &update.corrections
     } else {

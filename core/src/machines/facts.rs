@@ -67,6 +67,8 @@ pub struct Facts {
     pub tried_for: Duration,
     /// Another machine of its cluster whose try has failed. For a machine in maintenance mode, also one whose try is open.
     pub other_try: Option<String>,
+    /// The other machines of its cluster that report an undone change.
+    pub undone_elsewhere: Vec<Stored>,
     /// Hash of the keys in the secrets bundle. `None` unless the machine would get other keys than it has.
     pub keys: Option<String>,
     /// The address where it was found, if it has moved (record 0086).

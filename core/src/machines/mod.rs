@@ -29,6 +29,7 @@ pub mod storages;
 mod tests;
 mod trial;
 mod tries;
+mod unproven;
 mod upkeep;
 mod versions;
 
@@ -55,7 +56,10 @@ pub use report::{ALSO_UNHEALTHY, Report};
 pub use rules::{is_unwell, needs_edit};
 pub use status::{ONLY_WATCHED, first_status, notices};
 pub use trial::Trial;
-pub use tries::{has_failed_try, is_trying, may_miss_try, tried_address, try_record};
+pub use tries::{
+    has_failed_try, is_trying, may_miss_try, tried_address, tries_api_server, try_record,
+};
+pub use unproven::reports_undone_change;
 pub use upkeep::{
     ApplyPlan, Change, ConfirmPlan, Rollout, Turn, converged, may_uncordon, needs_comparison,
     needs_dry_run, needs_staged, node_settings, report_refusal, report_turn, report_wait,
@@ -84,6 +88,8 @@ pub struct Settings {
     pub bootstrap: Duration,
     /// Time after which Talos reverts a change of the network that was not confirmed.
     pub try_timeout: Duration,
+    /// The same for a change of the only API server.
+    pub api_try_timeout: Duration,
     /// Time that Talos gets to change the network before a new connection proves anything.
     pub try_delay: Duration,
 }

@@ -4,7 +4,7 @@ use super::facts::{Facts, Reading};
 use super::hold::Hold;
 use super::record::{BootstrapPlan, ConfigurationPlan};
 use super::report::{Report, report};
-use super::upkeep::{self, ApplyPlan, Change, ConfirmPlan, network};
+use super::upkeep::{self, ApplyPlan, Change, ConfirmPlan, tried};
 use super::{Settings, rules, tries};
 use crate::node::health::Etcd;
 use ichor_crds::conditions::machine::CURRENT_CONFIG_UNAVAILABLE;
@@ -43,12 +43,12 @@ pub fn decide<M, C>(
 ) -> Plan<M, C> {
     if tries::is_open(facts) {
         let confirmed = match connection {
-            Connection::Running(to) => network::confirm(facts, to, settings),
+            Connection::Running(to) => tried::confirm(facts, to, settings),
             Connection::Maintenance(_) | Connection::Nothing => None,
         };
         return match confirmed {
             Some(plan) => Plan::Confirm(Box::new(plan)),
-            None => Plan::Report(Box::new(network::wait(facts, settings))),
+            None => Plan::Report(Box::new(tried::wait(facts, settings))),
         };
     }
     if let Some(hold) = rules::hold(facts, settings) {

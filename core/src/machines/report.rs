@@ -3,7 +3,7 @@
 use super::facts::Facts;
 use super::hold::Hold;
 use super::trial::Trial;
-use super::{Settings, api_server, bootstrap, readiness, reboot, status};
+use super::{Settings, api_server, bootstrap, readiness, reboot, status, unproven};
 use crate::Next;
 use ichor_crds::conditions::{STALLED, machine as reason};
 use ichor_crds::{TalosClusterStatus, TalosMachineStatus};
@@ -44,8 +44,9 @@ impl Report {
 
 /// Begins the message of an unhealthy machine whose reason is about a change that waits.
 pub const ALSO_UNHEALTHY: &str = "the machine is not healthy";
-const LONG_WAITS: [&str; 7] = [
+const LONG_WAITS: [&str; 8] = [
     reason::AWAITING_ACCEPTANCE,
+    reason::CHANGE_UNDONE,
     reason::HEALTH_CHECK_FAILED,
     reason::INSTALL_TIME_ONLY_CHANGE,
     reason::NODE_DRIFTED,
@@ -62,6 +63,7 @@ pub(super) fn report(
     settings: &Settings,
 ) -> Report {
     let unhealthy = readiness::unhealthy(facts, settings);
+    let is_well = runs && unhealthy.is_none() && facts.trial == Trial::Passed;
     let hold = match (hold.cloned(), unhealthy) {
         // A change may wait for days, and must not hide a fault meanwhile.
         (Some(hold), Some(fault)) if runs && LONG_WAITS.contains(&hold.reason) => Some(Hold {
@@ -77,6 +79,9 @@ pub(super) fn report(
     let hold = hold.as_ref();
     let mut status = status::report(facts, hold, runs);
     reboot::note_progress(&mut status, facts, settings);
+    if is_well && unproven::is_in_effect(facts) {
+        status.unproven_change = None;
+    }
     // A converged machine is read again, "so an unreachable node ends up Ready=False" (record 0086).
     let again = match facts.trial {
         Trial::Watched(again) => again,

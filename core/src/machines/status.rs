@@ -197,6 +197,7 @@ fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
             status.image_record = None;
             status.installation = None;
             status.network_try = None;
+            status.unproven_change = None;
         }
         Reading::Running(seen) => {
             status.running_image.clone_from(&seen.image);

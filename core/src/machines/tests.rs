@@ -13,6 +13,7 @@ mod records;
 mod rollout;
 mod staged;
 mod tries;
+mod undone;
 mod upkeep;
 mod versions;
 mod waits;
@@ -44,6 +45,7 @@ const SETTINGS: Settings = Settings {
     overdue: Duration::from_mins(30),
     bootstrap: Duration::from_mins(10),
     try_timeout: Duration::from_mins(2),
+    api_try_timeout: Duration::from_mins(10),
     try_delay: Duration::from_secs(10),
 };
 const PIN: &str = "tXH9mqNnwn9Tj0RkSt5Zk6bXkHn1QW2jHrmSmBhwNzA=";
@@ -174,6 +176,7 @@ fn facts(machine: TalosMachine, reading: Reading) -> Facts {
         reboot_for: Duration::ZERO,
         tried_for: Duration::ZERO,
         other_try: None,
+        undone_elsewhere: Vec::new(),
         keys: None,
         moved_to: None,
         evidence: Some(Evidence {

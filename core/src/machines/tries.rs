@@ -1,14 +1,17 @@
-//! Determines the state of a machine's try from `status.networkTry`, and what it means for other machines [try-network-changes].
+//! Determines the state of a machine's try from `status.networkTry`, and what it means for other machines [try-network-changes]
+//! [try-the-only-api-server].
 
 use super::Settings;
 use super::comparison::{Comparison, Upkeep};
 use super::facts::{Facts, Reading};
 use super::hold::Hold;
 use super::identity::is_same;
+use crate::cluster::runs_ichor;
 use crate::config::configuration::Update;
 use crate::config::risks::change;
 use crate::node::calls::Cause;
 pub use crate::node::calls::{is_trying, try_record};
+use crate::node::membership::has_joined;
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{Acceptance, NodeAddress, RiskyChange, TalosMachine};
 
@@ -19,6 +22,21 @@ pub(super) const NOT_CONFIRMED: &str =
 /// Whether the last try of the machine has ended without a confirmation.
 pub fn has_failed_try(machine: &TalosMachine) -> bool {
     try_record(machine).is_some() && !is_trying(machine)
+}
+
+/// Whether the last try of the machine has changed its API server.
+pub fn tries_api_server(machine: &TalosMachine) -> bool {
+    try_record(machine).is_some_and(|record| record.api_server == Some(true))
+}
+
+/// Whether a change could stop the only API server of the cluster in which Ichor runs. Ichor could not repair that.
+pub(super) fn risks_only_api_server(facts: &Facts, update: &Update) -> bool {
+    // One that was only approved serves nothing yet.
+    let is_only = !facts.control_planes.iter().any(|other| has_joined(other));
+    facts.is_control_plane()
+        && is_only
+        && facts.cluster.as_ref().is_ok_and(runs_ichor)
+        && !update.risks.api_server.is_empty()
 }
 
 /// Returns the address to which the tried configuration moves the machine.
@@ -119,5 +137,6 @@ pub(super) fn lost(facts: &Facts, settings: &Settings) -> Option<Hold> {
     );
     let hold = Hold::time(reason::CURRENT_CONFIG_UNAVAILABLE, text, settings.recheck);
     let is_silent = matches!(failure.cause, Cause::Unreachable | Cause::NotReady);
-    (is_silent && has_failed_try(&facts.machine)).then_some(hold)
+    let changed_network = try_record(&facts.machine).is_some_and(|it| it.network_hash.is_some());
+    (is_silent && changed_network && has_failed_try(&facts.machine)).then_some(hold)
 }

@@ -22,7 +22,7 @@ const AWAITS_APPROVAL: &str = "AwaitsApproval";
 const UNREACHABLE: &str = "Unreachable";
 
 /// Ichor is changing the machine, or the machine waits for its turn.
-const IN_PROGRESS: [&str; 9] = [
+const IN_PROGRESS: [&str; 10] = [
     reason::AWAITING_CONTROL_PLANE,
     reason::CLUSTER_LOCK_HELD,
     reason::CLUSTER_SHUTTING_DOWN,
@@ -31,11 +31,13 @@ const IN_PROGRESS: [&str; 9] = [
     reason::OPERATION_IN_PROGRESS,
     reason::OUTSIDE_WINDOW,
     reason::REBOOTING,
+    reason::TRYING_API_SERVER,
     reason::TRYING_NETWORK,
 ];
 /// A person must decide. Any other reason for which a machine is stalled is a fault.
-const DECISIONS: [&str; 9] = [
+const DECISIONS: [&str; 10] = [
     reason::AWAITING_ACCEPTANCE,
+    reason::CHANGE_UNDONE,
     reason::EXISTING_CLUSTER,
     reason::HEALTH_CHECK_FAILED,
     reason::INSTALL_TIME_ONLY_CHANGE,

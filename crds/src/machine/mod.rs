@@ -6,6 +6,7 @@ mod status;
 pub use network::{MachineAddressing, MachineNetwork, Route};
 pub use status::{
     ImageRecord, InstallationRecord, RebootRecord, TalosMachineStatus, TrialRecord, TryRecord,
+    UnprovenChange,
 };
 
 use crate::{DriftPolicy, LocalReference, MachineIdentity};

@@ -110,9 +110,12 @@ pub struct TalosMachineStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     pub awaiting_acceptance: Vec<RiskyChange>,
-    /// Change of links, routes or the firewall that Talos reverts unless Ichor confirms it. It is recorded before it is sent.
+    /// Change of the network, or of the only API server, that Talos reverts unless Ichor confirms it. It is recorded before it is sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network_try: Option<Box<TryRecord>>,
+    /// Change with which the machine has not been healthy yet. If something undoes it, Ichor sends it again only with an acceptance.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unproven_change: Option<Box<UnprovenChange>>,
     /// Reboot after a change of the configuration. It is recorded before the request is sent, and a recorded request is never sent again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reboot: Option<Box<RebootRecord>>,
@@ -171,6 +174,9 @@ pub struct TryRecord {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     pub network_hash: Option<String>,
+    /// Whether it changes the only API server, which must then work with its new settings.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub api_server: Option<bool>,
     /// Address at which the machine must answer, if the change moves it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
@@ -184,6 +190,27 @@ pub struct TryRecord {
     /// Whether the deadline has passed without a confirmation. Then no machine of the cluster gets a change of its network.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed: Option<bool>,
+}
+
+/// Record of a change of the configuration, until the machine is healthy with it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct UnprovenChange {
+    /// The parts that have changed: sections such as machine.kubelet, or kinds of documents.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 128), inner(length(max = 64)))]
+    pub parts: Vec<String>,
+    /// Hash of their new content. With another content, the change counts as corrected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 128))]
+    pub hash: Option<String>,
+    /// Time of the record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recorded_at: Option<Time>,
+    /// For a change that needs a reboot: ID of the boot on which it was staged.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub staged_on: Option<String>,
 }
 
 /// Record of a configuration that needs a reboot, until the machine runs it.

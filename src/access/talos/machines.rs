@@ -216,6 +216,11 @@ impl Machines {
         lease.map_err(|lost| ReadError::Transient(lost.into()))
     }
 
+    /// Waits until this process has renewed the lease of the leader once more.
+    pub async fn lease_renewed(&self) -> anyhow::Result<()> {
+        Ok(self.leader.extended().await?)
+    }
+
     pub(super) fn dialer_within(&self, lock: Option<&Fence>) -> Dialer {
         let Some(lock) = lock else {
             return self.dialer.clone();

@@ -5,6 +5,7 @@ mod credential;
 mod error;
 mod files;
 mod members;
+mod rivals;
 mod stored;
 mod write;
 
@@ -152,6 +153,8 @@ pub async fn plan(
     })?;
     plan.blocked.append(&mut unread);
     plan.notes.extend(notes);
+    plan.notes
+        .extend(rivals::warnings(own.map(|it| it.client), &members).await);
     AdoptError::check(&plan)?;
     let bundle = (!is_stored).then_some(text);
     Ok(Adoption { plan, bundle })

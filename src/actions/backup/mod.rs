@@ -13,7 +13,7 @@ mod survey;
 pub use preflight::try_restore;
 pub use recovery::Recovery;
 pub use request::Request as RecoveryRequest;
-pub use saved::Saved;
+pub use saved::{MissingBundle, Saved};
 pub use source::{Location, Source, Url};
 
 use super::error::{ActionError, bounded};

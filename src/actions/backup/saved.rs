@@ -12,10 +12,16 @@ use ichor_crds::{
 };
 use ichor_machineconfig::Secrets;
 use ichor_webhook::patch_text;
+use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+
+/// The objects do not include the Secret with this name.
+#[derive(Debug, thiserror::Error)]
+#[error("the secrets bundle is in Secret {0}, which is not among the objects; add --bundle FILE")]
+pub struct MissingBundle(pub String);
 
 /// What is known about a cluster. There is no `Debug`.
 pub struct Saved {
@@ -44,13 +50,24 @@ impl Saved {
                 anyhow!("the objects are not valid YAML{}", line(&it))
             })?));
         }
-        let secrets: Vec<Secret> = of_kind(&all, "Secret")?;
+        Self::of((!texts.is_empty()).then_some(&all), bundle, cluster)
+    }
+
+    /// Does the same for parsed objects, if there are any.
+    pub fn of(
+        objects: Option<&[Value]>,
+        bundle: Option<&str>,
+        cluster: Option<&str>,
+    ) -> Result<Self> {
+        let all = objects.unwrap_or_default();
+        let mut secrets: Vec<Secret> = of_kind(all, "Secret")?;
+        secrets.iter_mut().for_each(merge_string_data);
         let secret = |name: &str| secrets.iter().find(|it| it.name_any() == name);
-        let mut clusters: Vec<TalosCluster> = of_kind(&all, "TalosCluster")?;
+        let mut clusters: Vec<TalosCluster> = of_kind(all, "TalosCluster")?;
         let names: Vec<_> = clusters.iter().map(TalosCluster::name_any).collect();
         clusters.retain(|it| cluster.is_none_or(|name| it.name_any() == name));
         let cluster = match (clusters.pop(), clusters.is_empty()) {
-            (None, _) if texts.is_empty() => None,
+            (None, _) if objects.is_none() => None,
             (Some(cluster), true) => Some(cluster),
             _ if names.is_empty() => bail!("the objects have no TalosCluster"),
             (None, _) => bail!(
@@ -65,6 +82,9 @@ impl Saved {
         let (bundle, older) = match (bundle, stored) {
             (Some(given), stored) => (given.as_bytes().to_vec(), stored.and_then(Result::ok)),
             (None, Some(stored)) => (stored?, None),
+            (None, None) if let Some(cluster) = &cluster => {
+                bail!(MissingBundle(cluster.spec.secrets_bundle_ref.name.clone()))
+            }
             (None, None) => bail!(
                 "the secrets bundle of the cluster is not stored with this snapshot; add --bundle FILE"
             ),
@@ -72,7 +92,7 @@ impl Saved {
         let bundle = ichor_certs::file::read(&bundle)?;
         let objects = cluster.map(|cluster| {
             let name = cluster.name_any();
-            let mut machines: Vec<TalosMachine> = of_kind(&all, "TalosMachine")?;
+            let mut machines: Vec<TalosMachine> = of_kind(all, "TalosMachine")?;
             machines.retain(|it| {
                 it.is_approved()
                     && it
@@ -81,7 +101,7 @@ impl Saved {
                         .as_ref()
                         .is_some_and(|it| it.name == name)
             });
-            let mut patches: Vec<TalosConfigPatch> = of_kind(&all, "TalosConfigPatch")?;
+            let mut patches: Vec<TalosConfigPatch> = of_kind(all, "TalosConfigPatch")?;
             patches.retain(|it| it.spec.cluster_ref.name == name);
             for spec in patches.iter_mut().map(|it| &mut it.spec) {
                 // A patch whose Secret is missing stays unread, and no configuration is rendered with it.
@@ -95,7 +115,7 @@ impl Saved {
                 cluster,
                 machines,
                 patches,
-                storages: of_kind::<TalosStorage>(&all, "TalosStorage")?,
+                storages: of_kind::<TalosStorage>(all, "TalosStorage")?,
             })
         });
         let unusable = "the secrets bundle cannot be used";
@@ -106,6 +126,11 @@ impl Saved {
             objects: objects.transpose()?,
             older,
         })
+    }
+
+    /// Returns the bundle without the trust in an older one.
+    pub fn own_bundle(&self) -> Result<SecretsBundle> {
+        Ok(SecretsBundle::parse(&self.text)?)
     }
 
     /// Goes back to these CAs of the older bundle.
@@ -131,6 +156,16 @@ impl Saved {
     /// Returns what a snapshot of the cluster must show.
     pub fn owner(&self) -> Result<Owner> {
         owner(&self.bundle, &self.secrets)
+    }
+}
+
+/// Does what the API server does with a Secret from a file.
+fn merge_string_data(secret: &mut Secret) {
+    for (key, text) in secret.string_data.take().into_iter().flatten() {
+        secret
+            .data
+            .get_or_insert_default()
+            .insert(key, ByteString(text.into_bytes()));
     }
 }
 

@@ -6,7 +6,7 @@ use ichor_certs::bundle::ValueError;
 use ichor_core::config::configuration::ConfigurationError;
 use ichor_core::support::text::remote;
 use ichor_machineconfig::SecretsError;
-use ichor_talos::{CredentialError, TalosError, TalosconfigError};
+use ichor_talos::{CredentialError, Kind, TalosError, TalosconfigError};
 use std::net::IpAddr;
 
 /// Why the configuration of a machine cannot be shown.
@@ -66,6 +66,12 @@ pub enum ConfigError {
     /// The machine cannot be read.
     #[error("{0}")]
     Talos(String),
+    /// The machine and the credential have different CAs.
+    #[error("{0}")]
+    OtherCa(String),
+    /// The machine is in maintenance mode.
+    #[error("{0}")]
+    Maintenance(String),
     /// Another machine has the address.
     #[error("{0} is the address of another machine, with a different UUID; correct spec.endpoint")]
     OtherMachine(IpAddr),
@@ -82,6 +88,11 @@ pub enum ConfigError {
 
 impl From<TalosError> for ConfigError {
     fn from(error: TalosError) -> Self {
-        Self::Talos(error.describe(remote))
+        let text = error.describe(remote);
+        match error.kind() {
+            Kind::WrongCa | Kind::ClientCa | Kind::ClientCertificate => Self::OtherCa(text),
+            Kind::Maintenance => Self::Maintenance(text),
+            _ => Self::Talos(text),
+        }
     }
 }

@@ -27,15 +27,7 @@ pub async fn read(client: &Client, mut machine: TalosMachine) -> Result<Objects,
     let status = machine.status.as_ref();
     if status.is_none_or(|status| status.kubernetes_version.is_none()) {
         let machines = list_machines(client, namespace, &cluster.name_any()).await?;
-        if let Ok(version) = kubernetes_version(&machine, &cluster, machines.iter()) {
-            machine.status.get_or_insert_default().kubernetes_version = Some(version.to_owned());
-        }
-        let image = install_image(&machine, &cluster, machines.iter())
-            .ok()
-            .flatten();
-        if let (Some(install), Some(image)) = (&mut machine.spec.install, image) {
-            install.image = Some(image);
-        }
+        add_first_versions(&mut machine, &cluster, &machines);
     }
     Ok(Objects {
         machine,
@@ -43,6 +35,23 @@ pub async fn read(client: &Client, mut machine: TalosMachine) -> Result<Objects,
         patches,
         storages,
     })
+}
+
+/// Gives a machine the versions that the control planes among `machines` run, as far as those are known.
+pub(super) fn add_first_versions(
+    machine: &mut TalosMachine,
+    cluster: &TalosCluster,
+    machines: &[TalosMachine],
+) {
+    if let Ok(version) = kubernetes_version(machine, cluster, machines.iter()) {
+        machine.status.get_or_insert_default().kubernetes_version = Some(version.to_owned());
+    }
+    let image = install_image(machine, cluster, machines.iter())
+        .ok()
+        .flatten();
+    if let (Some(install), Some(image)) = (&mut machine.spec.install, image) {
+        install.image = Some(image);
+    }
 }
 
 /// Reads the patches and storages that apply to a machine, with the Secrets that can be read.

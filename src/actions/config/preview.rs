@@ -48,7 +48,7 @@ pub struct Preview {
 }
 
 impl ClusterObjects {
-    /// Returns the machines with these names, host names or Node names; all without any name.
+    /// Returns the machines with these names, host names, Node names or addresses; all without any name.
     pub fn select(&self, names: &[String]) -> Result<Vec<TalosMachine>, ConfigError> {
         let is = |machine: &TalosMachine, name: &String| {
             let node = machine.status.as_ref().and_then(|it| it.node_name.as_ref());
@@ -58,6 +58,7 @@ impl ClusterObjects {
                 node,
             ]
             .contains(&Some(name))
+                || machine.dial_endpoint() == Some(name)
         };
         let mut machines = self.machines.clone();
         if let Some(name) = names

@@ -3,6 +3,7 @@
 
 mod document;
 mod files;
+mod load;
 mod machines;
 mod report;
 mod single;
@@ -11,6 +12,7 @@ mod skipped;
 mod tests;
 
 pub use files::{Source, find_files, read};
+pub use load::{Loaded, load, secret_names};
 pub use report::{Finding, Problem, Report, Severity};
 pub use single::check_object;
 

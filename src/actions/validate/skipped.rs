@@ -7,6 +7,13 @@ use serde_json::Value;
 
 const NOT_ENCRYPTED: &str = "these secrets are not encrypted; do not commit them like this";
 
+const OPEN_KEY: &str = "this private key is not encrypted; keep it outside the repository";
+
+/// Whether a warning says only that something is not encrypted.
+pub(super) fn is_about_secrecy(warning: &str) -> bool {
+    [NOT_ENCRYPTED, OPEN_KEY].contains(&warning)
+}
+
 /// Whether a document is an object of Ichor that can be checked.
 pub(super) fn is_checked(value: &Value) -> bool {
     is_own(value) && value.get("sops").is_none()
@@ -68,8 +75,7 @@ pub(super) fn find_private_key(text: &str) -> Option<Problem> {
                 && line.contains("PRIVATE KEY")
                 && !line.contains("ENCRYPTED"))
     })?;
-    let text = "this private key is not encrypted; keep it outside the repository";
-    Some(Problem::new(Severity::Warning, index + 1, text))
+    Some(Problem::new(Severity::Warning, index + 1, OPEN_KEY))
 }
 
 /// Finds an object of Ichor in a file that is not checked because of its name.

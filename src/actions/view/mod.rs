@@ -3,6 +3,7 @@
 mod authorities;
 mod change;
 mod cluster;
+mod direct;
 mod history;
 mod machine;
 mod operation;
@@ -10,6 +11,7 @@ mod vitals;
 
 pub use change::machine_view_with_change;
 pub use cluster::{agenda_lines, cluster_view, versions_cell};
+pub use direct::direct_view;
 pub use history::last_operations;
 pub use machine::{machine_rows, machine_view, with_vitals};
 pub use operation::operation_view;

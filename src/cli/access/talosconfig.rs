@@ -4,9 +4,12 @@ use super::IssueArgs;
 use crate::actions::access;
 use crate::actions::cluster::find_cluster;
 use crate::actions::credentials::{self, ClientConfig};
+use crate::actions::offline::Offline;
+use crate::actions::rows::visible;
 use crate::actions::text::ichor_command;
-use crate::cli::connect::KubeArgs;
+use crate::cli::connect::{KubeArgs, dialer};
 use crate::cli::follow::{Follower, Update, still_trying};
+use crate::cli::offline::{OFFLINE, OfflineArgs};
 use crate::cli::outcome::Outcome;
 use crate::cli::output::resource_name;
 use crate::cli::screen::{Label, Line, Screen};
@@ -28,19 +31,21 @@ pub struct TalosconfigArgs {
     #[arg(long, value_name = "ROLE", value_parser = role)]
     role: Option<TalosRole>,
     /// Why you need access, for the approver. Required if you may not read the secrets bundle.
-    #[arg(long, value_name = "TEXT")]
+    #[arg(long, value_name = "TEXT", conflicts_with = OFFLINE)]
     reason: Option<String>,
     /// Continue with this TalosAccessRequest, which you created on this computer.
     #[arg(
         long,
         value_name = "NAME",
         value_parser = names::object,
-        conflicts_with_all = ["cluster", "duration", "role", "reason"]
+        conflicts_with_all = ["cluster", "duration", "role", "reason", OFFLINE]
     )]
     request: Option<String>,
     /// Time to wait for the approval.
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse)]
     timeout: Duration,
+    #[command(flatten)]
+    offline: OfflineArgs,
     #[command(flatten)]
     kube: KubeArgs,
 }
@@ -54,8 +59,11 @@ fn role(text: &str) -> Result<TalosRole, String> {
 /// Makes a talosconfig.
 pub async fn talosconfig(args: &TalosconfigArgs) -> anyhow::Result<Outcome> {
     let (issue, namespace) = (&args.issue, args.kube.namespace());
-    let client = args.kube.client().await?;
     let mut screen = Screen::new(issue.prints());
+    if let Some(offline) = Box::pin(args.offline.read(issue.cluster.as_deref(), namespace)).await? {
+        return Box::pin(from_files(args, offline, &mut screen)).await;
+    }
+    let client = args.kube.client().await?;
     if let Some(name) = &args.request {
         let request = access::find(&client, namespace, name).await?;
         return collect(args, &client, request, &mut screen).await;
@@ -92,6 +100,35 @@ pub async fn talosconfig(args: &TalosconfigArgs) -> anyhow::Result<Outcome> {
     let text = format!("{object}: {role} in cluster {name} for {life}");
     screen.print(&[Line::step(Label::Request, text)])?;
     collect(args, &client, request, &mut screen).await
+}
+
+/// Signs with the keys from files, unless a machine has others.
+async fn from_files(
+    args: &TalosconfigArgs,
+    mut offline: Offline,
+    screen: &mut Screen,
+) -> anyhow::Result<Outcome> {
+    offline.ask(None, &dialer()).await?;
+    let warnings: Vec<_> = offline
+        .warnings
+        .iter()
+        .map(|it| Line::step(Label::Warning, visible(it)))
+        .collect();
+    screen.print(&warnings)?;
+    let (role, now) = (args.role.unwrap_or(TalosRole::Admin), clock::now());
+    let (name, endpoints) = (
+        offline.objects.cluster.name_any(),
+        endpoints(offline.objects.machines.iter()),
+    );
+    let config = ClientConfig::talos(
+        offline.bundle.os_ca(now)?,
+        &name,
+        endpoints,
+        role,
+        args.issue.life()?,
+        now,
+    )?;
+    args.issue.deliver(&config, None, screen)
 }
 
 /// Waits for the certificate of a request, and writes the talosconfig. A signal needs no handler, because the key is saved.

@@ -62,6 +62,9 @@ pub struct AdoptArgs {
     /// Keep the Talos patch files below this folder, with their names and comments, for the machines whose configurations they explain.
     #[arg(long, value_name = "DIR", conflicts_with = "add_machine")]
     pub patches: Option<PathBuf>,
+    /// Set driftPolicy: warnOnly, so that Ichor reports differences instead of changing configurations, and you can keep your present tool.
+    #[arg(long, conflicts_with = "add_machine")]
+    pub observe: bool,
     /// Only show the plan.
     #[arg(long)]
     pub dry_run: bool,

@@ -17,7 +17,7 @@ use crate::cli::{errors, output};
 use crate::runtime::{api_server, clock, file};
 use anyhow::Context as _;
 use ichor_core::setup::adopt::{Cause, Plan};
-use ichor_crds::TalosCluster;
+use ichor_crds::{DriftPolicy, TalosCluster};
 use ichor_talos::{Credential, PORT, Talosconfig};
 use kube::{Api, Client};
 use std::net::{IpAddr, SocketAddr};
@@ -34,7 +34,10 @@ pub async fn run(args: &AdoptArgs) -> anyhow::Result<Outcome> {
     screen.show_spinner("reading the machines");
     let adoption = Box::pin(adopt::plan(kubernetes, &dialer(), &request)).await;
     screen.clear_spinner();
-    let adoption = adoption?;
+    let mut adoption = adoption?;
+    if args.observe {
+        observe(&mut adoption.plan)?;
+    }
     if adoption.plan.machines.is_empty() {
         return unchanged(args, &adoption.plan, &mut screen);
     }
@@ -50,6 +53,18 @@ pub async fn run(args: &AdoptArgs) -> anyhow::Result<Outcome> {
     let text = "this was a dry run; nothing was written";
     screen.print(&[Line::step(Label::Done, text)])?;
     Ok(outcome(&adoption.plan))
+}
+
+/// Keeps Ichor from changing the configurations of the machines.
+fn observe(plan: &mut Plan) -> anyhow::Result<()> {
+    let policy = &mut plan.cluster.spec.drift_policy;
+    anyhow::ensure!(
+        plan.takes_over || *policy == Some(DriftPolicy::WarnOnly),
+        "Ichor manages this cluster already, so --observe has no effect. Set spec.driftPolicy of the TalosCluster to warnOnly"
+    );
+    *policy = Some(DriftPolicy::WarnOnly);
+    plan.notes.push(report::OBSERVING.to_owned());
+    Ok(())
 }
 
 async fn write(

@@ -11,6 +11,11 @@ use kube::ResourceExt as _;
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
+/// What `--observe` leaves to Ichor.
+pub(super) const OBSERVING: &str = "with driftPolicy: warnOnly, Ichor changes the configuration of no running machine, also not for a patch. It still \
+    stores the keys, reads the machines, and sets declared labels and taints on Nodes. It also carries out what you request or switch on: operations, \
+    backups, policies and the installation of approved machines. To let it manage configurations, remove spec.driftPolicy";
+
 /// Describes what would be written.
 pub(super) fn plan(adoption: &Adoption) -> Vec<Line> {
     let plan = &adoption.plan;

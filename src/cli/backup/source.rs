@@ -6,7 +6,7 @@ use crate::cli::connect::KubeArgs;
 use crate::runtime::{file, names};
 use anyhow::{Context as _, Result};
 use ichor_core::backup::select_snapshot;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Flags that name a store.
 #[derive(Debug, clap::Args)]
@@ -45,40 +45,47 @@ pub struct SnapshotArgs {
 impl SourceArgs {
     /// Returns the location in `--from`.
     pub fn location(&self) -> Result<Option<Location>> {
-        let ca = self
-            .ca_file
-            .as_deref()
-            .map(|path| file::input(path, "CA"))
-            .transpose()?;
-        let variable = |name: &str| std::env::var(name).ok().filter(|it| !it.is_empty());
-        Ok(self.from.clone().map(|from| Location {
-            from,
-            region: self.region.clone(),
-            ca,
-            keys: ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].map(variable),
-            token: variable("AWS_SESSION_TOKEN"),
-        }))
+        let from = self.from.as_deref();
+        from.map(|it| location(it, self.region.as_deref(), self.ca_file.as_deref()))
+            .transpose()
     }
+}
+
+/// Returns the location that flags and the environment describe.
+pub fn location(from: &str, region: Option<&str>, ca_file: Option<&Path>) -> Result<Location> {
+    let variable = |name: &str| std::env::var(name).ok().filter(|it| !it.is_empty());
+    Ok(Location {
+        from: from.to_owned(),
+        region: region.map(str::to_owned),
+        ca: ca_file.map(|path| file::input(path, "CA")).transpose()?,
+        keys: ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].map(variable),
+        token: variable("AWS_SESSION_TOKEN"),
+    })
+}
+
+/// Reads the text in `--identity`, and its keys.
+pub fn identities(path: Option<&Path>) -> Result<(Option<String>, Identities)> {
+    let Some(path) = path else {
+        return Ok((None, Identities::default()));
+    };
+    let is_key = path
+        .to_string_lossy()
+        .to_uppercase()
+        .contains("AGE-SECRET-KEY-");
+    anyhow::ensure!(
+        !is_key,
+        "--identity takes the file with the key, and not the key itself"
+    );
+    let text = file::input(path, "identity")?;
+    let identities = Identities::parse(text.as_bytes())
+        .with_context(|| format!("{} cannot be used", file::name(path)))?;
+    Ok((Some(text), identities))
 }
 
 impl SnapshotArgs {
     /// Reads the text in `--identity`, and its keys.
     pub fn identities(&self) -> Result<(Option<String>, Identities)> {
-        let Some(path) = &self.identity else {
-            return Ok((None, Identities::default()));
-        };
-        let is_key = path
-            .to_string_lossy()
-            .to_uppercase()
-            .contains("AGE-SECRET-KEY-");
-        anyhow::ensure!(
-            !is_key,
-            "--identity takes the file with the key, and not the key itself"
-        );
-        let text = file::input(path, "identity")?;
-        let identities = Identities::parse(text.as_bytes())
-            .with_context(|| format!("{} cannot be used", file::name(path)))?;
-        Ok((Some(text), identities))
+        identities(self.identity.as_deref())
     }
 
     /// Finds the snapshot that a restore with these flags would use.

@@ -2,6 +2,7 @@
 
 use crate::cli::connect::{ConnectArgs, KubeArgs};
 use crate::cli::machine::role;
+use crate::cli::offline::{OFFLINE, OfflineArgs};
 use crate::runtime::names;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{Args, Subcommand, ValueEnum};
@@ -22,7 +23,10 @@ pub enum ConfigCommand {
   ichor config render worker-7 --patch patch.yaml
 
   # With everything, for talosctl apply-config
-  ichor config render worker-7 --show-secrets")]
+  ichor config render worker-7 --show-secrets
+
+  # While the API server is down
+  ichor config render cp-1 --objects clusters/prod --bundle secrets.yaml --show-secrets --file cp-1.yaml")]
     Render(RenderArgs),
     /// Compare the configuration that a machine runs with the rendered one, or preview a patch.
     ///
@@ -178,6 +182,7 @@ pub struct PatchArgs {
 
 /// Arguments of `ichor config render`.
 #[derive(Debug, Args)]
+#[command(mut_arg("talosconfig", |flag| flag.conflicts_with(OFFLINE)))]
 pub struct RenderArgs {
     /// Format of the output.
     #[arg(short, long, value_enum, default_value_t)]
@@ -185,12 +190,18 @@ pub struct RenderArgs {
     /// Also print secrets and strings from patches. You must be allowed to get the secrets bundle of the cluster.
     #[arg(long, conflicts_with = "talosconfig")]
     pub show_secrets: bool,
+    /// Write this file, which only you can read, instead of printing.
+    #[arg(long, value_name = "FILE", requires = "show_secrets")]
+    pub file: Option<PathBuf>,
     /// Name or hostname of a TalosMachine.
     #[arg(value_name = "MACHINE", value_parser = names::machine)]
     pub name: String,
     /// Cluster of the machine, if several clusters have a machine with this name.
     #[arg(long, value_name = "NAME", value_parser = names::object)]
     pub cluster: Option<String>,
+    /// Flags that replace the API server.
+    #[command(flatten)]
+    pub offline: OfflineArgs,
     /// Flags of all commands.
     #[command(flatten)]
     pub common: CommonArgs,
@@ -347,7 +358,28 @@ mod tests {
                 "diff worker-7 --show-secrets",
                 Some(ErrorKind::UnknownArgument),
             ),
-            ("diff", Some(ErrorKind::MissingRequiredArgument)),
+            ("diff", None),
+            (
+                "render a --objects b --objects - --bundle c --show-secrets --file d",
+                None,
+            ),
+            ("render a --from b --identity c", None),
+            (
+                "render a --bundle c",
+                Some(ErrorKind::MissingRequiredArgument),
+            ),
+            (
+                "render a --file c",
+                Some(ErrorKind::MissingRequiredArgument),
+            ),
+            (
+                "render a --objects b --from c --identity d",
+                Some(ErrorKind::ArgumentConflict),
+            ),
+            (
+                "render a --objects b --talosconfig c",
+                Some(ErrorKind::ArgumentConflict),
+            ),
             ("diff --cluster prod", None),
             (
                 "diff worker-7 --patch p --machine worker-8",

@@ -4,6 +4,7 @@
 mod args;
 mod migrate;
 mod patch;
+mod render;
 mod validate;
 
 pub use args::{ConfigCommand, patch_file};
@@ -15,7 +16,7 @@ use crate::actions::config::{self, Access, ClusterObjects, ConfigError, PatchErr
 use crate::actions::object::random_name;
 use crate::runtime::{clock, file};
 use anyhow::Context as _;
-use args::{CommonArgs, DiffArgs, Format, RenderArgs};
+use args::{CommonArgs, DiffArgs};
 use ichor_core::config::configuration::Objects;
 use ichor_crds::TalosConfigPatch;
 use ichor_crds::text::escape_lines;
@@ -28,7 +29,7 @@ use std::process::ExitCode;
 /// Runs the command. An error of `diff`, `validate` or `migrate` has its own exit code, because 1 means that they found something [scriptable-exit-codes].
 pub fn main(command: &ConfigCommand) -> ExitCode {
     let (ended, failure) = match command {
-        ConfigCommand::Render(args) => (super::block_on(render(args)), 1),
+        ConfigCommand::Render(args) => (super::block_on(render::render(args)), 1),
         ConfigCommand::Diff(args) => (super::block_on(diff(args)), 2),
         ConfigCommand::Validate(args) => (super::block_on(validate::validate(args)), 2),
         ConfigCommand::Migrate(args) => (super::block_on(migrate::migrate(args)), 2),
@@ -39,42 +40,6 @@ pub fn main(command: &ConfigCommand) -> ExitCode {
         let is_usage = matches!(error.downcast_ref(), Some(PatchError::UnknownFields(..)));
         ExitCode::from(if is_usage { 2 } else { failure })
     })
-}
-
-async fn render(args: &RenderArgs) -> anyhow::Result<ExitCode> {
-    let (objects, access, _) = read(&args.name, args.cluster.as_deref(), &args.common).await?;
-    let secrets = access.secrets.as_ref();
-    let current = match read_current(&objects, &access).await {
-        Ok(current) => Some(current),
-        // Without the bundle, only the machine can tell whether the user may see its configuration.
-        Err(error) if secrets.is_none() => return Err(error.into()),
-        Err(error) => {
-            let note = format!(
-                "no configuration was read from the machine, so the versions and the installer image come from its Kubernetes objects: {error}"
-            );
-            remark(&escape_lines(&note));
-            None
-        }
-    };
-    let config = config::render(&objects, current.as_ref(), secrets)?;
-    // Only a warning, because a machine that cannot be read may have its first configuration already.
-    if current.is_none()
-        && let Some(Err(error)) = secrets.map(|secrets| objects.render_first(secrets))
-    {
-        let note = format!("Ichor would not send this as a first configuration: {error}");
-        remark(&escape_lines(&note));
-    }
-    if let Some(defect) = &access.defect {
-        remark(&format!(
-            "Ichor installs no machine with these secrets: {defect}"
-        ));
-    }
-    let text = match args.output {
-        Format::Yaml if args.show_secrets => config.to_yaml(),
-        Format::Yaml => config::redacted(&config, &objects, current.as_ref())?,
-    };
-    print(&text)?;
-    Ok(ExitCode::SUCCESS)
 }
 
 async fn diff(args: &DiffArgs) -> anyhow::Result<ExitCode> {

@@ -3,12 +3,14 @@
 use crate::actions::config::ConfigError;
 use crate::actions::live::{self, KERNEL, Keyring, LogReader};
 use crate::cli::connect::{KubeArgs, dialer};
+use crate::cli::direct;
 use crate::cli::objects::{find_machine, machine_name, remark};
 use crate::cli::outcome::Outcome;
 use crate::runtime::{clock, names};
 use anyhow::Context as _;
 use ichor_talos::Connection;
 use std::io::{ErrorKind, Write as _};
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// Minimum time between two certificates, whatever the clocks say.
@@ -35,12 +37,23 @@ pub struct LogsArgs {
     /// Cluster of the machine, if several clusters have a machine with this name.
     #[arg(long, value_name = "NAME", value_parser = names::object)]
     cluster: Option<String>,
+    /// Use no API server, but this talosconfig. NAME is then an address.
+    #[arg(long, value_name = "FILE")]
+    talosconfig: Option<PathBuf>,
     #[command(flatten)]
     kube: KubeArgs,
 }
 
 /// Prints a log of a machine.
 pub async fn logs(args: &LogsArgs) -> anyhow::Result<Outcome> {
+    if let Some(talosconfig) = &args.talosconfig {
+        let connection = direct::connect(&args.name, talosconfig).await?;
+        let log = LogReader::open(&connection, &args.service, args.tail, args.follow).await?;
+        if args.follow {
+            return follow(log, &connection).await;
+        }
+        return print(log).await.map(|_| Outcome::Done);
+    }
     let (client, namespace) = (args.kube.client().await?, args.kube.namespace());
     let machine = find_machine(&client, namespace, args.cluster.as_deref(), &args.name).await?;
     let mut tail = args.tail;

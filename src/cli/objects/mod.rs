@@ -17,8 +17,8 @@ use crate::actions::overview::{self, Assessed};
 use crate::actions::rows::{Row, paragraph};
 use crate::actions::text::ichor_command;
 use crate::actions::view::{
-    View, cluster_view, last_operations, machine_view_with_change, operation_view, vitals_view,
-    with_vitals,
+    View, cluster_view, direct_view, last_operations, machine_view_with_change, operation_view,
+    vitals_view, with_vitals,
 };
 use crate::runtime::{clock, names};
 use ichor_core::Parsed;
@@ -28,6 +28,7 @@ use ichor_crds::{NodeAddress, TalosCluster, TalosMachine, TalosOperation};
 use kube::api::{DynamicObject, ListParams};
 use kube::{Client, Resource as _, ResourceExt};
 use std::io::Write as _;
+use std::path::PathBuf;
 pub use table::Table;
 
 /// The formats of `-o`.
@@ -126,6 +127,9 @@ pub struct ShowMachineArgs {
     /// Cluster of the machine, if several clusters have a machine with this name.
     #[arg(long, value_name = "NAME", value_parser = names::object)]
     cluster: Option<String>,
+    /// Use no API server, but this talosconfig. NAME is then an address, and only what the machine reports is shown.
+    #[arg(long, value_name = "FILE", conflicts_with = "output")]
+    talosconfig: Option<PathBuf>,
     #[command(flatten)]
     show: ShowArgs,
 }
@@ -199,6 +203,12 @@ pub async fn show_cluster(args: &ShowClusterArgs) -> anyhow::Result<Outcome> {
 
 /// Shows a machine.
 pub async fn show_machine(args: &ShowMachineArgs) -> anyhow::Result<Outcome> {
+    if let Some(talosconfig) = &args.talosconfig {
+        let connection = super::direct::connect(&args.show.name, talosconfig).await?;
+        let view = Box::pin(direct_view(connection, args.show.view.kube.namespace())).await?;
+        output::write(&(view.lines().join("\n") + "\n"))?;
+        return Ok(Outcome::Done);
+    }
     let (cluster, args) = (args.cluster.as_deref(), &args.show);
     let client = args.view.kube.client().await?;
     let namespace = args.view.kube.namespace();

@@ -11,7 +11,7 @@ use crate::runtime::clock;
 use ichor_core::Notice;
 use ichor_core::machines::{
     ApplyPlan, Comparison, ConfirmPlan, Facts, Reading, Report, may_uncordon, node_settings,
-    record_answers, report_refusal, report_turn, report_wait, try_record,
+    record_answers, report_refusal, report_turn, report_wait, tries_api_server,
 };
 use ichor_core::node::calls::Answer;
 use ichor_core::node::halt::Wait;
@@ -35,7 +35,7 @@ pub async fn apply(
         it.spec.cluster_ref.name == cluster_of(&facts.machine) && holds_configurations(it)
     };
     let is_upgrading = context.operations.all().iter().any(|it| is_upgrade(it));
-    if is_upgrading || (!has_turn && context.sources.is_being_removed().await?) {
+    if is_upgrading || (!has_turn && !Box::pin(is_cluster_current(context, facts)).await?) {
         return Ok(Next::After(settings.watch));
     }
     if let Some(turn) = plan.turn
@@ -51,7 +51,9 @@ pub async fn apply(
             return is_current.map(|_| Next::After(settings.watch));
         }
     }
-    let last_try = try_record(&facts.machine).cloned().map(Box::new);
+    let before = facts.machine.status.as_ref();
+    let last_try = before.and_then(|it| it.network_try.clone());
+    let last_change = before.and_then(|it| it.unproven_change.clone());
     let recorded = Box::pin(record(context, facts, plan.staged, plan.announced)).await;
     let (to, configuration) = (&plan.connection, &plan.configuration);
     let applied = match (recorded, plan.timeout) {
@@ -87,6 +89,7 @@ pub async fn apply(
         Answer::NotCarriedOut { why, .. } => {
             let mut refused = report_refusal(facts, &why, settings);
             refused.status.network_try = last_try;
+            refused.status.unproven_change = last_change;
             report(context, facts, refused).await
         }
     }
@@ -113,6 +116,10 @@ pub async fn confirm(
     plan: ConfirmPlan<Machine>,
 ) -> anyhow::Result<Next> {
     let (name, settings) = (facts.machine.name_any(), &context.settings);
+    // The new API server must accept this process, and not only be ready [try-the-only-api-server].
+    if tries_api_server(&facts.machine) {
+        context.services.machines.lease_renewed().await?;
+    }
     match plan.connection.confirm(&plan.hash).await {
         Answer::Accepted => {
             context.rollout(&facts.machine, |it| it.mark_sent(&name, clock::monotonic()));
@@ -129,7 +136,8 @@ pub async fn confirm(
 }
 
 /// Whether the API server has the spec of the cluster on which the decision rests [read-live-before-acting]. The stores may have a new patch
-/// before they have an earlier pause. Only machines that change alone ask, because the others follow them later.
+/// before they have an earlier pause. Of the changes that take effect at once, only those of a machine that changes alone ask, because
+/// the others follow it later.
 async fn is_cluster_current(context: &Context, facts: &Facts) -> anyhow::Result<bool> {
     let name = cluster_of(&facts.machine);
     let live = context.clusters_live.get_opt(name).await?;

@@ -79,6 +79,7 @@ impl Context {
                 overdue: args.machine_overdue,
                 bootstrap: args.machine_bootstrap_timeout,
                 try_timeout: args.machine_try_timeout,
+                api_try_timeout: args.machine_api_try_timeout,
                 try_delay: args.machine_try_delay.min(args.machine_try_timeout / 2),
             },
             services: Arc::clone(services),

@@ -115,6 +115,7 @@ async fn bootstrap(
         bootstrapped(latest, recorded, live.status.as_ref(), answer, clock::now())
     };
     let prove = |written: &_| plan.recorded(written);
-    status::at_most_once(&context.clusters, &live, changed, prove, send, answered).await?;
+    let sent = status::at_most_once(&context.clusters, &live, changed, prove, send, answered);
+    Box::pin(sent).await?;
     Ok(next)
 }

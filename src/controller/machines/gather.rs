@@ -11,7 +11,7 @@ use ichor_certs::CertificateAuthority;
 use ichor_core::machines::{
     Connection, Evidence, Facts, Reading, Running, Stored, Trace, Trial, Waiting, is_new, is_same,
     is_trying, lacks_configuration, may_have_moved, needs_comparison, needs_evidence, needs_node,
-    reboot_since, rebooted_on, replaces, request, tried_address,
+    reboot_since, rebooted_on, replaces, request, tried_address, tries_api_server,
 };
 use ichor_core::node::calls::{Cause, ReadFailure};
 use ichor_core::operations::awaits_endpoint;
@@ -169,6 +169,7 @@ fn stored(context: &Context, machine: &TalosMachine) -> Facts {
         reboot_for: age(Timer::Reboot, reboot_since(machine)),
         tried_for: context.tried_for(machine),
         other_try: context.failed_try(machine),
+        undone_elsewhere: others(&Key::UndoneChange(cluster_of(machine).to_owned())),
         keys: None,
         moved_to: None,
         evidence: None,
@@ -331,8 +332,10 @@ async fn running(
     let control_plane = configuration
         .as_ref()
         .and_then(|it| it.control_plane.as_ref());
-    // A port that the try has closed would delay its confirmation. The trial that follows asks the API server.
-    if let Some(settings) = control_plane.filter(|_| !is_trying(machine)) {
+    // A port that a try of the network has closed would delay its confirmation. The trial that follows asks the API server.
+    if let Some(settings) =
+        control_plane.filter(|_| !is_trying(machine) || tries_api_server(machine))
+    {
         let machines = &context.services.machines;
         let address = SocketAddr::new(address, settings.api_server_port);
         Box::pin(machines.add_readyz(cluster, machine, address, &mut health)).await;

@@ -9,9 +9,10 @@ use ichor_crds::conditions::machine as reason;
 use std::time::Duration;
 
 /// Reasons that no longer hold for a machine that only waits for its turn.
-const RESOLVED: [&str; 3] = [
+const RESOLVED: [&str; 4] = [
     reason::AWAITING_ACCEPTANCE,
     reason::BUNDLE_DIFFERS,
+    reason::CHANGE_UNDONE,
     reason::NETWORK_TRY_FAILED,
 ];
 

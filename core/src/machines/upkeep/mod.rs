@@ -6,21 +6,21 @@
 
 mod current;
 mod delay;
-pub(super) mod network;
 mod node;
 mod plan;
 mod reboot;
 mod rollout;
 mod rules;
+pub(super) mod tried;
 mod turn;
 mod waiting;
 
 pub use delay::{report_refusal, report_turn, report_wait};
-pub use network::ConfirmPlan;
 pub use node::{may_uncordon, node_settings};
 pub use plan::{ApplyPlan, Change};
 pub use rollout::Rollout;
 pub use rules::{converged, needs_comparison, needs_dry_run, needs_staged};
+pub use tried::ConfirmPlan;
 pub use turn::Turn;
 
 pub(super) use plan::decide;

@@ -1,9 +1,9 @@
 //! Turns the next step for a running machine into a plan.
 
 use super::delay::{report_turn, with_health};
-use super::network;
 use super::reboot::{awaited, is_automatic};
 use super::rules::{Step, changes, converged, needs_repair, step};
+use super::tried;
 use super::turn::Turn;
 use crate::Next;
 use crate::config::configuration::{Rendered, Update};
@@ -13,7 +13,7 @@ use crate::machines::reboot::{note_staged, recorded, unstage};
 use crate::machines::record::as_stored;
 use crate::machines::report::{Report, report};
 use crate::machines::status::set_ready;
-use crate::machines::{Facts, Settings, Upkeep};
+use crate::machines::{Facts, Settings, Upkeep, unproven};
 use crate::node::health::Etcd;
 use crate::node::membership::has_joined;
 use crate::node::readyz::Answer;
@@ -66,10 +66,10 @@ pub(in crate::machines) fn decide<C>(
         Step::Nothing
     };
     match step {
-        Step::Apply(update) if update.risks.network.is_some() => {
-            try_out(facts, to, update, health, settings)
-        }
-        Step::Apply(update) => apply(facts, to, update, health, settings),
+        Step::Apply(update) => match tried::timeout(facts, update, settings) {
+            Some(timeout) => try_out(facts, to, update, timeout, health, settings),
+            None => apply(facts, to, update, health, settings),
+        },
         Step::Stage(update) => stage(facts, to, update, health, settings),
         Step::Staged(update) => Change::None(Box::new(staged(facts, update, health, settings))),
         Step::Turn(waited) => Change::None(Box::new(report_turn(facts, waited, settings))),
@@ -131,6 +131,7 @@ fn apply<C>(
     status.applied_hash = Some(hash.to_owned());
     status.applied_at = Some(Time(as_stored(facts.now)));
     unstage(status);
+    unproven::note(status, facts, update, None);
     let (machine, now) = (&facts.machine, facts.now);
     if health.is_none() && unhealthy(facts, settings).is_none() && !update.differences.is_empty() {
         let (reason, what) = if has_drifted {
@@ -154,21 +155,22 @@ fn apply<C>(
     }))
 }
 
-/// `TryingNetwork`.
+/// `TryingNetwork` and `TryingAPIServer`.
 fn try_out<C>(
     facts: &Facts,
     to: C,
     update: &Update,
+    timeout: Duration,
     health: Option<&Hold>,
     settings: &Settings,
 ) -> Change<C> {
     let report = report(facts, health, health.is_none(), settings);
-    let (announced, report) = network::begin(facts, update, report, settings);
+    let (announced, report) = tried::begin(facts, update, timeout, report, settings);
     Change::Apply(Box::new(ApplyPlan {
         connection: to,
         configuration: update.rendered.clone(),
         staged: false,
-        timeout: Some(settings.try_timeout),
+        timeout: Some(timeout),
         announced: Some(announced),
         turn: Some(turn(facts, settings)),
         report,
@@ -206,6 +208,9 @@ fn staged(facts: &Facts, update: &Update, health: Option<&Hold>, settings: &Sett
     let hold = with_health(health, awaited(facts, update, settings));
     let mut report = report(facts, Some(&hold), health.is_none(), settings);
     let boot = facts.running().and_then(|seen| seen.boot_id.clone());
+    if boot.is_some() {
+        unproven::note(&mut report.status, facts, update, boot.clone());
+    }
     note_staged(&mut report.status, facts, update.rendered.hash(), boot);
     let record = report.status.reboot.get_or_insert_default();
     record.automatic = is_automatic(facts).then_some(true);

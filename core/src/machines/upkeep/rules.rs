@@ -6,7 +6,7 @@ use crate::machines::reboot::{is_rebooting, record, recorded, was_requested};
 use crate::machines::{
     Comparison, Facts, Outcome, Settings, Stored, Upkeep, configures_machines, rules,
 };
-use crate::machines::{acceptance, tries};
+use crate::machines::{acceptance, tries, unproven};
 use crate::node::health::Etcd;
 use crate::node::membership::{is_configured, is_running, is_silent, ready};
 use crate::support::text::{LINE_MAX, listed, shorten};
@@ -109,7 +109,7 @@ fn compared<'a>(upkeep: &'a Upkeep, settings: &Settings) -> Result<Option<&'a Up
 /// Returns the hold for a machine whose configuration differs; `None` if the rule does not apply.
 type Rule = fn(&Facts, &Upkeep, &Settings) -> Option<Hold>;
 
-const RULES: [Rule; 11] = [
+const RULES: [Rule; 12] = [
     drift_policy,
     paused,
     one_actor,
@@ -118,12 +118,13 @@ const RULES: [Rule; 11] = [
     acceptance::keys,
     acceptance::acceptance,
     tries::failed_elsewhere,
+    unproven::undone_elsewhere,
     dry_run,
     lost_machine,
     control_planes,
 ];
 /// Number of rules before [`dry_run`].
-const BEFORE_DRY_RUN: usize = 8;
+const BEFORE_DRY_RUN: usize = 9;
 
 fn obstacle(rules: &[Rule], facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     rules.iter().find_map(|rule| rule(facts, upkeep, settings))

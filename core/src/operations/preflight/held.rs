@@ -39,7 +39,8 @@ fn is_at_first_check(entry: &MachineOperationStatus) -> bool {
 /// Returns what the operation does instead of starting the machines with these findings.
 pub fn hold(facts: &OperationFacts, findings: &[Finding], settings: &Settings) -> Option<Report> {
     let unread = findings.iter().filter(|one| one.hold == Hold::UntilRead);
-    if let Some(text) = texts(&Vec::from_iter(unread.cloned())).first() {
+    let unread: Vec<Finding> = unread.cloned().collect();
+    if let Some(text) = texts(&unread).first() {
         let remedy = if is_automatic(&facts.operation) || Kind::of(&facts.operation.spec).wipes() {
             ""
         } else {

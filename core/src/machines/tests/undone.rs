@@ -1,0 +1,265 @@
+//! Tests changes that Talos or a person undoes [try-the-only-api-server] [repair-by-hand-wins].
+
+use super::upkeep::{ENV, SYSCTL, joined, member, outcome, spec};
+use super::*;
+use crate::node::health::{ApiServer, Node};
+use crate::node::readyz::{self, Probe, Question, Server};
+use ichor_crds::RiskyChange;
+
+const FLAG: &str = "cluster: {apiServer: {extraArgs: {v: \"2\"}}}";
+const KUBELET: &str = "machine: {kubelet: {extraArgs: {v: \"2\"}}}";
+
+fn sent(facts: &Facts) -> ApplyPlan<()> {
+    match plan(facts) {
+        Plan::Apply(plan) => *plan,
+        other => panic!("{other:?}"),
+    }
+}
+
+/// The only control plane of the cluster in which Ichor runs.
+fn only(machine: TalosMachine, wanted: &str) -> Facts {
+    let mut facts = member(machine, "", wanted);
+    spec(&mut facts).kubernetes_access = AccessMode::OwnCluster;
+    facts
+}
+
+fn answer(facts: &mut Facts, answer: readyz::Answer) {
+    let server = Server::Machine("10.5.0.1:6443".parse().expect("an address"));
+    let question = Question {
+        server,
+        needs_answer: true,
+    };
+    running(facts).health.readyz = Some(Probe { question, answer });
+}
+
+/// That control plane, when it runs a tried flag with a ready API server.
+fn trying() -> Facts {
+    let mut facts = only(joined("controlplane"), FLAG);
+    let plan = sent(&facts);
+    facts.machine.status = plan.announced;
+    facts.upkeep = None;
+    facts.tried_for = SETTINGS.try_delay;
+    running(&mut facts)
+        .configuration
+        .get_or_insert_default()
+        .hash = plan.configuration.hash().to_owned();
+    answer(&mut facts, readyz::Answer::Ready);
+    facts
+}
+
+/// A worker that has accepted a patch.
+fn changed(patch: &str) -> TalosMachine {
+    let mut facts = member(joined("worker"), "", patch);
+    facts.machine.status = Some(sent(&facts).report.status);
+    facts.machine
+}
+
+#[test]
+fn only_the_last_api_server_of_ichors_own_cluster_is_tried() {
+    let cases: [(&str, &str, Change, bool); 5] = [
+        ("the only one", FLAG, |_| {}, true),
+        ("another setting", SYSCTL, |_| {}, false),
+        (
+            "Ichor is outside",
+            FLAG,
+            |it| spec(it).kubernetes_access = AccessMode::Bundle,
+            false,
+        ),
+        (
+            "one of two",
+            FLAG,
+            |it| {
+                let mut other = member(joined("controlplane"), "", "");
+                other.machine.status = Some(reported(&other).status);
+                it.control_planes = vec![stored(other.machine)];
+            },
+            false,
+        ),
+        (
+            "a worker",
+            FLAG,
+            |it| *it = only(joined("worker"), FLAG),
+            false,
+        ),
+    ];
+    for (what, patch, change, is_tried) in cases {
+        let mut facts = only(joined("controlplane"), patch);
+        change(&mut facts);
+        assert_eq!(
+            sent(&facts).timeout,
+            is_tried.then_some(SETTINGS.api_try_timeout),
+            "{what}"
+        );
+    }
+}
+
+#[test]
+fn a_change_of_that_server_with_a_reboot_needs_an_acceptance() {
+    let mut facts = only(joined("controlplane"), &format!("{FLAG}\n---\n{ENV}"));
+    let awaited = reported(&facts).status.awaiting_acceptance;
+    let settings: Vec<_> = awaited.iter().map(|it| it.setting.as_str()).collect();
+    assert_eq!(settings, ["cluster.apiServer.extraArgs.v"]);
+    spec(&mut facts).accept = awaited.iter().map(RiskyChange::acceptance).collect();
+    assert!(sent(&facts).staged);
+}
+
+#[test]
+fn it_is_confirmed_only_when_the_new_process_is_ready() {
+    let cases: [(&str, Change, bool); 7] = [
+        ("ready", |_| {}, true),
+        (
+            "the old process",
+            |it| running(it).health.api_server = ApiServer::Outdated,
+            false,
+        ),
+        (
+            "either process",
+            |it| running(it).health.api_server = ApiServer::Unknown,
+            false,
+        ),
+        (
+            "crashing",
+            |it| running(it).health.api_server = ApiServer::NotReady,
+            false,
+        ),
+        (
+            "starting",
+            |it| answer(it, readyz::Answer::NotReady(Vec::new())),
+            false,
+        ),
+        (
+            "silent",
+            |it| answer(it, readyz::Answer::Missing(String::new())),
+            false,
+        ),
+        ("not asked", |it| running(it).health.readyz = None, false),
+    ];
+    for (what, change, is_confirmed) in cases {
+        let mut facts = trying();
+        change(&mut facts);
+        assert!(!needs_comparison(&facts, &SETTINGS), "{what}");
+        match plan(&facts) {
+            Plan::Confirm(_) if is_confirmed => {}
+            Plan::Report(report) if !is_confirmed => {
+                assert_eq!(ready(&report.status).1, reason::TRYING_API_SERVER, "{what}");
+            }
+            other => panic!("{what}: {other:?}"),
+        }
+    }
+}
+
+#[test]
+fn a_process_that_starts_after_the_rollback_does_not_send_the_flag_again() {
+    let mut facts = trying();
+    facts.reading = runs(1, Etcd::Member);
+    facts.tried_for = Duration::ZERO;
+    facts.machine.status = Some(reported(&facts).status);
+    assert!(is_trying(&facts.machine), "the call may still arrive");
+    facts.now += SignedDuration::from_mins(11);
+    facts.machine.status = Some(reported(&facts).status);
+    let mut facts = only(facts.machine, &format!("{FLAG}\n---\n{SYSCTL}"));
+    for _ in 0..2 {
+        let report = reported(&facts);
+        assert_eq!(ready(&report.status).1, reason::CHANGE_UNDONE);
+        facts.machine.status = Some(report.status);
+    }
+    let corrected = only(facts.machine, &FLAG.replace('2', "3"));
+    assert!(sent(&corrected).timeout.is_some());
+}
+
+#[test]
+fn a_repair_by_hand_stays_until_the_objects_are_corrected() {
+    let repaired = KUBELET.replace('2', "1");
+    let with_sysctl = format!("{KUBELET}\n---\n{SYSCTL}");
+    for (what, runs, wanted, is_held) in [
+        ("reverted", "", KUBELET, true),
+        ("another value", &repaired, KUBELET, true),
+        ("an unrelated edit", "", &with_sysctl, true),
+        ("corrected", "", &repaired, false),
+        ("drift in another part", &with_sysctl, KUBELET, false),
+    ] {
+        let facts = member(changed(KUBELET), runs, wanted);
+        assert_eq!(
+            outcome(&facts).1 == reason::CHANGE_UNDONE,
+            is_held,
+            "{what}"
+        );
+    }
+}
+
+#[test]
+fn an_acceptance_sends_an_undone_change_once() {
+    let mut facts = member(changed(KUBELET), "", KUBELET);
+    let report = reported(&facts);
+    assert!(
+        report.needs_person
+            && ready(&report.status)
+                .2
+                .contains("machine.kubelet.extraArgs.v")
+    );
+    spec(&mut facts).accept = report
+        .status
+        .awaiting_acceptance
+        .iter()
+        .map(RiskyChange::acceptance)
+        .collect();
+    facts.now += SignedDuration::from_mins(5);
+    facts.machine.status = Some(sent(&facts).report.status);
+    assert_eq!(outcome(&facts).1, reason::CHANGE_UNDONE);
+}
+
+#[test]
+fn drift_is_corrected_once_the_machine_was_healthy_with_the_change() {
+    let cases: [(&str, Change, &str); 4] = [
+        ("healthy", |_| {}, reason::DRIFT_CORRECTED),
+        (
+            "not for long",
+            |it| it.trial = Trial::Watched(SETTINGS.watch),
+            reason::CHANGE_UNDONE,
+        ),
+        (
+            "sick",
+            |it| running(it).health.node = Node::NotReady(None),
+            reason::CHANGE_UNDONE,
+        ),
+        (
+            "silent",
+            |it| it.reading = Reading::Failed(failure(Cause::Unreachable)),
+            reason::CHANGE_UNDONE,
+        ),
+    ];
+    for (what, change, want) in cases {
+        let mut facts = member(changed(KUBELET), KUBELET, KUBELET);
+        change(&mut facts);
+        facts.machine.status = Some(reported(&facts).status);
+        assert_eq!(
+            outcome(&member(facts.machine, "", KUBELET)).1,
+            want,
+            "{what}"
+        );
+    }
+}
+
+#[test]
+fn a_staged_change_is_undone_only_if_the_machine_has_booted_since() {
+    for (boot, want) in [
+        ("boot-2", reason::REBOOT_REQUIRED),
+        ("boot-3", reason::CHANGE_UNDONE),
+    ] {
+        let mut facts = member(changed(ENV), "", ENV);
+        running(&mut facts).boot_id = Some(boot.to_owned());
+        assert_eq!(outcome(&facts).1, want);
+    }
+}
+
+#[test]
+fn other_machines_do_not_get_an_undone_change() {
+    for (patch, want) in [
+        (KUBELET, reason::CLUSTER_TRANSITIONING),
+        (SYSCTL, reason::APPLIED),
+    ] {
+        let mut facts = member(joined("worker"), "", patch);
+        facts.undone_elsewhere = vec![stored(changed(KUBELET))];
+        assert_eq!(outcome(&facts).1, want);
+    }
+}

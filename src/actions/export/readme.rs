@@ -1,0 +1,104 @@
+//! The README of an export, with the commands of talosctl.
+
+use ichor_core::config::configuration::Objects;
+use ichor_core::config::patch_text::contract_of;
+use ichor_core::config::recipe::{DISK, Recipe};
+use ichor_crds::{MachineRole, NodeAddress, TalosCluster};
+use kube::ResourceExt as _;
+
+/// Returns the whole text, with a section for each machine.
+pub(super) fn text(cluster: &TalosCluster, sections: &[String]) -> String {
+    format!(
+        "# Cluster {}
+
+**These files have the keys of the cluster, and are not encrypted.** Encrypt them, for example with SOPS, before you commit or copy them.
+
+| file | content |
+|---|---|
+| `secrets.yaml` | the secrets bundle, with the CAs in use |
+| `talosconfig` | the role `os:admin`, for one year |
+| `machines/` | the whole configuration of each machine |
+| `patches/` | your patches, with their comments |
+| `settings/` | a patch for each machine with the rest, such as its host name, disk, addresses and volumes |
+| `schematics/` | the schematics for the Image Factory, if the objects have any |
+| `objects.yaml` | Ichor's objects, which talosctl does not need |
+
+Run the commands in this folder:
+
+```sh
+export TALOSCONFIG=$PWD/talosconfig
+talosctl version
+talosctl kubeconfig
+```
+
+Each section has the command that makes the configuration again from the patches, and the one that compares it with what the machine runs.
+Remove `--dry-run` to apply it. After an upgrade of Kubernetes, raise `--kubernetes-version`, or the next apply would undo the upgrade. Keep `--talos-version` as it is.
+{}",
+        cluster.name_any(),
+        sections.concat()
+    )
+}
+
+/// Returns the section of the machine whose files have this name.
+pub(super) fn section(name: &str, objects: &Objects, recipe: Option<&Recipe<'_>>) -> String {
+    let address = objects
+        .machine
+        .dial_endpoint()
+        .and_then(|it| it.parse::<NodeAddress>().ok());
+    let address = address.map_or("ADDRESS".to_owned(), |it| it.to_string());
+    let (remark, generate) = match recipe {
+        Some(recipe) if recipe.patches.is_empty() && !objects.patches.is_empty() => (
+            "With talosctl, your patches do not give this configuration, so one patch has all settings.\n\n",
+            generate(name, objects, recipe),
+        ),
+        Some(recipe) => ("", generate(name, objects, recipe)),
+        None => (
+            "talosctl cannot generate this configuration, so edit its file.\n\n",
+            String::new(),
+        ),
+    };
+    format!(
+        "\n## {name}\n\n{remark}```sh\n{generate}talosctl apply-config --nodes {address} --file machines/{name}.yaml --dry-run\n```\n"
+    )
+}
+
+fn generate(name: &str, objects: &Objects, recipe: &Recipe<'_>) -> String {
+    let cluster = &objects.cluster;
+    let role = match objects.machine.spec.role {
+        Some(MachineRole::ControlPlane) => "controlplane",
+        Some(MachineRole::Worker) | None => "worker",
+    };
+    let mut lines = vec![
+        format!(
+            "talosctl gen config {} {} --with-secrets secrets.yaml",
+            cluster.name_any(),
+            quoted(&cluster.spec.endpoint)
+        ),
+        format!(
+            "--talos-version {} --kubernetes-version {} --install-disk {DISK} --install-image ''",
+            quoted(contract_of(&cluster.spec)),
+            quoted(&recipe.kubernetes_version)
+        ),
+    ];
+    lines.extend((!recipe.own.is_empty()).then(|| format!("--config-patch @settings/{name}.yaml")));
+    lines.extend(
+        recipe
+            .patches
+            .iter()
+            .map(|it| format!("--config-patch @patches/{}.yaml", it.name_any())),
+    );
+    lines.push(format!("--output-types {role} --output machines/{name}.yaml --with-docs=false --with-examples=false --force"));
+    lines.join(" \\\n  ") + "\n"
+}
+
+/// Keeps a text from an object or a machine one word in a shell.
+fn quoted(text: &str) -> String {
+    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || ".:/-_".contains(letter);
+    if text.chars().all(is_plain) {
+        return text.to_owned();
+    }
+    format!(
+        "'{}'",
+        text.replace(char::is_control, "").replace('\'', r"'\''")
+    )
+}

@@ -1,0 +1,115 @@
+//! Reads the objects of Ichor in files, and the Secrets that they name, for commands that work without an API server.
+
+use super::report::{Object, Report, Severity};
+use super::{
+    OBJECTS_MAX, REQUESTS, Source, check_alone, document, find_objects, is_first, skipped,
+};
+use anyhow::{Result, ensure};
+use ichor_core::support::schema::Schemas;
+use serde_json::Value;
+use std::collections::{BTreeMap, HashMap, HashSet};
+
+/// The fields that name a Secret with keys or a patch.
+const SECRET_NAMES: [&str; 6] = [
+    "/spec/secretRef/name",
+    "/spec/secretsBundleRef/name",
+    "/status/rotatedCAs/kubernetes/previousSecret",
+    "/status/rotatedCAs/kubernetes/secret",
+    "/status/rotatedCAs/talos/previousSecret",
+    "/status/rotatedCAs/talos/secret",
+];
+
+/// Returns the names of the Secrets with the keys or the patch of an object.
+pub fn secret_names(object: &Value) -> impl Iterator<Item = &str> {
+    SECRET_NAMES
+        .iter()
+        .filter_map(|it| object.pointer(it)?.as_str())
+}
+
+/// The content of files. There is no `Debug`.
+#[derive(Default)]
+pub struct Loaded {
+    /// The objects and their Secrets.
+    pub objects: Vec<Value>,
+    /// The files of the Secrets that SOPS has encrypted, by the names of those.
+    pub encrypted: BTreeMap<String, String>,
+    /// What is not read, with the file and the line.
+    pub warnings: Vec<String>,
+}
+
+/// Reads the files. Each object must fit its CRD. Admission is not asked, because it may have stored what it would refuse today.
+pub fn load(sources: &[Source], namespace: &str) -> Result<Loaded> {
+    let (mut found, mut checked) = (Report::default(), Report::default());
+    let all = sources.iter().flat_map(|it| find_objects(it, &mut found));
+    let mut objects: Vec<Object<'_>> = all.filter(|it| !REQUESTS.contains(&it.kind())).collect();
+    ensure!(
+        objects.len() <= OBJECTS_MAX,
+        "there are more than {OBJECTS_MAX} objects; name the folder of one cluster"
+    );
+    let (mut schemas, mut seen) = (Schemas::default(), HashMap::new());
+    let mut loaded = Loaded::default();
+    for object in &mut objects {
+        // The output of kubectl has statuses, which the check removes.
+        let status = object.value().get("status").cloned();
+        check_alone(object, &mut schemas, namespace, &mut checked);
+        is_first(object, &mut seen, &mut checked);
+        let mut value = object.value().clone();
+        if let Some(status) = status {
+            value["status"] = status;
+        }
+        loaded.objects.push(value);
+    }
+    let mut findings = found.findings.iter().chain(&checked.findings);
+    if let Some(error) = findings.find(|it| it.severity == Severity::Error) {
+        anyhow::bail!("{}:{}: {}", error.file, error.line, error.text);
+    }
+    let unread = found
+        .findings
+        .iter()
+        .filter(|it| !skipped::is_about_secrecy(&it.text));
+    loaded.warnings = unread
+        .map(|it| format!("{}:{} is not used: {}", it.file, it.line, it.text))
+        .collect();
+    loaded.add_secrets(sources);
+    Ok(loaded)
+}
+
+impl Loaded {
+    fn add_secrets(&mut self, sources: &[Source]) {
+        let mut wanted = HashSet::new();
+        for object in &self.objects {
+            wanted.extend(secret_names(object).map(str::to_owned));
+        }
+        let namespaces: Vec<Value> = self
+            .objects
+            .iter()
+            .map(|it| it["metadata"]["namespace"].clone())
+            .collect();
+        for source in sources {
+            let documents = source
+                .text
+                .iter()
+                .flat_map(|text| document::read(text).flatten());
+            for secret in documents
+                .map(|it| it.value)
+                .filter(|it| it["kind"] == "Secret")
+            {
+                let name = secret["metadata"]["name"]
+                    .as_str()
+                    .unwrap_or_default()
+                    .to_owned();
+                let namespace = &secret["metadata"]["namespace"];
+                if !wanted.contains(&name)
+                    || !(namespace.is_null() || namespaces.contains(namespace))
+                {
+                    continue;
+                }
+                if secret.get("sops").is_some() {
+                    self.encrypted.insert(name, source.name.clone());
+                } else {
+                    self.objects.push(secret);
+                }
+            }
+        }
+    }
+}

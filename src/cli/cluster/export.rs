@@ -1,0 +1,58 @@
+//! `ichor cluster export` [a-way-out].
+
+use crate::actions::cluster::find_cluster;
+use crate::actions::export::Export;
+use crate::actions::rows::visible;
+use crate::cli::connect::{KubeArgs, dialer};
+use crate::cli::outcome::Outcome;
+use crate::cli::scope::ClusterName;
+use crate::cli::screen::{Label, Line, Screen};
+use kube::ResourceExt as _;
+use std::path::{Path, PathBuf};
+
+/// Arguments of `ichor cluster export`.
+#[derive(Debug, clap::Args)]
+#[command(
+    after_long_help = "It requires the right to read the cluster's secrets bundle. The files are not encrypted."
+)]
+pub struct ExportArgs {
+    #[command(flatten)]
+    pub(super) cluster: ClusterName,
+    /// New folder for the files [default: NAME-export].
+    #[arg(long, value_name = "FOLDER")]
+    out: Option<PathBuf>,
+    #[command(flatten)]
+    pub(super) kube: KubeArgs,
+}
+
+impl ExportArgs {
+    pub(super) fn folder(&self, cluster: &str) -> PathBuf {
+        self.out
+            .clone()
+            .unwrap_or_else(|| format!("{cluster}-export").into())
+    }
+}
+
+/// Writes the export of a cluster.
+pub async fn export(args: &ExportArgs) -> anyhow::Result<Outcome> {
+    let client = args.kube.client().await?;
+    let cluster = find_cluster(&client, args.kube.namespace(), args.cluster.given()).await?;
+    let export = Box::pin(Export::read(&client, &cluster, &dialer())).await?;
+    let folder = args.folder(&cluster.name_any());
+    export.write(&folder)?;
+    Screen::new(false).print(&written(&export, &folder))?;
+    Ok(Outcome::Done)
+}
+
+/// Describes an export that is in its folder.
+pub(super) fn written(export: &Export, folder: &Path) -> Vec<Line> {
+    let warnings = export
+        .warnings
+        .iter()
+        .map(|it| Line::step(Label::Warning, visible(it)));
+    let text = format!(
+        "{} has the export, and its README.md has the commands of talosctl. It has the keys of the cluster, and is NOT ENCRYPTED",
+        folder.display()
+    );
+    warnings.chain([Line::step(Label::Done, text)]).collect()
+}

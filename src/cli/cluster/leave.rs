@@ -1,0 +1,138 @@
+//! `ichor cluster leave` [a-way-out].
+
+use super::export::{ExportArgs, written};
+use crate::actions::cluster::find_cluster;
+use crate::actions::export::{Declared, Export};
+use crate::actions::leave;
+use crate::actions::text::not_found;
+use crate::cli::answers::Answers;
+use crate::cli::connect::dialer;
+use crate::cli::outcome::Outcome;
+use crate::cli::scope;
+use crate::cli::screen::{Label, Line, Screen};
+use anyhow::{Context as _, bail, ensure};
+use kube::Client;
+use std::path::Path;
+
+/// Arguments of `ichor cluster leave`.
+#[derive(Debug, clap::Args)]
+#[command(after_long_help = "\
+It requires the role ichor-admin, and a route to port 50000 of each machine. After an interruption, run it again with the name of the cluster.
+Secrets and snapshots are not deleted.")]
+pub struct LeaveArgs {
+    #[command(flatten)]
+    export: ExportArgs,
+    /// Confirm that Flux or Argo CD no longer applies the objects.
+    #[arg(long)]
+    detached: bool,
+    /// Do not ask for the name of the cluster, which must then be on the command line.
+    #[arg(long, requires = scope::NAMED)]
+    yes: bool,
+}
+
+/// Exports a cluster, and removes its objects.
+pub async fn leave(args: &LeaveArgs) -> anyhow::Result<Outcome> {
+    let (kube, given) = (&args.export.kube, args.export.cluster.given());
+    let (client, namespace) = (kube.client().await?, kube.namespace());
+    let name = scope::or_only(&client, namespace, given).await?;
+    let folder = args.export.folder(&name);
+    let objects = Declared::list(&client, namespace, &name).await?;
+    let exists = objects.iter().any(|it| it.resource.kind == "TalosCluster");
+    ensure!(
+        exists || folder.is_dir(),
+        not_found("TalosCluster", &name, namespace)
+    );
+    if let Some((tool, object)) = objects
+        .iter()
+        .find_map(|it| Some((it.tool()?, it)))
+        .filter(|_| !args.detached)
+    {
+        bail!(
+            "{tool} manages {}, and would create it again. {}",
+            object.name(),
+            detach(tool)
+        );
+    }
+    let mut screen = Screen::new(false);
+    if exists {
+        leave::require_idle(
+            &client,
+            &find_cluster(&client, namespace, Some(&name)).await?,
+        )
+        .await?;
+    }
+    if !args.yes && !objects.is_empty() {
+        let plan = format!(
+            "Ichor exports cluster {name} to {}, and deletes its {} objects. The machines keep running, without Ichor's backups and upgrades.",
+            folder.display(),
+            objects.len()
+        );
+        screen.print(&[Line::Plain(plan)])?;
+        let question = format!("Type {name} to leave: ");
+        let wrong = "this is not the name of the cluster";
+        if let Some(outcome) = Answers::new()
+            .ask(&mut screen, &question, wrong, |typed| typed == name)
+            .await?
+        {
+            return Ok(outcome);
+        }
+    }
+    if exists {
+        Box::pin(export(&client, namespace, &name, &folder, &mut screen)).await?;
+    }
+    let objects = Declared::list(&client, namespace, &name).await?;
+    leave::remove(&client, &objects, &folder).await.inspect_err(|_| {
+        let text = format!("Ichor has not left cluster {name} completely. No machine was changed; run the command again with this name");
+        screen.print_last(&[Line::step(Label::Failed, text)]);
+    })?;
+    screen.print(&[Line::step(
+        Label::Done,
+        format!("Ichor has left cluster {name}; no machine was changed"),
+    )])?;
+    let secrets: Vec<_> = leave::secret_names(&objects).into_iter().collect();
+    if !secrets.is_empty() {
+        let names = secrets.join(" ");
+        let text = format!(
+            "\nWhen the export is in a safe place, delete the Secrets that nothing else uses:\n  kubectl delete secret {names} -n {namespace}"
+        );
+        screen.print(&[Line::Plain(text)])?;
+    }
+    Ok(Outcome::Done)
+}
+
+/// Writes the export unless an earlier run has, and proves it.
+async fn export(
+    client: &Client,
+    namespace: &str,
+    name: &str,
+    folder: &Path,
+    screen: &mut Screen,
+) -> anyhow::Result<()> {
+    let read = async || find_cluster(client, namespace, Some(name)).await;
+    let cluster = read().await?;
+    let export = Export::read(client, &cluster, &dialer()).await?;
+    if !export.is_in(folder) {
+        export.write(folder).context("no object was removed")?;
+    }
+    screen.print(&written(&export, folder))?;
+    leave::require_access(
+        folder,
+        &leave::require_idle(client, &cluster).await?,
+        &dialer(),
+    )
+    .await?;
+    // Dialling may take a while.
+    leave::require_idle(client, &read().await?).await.map(drop)
+}
+
+fn detach(tool: &str) -> String {
+    let how = match tool {
+        "Flux" => {
+            "set spec.prune of its Kustomization to false, wait until that is applied, and delete the Kustomization"
+        }
+        _ => "delete its Application without pruning: argocd app delete NAME --cascade=false",
+    };
+    format!(
+        "Do not delete the files first, because the machines would lose their patches. Instead, {how}. Then add --detached"
+    )
+}

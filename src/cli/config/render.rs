@@ -1,0 +1,131 @@
+//! `ichor config render`, from the API server or from files.
+
+use super::args::{Format, RenderArgs};
+use super::{add_patches, print, read, read_current};
+use crate::actions::config;
+use crate::actions::credentials::write_private;
+use crate::actions::offline::Offline;
+use crate::cli::connect::dialer;
+use crate::cli::objects::remark;
+use crate::runtime::file;
+use anyhow::{Context as _, Result};
+use ichor_core::config::configuration::Objects;
+use ichor_core::support::text::listed;
+use ichor_crds::text::escape_lines;
+use ichor_machineconfig::{Config, Secrets};
+use std::process::ExitCode;
+
+pub(super) async fn render(args: &RenderArgs) -> Result<ExitCode> {
+    let offline = args
+        .offline
+        .read(args.cluster.as_deref(), &args.common.connect.namespace);
+    match Box::pin(offline).await? {
+        Some(offline) => Box::pin(from_files(args, offline)).await?,
+        None => Box::pin(from_api_server(args)).await?,
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn from_api_server(args: &RenderArgs) -> Result<()> {
+    let (objects, access, _) = read(&args.name, args.cluster.as_deref(), &args.common).await?;
+    let secrets = access.secrets.as_ref();
+    let current = match read_current(&objects, &access).await {
+        // Without the bundle, only the machine can tell whether the user may see its configuration.
+        Err(error) if secrets.is_none() => return Err(error.into()),
+        read => read.map_err(|error| error.to_string()),
+    };
+    if let Some(defect) = &access.defect {
+        remark(&format!(
+            "Ichor installs no machine with these secrets: {defect}"
+        ));
+    }
+    deliver(
+        args,
+        &objects,
+        current.as_ref().map_err(String::clone),
+        secrets,
+    )
+    .map(drop)
+}
+
+async fn from_files(args: &RenderArgs, mut offline: Offline) -> Result<()> {
+    let selected = offline.objects.select(std::slice::from_ref(&args.name));
+    let Ok([machine]) = selected.as_deref() else {
+        let machines = offline.objects.machines.iter();
+        let names: Vec<_> = machines.map(ichor_crds::TalosMachine::label).collect();
+        anyhow::bail!(
+            "{} does not name exactly one approved TalosMachine of the objects. They have: {}",
+            args.name,
+            listed(&names)
+        );
+    };
+    let machine = machine.clone();
+    let answers = offline.ask(Some(&machine), &dialer()).await?;
+    let mut objects = offline.objects_of(&machine, &answers);
+    for warning in &offline.warnings {
+        remark(&escape_lines(&format!("Warning: {warning}")));
+    }
+    if let Some(path) = &args.common.patch {
+        add_patches(&mut objects, path)?;
+    }
+    offline.require_texts(&objects)?;
+    let rendered = deliver(args, &objects, answers.of(&machine), Some(&offline.secrets))?;
+    // The files may lack an object, and nothing else would show that before the apply.
+    if let Ok(current) = answers.of(&machine) {
+        let paths: Vec<_> = objects
+            .concealed()
+            .diff(current, &rendered)
+            .into_iter()
+            .map(|it| it.path)
+            .collect();
+        let note = if paths.is_empty() {
+            "the machine runs this configuration".to_owned()
+        } else {
+            format!(
+                "this differs from what the machine runs in {}",
+                listed(&paths)
+            )
+        };
+        remark(&escape_lines(&note));
+    }
+    Ok(())
+}
+
+/// Renders for a machine that runs `current`, or was not read for this reason. Prints or writes the result.
+fn deliver(
+    args: &RenderArgs,
+    objects: &Objects,
+    current: Result<&Config, String>,
+    secrets: Option<&Secrets>,
+) -> Result<Config> {
+    let current = current.inspect_err(|why| {
+        let note = format!(
+            "no configuration was read from the machine, so the versions and the installer image come from its Kubernetes objects: {why}"
+        );
+        remark(&escape_lines(&note));
+    });
+    let current = current.ok();
+    let config = config::render(objects, current, secrets)?;
+    // Only a warning, because a machine that cannot be read may have its first configuration already.
+    if current.is_none()
+        && let Some(Err(error)) = secrets.map(|secrets| objects.render_first(secrets))
+    {
+        let note = format!("Ichor would not send this as a first configuration: {error}");
+        remark(&escape_lines(&note));
+    }
+    let text = match args.output {
+        Format::Yaml if args.show_secrets => config.to_yaml(),
+        Format::Yaml => config::redacted(&config, objects, current)?,
+    };
+    match args
+        .file
+        .as_deref()
+        .filter(|it| !file::is_standard_input(it))
+    {
+        Some(path) => {
+            write_private(path, &text).with_context(|| format!("writing {}", path.display()))?;
+        }
+        None => print(&text)?,
+    }
+    Ok(config)
+}

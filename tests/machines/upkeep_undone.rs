@@ -1,0 +1,68 @@
+//! Tests that a change which was undone is not sent again [try-the-only-api-server] [repair-by-hand-wins].
+
+use super::has;
+use super::mistakes::sent;
+use super::reasons::wait_for_readings;
+use crate::machines::NewCluster;
+use anyhow::{Context as _, Result, ensure};
+use ichor_crds::conditions::machine::{
+    CHANGE_UNDONE, CONVERGED, REBOOT_REQUIRED, TRYING_API_SERVER, UNHEALTHY,
+};
+use ichor_ground::ensure_eq;
+use ichor_simulator::Mode;
+use serde_json::json;
+
+fn flag(name: &str) -> String {
+    format!("{{apiVersion: v1alpha1, kind: KubeAPIServerConfig, extraArgs: {{{name}: \"2\"}}}}")
+}
+
+#[tokio::test]
+async fn a_bad_flag_of_the_only_api_server_is_reverted_and_a_good_one_stays() -> Result<()> {
+    let cluster = NewCluster::with_kubernetes("lone", &["lone-cp"]).await?;
+    let node = cluster.fleet.node("lone-cp")?;
+    cluster.set(&json!({"kubernetesAccess": "self"})).await?;
+    cluster.settled().await?;
+    cluster.patch(&flag("no-such-flag")).await?;
+    cluster.has_reason(&node, TRYING_API_SERVER).await?;
+    cluster.has_reason(&node, CHANGE_UNDONE).await?;
+    wait_for_readings(&[&node], 2).await?;
+    // Any other call after the try would have cancelled the rollback.
+    ensure_eq!(node.applies().pop(), Some((Mode::Try, false)));
+    ensure_eq!(sent(&node), [Mode::Try]);
+    ensure!(!has(&node, "no-such-flag")?, "the flag has stayed");
+
+    node.forget_calls();
+    cluster.patch(&flag("goaway-chance")).await?;
+    cluster.is_saved(&node, "goaway-chance").await?;
+    cluster.has_reason(&node, CONVERGED).await?;
+    ensure_eq!(sent(&node), [Mode::Try, Mode::NoReboot]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_staged_change_that_is_repaired_by_hand_waits_for_an_acceptance() -> Result<()> {
+    let cluster = NewCluster::joined_with("mended", &["mended-cp", "mended-worker"]).await?;
+    let node = cluster.fleet.node("mended-worker")?;
+    cluster.settled().await?;
+    let before = node.config().context("a configuration")?;
+    cluster
+        .patch_role("worker", "machine: {env: {BREAKS: \"yes\"}}")
+        .await?;
+    cluster.has_reason(&node, REBOOT_REQUIRED).await?;
+    node.power_off();
+    node.set_pod_network(false);
+    node.power_on();
+    cluster.has_reason(&node, UNHEALTHY).await?;
+
+    node.forget_calls();
+    node.edit_config(&before)?;
+    node.set_pod_network(true);
+    cluster.has_reason(&node, CHANGE_UNDONE).await?;
+    cluster.wait_for_message(&node, "machine.env").await?;
+    wait_for_readings(&[&node], 2).await?;
+    ensure_eq!(node.applies(), []);
+
+    let accepted = cluster.accept(&["--yes"], "").await?;
+    ensure!(accepted.ok, "{accepted:?}");
+    cluster.is_saved(&node, "BREAKS").await
+}
