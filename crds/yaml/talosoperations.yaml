@@ -220,6 +220,12 @@ spec:
                 - confirm
                 - snapshot
                 type: object
+              ignoreMaintenanceWindows:
+                description: >-
+                  Lets a rollout run outside the maintenance windows of its cluster (default
+                  false). Health checks and locks still hold. Setting it requires the verb update on
+                  the TalosCluster.
+                type: boolean
               kind:
                 description: "Kind of the operation: talosUpgrade, kubernetesUpgrade, applyManifests, ciliumUpgrade, etcdRestore, etcdDefragment, caRotation, replaceControlPlane or shutdown, and for one machine reboot, reset, remove or powerOff. Immutable."
                 enum:

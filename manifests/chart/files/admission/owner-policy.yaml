@@ -88,6 +88,45 @@ spec:
   policyName: ichor-images
   validationActions: [Deny, Audit]
 ---
+# The maintenance windows are a setting of the cluster, so only a user who may change them can let a rollout run outside them.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: ichor-windows
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups: [ichor.maesh.dev]
+      apiVersions: ["*"]
+      resources: [talosoperations]
+      operations: [CREATE, UPDATE]
+      scope: Namespaced
+  matchConditions:
+  - name: newly-set
+    expression: >-
+      object.spec.?ignoreMaintenanceWindows.orValue(false) &&
+      (request.operation == 'CREATE' || !oldObject.spec.?ignoreMaintenanceWindows.orValue(false))
+  validations:
+  - expression: >-
+      authorizer.group('ichor.maesh.dev').resource('talosclusters').namespace(request.namespace)
+      .name(object.spec.clusterRef.name).check('update').allowed()
+    reason: Forbidden
+    messageExpression: >-
+      'user "' + request.userInfo.username + '" cannot run a rollout outside its maintenance window: requires verb "update" on talosclusters.ichor.maesh.dev "' +
+      object.spec.clusterRef.name + '" (granted by role ichor-admin)'
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: ichor-windows
+spec:
+  policyName: ichor-windows
+  validationActions: [Deny, Audit]
+---
 # The installer image or schematic of a machine gives root access to it, like the install image of its cluster. A machine keeps it when
 # it is approved, so the rule also applies before. The webhook checks the same
 # (webhook/src/kinds/talosmachines/image.rs).

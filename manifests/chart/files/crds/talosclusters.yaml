@@ -38,6 +38,15 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .status.healthyMachines
+      name: Healthy
+      type: string
+    - jsonPath: .status.runningTalos
+      name: Running-Talos
+      type: string
+    - jsonPath: .status.runningKubernetes
+      name: Running-Kubernetes
+      type: string
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -655,7 +664,9 @@ spec:
                     type: string
                 type: object
               conditions:
-                description: Conditions. "Ready" is true while Ichor can manage the cluster.
+                description: >-
+                  Conditions. "Ready" is true while Ichor can manage the cluster, and "Healthy"
+                  while all approved machines are healthy.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -773,6 +784,10 @@ spec:
                 - sizeBytes
                 - usedBytes
                 type: object
+              healthyMachines:
+                description: Healthy machines and approved machines, such as 2/3.
+                maxLength: 32
+                type: string
               kubernetesVersions:
                 description: Kubernetes versions of the machines.
                 items:
@@ -899,12 +914,51 @@ spec:
                     - secret
                     type: object
                 type: object
+              runningKubernetes:
+                description: Kubernetes versions that the machines run, separated by commas.
+                maxLength: 1040
+                type: string
+              runningTalos:
+                description: Talos versions that the machines run, separated by commas.
+                maxLength: 1040
+                type: string
               talosVersions:
                 description: Talos versions of the machines.
                 items:
                   maxLength: 64
                   type: string
                 maxItems: 16
+                type: array
+              upcoming:
+                description: Operations that the policies will create after the present ones, in order.
+                items:
+                  description: An operation that a policy will create.
+                  properties:
+                    kind:
+                      description: Kind of the operation.
+                      enum:
+                      - talosUpgrade
+                      - kubernetesUpgrade
+                      - ciliumUpgrade
+                      - etcdRestore
+                      - replaceControlPlane
+                      - shutdown
+                      - reboot
+                      - reset
+                      - remove
+                      - powerOff
+                      - applyManifests
+                      - etcdDefragment
+                      - caRotation
+                      type: string
+                    version:
+                      description: Version to which it upgrades.
+                      maxLength: 64
+                      type: string
+                  required:
+                  - kind
+                  type: object
+                maxItems: 8
                 type: array
             type: object
         required:

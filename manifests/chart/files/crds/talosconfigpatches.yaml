@@ -37,6 +37,9 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .status.configuredMachines
+      name: Configured
+      type: integer
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -195,7 +198,9 @@ spec:
             description: Observed state of a patch.
             properties:
               appliedMachines:
-                description: Number of these machines whose applied configuration contains the current patch.
+                description: >-
+                  Number of these machines that are ready, and whose applied configuration
+                  contains the current patch.
                 format: int32
                 type: integer
               conditions:
@@ -252,6 +257,12 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              configuredMachines:
+                description: >-
+                  Number of these machines that run the current patch, whether they are ready or
+                  not.
+                format: int32
+                type: integer
               machines:
                 description: Number of approved machines that match the target.
                 format: int32

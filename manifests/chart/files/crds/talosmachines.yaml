@@ -45,6 +45,12 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .status.conditions[?(@.type=="Healthy")].status
+      name: Healthy
+      type: string
+    - jsonPath: .status.talosVersion
+      name: Talos
+      type: string
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -434,7 +440,9 @@ spec:
                 maxItems: 8
                 type: array
               conditions:
-                description: "Conditions: \"Ready\" and \"Removal\"."
+                description: >-
+                  Conditions. "Healthy" is true while the machine works, and "Ready" if it also
+                  runs its declared configuration.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -788,13 +796,18 @@ spec:
                 type: string
               networkTry:
                 description: >-
-                  Change of links, routes or the firewall that Talos reverts unless Ichor
-                  confirms it. It is recorded before it is sent.
+                  Change of the network, or of the only API server, that Talos reverts unless
+                  Ichor confirms it. It is recorded before it is sent.
                 properties:
                   address:
                     description: Address at which the machine must answer, if the change moves it.
                     maxLength: 64
                     type: string
+                  apiServer:
+                    description: >-
+                      Whether it changes the only API server, which must then work with its new
+                      settings.
+                    type: boolean
                   configHash:
                     description: Hash of the configuration.
                     maxLength: 128
@@ -968,6 +981,31 @@ spec:
                   wasReady:
                     description: Whether the machine was healthy before the change.
                     type: boolean
+                type: object
+              unprovenChange:
+                description: >-
+                  Change with which the machine has not been healthy yet. If something undoes it,
+                  Ichor sends it again only with an acceptance.
+                properties:
+                  hash:
+                    description: Hash of their new content. With another content, the change counts as corrected.
+                    maxLength: 128
+                    type: string
+                  parts:
+                    description: "The parts that have changed: sections such as machine.kubelet, or kinds of documents."
+                    items:
+                      maxLength: 64
+                      type: string
+                    maxItems: 128
+                    type: array
+                  recordedAt:
+                    description: Time of the record.
+                    format: date-time
+                    type: string
+                  stagedOn:
+                    description: "For a change that needs a reboot: ID of the boot on which it was staged."
+                    maxLength: 64
+                    type: string
                 type: object
               virtualAddresses:
                 description: Virtual IP addresses in the configuration that a control plane runs.

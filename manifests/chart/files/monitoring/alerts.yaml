@@ -87,11 +87,12 @@ spec:
         summary: An operation would do harm that nobody has confirmed
         description: "{{ $value }} TalosOperations are held. ichor operation list -n ichor-system shows them, and ichor operation show NAME -n ichor-system names the finding and its remedy."
     - alert: IchorOperationPaused
-      expr: max(ichor_operation_paused_seconds{job="ichor"}) > 3600
+      expr: max(ichor_operations_delayed{job="ichor"}) > 0
+      for: 1h
       labels: {severity: warning}
       annotations:
         summary: An operation has been paused for more than an hour
-        description: No step has failed. A person has paused it, or it waits for something else. ichor operation list -n ichor-system shows which operation it is, and ichor operation show NAME -n ichor-system explains what it waits for.
+        description: No step has failed. A person has paused it, or it waits for something other than a maintenance window. ichor operation list -n ichor-system shows which operation it is, and ichor operation show NAME -n ichor-system explains what it waits for.
     - alert: IchorMachineOverdue
       expr: max(ichor_operation_machine_wait_seconds{job="ichor"}) > 1800
       for: 5m
@@ -153,20 +154,17 @@ spec:
       annotations:
         summary: An approved machine does not join its cluster, with reason {{ $labels.reason }}
         description: It has been waiting for more than half an hour. ichor machine list -n ichor-system shows which machine it is, and ichor machine show NAME -n ichor-system explains what it waits for.
-    # For each reason, a member of a cluster has only one of the following alerts.
     - alert: IchorMachineNotReady
-      expr: >-
-        max by (reason) (ichor_machine_wait_seconds{job="ichor", joined="true",
-        reason!~"AwaitingApproval|Rejected|Drain.*|Cluster(LockHeld|ShuttingDown|Transitioning)|OperationInProgress|Paused|RebootRequired|ApplyFailed|AwaitingAcceptance|BundleDiffers|ConfigDiffFailed|DryRunFailed|InstallTimeOnlyChange|KubernetesUnavailable|NetworkTryFailed|NodeDrifted|RenderFailed|UnsupportedTalosVersion"})
-        > 3600
+      expr: max by (reason) (ichor_machine_unhealthy_seconds{job="ichor"}) > 3600
       labels: {severity: warning}
       annotations:
-        summary: A machine of a cluster is not ready with reason {{ $labels.reason }}
-        description: It has not been ready for more than an hour. ichor machine list -n ichor-system shows which machine it is, and ichor machine show NAME -n ichor-system explains the reason.
+        summary: A machine of a cluster is not healthy, with reason {{ $labels.reason }}
+        description: It has not been healthy for more than an hour. ichor machine list -n ichor-system shows which machine it is, and ichor machine show NAME -n ichor-system explains the reason.
+    # For each reason, a healthy member of a cluster has only one of the following alerts.
     - alert: IchorMachineDrifted
       expr: >-
         max by (reason) (ichor_machine_wait_seconds{job="ichor", joined="true",
-        reason=~"ApplyFailed|AwaitingAcceptance|BundleDiffers|ConfigDiffFailed|DryRunFailed|InstallTimeOnlyChange|KubernetesUnavailable|NetworkTryFailed|NodeDrifted|RenderFailed|UnsupportedTalosVersion"})
+        reason=~"ApplyFailed|AwaitingAcceptance|BundleDiffers|ChangeUndone|ConfigDiffFailed|Conflict|ControlPlaneOverCap|DryRunFailed|InstallTimeOnlyChange|KubernetesUnavailable|NetworkTryFailed|NodeDrifted|Rebooting|RenderFailed|TryingAPIServer|TryingNetwork|UnsupportedTalosVersion"})
         > 3600
       labels: {severity: warning}
       annotations:
@@ -181,7 +179,7 @@ spec:
     - alert: IchorChangeWaits
       expr: >-
         max by (reason) (ichor_machine_wait_seconds{job="ichor", joined="true",
-        reason=~"Cluster(LockHeld|ShuttingDown|Transitioning)|OperationInProgress|Paused|RebootRequired"})
+        reason=~"Cluster(LockHeld|ShuttingDown|Transitioning)|HealthCheckFailed|OperationInProgress|Paused|RebootRequired"})
         > 86400
       labels: {severity: warning}
       annotations:
