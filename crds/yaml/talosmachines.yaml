@@ -1002,10 +1002,19 @@ spec:
                     description: Time of the record.
                     format: date-time
                     type: string
+                  replaces:
+                    description: "Until Talos has answered: the boot and the version of the configuration that the change replaces. With the same ones, it has not arrived."
+                    maxLength: 128
+                    type: string
                   stagedOn:
                     description: "For a change that needs a reboot: ID of the boot on which it was staged."
                     maxLength: 64
                     type: string
+                  undone:
+                    description: >-
+                      Whether something has undone the change, although the objects still ask for it.
+                      No other machine gets it then.
+                    type: boolean
                 type: object
               virtualAddresses:
                 description: Virtual IP addresses in the configuration that a control plane runs.

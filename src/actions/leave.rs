@@ -131,10 +131,14 @@ async fn delete(client: &Client, declared: &Declared) -> Result<(), ActionError>
     Ok(())
 }
 
-/// Returns the names of the Secrets with keys and patches that the objects use.
-pub fn secret_names(objects: &[Declared]) -> BTreeSet<&str> {
-    let names = objects
-        .iter()
-        .flat_map(|it| super::validate::secret_names(&it.object.data));
-    names.collect()
+/// Returns the names of the Secrets with keys and patches that the objects use, and whose content is in the export.
+pub fn secret_names<'a>(objects: &'a [Declared], folder: &Path) -> BTreeSet<&'a str> {
+    let is_lacking = |it: &&Declared| {
+        let file = folder.join(format!("patches/{}.yaml", it.object.name_any()));
+        it.resource.kind == "TalosConfigPatch" && !file.is_file()
+    };
+    let names = |declared: &'a Declared| super::validate::secret_names(&declared.object.data);
+    let lacking: BTreeSet<&str> = objects.iter().filter(is_lacking).flat_map(names).collect();
+    let all = objects.iter().flat_map(names);
+    all.filter(|it| !lacking.contains(it)).collect()
 }

@@ -1,7 +1,7 @@
 //! Keys by which reconcilers find objects, in addition to their names.
 
 use ichor_core::InPart;
-use ichor_core::machines::{addresses, has_failed_try, is_trying, reports_undone_change};
+use ichor_core::machines::{addresses, has_failed_try, has_undone_change, is_trying};
 use ichor_crds::{
     LocalReference, MachineIdentity, MachineReclaim, MachineRole, NodeAddress, Selectable,
     SystemUuid, TalosAccessRequest, TalosCluster, TalosConfigPatch, TalosMachine, TalosOperation,
@@ -42,7 +42,7 @@ pub enum Key {
     FailedTry(String),
     /// The same, for machines whose try is open.
     OpenTry(String),
-    /// The same, for machines that report an undone change.
+    /// The same, for machines with an undone change.
     UndoneChange(String),
     /// SMBIOS UUID of the machine. Both byte orders of a UUID give the same key.
     Uuid(SystemUuid),
@@ -100,7 +100,7 @@ impl Kind for TalosMachine {
         let control_plane = cluster.filter(|_| is_control_plane);
         let failed_try = cluster.filter(|_| has_failed_try(self));
         let open_try = cluster.filter(|_| is_trying(self));
-        let undone = cluster.filter(|_| reports_undone_change(self));
+        let undone = cluster.filter(|_| has_undone_change(self));
         let status = self.status.as_ref();
         let dialled = self.dial_endpoint().and_then(|text| text.parse().ok());
         let keys = [

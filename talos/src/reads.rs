@@ -105,22 +105,39 @@ impl Connection {
     /// The configuration that the node runs, as it was sent; `None` without one. It contains secrets and requires
     /// os:admin.
     pub async fn configuration(&self) -> Result<Option<String>, TalosError> {
+        Ok(self.versioned_configuration().await?.map(|(text, _)| text))
+    }
+
+    /// The same with its version, which starts again at each boot, and grows with each change.
+    pub async fn versioned_configuration(&self) -> Result<Option<(String, u64)>, TalosError> {
         self.configuration_with("v1alpha1").await
     }
 
     /// The configuration with which the node boots the next time. After [`ApplyMode::Staged`](crate::ApplyMode::Staged), it
     /// differs from the current one. `None` without one, and with Talos 1.9, which does not return it.
     pub async fn next_configuration(&self) -> Result<Option<String>, TalosError> {
-        self.configuration_with("persistent").await
+        Ok(self
+            .configuration_with("persistent")
+            .await?
+            .map(|(text, _)| text))
     }
 
-    async fn configuration_with(&self, id: &str) -> Result<Option<String>, TalosError> {
-        let spec: Option<specs::MachineConfig> = self
-            .get_large(CONFIGURATION, id, CONFIGURATION_LIMIT)
-            .await?;
-        let text = spec.map(|spec| String::from_utf8(spec.yaml_marshalled));
-        text.transpose()
-            .map_err(|_| self.invalid_answer(CONFIGURATION.name))
+    async fn configuration_with(&self, id: &str) -> Result<Option<(String, u64)>, TalosError> {
+        let Some(resource) = self
+            .resource(CONFIGURATION, id, CONFIGURATION_LIMIT)
+            .await?
+        else {
+            return Ok(None);
+        };
+        let version = resource
+            .metadata
+            .as_ref()
+            .and_then(|it| it.version.parse().ok());
+        let (_, spec): (_, specs::MachineConfig) = crate::resource::decode(resource)
+            .map_err(|fault| self.undecodable(CONFIGURATION, &fault))?;
+        let text = String::from_utf8(spec.yaml_marshalled)
+            .map_err(|_| self.invalid_answer(CONFIGURATION.name))?;
+        Ok(Some((text, version.unwrap_or_default())))
     }
 
     /// The configured type of the node.

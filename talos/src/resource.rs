@@ -156,7 +156,7 @@ impl Connection {
         }
     }
 
-    fn undecodable(&self, kind: Type, fault: &DecodeError) -> TalosError {
+    pub(crate) fn undecodable(&self, kind: Type, fault: &DecodeError) -> TalosError {
         self.invalid_answer(kind.name)
             .with_remote(fault.to_string())
     }
@@ -175,7 +175,7 @@ impl Connection {
 }
 
 /// Decodes the ID and the spec of a resource. A spec of zeros is empty.
-fn decode<S>(resource: Resource) -> Result<(String, S), DecodeError>
+pub(crate) fn decode<S>(resource: Resource) -> Result<(String, S), DecodeError>
 where
     S: prost::Message + Default,
 {

@@ -31,6 +31,12 @@ async fn a_bad_flag_of_the_only_api_server_is_reverted_and_a_good_one_stays() ->
     ensure_eq!(sent(&node), [Mode::Try]);
     ensure!(!has(&node, "no-such-flag")?, "the flag has stayed");
 
+    // The old Pod keeps working with this one.
+    cluster.patch(&flag("etcd-servers")).await?;
+    cluster.wait_for_message(&node, "has made no Pod").await?;
+    cluster.has_reason(&node, CHANGE_UNDONE).await?;
+    ensure_eq!(sent(&node), [Mode::Try; 2]);
+
     node.forget_calls();
     cluster.patch(&flag("goaway-chance")).await?;
     cluster.is_saved(&node, "goaway-chance").await?;

@@ -29,9 +29,18 @@ pub fn fingerprint(config: &Config, parts: &[String]) -> String {
                 MAIN => document.value().pointer(&pointer),
                 kind => (kind == part).then(|| document.value()),
             });
-        let mut texts: Vec<String> = found.map(Value::to_string).collect();
+        let mut texts: Vec<String> = found.map(without_version).collect();
         texts.sort();
         contents.push((part, texts));
     }
     hash(&format!("{contents:?}"))
+}
+
+/// An upgrade changes the tag of an image, which corrects nothing.
+fn without_version(part: &Value) -> String {
+    let mut part = part.clone();
+    if let Some(Value::String(image)) = part.get_mut("image") {
+        image.truncate(image.rfind(':').unwrap_or(image.len()));
+    }
+    part.to_string()
 }

@@ -197,6 +197,8 @@ pub struct Running {
 pub struct RunningConfiguration {
     /// Hash of its text.
     pub hash: String,
+    /// Its version in Talos, which grows with each change on one boot.
+    pub version: u64,
     /// Kubernetes version in it.
     pub kubernetes_version: Option<String>,
     /// What it says about installations. Talos does not change the installer image when it is upgraded.

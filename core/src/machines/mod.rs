@@ -59,7 +59,7 @@ pub use trial::Trial;
 pub use tries::{
     has_failed_try, is_trying, may_miss_try, tried_address, tries_api_server, try_record,
 };
-pub use unproven::reports_undone_change;
+pub use unproven::has_undone_change;
 pub use upkeep::{
     ApplyPlan, Change, ConfirmPlan, Rollout, Turn, converged, may_uncordon, needs_comparison,
     needs_dry_run, needs_staged, node_settings, report_refusal, report_turn, report_wait,

@@ -79,9 +79,7 @@ pub(super) fn report(
     let hold = hold.as_ref();
     let mut status = status::report(facts, hold, runs);
     reboot::note_progress(&mut status, facts, settings);
-    if is_well && unproven::is_in_effect(facts) {
-        status.unproven_change = None;
-    }
+    unproven::update_record(&mut status, facts, is_well);
     // A converged machine is read again, "so an unreachable node ends up Ready=False" (record 0086).
     let again = match facts.trial {
         Trial::Watched(again) => again,

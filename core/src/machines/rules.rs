@@ -10,7 +10,7 @@ use super::readiness::pace;
 use super::reboot::is_rebooting;
 use super::trial::Trial;
 use super::{Settings, bootstrap, keys_differ, rivals};
-use super::{acceptance, installation, readiness, tries};
+use super::{acceptance, installation, readiness, tries, unproven};
 use crate::config::rotation::is_switching;
 use crate::node::calls::Cause;
 use crate::node::disks;
@@ -24,7 +24,7 @@ use kube::ResourceExt;
 /// Returns the machine's hold; `None` if the rule does not apply.
 type Rule = fn(&Facts, &Settings) -> Option<Hold>;
 
-const RULES: [Rule; 24] = [
+const RULES: [Rule; 25] = [
     approval,
     unique,
     cluster,
@@ -48,6 +48,7 @@ const RULES: [Rule; 24] = [
     acceptance::of_new_machine,
     acceptance::of_missing_vip,
     tries::unproven,
+    unproven::of_new_machine,
     pause,
 ];
 

@@ -211,6 +211,13 @@ pub struct UnprovenChange {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub staged_on: Option<String>,
+    /// Until Talos has answered: the boot and the version of the configuration that the change replaces. With the same ones, it has not arrived.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 128))]
+    pub replaces: Option<String>,
+    /// Whether something has undone the change, although the objects still ask for it. No other machine gets it then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub undone: Option<bool>,
 }
 
 /// Record of a configuration that needs a reboot, until the machine runs it.

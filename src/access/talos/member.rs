@@ -33,8 +33,11 @@ impl Machine {
         &self,
         known: Option<RunningConfiguration>,
     ) -> Result<Option<RunningConfiguration>, ReadError> {
-        let text = self.connection.configuration().await?;
-        Ok(text.map(|text| configuration(&text, known)))
+        let read = self.connection.versioned_configuration().await?;
+        Ok(read.map(|(text, version)| RunningConfiguration {
+            version,
+            ..configuration(&text, known)
+        }))
     }
 
     /// Reads the control planes that the machine has discovered in its cluster. It lists itself, too.
@@ -132,6 +135,7 @@ pub(super) fn configuration(
     let of_control_plane = config.as_ref().filter(|_| keys.is_some());
     RunningConfiguration {
         hash,
+        version: 0,
         kubernetes_version: version.and_then(|version| field(version, 64)),
         install: Box::new(install),
         control_plane: of_control_plane.map(|it| Box::new(control_plane_settings(it))),

@@ -248,7 +248,8 @@ fn a_preview_shows_what_a_patch_changes_and_where() {
         ),
         (
             "{apiVersion: v1alpha1, kind: VolumeConfig, name: EPHEMERAL, provisioning: {maxSize: 9GiB}}",
-            "cp-1, a, b: requires a reset and a new installation\n  document VolumeConfig EPHEMERAL: (none) -> (present)\n",
+            "cp-1, a, b: requires a reset and a new installation\n  document VolumeConfig EPHEMERAL: (none) -> (present)\n  \
+             VolumeConfig EPHEMERAL: provisioning.maxSize: (none) -> 9GiB\n",
         ),
         ("machine: {certSANs: []}", "cp-1, a, b: no difference\n"),
         (

@@ -126,7 +126,7 @@ mod tests {
         for (request, words) in [
             (
                 request(OperationKind::Reboot, false, false),
-                "reboots it, and waits",
+                "and waits until it is back",
             ),
             (
                 request(OperationKind::PowerOff, false, false),

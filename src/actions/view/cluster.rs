@@ -346,7 +346,7 @@ mod tests {
             "  secrets     Secret prod-bundle-x7k2p9qd, cluster ID R59LxzvB1go+qenA5oxGZUHE3SYNo9mrLbaHfND3EkI=",
             "  machines    1 control plane, 2 workers, 1 waiting for approval",
             "  state       in progress",
-            "  ready       no: 0 of 3 machines healthy. Not healthy: a, b, c",
+            "  ready       no: 0 of 3 machines healthy. Health not known: a, b, c",
             r"  warning     etcd did not \u{1b}start",
             "",
             "  next        Approve or reject the machines that wait. To list them:",

@@ -89,7 +89,7 @@ pub async fn leave(args: &LeaveArgs) -> anyhow::Result<Outcome> {
         Label::Done,
         format!("Ichor has left cluster {name}; no machine was changed"),
     )])?;
-    let secrets: Vec<_> = leave::secret_names(&objects).into_iter().collect();
+    let secrets: Vec<_> = leave::secret_names(&objects, &folder).into_iter().collect();
     if !secrets.is_empty() {
         let names = secrets.join(" ");
         let text = format!(

@@ -19,7 +19,7 @@ use ichor_core::node::settings::NodeSettings;
 use ichor_core::operations::holds_configurations;
 use ichor_crds::conditions::machine::TALOS_WARNING;
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
-use ichor_crds::{MachineRole, TalosMachineStatus, TalosOperation};
+use ichor_crds::{MachineRole, TalosMachineStatus, TalosOperation, UnprovenChange};
 use kube::{Resource as _, ResourceExt};
 
 /// Sends a changed configuration when the machine has its turn.
@@ -54,7 +54,14 @@ pub async fn apply(
     let before = facts.machine.status.as_ref();
     let last_try = before.and_then(|it| it.network_try.clone());
     let last_change = before.and_then(|it| it.unproven_change.clone());
-    let recorded = Box::pin(record(context, facts, plan.staged, plan.announced)).await;
+    let recorded = Box::pin(record(
+        context,
+        facts,
+        plan.staged,
+        plan.unanswered,
+        plan.announced,
+    ))
+    .await;
     let (to, configuration) = (&plan.connection, &plan.configuration);
     let applied = match (recorded, plan.timeout) {
         (Ok(()), Some(timeout)) => {
@@ -118,6 +125,9 @@ pub async fn confirm(
     let (name, settings) = (facts.machine.name_any(), &context.settings);
     // The new API server must accept this process, and not only be ready [try-the-only-api-server].
     if tries_api_server(&facts.machine) {
+        if let Some(why) = plan.connection.unused_api_server_settings().await {
+            return report(context, facts, report_refusal(facts, &why, settings)).await;
+        }
         context.services.machines.lease_renewed().await?;
     }
     match plan.connection.confirm(&plan.hash).await {
@@ -147,16 +157,20 @@ async fn is_cluster_current(context: &Context, facts: &Facts) -> anyhow::Result<
 }
 
 /// Stores the record of a machine that changes alone, and the `announced` status. The change may stop this process, and its successor
-/// must not roll the change out to other machines.
+/// must neither roll the change out to other machines, nor send it again after a repair.
 async fn record(
     context: &Context,
     facts: &mut Facts,
     staged: bool,
+    unanswered: Option<Box<UnprovenChange>>,
     announced: Option<TalosMachineStatus>,
 ) -> Result<(), kube::Error> {
     let name = facts.machine.name_any();
     let is_alone = !staged && context.rollout(&facts.machine, |it| it.is_alone(&name));
-    let stored = is_alone.then(|| facts.machine.status.clone().unwrap_or_default());
+    let stored = is_alone.then(|| TalosMachineStatus {
+        unproven_change: unanswered,
+        ..facts.machine.status.clone().unwrap_or_default()
+    });
     if let Some(mut status) = announced.or(stored) {
         record_answers(&mut status, facts);
         let changed = with_trial(context, facts, status);

@@ -115,7 +115,7 @@ async fn bootstrap(
         bootstrapped(latest, recorded, live.status.as_ref(), answer, clock::now())
     };
     let prove = |written: &_| plan.recorded(written);
-    let sent = status::at_most_once(&context.clusters, &live, changed, prove, send, answered);
-    Box::pin(sent).await?;
+    let call = status::at_most_once(&context.clusters, &live, changed, prove, send, answered);
+    Box::pin(call).await?;
     Ok(next)
 }

@@ -306,6 +306,27 @@ fn a_new_machine_gets_nothing_that_the_control_planes_do_not() {
     accept_all(&mut new);
     assert!(matches!(plan(&new), Plan::Configure(_)));
 
+    let rendered = ichor_machineconfig::Config::parse(new.rendered().expect("a render").text())
+        .expect("a configuration");
+    for (part, is_same) in [("machine.kubelet", true), ("machine.time", false)] {
+        let mut other = (**with_keys(3, "bundle")).clone();
+        other.status.get_or_insert_default().unproven_change =
+            Some(Box::new(ichor_crds::UnprovenChange {
+                parts: vec!["machine.kubelet".to_owned()],
+                hash: Some(crate::config::parts::fingerprint(
+                    &rendered,
+                    &[part.to_owned()],
+                )),
+                ..Default::default()
+            }));
+        new.undone_elsewhere = vec![stored(other)];
+        assert_eq!(
+            matches!(plan(&new), Plan::Report(_)),
+            is_same,
+            "an undone change of {part}"
+        );
+    }
+
     new.other_try = Some(uuid(2));
     assert!(ready(&reported(&new).status).2.contains("not confirmed"));
 }

@@ -184,6 +184,12 @@ fn the_record_repeats_the_operation_and_allows_one_request_for_each_boot() {
 
     facts.machine.status = Some(report.status);
     running(&mut facts).boot_id = Some("boot-3".to_owned());
+    assert_eq!(
+        outcome(&facts).1,
+        reason::CHANGE_UNDONE,
+        "it has booted without the change"
+    );
+    facts.machine.status.get_or_insert_default().unproven_change = None;
     assert_eq!(outcome(&facts).0, "reboot", "another boot");
 }
 

@@ -1,6 +1,6 @@
 //! Tests changes that Talos or a person undoes [try-the-only-api-server] [repair-by-hand-wins].
 
-use super::upkeep::{ENV, SYSCTL, joined, member, outcome, spec};
+use super::upkeep::{ENV, SYSCTL, is_due, joined, member, outcome, spec, upkeep};
 use super::*;
 use crate::node::health::{ApiServer, Node};
 use crate::node::readyz::{self, Probe, Question, Server};
@@ -105,7 +105,7 @@ fn a_change_of_that_server_with_a_reboot_needs_an_acceptance() {
 
 #[test]
 fn it_is_confirmed_only_when_the_new_process_is_ready() {
-    let cases: [(&str, Change, bool); 7] = [
+    let cases: [(&str, Change, bool); 8] = [
         ("ready", |_| {}, true),
         (
             "the old process",
@@ -113,8 +113,16 @@ fn it_is_confirmed_only_when_the_new_process_is_ready() {
             false,
         ),
         (
-            "either process",
+            "Talos cannot read the kubelet",
             |it| running(it).health.api_server = ApiServer::Unknown,
+            true,
+        ),
+        (
+            "the kubelet may have left the old process",
+            |it| {
+                running(it).health.api_server = ApiServer::Unknown;
+                running(it).health.node = Node::NotReady(None);
+            },
             false,
         ),
         (
@@ -262,4 +270,73 @@ fn other_machines_do_not_get_an_undone_change() {
         facts.undone_elsewhere = vec![stored(changed(KUBELET))];
         assert_eq!(outcome(&facts).1, want);
     }
+}
+
+#[test]
+fn a_machine_that_has_staged_an_undone_change_is_not_rebooted() {
+    let mut facts = member(changed(ENV), "", ENV);
+    spec(&mut facts).reboot_policy = Some(ichor_crds::RebootPolicy::Rolling);
+    assert!(is_due(&reported(&facts)));
+    facts.undone_elsewhere = vec![stored(changed(ENV))];
+    let report = reported(&facts);
+    assert!(!is_due(&report) && ready(&report.status).2.contains("Do not reboot"));
+}
+
+#[test]
+fn a_pause_does_not_hide_an_undone_change_from_other_machines() {
+    for (wanted, is_undone) in [(KUBELET, true), ("", false)] {
+        let mut facts = member(changed(KUBELET), "", wanted);
+        facts.machine.spec.paused = Some(true);
+        facts.machine.status = Some(reported(&facts).status);
+        assert_eq!(has_undone_change(&facts.machine), is_undone, "{wanted}");
+    }
+}
+
+#[test]
+fn a_change_without_an_answer_is_sent_again_only_if_it_has_not_arrived() {
+    for (changes, want) in [(0, reason::APPLIED), (2, reason::CHANGE_UNDONE)] {
+        let mut facts = member(joined("worker"), "", KUBELET);
+        let unanswered = sent(&facts).unanswered;
+        facts.machine.status.get_or_insert_default().unproven_change = unanswered;
+        running(&mut facts)
+            .configuration
+            .get_or_insert_default()
+            .version += changes;
+        assert_eq!(outcome(&facts).1, want);
+    }
+}
+
+#[test]
+fn an_upgrade_does_not_count_as_a_correction() {
+    let hash = |image: &str| {
+        let config = ichor_machineconfig::Config::parse(&format!(
+            "machine: {{kubelet: {{image: \"{image}\"}}}}"
+        ));
+        crate::config::parts::fingerprint(
+            &config.expect("a configuration"),
+            &["machine.kubelet".to_owned()],
+        )
+    };
+    assert_eq!(hash("a/kubelet:v1.35.0"), hash("a/kubelet:v1.36.0"));
+    assert_ne!(hash("a/kubelet:v1.35.0"), hash("b/kubelet:v1.35.0"));
+}
+
+#[test]
+fn a_repair_for_the_next_boot_is_not_replaced() {
+    let mut facts = member(changed(KUBELET), KUBELET, KUBELET);
+    running(&mut facts).health.node = Node::NotReady(None);
+    upkeep(&mut facts).staged = Some("by hand".to_owned());
+    assert!(matches!(plan(&facts), Plan::Report(_)));
+    facts.machine.status.get_or_insert_default().unproven_change = None;
+    assert!(matches!(plan(&facts), Plan::Apply(_)), "ordinary drift");
+}
+
+#[test]
+fn a_cancelled_rollback_does_not_make_a_bad_flag_permanent() {
+    let mut facts = trying();
+    answer(&mut facts, readyz::Answer::NotReady(Vec::new()));
+    facts.tried_for = SETTINGS.api_try_timeout * 2;
+    facts.machine.status = Some(reported(&facts).status);
+    let report = reported(&facts);
+    assert!(report.needs_person && ready(&report.status).2.contains("Reboot the machine"));
 }

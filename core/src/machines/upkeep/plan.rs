@@ -17,8 +17,8 @@ use crate::machines::{Facts, Settings, Upkeep, unproven};
 use crate::node::health::Etcd;
 use crate::node::membership::has_joined;
 use crate::node::readyz::Answer;
-use ichor_crds::TalosMachineStatus;
 use ichor_crds::conditions::machine as reason;
+use ichor_crds::{TalosMachineStatus, UnprovenChange};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 use std::time::Duration;
@@ -46,6 +46,8 @@ pub struct ApplyPlan<C> {
     /// The status to write before the configuration is staged or tried. Without it, a change that is reverted after a crash would stay staged,
     /// and a tried one would look permanent.
     pub announced: Option<TalosMachineStatus>,
+    /// The record to write first if the machine changes alone, and nothing is announced [repair-by-hand-wins].
+    pub unanswered: Option<Box<UnprovenChange>>,
     /// The turn that the machine needs for a change that takes effect at once.
     pub turn: Option<Turn>,
     /// The report to write if the machine accepts the configuration.
@@ -150,6 +152,7 @@ fn apply<C>(
         staged: false,
         timeout: None,
         announced: None,
+        unanswered: unproven::unanswered(&report.status, facts, update),
         turn: Some(turn(facts, settings)),
         report,
     }))
@@ -172,6 +175,7 @@ fn try_out<C>(
         staged: false,
         timeout: Some(timeout),
         announced: Some(announced),
+        unanswered: None,
         turn: Some(turn(facts, settings)),
         report,
     }))
@@ -198,6 +202,7 @@ fn stage<C>(
         staged: true,
         timeout: None,
         announced,
+        unanswered: None,
         turn: None,
         report,
     }))

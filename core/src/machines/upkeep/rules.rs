@@ -198,6 +198,7 @@ fn waits_for_boot(facts: &Facts, upkeep: &Upkeep, rendered: &Rendered) -> bool {
 fn may_replace_staged(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> bool {
     let is_own = recorded(facts).is_some();
     (is_own || drift_policy(facts, upkeep, settings).is_none())
+        && !unproven::may_have_staged_repair(facts, upkeep)
         && obstacle(&[paused, one_actor], facts, upkeep, settings).is_none()
 }
 

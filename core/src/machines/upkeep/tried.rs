@@ -15,7 +15,8 @@ use crate::machines::tries::{
 };
 use crate::machines::{Facts, Report, Settings, rules, unproven};
 use crate::node::address::record_address;
-use crate::node::health::ApiServer;
+use crate::node::health::{ApiServer, Node};
+use crate::node::readyz::Answer;
 use crate::support::time::elapsed;
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{TalosMachineStatus, TryRecord};
@@ -95,13 +96,21 @@ pub(super) fn begin(
     (announced, report)
 }
 
-/// Whether the API server has started with the tried settings, and is ready. Without a report of Talos, the old process may be answering.
+/// Whether the API server has started with the tried settings, and is ready.
 fn has_new_api_server(facts: &Facts) -> bool {
     facts.running().is_some_and(|seen| {
         let health = &seen.health;
-        health.api_server == ApiServer::Ready
-            && health.readyz.is_some()
-            && health.outage().is_none()
+        let has_answered = health
+            .readyz
+            .as_ref()
+            .is_some_and(|it| it.answer == Answer::Ready);
+        let is_new = match health.api_server {
+            ApiServer::Ready => health.readyz.is_some(),
+            // Talos cannot read the kubelet, and has defined the Pod minutes ago. A kubelet that works has stopped the old process by now.
+            ApiServer::Unknown => has_answered && health.node == Node::Ready,
+            ApiServer::NotReady | ApiServer::Outdated => false,
+        };
+        is_new && health.outage().is_none()
     })
 }
 
@@ -115,8 +124,7 @@ pub(in crate::machines) fn confirm<C>(
         return None;
     }
     let is_for_api_server = tries_api_server(&facts.machine);
-    // After the deadline, Talos no longer reverts it, and Ichor has evidently kept working.
-    if is_for_api_server && !has_new_api_server(facts) && !has_failed_try(&facts.machine) {
+    if is_for_api_server && !has_new_api_server(facts) {
         return None;
     }
     let (machine, now, hash) = (&facts.machine, facts.now, running_hash(facts)?.to_owned());
@@ -166,6 +174,21 @@ pub(in crate::machines) fn wait(facts: &Facts, settings: &Settings) -> Report {
         record.failed = Some(true);
     }
     let (reason, condition) = describe(record);
+    if has_failed_try(&facts.machine) && runs_tried(facts) && tries_api_server(&facts.machine) {
+        let text = "the API server does not work with the tried settings, and Talos has not reverted them, as after a dry run of talosctl. \
+                    Reboot the machine with talosctl to return to its saved configuration";
+        set_ready(
+            &mut status,
+            &facts.machine,
+            false,
+            reason::UNHEALTHY,
+            text,
+            facts.now,
+        );
+        let mut report = Report::unread(status, settings.recheck);
+        report.needs_person = true;
+        return report;
+    }
     let text =
         &format!("the machine is trying new settings, and Talos reverts them unless {condition}");
     let mut conditions = status.conditions.iter();

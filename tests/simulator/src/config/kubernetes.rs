@@ -20,6 +20,8 @@ pub struct Kubernetes {
     pub api_server_port: u16,
     /// Whether it exits at its start, as with a flag that it does not know. Only `no-such-flag` is such a flag here.
     pub api_server_exits: bool,
+    /// Whether Talos makes no Pod for it, as with a flag that it reserves. Only `etcd-servers` is such a flag here.
+    pub has_reserved_flag: bool,
     /// The version that the kubelet reports.
     pub kubelet: String,
     /// The IDs of the manifests, with their objects. Of Talos's own, there is only a short form of kube-proxy's.
@@ -86,6 +88,7 @@ impl Kubernetes {
                 .unwrap_or(Ipv4Addr::UNSPECIFIED.into()),
             api_server_port: port.and_then(|it| it.try_into().ok()).unwrap_or(6443),
             api_server_exits: !api_server["extraArgs"]["no-such-flag"].is_null(),
+            has_reserved_flag: !api_server["extraArgs"]["etcd-servers"].is_null(),
             pods: pods
                 .map(|(name, field, kind)| (name, image(&cluster[field], kind, name)))
                 .into(),

@@ -20,6 +20,8 @@ use crate::spec::ms;
 pub struct ApiServer {
     /// Version of its definition on this boot, and the time of that version.
     pub defined: (u64, Timestamp),
+    /// Time of the last change of its settings.
+    pub configured: Timestamp,
     /// Start of the container that Talos reports.
     pub started: Option<Timestamp>,
     /// Whether the kubelet starts no new container.
@@ -43,6 +45,15 @@ impl Node {
 
     /// Writes the next version of the definition, and lets the kubelet start a container for it.
     pub(crate) fn define_api_server(self: &Arc<Self>) {
+        self.change(|state| state.api_server.configured = timestamp());
+        if self.read(|state| {
+            state
+                .config
+                .iter()
+                .any(|it| it.kubernetes.has_reserved_flag)
+        }) {
+            return;
+        }
         self.change(|state| {
             let server = &mut state.api_server;
             server.defined = (server.defined.0 + 1, timestamp());

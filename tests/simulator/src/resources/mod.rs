@@ -98,6 +98,7 @@ pub fn list(node: &Node, namespace: &str, kind: &str) -> Vec<pb::Resource> {
         }
         Some("VolumeStatuses" | "VolumeConfigs") => storage::drafts(node, kind),
         Some("StaticPods" | "StaticPodStatuses") => pods::drafts(node),
+        Some("APIServerConfigs") => pods::settings(node),
         Some("Manifests") => pods::manifests(node),
         _ => runtime::drafts(node, kind),
     };

@@ -52,6 +52,23 @@ pub fn drafts(node: &Node) -> Vec<Draft> {
     statuses.chain([definition]).collect()
 }
 
+/// The resource from which Talos makes the Pod of the API server. Only its time is imitated.
+pub fn settings(node: &Node) -> Vec<Draft> {
+    let server = node.read(|state| state.is_control_plane().then_some(state.api_server));
+    let draft = server.map(|server| Draft {
+        changed: Some((server.defined.0, server.configured)),
+        ..Draft::new(
+            "controlplane",
+            "APIServerConfigs.kubernetes.talos.dev",
+            "kube-apiserver",
+            "k8s.ControlPlaneAPIServerController",
+            &(),
+            String::new(),
+        )
+    });
+    draft.into_iter().collect()
+}
+
 #[derive(prost::Message)]
 struct Manifest {
     #[prost(message, repeated, tag = "1")]
