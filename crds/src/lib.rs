@@ -25,6 +25,7 @@ mod node_labels;
 mod node_name;
 mod object_name;
 mod operation;
+mod operation_kind;
 mod patch;
 mod reclaim;
 mod released;
@@ -69,10 +70,11 @@ pub use node_name::node_name;
 pub use object_name::{is_namespace_name, is_object_name};
 pub use operation::{
     ApplyManifests, CaRotation, CiliumUpgrade, EtcdDefragment, EtcdRestore, KubernetesUpgrade,
-    MachineOperationPhase, MachineOperationStatus, NodeOperation, OperationKind, OperationPhase,
+    MachineOperationPhase, MachineOperationStatus, NodeOperation, OperationPhase,
     ReplaceControlPlane, RollingReboot, TalosOperation, TalosOperationSpec, TalosOperationStatus,
     TalosUpgrade, VolumeCheck,
 };
+pub use operation_kind::OperationKind;
 pub use patch::{PatchSecretRef, TalosConfigPatch, TalosConfigPatchSpec, TalosConfigPatchStatus};
 pub use reclaim::{
     EtcdMemberView, MachineReclaim, MachineReclaimSpec, MachineReclaimStatus, NodeView,

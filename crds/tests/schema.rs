@@ -135,8 +135,9 @@ fn every_kind_is_in_the_category_and_has_a_short_name_conditions_and_columns() {
         assert_eq!(file, format!("{}.yaml", names.plural));
         let version = crd.spec.versions.first().expect("a version");
         let columns = version.additional_printer_columns.as_deref();
-        let last = columns.and_then(<[_]>::last).map(|column| &*column.name);
-        assert_eq!(last, Some("Age"), "{file}");
+        // Later columns follow it, so that the released ones keep their places.
+        let mut columns = columns.unwrap_or_default().iter();
+        assert!(columns.any(|column| column.name == "Age"), "{file}");
         let schema = schema(&crd).expect("a schema");
         let status = schema.properties.as_ref().and_then(|all| all.get("status"));
         let status = status.and_then(|status| status.properties.as_ref());

@@ -12,6 +12,7 @@ use ichor_crds::{MachineRole, TalosMachine};
 use ichor_machineconfig::{CONTRACTS, Config, Secrets, diff};
 use ichor_talos::Dialer;
 use kube::ResourceExt as _;
+use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// Maximum number of other workers that are asked for their keys.
@@ -43,8 +44,9 @@ impl Offline {
             let text = missing.and_then(|it| describe_encrypted(&loaded.encrypted, &it.0));
             text.map_or(error, anyhow::Error::msg)
         })?;
+        let warnings = loaded.warnings.into_iter().chain(strays(&loaded.objects));
         Ok(Self {
-            warnings: loaded.warnings,
+            warnings: warnings.collect(),
             encrypted: loaded.encrypted,
             ..Self::of_saved(saved)?
         })
@@ -80,7 +82,7 @@ impl Offline {
             Answers::read(&machines, &credential(&self.bundle)?, &self.secrets, dialer).await;
         let answers = answers.map_err(|error| {
             anyhow!(
-                "{error}. After a rotation, add --bundle FILE with the secrets.yaml that ichor cluster rotate-ca has written. If another machine \
+                "{error}. After a rotation, --bundle FILE must be the secrets.yaml that ichor cluster rotate-ca has written. If another machine \
                  has this address now, correct spec.endpoint"
             )
         })?;
@@ -125,7 +127,7 @@ impl Offline {
     ) -> Option<String> {
         let mut objects = self.objects.objects(machine);
         objects.patches.retain(|it| !is_unread(&it.spec));
-        let contracts = std::iter::once(declared).chain(CONTRACTS.iter().copied());
+        let contracts = std::iter::once(declared).chain(CONTRACTS.iter().rev().copied());
         let counted = contracts.filter_map(|contract| {
             objects.cluster.spec.version_contract = Some(contract.to_owned());
             // The objects may be broken by the very patch that has stopped the cluster.
@@ -153,6 +155,24 @@ impl Offline {
         }
         Ok(())
     }
+}
+
+/// Names the objects of clusters that the files do not have. The name may have a typo.
+fn strays(objects: &[Value]) -> impl Iterator<Item = String> {
+    let clusters = objects.iter().filter(|it| it["kind"] == "TalosCluster");
+    let known: Vec<&Value> = clusters.map(|it| &it["metadata"]["name"]).collect();
+    objects.iter().filter_map(move |object| {
+        let cluster = object
+            .pointer("/spec/clusterRef/name")
+            .filter(|it| !known.contains(it))?;
+        let (kind, name) = (
+            object["kind"].as_str()?,
+            object["metadata"]["name"].as_str()?,
+        );
+        Some(format!(
+            "{kind} {name} is left out, because the files do not have its cluster {cluster}"
+        ))
+    })
 }
 
 fn describe_encrypted(files: &BTreeMap<String, String>, secret: &str) -> Option<String> {

@@ -31,6 +31,7 @@ pub mod reference;
 mod scope;
 mod screen;
 mod secret;
+mod snapshot_flags;
 mod status;
 mod support;
 mod ui;

@@ -1,6 +1,6 @@
 //! The flags with which a command reads files or a backup instead of the API server.
 
-use super::backup::{identities, location};
+use super::snapshot_flags::{identities, location};
 use crate::actions::backup::{Saved, Source};
 use crate::actions::offline::Offline;
 use crate::actions::validate;

@@ -411,7 +411,7 @@ async fn only_the_new_bundle_renders_offline(home: &Home) -> Result<()> {
             .desk
             .sh(&format!("ichor {command} {offline} git/secrets.yaml"), "")
             .await?;
-        check_output(&refused, 1, &["has other keys", "add --bundle FILE"])?;
+        check_output(&refused, 1, &["has other keys", "--bundle FILE must be"])?;
         ensure!(!home.desk.path("made").exists(), "{command}");
     }
     let name = home.node("cp-1")?.uuid().to_lowercase();

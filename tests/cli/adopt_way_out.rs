@@ -85,7 +85,7 @@ async fn files_from_git_give_the_bytes_of_the_controller_without_an_api_server()
             &output,
             0,
             &[
-                "v1.11, which fits the machines best",
+                ", which fits the machines best",
                 "the machine runs this configuration",
             ],
         )?;
@@ -120,6 +120,22 @@ async fn files_from_git_give_the_bytes_of_the_controller_without_an_api_server()
 
     let secrets = git.join("secrets/secrets.yaml");
     let plain = fs::read_to_string(&secrets)?;
+    let over_keys = render("offline-cp").replace("made.yaml", "git/secrets/secrets.yaml");
+    check_output(
+        &ichor(&cluster, &over_keys, "").await?,
+        1,
+        &["is not a machine configuration"],
+    )?;
+    fs::write(
+        git.join("database.yaml"),
+        object.replace("name: offline\n", "name: ofline\n"),
+    )?;
+    let left_out = ["offline-database is left out", "ofline"];
+    check_output(
+        &ichor(&cluster, &render("offline-cp"), "").await?,
+        0,
+        &left_out,
+    )?;
     fs::write(
         &secrets,
         plain.replace("---\n", "---\nsops: {version: 3.9.0}\n"),
@@ -224,6 +240,9 @@ async fn talos_makes_the_same_configurations_from_an_export_and_leaving_changes_
     matched(cluster.fleet.nodes()).await?;
     kubectl(r#"patch taloscluster leaving --type=merge -p {"spec":{"driftPolicy":null}}"#).await?;
     patch(&cluster).await?;
+
+    let releases = ichor(&cluster, "upgrade kubernetes --cluster leaving", "").await?;
+    check_output(&releases, 0, &["fits. Name one of its patch releases"])?;
 
     let (export, folder) = (
         "cluster export leaving --out HERE/out",

@@ -237,7 +237,7 @@ async fn record_0095_a_machine_is_rebooted_after_its_name_was_typed() -> Result<
     let words = [
         uuid.as_str(),
         "worker, cluster tended",
-        "reboots it",
+        "reboots the machine",
         "Type tended-worker-1",
     ];
     check_order(&output, &words)?;

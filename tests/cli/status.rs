@@ -75,9 +75,6 @@ async fn a_viewer_sees_one_state_of_machines_clusters_and_the_controller() -> Re
     );
     ensure!(status["clusters"]["prod"]["state"] == "Working", "{status}");
 
-    let output = ichor_as(&viewer, "upgrade kubernetes").await?;
-    check_output(&output, 0, &["fits. Name one of its patch releases"])?;
-
     let name = worker.hostname();
     check_output(
         &ichor_as(&admin, &format!("node power-off {name} --yes")).await?,

@@ -51,6 +51,7 @@ fn every_reason_has_an_entry() -> Result<()> {
             "access" => "TalosAccessRequest",
             "backup" => "TalosEtcdBackup",
             "cluster" => "TalosCluster",
+            "health" => "The condition Healthy",
             "machine" => "TalosMachine",
             "operation" => "TalosOperation",
             "reclaim" => "MachineReclaim",

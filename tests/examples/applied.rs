@@ -35,9 +35,18 @@ async fn every_example_can_be_applied_twice() -> Result<()> {
 /// Every kind has an example, and `kubectl get` shows the useful columns.
 async fn check_columns(ground: &Ground) -> Result<()> {
     for (short, columns) in [
-        ("tc", "NAME ENDPOINT TALOS KUBERNETES READY AGE"),
-        ("tm", "NAME HOSTNAME ROLE ADDRESS READY REASON AGE"),
-        ("tcp", "NAME CLUSTER PRIORITY ROLE MACHINES READY AGE"),
+        (
+            "tc",
+            "NAME ENDPOINT TALOS KUBERNETES READY AGE HEALTHY RUNNING-TALOS RUNNING-KUBERNETES",
+        ),
+        (
+            "tm",
+            "NAME HOSTNAME ROLE ADDRESS READY REASON AGE HEALTHY TALOS",
+        ),
+        (
+            "tcp",
+            "NAME CLUSTER PRIORITY ROLE MACHINES READY AGE CONFIGURED",
+        ),
         ("to", "NAME CLUSTER KIND MACHINE VERSION PHASE AGE"),
         (
             "teb",

@@ -22,7 +22,9 @@ async fn a_bad_flag_of_the_only_api_server_is_reverted_and_a_good_one_stays() ->
     let node = cluster.fleet.node("lone-cp")?;
     cluster.set(&json!({"kubernetesAccess": "self"})).await?;
     cluster.settled().await?;
-    cluster.patch(&flag("no-such-flag")).await?;
+    cluster
+        .patch_role("controlplane", &flag("no-such-flag"))
+        .await?;
     cluster.has_reason(&node, TRYING_API_SERVER).await?;
     cluster.has_reason(&node, CHANGE_UNDONE).await?;
     wait_for_readings(&[&node], 2).await?;
@@ -32,13 +34,17 @@ async fn a_bad_flag_of_the_only_api_server_is_reverted_and_a_good_one_stays() ->
     ensure!(!has(&node, "no-such-flag")?, "the flag has stayed");
 
     // The old Pod keeps working with this one.
-    cluster.patch(&flag("etcd-servers")).await?;
+    cluster
+        .patch_role("controlplane", &flag("etcd-servers"))
+        .await?;
     cluster.wait_for_message(&node, "has made no Pod").await?;
     cluster.has_reason(&node, CHANGE_UNDONE).await?;
     ensure_eq!(sent(&node), [Mode::Try; 2]);
 
     node.forget_calls();
-    cluster.patch(&flag("goaway-chance")).await?;
+    cluster
+        .patch_role("controlplane", &flag("goaway-chance"))
+        .await?;
     cluster.is_saved(&node, "goaway-chance").await?;
     cluster.has_reason(&node, CONVERGED).await?;
     ensure_eq!(sent(&node), [Mode::Try, Mode::NoReboot]);

@@ -290,13 +290,20 @@ async fn a_policy_waits_for_a_changed_overlay_and_notices_an_ignored_kernel_argu
     let nodes = adopted.cluster.fleet.nodes();
     let kubectl = ground().await?.plane.kubectl();
     let edit = json!({"spec": {"upgradePolicy": "automatic", "schematic": "customization: {extraKernelArgs: [intel_iommu=on]}"}});
-    let merged = kubectl.merge("taloscluster", "edited", &edit, &[]).await?;
-    ensure!(
-        merged
-            .err
-            .contains("the overlay changes from rpi_generic to none"),
-        "{merged:?}"
-    );
+    eventually("admission to know the images of the machines", async || {
+        let tried = kubectl
+            .merge("taloscluster", "edited", &edit, &["--dry-run=server"])
+            .await?;
+        ensure!(
+            tried
+                .err
+                .contains("the overlay changes from rpi_generic to none"),
+            "{tried:?}"
+        );
+        Ok(Some(()))
+    })
+    .await?;
+    set(edit["spec"].clone()).await?;
     adopted.operation_says("FindingUnconfirmed").await?;
     ensure!(
         nodes.iter().all(|node| node.installs().is_empty()),

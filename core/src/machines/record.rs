@@ -7,6 +7,7 @@ use super::status::set_ready;
 use crate::Recorded;
 use crate::config::configuration::Rendered;
 use crate::node::calls::{Answer, NotCarriedOut};
+use crate::support::time::as_stored;
 use ichor_crds::conditions::{BOOTSTRAP_LOST, machine as reason};
 use ichor_crds::{
     BootstrapRecord, TalosCluster, TalosClusterStatus, TalosMachine, TalosMachineStatus,
@@ -109,11 +110,6 @@ fn record(machine: &TalosMachine) -> (Option<&str>, Option<&str>, Option<Timesta
         status.boot_id.as_deref(),
         status.applied_at.as_ref().map(|at| at.0),
     )
-}
-
-/// Returns a time as the API server stores it, in whole seconds, so that a stored record equals the written one.
-pub(super) fn as_stored(time: Timestamp) -> Timestamp {
-    Timestamp::from_second(time.as_second()).unwrap_or(time)
 }
 
 /// Returns the status to write after sending a configuration. The record is removed only if the machine definitely did not accept it

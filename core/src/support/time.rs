@@ -8,6 +8,11 @@ use std::time::Duration;
 /// Maximum duration: ten years. Longer ones are mistakes, and would overflow later calculations.
 const MAX: Duration = Duration::from_hours(10 * 366 * 24);
 
+/// Returns a time as the API server stores it, in whole seconds, so that a stored record equals the written one.
+pub fn as_stored(time: Timestamp) -> Timestamp {
+    Timestamp::from_second(time.as_second()).unwrap_or(time)
+}
+
 /// Parses a duration in a spec or a flag. A day has 24 hours. Empty and negative durations, and those of more than ten years, are rejected.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let invalid = || format!("{text:?} is not a duration such as 15s, 1m30s or 90d");

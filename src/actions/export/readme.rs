@@ -32,7 +32,7 @@ talosctl kubeconfig
 ```
 
 Each section has the command that makes the configuration again from the patches, and the one that compares it with what the machine runs.
-Remove `--dry-run` to apply it. After an upgrade of Kubernetes, raise `--kubernetes-version`, or the next apply would undo the upgrade. Keep `--talos-version` as it is.
+The first replaces the file in `machines/`, and the second may print keys. Remove `--dry-run` to apply it. After an upgrade of Kubernetes, raise `--kubernetes-version`, or the next apply would undo the upgrade. Keep `--talos-version` as it is.
 {}",
         cluster.name_any(),
         sections.concat()

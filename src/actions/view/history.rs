@@ -1,7 +1,7 @@
 //! The last operations on a machine, and who asked for them.
 
 use crate::actions::object::{self, of_cluster};
-use crate::actions::operation::about;
+use crate::actions::operation::{about, word};
 use crate::actions::rows::{Row, Values, visible};
 use ichor_core::overview::minute;
 use ichor_crds::{MachineOperationPhase, REQUESTED_BY, TalosMachine, TalosOperation};
@@ -42,7 +42,7 @@ fn entry(machine: &str, operation: &TalosOperation) -> Option<(String, String)> 
     let time = minute(started.or(operation.creation_timestamp())?.0);
     let user = operation.annotations().get(REQUESTED_BY);
     let user = user.map_or("an unknown user", String::as_str);
-    let text = format!("{time}, by {user}, {:?}", status.phase);
+    let text = format!("{time}, by {user}, {}", word(operation));
     Some((operation.name_any(), visible(&text)))
 }
 

@@ -5,8 +5,6 @@ mod read;
 mod restore;
 mod source;
 
-pub use source::{identities, location};
-
 use super::outcome::Outcome;
 
 /// The subcommands for backups.

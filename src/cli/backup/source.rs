@@ -3,10 +3,11 @@
 use crate::access::store::{Identities, Packed};
 use crate::actions::backup::{Location, Source, find_backup};
 use crate::cli::connect::KubeArgs;
-use crate::runtime::{file, names};
-use anyhow::{Context as _, Result};
+use crate::cli::snapshot_flags::{identities, location};
+use crate::runtime::names;
+use anyhow::Result;
 use ichor_core::backup::select_snapshot;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// Flags that name a store.
 #[derive(Debug, clap::Args)]
@@ -49,37 +50,6 @@ impl SourceArgs {
         from.map(|it| location(it, self.region.as_deref(), self.ca_file.as_deref()))
             .transpose()
     }
-}
-
-/// Returns the location that flags and the environment describe.
-pub fn location(from: &str, region: Option<&str>, ca_file: Option<&Path>) -> Result<Location> {
-    let variable = |name: &str| std::env::var(name).ok().filter(|it| !it.is_empty());
-    Ok(Location {
-        from: from.to_owned(),
-        region: region.map(str::to_owned),
-        ca: ca_file.map(|path| file::input(path, "CA")).transpose()?,
-        keys: ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].map(variable),
-        token: variable("AWS_SESSION_TOKEN"),
-    })
-}
-
-/// Reads the text in `--identity`, and its keys.
-pub fn identities(path: Option<&Path>) -> Result<(Option<String>, Identities)> {
-    let Some(path) = path else {
-        return Ok((None, Identities::default()));
-    };
-    let is_key = path
-        .to_string_lossy()
-        .to_uppercase()
-        .contains("AGE-SECRET-KEY-");
-    anyhow::ensure!(
-        !is_key,
-        "--identity takes the file with the key, and not the key itself"
-    );
-    let text = file::input(path, "identity")?;
-    let identities = Identities::parse(text.as_bytes())
-        .with_context(|| format!("{} cannot be used", file::name(path)))?;
-    Ok((Some(text), identities))
 }
 
 impl SnapshotArgs {

@@ -42,6 +42,12 @@ pub async fn leave(args: &LeaveArgs) -> anyhow::Result<Outcome> {
         exists || folder.is_dir(),
         not_found("TalosCluster", &name, namespace)
     );
+    let mut screen = Screen::new(false);
+    if objects.is_empty() {
+        let text = format!("Ichor has no object of cluster {name} any more");
+        screen.print(&[Line::step(Label::Done, text)])?;
+        return Ok(Outcome::Done);
+    }
     if let Some((tool, object)) = objects
         .iter()
         .find_map(|it| Some((it.tool()?, it)))
@@ -53,7 +59,6 @@ pub async fn leave(args: &LeaveArgs) -> anyhow::Result<Outcome> {
             detach(tool)
         );
     }
-    let mut screen = Screen::new(false);
     if exists {
         leave::require_idle(
             &client,
@@ -61,7 +66,7 @@ pub async fn leave(args: &LeaveArgs) -> anyhow::Result<Outcome> {
         )
         .await?;
     }
-    if !args.yes && !objects.is_empty() {
+    if !args.yes {
         let plan = format!(
             "Ichor exports cluster {name} to {}, and deletes its {} objects. The machines keep running, without Ichor's backups and upgrades.",
             folder.display(),
@@ -112,7 +117,8 @@ async fn export(
     let cluster = read().await?;
     let export = Export::read(client, &cluster, &dialer()).await?;
     if !export.is_in(folder) {
-        export.write(folder).context("no object was removed")?;
+        let failed = "no object was removed, because there is no current export";
+        export.write(folder).context(failed)?;
     }
     screen.print(&written(&export, folder))?;
     leave::require_access(

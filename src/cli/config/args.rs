@@ -190,13 +190,13 @@ pub struct RenderArgs {
     /// Also print secrets and strings from patches. You must be allowed to get the secrets bundle of the cluster.
     #[arg(long, conflicts_with = "talosconfig")]
     pub show_secrets: bool,
-    /// Write this file, which only you can read, instead of printing.
+    /// Write this file, which only you can read, instead of printing. It replaces only a machine configuration.
     #[arg(long, value_name = "FILE", requires = "show_secrets")]
     pub file: Option<PathBuf>,
     /// Name or hostname of a TalosMachine.
     #[arg(value_name = "MACHINE", value_parser = names::machine)]
     pub name: String,
-    /// Cluster of the machine, if several clusters have a machine with this name.
+    /// Cluster of the machine, if several clusters have a machine with this name, or if --objects has several clusters.
     #[arg(long, value_name = "NAME", value_parser = names::object)]
     pub cluster: Option<String>,
     /// Flags that replace the API server.

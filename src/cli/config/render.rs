@@ -8,11 +8,12 @@ use crate::actions::offline::Offline;
 use crate::cli::connect::dialer;
 use crate::cli::objects::remark;
 use crate::runtime::file;
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use ichor_core::config::configuration::Objects;
 use ichor_core::support::text::listed;
 use ichor_crds::text::escape_lines;
 use ichor_machineconfig::{Config, Secrets};
+use std::path::Path;
 use std::process::ExitCode;
 
 pub(super) async fn render(args: &RenderArgs) -> Result<ExitCode> {
@@ -122,10 +123,30 @@ fn deliver(
         .as_deref()
         .filter(|it| !file::is_standard_input(it))
     {
-        Some(path) => {
-            write_private(path, &text).with_context(|| format!("writing {}", path.display()))?;
-        }
+        Some(path) => write(path, &text)?,
         None => print(&text)?,
     }
     Ok(config)
+}
+
+/// Replaces only an earlier configuration. Any other file might be the last copy of the keys.
+fn write(path: &Path, text: &str) -> Result<()> {
+    let failed = || format!("writing {}", path.display());
+    let is_configuration = |old: &str| {
+        let has_type = |config: Config| {
+            config
+                .documents()
+                .iter()
+                .any(|it| it.value()["machine"]["type"].is_string())
+        };
+        old.is_empty() || Config::parse(old).is_ok_and(has_type)
+    };
+    if path.try_exists().with_context(failed)? {
+        ensure!(
+            path.is_file() && is_configuration(&file::read(path).with_context(failed)?),
+            "{} exists, and is not a machine configuration; name another file with --file",
+            path.display()
+        );
+    }
+    write_private(path, text).with_context(failed)
 }

@@ -2,10 +2,10 @@
 
 use super::turn::Turn;
 use crate::machines::reboot::{has_inherited, is_active, record, was_requested};
-use crate::machines::record::as_stored;
 use crate::machines::tries::{has_failed_try, is_trying, try_record};
 use crate::machines::{Facts, Settings, Trial, is_same, rules};
 use crate::node::health::Health;
+use crate::support::time::as_stored;
 use crate::support::time::elapsed;
 use ichor_crds::{TalosMachine, TalosMachineStatus, TrialRecord, TryRecord};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

@@ -8,7 +8,6 @@ use super::rules::changes;
 use crate::Next;
 use crate::config::configuration::Update;
 use crate::machines::reboot::{postpone, unstage};
-use crate::machines::record::as_stored;
 use crate::machines::status::set_ready;
 use crate::machines::tries::{
     has_failed_try, risks_only_api_server, running_hash, runs_tried, tries_api_server,
@@ -17,7 +16,7 @@ use crate::machines::{Facts, Report, Settings, rules, unproven};
 use crate::node::address::record_address;
 use crate::node::health::{ApiServer, Node};
 use crate::node::readyz::Answer;
-use crate::support::time::elapsed;
+use crate::support::time::{as_stored, elapsed};
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{TalosMachineStatus, TryRecord};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

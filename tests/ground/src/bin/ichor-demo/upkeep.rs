@@ -112,6 +112,17 @@ fn check_order(nodes: &[NodeHandle]) -> Result<()> {
 
 /// Changes the setting on a machine behind Ichor's back.
 async fn correct(alice: &Person, events: &Api<Event>, worker: &NodeHandle) -> Result<()> {
+    // Any earlier, the edit would count as a repair.
+    let unproven = "kubectl get talosmachines -o 'jsonpath={.items[*].status.unprovenChange}'";
+    eventually("the machines to be healthy with the patch", async || {
+        Ok(alice
+            .run_unseen(unproven)
+            .await?
+            .trim()
+            .is_empty()
+            .then_some(()))
+    })
+    .await?;
     print(
         "\nSomebody changes the setting on edge-worker-1 by hand, with talosctl. Ichor corrects it.",
     );

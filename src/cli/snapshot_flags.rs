@@ -1,0 +1,38 @@
+//! Reads the flags that say where snapshots are, and which key opens them.
+
+use crate::access::store::Identities;
+use crate::actions::backup::Location;
+use crate::runtime::file;
+use anyhow::{Context as _, Result};
+use std::path::Path;
+
+/// Returns the location that flags and the environment describe.
+pub fn location(from: &str, region: Option<&str>, ca_file: Option<&Path>) -> Result<Location> {
+    let variable = |name: &str| std::env::var(name).ok().filter(|it| !it.is_empty());
+    Ok(Location {
+        from: from.to_owned(),
+        region: region.map(str::to_owned),
+        ca: ca_file.map(|path| file::input(path, "CA")).transpose()?,
+        keys: ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].map(variable),
+        token: variable("AWS_SESSION_TOKEN"),
+    })
+}
+
+/// Reads the text in `--identity`, and its keys.
+pub fn identities(path: Option<&Path>) -> Result<(Option<String>, Identities)> {
+    let Some(path) = path else {
+        return Ok((None, Identities::default()));
+    };
+    let is_key = path
+        .to_string_lossy()
+        .to_uppercase()
+        .contains("AGE-SECRET-KEY-");
+    anyhow::ensure!(
+        !is_key,
+        "--identity takes the file with the key, and not the key itself"
+    );
+    let text = file::input(path, "identity")?;
+    let identities = Identities::parse(text.as_bytes())
+        .with_context(|| format!("{} cannot be used", file::name(path)))?;
+    Ok((Some(text), identities))
+}
