@@ -96,27 +96,7 @@ async fn files_from_git_give_the_bytes_of_the_controller_without_an_api_server()
             node.name()
         );
     }
-    let issued = ichor(
-        &cluster,
-        &format!("talosconfig {offline} --file HERE/issued"),
-        "",
-    )
-    .await?;
-    check_output(&issued, 0, &["current context"])?;
-    let control_plane = cluster.fleet.node("offline-cp")?;
-    control_plane.write_log("kubelet", "a line of the kubelet\n");
-    let direct = format!(
-        "{} --kubeconfig /nonexistent --talosconfig HERE/issued",
-        control_plane.address()
-    );
-    let shown = ichor(&cluster, &format!("machine show {direct}"), "").await?;
-    check_output(
-        &shown,
-        0,
-        &["v1.12.11", "stage running", "api server", "etcd"],
-    )?;
-    let log = ichor(&cluster, &format!("machine logs {direct} kubelet"), "").await?;
-    check_output(&log, 0, &["a line of the kubelet"])?;
+    look_at_a_machine(&cluster, offline).await?;
 
     let secrets = git.join("secrets/secrets.yaml");
     let plain = fs::read_to_string(&secrets)?;
@@ -177,6 +157,31 @@ async fn files_from_git_give_the_bytes_of_the_controller_without_an_api_server()
         "if a CA was rotated",
     ];
     check_output(&ichor(&cluster, &worker, "").await?, 0, &unchecked)
+}
+
+/// Makes a talosconfig with the `offline` flags, and reads the control plane with it.
+async fn look_at_a_machine(cluster: &ExistingCluster, offline: &str) -> Result<()> {
+    let issued = ichor(
+        cluster,
+        &format!("talosconfig {offline} --file HERE/issued"),
+        "",
+    )
+    .await?;
+    check_output(&issued, 0, &["current context"])?;
+    let control_plane = cluster.fleet.node("offline-cp")?;
+    control_plane.write_log("kubelet", "a line of the kubelet\n");
+    let direct = format!(
+        "{} --kubeconfig /nonexistent --talosconfig HERE/issued",
+        control_plane.address()
+    );
+    let shown = ichor(cluster, &format!("machine show {direct}"), "").await?;
+    check_output(
+        &shown,
+        0,
+        &["v1.12.11", "stage running", "api server", "etcd"],
+    )?;
+    let log = ichor(cluster, &format!("machine logs {direct} kubelet"), "").await?;
+    check_output(&log, 0, &["a line of the kubelet"])
 }
 
 /// Lets Talos's library do what the README says to `talosctl gen config`. Returns the file that this makes, and its content.
