@@ -338,8 +338,10 @@ async fn a_cluster_follows_its_spec_although_the_controller_is_killed_at_each_st
     check_output(
         &home.ichor(&format!("operation follow {first}")).await?,
         0,
-        &["Cancelled", "no longer asks for it"],
+        &["no longer asks for it"],
     )?;
+    let shown = home.ichor(&format!("operation show {first}")).await?;
+    check_output(&shown, 0, &["Cancelled"])?;
     home.kubectl(&format!("delete talosoperation {first} -n {NAMESPACE}"))
         .await?;
     ensure_eq!(home.order("Upgrade").len(), 0);
