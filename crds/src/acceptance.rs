@@ -8,7 +8,7 @@ use std::fmt;
 /// A setting with the new value that Ichor may send to machines.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, KubeSchema)]
 pub struct Acceptance {
-    /// "endpoint", "removeAddress", "sharedAddress", "cni", "kubePrism", "diskEncryption", "hostname", "closedPort", "withoutVIP", "tryAgain", "nextBoot", "otherSettings", or a path as "ichor config diff" prints it. For operations: "overlay", "removeFromImage", "lastHealthyNode" or "closedBudget".
+    /// "endpoint", "removeAddress", "sharedAddress", "cni", "kubePrism", "diskEncryption", "hostname", "closedPort", "withoutVIP", "tryAgain", "nextBoot", "untestedTalos", "otherSettings", or a path as "ichor config diff" prints it. For operations: "overlay", "removeFromImage", "lastHealthyNode" or "closedBudget".
     #[schemars(length(min = 1, max = 512))]
     pub setting: String,
     /// Its new value, such as https://10.5.0.3:6443.
@@ -39,6 +39,8 @@ impl Acceptance {
     pub const TRY_AGAIN: &str = "tryAgain";
     /// What a restored machine has saved for its next boot is replaced by the configuration that it runs.
     pub const NEXT_BOOT: &str = "nextBoot";
+    /// Machines may run this minor release of Talos, which follows the newest one that Ichor knows.
+    pub const UNTESTED_TALOS: &str = "untestedTalos";
     /// The changes that do not fit into a status, by their number and a hash.
     pub const OTHER_SETTINGS: &str = "otherSettings";
     /// An upgrade changes the overlay of a machine, such as `rpi_generic to none`.

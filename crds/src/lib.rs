@@ -61,8 +61,8 @@ pub use hardware::{BootImage, Hardware, HardwareDisk, HardwareLink};
 pub use identity::{IdentityMatch, MachineIdentity};
 pub use machine::{
     Approval, ImageRecord, Install, InstallationRecord, MachineAddressing, MachineNetwork,
-    MachineRole, RebootRecord, Route, Taint, TalosMachine, TalosMachineSpec, TalosMachineStatus,
-    TrialRecord, TryRecord, UnprovenChange,
+    MachineRole, RebootRecord, Route, SettingsRecord, Taint, TalosMachine, TalosMachineSpec,
+    TalosMachineStatus, TrialRecord, TryRecord, UnprovenChange,
 };
 pub use meta::{LocalReference, condition};
 pub use node_labels::{NODE_ROLE, is_worker_role, kubelet_may_set};
@@ -128,6 +128,8 @@ pub const ABANDON: &str = "ichor.maesh.dev/abandon";
 /// Annotation that runs a failed step of a TalosOperation again (record 0095), or requests another Bootstrap of a
 /// TalosCluster.
 pub const RETRY: &str = "ichor.maesh.dev/retry";
+/// Annotation of a TalosConfigPatch with the kinds and fields that it may have although Ichor does not know them, separated by commas.
+pub const ALLOW_UNKNOWN: &str = "ichor.maesh.dev/allow-unknown";
 /// Label of the objects that "ichor adopt" derives from running machines. Its value is the name of the cluster.
 pub const ADOPTED: &str = "ichor.maesh.dev/adopted";
 /// Label of the operations that the upgrade policy of a cluster has started.

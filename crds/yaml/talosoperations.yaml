@@ -58,7 +58,7 @@ spec:
                   description: A setting with the new value that Ichor may send to machines.
                   properties:
                     setting:
-                      description: "\"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"kubePrism\", \"diskEncryption\", \"hostname\", \"closedPort\", \"withoutVIP\", \"tryAgain\", \"nextBoot\", \"otherSettings\", or a path as \"ichor config diff\" prints it. For operations: \"overlay\", \"removeFromImage\", \"lastHealthyNode\" or \"closedBudget\"."
+                      description: "\"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"kubePrism\", \"diskEncryption\", \"hostname\", \"closedPort\", \"withoutVIP\", \"tryAgain\", \"nextBoot\", \"untestedTalos\", \"otherSettings\", or a path as \"ichor config diff\" prints it. For operations: \"overlay\", \"removeFromImage\", \"lastHealthyNode\" or \"closedBudget\"."
                       maxLength: 512
                       minLength: 1
                       type: string
@@ -449,6 +449,11 @@ spec:
               talosUpgrade:
                 description: Required for kind talosUpgrade. Immutable.
                 properties:
+                  downgrade:
+                    description: >-
+                      Lets machines go back one minor release (default false). Requires the verb
+                      update on the TalosCluster.
+                    type: boolean
                   image:
                     description: >-
                       Installer image. Without a tag, the version is used as the tag. The default is

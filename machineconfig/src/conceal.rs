@@ -3,6 +3,7 @@
 use crate::derive::secret;
 use crate::network::address;
 use crate::{Error, Patch, Secrets, Typos};
+use ichor_crds::ALLOW_UNKNOWN;
 use ichor_crds::text::{bounded, quoted};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
@@ -161,10 +162,12 @@ impl Error {
     pub fn without_names(&self) -> String {
         match self {
             Self::UnknownKind { line, .. } => format!(
-                "line {line}: Talos has no document of this kind and apiVersion; see the configuration reference of your Talos version"
+                "line {line}: this version of Ichor knows no document of this kind and apiVersion; check its spelling, or name it in the annotation {ALLOW_UNKNOWN}"
             ),
             Self::UnknownField { line, .. } => {
-                format!("line {line} is not a field of Talos; check its spelling and its parent")
+                format!(
+                    "line {line} is not a field of Talos that this version of Ichor knows; check its spelling and its parent, or name it in the annotation {ALLOW_UNKNOWN}"
+                )
             }
             Self::WrongType { line, expected, .. } => {
                 format!("the value in line {line} must be {expected}")

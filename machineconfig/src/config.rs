@@ -1,10 +1,10 @@
 //! A machine configuration and its documents.
 
-use crate::Error;
 use crate::decode::{decode, short};
 use crate::limits::MAX_NODES;
 use crate::schema::{self, Kind, MAIN};
 use crate::yaml::{self, Data, Node};
+use crate::{Allowed, Error};
 use serde_json::Value;
 use std::borrow::Cow;
 use std::collections::HashSet;
@@ -32,13 +32,13 @@ pub(crate) struct Id {
 }
 
 impl Config {
-    /// Parses the documents of a configuration. Documents of known kinds must match Talos's types; documents of unknown
-    /// kinds are kept unchanged.
+    /// Parses the documents of a configuration. Known fields must match Talos's types. Unknown fields, and documents of
+    /// unknown kinds, are kept unchanged.
     pub fn parse(text: &str) -> Result<Self, Error> {
         let nodes = yaml::parse(text, MAX_NODES)?;
         let present = nodes.iter().filter(|it| !it.is_null());
-        let documents = present.map(Document::read).collect::<Result<_, _>>()?;
-        Self::new(documents)
+        let documents = present.map(|node| Document::read(node, &Allowed::all()));
+        Self::new(documents.collect::<Result<_, _>>()?)
     }
 
     /// Checks for conflicts between documents.
@@ -73,17 +73,6 @@ impl Config {
     /// The documents, starting with the main one.
     pub fn documents(&self) -> &[Document] {
         &self.documents
-    }
-
-    /// Adds the documents of unknown kinds that the current configuration of a machine has, unchanged
-    /// [keep-unknown-documents].
-    #[must_use]
-    pub fn keep_unknown(mut self, current: &Self) -> Self {
-        let known: HashSet<_> = self.documents.iter().map(|it| it.id.clone()).collect();
-        let unknown = current.documents.iter().filter(|it| !it.is_known());
-        let unknown = unknown.filter(|it| !known.contains(&it.id));
-        self.documents.extend(unknown.cloned());
-        self
     }
 
     /// The kinds of the documents that Ichor does not know.
@@ -141,28 +130,25 @@ impl Document {
         self.kind_entry().is_some()
     }
 
-    /// Decodes a document of a known kind with its type, and others without one.
-    fn read(node: &Node) -> Result<Self, Error> {
-        match Self::read_known(node) {
-            Err(Error::UnknownKind { .. }) => {
-                let id = Id::of(node)?;
-                let value = node.to_value();
-                Ok(Self { id, value })
+    /// Decodes a document of a known kind with its type, and an allowed one of another kind without a type.
+    pub(crate) fn read(node: &Node, allowed: &Allowed) -> Result<Self, Error> {
+        let id = Id::of(node)?;
+        let value = match id.kind_entry() {
+            Some(kind) => decode(node, &kind.ty, &id.prefix(), allowed)?.unwrap_or_default(),
+            None if allowed.has(&id.kind) => node.to_value(),
+            None => {
+                return Err(Error::UnknownKind {
+                    kind: id.kind,
+                    line: node.line,
+                });
             }
-            read => read,
-        }
+        };
+        Ok(Self { id, value })
     }
 
-    /// Decodes a document of a known kind.
+    /// Decodes a document that has nothing unknown.
     pub(crate) fn read_known(node: &Node) -> Result<Self, Error> {
-        let id = Id::of(node)?;
-        let unknown = || Error::UnknownKind {
-            kind: id.kind.clone(),
-            line: node.line,
-        };
-        let kind = id.kind_entry().ok_or_else(unknown)?;
-        let value = decode(node, &kind.ty, &id.prefix())?.unwrap_or_default();
-        Ok(Self { id, value })
+        Self::read(node, &Allowed::default())
     }
 }
 

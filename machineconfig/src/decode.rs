@@ -1,32 +1,40 @@
 //! Decodes YAML into typed values, like Talos's own decoder (go-yaml into Go types, then a check for unknown fields).
-//! Null fields are omitted.
+//! Null fields are omitted. Unknown fields and names of enumerations are kept as they are, if they are allowed.
 
 use crate::schema::{self, Leaf, Type};
 use crate::yaml::{Data, Node, Resolved};
-use crate::{Error, leaf};
+use crate::{Allowed, Error, leaf};
 use serde_json::{Map, Value};
 
 /// Decodes a node as a type; `None` for null.
-pub(crate) fn decode(node: &Node, ty: &Type, path: &str) -> Result<Option<Value>, Error> {
+pub(crate) fn decode(
+    node: &Node,
+    ty: &Type,
+    path: &str,
+    allowed: &Allowed,
+) -> Result<Option<Value>, Error> {
     if let Type::Pointer(inner) = ty {
-        return decode(node, inner, path);
+        return decode(node, inner, path, allowed);
     }
     if node.is_null() {
         return Ok(None);
     }
     match (ty, &node.data) {
         (Type::Any, _) => Ok(node.to_value()),
-        (Type::Struct(name), Data::Map(entries)) => structure(entries, name, path),
-        (Type::Pem(fields), Data::Map(entries)) => pem(entries, fields, path),
-        (Type::Object, Data::Map(entries)) => map(entries, &Type::Any, path),
-        (Type::Args, Data::Map(entries)) => arguments(entries, path),
-        (Type::Map(of), Data::Map(entries)) => map(entries, of, path),
-        (Type::List(of), Data::List(items)) => list(items, of, path),
+        (Type::Struct(name), Data::Map(entries)) => structure(entries, name, path, allowed),
+        (Type::Pem(fields), Data::Map(entries)) => pem(entries, fields, path, allowed),
+        (Type::Object, Data::Map(entries)) => map(entries, &Type::Any, path, allowed),
+        (Type::Args, Data::Map(entries)) => arguments(entries, path, allowed),
+        (Type::Map(of), Data::Map(entries)) => map(entries, of, path, allowed),
+        (Type::List(of), Data::List(items)) => list(items, of, path, allowed),
         (Type::Keyed(name), Data::List(items)) => match schema::keyed(name) {
-            Some(keyed) => list(items, &keyed.of, path),
+            Some(keyed) => list(items, &keyed.of, path, allowed),
             None => Ok(Value::Null),
         },
         (_, Data::Scalar { text, .. }) => scalar(node, text, ty)
+            .or_else(|| {
+                (matches!(ty, Type::Enum(_)) && allowed.has(path)).then(|| text.as_str().into())
+            })
             .ok_or_else(|| leaf::expected(ty))
             .map_err(|expected| wrong(path, node, expected)),
         _ => Err(wrong(path, node, leaf::expected(ty))),
@@ -58,64 +66,83 @@ pub(crate) fn short(name: &str) -> &str {
     end.and_then(|end| name.get(..end)).unwrap_or(name)
 }
 
-/// Without the space after its colon, a value becomes a part of the key. It may be a password.
-fn unknown(path: &str, key: &str, node: &Node) -> Error {
+/// Reads an unknown field. Without the space after its colon, a value becomes a part of the key. It may be a password.
+fn unknown(path: &str, key: &str, node: &Node, allowed: &Allowed) -> Result<Option<Value>, Error> {
+    if allowed.has(&below(path, key)) {
+        return Ok((!node.is_null()).then(|| node.to_value()));
+    }
     let name = key
         .split_inclusive([':', '=', ' '])
         .next()
         .unwrap_or_default();
     let rest = if name.len() < key.len() { "…" } else { "" };
-    Error::UnknownField {
+    Err(Error::UnknownField {
         path: below(path, name) + rest,
         line: node.line,
-    }
+    })
 }
 
-fn structure(entries: &[(String, Node)], name: &str, path: &str) -> Result<Value, Error> {
+fn structure(
+    entries: &[(String, Node)],
+    name: &str,
+    path: &str,
+    allowed: &Allowed,
+) -> Result<Value, Error> {
     let fields = schema::fields(name);
     let mut read = Map::new();
     for (key, node) in entries {
-        let field = fields.get(key).ok_or_else(|| unknown(path, key, node))?;
-        if let Some(value) = decode(node, &field.ty, &below(path, key))? {
-            read.insert(key.clone(), value);
-        }
+        let value = match fields.get(key) {
+            Some(field) => decode(node, &field.ty, &below(path, key), allowed)?,
+            None => unknown(path, key, node, allowed)?,
+        };
+        read.extend(value.map(|value| (key.clone(), value)));
     }
     Ok(Value::Object(read))
 }
 
 /// Missing fields become empty values.
-fn pem(entries: &[(String, Node)], fields: &[String], path: &str) -> Result<Value, Error> {
+fn pem(
+    entries: &[(String, Node)],
+    fields: &[String],
+    path: &str,
+    allowed: &Allowed,
+) -> Result<Value, Error> {
     let mut read: Map<_, _> = fields.iter().map(|it| (it.clone(), "".into())).collect();
     for (key, node) in entries {
-        if !fields.contains(key) {
-            return Err(unknown(path, key, node));
-        }
-        if let Some(value) = decode(node, &Type::Leaf(Leaf::Bytes), &below(path, key))? {
-            read.insert(key.clone(), value);
-        }
+        let value = if fields.contains(key) {
+            decode(node, &Type::Leaf(Leaf::Bytes), &below(path, key), allowed)?
+        } else {
+            unknown(path, key, node, allowed)?
+        };
+        read.extend(value.map(|value| (key.clone(), value)));
     }
     Ok(Value::Object(read))
 }
 
 /// A key without a value gets the empty value of its type.
-fn map(entries: &[(String, Node)], of: &Type, path: &str) -> Result<Value, Error> {
+fn map(
+    entries: &[(String, Node)],
+    of: &Type,
+    path: &str,
+    allowed: &Allowed,
+) -> Result<Value, Error> {
     let mut read = Map::new();
     for (key, node) in entries {
         let empty = || match of {
             Type::Text => Value::String(String::new()),
             _ => Value::Null,
         };
-        let value = decode(node, of, &below(path, key))?.unwrap_or_else(empty);
+        let value = decode(node, of, &below(path, key), allowed)?.unwrap_or_else(empty);
         read.insert(key.clone(), value);
     }
     Ok(Value::Object(read))
 }
 
-fn list(items: &[Node], of: &Type, path: &str) -> Result<Value, Error> {
+fn list(items: &[Node], of: &Type, path: &str, allowed: &Allowed) -> Result<Value, Error> {
     let mut read = Vec::new();
     for (index, node) in items.iter().enumerate() {
         let path = format!("{path}[{index}]");
-        match decode(node, of, &path)? {
+        match decode(node, of, &path, allowed)? {
             Some(value) => read.push(value),
             // Go drops the item if it is a plain value; otherwise it would keep a nil pointer.
             None if matches!(of, Type::Pointer(_)) => {
@@ -127,7 +154,7 @@ fn list(items: &[Node], of: &Type, path: &str) -> Result<Value, Error> {
     Ok(Value::Array(read))
 }
 
-fn arguments(entries: &[(String, Node)], path: &str) -> Result<Value, Error> {
+fn arguments(entries: &[(String, Node)], path: &str, allowed: &Allowed) -> Result<Value, Error> {
     let texts = Type::List(Box::new(Type::Text));
     let mut read = Map::new();
     for (key, node) in entries {
@@ -135,7 +162,7 @@ fn arguments(entries: &[(String, Node)], path: &str) -> Result<Value, Error> {
             Data::List(_) => &texts,
             _ => &Type::Text,
         };
-        let value = decode(node, ty, &below(path, key))?;
+        let value = decode(node, ty, &below(path, key), allowed)?;
         read.insert(key.clone(), value.unwrap_or_default());
     }
     Ok(Value::Object(read))

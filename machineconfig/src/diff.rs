@@ -5,7 +5,8 @@ use crate::config::{Config, Document, Id};
 use crate::decode::below;
 use crate::derive::secret;
 use crate::effects::{self, Effect};
-use crate::{normalize, schema};
+use crate::schema::{self, Type};
+use crate::{normalize, unknown};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use ichor_crds::text::bounded;
@@ -36,9 +37,9 @@ pub fn effect(differences: &[Difference]) -> Effect {
     effects.max().unwrap_or_default()
 }
 
-/// Lists the differences in meaning between the current configuration of a machine and a rendered one. Documents of
-/// unknown kinds are not compared, because the machine keeps them (see [`Config::keep_unknown`]). Only the first 1,000
-/// differences are listed, and the last of them has the greatest effect of the others.
+/// Lists the differences in meaning between the current configuration of a machine and a rendered one. The unknown
+/// settings that the machine keeps are no differences (see [`Config::keep_unknown`]). Only the first 1,000 differences are
+/// listed, and the last of them has the greatest effect of the others.
 pub fn diff(current: &Config, rendered: &Config) -> Vec<Difference> {
     differences(current, rendered, &Concealed::default())
 }
@@ -52,9 +53,11 @@ impl Concealed {
 
 fn differences(current: &Config, rendered: &Config, concealed: &Concealed) -> Vec<Difference> {
     let mut found = Vec::new();
-    let documents = current.documents().iter().filter(|it| it.is_known());
+    let completed = unknown::is_in(current).then(|| rendered.clone().keep_unknown(current));
+    let rendered = completed.as_ref().unwrap_or(rendered);
+    let documents = current.documents().iter();
     let mut old: HashMap<_, _> = documents.map(|it| (&it.id, it)).collect();
-    for new in rendered.documents().iter().filter(|it| it.is_known()) {
+    for new in rendered.documents() {
         match old.remove(&new.id) {
             Some(old) if old.value == new.value => {}
             Some(old) => compare_documents(old, new, concealed, &mut found),
@@ -223,12 +226,13 @@ const SHOWN: [&str; 42] = [
 ];
 
 /// Fields with user-defined keys, whose values may be secret. [`SHOWN`] does not apply inside them.
-const FREE_FORM: [&str; 9] = [
+const FREE_FORM: [&str; 10] = [
     "configuration",
     "credentialProviderConfig",
     "env",
     "extraArgs",
     "extraManifestHeaders",
+    "extraTags",
     "headers",
     "registries",
     "variables",
@@ -258,6 +262,8 @@ struct Comparison<'a> {
 /// The place of a value in its document.
 struct Place {
     path: String,
+    /// Its type; `None` for an unknown setting.
+    ty: Option<&'static Type>,
     /// Whether its texts are shown.
     shown: bool,
     /// Whether it is in a field for credentials, where even known texts are hidden.
@@ -272,6 +278,7 @@ impl Place {
     fn top(document: &Document) -> Self {
         Self {
             path: String::new(),
+            ty: document.kind_entry().map(|kind| &kind.ty),
             shown: is_shown(document.kind()),
             is_credential: false,
             effect: None,
@@ -280,13 +287,20 @@ impl Place {
     }
 
     fn field(&self, key: &str) -> Self {
+        let ty = self.ty.and_then(|ty| ty.field(key));
         Self {
             path: below(&self.path, key),
-            shown: self.shown || (is_shown(key) && !self.is_free_form()),
+            ty,
+            shown: ty.is_some() && (self.shown || (is_shown(key) && !self.is_free_form())),
             is_credential: self.is_credential || secret::is_credential(key),
             effect: self.effect,
             hidden_path: None,
         }
+    }
+
+    /// Whether it is an unknown field. Even the keys in its value may be secret, so it is compared as a whole.
+    fn is_opaque(&self) -> bool {
+        self.ty.is_none() && !self.path.is_empty()
     }
 
     fn is_free_form(&self) -> bool {
@@ -297,6 +311,7 @@ impl Place {
     fn item(&self, index: usize) -> Self {
         Self {
             path: format!("{}[{index}]", self.path),
+            ty: self.ty.map(Type::item),
             hidden_path: None,
             ..*self
         }
@@ -325,6 +340,7 @@ impl<'a> Comparison<'a> {
             place.effect = effects::of_whole(self.kind, &place.path, new.is_some());
         }
         match (old, new) {
+            (old, new) if place.is_opaque() => self.add_value(old, new, &place),
             (Some(Value::Object(old)), Some(Value::Object(new))) => self.fields(old, new, &place),
             (Some(Value::Array(old)), Some(Value::Array(new))) => self.items(old, new, &place),
             // Lists the parts of a value that exists on one side only.
@@ -334,31 +350,32 @@ impl<'a> Comparison<'a> {
             (None, Some(value)) if has_parts(value) => {
                 self.compare(Some(&empty(value)), Some(value), place);
             }
-            (old, new) => {
-                let setting = || effects::of_setting(self.kind, &place.path);
-                let path = place.hidden_path.as_ref().unwrap_or(&place.path);
-                let path = bounded(&format!("{}{path}", self.prefix), 512);
-                let is_concealed = |it: &Value| self.concealed.contains(&text(it));
-                let shown = |value: &Value| {
-                    let is_known = !place.is_credential && self.concealed.is_known(value);
-                    let is_plain = !(value.is_string() || has_parts(value));
-                    let is_public = place.shown || is_known || is_plain;
-                    // A machine can have any text in its configuration.
-                    (is_public && !is_concealed(value)).then(|| bounded(&text(value), 256))
-                };
-                // What a value from a Secret replaces is probably its previous version.
-                let current = |it| shown(it).filter(|_| !new.is_some_and(is_concealed));
-                let rendered =
-                    |it| shown(it).unwrap_or_else(|| self.concealed.mask(&path, &text(it)));
-                let difference = Difference {
-                    current: old.map(|it| current(it).unwrap_or_else(|| HIDDEN.to_owned())),
-                    rendered: new.map(rendered),
-                    path,
-                    effect: place.effect.unwrap_or_else(setting),
-                };
-                add(self.found, difference);
-            }
+            (old, new) => self.add_value(old, new, &place),
         }
+    }
+
+    fn add_value(&mut self, old: Option<&Value>, new: Option<&Value>, place: &Place) {
+        let setting = || effects::of_setting(self.kind, &place.path);
+        let path = place.hidden_path.as_ref().unwrap_or(&place.path);
+        let path = bounded(&format!("{}{path}", self.prefix), 512);
+        let is_concealed = |it: &Value| self.concealed.contains(&text(it));
+        let shown = |value: &Value| {
+            let is_known = !place.is_credential && self.concealed.is_known(value);
+            let is_plain = !(value.is_string() || has_parts(value));
+            let is_public = !place.is_opaque() && (place.shown || is_known || is_plain);
+            // A machine can have any text in its configuration.
+            (is_public && !is_concealed(value)).then(|| bounded(&text(value), 256))
+        };
+        // What a value from a Secret replaces is probably its previous version.
+        let current = |it| shown(it).filter(|_| !new.is_some_and(is_concealed));
+        let rendered = |it| shown(it).unwrap_or_else(|| self.concealed.mask(&path, &text(it)));
+        let difference = Difference {
+            current: old.map(|it| current(it).unwrap_or_else(|| HIDDEN.to_owned())),
+            rendered: new.map(rendered),
+            path,
+            effect: place.effect.unwrap_or_else(setting),
+        };
+        add(self.found, difference);
     }
 
     fn fields(&mut self, old: &Map<String, Value>, new: &Map<String, Value>, place: &Place) {
@@ -368,7 +385,8 @@ impl<'a> Comparison<'a> {
             let mut field = place.field(key);
             // After a typo was corrected, only the machine has the stray key. Its value is empty.
             let is_removed = new.is_none() && old.is_some_and(is_blank);
-            let was_stray = is_removed && !field.shown && !schema::is_field(key);
+            let was_stray =
+                is_removed && !field.shown && !field.is_opaque() && !schema::is_field(key);
             if was_stray || self.concealed.is_stray_key(key) {
                 field.hidden_path = Some(below(&place.path, HIDDEN));
             }

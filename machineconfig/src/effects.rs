@@ -246,6 +246,21 @@ const TABLE: &[(Effect, &[&str], &[&str])] = &[
         ],
         &[""],
     ),
+    // The same in a pre-release of v1.15. Not EtcdMemberConfig: Talos may restart etcd at once, on any number of machines.
+    (
+        Immediate,
+        &[
+            "CPUScalingConfig",
+            "DiskSMARTConfig",
+            "KubeAuthenticationWebhookConfig",
+            "MacVLANConfig",
+            "NetworkLinkIngressConfig",
+            "SeccompProfileConfig",
+            "StaticEndpointsConfig",
+            "VXLANConfig",
+        ],
+        &[""],
+    ),
 ];
 
 /// The effect of a value or a document that is added or removed as a whole; `None` if it depends on the settings in it.

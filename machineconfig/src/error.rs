@@ -1,6 +1,8 @@
 //! Errors of configurations and patches. They contain fields and lines, but no values, which may be secret.
 
+use crate::allowed::name_of;
 use crate::limits::{MAP, MAX_DELETES};
+use ichor_crds::ALLOW_UNKNOWN;
 
 /// Why a configuration or a patch is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -106,9 +108,9 @@ pub enum Error {
         /// Line of the document's start.
         line: usize,
     },
-    /// Talos does not know this kind of document.
+    /// Ichor does not know this kind of document.
     #[error(
-        "line {line}: Talos has no document kind {kind:?} with this apiVersion; see the configuration reference of your Talos version"
+        "line {line}: this version of Ichor knows no document kind {kind:?} with this apiVersion; check its spelling. If your Talos has it, name it in the annotation {ALLOW_UNKNOWN} of the patch"
     )]
     UnknownKind {
         /// The kind in the document.
@@ -116,8 +118,8 @@ pub enum Error {
         /// Line of the document's start.
         line: usize,
     },
-    /// Talos does not know this field.
-    #[error("{path}{} is not a field of Talos; check its spelling and its parent", at(*.line))]
+    /// Ichor does not know this field.
+    #[error("{path}{} is not a field of Talos that this version of Ichor knows; check its spelling and its parent. If your Talos has it, annotate the patch with {ALLOW_UNKNOWN}: {}", at(*.line), name_of(.path))]
     UnknownField {
         /// The field.
         path: String,

@@ -34,8 +34,8 @@ const TABLE: [Row; 15] = [
     ("certs.k8s.key", |it| Some(text(&it.kubernetes.key)), &[(MAIN, "/cluster/ca/key"), ("KubeAPIServerCAConfig", "/issuingCA/key")]),
     ("certs.k8saggregator.crt", |it| Some(text(&it.aggregator.crt)), &[(MAIN, "/cluster/aggregatorCA/crt"), ("KubeAggregatorCAConfig", "/issuingCA/cert")]),
     ("certs.k8saggregator.key", |it| Some(text(&it.aggregator.key)), &[(MAIN, "/cluster/aggregatorCA/key"), ("KubeAggregatorCAConfig", "/issuingCA/key")]),
-    ("certs.etcd.crt", |it| Some(text(&it.etcd.crt)), &[(MAIN, "/cluster/etcd/ca/crt")]),
-    ("certs.etcd.key", |it| Some(text(&it.etcd.key)), &[(MAIN, "/cluster/etcd/ca/key")]),
+    ("certs.etcd.crt", |it| Some(text(&it.etcd.crt)), &[(MAIN, "/cluster/etcd/ca/crt"), ("EtcdCAConfig", "/issuingCA/cert")]),
+    ("certs.etcd.key", |it| Some(text(&it.etcd.key)), &[(MAIN, "/cluster/etcd/ca/key"), ("EtcdCAConfig", "/issuingCA/key")]),
     ("certs.k8sserviceaccount.key", |it| Some(text(&it.service_account)), &[(MAIN, "/cluster/serviceAccount/key"), ("KubeServiceAccountConfig", "/issuer/privateKey")]),
 ];
 

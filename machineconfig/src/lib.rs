@@ -2,8 +2,10 @@
 //! no clock.
 //!
 //! Patches work like Talos's own patcher [patch-like-talos]. The required data about Talos's documents is in
-//! `data/talos.json`, which `tests/oracle` generates from Talos's published types.
+//! `data/talos.json`, which `tests/oracle` generates from Talos's published types. `data/since.json` has the release that has
+//! introduced each kind and field.
 
+mod allowed;
 mod arguments;
 mod component;
 mod conceal;
@@ -30,8 +32,10 @@ mod schema;
 mod secrets;
 mod trust;
 mod typos;
+mod unknown;
 mod yaml;
 
+pub use allowed::Allowed;
 pub use arguments::argument_number;
 pub use component::{Component, at_version, image_version, without_variant};
 pub use conceal::Concealed;
@@ -45,13 +49,15 @@ pub use node::NodeChanges;
 pub use patch::Patch;
 pub use protect::{Circumstances, Forbidden, Protected, Trial, protected_changes};
 pub use reject::{
-    Finding, Rejection, Weight, findings, is_label_key, is_label_value, size_in_bytes, size_problem,
+    Finding, Rejection, Weight, findings, is_label_key, is_label_value, size_in_bytes,
+    size_problem, subnet_problems,
 };
 pub use render::{
     Input, RankedPatch, RenderError, Running, Skipped, disk_expression, kubernetes_version, render,
     render_noting,
 };
-pub use sample::{CONTRACTS, sample};
+pub use sample::{CONTRACTS, contract_of, sample};
 pub use secrets::{Secrets, SecretsError};
 pub use trust::{Trust, is_same_pem};
 pub use typos::Typos;
+pub use unknown::{UnknownSetting, is_in_setting};

@@ -65,7 +65,8 @@ fn structs(name: &str, left: Value, right: Option<Value>, path: &str) -> Result<
             left.insert(key.clone(), value);
         }
     }
-    Ok(Value::Object(left))
+    // The fields that remain are unknown.
+    anything(Value::Object(left), Value::Object(right), path)
 }
 
 fn values(ty: &Type, left: Value, right: Value, path: &str) -> Result<Value, Error> {

@@ -11,13 +11,15 @@ use std::net::IpAddr;
 pub(crate) const ALIAS: &str = "ichor0";
 
 /// The kinds of documents that configure the link with their name.
-pub(crate) const LINKS: [&str; 8] = [
+pub(crate) const LINKS: [&str; 10] = [
     "BondConfig",
     "BridgeConfig",
     "DummyLinkConfig",
     "LinkConfig",
+    "MacVLANConfig",
     "VLANConfig",
     "VRFConfig",
+    "VXLANConfig",
     "VethConfig",
     "WireguardConfig",
 ];

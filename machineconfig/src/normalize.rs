@@ -27,7 +27,7 @@ pub(crate) fn of(document: &Document) -> Value {
 }
 
 /// A value without its empty parts; `None` if nothing remains. A pointer to an empty value is kept.
-fn strip(ty: &Type, value: &Value) -> Option<Value> {
+pub(crate) fn strip(ty: &Type, value: &Value) -> Option<Value> {
     match (ty, value) {
         (Type::Pointer(inner), value) => {
             Some(strip(inner, value).unwrap_or_else(|| empty(inner, value)))
@@ -35,8 +35,12 @@ fn strip(ty: &Type, value: &Value) -> Option<Value> {
         (Type::Struct(name), Value::Object(fields)) => {
             let known = schema::fields(name);
             let kept = fields.iter().filter_map(|(key, value)| {
-                let ty = known.get(key).map_or(&Type::Any, |it| &it.ty);
-                strip(ty, value).map(|value| (key.clone(), value))
+                let value = match known.get(key) {
+                    Some(field) => strip(&field.ty, value)?,
+                    // Only Talos knows whether it distinguishes empty from missing.
+                    None => value.clone(),
+                };
+                Some((key.clone(), value))
             });
             let kept: Map<_, _> = kept.collect();
             (!kept.is_empty()).then_some(Value::Object(kept))
@@ -71,5 +75,32 @@ fn empty(ty: &Type, value: &Value) -> Value {
         (_, Value::Object(_)) => Value::Object(Map::new()),
         (_, Value::Array(_)) => Value::Array(Vec::new()),
         _ => value.clone(),
+    }
+}
+
+/// Returns a value without its unknown fields, and without the empty ones.
+pub(crate) fn known_part(ty: &'static Type, value: &Value) -> Value {
+    let mut known = value.clone();
+    retain_unknown(ty, &mut known, &|_| false);
+    strip(ty, &known).unwrap_or_default()
+}
+
+/// Removes the unknown fields for which `stays` returns false.
+pub(crate) fn retain_unknown(
+    ty: &'static Type,
+    value: &mut Value,
+    stays: &dyn Fn(&mut Value) -> bool,
+) {
+    for item in value.as_array_mut().into_iter().flatten() {
+        retain_unknown(ty.item(), item, stays);
+    }
+    if let Some(fields) = value.as_object_mut() {
+        fields.retain(|key, inner| {
+            let Some(ty) = ty.field(key) else {
+                return stays(inner);
+            };
+            retain_unknown(ty, inner, stays);
+            true
+        });
     }
 }

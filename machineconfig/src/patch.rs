@@ -9,7 +9,7 @@ use crate::merge::merge;
 use crate::reject::CONTROL_PLANE_ONLY;
 use crate::schema::{self, Type};
 use crate::yaml::{self, Data, Node};
-use crate::{Error, Typos};
+use crate::{Allowed, Error, Typos};
 use operations::Operations;
 use serde_json::Value;
 
@@ -54,12 +54,17 @@ impl Patch {
     /// Parses a patch in YAML or JSON; a list is a JSON patch. Checks fields and types. [`Typos`] are accepted if Talos
     /// accepts them.
     pub fn parse(text: &str) -> Result<Self, Error> {
-        let nodes = yaml::parse(text, MAX_PATCH_NODES)?;
-        // After a typo, the name of an unknown field may be a part of a password.
-        Self::read(nodes).map_err(|error| Typos::of(text).first().unwrap_or(error))
+        Self::parse_allowing(text, &Allowed::default())
     }
 
-    fn read(mut nodes: Vec<Node>) -> Result<Self, Error> {
+    /// Like [`Self::parse`], for a patch that may have these unknown kinds and fields.
+    pub fn parse_allowing(text: &str, allowed: &Allowed) -> Result<Self, Error> {
+        let nodes = yaml::parse(text, MAX_PATCH_NODES)?;
+        // After a typo, the name of an unknown field may be a part of a password.
+        Self::read(nodes, allowed).map_err(|error| Typos::of(text).first().unwrap_or(error))
+    }
+
+    fn read(mut nodes: Vec<Node>, allowed: &Allowed) -> Result<Self, Error> {
         nodes.retain(|node| !node.is_null());
         if let [
             Node {
@@ -68,7 +73,7 @@ impl Patch {
             },
         ] = nodes.as_slice()
         {
-            return Ok(Self(Form::Json(Operations::read(items)?)));
+            return Ok(Self(Form::Json(Operations::read(items, allowed)?)));
         }
         let mut steps = Vec::new();
         let mut left = MAX_DELETES;
@@ -86,7 +91,7 @@ impl Patch {
                 steps.push(Step::Delete(target(&id, &delete, node.line)?, delete));
             }
             if rest {
-                steps.push(Step::Merge(Document::read_known(&node)?));
+                steps.push(Step::Merge(Document::read(&node, allowed)?));
             }
         }
         if steps.is_empty() {
@@ -194,9 +199,10 @@ fn take_step(
     match (step, position) {
         (Step::Merge(document), None) => documents.push(document.clone()),
         (Step::Merge(document), Some(at)) => {
-            if let (Some(old), Some(kind)) = (documents.get_mut(at), schema::kind(&id.kind)) {
+            if let Some(old) = documents.get_mut(at) {
+                let ty = id.kind_entry().map_or(&Type::Any, |kind| &kind.ty);
                 let (left, right) = (old.value.take(), document.value.clone());
-                let merged = merge(&kind.ty, Some(left), Some(right), false, &id.prefix())?;
+                let merged = merge(ty, Some(left), Some(right), false, &id.prefix())?;
                 old.value = merged.unwrap_or_default();
             }
         }

@@ -8,7 +8,8 @@ pub use exceptions::{Circumstances, Forbidden};
 use crate::config::Config;
 use crate::node::NodeChanges;
 use crate::reject::{Rejection, rejections};
-use crate::sample::{CONTRACTS, OLDEST_MINOR, default_config, minor, sample};
+use crate::sample::{CONTRACTS, default_config, sample};
+use crate::schema::{OLDEST_MINOR, minor};
 use crate::{Error, Patch, normalize, schema};
 use serde_json::Value;
 use std::borrow::Borrow;
@@ -36,8 +37,9 @@ const MAIN: [&str; 16] = [
 ];
 
 /// Documents that are protected as a whole.
-const DOCUMENTS: [&str; 6] = [
+const DOCUMENTS: [&str; 7] = [
     "DiscoveryIdentityConfig",
+    "EtcdCAConfig",
     "KubeAPIServerCAConfig",
     "KubeAggregatorCAConfig",
     "KubeEtcdEncryptionConfig",
@@ -46,11 +48,12 @@ const DOCUMENTS: [&str; 6] = [
 ];
 
 /// Arguments that would replace a CA or key of a component, with the documents and fields that contain arguments.
-const ARGUMENTS: [(&str, &str, &[&str]); 7] = [
+const ARGUMENTS: [(&str, &str, &[&str]); 8] = [
     ("v1alpha1", "cluster.apiServer.extraArgs", &API_SERVER),
     ("v1alpha1", "cluster.controllerManager.extraArgs", &MANAGER),
     ("v1alpha1", "cluster.etcd.extraArgs", &ETCD),
     ("v1alpha1", "machine.kubelet.extraArgs", &KUBELET),
+    ("EtcdMemberConfig", "extraArgs", &ETCD),
     ("KubeAPIServerConfig", "extraArgs", &API_SERVER),
     ("KubeControllerManagerConfig", "extraArgs", &MANAGER),
     ("KubeletConfig", "extraArgs", &KUBELET),
@@ -126,6 +129,14 @@ const ROLE: &str = "spec.role of the TalosMachine";
 /// The protected fields that differ between two configurations.
 pub fn protected_changes(before: &Config, after: &Config) -> Vec<&'static Protected> {
     Trusted::of(before).changes(&Trusted::of(after))
+}
+
+/// Whether a path in a document is in a field for identity, credentials or trust.
+pub(crate) fn covers(kind: &str, path: &[&str]) -> bool {
+    PROTECTED.iter().any(|field| {
+        let parts: Vec<&str> = field.parts().collect();
+        field.spec.is_none() && field.kind == kind && path.starts_with(&parts)
+    })
 }
 
 /// A field that patches may not change. Its text is the path.

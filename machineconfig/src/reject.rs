@@ -11,9 +11,11 @@ mod files;
 mod labels;
 mod machine;
 mod reach;
+mod subnets;
 mod volumes;
 
 pub use labels::{is_label_key, is_label_value};
+pub use subnets::subnet_problems;
 pub use volumes::{size_in_bytes, size_problem};
 
 use crate::config::{Config, Document};
@@ -72,6 +74,7 @@ pub fn findings(config: &Config) -> Vec<Finding> {
     for document in config.documents().iter().filter(|it| it.is_known()) {
         labels::check(document, &mut found);
         machine::check(document, is_worker, &mut found);
+        subnets::check(document, &mut found);
         volumes::check(document, &mut found);
         addresses::check(document, is_worker, &mut found);
     }
@@ -159,6 +162,9 @@ const BOTH: &[(&str, When, &[&str])] = &[
         Written,
         &["machine.features.imageCache"],
     ),
+    // etcd/ca.go and etcd/member.go, v1.15. A render moves the CA.
+    ("EtcdCAConfig", NotEmpty, ETCD_SETTINGS),
+    ("EtcdMemberConfig", NotEmpty, ETCD_SETTINGS),
     // k8s/admission_control.go
     (
         "KubeAdmissionControlConfig",
@@ -293,18 +299,29 @@ const BOTH: &[(&str, When, &[&str])] = &[
     ("UnattendedInstallConfig", Written, &["machine.install"]),
 ];
 
+const ETCD_SETTINGS: &[&str] = &[
+    "cluster.etcd.advertisedSubnets",
+    "cluster.etcd.extraArgs",
+    "cluster.etcd.image",
+    "cluster.etcd.listenSubnets",
+    "cluster.etcd.subnet",
+];
+
 /// Documents that conflict only if they have certain fields.
 const RESOLVER_HOST_DNS: &str = "ResolverConfig with hostDNS";
 const VOLUME_STATE: &str = "VolumeConfig STATE with encryption";
 const VOLUME_EPHEMERAL: &str = "VolumeConfig EPHEMERAL with encryption";
 
-/// Kinds with `ControlplaneOnlyDocument`, all in `pkg/machinery/config/types/k8s`.
-pub(crate) const CONTROL_PLANE_ONLY: [&str; 14] = [
+/// Kinds with `ControlplaneOnlyDocument`, in `etcd` and `k8s` of `pkg/machinery/config/types`.
+pub(crate) const CONTROL_PLANE_ONLY: [&str; 17] = [
+    "EtcdCAConfig",
+    "EtcdMemberConfig",
     "KubeAPIServerConfig",
     "KubeAdmissionControlConfig",
     "KubeAggregatorCAConfig",
     "KubeAuditPolicyConfig",
     "KubeAuthenticationConfig",
+    "KubeAuthenticationWebhookConfig",
     "KubeAuthorizerConfig",
     "KubeControllerManagerConfig",
     "KubeCoreDNSConfig",
@@ -420,6 +437,14 @@ impl fmt::Display for Rejection {
                 f,
                 "Talos rejects a configuration with both {field} and the document {document}; remove one of them. Before contract v1.12, \
                  spec.network.nameservers of a TalosMachine sets the field"
+            ),
+            Self::Both {
+                field,
+                document: "EtcdCAConfig",
+                ..
+            } => write!(
+                f,
+                "Talos rejects a configuration with both {field} and the document EtcdCAConfig; use the document EtcdMemberConfig"
             ),
             Self::Both {
                 field,

@@ -2,10 +2,9 @@
 //! from them.
 
 use crate::Config;
+use crate::schema::{OLDEST_MINOR, minor};
+use ichor_crds::TalosClusterSpec;
 use std::sync::LazyLock;
-
-/// The minor version of the first of the [`CONTRACTS`].
-pub(crate) const OLDEST_MINOR: usize = 9;
 
 /// Talos's default configuration for a version contract (`v1.9` to `v1.14`, with or without a patch version), with
 /// placeholders for secrets. `None` for other contracts.
@@ -13,13 +12,15 @@ pub fn sample(contract: &str, control_plane: bool) -> Option<Config> {
     default_config(minor(contract)?, control_plane).cloned()
 }
 
-/// The minor version of a contract of Talos 1.
-pub(crate) fn minor(contract: &str) -> Option<usize> {
-    let mut parts = contract.trim_start_matches('v').splitn(3, '.');
-    if parts.next() != Some("1") {
-        return None;
-    }
-    parts.next()?.parse().ok()
+/// Returns the contract of a cluster, such as `v1.14`. By default, it is the newest one that its Talos supports.
+pub fn contract_of(cluster: &TalosClusterSpec) -> &str {
+    let version = &cluster.talos_version;
+    let end = version.match_indices('.').nth(1);
+    let own = end.map_or(version.as_str(), |(end, _)| &version[..end]);
+    let newest = CONTRACTS.last().copied();
+    let newest = newest.filter(|newest| minor(newest) < minor(own));
+    let named = cluster.version_contract.as_deref();
+    named.or(newest).unwrap_or(own)
 }
 
 pub(crate) fn default_config(minor: usize, control_plane: bool) -> Option<&'static Config> {

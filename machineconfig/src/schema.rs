@@ -41,6 +41,45 @@ pub(crate) enum Type {
     Struct(String),
 }
 
+impl Type {
+    /// The type of the value with this key; `None` for an unknown field.
+    pub fn field(&'static self, key: &str) -> Option<&'static Self> {
+        match self {
+            Self::Pointer(inner) => inner.field(key),
+            Self::Struct(name) => fields(name).get(key).map(|field| &field.ty),
+            Self::Pem(names) => names.iter().any(|it| it == key).then_some(&Self::Any),
+            Self::Map(of) => Some(of),
+            _ => Some(&Self::Any),
+        }
+    }
+
+    /// The minor version of Talos that has introduced a field of this type.
+    pub fn since(&self, key: &str) -> usize {
+        match self {
+            Self::Pointer(inner) => inner.since(key),
+            Self::Struct(name) => fields(name).get(key).map_or(OLDEST_MINOR, |it| it.since),
+            _ => OLDEST_MINOR,
+        }
+    }
+
+    /// The type of the items of a list.
+    pub fn item(&'static self) -> &'static Self {
+        match self {
+            Self::Pointer(inner) => inner.item(),
+            Self::List(of) => of,
+            Self::Keyed(name) => keyed(name).map_or(&Self::Any, |list| &list.of),
+            _ => &Self::Any,
+        }
+    }
+
+    pub fn is_struct(&self) -> bool {
+        match self {
+            Self::Pointer(inner) => inner.is_struct(),
+            other => matches!(other, Self::Struct(_)),
+        }
+    }
+}
+
 /// A text with its own format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Leaf {
@@ -63,6 +102,8 @@ pub(crate) struct Field {
     pub ty: Type,
     /// The patch replaces the old value instead of merging it.
     pub replace: bool,
+    /// The minor version of Talos that has introduced it.
+    pub since: usize,
 }
 
 /// A list whose items are merged by the first of these fields that the patch's item has.
@@ -77,6 +118,8 @@ pub(crate) struct Kind {
     pub ty: Type,
     pub named: bool,
     pub conflicts: Vec<String>,
+    /// The minor version of Talos that has introduced it.
+    pub since: usize,
 }
 
 #[derive(Default)]
@@ -89,10 +132,40 @@ pub(crate) struct Schema {
 
 static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
     // If the table is invalid, no kind is known and everything is rejected. A test loads it.
-    serde_json::from_str(include_str!("../data/talos.json"))
-        .map(|table: Value| Schema::read(&table))
-        .unwrap_or_default()
+    let table = serde_json::from_str(include_str!("../data/talos.json"));
+    let mut schema = table.map(|table| Schema::read(&table)).unwrap_or_default();
+    for (minor, name) in introductions() {
+        if let Some(since) = schema.since_mut(&name) {
+            *since = minor;
+        }
+    }
+    schema
 });
+
+/// The minor version of the oldest supported contract.
+pub(crate) const OLDEST_MINOR: usize = 9;
+
+/// The minor version of a contract of Talos 1.
+pub(crate) fn minor(contract: &str) -> Option<usize> {
+    let mut parts = contract.trim_start_matches('v').splitn(3, '.');
+    if parts.next() != Some("1") {
+        return None;
+    }
+    parts.next()?.parse().ok()
+}
+
+/// Kinds, and fields as `package.Struct.field`, each with the minor version of Talos that has introduced it.
+fn introductions() -> Vec<(usize, String)> {
+    let releases: BTreeMap<String, Vec<String>> =
+        serde_json::from_str(include_str!("../data/since.json")).unwrap_or_default();
+    let each = releases.into_iter().flat_map(|(release, names)| {
+        let since = minor(&release);
+        names
+            .into_iter()
+            .filter_map(move |name| Some((since?, name)))
+    });
+    each.collect()
+}
 
 pub(crate) fn kind(name: &str) -> Option<&'static Kind> {
     SCHEMA.kinds.get(name)
@@ -119,6 +192,13 @@ pub(crate) fn names(name: &str) -> &'static [String] {
 }
 
 impl Schema {
+    fn since_mut(&mut self, name: &str) -> Option<&mut usize> {
+        Some(match name.rsplit_once('.') {
+            Some((parent, field)) => &mut self.structs.get_mut(parent)?.get_mut(field)?.since,
+            None => &mut self.kinds.get_mut(name)?.since,
+        })
+    }
+
     fn read(table: &Value) -> Self {
         let mut schema = Self {
             enums: entries(&table["enums"], texts),
@@ -138,6 +218,7 @@ impl Schema {
             ty: ty(&kind["type"]),
             named: kind["named"] == true,
             conflicts: texts(&kind["conflicts"]),
+            since: OLDEST_MINOR,
         });
         let structs = entries(&table["structs"], |fields| {
             entries(fields, |notation| {
@@ -145,6 +226,7 @@ impl Schema {
                 Field {
                     ty: parse(text.trim_end_matches(" replace"), lists, &schema.enums),
                     replace: text.ends_with(" replace"),
+                    since: OLDEST_MINOR,
                 }
             })
             .into_iter()
@@ -221,6 +303,19 @@ fn parse(text: &str, lists: &Value, enums: &HashMap<String, Vec<String>>) -> Typ
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_introduced_kind_and_field_exists() {
+        let all = introductions();
+        assert!(all.len() > 100);
+        for (minor, name) in all {
+            let since = match name.rsplit_once('.') {
+                Some((parent, field)) => fields(parent).get(field).map(|it| it.since),
+                None => kind(&name).map(|it| it.since),
+            };
+            assert_eq!(since, Some(minor), "{name}");
+        }
+    }
 
     /// The table is valid, and every type in it exists.
     #[test]

@@ -58,7 +58,7 @@ fn errors_name_the_problem_and_the_field() {
         ("wrong-type", "machine.certSANs (line 2) must be a list"),
         (
             "unknown-kind",
-            "Talos has no document kind \"NoSuchConfig\"",
+            "Ichor knows no document kind \"NoSuchConfig\"",
         ),
         ("bad-yaml", "line 1 is not valid YAML"),
         (

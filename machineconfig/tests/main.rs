@@ -17,3 +17,4 @@ mod protected;
 mod rejected;
 mod render;
 mod secrets;
+mod unknown;

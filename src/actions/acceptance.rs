@@ -4,6 +4,7 @@ use super::conditions::if_true;
 use super::error::{ActionError, bounded};
 use super::find::machines_of;
 use super::object::{merge, siblings};
+use ichor_core::support::version::{Minor, NEWEST_TALOS};
 use ichor_crds::conditions::READY;
 use ichor_crds::{Acceptance, RiskyChange, TalosCluster, TalosMachine};
 use kube::{Api, Client, ResourceExt as _};
@@ -29,8 +30,10 @@ impl Pending {
     ) -> Self {
         let accepted = &cluster.spec.accept;
         let (mut changes, mut accept) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
-        let for_policies = accepted.iter().filter(|entry| entry.is_for_operations());
-        accept.extend(for_policies.cloned());
+        let is_lasting = |entry: &&Acceptance| {
+            entry.is_for_operations() || entry.setting == Acceptance::UNTESTED_TALOS
+        };
+        accept.extend(accepted.iter().filter(is_lasting).cloned());
         for machine in machines.into_iter().filter(|it| it.is_approved()) {
             let awaited = machine.status.iter().flat_map(|it| &it.awaiting_acceptance);
             for change in awaited.clone() {
@@ -56,11 +59,39 @@ impl Pending {
             accept,
         }
     }
+
+    /// Returns the request for one more entry, without the changes that machines wait with.
+    pub fn only(cluster: &TalosCluster, entry: &Acceptance) -> Self {
+        let accepted = &cluster.spec.accept;
+        let change = RiskyChange {
+            setting: entry.setting.clone(),
+            value: entry.value.clone(),
+            current: None,
+        };
+        let new = (!accepted.contains(entry)).then(|| (change, vec!["all machines".to_owned()]));
+        Self {
+            changes: new.into_iter().collect(),
+            accept: accepted.iter().chain([entry]).cloned().collect(),
+            dropped: Vec::new(),
+        }
+    }
 }
 
 fn is_converged(machine: &TalosMachine) -> bool {
     machine.status.as_ref().is_some_and(|status| {
         if_true(&status.conditions, READY).is_some() && status.config_hash == status.applied_hash
+    })
+}
+
+/// Reads the release of Talos that a person accepts, such as `v1.16` or `1.16.2`.
+pub fn untested_talos(text: &str) -> Result<Acceptance, String> {
+    let text = format!("v{}", text.trim().trim_start_matches('v'));
+    let release = Minor::of(&text).or_else(|| Minor::of_release(&text));
+    release.and_then(Minor::acceptance).ok_or_else(|| {
+        format!(
+            "it must be {}: Ichor knows Talos up to {NEWEST_TALOS}, and allows one release more",
+            NEWEST_TALOS.next()
+        )
     })
 }
 
@@ -81,6 +112,9 @@ pub fn describe(change: &RiskyChange) -> String {
         }
         Acceptance::NEXT_BOOT => format!(
             "{setting}: another configuration is saved for the next boot, and is replaced by the running one"
+        ),
+        Acceptance::UNTESTED_TALOS => format!(
+            "{setting}: machines may run Talos {value}, which this version of Ichor does not know. They keep their contract, and all settings that Ichor does not know"
         ),
         Acceptance::OTHER_SETTINGS => {
             format!("{setting}: {value}; to see them: ichor config diff MACHINE")

@@ -81,6 +81,9 @@ pub struct TalosArgs {
     /// Installer image, instead of that of the specs or the schematic that each machine runs. Requires the role ichor-admin.
     #[arg(long, value_name = "IMAGE")]
     image: Option<String>,
+    /// Go back one minor release. Requires the role ichor-admin.
+    #[arg(long, requires = "target_version")]
+    downgrade: bool,
     #[command(flatten)]
     rollout: RolloutArgs,
     #[command(flatten)]
@@ -107,6 +110,7 @@ pub async fn run(command: &UpgradeCommand) -> anyhow::Result<Outcome> {
             ClusterRequest {
                 version,
                 image: args.image.clone(),
+                downgrade: args.downgrade,
                 ..args
                     .rollout
                     .request(&client, kube.namespace(), &name)

@@ -91,7 +91,7 @@ const POLICIES: &[Policy] = &[
     },
     Policy {
         name: "ichor-images",
-        rule: "setting the install image of an upgrade requires verb `update` on the TalosCluster",
+        rule: "setting the install image of an upgrade, or `downgrade`, requires verb `update` on the TalosCluster",
         message: "cannot set spec.talosUpgrade.image: requires verb \"update\" on talosclusters.ichor.maesh.dev",
     },
     Policy {
@@ -321,6 +321,12 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
         "default_port",
         "an endpoint without a port",
         "spec.endpoint has no port, so it means port 443, but control planes listen on port 6443: add :6443, or :443 for a load balancer",
+    ),
+    (
+        "TalosCluster",
+        "unfit_for_next_contract",
+        "networks that only older contracts allow",
+        "spec.network: this cluster can never get contract …, under which Talos rejects …",
     ),
     (
         "TalosCluster",

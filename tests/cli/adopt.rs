@@ -25,6 +25,7 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
 const PASSWORD: &str = "correct-horse-battery-staple";
+const SOPS: &str = "machine:\n  token: ENC[AES256_GCM,data:abc,type:str]\nsops:\n  mac: ENC[AES256_GCM,data:abc,type:str]\n  version: 3.9.0\n";
 /// Patches of all machines.
 const SHARED: [&str; 2] = [
     "machine: {time: {servers: [time.example.com]}, sysctls: {vm.swappiness: '10'}}",
@@ -163,6 +164,8 @@ async fn own_patch_files_keep_their_names_and_comments() -> Result<()> {
             "# the clock in the basement\r\nmachine:\r\n  time:\r\n    servers: [time.example.com]\r\n",
         ),
         ("all/mirror.yaml", SHARED[1]),
+        ("all/node.yaml.tpl", "machine: {{ .Node }}"),
+        ("all/token.sops.yaml", SOPS),
         (
             "all/unused.yaml",
             "machine: {sysctls: {vm.swappiness: '99'}}",
@@ -175,7 +178,13 @@ async fn own_patch_files_keep_their_names_and_comments() -> Result<()> {
     check_output(
         &output,
         0,
-        &["filed-all-time", "all/unused.yaml", "manages 2 machines"],
+        &[
+            "filed-all-time",
+            "all/unused.yaml",
+            "node.yaml.tpl",
+            "token.sops.yaml",
+            "manages 2 machines",
+        ],
     )?;
     unchanged(&cluster).await?;
     let stored = derived(&cluster, "talosconfigpatches", "yaml").await?;

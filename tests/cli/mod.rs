@@ -14,6 +14,7 @@ mod inspect;
 mod kubeconfigs;
 mod leftovers;
 mod machines;
+mod migrate;
 mod operations;
 mod plugins;
 mod running;

@@ -8,6 +8,7 @@ mod images;
 mod kubernetes;
 mod own_controller;
 mod preflight;
+mod releases;
 mod rollouts;
 pub mod storage;
 mod surprises;

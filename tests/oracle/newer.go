@@ -4,21 +4,86 @@ import (
 	"bytes"
 	_ "embed"
 	"encoding/json"
+	"errors"
 	"slices"
 	"strings"
 )
 
-// newerSchema is the structure of the documents of Talos 1.14, whose types are not published yet.
-//
-//go:embed config-v1.14.schema.json
-var newerSchema []byte
+// These have the structure of the documents of Talos 1.14, and what 1.15 adds to it. Their types are not published yet.
+var (
+	//go:embed config-v1.14.schema.json
+	newerSchema []byte
+	//go:embed config-v1.15.schema.json
+	newestSchema []byte
+)
 
-// newerFields are new types of existing fields. They are assumed to merge like the old ones.
+// newerFields are the types that the schemas cannot express, or have wrong. Fields that replace older ones are assumed to merge like those.
 var newerFields = map[string]string{
+	"container.ContainerDependsOn.containers": "[]any",
+	"container.ContainerDependsOn.networks":   "[]string",
+	"container.UserVolumeMount.options":       "[]string",
+
 	"k8s.KubeAuditPolicyConfigV1Alpha1.configuration": "object replace",
 
 	"k8s.KubeNetworkConfigV1Alpha1.podSubnets":     "[]string replace",
 	"k8s.KubeNetworkConfigV1Alpha1.serviceSubnets": "[]string replace",
+
+	"cri.SeccompProfileConfigV1Alpha1.profile":               "object replace",
+	"network.LinkIngressConfigV1Alpha1.destinationAddresses": "[]string replace",
+}
+
+// newerLinks are the kinds of links that the published types lack. No two links may have the same name.
+var newerLinks = []string{"MacVLANConfig", "VXLANConfig", "VethConfig"}
+
+// newerStructure returns both schemas as one.
+func newerStructure() (jsonSchema, error) {
+	var all, added jsonSchema
+
+	if err := errors.Join(json.Unmarshal(newerSchema, &all), json.Unmarshal(newestSchema, &added)); err != nil {
+		return all, err
+	}
+
+	all.OneOf = append(all.OneOf, added.OneOf...)
+
+	for name, definition := range added.Defs {
+		known, ok := all.Defs[name]
+		if !ok {
+			all.Defs[name] = definition
+
+			continue
+		}
+
+		for field, property := range definition.Properties {
+			property.Enum = append(known.Properties[field].Enum, property.Enum...)
+			known.Properties[field] = property
+		}
+	}
+
+	return all, nil
+}
+
+// addNewer adds the kinds and the fields that the published types lack.
+func (d *dumper) addNewer(all jsonSchema) error {
+	for _, ref := range all.OneOf {
+		if err := d.kind(ref.name(), all); err != nil {
+			return err
+		}
+	}
+
+	const features = "v1alpha1.FeaturesConfig"
+	if err := d.newer(features, all); err != nil {
+		return err
+	}
+
+	links := slices.Concat(d.Kinds["LinkConfig"].Conflicts, []string{"LinkConfig"}, newerLinks)
+
+	for _, kind := range newerLinks {
+		entry := d.Kinds[kind]
+		entry.Conflicts = slices.DeleteFunc(slices.Clone(links), func(other string) bool { return other == kind })
+		d.Kinds[kind] = entry
+	}
+
+	return nil
 }
 
 // jsonSchema contains the parts of JSON Schema that the newer structure uses.

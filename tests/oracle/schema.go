@@ -4,7 +4,6 @@ import (
 	"context"
 	_ "embed"
 	"encoding"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"reflect"
@@ -87,9 +86,8 @@ func schema(_ context.Context, args []string) (any, error) {
 		return nil, err
 	}
 
-	var newer jsonSchema
-
-	if err := json.Unmarshal(newerSchema, &newer); err != nil {
+	newer, err := newerStructure()
+	if err != nil {
 		return nil, err
 	}
 
@@ -98,10 +96,8 @@ func schema(_ context.Context, args []string) (any, error) {
 		return nil, err
 	}
 
-	for _, ref := range newer.OneOf {
-		if err := d.kind(ref.name(), newer); err != nil {
-			return nil, err
-		}
+	if err := d.addNewer(newer); err != nil {
+		return nil, err
 	}
 
 	// Talos writes the names of these kinds differently from the schema.
@@ -115,7 +111,7 @@ func schema(_ context.Context, args []string) (any, error) {
 // published returns the table of the published types. The newer schema provides only the names of kinds.
 func published(newer jsonSchema) (*dumper, error) {
 	d := &dumper{table{
-		Source:  "Talos machinery v1.13.5, by reflection, and the structure of Talos 1.14's documents",
+		Source:  "Talos machinery v1.13.5, by reflection, and the structure of the documents of Talos 1.14 and 1.15",
 		Kinds:   map[string]kindEntry{},
 		Structs: map[string]map[string]string{},
 		Lists:   map[string]listEntry{},

@@ -5,6 +5,7 @@ pub mod budgets;
 pub mod database;
 pub mod defragment;
 pub mod disruption;
+pub mod downgrade;
 pub mod drain;
 pub mod etcd;
 mod health;

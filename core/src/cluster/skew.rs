@@ -98,9 +98,12 @@ pub fn refusals(product: Product, machines: &[Running<'_>], target: Minor) -> Ve
 
 /// Says that a version is older than the minor release that runs.
 pub fn downgrade(name: &str, runs: Minor) -> String {
-    format!(
-        "is older than the running {name} {runs}: a downgrade to an earlier minor release is not supported"
-    )
+    let rule = if name == Product::Talos.name() {
+        "a downgrade goes back one minor release at most, and needs ichor upgrade talos --downgrade"
+    } else {
+        "a downgrade to an earlier minor release is not supported"
+    };
+    format!("is older than the running {name} {runs}: {rule}")
 }
 
 /// Says that a version is too far ahead of the minor release that runs.
@@ -176,9 +179,39 @@ pub fn talos_choices(machines: &[Running<'_>], mut offered: Vec<String>) -> Vec<
     offered
 }
 
+/// Returns the minor release of Kubernetes after the oldest that these machines run, if all of them can run it.
+pub fn next_kubernetes(machines: &[Running<'_>]) -> Option<Minor> {
+    let product = Product::Kubernetes;
+    let minors = machines.iter().map(|machine| machine.minor(product));
+    let next = minors.min()??.next();
+    let is_supported = |machine: &Running<'_>| {
+        let talos = machine.minor(Product::Talos);
+        talos.is_some_and(|talos| talos.is_known_talos() && talos.runs(next))
+    };
+    machines.iter().all(is_supported).then_some(next)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_next_kubernetes_must_fit_the_talos_of_every_machine() {
+        for (talos, kubernetes, want) in [
+            (Some("v1.14.3"), Some("v1.36.1"), Some(Minor::new(1, 37))),
+            (Some("v1.14.3"), Some("v1.35.1"), Some(Minor::new(1, 36))),
+            (Some("v1.13.9"), Some("v1.36.1"), None),
+            (None, Some("v1.36.1"), None),
+            (Some("v1.14.3"), None, None),
+        ] {
+            let machine = |talos, kubernetes| Running { talos, kubernetes };
+            let machines = [
+                machine(Some("v1.14.3"), Some("v1.36.1")),
+                machine(talos, kubernetes),
+            ];
+            assert_eq!(next_kubernetes(&machines), want, "{talos:?} {kubernetes:?}");
+        }
+    }
 
     /// The minor releases of Talos and Kubernetes of each machine.
     type Mixture = Vec<[u32; 2]>;
@@ -238,12 +271,12 @@ mod tests {
 
     #[test]
     fn only_releases_that_fit_are_offered() {
-        let offered =
-            "v1.11.6 v1.12.8 v1.12.11 v1.13.8 v1.13.9 v1.13.10 v1.14.0-rc.1 v1.14.3 v1.15.0";
+        let offered = "v1.11.6 v1.12.8 v1.12.11 v1.13.8 v1.13.9 v1.13.10 v1.14.0-rc.1 v1.14.3 v1.15.0 v1.16.0";
         for (talos, kubernetes, want) in [
             (vec!["v1.13.9"], "v1.35.0", "v1.14.3 v1.13.10"),
             (vec!["v1.13.9"], "v1.31.0", "v1.13.10"),
-            (vec!["v1.14.3"], "v1.35.0", ""),
+            (vec!["v1.14.3"], "v1.35.0", "v1.15.0"),
+            (vec!["v1.15.0"], "v1.35.0", ""),
             (vec!["v1.14.3", "v1.11.6"], "v1.33.0", "v1.12.11 v1.12.8"),
         ] {
             let running = |talos| Running {

@@ -86,7 +86,7 @@ impl fmt::Debug for Rendered {
 /// What changes the configuration of a machine that has one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Update {
-    /// The new configuration. It keeps documents that Ichor does not know [keep-unknown-documents].
+    /// The new configuration. It keeps settings that Ichor does not know [keep-unknown-documents].
     pub rendered: Rendered,
     /// How it differs from the current one. A machine without differences needs no update, even if the texts differ.
     pub differences: Vec<Difference>,
@@ -194,7 +194,8 @@ impl Objects {
             return Err(ConfigurationError::Disk);
         }
         let added = self.check(None, &config, secrets)?;
-        Ok((Rendered::new(&config, self.concealed()), added))
+        let concealed = self.concealed().with_digests(secrets);
+        Ok((Rendered::new(&config, concealed), added))
     }
 
     /// Renders the configuration for a machine that runs `current`, and compares them.
@@ -321,8 +322,7 @@ impl Objects {
     /// cluster, and its Secret may have changed [declare-in-any-order] [patches-keep-trust] [patches-keep-specs].
     fn parse_patches(&self) -> Result<Vec<(&TalosConfigPatch, Patch)>, ConfigurationError> {
         let spec = &self.cluster.spec;
-        let contract = spec.version_contract.as_ref();
-        let contract = contract.unwrap_or(&spec.talos_version);
+        let contract = patch_text::contract_of(spec);
         let control_plane = self.machine.spec.role == Some(MachineRole::ControlPlane);
         let mut ordered: Vec<_> = self.patches.iter().collect();
         ordered.sort_by_key(|it| (it.spec.priority, &it.metadata.name));
@@ -335,13 +335,14 @@ impl Objects {
             if let Some(reason) = patch_text::other_contract(&stored.spec, spec) {
                 return Err(rejected(reason));
             }
-            let mut patch = patch_text::parse(&stored.spec).map_err(rejected)?;
+            let allowed = patch_text::allowed(stored.annotations());
+            let mut patch = patch_text::parse(&stored.spec, &allowed).map_err(rejected)?;
             if let Cow::Owned(part) = patch_text::for_role(&stored.spec, &patch, control_plane) {
                 patch = part;
             }
             let trial = patch.try_after(parsed.iter().map(|it| &it.1), contract, control_plane);
             let trial = trial.ok_or_else(|| RenderError::Contract {
-                contract: contract.clone(),
+                contract: contract.to_owned(),
             })?;
             let trial = trial.map_err(|error| rejected(error.to_string()))?;
             let forbidden = trial.forbidden(&Circumstances {

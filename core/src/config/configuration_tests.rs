@@ -79,7 +79,7 @@ fn a_machine_that_runs_its_first_configuration_needs_no_update() {
             let same = Config::parse(first.text()).expect("a configuration");
             let update = objects.update(&same, &secrets()).expect("rendered");
             assert_eq!(update.differences, [], "{contract} {role}");
-            assert_eq!(update.rendered, first, "{contract} {role}");
+            assert_eq!(update.rendered.text(), first.text(), "{contract} {role}");
 
             let mut documents: Vec<_> = first.text().split("\n---\n").collect();
             documents.reverse();

@@ -8,10 +8,14 @@ pub const DEFAULT_QUOTA: i64 = 2 << 30;
 
 /// Returns the quota in the configuration of a control plane; `None` if it is switched off. Talos does not report the quota that etcd runs with.
 pub fn quota(config: &Config) -> Option<i64> {
-    let mut documents = config.documents().iter();
-    let main = documents.find(|it| it.kind() == "v1alpha1");
-    let pointer = "/cluster/etcd/extraArgs/quota-backend-bytes";
-    let bytes = main.and_then(|it| argument_number(it.value().pointer(pointer)?));
+    let bytes = config.documents().iter().find_map(|document| {
+        let arguments = match document.kind() {
+            "v1alpha1" => &document.value()["cluster"]["etcd"]["extraArgs"],
+            "EtcdMemberConfig" => &document.value()["extraArgs"],
+            _ => return None,
+        };
+        argument_number(arguments.get("quota-backend-bytes")?)
+    });
     match bytes {
         None | Some(0) => Some(DEFAULT_QUOTA),
         Some(bytes) => (bytes > 0).then_some(bytes),
@@ -77,9 +81,13 @@ mod tests {
             ("{quota-backend-bytes: ['1', '4096']}", Some(4096)),
             ("{quota-backend-bytes: '-1'}", None),
         ] {
-            let text = format!("cluster: {{etcd: {{extraArgs: {arguments}}}}}");
-            let config = Config::parse(&text).expect("a configuration");
-            assert_eq!(quota(&config), want, "{arguments}");
+            for text in [
+                format!("cluster: {{etcd: {{unknown: 1, extraArgs: {arguments}}}}}"),
+                format!("{{apiVersion: v1alpha1, kind: EtcdMemberConfig, extraArgs: {arguments}}}"),
+            ] {
+                let config = Config::parse(&text).expect("a configuration");
+                assert_eq!(quota(&config), want, "{text}");
+            }
         }
     }
 }

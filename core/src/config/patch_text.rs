@@ -1,9 +1,12 @@
 //! The text of a patch. For one with `secretRef`, the reader of the Secret puts the text into `spec.patch` of its own copy, which is never stored
 //! or printed. Without this, the patch cannot be parsed, so an unread Secret never counts as "no patch".
 
-use ichor_crds::{TalosClusterSpec, TalosConfigPatchSpec};
-use ichor_machineconfig::{Concealed, Config, Patch, Typos};
+pub use ichor_machineconfig::contract_of;
+
+use ichor_crds::{ALLOW_UNKNOWN, TalosClusterSpec, TalosConfigPatchSpec};
+use ichor_machineconfig::{Allowed, Concealed, Config, Patch, Typos};
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 /// The contract that splits the old configuration into documents.
 pub const SPLIT_CONTRACT: &str = "v1.14";
@@ -13,9 +16,15 @@ pub fn is_unread(spec: &TalosConfigPatchSpec) -> bool {
     spec.secret_ref.is_some() && spec.patch.is_empty()
 }
 
+/// Returns the unknown kinds and fields that a patch with these annotations may have [name-unknown-settings].
+pub fn allowed(annotations: &BTreeMap<String, String>) -> Allowed {
+    let list = annotations.get(ALLOW_UNKNOWN);
+    list.map(|list| Allowed::named(list)).unwrap_or_default()
+}
+
 /// Parses a patch. The error repeats nothing from a Secret.
-pub fn parse(spec: &TalosConfigPatchSpec) -> Result<Patch, String> {
-    Patch::parse(&spec.patch).map_err(|error| match &spec.secret_ref {
+pub fn parse(spec: &TalosConfigPatchSpec, allowed: &Allowed) -> Result<Patch, String> {
+    Patch::parse_allowing(&spec.patch, allowed).map_err(|error| match &spec.secret_ref {
         None => error.to_string(),
         Some(secret) if is_unread(spec) => format!("Secret {} was not read", secret.name),
         Some(secret) => format!("Secret {}: {}", secret.name, error.without_names()),
@@ -33,14 +42,6 @@ pub fn for_role<'a>(
         return Cow::Borrowed(patch);
     }
     Cow::Owned(patch.for_workers())
-}
-
-/// Returns the contract of a cluster, such as v1.14.
-pub fn contract_of(cluster: &TalosClusterSpec) -> &str {
-    let version = &cluster.talos_version;
-    let minor = version.match_indices('.').nth(1);
-    let minor = minor.map_or(version.as_str(), |(end, _)| &version[..end]);
-    cluster.version_contract.as_deref().unwrap_or(minor)
 }
 
 /// Describes that a patch names another contract than its cluster [contract-with-patches].
@@ -87,7 +88,9 @@ pub fn typo_warning(spec: &TalosConfigPatchSpec) -> Option<String> {
 pub fn concealed<'a>(specs: impl IntoIterator<Item = &'a TalosConfigPatchSpec>) -> Concealed {
     let specs: Vec<_> = specs.into_iter().collect();
     let secret = specs.iter().filter(|spec| spec.secret_ref.is_some());
-    let patches: Vec<_> = secret.filter_map(|spec| parse(spec).ok()).collect();
+    let patches: Vec<_> = secret
+        .filter_map(|spec| parse(spec, &Allowed::all()).ok())
+        .collect();
     let mut concealed = Concealed::of(&patches);
     for spec in specs {
         concealed.add_typos(Typos::of(&spec.patch));
@@ -106,7 +109,7 @@ pub fn concealed_from_reader<'a>(
         // A typo can move a password out of its field.
         if spec.secret_ref.is_none()
             && Typos::of(&spec.patch).first().is_none()
-            && let Ok(patch) = parse(spec)
+            && let Ok(patch) = parse(spec, &Allowed::all())
         {
             hidden.reveal(&patch);
         }

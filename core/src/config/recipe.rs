@@ -4,7 +4,7 @@ use super::configuration::{ConfigurationError, Objects};
 use super::patch_text;
 use ichor_crds::{MachineRole, TalosCluster, TalosConfigPatch, TalosMachine};
 use ichor_machineconfig::{
-    Config, Patch, Secrets, derive, diff, kubernetes_version, without_variant,
+    Allowed, Config, Patch, Secrets, derive, diff, kubernetes_version, without_variant,
 };
 use serde_json::json;
 
@@ -23,8 +23,16 @@ pub struct Recipe<'a> {
 
 /// Returns the recipe for a configuration of the machine in `objects`; `None` if the generator cannot make it.
 pub fn of<'a>(objects: &'a Objects, config: &Config, secrets: &Secrets) -> Option<Recipe<'a>> {
-    // The generator omits an AES-CBC key or gives it another name, and then the API server cannot read the Secrets.
-    if config.unknown_kinds().next().is_some() || config.to_yaml().contains("aescbc") {
+    // The generator omits an AES-CBC key or gives it another name, and then the API server cannot read the Secrets. Under the contract of
+    // the cluster, it does not write the document for the CA of etcd.
+    let has_etcd_document = config
+        .documents()
+        .iter()
+        .any(|it| it.kind() == "EtcdCAConfig");
+    if !config.unknown_settings().is_empty()
+        || has_etcd_document
+        || config.to_yaml().contains("aescbc")
+    {
         return None;
     }
     let version = without_variant(kubernetes_version(config)?);
@@ -86,7 +94,10 @@ impl Recipe<'_> {
             config = Patch::parse(&self.own).ok()?.apply(&config).ok()?;
         }
         for patch in &self.patches {
-            config = patch_text::parse(&patch.spec).ok()?.apply(&config).ok()?;
+            config = patch_text::parse(&patch.spec, &Allowed::default())
+                .ok()?
+                .apply(&config)
+                .ok()?;
         }
         Some(config)
     }

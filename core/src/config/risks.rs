@@ -15,7 +15,7 @@ const MAIN: &str = "v1alpha1";
 const NONE: &str = "(none)";
 
 /// The kinds of documents for links, routes and the firewall.
-const NETWORK_KINDS: [&str; 22] = [
+const NETWORK_KINDS: [&str; 25] = [
     "BGPInstanceConfig",
     "BlackholeRouteConfig",
     "BondConfig",
@@ -30,12 +30,15 @@ const NETWORK_KINDS: [&str; 22] = [
     "Layer2VIPConfig",
     "LinkAliasConfig",
     "LinkConfig",
+    "MacVLANConfig",
     "NetworkDefaultActionConfig",
+    "NetworkLinkIngressConfig",
     "NetworkRuleConfig",
     "RoutingRuleConfig",
     "SideroLinkConfig",
     "VLANConfig",
     "VRFConfig",
+    "VXLANConfig",
     "VethConfig",
     "WireguardConfig",
 ];
@@ -43,13 +46,14 @@ const NETWORK_KINDS: [&str; 22] = [
 const NETWORK_FIELDS: [&str; 2] = ["machine.network.interfaces", "machine.network.kubespan"];
 
 /// The starts of the paths of the API server's settings. Its CAs change only in a rotation.
-const API_SERVER_PATHS: [&str; 9] = [
+const API_SERVER_PATHS: [&str; 10] = [
     "cluster.apiServer",
     "cluster.controlPlane.localAPIServerPort",
     "KubeAPIServerConfig",
     "KubeAdmissionControlConfig",
     "KubeAuditPolicyConfig",
     "KubeAuthenticationConfig",
+    "KubeAuthenticationWebhookConfig",
     "KubeAuthorizerConfig",
     "KubeEtcdEncryptionConfig",
     "KubeServiceAccountConfig",
@@ -68,6 +72,8 @@ pub struct Risks {
     network_changes: Vec<RiskyChange>,
     /// The changes of the API server's settings.
     pub api_server: Vec<RiskyChange>,
+    /// The settings that Ichor does not know, and that are set or lost.
+    pub unknown: Vec<RiskyChange>,
     /// The address that replaces the one that Ichor dials.
     pub moves_to: Option<IpAddr>,
 }
@@ -115,6 +121,7 @@ impl Risks {
             network: (!network_changes.is_empty()).then_some(network),
             network_changes,
             api_server: api_server_changes(differences),
+            unknown: unknown_changes(Some(current), rendered, concealed),
             moves_to,
         }
     }
@@ -135,6 +142,34 @@ pub fn cluster_settings(config: &Config) -> Vec<Acceptance> {
         .chain(cni(config).map(|it| (Acceptance::CNI, it)));
     let settings = settings.map(|(setting, value)| Acceptance::new(setting, bounded(&value, 512)));
     settings.collect()
+}
+
+/// Returns the unknown settings that `rendered` sets or lacks. Ichor cannot tell what they do [name-unknown-settings].
+pub(crate) fn unknown_changes(
+    current: Option<&Config>,
+    rendered: &Config,
+    concealed: &Concealed,
+) -> Vec<RiskyChange> {
+    let mut old = current.map(Config::unknown_settings).unwrap_or_default();
+    let mut changes: Vec<RiskyChange> = Vec::new();
+    for new in rendered.unknown_settings() {
+        if let Some(same) = old.iter().position(|old| *old == new) {
+            old.remove(same);
+        } else {
+            let value = concealed.mask(&new.path, &new.value.to_string());
+            changes.push(change(&new.path, &value, None));
+        }
+    }
+    for lost in old {
+        match changes
+            .iter_mut()
+            .find(|it| it.setting == lost.path && it.current.is_none())
+        {
+            Some(replaced) => replaced.current = Some(Concealed::HIDDEN.to_owned()),
+            None => changes.push(change(&lost.path, NONE, Some(Concealed::HIDDEN))),
+        }
+    }
+    changes
 }
 
 /// Creates a change within the limits of the CRD.

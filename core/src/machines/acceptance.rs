@@ -1,10 +1,11 @@
 //! The rules that keep a risky change from a machine: until a person accepts it [accept-risky-changes], or for good [keys-never-change].
 
 use super::reboot::recorded;
+use super::settings::learned;
 use super::{tries, unproven};
 use crate::cluster::vip;
 use crate::config::configuration::{Update, hash};
-use crate::config::risks::{change, cluster_settings, of_difference};
+use crate::config::risks::{change, cluster_settings, of_difference, unknown_changes};
 use crate::machines::hold::Hold;
 use crate::machines::{Facts, Settings, Upkeep, keys_differ};
 use crate::support::text::{LINE_MAX, listed, namespace_flag, shorten};
@@ -88,7 +89,14 @@ pub(super) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) ->
             shorten(&listed(&paths), LINE_MAX)
         );
         (reason::CHANGE_UNDONE, text)
-    } else if has_record(facts) && !update.corrections.is_empty() {
+    } else if update.risks.unknown.iter().any(is_missing) {
+        let text = format!(
+            "this changes settings that this version of Ichor does not know: {missing}. Revert it, or accept it: {command}"
+        );
+        (reason::AWAITING_ACCEPTANCE, text)
+    } else if has_record(facts)
+        && !(update.corrections.is_empty() && learned(facts, update).is_empty())
+    {
         let text = format!(
             "this release of Ichor follows Talos more closely, and would change the machine: {missing}. Edit the patches, or accept it: {command}"
         );
@@ -111,7 +119,8 @@ pub(super) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) ->
     })
 }
 
-/// `AwaitingAcceptance` for a new machine that would get another endpoint or pod network than all control planes run.
+/// `AwaitingAcceptance` for a new machine that would get another endpoint or pod network than all control planes run, or a setting that
+/// Ichor does not know.
 pub(super) fn of_new_machine(facts: &Facts, settings: &Settings) -> Option<Hold> {
     facts.waiting()?;
     let cluster = facts.cluster.as_ref().ok()?;
@@ -124,10 +133,18 @@ pub(super) fn of_new_machine(facts: &Facts, settings: &Settings) -> Option<Hold>
         let old = running.iter().find(|it| it.setting == new.setting)?;
         Some(change(&new.setting, &new.value, Some(&old.value)))
     });
-    let awaits: Vec<RiskyChange> = awaits.collect();
+    let unknown = unknown_changes(None, &first, facts.rendered()?.concealed());
+    let awaits = within_limit(awaits.chain(unknown.clone()).collect());
+    let mut missing = awaits.iter();
+    let missing = missing.find(|it| !cluster.spec.accept.contains(&it.acceptance()))?;
+    let what = if unknown.contains(missing) {
+        "a setting that this version of Ichor does not know"
+    } else {
+        "another setting than the control planes run"
+    };
     let text = format!(
-        "the machine would get another setting than the control planes run: {}. Revert it, or accept it: {}",
-        describe(awaits.first()?),
+        "the machine would get {what}: {}. Revert it, or accept it: {}",
+        describe(missing),
         accept_command(cluster)
     );
     Some(Hold {
@@ -163,13 +180,24 @@ pub(super) fn accept_command(cluster: &TalosCluster) -> String {
 /// Returns the changes that require an acceptance.
 fn risky(facts: &Facts, upkeep: &Upkeep, update: &Update) -> Vec<RiskyChange> {
     // A configuration that Ichor has staged takes effect at the next boot anyway.
-    if is_drift(facts, update) || recorded(facts) == Some(update.rendered.hash()) {
+    if recorded(facts) == Some(update.rendered.hash()) {
         return Vec::new();
+    }
+    let learned = learned(facts, update).into_iter().map(of_difference);
+    let mut changes: Vec<RiskyChange> = update
+        .risks
+        .unknown
+        .iter()
+        .cloned()
+        .chain(learned)
+        .collect();
+    if is_drift(facts, update) {
+        return changes;
     }
     let shared = update.shared.iter();
     let shared = shared.map(|it| change(Acceptance::SHARED_ADDRESS, &it.to_string(), None));
     let guarded = update.risks.to_accept(upkeep.effect()).cloned();
-    let mut changes: Vec<_> = guarded.chain(shared).collect();
+    changes.extend(guarded.chain(shared));
     // Talos cannot try a change that needs a reboot.
     if upkeep.effect() != Effect::Immediate && tries::risks_only_api_server(facts, update) {
         changes.extend(update.risks.api_server.iter().cloned());

@@ -205,6 +205,8 @@ pub struct RunningConfiguration {
     pub install: Box<InstallSettings>,
     /// Hash of the cluster's keys in it, if it is that of a control plane.
     pub keys: Option<String>,
+    /// Its unknown and newer settings, as a first record has them. `None` if it cannot be parsed.
+    pub settings: Option<Box<ichor_crds::SettingsRecord>>,
     /// Whether `machine.features.rbac` is not true in it.
     pub lacks_rbac: bool,
     /// Its settings for a control plane. They are on the heap, because the controller remembers this for thousands of workers.

@@ -23,6 +23,7 @@ mod record;
 mod report;
 mod rivals;
 mod rules;
+mod settings;
 mod status;
 pub mod storages;
 #[cfg(test)]
@@ -54,6 +55,7 @@ pub use reboot::reboot_since;
 pub use record::{BootstrapPlan, ConfigurationOrder, ConfigurationPlan, bootstrapped, configured};
 pub use report::{ALSO_UNHEALTHY, Report};
 pub use rules::{is_unwell, needs_edit};
+pub use settings::first_settings_record;
 pub use status::{ONLY_WATCHED, first_status, notices};
 pub use trial::Trial;
 pub use tries::{

@@ -8,7 +8,7 @@ use super::identity::is_same;
 use super::readiness::{NO_POD_NETWORK, awaits_pod_network, note_pod_network, show_health};
 use super::rules::pending;
 use super::trial::Trial;
-use super::tries;
+use super::{settings, tries};
 use crate::Notice;
 use crate::cluster::database;
 use crate::config::image::{self, Upgrade};
@@ -55,6 +55,9 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
             status.joined_at = Some(Time(facts.now));
         }
         show_image(&mut status, facts);
+        if let Some(record) = settings::record(facts) {
+            status.settings = Some(Box::new(record));
+        }
         if let Some(address) = facts.moved_to {
             record_address(&mut status, machine, address);
         }
@@ -187,6 +190,7 @@ fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
             status.hardware = Some(seen.hardware.clone());
             status.kubernetes_version = None;
             status.keys_hash = None;
+            status.settings = None;
             status.cluster_settings.clear();
             status.virtual_addresses.clear();
             status.etcd = None;

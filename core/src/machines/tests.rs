@@ -8,6 +8,7 @@ mod health;
 mod installations;
 mod joining;
 mod messages;
+mod newer;
 mod reboots;
 mod records;
 mod rollout;

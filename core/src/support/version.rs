@@ -1,6 +1,7 @@
 //! Minor releases of Talos and Kubernetes, and their compatibility.
 
-use ichor_crds::TalosClusterSpec;
+use ichor_crds::{Acceptance, TalosClusterSpec};
+use ichor_machineconfig::contract_of;
 use std::fmt;
 
 /// A minor release such as v1.14. Patch releases do not matter here.
@@ -14,11 +15,10 @@ pub struct Minor {
 pub const OLDEST_KUBERNETES: Minor = Minor::new(1, 31);
 /// The oldest Talos that Ichor supports.
 pub const OLDEST_TALOS: Minor = Minor { major: 1, minor: 9 };
-/// The newest Talos that Ichor supports.
-pub const NEWEST_TALOS: Minor = Minor {
-    major: 1,
-    minor: 14,
-};
+/// The newest Talos that Ichor knows. The release after it is allowed with an acceptance [one-release-ahead].
+pub const NEWEST_TALOS: Minor = Minor::new(1, 15);
+/// The newest contract that Ichor renders.
+pub const NEWEST_CONTRACT: Minor = Minor::new(1, 14);
 
 /// The newest Kubernetes for Talos 1.9 is 1.32, and both numbers increase together.
 const KUBERNETES_AHEAD: u32 = 23;
@@ -42,6 +42,11 @@ impl Minor {
             major: major.parse().ok()?,
             minor: minor.parse().ok()?,
         })
+    }
+
+    /// Reads a release or a contract such as v1.14.
+    pub fn of_release(release: &str) -> Option<Self> {
+        Self::of(&format!("{release}.0"))
     }
 
     /// Whether an upgrade to `target` skips a minor release.
@@ -75,9 +80,32 @@ impl Minor {
         (oldest..=newest).contains(&kubernetes)
     }
 
-    /// Whether Ichor supports this Talos version.
+    /// Whether Ichor knows this Talos version.
     pub fn is_known_talos(self) -> bool {
         (OLDEST_TALOS..=NEWEST_TALOS).contains(&self)
+    }
+
+    /// Whether Ichor can render this contract.
+    pub fn is_contract(self) -> bool {
+        (OLDEST_TALOS..=NEWEST_CONTRACT).contains(&self)
+    }
+
+    /// Returns the entry of `spec.accept` that allows this Talos, if it is the release after the newest known one.
+    pub fn acceptance(self) -> Option<Acceptance> {
+        let entry = || Acceptance::new(Acceptance::UNTESTED_TALOS, self.to_string());
+        (self == NEWEST_TALOS.next()).then(entry)
+    }
+
+    /// Says why a cluster with these entries in `spec.accept` may not have this Talos.
+    pub fn unsupported(self, accepted: &[Acceptance]) -> Option<String> {
+        let range = format!("Ichor supports Talos {OLDEST_TALOS} to {NEWEST_TALOS}");
+        match self.acceptance() {
+            Some(entry) if accepted.contains(&entry) => None,
+            Some(entry) => Some(format!(
+                "{range}. To use {self} anyway, add {entry} to spec.accept of the TalosCluster: --untested-talos {self} of ichor cluster accept or ichor adopt does that"
+            )),
+            None => (!self.is_known_talos()).then_some(range),
+        }
     }
 }
 
@@ -97,9 +125,7 @@ pub fn is_older(version: &str, than: &str) -> bool {
 /// Returns the Talos release with which a machine was booted and the contract of its cluster if the release is too old for the contract. Such
 /// a machine rejects its first configuration.
 pub fn too_old(booted: &str, cluster: &TalosClusterSpec) -> Option<(Minor, Minor)> {
-    let contract = cluster.version_contract.as_ref();
-    let contract = contract.map_or(cluster.talos_version.clone(), |it| format!("{it}.0"));
-    let releases = Minor::of(booted).zip(Minor::of(&contract));
+    let releases = Minor::of(booted).zip(Minor::of_release(contract_of(cluster)));
     releases.filter(|(booted, contract)| booted < contract)
 }
 
@@ -139,6 +165,7 @@ mod tests {
             (12, 30, 35),
             (13, 31, 36),
             (14, 32, 37),
+            (15, 33, 38),
         ] {
             let talos = Minor::new(1, talos);
             assert_eq!(
@@ -151,6 +178,8 @@ mod tests {
             );
             assert!(talos.is_known_talos());
         }
-        assert!(!Minor::new(1, 8).is_known_talos() && !Minor::new(1, 15).is_known_talos());
+        assert!(!Minor::new(1, 8).is_known_talos() && !Minor::new(1, 16).is_known_talos());
+        let newest = ichor_machineconfig::CONTRACTS.last().copied();
+        assert_eq!(newest.and_then(Minor::of_release), Some(NEWEST_CONTRACT));
     }
 }

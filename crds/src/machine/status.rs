@@ -78,6 +78,9 @@ pub struct TalosMachineStatus {
     /// Time when the machine was first found to run the rendered configuration. Without this time or appliedAt, every change requires an acceptance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub matched_at: Option<Time>,
+    /// Settings in the configuration of the machine that are unknown to Ichor, or to an older Talos.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settings: Option<Box<SettingsRecord>>,
     /// Hash of the cluster's keys in the configuration of a control plane.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
@@ -131,6 +134,28 @@ pub struct TalosMachineStatus {
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
+}
+
+/// Names of settings in the configuration that a machine runs. Their values may be secret.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SettingsRecord {
+    /// Fields and documents that this version of Ichor does not know. The machine keeps them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(length(max = 256)))]
+    pub unknown: Vec<String>,
+    /// Those that an earlier version of Ichor did not know, until the machine matches its objects. Removing one requires an acceptance.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(length(max = 256)))]
+    pub formerly_unknown: Vec<String>,
+    /// Oldest minor release of Talos that has all known settings, such as v1.14. Absent if every supported release has them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 16))]
+    pub minimum_talos: Option<String>,
+    /// One setting that requires this release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 256))]
+    pub newest: Option<String>,
 }
 
 /// Record of a change after which a machine must remain ready.

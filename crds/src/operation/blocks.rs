@@ -31,6 +31,9 @@ pub struct TalosUpgrade {
     /// Upgrades the machines without evicting their Pods first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub no_drain: Option<bool>,
+    /// Lets machines go back one minor release (default false). Requires the verb update on the TalosCluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub downgrade: Option<bool>,
 }
 
 /// Upgrade of Kubernetes, component by component.

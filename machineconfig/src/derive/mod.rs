@@ -24,12 +24,13 @@ pub struct Setting {
     value: Option<Value>,
 }
 
-/// Returns the settings with which `base` gets the meaning of `target`. Documents of unknown kinds are left out, because no patch can
-/// contain them.
+/// Returns the settings with which `base` gets the meaning of `target`. Unknown settings are left out, because machines keep them
+/// without a patch.
 pub fn derive(base: &Config, target: &Config) -> Vec<Setting> {
     let find = |config: &Config, id: &Id| {
         let mut documents = config.documents.iter();
-        documents.find(|it| it.id == *id).map(normalize::of)
+        let document = documents.find(|it| it.id == *id)?;
+        Some(normalize::known_part(&id.kind_entry()?.ty, &document.value))
     };
     let removed = base.documents.iter();
     let removed = removed.filter(|it| target.documents.iter().all(|other| other.id != it.id));

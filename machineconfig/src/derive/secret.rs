@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 /// Parts of the names of fields and arguments whose values are secret, in lower case and without punctuation.
-const WORDS: [&str; 13] = [
+const WORDS: [&str; 14] = [
     "accesskey",
     "apikey",
     "authkey",
@@ -17,10 +17,11 @@ const WORDS: [&str; 13] = [
     "talosconfig",
     "talosenvironment",
     "token",
+    "userdata",
 ];
 
 /// Fields that are secret, or that contain free text.
-const FIELDS: [&str; 14] = [
+const FIELDS: [&str; 15] = [
     "apiUrl",
     "args",
     "auth",
@@ -30,6 +31,7 @@ const FIELDS: [&str; 14] = [
     "environment",
     "extraManifestHeaders",
     "headers",
+    "kubeconfig",
     "manifest",
     "pod",
     "pods",

@@ -1,20 +1,23 @@
 //! The operations of a JSON patch (RFC 6902), with limits, because nested copies could grow without end.
 
 use super::Missing;
-use crate::Error;
 use crate::config::{Config, Document};
 use crate::limits::{MAP, MAX_BYTES, MAX_DEPTH, MAX_PATCH_NODES};
 use crate::yaml::Node;
+use crate::{Allowed, Error};
 use json_patch::jsonptr::Pointer;
 use json_patch::{PatchErrorKind, PatchOperation, ReplaceOperation};
 use serde_json::Value;
 
 /// There is always at least one operation.
 #[derive(Clone)]
-pub(super) struct Operations(Vec<PatchOperation>);
+pub(super) struct Operations {
+    all: Vec<PatchOperation>,
+    allowed: Allowed,
+}
 
 impl Operations {
-    pub fn read(items: &[Node]) -> Result<Self, Error> {
+    pub fn read(items: &[Node], allowed: &Allowed) -> Result<Self, Error> {
         if items.is_empty() {
             return Err(Error::EmptyPatch);
         }
@@ -22,12 +25,15 @@ impl Operations {
         let read = numbered.map(|(item, number)| {
             serde_json::from_value(item.to_value()).map_err(|_| Error::BadOperation { number })
         });
-        Ok(Self(read.collect::<Result<_, _>>()?))
+        Ok(Self {
+            all: read.collect::<Result<_, _>>()?,
+            allowed: allowed.clone(),
+        })
     }
 
     /// The values that the operations write.
     pub fn values(&self) -> impl Iterator<Item = &Value> {
-        self.0.iter().filter_map(|operation| match operation {
+        self.all.iter().filter_map(|operation| match operation {
             PatchOperation::Add(it) => Some(&it.value),
             PatchOperation::Replace(it) => Some(&it.value),
             _ => None,
@@ -36,11 +42,14 @@ impl Operations {
 
     pub fn apply(&self, config: Config, missing: &mut Vec<Missing>) -> Result<Config, Error> {
         let documents = config.documents.len();
-        let Ok([Document { mut value, .. }]) = <[_; 1]>::try_from(config.documents) else {
+        let Ok([document]) = <[_; 1]>::try_from(config.documents) else {
             return Err(Error::JsonPatchOnDocuments { documents });
         };
+        // An earlier patch may have set unknown fields.
+        let allowed = self.allowed.beside(&document);
+        let mut value = document.value;
         let mut written = (0, 0);
-        for (operation, number) in self.0.iter().zip(1..) {
+        for (operation, number) in self.all.iter().zip(1..) {
             // Parses operations separately, so that the error contains the number.
             let done = weigh(operation, &value, &mut written)
                 .and_then(|()| carry_out(operation, &mut value));
@@ -64,7 +73,7 @@ impl Operations {
             });
         }
         let node = Node::from_value(&value);
-        Config::new(vec![Document::read_known(&node)?])
+        Config::new(vec![Document::read(&node, &allowed)?])
     }
 }
 

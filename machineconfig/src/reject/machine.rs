@@ -36,13 +36,12 @@ pub(super) fn check(document: &Document, is_worker: bool, found: &mut Vec<Findin
     }
 }
 
+const BYTES: &str = "a number of bytes, such as \"8589934592\" for 8 GiB";
+
 /// The arguments that Ichor reads as numbers, and whose programs do not start with anything else.
-const NUMBERS: [(&str, &str, &str); 3] = [
-    (
-        MAIN,
-        "cluster.etcd.extraArgs.quota-backend-bytes",
-        "a number of bytes, such as \"8589934592\" for 8 GiB",
-    ),
+const NUMBERS: [(&str, &str, &str); 4] = [
+    (MAIN, "cluster.etcd.extraArgs.quota-backend-bytes", BYTES),
+    ("EtcdMemberConfig", "extraArgs.quota-backend-bytes", BYTES),
     (MAIN, "cluster.apiServer.extraArgs.secure-port", "a port"),
     ("KubeAPIServerConfig", "extraArgs.secure-port", "a port"),
 ];

@@ -4,6 +4,7 @@
 mod cluster;
 mod draft;
 mod error;
+mod etcd;
 mod install;
 mod machine;
 mod network;
@@ -96,20 +97,19 @@ pub fn render_noting(input: &Input<'_>) -> Result<(Config, Vec<Skipped>), Render
     if !input.patches.is_empty() {
         input.running.keep_upgrades(&mut config);
     }
+    etcd::move_ca(&mut config, input.running.config, input.secrets)?;
     Ok((config, skipped))
 }
 
 fn draft(input: &Input<'_>) -> Result<Draft, RenderError> {
-    let spec = &input.cluster.spec;
-    let contract = spec.version_contract.as_ref();
-    let contract = contract.unwrap_or(&spec.talos_version);
+    let contract = sample::contract_of(&input.cluster.spec);
     let role = input.machine.role.ok_or(RenderError::Machine {
         field: "spec.role",
         problem: "is required: controlplane or worker",
     })?;
     let control_plane = role == MachineRole::ControlPlane;
-    let draft = sample::minor(contract).and_then(|minor| Draft::new(minor, control_plane));
+    let draft = crate::schema::minor(contract).and_then(|minor| Draft::new(minor, control_plane));
     draft.ok_or_else(|| RenderError::Contract {
-        contract: contract.clone(),
+        contract: contract.to_owned(),
     })
 }

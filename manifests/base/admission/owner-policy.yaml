@@ -53,7 +53,7 @@ spec:
   policyName: ichor-owners
   validationActions: [Deny, Audit]
 ---
-# The image of an upgrade gives root access to the machines, like the install image of the cluster.
+# The image of an upgrade gives root access to the machines, like the install image of the cluster. An older release may have known flaws.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -79,6 +79,14 @@ spec:
     messageExpression: >-
       'user "' + request.userInfo.username + '" cannot set spec.talosUpgrade.image: requires verb "update" on talosclusters.ichor.maesh.dev "' +
       object.spec.clusterRef.name + '" (granted by role ichor-admin). Remove the field to use the image of the cluster'
+  - expression: >-
+      !object.spec.?talosUpgrade.?downgrade.orValue(false) ||
+      authorizer.group('ichor.maesh.dev').resource('talosclusters').namespace(request.namespace)
+      .name(object.spec.clusterRef.name).check('update').allowed()
+    reason: Forbidden
+    messageExpression: >-
+      'user "' + request.userInfo.username + '" cannot downgrade Talos: requires verb "update" on talosclusters.ichor.maesh.dev "' +
+      object.spec.clusterRef.name + '" (granted by role ichor-admin)'
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

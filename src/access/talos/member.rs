@@ -14,7 +14,8 @@ use ichor_core::config::configuration::{hash, kubernetes_version};
 use ichor_core::config::install_settings::InstallSettings;
 use ichor_core::config::risks::cluster_settings;
 use ichor_core::machines::{
-    ControlPlaneSettings, Discovered, RunningConfiguration, Trace, control_plane_keys, is_same,
+    ControlPlaneSettings, Discovered, RunningConfiguration, Trace, control_plane_keys,
+    first_settings_record, is_same,
 };
 use ichor_core::node::calls::Answer;
 use ichor_core::node::health::Etcd;
@@ -139,6 +140,9 @@ pub(super) fn configuration(
         kubernetes_version: version.and_then(|version| field(version, 64)),
         install: Box::new(install),
         control_plane: of_control_plane.map(|it| Box::new(control_plane_settings(it))),
+        settings: config
+            .as_ref()
+            .map(|it| Box::new(first_settings_record(it))),
         lacks_rbac: config.as_ref().is_some_and(lacks_rbac),
         keys,
     }

@@ -3,29 +3,40 @@
 use super::Adoption;
 use super::write::patch_secret;
 use crate::actions::credentials::write_private;
-use crate::actions::validate::find_files;
+use crate::actions::validate::{ENCRYPTED, find_files, unread_patches};
 use crate::runtime::{encode, file};
 use anyhow::{Context as _, ensure};
+use ichor_certs::file::{self as text, FileError};
 use ichor_core::setup::adopt::OwnFile;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-/// Reads the YAML and JSON files below a folder, in the order of their paths.
-pub fn read_patches(folder: &Path) -> anyhow::Result<Vec<OwnFile>> {
+/// Reads the YAML and JSON files below a folder, in the order of their paths. Also returns a note for each file that may have a patch, and is
+/// not read.
+pub fn read_patches(folder: &Path) -> anyhow::Result<(Vec<OwnFile>, Vec<String>)> {
     ensure!(folder.is_dir(), "{} is not a folder", folder.display());
-    let (paths, _) = find_files(&[folder.to_owned()])?;
+    let (paths, others) = find_files(&[folder.to_owned()])?;
+    let mut unread = unread_patches(&paths, &others);
     ensure!(
-        !paths.is_empty(),
+        !paths.is_empty() || !unread.is_empty(),
         "{} has no file whose name ends with .yaml, .yml or .json",
         folder.display()
     );
-    let files = paths.iter().map(|path| {
-        let text = file::input(path, "patch")?;
-        let path = file::name(path.strip_prefix(folder).unwrap_or(path));
-        Ok(OwnFile { path, text })
-    });
-    files.collect()
+    let mut files = Vec::new();
+    for path in &paths {
+        let bytes = file::input_bytes(path);
+        if bytes.is_ok_and(|bytes| matches!(text::read(&bytes), Err(FileError::Encrypted))) {
+            unread.push(format!("{} {ENCRYPTED}", file::name(path)));
+            continue;
+        }
+        files.push(OwnFile {
+            text: file::input(path, "patch")?,
+            path: file::name(path.strip_prefix(folder).unwrap_or(path)),
+        });
+    }
+    let notes = unread.iter().map(|why| format!("not kept: {why}"));
+    Ok((files, notes.collect()))
 }
 
 /// Writes the objects into a folder, and the Secrets into its folder `secrets`, which only the owner can read and Git ignores. Returns the

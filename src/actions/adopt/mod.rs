@@ -18,7 +18,7 @@ pub use write::write;
 use crate::runtime::clock;
 use ichor_certs::SecretsBundle;
 use ichor_core::setup::adopt::{self, Input, Member, OwnFile, Plan, Stored};
-use ichor_crds::{AccessMode, MachineRole};
+use ichor_crds::{Acceptance, AccessMode, MachineRole};
 use ichor_machineconfig::{Keys, Secrets};
 use ichor_talos::{Credential, Dialer};
 use kube::Client;
@@ -43,6 +43,8 @@ pub struct Request {
     pub access: Option<AccessMode>,
     /// The patch files to keep where they explain what machines run.
     pub files: Vec<OwnFile>,
+    /// The entry of `spec.accept` that allows a Talos that Ichor does not know.
+    pub untested_talos: Option<Acceptance>,
 }
 
 impl fmt::Debug for Request {
@@ -146,6 +148,7 @@ pub async fn plan(
         stored: &stored,
         files: &request.files,
         only_adds,
+        untested_talos: request.untested_talos.as_ref(),
     });
     let mut plan = planned.map_err(|mut blocked| {
         blocked.append(&mut unread);

@@ -8,7 +8,8 @@ use ichor_core::config::target::applies;
 use ichor_core::config::target::blank;
 use ichor_crds::text::quoted;
 use ichor_crds::{
-    LocalReference, MachineTarget, TalosConfigPatch, TalosConfigPatchSpec, TalosMachine,
+    ALLOW_UNKNOWN, LocalReference, MachineTarget, TalosConfigPatch, TalosConfigPatchSpec,
+    TalosMachine,
 };
 use ichor_machineconfig::{Error, Typos};
 use kube::api::{ObjectMeta, PostParams};
@@ -172,12 +173,22 @@ fn decode(
         let defect = format!("spec.patch: {typo}");
         return Err(PatchError::Invalid(quoted(&name, SHOWN), defect));
     }
+    let given = patch.clone();
     patch.metadata = ObjectMeta {
         name: Some(name),
         labels: patch.metadata.labels,
         ..ObjectMeta::default()
     };
+    copy_allowed(&given, &mut patch);
     Ok(patch)
+}
+
+/// Copies the one annotation that is a part of the meaning of a patch.
+pub(super) fn copy_allowed(from: &TalosConfigPatch, to: &mut TalosConfigPatch) {
+    if let Some(names) = from.annotations().get(ALLOW_UNKNOWN) {
+        to.annotations_mut()
+            .insert(ALLOW_UNKNOWN.to_owned(), names.clone());
+    }
 }
 
 /// Writes the path of a field as Kubernetes does.
@@ -235,6 +246,7 @@ async fn dry_run(client: &Client, patch: &TalosConfigPatch) -> Result<(), Action
         return object::create(client, patch, true).await.map(drop);
     };
     stored.spec = patch.spec.clone();
+    copy_allowed(patch, &mut stored);
     let params = PostParams {
         dry_run: true,
         field_manager: Some(object::FIELD_MANAGER.to_owned()),

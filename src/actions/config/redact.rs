@@ -13,6 +13,7 @@ const HIDDEN: &str = "(hidden)";
 /// Writes a configuration as YAML. It shows only the texts that the configuration `public` has in the same places, and no
 /// `concealed` numbers or keys.
 pub fn write(config: &Config, public: &Config, concealed: &Concealed) -> String {
+    let config = config.clone().hide_unknown();
     let texts = config.documents().iter().map(|document| {
         let mut others = public.documents().iter();
         let other = others.find(|it| it.kind() == document.kind() && it.name() == document.name());

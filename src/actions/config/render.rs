@@ -7,7 +7,7 @@ use ichor_core::config::patch_text::concealed_from_reader;
 use ichor_machineconfig::{Config, Difference, Secrets, protected_changes};
 
 /// Renders the configuration of a machine. `current` is the one that it runs, if it was read. Without `secrets`, placeholders take their
-/// place. Like the controller, it keeps documents that Ichor does not know [keep-unknown-documents].
+/// place. Like the controller, it keeps settings that Ichor does not know [keep-unknown-documents].
 pub fn render(
     objects: &Objects,
     current: Option<&Config>,

@@ -1,5 +1,6 @@
 //! Stores a plain Talos patch as a TalosConfigPatch.
 
+use super::patch::copy_allowed;
 use crate::actions::error::ActionError;
 use crate::actions::object;
 use ichor_crds::{LocalReference, MachineTarget, TalosConfigPatch, TalosConfigPatchSpec};
@@ -71,7 +72,11 @@ impl Wanted {
             patch: self.text,
             secret_ref: None,
         };
-        Ok(TalosConfigPatch::new(&self.name, spec))
+        let mut patch = TalosConfigPatch::new(&self.name, spec);
+        if let Some(stored) = stored {
+            copy_allowed(stored, &mut patch);
+        }
+        Ok(patch)
     }
 }
 

@@ -69,6 +69,7 @@ impl Init {
                 bundle: Some(self.keys.text.clone()),
                 access: Some(AccessMode::OwnCluster),
                 files: Vec::new(),
+                untested_talos: None,
             };
             match Box::pin(adopt::adopt(client, &self.dialer, &request)).await {
                 Ok(plan) => break plan,

@@ -1,6 +1,6 @@
 //! Moves the patches in files.
 
-use crate::actions::validate::find_files;
+use crate::actions::validate::{ENCRYPTED, find_files, unread_patches};
 use crate::runtime::file::{input_bytes, is_standard_input, name};
 use anyhow::{Context as _, Result, ensure};
 use ichor_certs::file::{self, FileError};
@@ -28,7 +28,9 @@ impl Files {
             "standard input cannot be rewritten; save it as a file"
         );
         let (mut files, mut saved) = (Vec::new(), Vec::new());
-        for path in find_files(paths)?.0 {
+        let (found, others) = find_files(paths)?;
+        report.unread.extend(unread_patches(&found, &others));
+        for path in found {
             let bytes = input_bytes(&path).with_context(|| format!("reading {}", name(&path)))?;
             let path = path.strip_prefix(".").unwrap_or(&path).to_owned();
             match file::read(&bytes).map(|_| Saved::read(&bytes)) {
@@ -37,11 +39,12 @@ impl Files {
                     files.push(File { path, text });
                     saved.push(one);
                 }
-                Err(FileError::Encrypted) => report.notes.push(format!(
-                    "{} is encrypted with SOPS, and is neither moved nor part of the proof; if it has a patch, decrypt it first",
-                    name(&path)
-                )),
-                Ok(None) => report.refusals.push(format!("{}: save it as UTF-8", name(&path))),
+                Err(FileError::Encrypted) => {
+                    report.unread.push(format!("{} {ENCRYPTED}", name(&path)));
+                }
+                Ok(None) => report
+                    .refusals
+                    .push(format!("{}: save it as UTF-8", name(&path))),
                 Err(error) => report.refusals.push(format!("{}: {error}", name(&path))),
             }
         }
@@ -66,7 +69,10 @@ impl Files {
         }
         let patches = report.converted + report.kept + report.unchanged;
         ensure!(
-            patches > 0 || !outputs.is_empty() || !report.refusals.is_empty(),
+            patches > 0
+                || !outputs.is_empty()
+                || !report.unread.is_empty()
+                || !report.refusals.is_empty(),
             "no patch was found; check the path, and that the names of the files end with .yaml, .yml or .json"
         );
         Ok(Self(outputs))

@@ -1,5 +1,6 @@
 //! Moves the stored patches of a cluster.
 
+use super::command_lines::command_lines;
 use crate::actions::cluster::find_cluster;
 use crate::actions::config::{read_cluster, read_secrets, store_patch};
 use crate::actions::error::bounded;
@@ -7,6 +8,7 @@ use crate::actions::object;
 use anyhow::{Context as _, Result};
 use ichor_core::config::migrate::{CONTRACT, Options, Report, Subject, plan};
 use ichor_crds::{TalosCluster, TalosConfigPatch};
+use ichor_talos::Dialer;
 use kube::api::Patch;
 use kube::{Client, ResourceExt as _};
 use serde_json::json;
@@ -25,6 +27,7 @@ impl Stored {
         client: &Client,
         namespace: &str,
         name: &str,
+        dialer: &Dialer,
         options: &Options,
         report: &mut Report,
     ) -> Result<Self> {
@@ -44,6 +47,10 @@ impl Stored {
             patches: &labelled.collect::<Vec<_>>(),
         };
         let plan = plan(&subject, options, report);
+        if report.changes_command_line {
+            let compared = command_lines(client, &objects.cluster, &objects.machines, dialer);
+            report.warnings.extend(Box::pin(compared).await);
+        }
         let added = plan.added.into_iter().map(|mut patch| {
             patch.metadata.namespace = Some(namespace.to_owned());
             (patch, None)

@@ -3,7 +3,8 @@
 use super::{planned, readings};
 use crate::actions::rows::visible;
 use crate::runtime::clock;
-use ichor_core::operations::preflight::{self, Facts};
+use ichor_core::cluster::skew::Running;
+use ichor_core::operations::preflight::{self, Facts, Hold};
 use ichor_core::operations::steps::Step;
 use ichor_core::operations::{Batch, Kind, Procedure, Request};
 use ichor_core::support::text::listed;
@@ -28,6 +29,10 @@ pub struct Preview {
     pub power_cycled: Vec<String>,
     /// What would stop the operation or delay it, and what it risks.
     pub warnings: Vec<String>,
+    /// Those of the warnings that stop the operation unless a person confirms them.
+    pub to_confirm: Vec<String>,
+    /// The versions of Kubernetes that the machines run, by their names for people.
+    pub kubernetes: BTreeMap<String, String>,
     /// The entries of `spec.accept` and of `spec.confirmDataLoss` that the warnings need.
     consent: (Vec<Acceptance>, Vec<String>),
 }
@@ -128,6 +133,21 @@ pub async fn preview(
         .warnings
         .extend(texts.iter().map(|text| visible(text)));
     preview.consent = preflight::consent(&findings);
+    let mut held = findings;
+    held.retain(|finding| {
+        matches!(
+            finding.hold,
+            Hold::UntilAccepted(_) | Hold::UntilConfirmed(_)
+        )
+    });
+    preview.to_confirm = preflight::texts(&held)
+        .iter()
+        .map(|text| visible(text))
+        .collect();
+    let version = |machine: &TalosMachine| {
+        Some((machine.label(), Running::of(machine).kubernetes?.to_owned()))
+    };
+    preview.kubernetes = machines.iter().filter_map(version).collect();
     let images = readings.components.into_iter().flat_map(|all| all.images);
     preview
         .images

@@ -161,9 +161,15 @@ pub fn steps(operation: &TalosOperation, now: Timestamp) -> Vec<Step> {
     let width = width.max().unwrap_or_default();
     let stage = stage_title(operation).filter(|_| Kind::of(&operation.spec).is_rollout());
     let prefix = stage.map_or_else(String::new, |title| format!("{}: ", visible(&title)));
+    let failure = super::state::failure(operation);
     let step = |machine: &MachineOperationStatus| {
         let (name, doing) = (name(machine), visible(state(operation, machine)));
-        let message = visible(machine.message.as_deref().unwrap_or_default());
+        // The failure of the operation is shown by itself.
+        let is_repeated = |text: &&str| {
+            machine.failed == Some(true) && failure.is_some_and(|all| all.contains(text))
+        };
+        let message = machine.message.as_deref().filter(|text| !is_repeated(text));
+        let message = visible(message.unwrap_or_default());
         let time = time(machine, now).unwrap_or_default();
         let line = format!("{prefix}{name:width$}   {doing:9}   {time:5}   {message}");
         Step {

@@ -71,6 +71,7 @@ impl NodeRequest<'_> {
 
 /// What a person requests for a whole cluster. Each kind takes the fields that it has.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct ClusterRequest {
     /// The version to upgrade to, with its `v`.
     pub version: String,
@@ -88,6 +89,8 @@ pub struct ClusterRequest {
     pub no_drain: bool,
     /// Whether machines reboot through their firmware.
     pub power_cycle: bool,
+    /// Whether machines may go back one minor release of Talos.
+    pub downgrade: bool,
 }
 
 impl ClusterRequest {
@@ -124,6 +127,7 @@ impl ClusterRequest {
                     target,
                     power_cycle,
                     no_drain,
+                    downgrade: self.downgrade.then_some(true),
                 });
             }
             OperationKind::KubernetesUpgrade => {

@@ -112,6 +112,9 @@ impl Plan {
     /// Describes the operation of a [`crate::actions::operation::ClusterRequest`].
     pub fn of_cluster(operation: TalosOperation, cluster: &TalosCluster) -> Self {
         let (text, action) = match Request::of(&operation.spec) {
+            Request::TalosUpgrade(block) if block.downgrade == Some(true) => {
+                (talos(cluster, block), "downgrade them")
+            }
             Request::TalosUpgrade(block) => (talos(cluster, block), "upgrade them"),
             Request::KubernetesUpgrade(block) => {
                 (kubernetes(cluster, &block.version), "upgrade it")
@@ -168,8 +171,13 @@ fn gates(cluster: &TalosCluster) -> &'static str {
 }
 
 fn talos(cluster: &TalosCluster, block: &TalosUpgrade) -> String {
+    let verb = if block.downgrade == Some(true) {
+        "downgrades"
+    } else {
+        "upgrades"
+    };
     format!(
-        "Ichor upgrades machines of cluster {} to Talos {} in this order. A batch starts when the one before it is back{}.{}",
+        "Ichor {verb} machines of cluster {} to Talos {} in this order. A batch starts when the one before it is back{}.{}",
         cluster.name_any(),
         block.version,
         gates(cluster),
@@ -276,6 +284,14 @@ fn spec_change(spec: &TalosClusterSpec, args: &TalosUpgrade) -> String {
     // In the TalosCluster, the image would be a request for all other machines [keep-what-runs].
     if args.image.is_some() && args.target.is_some() {
         return " Afterwards, name the image in spec.install of these TalosMachines.".to_owned();
+    }
+    // The other machines keep their release.
+    let is_partial = args.downgrade == Some(true) && args.target.is_some();
+    if is_partial && spec.talos_version != args.version {
+        return format!(
+            " Once all machines run it, change spec.talosVersion to {} in the TalosCluster.",
+            args.version
+        );
     }
     let version = (spec.talos_version != args.version)
         .then(|| format!("spec.talosVersion to {}", args.version));

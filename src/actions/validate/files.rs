@@ -66,6 +66,49 @@ pub fn find_files(paths: &[PathBuf]) -> Result<(Vec<PathBuf>, Vec<PathBuf>)> {
     Ok((files, others))
 }
 
+/// Follows the name of a file that SOPS has encrypted.
+pub const ENCRYPTED: &str = "is encrypted with SOPS; if it has a patch, decrypt it first";
+
+/// Describes the `others` of [`find_files`] that may have Talos patches: templates, and links that lead to more `files`, or nowhere.
+pub fn unread_patches(files: &[PathBuf], others: &[PathBuf]) -> Vec<String> {
+    let read: HashSet<PathBuf> = files.iter().map(|it| canonical(it)).collect();
+    let is_missed =
+        |path: &Path| is_template(path) || (has_objects(path) && !read.contains(&canonical(path)));
+    let unread = others
+        .iter()
+        .filter(|path| !is_hidden(path))
+        .filter_map(|path| {
+            let why = if !path.exists() {
+                "is a link that leads nowhere; correct or remove it"
+            } else if is_template(path) {
+                "is a template; render it to a file whose name ends with .yaml"
+            } else if path.is_symlink() && path.is_dir() {
+                // A folder that cannot be listed may have patches.
+                let mut behind = walk(WalkDir::new(path).follow_links(true));
+                if behind.all(|entry| entry.is_ok_and(|it| !is_missed(it.path()))) {
+                    return None;
+                }
+                "is a link to a folder, which is not followed; name that folder itself"
+            } else {
+                return None;
+            };
+            Some(format!(
+                "{} {why}",
+                name(path.strip_prefix(".").unwrap_or(path))
+            ))
+        });
+    unread.collect()
+}
+
+fn is_template(path: &Path) -> bool {
+    let extension = path.extension().unwrap_or_default();
+    let mut known = [
+        "gotmpl", "j2", "jinja", "jinja2", "template", "tftpl", "tmpl", "tpl",
+    ]
+    .iter();
+    known.any(|it| extension.eq_ignore_ascii_case(it)) && path.is_file()
+}
+
 fn walk(folder: WalkDir) -> impl Iterator<Item = walkdir::Result<DirEntry>> {
     let is_entered =
         |it: &DirEntry| it.depth() == 0 || !is_hidden(it.path()) || !it.path().is_dir();

@@ -11,7 +11,7 @@ mod skipped;
 #[cfg(test)]
 mod tests;
 
-pub use files::{Source, find_files, read};
+pub use files::{ENCRYPTED, Source, find_files, read, unread_patches};
 pub use load::{Loaded, load, secret_names};
 pub use report::{Finding, Problem, Report, Severity};
 pub use single::check_object;

@@ -19,6 +19,7 @@ use kube::ResourceExt as _;
 pub fn machine_view(machine: &TalosMachine, assessment: &Assessment) -> View {
     let conditions = machine.status.as_ref().map_or(&[][..], |it| &it.conditions);
     let mut rows = machine_rows(machine);
+    rows.extend(disks(machine));
     rows.extend(state_rows(assessment));
     rows.extend(health_row(conditions, assessment));
     rows.extend(other_conditions(conditions));
@@ -52,7 +53,6 @@ pub fn with_vitals(view: View, vitals: View, machine: &TalosMachine) -> View {
 pub fn machine_rows(machine: &TalosMachine) -> Vec<rows::Row> {
     let spec = &machine.spec;
     let status = machine.status.clone().unwrap_or_default();
-    let hardware = status.hardware.unwrap_or_default();
     let role = spec.role.map_or("no role", role_name);
     let cluster = spec.cluster_ref.as_ref();
     let cluster = cluster.map_or_else(
@@ -80,17 +80,26 @@ pub fn machine_rows(machine: &TalosMachine) -> Vec<rows::Row> {
     if let Some(runs) = status.running_image.as_deref() {
         rows.extend(image(runs, has_other_image(machine)));
     }
+    if let Some(settings) = status.settings.as_ref().filter(|it| !it.unknown.is_empty()) {
+        let paths = settings.unknown.iter();
+        rows.push(list(
+            "unknown",
+            paths.map(|path| format!("{} (kept)", visible(path))),
+        ));
+    }
     rows.extend(
         spec.upgrade_hold
             .as_deref()
             .map(|it| row("on hold", visible(it))),
     );
-    if !hardware.disks.is_empty() {
-        let disks = hardware.disks.iter();
-        let disks = disks.map(|disk| rows::volume(&disk.path, disk.size, disk.model.as_deref()));
-        rows.push(list("disks", disks));
-    }
     rows
+}
+
+fn disks(machine: &TalosMachine) -> Option<rows::Row> {
+    let all = &machine.status.as_ref()?.hardware.as_ref()?.disks;
+    let disks = all.iter();
+    let disks = disks.map(|disk| rows::volume(&disk.path, disk.size, disk.model.as_deref()));
+    (!all.is_empty()).then(|| list("disks", disks))
 }
 
 /// Whether the specs have another image than the machine runs.

@@ -1,8 +1,10 @@
 //! The flags and the help text of `ichor adopt`.
 
+use crate::actions::acceptance::untested_talos;
 use crate::cli::cluster::Access;
 use crate::cli::connect::ConnectArgs;
 use crate::runtime::names;
+use ichor_crds::Acceptance;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
@@ -65,6 +67,9 @@ pub struct AdoptArgs {
     /// Set driftPolicy: warnOnly, so that Ichor reports differences instead of changing configurations, and you can keep your present tool.
     #[arg(long, conflicts_with = "add_machine")]
     pub observe: bool,
+    /// Also adopt machines with this release of Talos, which follows the newest one that Ichor knows.
+    #[arg(long, value_name = "RELEASE", value_parser = untested_talos, conflicts_with = "add_machine")]
+    pub untested_talos: Option<Acceptance>,
     /// Only show the plan.
     #[arg(long)]
     pub dry_run: bool,

@@ -16,7 +16,7 @@ use crate::cli::screen::{Label, Line, Screen};
 use crate::cli::{errors, output};
 use crate::runtime::{api_server, clock, file};
 use anyhow::Context as _;
-use ichor_core::setup::adopt::{Cause, Plan};
+use ichor_core::setup::adopt::{Cause, OwnFile, Plan};
 use ichor_crds::{DriftPolicy, TalosCluster};
 use ichor_talos::{Credential, PORT, Talosconfig};
 use kube::{Api, Client};
@@ -30,11 +30,14 @@ pub async fn run(args: &AdoptArgs) -> anyhow::Result<Outcome> {
     let kubernetes = connected.as_ref();
     let kubernetes = kubernetes.map(|(client, roots)| Kubernetes { client, roots });
     let client = kubernetes.map(|it| it.client);
-    let request = request(args, client).await?;
+    let files = args.patches.as_deref().map(adopt::read_patches);
+    let (files, unread) = files.transpose()?.unwrap_or_default();
+    let request = request(args, client, files).await?;
     screen.show_spinner("reading the machines");
     let adoption = Box::pin(adopt::plan(kubernetes, &dialer(), &request)).await;
     screen.clear_spinner();
     let mut adoption = adoption?;
+    adoption.plan.notes.extend(unread);
     if args.observe {
         observe(&mut adoption.plan)?;
     }
@@ -146,7 +149,11 @@ async fn connect(
     }
 }
 
-async fn request(args: &AdoptArgs, client: Option<&Client>) -> anyhow::Result<Request> {
+async fn request(
+    args: &AdoptArgs,
+    client: Option<&Client>,
+    files: Vec<OwnFile>,
+) -> anyhow::Result<Request> {
     let bundle = args.bundle.as_deref();
     let bundle = bundle.map(|path| file::input(path, "secrets bundle"));
     let bundle = bundle.transpose()?;
@@ -157,9 +164,9 @@ async fn request(args: &AdoptArgs, client: Option<&Client>) -> anyhow::Result<Re
         (None, _, Some(bundle)) if !uses_talosconfig(args) => from_bundle(args, bundle)?,
         (_, _, bundle) => from_talosconfig(args, bundle).await?,
     };
-    let files = args.patches.as_deref().map(adopt::read_patches);
     Ok(Request {
-        files: files.transpose()?.unwrap_or_default(),
+        files,
+        untested_talos: args.untested_talos.clone(),
         cluster: args.cluster.clone(),
         namespace: args.connect.namespace.clone(),
         credential,

@@ -1,6 +1,6 @@
 //! `ichor cluster accept` [accept-risky-changes].
 
-use crate::actions::acceptance::{self, Pending, describe};
+use crate::actions::acceptance::{self, Pending, describe, untested_talos};
 use crate::actions::rows::{self, visible};
 use crate::cli::answers::Answers;
 use crate::cli::connect::KubeArgs;
@@ -8,6 +8,7 @@ use crate::cli::outcome::Outcome;
 use crate::cli::scope::{self, ClusterName};
 use crate::cli::screen::{Label, Line, Screen};
 use ichor_core::support::text::listed;
+use ichor_crds::Acceptance;
 
 /// Arguments of `ichor cluster accept`.
 #[derive(Debug, clap::Args)]
@@ -20,6 +21,9 @@ pub struct AcceptArgs {
     /// Change nothing, and print spec.accept for the file of the TalosCluster.
     #[arg(long, conflicts_with = "yes")]
     print: bool,
+    /// Accept only this: machines may run this release of Talos, which follows the newest one that Ichor knows.
+    #[arg(long, value_name = "RELEASE", value_parser = untested_talos)]
+    untested_talos: Option<Acceptance>,
     #[command(flatten)]
     kube: KubeArgs,
 }
@@ -30,9 +34,14 @@ pub async fn accept(args: &AcceptArgs) -> anyhow::Result<Outcome> {
     let client = args.kube.client().await?;
     let name = &scope::or_only(&client, namespace, args.cluster.given()).await?;
     let (cluster, pending) = acceptance::pending(&client, namespace, name).await?;
+    let untested = args.untested_talos.as_ref();
+    let pending = untested.map_or(pending, |entry| Pending::only(&cluster, entry));
     let mut screen = Screen::new(args.print);
     if pending.changes.is_empty() {
-        let text = format!("no machine of cluster {name} is waiting for an acceptance");
+        let text = match untested {
+            Some(entry) => format!("cluster {name} accepts Talos {} already", entry.value),
+            None => format!("no machine of cluster {name} is waiting for an acceptance"),
+        };
         screen.print(&[Line::step(Label::Done, text)])?;
         return Ok(Outcome::Done);
     }

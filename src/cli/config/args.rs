@@ -7,7 +7,7 @@ use crate::runtime::names;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{Args, Subcommand, ValueEnum};
 use ichor_core::config::migrate::{CONTRACT, PARTS};
-use ichor_core::support::version::{Minor, NEWEST_TALOS, OLDEST_TALOS};
+use ichor_core::support::version::{Minor, NEWEST_CONTRACT, OLDEST_TALOS};
 use ichor_crds::MachineRole;
 use std::path::PathBuf;
 
@@ -269,10 +269,10 @@ fn contract(text: &str) -> Result<String, String> {
         .split('.')
         .take(2)
         .collect();
-    let minor = Minor::of(&format!("v{}.0", numbers.join("."))).filter(|it| it.is_known_talos());
-    minor
-        .map(|it| it.to_string())
-        .ok_or_else(|| format!("must be a release of Talos from {OLDEST_TALOS} to {NEWEST_TALOS}"))
+    let minor = Minor::of(&format!("v{}.0", numbers.join("."))).filter(|it| it.is_contract());
+    minor.map(|it| it.to_string()).ok_or_else(|| {
+        format!("must be a release of Talos from {OLDEST_TALOS} to {NEWEST_CONTRACT}")
+    })
 }
 
 fn new_contract(text: &str) -> Result<String, String> {

@@ -3,6 +3,7 @@
 use super::args::MigrateArgs;
 use super::{counted, print};
 use crate::actions::migrate;
+use crate::cli::connect::dialer;
 use ichor_core::config::migrate::{Options, PARTS, Report};
 use ichor_crds::text::escape_lines;
 use std::process::ExitCode;
@@ -19,8 +20,15 @@ pub(super) async fn migrate(args: &MigrateArgs) -> anyhow::Result<ExitCode> {
     let mut report = Report::default();
     let written = if let Some(cluster) = &args.cluster {
         let (client, namespace) = (args.kube.client().await?, args.kube.namespace());
-        let stored =
-            migrate::Stored::plan(&client, namespace, cluster, &options, &mut report).await?;
+        let stored = migrate::Stored::plan(
+            &client,
+            namespace,
+            cluster,
+            &dialer(),
+            &options,
+            &mut report,
+        )
+        .await?;
         if !show(&report, args.write)? {
             return Ok(ExitCode::FAILURE);
         }
@@ -38,6 +46,9 @@ pub(super) async fn migrate(args: &MigrateArgs) -> anyhow::Result<ExitCode> {
         written.map(|count| counted(count, "file"))
     };
     print(&match written {
+        _ if report.diff.is_empty() && !report.unread.is_empty() => {
+            "Nothing to change in what was read.\n".to_owned()
+        }
         _ if report.diff.is_empty() => "Nothing to change.\n".to_owned(),
         Some(written) => format!("Wrote {written}.\n"),
         None => "Nothing was changed; add --write.\n".to_owned(),
@@ -55,6 +66,8 @@ fn show(report: &Report, writes: bool) -> anyhow::Result<bool> {
     };
     for (label, lines) in [
         ("note: ", &report.notes),
+        ("warning: ", &report.warnings),
+        ("not read: ", &report.unread),
         ("refused: ", &report.refusals),
         (obstacle, &report.obstacles),
     ] {
@@ -71,19 +84,24 @@ fn show(report: &Report, writes: bool) -> anyhow::Result<bool> {
         "Patches: {converted} converted, {kept} kept in the old format, {unchanged} unchanged, {refused} refused.\n"
     );
     let may_go_on = report.refusals.is_empty() && (!writes || report.obstacles.is_empty());
+    let same = if report.has_exceptions {
+        "Apart from what is named above, the settings stay the same"
+    } else {
+        "The settings stay the same"
+    };
     let result = match (report.machines, report.roles) {
         _ if !may_go_on => "Nothing was changed.\n".to_owned(),
+        _ if !report.unread.is_empty() => {
+            "Nothing is proved for a machine that gets a patch that was not read.\n".to_owned()
+        }
         (0, 0) => String::new(),
         (0, roles) => format!(
-            "The settings stay the same for a sample machine of {}.\n",
+            "{same} for a sample machine of {}.\n",
             counted(roles, "role")
         ),
-        (machines, 0) => format!(
-            "The settings stay the same for {}.\n",
-            counted(machines, "machine")
-        ),
+        (machines, 0) => format!("{same} for {}.\n", counted(machines, "machine")),
         (machines, roles) => format!(
-            "The settings stay the same for {}, and for {} without machines.\n",
+            "{same} for {}, and for {} without machines.\n",
             counted(machines, "machine"),
             counted(roles, "role")
         ),

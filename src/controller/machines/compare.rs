@@ -11,7 +11,7 @@ use ichor_core::machines::{
     needs_dry_run, needs_staged, reboot_since,
 };
 use ichor_core::node::calls::Cause;
-use ichor_crds::{LocalReference, TalosConfigPatch, TalosMachine};
+use ichor_crds::{ALLOW_UNKNOWN, LocalReference, TalosConfigPatch, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::{Resource, ResourceExt};
 use std::time::Duration;
@@ -167,13 +167,18 @@ fn state(context: &Context, cluster: &Managed, read: &[TalosConfigPatch]) -> Str
     let storages = storages.iter().filter(|it| is_own(&it.spec.cluster_ref));
     let patches = patches.map(|it| {
         let fresh = read.iter().find(|own| own.meta().uid == it.meta().uid);
-        (version(it.meta()), secret_version(fresh.unwrap_or(it)))
+        let allowed = it.annotations().get(ALLOW_UNKNOWN);
+        (
+            version(it.meta()),
+            secret_version(fresh.unwrap_or(it)),
+            allowed,
+        )
     });
     let mut all: Vec<_> = patches
-        .chain(storages.map(|it| (version(it.meta()), None)))
+        .chain(storages.map(|it| (version(it.meta()), None, None)))
         .collect();
     all.sort_unstable();
-    all.push((version(cluster.object.meta()), None));
+    all.push((version(cluster.object.meta()), None, None));
     hash(&format!("{all:?} {:?}", cluster.bundle.fingerprint()))
 }
 

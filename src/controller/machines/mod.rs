@@ -31,8 +31,8 @@ use ichor_core::operations::{Holds, Request};
 use ichor_core::operations::{is_over, machines_of, worked_on};
 use ichor_crds::conditions::READY;
 use ichor_crds::{
-    LocalReference, MachineRole, RETRY, TalosCluster, TalosConfigPatch, TalosMachine,
-    TalosMachineStatus, TalosOperation, TalosStorage,
+    ALLOW_UNKNOWN, LocalReference, MachineRole, RETRY, TalosCluster, TalosConfigPatch,
+    TalosMachine, TalosMachineStatus, TalosOperation, TalosStorage,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
@@ -118,9 +118,11 @@ fn waiting(machines: &Store<TalosMachine>, cluster: &LocalReference) -> Vec<Stri
     all.map(|machine| machine.name_any()).collect()
 }
 
-/// Whether the spec of a patch or its Secret changed.
+/// Whether the spec of a patch, its Secret, or the unknown settings that it may have changed.
 fn patch_changed(before: &TalosConfigPatch, now: &TalosConfigPatch) -> bool {
-    spec_changed(before, now) || secret_version(before) != secret_version(now)
+    spec_changed(before, now)
+        || secret_version(before) != secret_version(now)
+        || before.annotations().get(ALLOW_UNKNOWN) != now.annotations().get(ALLOW_UNKNOWN)
 }
 
 /// Whether the spec of a cluster changed, its secrets became usable or unusable, or a person has requested another Bootstrap.

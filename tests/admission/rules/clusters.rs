@@ -133,10 +133,10 @@ pub fn upgrades() -> Vec<Row> {
     vec![
         row(
             kind,
-            "a downgrade to an earlier minor release is not allowed",
+            "going back to an earlier minor release requires `downgrade`",
             talos("v1.13.6"),
             talos("v1.12.9"),
-            "spec.talosUpgrade.version: Invalid value: \"v1.12.9\": is older than the running Talos v1.13: a downgrade to an earlier minor release is not supported",
+            "spec.talosUpgrade.version: Invalid value: \"v1.12.9\": is older than the running Talos v1.13: a downgrade goes back one minor release at most, and needs ichor upgrade talos --downgrade",
         ),
         row(
             kind,
@@ -156,8 +156,17 @@ pub fn upgrades() -> Vec<Row> {
             kind,
             "Ichor must support the Talos version",
             talos("v1.14.0"),
-            talos("v1.15.0"),
-            "spec.talosUpgrade.version: Invalid value: \"v1.15.0\": Ichor supports Talos v1.9 to v1.14",
+            talos("v1.16.0"),
+            "spec.talosUpgrade.version: Invalid value: \"v1.16.0\": Ichor supports Talos v1.9 to v1.15. To use v1.16 anyway",
+        ),
+        row(
+            kind,
+            "a downgrade needs a contract, a configuration, a Kubernetes and an etcd that the older Talos can run",
+            talos("v1.13.6"),
+            create(
+                json!({"kind": "talosUpgrade", "node": null, "talosUpgrade": {"version": "v1.12.9", "downgrade": true}}),
+            ),
+            "Talos v1.12 cannot read contract v1.13 of the cluster",
         ),
         row(
             kind,
@@ -264,10 +273,17 @@ pub fn clusters() -> Vec<Row> {
         ),
         row(
             kind,
-            "edits of the versions follow the rules of upgrades: no downgrade, and no skipped minor release",
+            "edits of the versions follow the rules of upgrades: no minor release is skipped, and only Talos can go back one",
             Attempt::Patch("prod", spec(json!({"talosVersion": "v1.13.6"}))),
-            Attempt::Patch("prod", spec(json!({"talosVersion": "v1.12.9"}))),
-            "spec.talosVersion: Invalid value: \"v1.12.9\": is older than the running Talos v1.13: a downgrade to an earlier minor release is not supported; to upgrade machines, use ichor upgrade talos",
+            Attempt::Patch("prod", spec(json!({"talosVersion": "v1.11.6"}))),
+            "spec.talosVersion: Invalid value: \"v1.11.6\": is older than the running Talos v1.13: a downgrade goes back one minor release at most",
+        ),
+        row(
+            kind,
+            "under contract v1.14, a service network has at most 20 host bits, and as many IP families as the pod networks",
+            create(json!({"talosVersion": "v1.14.0", "network": {"podCIDRs": ["fd00:2::/56"], "serviceCIDRs": ["fd00:1::/108"]}})),
+            create(json!({"talosVersion": "v1.14.0", "network": {"podCIDRs": ["fd00:2::/56"], "serviceCIDRs": ["fd00:1::/64"]}})),
+            "under contract v1.14, Talos rejects the service network fd00:1::/64: use /108 or a longer prefix",
         ),
         row(
             kind,

@@ -68,6 +68,8 @@ func TestFieldPermissionsWithoutWebhook(t *testing.T) {
 		{"destination of backups, by an admin", ada, change("talosetcdbackup", "merge", `{"spec":{"destination":{"s3":{"bucket":"ours"}}}}`), "", ""},
 		{"an upgrade", olga, create, upgrade("one", ""), ""},
 		{"an upgrade to another image", olga, create, upgrade("two", ", image: evil"), noImage},
+		{"a downgrade", olga, create, upgrade("four", ", downgrade: true"), "cannot downgrade Talos"},
+		{"a downgrade, by an admin", ada, create, upgrade("five", ", downgrade: true"), ""},
 		{"an upgrade to another image, by an admin", ada, create, upgrade("three", ", image: ours"), ""},
 		{"an installer image of a machine", april, installs(`"install":{"image":"evil"}`), "", noInstaller},
 		{"the disk of a machine", april, installs(`"install":{"disk":"/dev/sdb"}`), "", ""},

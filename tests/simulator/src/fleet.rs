@@ -236,7 +236,8 @@ impl Fleet {
             None => self.machine_config(name, &node.machine.hostname, spec.role)?,
         };
         let Loaded::Complete(config) =
-            config::load(text.as_bytes(), false, false).map_err(anyhow::Error::msg)?
+            config::load(text.as_bytes(), node.minor_version(), false, false)
+                .map_err(anyhow::Error::msg)?
         else {
             anyhow::bail!("the generated configuration has no v1alpha1 document");
         };

@@ -17,7 +17,8 @@ use crate::config::patch_text::for_role;
 use crate::config::target::applies;
 use ichor_crds::{MachineTarget, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
 use ichor_machineconfig::{
-    Config, Input, Patch, RankedPatch, RenderError, Running, Secrets, Skipped, render_noting,
+    Allowed, Config, Input, Patch, RankedPatch, RenderError, Running, Secrets, Skipped,
+    render_noting,
 };
 use kube::ResourceExt;
 use std::cell::{Cell, OnceCell};
@@ -235,7 +236,9 @@ impl<'a> Fleet<'a> {
         let patches: Vec<_> = self.patches_of(machine).collect();
         self.spend(RENDER + patches.iter().map(|it| it.text().len()).sum::<usize>())?;
         let patches = patches.into_iter().filter_map(|entry| {
-            let parsed = entry.parsed.get_or_init(|| Patch::parse(entry.text()).ok());
+            let parsed = entry
+                .parsed
+                .get_or_init(|| Patch::parse_allowing(entry.text(), &Allowed::all()).ok());
             let spec = &entry.object.spec;
             Some((
                 entry,

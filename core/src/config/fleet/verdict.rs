@@ -98,6 +98,9 @@ impl Fleet<'_> {
         if let Some(text) = crate::config::etcd_quota::quota_below_size(machine, before, after) {
             verdict.note(concealed.message(&text), false, true);
         }
+        if let Some(text) = self.early_trustd_check(before, after) {
+            verdict.note(text, false, true);
+        }
         let runs = self.kubernetes_release();
         for problem in runs
             .into_iter()
@@ -120,6 +123,25 @@ impl Fleet<'_> {
             }
         }
         verdict
+    }
+
+    /// With this feature, a worker cannot renew the certificate of its Talos API from an older control plane.
+    fn early_trustd_check(&self, before: &Config, after: &Config) -> Option<String> {
+        let is_on = |config: &Config| {
+            let mut documents = config.documents().iter();
+            documents.any(|it| it.value()["machine"]["features"]["trustdCheckExtKeyUsage"] == true)
+        };
+        let control_planes = self.machines.iter().filter(|it| is_control_plane(it));
+        let running =
+            control_planes.filter_map(|it| Minor::of(it.status.as_ref()?.talos_version.as_ref()?));
+        let oldest = running
+            .min()
+            .or(Minor::of(&self.cluster.spec.talos_version))?;
+        (is_on(after) && !is_on(before) && oldest < Minor::new(1, 15)).then(|| {
+            format!(
+                "machine.features.trustdCheckExtKeyUsage locks workers out while a control plane runs Talos {oldest}; upgrade all control planes to v1.15 first"
+            )
+        })
     }
 
     /// Returns the release of Kubernetes on the oldest control plane, or else that of the spec.

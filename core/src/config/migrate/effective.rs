@@ -1,9 +1,9 @@
 //! The settings that Talos 1.14 takes from a configuration, in whichever format it has them. They have the names of the new format.
 
 use super::table::{
-    ADMISSION, API_ACCESS, API_SERVER, AUTHENTICATION, AUTHORIZER, CLUSTER, CONTROL_PLANE,
-    DISCOVERY, DNS, FLANNEL, Fate, HOSTNAME, INSTALL, MAIN, MANAGER, NODE, PRISM, PROXY, RESOLVER,
-    SCHEDULER, TABLE, is_for_control_planes, is_new, kind_and_name,
+    ADMISSION, API_ACCESS, API_SERVER, AUDIT, AUTHENTICATION, AUTHORIZER, CLUSTER, CONTROL_PLANE,
+    DISCOVERY, DNS, FLANNEL, Fate, HOSTNAME, INSTALL, MAIN, MANAGER, NETWORK, NODE, PRISM, PROXY,
+    RESOLVER, SCHEDULER, TABLE, default, is_for_control_planes, is_new, kind_and_name,
 };
 use crate::support::text::host_of;
 use ichor_crds::Install;
@@ -26,6 +26,7 @@ pub(super) fn settings(config: &Config) -> Settings {
     view.installation();
     view.identity();
     let switched_off = view.switches();
+    view.old_defaults();
     view.follow_table();
     view.node(is_control_plane);
     view.unify_defaults();
@@ -218,6 +219,21 @@ impl View {
             }
         }
         off
+    }
+
+    /// Fills in what Talos takes for absent fields. It does not do that for the documents that replace them.
+    fn old_defaults(&mut self) {
+        for (path, fate) in TABLE {
+            if let Fate::Moves(document @ (AUDIT | NETWORK), _) = fate
+                && !self.documents.contains_key(*document)
+                && let Some(text) = default(path, *fate)
+            {
+                let field = self.at(MAIN, path);
+                if field.is_null() || *field == json!({}) {
+                    *field = serde_saphyr::from_str(text).unwrap_or_default();
+                }
+            }
+        }
     }
 
     fn follow_table(&mut self) {

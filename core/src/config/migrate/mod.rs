@@ -3,6 +3,7 @@
 //! `table` says what becomes of each old field, `rewrite` moves its lines, and `proof` compares the settings before and after. [`plan`] does this
 //! for the patches of a cluster, and [`plan_files`] for files.
 
+mod command_line;
 mod effective;
 mod files;
 mod generated;
@@ -19,6 +20,7 @@ mod table;
 mod tests;
 mod variables;
 
+pub use command_line::{lost_arguments, may_use_grub};
 pub use files::{File, plan_files};
 pub use plan::{Change, Options, Plan, Subject, plan};
 pub use report::Report;

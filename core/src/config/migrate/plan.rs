@@ -1,12 +1,12 @@
 //! Plans the move of the patches of one cluster.
 
-use super::generated;
 use super::proof::{self, Pair, Prover};
 use super::report::Report;
-use super::rewrite::{Rewritten, Usage, keeps, named_documents, rewrite};
+use super::rewrite::{Rewritten, SINGLE_DELETIONS, Usage, keeps, named_documents, rewrite};
 use super::table::{CONTRACT, PARTS, Part, is_new, kind_and_name};
 use super::variables;
-use crate::config::patch_text::{concealed, contract_of, is_unread};
+use super::{command_line, generated};
+use crate::config::patch_text::{allowed, concealed, contract_of, is_unread};
 use crate::support::text::listed;
 use crate::support::version::Minor;
 use ichor_crds::{MachineRole, TalosCluster, TalosConfigPatch, TalosMachine};
@@ -68,6 +68,8 @@ pub struct Change {
     pub text: String,
     /// The documents of a plain file that only control planes may get.
     pub for_control_planes: Option<String>,
+    /// Whether a plain file now has only such documents.
+    pub is_for_control_planes: bool,
 }
 
 /// Plans a move, and adds what a person must know to the report.
@@ -113,6 +115,7 @@ pub fn plan(subject: &Subject<'_>, options: &Options, report: &mut Report) -> Pl
     }
     let mut added = planner.add_patches(from);
     planner.prove(&moves, &added);
+    planner.delete_once(&mut moves);
     let changes = planner.count(moves);
     let existing: HashSet<_> = subject.patches.iter().map(|it| it.1.name_any()).collect();
     added.retain(|it| !existing.contains(&it.name_any()));
@@ -215,7 +218,9 @@ impl<'a> Planner<'a, '_> {
             return None;
         }
         if is_unread(spec) {
-            self.report.note(format!("{label} is in a Secret, and is neither moved nor part of the proof; check it with --cluster"));
+            self.report
+                .unread
+                .push(format!("{label} is in a Secret; check it with --cluster"));
             return None;
         }
         let rewritten = rewrite(&spec.patch, &self.keep, self.usage());
@@ -227,7 +232,7 @@ impl<'a> Planner<'a, '_> {
                 .as_ref()
                 .map(|it| format!("\n---\n{it}")),
         );
-        let parsed = variables::parse([&spec.patch, &whole]);
+        let parsed = variables::parse([&spec.patch, &whole], &allowed(object.annotations()));
         let refusals = match &parsed {
             Err((0, error)) => vec![format!("it is not a valid patch: {}", error.without_names())],
             _ if !rewritten.refusals.is_empty() => rewritten.refusals.clone(),
@@ -358,11 +363,48 @@ impl<'a> Planner<'a, '_> {
         let is_empty =
             |role: &&TalosMachine| machines.iter().all(|it| it.spec.role != role.spec.role);
         self.report.roles += examples.iter().filter(is_empty).count();
+        self.report.has_exceptions |= !changed.is_empty();
+        if changed.remove(command_line::SETTING) && !self.report.changes_command_line {
+            self.report.changes_command_line = true;
+            self.report.warnings.push(command_line::WARNING.to_owned());
+        }
         if !changed.is_empty() {
             let changed = Vec::from_iter(changed).join(", ");
             self.report.note(format!(
                 "the contract itself changes these settings, which no patch sets: {changed}"
             ));
+        }
+    }
+
+    /// Leaves each deletion of a default in the first plain file that has it. Unlike talosctl, Ichor skips a second one.
+    fn delete_once(&mut self, moves: &mut [Move<'_>]) {
+        let is_plain = self.usage() != Usage::Object;
+        for deletion in SINGLE_DELETIONS.into_iter().filter(|_| is_plain) {
+            // An earlier run may have written it.
+            let mut patches = self.subject.patches.iter();
+            let written = patches.find(|(_, patch)| patch.spec.patch.contains(deletion.trim_end()));
+            let mut earliest = written.map(|(label, _)| label.as_str());
+            for one in moves
+                .iter_mut()
+                .filter(|it| !it.object.spec.patch.contains(deletion.trim_end()))
+            {
+                let label = self.subject.patches[one.index].0.as_str();
+                let rewritten = &mut one.rewritten;
+                let mut texts =
+                    std::iter::once(&mut rewritten.text).chain(&mut rewritten.for_control_planes);
+                // The last line of a file may lack its end.
+                let Some(text) = texts.find(|text| text.contains(deletion.trim_end())) else {
+                    continue;
+                };
+                let Some(first) = earliest else {
+                    earliest = Some(label);
+                    continue;
+                };
+                *text = without_deletion(text, deletion, &format!("# {first} has this deletion."));
+                self.report.note(format!(
+                    "talosctl can delete a default only once, so each control plane that gets {label} must get {first}, too"
+                ));
+            }
         }
     }
 
@@ -400,6 +442,7 @@ impl<'a> Planner<'a, '_> {
             }
             changes.push(Change {
                 index: one.index,
+                is_for_control_planes: one.rewritten.is_for_control_planes,
                 text: one.rewritten.text,
                 for_control_planes: one.rewritten.for_control_planes,
             });
@@ -510,4 +553,18 @@ fn cases<'m>(
         }
     }
     cases
+}
+
+/// Replaces a deletion with a comment. Its first line is the name of a map, which stays if the map has more entries.
+fn without_deletion(text: &str, deletion: &str, comment: &str) -> String {
+    let Some((before, after)) = text.split_once(deletion.trim_end()) else {
+        return text.to_owned();
+    };
+    let is_content = |line: &&str| !line.trim().is_empty() && !line.trim().starts_with('#');
+    let next = after.lines().find(is_content);
+    if next.is_some_and(|line| line.starts_with(' ')) {
+        let name = deletion.lines().next().unwrap_or_default();
+        return format!("{before}{name}\n  {comment}{after}");
+    }
+    format!("{before}{comment}{after}")
 }

@@ -10,6 +10,14 @@ pub struct Report {
     pub diff: String,
     /// What a person should know.
     pub notes: Vec<String>,
+    /// What a person must do, or else a machine changes.
+    pub warnings: Vec<String>,
+    /// What may have patches, but was not read. The proof says nothing about machines that get them.
+    pub unread: Vec<String>,
+    /// Whether the contract itself changes settings, which the notes or the warnings name.
+    pub has_exceptions: bool,
+    /// Whether machines with GRUB get another kernel command line.
+    pub changes_command_line: bool,
     /// What cannot be moved, with the remedy.
     pub refusals: Vec<String>,
     /// Why a correct move may not be written yet.

@@ -32,9 +32,9 @@ pub(super) const PRISM: &str = "KubePrismConfig";
 pub(super) const PROXY: &str = "KubeProxyConfig";
 pub(super) const RESOLVER: &str = "ResolverConfig";
 pub(super) const SCHEDULER: &str = "KubeSchedulerConfig";
-const AUDIT: &str = "KubeAuditPolicyConfig";
+pub(super) const AUDIT: &str = "KubeAuditPolicyConfig";
 const KUBELET: &str = "KubeletConfig";
-const NETWORK: &str = "KubeNetworkConfig";
+pub(super) const NETWORK: &str = "KubeNetworkConfig";
 
 /// What becomes of a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -185,6 +185,27 @@ pub(super) const TABLE: &[(&str, Fate)] = &[
     ("cluster.secretboxEncryptionSecret", Owned),
     ("cluster.serviceAccount", Owned),
 ];
+
+/// What Talos takes for an absent old field, if the new format has another default or none, or if it is a switch that is not `false`.
+#[rustfmt::skip]
+const DEFAULTS: [(&str, &str); 9] = [
+    ("machine.features.kubePrism.port", "7445"),
+    ("machine.install.bootloader", "true"),
+    ("machine.install.wipe", "false"),
+    ("cluster.apiServer.auditPolicy", "{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: Metadata}]}"),
+    ("cluster.apiServer.disablePodSecurityPolicy", "true"),
+    ("cluster.discovery.registries.service.endpoint", "https://discovery.talos.dev/"),
+    ("cluster.network.dnsDomain", "cluster.local"),
+    ("cluster.network.podSubnets", "[10.244.0.0/16]"),
+    ("cluster.network.serviceSubnets", "[10.96.0.0/12]"),
+];
+
+/// Returns the YAML that means the same as the deletion of an old field; `None` if the deletion can move like a value.
+pub(super) fn default(path: &str, fate: Fate) -> Option<&'static str> {
+    let listed = DEFAULTS.iter().find(|row| row.0 == path).map(|row| row.1);
+    let is_switch = matches!(fate, Inverts(_) | Switch(..) | Implied(..) | Scheduling);
+    listed.or(is_switch.then_some("false"))
+}
 
 /// The parents of listed fields that contract v1.14 still allows. Talos rejects each other one, even if it is empty.
 pub(super) const REMAINING: [&str; 5] = [

@@ -1,6 +1,6 @@
 //! Reads patches with `${VARIABLES}`, which Flux or envsubst replace later.
 
-use ichor_machineconfig::{Error, Patch};
+use ichor_machineconfig::{Allowed, Error, Patch};
 use std::collections::HashMap;
 use std::ops::Range;
 
@@ -8,15 +8,15 @@ use std::ops::Range;
 const FORMS: usize = 5;
 
 /// Parses a patch before and after its move. If a variable is not valid in its place, each gets an example value that is valid in both texts.
-pub(super) fn parse(texts: [&str; 2]) -> Result<[Patch; 2], (usize, Error)> {
+pub(super) fn parse(texts: [&str; 2], allowed: &Allowed) -> Result<[Patch; 2], (usize, Error)> {
     let mut forms = HashMap::<&str, usize>::new();
-    let mut result = parse_both(texts.map(str::to_owned));
+    let mut result = parse_both(texts.map(str::to_owned), allowed);
     if result.is_ok() || !texts[0].contains("${") {
         return result;
     }
     loop {
         let value = |name: &str| example(name, forms.get(name).copied().unwrap_or_default());
-        result = parse_both(texts.map(|it| replaced(it, value)));
+        result = parse_both(texts.map(|it| replaced(it, value)), allowed);
         let Err((which, Error::WrongType { line, .. })) = &result else {
             return result;
         };
@@ -30,12 +30,18 @@ pub(super) fn parse(texts: [&str; 2]) -> Result<[Patch; 2], (usize, Error)> {
     }
 }
 
-fn parse_both([before, after]: [String; 2]) -> Result<[Patch; 2], (usize, Error)> {
-    let old = Patch::parse(&before).map_err(|error| (0, error))?;
+fn parse_both(
+    [before, after]: [String; 2],
+    allowed: &Allowed,
+) -> Result<[Patch; 2], (usize, Error)> {
+    let old = Patch::parse_allowing(&before, allowed).map_err(|error| (0, error))?;
     if before == after {
         return Ok([old.clone(), old]);
     }
-    Ok([old, Patch::parse(&after).map_err(|error| (1, error))?])
+    Ok([
+        old,
+        Patch::parse_allowing(&after, allowed).map_err(|error| (1, error))?,
+    ])
 }
 
 /// Returns a value that depends on the name, so that the proof notices if two variables change places.

@@ -3,7 +3,7 @@
 use super::targets;
 use ichor_crds::text::quoted;
 use ichor_crds::{TalosConfigPatch, TalosConfigPatchSpec, TalosMachine, node_name};
-use ichor_machineconfig::{CONTRACTS, Patch, network, sample};
+use ichor_machineconfig::{Allowed, CONTRACTS, Patch, network, sample};
 use kube::ResourceExt;
 
 /// Whether a patch may give its machine a host name. This is much faster than parsing it.
@@ -13,7 +13,8 @@ pub fn may_assign(spec: &TalosConfigPatchSpec) -> bool {
 
 /// Returns the host name that a patch gives its only machine.
 pub fn assigned(spec: &TalosConfigPatchSpec) -> Option<String> {
-    let patch = may_assign(spec).then(|| Patch::parse(&spec.patch).ok())??;
+    let patch =
+        may_assign(spec).then(|| Patch::parse_allowing(&spec.patch, &Allowed::all()).ok())??;
     // Each form of patch applies to the oldest contract, which has one document.
     let base = sample(CONTRACTS.first()?, true)?;
     network::hostname(&patch.apply_skipping(base).ok()?).map(str::to_owned)

@@ -1,6 +1,7 @@
 //! The rules for the configuration of a running machine, in the order in which they apply. Most reasons come from record 0060.
 
 use crate::config::configuration::{Rendered, Update};
+use crate::config::risks;
 use crate::machines::hold::Hold;
 use crate::machines::reboot::{is_rebooting, record, recorded, was_requested};
 use crate::machines::{
@@ -254,18 +255,23 @@ fn one_actor(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold
 /// `UnsupportedTalosVersion`: "needs a newer pinned contract" (record 0060).
 fn talos_version(facts: &Facts, _: &Upkeep, settings: &Settings) -> Option<Hold> {
     let version = facts.running()?.talos_version.as_deref()?;
-    let unknown = Minor::of(version).filter(|minor| !minor.is_known_talos());
-    let text = if let Some(minor) = unknown {
-        format!("the machine runs Talos {minor}, which this version of Ichor does not support")
+    let (minor, cluster) = (Minor::of(version)?, &facts.cluster.as_ref().ok()?.spec);
+    let text = if let Some(why) = minor.unsupported(&cluster.accept) {
+        format!("the machine runs Talos {minor}, but {why}")
     } else {
-        let (minor, contract) = too_old(version, &facts.cluster.as_ref().ok()?.spec)?;
+        let (minor, contract) = too_old(version, cluster)?;
         format!(
             "the machine runs Talos {minor}, which does not support contract {contract} of its cluster; upgrade Talos, or set spec.versionContract \
              of the TalosCluster"
         )
     };
-    let hold = Hold::person(reason::UNSUPPORTED_TALOS_VERSION, text);
-    Some(hold.with_recheck(settings.probe))
+    let untested = minor
+        .acceptance()
+        .map(|it| risks::change(&it.setting, &it.value, None));
+    Some(Hold {
+        awaits: Vec::from_iter(untested),
+        ..Hold::person(reason::UNSUPPORTED_TALOS_VERSION, text).with_recheck(settings.probe)
+    })
 }
 
 /// `InstallTimeOnlyChange`: "needs reset and reinstall" (record 0060).

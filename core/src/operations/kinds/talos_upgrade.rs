@@ -5,6 +5,7 @@ use super::{Cluster, Planner, rollout};
 use crate::cluster::skew::{Product, Running};
 use crate::config::image::Upgrade;
 use crate::operations::steps::Step::{self, Drain, Install, PullImage, Reboot, Uncordon, Verify};
+use crate::operations::steps::Terms;
 use ichor_crds::{MachineOperationStatus, TalosCluster, TalosMachine, TalosUpgrade};
 
 pub(super) const BLOCK: &str = "talosUpgrade";
@@ -22,7 +23,7 @@ pub(super) fn kind(block: &TalosUpgrade) -> Kind<'_> {
 
 impl Planner for &TalosUpgrade {
     /// A machine that is not known to run the version and the schematic is selected, and its first step finds out. One with a newer minor
-    /// release is left alone.
+    /// release is left alone, except in a downgrade.
     fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
         rollout::batches(cluster, self.max_unavailable, |machine| {
             let runs = machine
@@ -33,7 +34,8 @@ impl Planner for &TalosUpgrade {
             let is_reached = upgrade
                 .zip(runs)
                 .is_some_and(|(it, (version, image))| it.is_reached(version, image));
-            !is_reached && !Running::of(machine).is_beyond(Product::Talos, &self.version)
+            let is_beyond = Running::of(machine).is_beyond(Product::Talos, &self.version);
+            !is_reached && (!is_beyond || self.downgrade == Some(true))
         })
     }
 
@@ -56,7 +58,19 @@ impl Planner for &TalosUpgrade {
         Upgrade::new(&self.version, self.image.as_deref(), machine, &cluster.spec).map(Some)
     }
 
+    fn terms(&self) -> Terms {
+        Terms {
+            may_go_back: self.downgrade == Some(true),
+            ..Terms::default()
+        }
+    }
+
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {
-        rollout::result(&format!("upgraded to {}", self.version), machines)
+        let done = if self.downgrade == Some(true) {
+            "downgraded"
+        } else {
+            "upgraded"
+        };
+        rollout::result(&format!("{done} to {}", self.version), machines)
     }
 }

@@ -38,6 +38,10 @@ fn is_at_first_check(entry: &MachineOperationStatus) -> bool {
 
 /// Returns what the operation does instead of starting the machines with these findings.
 pub fn hold(facts: &OperationFacts, findings: &[Finding], settings: &Settings) -> Option<Report> {
+    if let Some(refusal) = findings.iter().find(|one| one.hold == Hold::Refused) {
+        let halt = Halt::Fail(shorten(&refusal.text, LINE_MAX));
+        return Some(halted(facts, halt, settings));
+    }
     let unread = findings.iter().filter(|one| one.hold == Hold::UntilRead);
     let unread: Vec<Finding> = unread.cloned().collect();
     if let Some(text) = texts(&unread).first() {

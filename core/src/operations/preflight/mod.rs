@@ -28,7 +28,8 @@ use ichor_crds::Acceptance;
 type Check = fn(&Facts<'_>, &Readings) -> Vec<Finding>;
 
 /// The checks, in the order of a plan. The data comes last, next to the question.
-const CHECKS: [Check; 16] = [
+const CHECKS: [Check; 17] = [
+    request::downgrade,
     kubernetes::removed_apis,
     kubernetes::components,
     request::etcd,
@@ -74,6 +75,8 @@ pub enum Verdict {
 pub enum Hold {
     /// Nothing. The finding is a warning.
     Warning,
+    /// Another request, or another cluster. The operation pauses.
+    Refused,
     /// A successful read.
     UntilRead,
     /// These entries in `spec.accept`.
@@ -114,7 +117,7 @@ pub fn consent(findings: &[Finding]) -> (Vec<Acceptance>, Vec<String>) {
     let mut claims = Vec::new();
     for finding in findings {
         match &finding.hold {
-            Hold::Warning | Hold::UntilRead => {}
+            Hold::Warning | Hold::Refused | Hold::UntilRead => {}
             Hold::UntilAccepted(entries) => accepted.extend_from_slice(entries),
             Hold::UntilConfirmed(entries) => claims.extend_from_slice(entries),
         }

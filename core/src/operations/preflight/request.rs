@@ -1,7 +1,8 @@
 //! Checks the request itself for what a person may have overlooked.
 
 use super::facts::has_run;
-use super::{Facts, Finding, Readings};
+use super::{Facts, Finding, Hold, Readings};
+use crate::cluster::downgrade::Downgrade;
 use crate::cluster::versions;
 use crate::operations::kinds::{Request, Scope, is_control_plane};
 use crate::support::text::listed;
@@ -11,6 +12,27 @@ use ichor_crds::conditions::{READY, machine::CURRENT_CONFIG_UNAVAILABLE};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt as _;
 use std::collections::BTreeSet;
+
+/// The machines may have changed since admission has asked the same [go-back-one-minor].
+pub(super) fn downgrade(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
+    let Request::TalosUpgrade(block) = facts.request() else {
+        return Vec::new();
+    };
+    if block.downgrade != Some(true) {
+        return Vec::new();
+    }
+    let request = Downgrade {
+        version: &block.version,
+        cluster: &facts.cluster.spec,
+        machines: &Vec::from_iter(facts.machines),
+    };
+    let selected: Vec<&TalosMachine> = facts.plan.upgrades.iter().map(|it| it.0).collect();
+    let refusals = request.refusals(&selected).into_iter();
+    let refused = |why| Finding::warning(format!("the downgrade is refused: {why}"));
+    refusals
+        .map(|why| refused(why).holding(Hold::Refused))
+        .collect()
+}
 
 pub(super) fn etcd(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
     Vec::from_iter(facts.plan.etcd.map(Finding::warning))

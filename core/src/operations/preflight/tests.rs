@@ -451,3 +451,15 @@ fn a_machine_whose_steps_have_begun_is_checked_again_only_for_another_image_or_a
         assert_eq!(needs_preflight(&task), want, "{step} {image:?}");
     }
 }
+
+/// [go-back-one-minor]
+#[test]
+fn a_downgrade_pauses_if_a_machine_cannot_go_back_any_more() {
+    let request =
+        json!({"kind": "talosUpgrade", "talosUpgrade": {"version": "v1.12.11", "downgrade": true}});
+    let case = Case::new(request);
+    let report = hold(&case.facts, &case.in_the_plan(), &SETTINGS);
+    let status = report.and_then(|report| report.status).expect("held");
+    assert_eq!(status.phase, OperationPhase::Paused);
+    assert!(format!("{status:?}").contains("the downgrade is refused"));
+}

@@ -45,6 +45,8 @@ pub struct Terms {
     pub is_replaced: bool,
     /// No person has asked for this, so it may neither interrupt etcd nor downgrade anything.
     pub is_unasked: bool,
+    /// The machine may go back one minor release of Talos.
+    pub may_go_back: bool,
     /// Other machines follow this one, or stop at the same time.
     pub is_rollout: bool,
     /// The machine reboots through its firmware.

@@ -20,13 +20,13 @@ pub use patches::Derived;
 
 use crate::support::version::Minor;
 use ichor_crds::{
-    ADOPTED, AccessMode, BootImage, IdentityMatch, MachineIdentity, MachineRole, TalosCluster,
-    TalosConfigPatch, TalosMachine, TalosStorage,
+    ADOPTED, Acceptance, AccessMode, BootImage, IdentityMatch, MachineIdentity, MachineRole,
+    TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage,
 };
 use ichor_machineconfig::{Config, Keys, Secrets, Setting, network};
 use kube::ResourceExt;
 use render::Renderer;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
 
 /// A running machine, as it was read.
@@ -85,6 +85,25 @@ pub struct Input<'a> {
     pub files: &'a [OwnFile],
     /// Whether the stored objects must already describe the members, as for `--add-machine` (record 0136).
     pub only_adds: bool,
+    /// The entry of `spec.accept` with which a person allows a Talos that Ichor does not know.
+    pub untested_talos: Option<&'a Acceptance>,
+}
+
+impl Input<'_> {
+    /// Returns the stored cluster if the plan does not write it.
+    fn fixed(&self) -> Option<&TalosCluster> {
+        let stored = self.stored.cluster.as_ref();
+        stored.filter(|it| self.only_adds || it.is_managed())
+    }
+
+    /// Returns the entries that allow an untested Talos after the adoption.
+    fn accepted(&self) -> Vec<Acceptance> {
+        let stored = self.stored.cluster.iter().flat_map(|it| &it.spec.accept);
+        let stored = stored.filter(|it| it.setting == Acceptance::UNTESTED_TALOS);
+        let given = self.untested_talos.filter(|_| self.fixed().is_none());
+        let all: BTreeSet<&Acceptance> = stored.chain(given).collect();
+        all.into_iter().cloned().collect()
+    }
 }
 
 /// The objects to write, and the machines that are left out.
@@ -133,8 +152,7 @@ struct Described<'a> {
 /// Plans an adoption. A cluster is taken over only with one of its control planes, because new ones would lack their settings. Without one,
 /// the blocked members are returned.
 pub fn plan(input: &Input<'_>) -> Result<Plan, Vec<Blocked>> {
-    let stored = input.stored.cluster.as_ref();
-    let fixed = stored.filter(|it| input.only_adds || it.is_managed());
+    let fixed = input.fixed();
     let patches = input.stored.patches.iter();
     let (earlier, kept): (Vec<_>, Vec<_>) = patches.partition(|it| {
         let is_own = it
@@ -150,7 +168,7 @@ pub fn plan(input: &Input<'_>) -> Result<Plan, Vec<Blocked>> {
         return Err(blocked);
     };
     let (mut patches, mut notes) = own::keep(input, &renderer, &cluster, &members, fixed.is_none());
-    notes.extend(unknown_kinds(input));
+    notes.extend(unknown_settings(input));
     // The settings that are derived are those that the files leave over.
     let files: Vec<_> = patches.iter().map(Derived::with_text).collect();
     let kept: Vec<_> = kept.iter().copied().chain(&files).collect();
@@ -302,14 +320,12 @@ fn obstacle(
 ) -> Option<String> {
     let (identity, version) = (&member.identity, &member.talos_version);
     let uuid = &identity.uuid;
-    if !Minor::of(version).is_some_and(Minor::is_known_talos) {
-        let (oldest, newest) = (
-            crate::support::version::OLDEST_TALOS,
-            crate::support::version::NEWEST_TALOS,
-        );
-        return Some(format!(
-            "it runs Talos {version}, but Ichor supports {oldest} to {newest}"
-        ));
+    let unsupported = match Minor::of(version) {
+        Some(release) => release.unsupported(&input.accepted()),
+        None => Some("that is no version".to_owned()),
+    };
+    if let Some(why) = unsupported {
+        return Some(format!("it runs Talos {version}, but {why}"));
     }
     if identity.system_uuid().is_none() || identity.macs.is_empty() {
         let missing = if identity.macs.is_empty() {
@@ -356,12 +372,12 @@ fn obstacle(
     })
 }
 
-fn unknown_kinds(input: &Input<'_>) -> Vec<String> {
+fn unknown_settings(input: &Input<'_>) -> Vec<String> {
     let unknown = input.members.iter();
-    let unknown = unknown.flat_map(|it| it.config.unknown_kinds());
-    let unknown: std::collections::BTreeSet<_> = unknown.collect();
-    let unknown = unknown.into_iter().map(|kind| {
-        format!("Ichor does not know documents of kind {kind}. Machines keep them, but new machines do not get them")
+    let unknown = unknown.flat_map(|it| it.config.unknown_settings());
+    let paths: BTreeSet<String> = unknown.map(|setting| setting.path).collect();
+    let notes = paths.into_iter().map(|path| {
+        format!("this version of Ichor does not know {path}. Machines keep it, but new machines do not get it")
     });
-    unknown.collect()
+    notes.collect()
 }

@@ -80,6 +80,7 @@ pub(super) fn plain(
     spec.version_contract = Some(contract.to_owned());
     spec.network = Some(networks(&model.config));
     image::describe_cluster(&mut spec, model, input.members);
+    spec.accept = input.accepted();
     spec.manage = true;
     let mut cluster = TalosCluster::new(input.cluster, spec);
     cluster.metadata.namespace = Some(input.namespace.to_owned());

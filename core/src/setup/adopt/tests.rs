@@ -66,6 +66,7 @@ fn try_plan(
         stored,
         files: &[],
         only_adds,
+        untested_talos: None,
     })
 }
 
@@ -532,6 +533,7 @@ fn own_files_are_kept_for_the_machines_that_they_explain() {
         stored: &Stored::default(),
         files: &files,
         only_adds: false,
+        untested_talos: None,
     };
     let plan = plan(&input).expect("a plan");
     assert_eq!(plan.machines.len(), 3, "{:?}", plan.blocked);
@@ -561,4 +563,56 @@ fn own_files_are_kept_for_the_machines_that_they_explain() {
         plan.notes[1].starts_with("template.yaml is not kept")
             && !plan.notes[1].contains("hunter2")
     );
+}
+
+/// Turns a member into one that talosctl 1.15 has made (`pkg/machinery/config/contract.go`).
+fn of_talos_1_15(number: u8, file: &str) -> Member {
+    let common = "{apiVersion: v1alpha1, kind: DiskSMARTConfig, interval: 30m0s}\n---\n{apiVersion: v1alpha1, kind: KubePrismConfig, readinessCheck: true}";
+    let plain = member(number, "v1.14", file, &[]);
+    let own = if file == CP {
+        let ca = &plain.config.documents()[0].value()["cluster"]["etcd"]["ca"];
+        let [cert, key] = ["crt", "key"].map(|field| {
+            let texts = ichor_machineconfig::hidden_texts(&plain.config);
+            let encoded = texts
+                .iter()
+                .position(|it| ca[field] == it.1)
+                .expect("a text");
+            texts[encoded + 2].1.clone()
+        });
+        let ca = json!({"apiVersion": "v1alpha1", "kind": "EtcdCAConfig", "issuingCA": {"cert": cert, "key": key}});
+        format!(
+            "cluster: {{etcd: {{$patch: delete}}}}\n---\n{ca}\n---\n{{apiVersion: v1alpha1, kind: EtcdMemberConfig}}"
+        )
+    } else {
+        "machine: {features: {trustdCheckExtKeyUsage: true}}".to_owned()
+    };
+    Member {
+        talos_version: "v1.15.0".to_owned(),
+        ..member(number, "v1.14", file, &[common, &own])
+    }
+}
+
+#[test]
+fn a_cluster_of_talosctl_1_15_keeps_its_format_for_new_machines() {
+    let members = [of_talos_1_15(2, CP), of_talos_1_15(3, WORKER)];
+    let plan = adopted(&members);
+    assert_eq!(plan.cluster.spec.version_contract.as_deref(), Some("v1.14"));
+    let patches = plan.patches.iter().map(|it| it.with_text().spec.patch);
+    assert!(!patches.collect::<String>().contains("EtcdCAConfig"));
+    for (role, model) in ["controlplane", "worker"].into_iter().zip(&members) {
+        let first = newcomer(&plan, 9, role).render_first(&secrets(&members));
+        let first = Config::parse(first.expect("rendered").text()).expect("a configuration");
+        assert_eq!(protected(&first, &model.config), [""; 0], "{role}");
+        assert_eq!(
+            first.newer_settings().iter().max(),
+            model.config.newer_settings().iter().max()
+        );
+        assert_eq!(first.to_yaml().contains("trustdCheck"), role == "worker");
+    }
+}
+
+fn protected(one: &Config, other: &Config) -> Vec<String> {
+    let fields = ichor_machineconfig::protected_changes(one, other).into_iter();
+    let trust = fields.filter(|field| field.spec.is_none());
+    trust.map(ToString::to_string).collect()
 }

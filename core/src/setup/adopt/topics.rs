@@ -22,13 +22,13 @@ pub(super) enum Reach {
 
 /// Topics with their fields of the main document and their kinds of documents. The first match applies.
 #[rustfmt::skip]
-const TOPICS: [(&str, Reach, &[&str]); 19] = [
+const TOPICS: [(&str, Reach, &[&str]); 22] = [
     ("hostname", Reach::Own, &["machine.network.hostname", "machine.kubelet.extraArgs.hostname-override", "HostnameConfig"]),
     ("install-disk", Reach::Own, &["machine.install.disk", "machine.install.diskSelector", "UnattendedInstallConfig.provisioning.diskSelector"]),
     (LINKS, Reach::Hardware, &[
         "machine.network.interfaces", "BGPInstanceConfig", "BlackholeRouteConfig", "BondConfig", "BridgeConfig", "DHCPv4Config", "DHCPv6Config",
-        "DummyLinkConfig", "EthernetConfig", "LinkAliasConfig", "LinkConfig", "RoutingRuleConfig", "VLANConfig",
-        "VRFConfig", "VethConfig", "WireguardConfig",
+        "DummyLinkConfig", "EthernetConfig", "LinkAliasConfig", "LinkConfig", "MacVLANConfig", "NetworkLinkIngressConfig",
+        "RoutingRuleConfig", "VLANConfig", "VRFConfig", "VXLANConfig", "VethConfig", "WireguardConfig",
     ]),
     ("vip", Reach::Role, &["HCloudVIPConfig", "Layer2VIPConfig"]),
     ("volumes", Reach::Hardware, &[
@@ -45,6 +45,9 @@ const TOPICS: [(&str, Reach, &[&str]); 19] = [
     ("api-server", Reach::Role, &[
         "cluster.apiServer", "KubeAPIServerConfig", "KubeAdmissionControlConfig", "KubeAuditPolicyConfig", "KubeAuthenticationConfig", "KubeAuthorizerConfig",
     ]),
+    ("etcd", Reach::Role, &["cluster.etcd", "EtcdMemberConfig"]),
+    ("trustd", Reach::Role, &["machine.features.trustdCheckExtKeyUsage"]),
+    ("virtual-machines", Reach::Own, &["ContentLibraryConfig", "StoragePoolConfig", "VirtualMachineConfig"]),
     ("static-pods", Reach::Role, &["machine.pods", "KubeStaticPodConfig"]),
     ("cert-sans", Reach::Role, &["machine.certSANs"]),
     ("registries", Reach::Cluster, &["machine.registries", "RegistryAuthConfig", "RegistryMirrorConfig", "RegistryTLSConfig"]),

@@ -425,7 +425,7 @@ spec:
                   description: A setting with the new value that Ichor may send to machines.
                   properties:
                     setting:
-                      description: "\"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"kubePrism\", \"diskEncryption\", \"hostname\", \"closedPort\", \"withoutVIP\", \"tryAgain\", \"nextBoot\", \"otherSettings\", or a path as \"ichor config diff\" prints it. For operations: \"overlay\", \"removeFromImage\", \"lastHealthyNode\" or \"closedBudget\"."
+                      description: "\"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"kubePrism\", \"diskEncryption\", \"hostname\", \"closedPort\", \"withoutVIP\", \"tryAgain\", \"nextBoot\", \"untestedTalos\", \"otherSettings\", or a path as \"ichor config diff\" prints it. For operations: \"overlay\", \"removeFromImage\", \"lastHealthyNode\" or \"closedBudget\"."
                       maxLength: 512
                       minLength: 1
                       type: string
@@ -939,6 +939,40 @@ spec:
                       Whether systemd-boot has started it as a unified kernel image. Otherwise, an
                       installed machine boots with GRUB.
                     type: boolean
+                type: object
+              settings:
+                description: >-
+                  Settings in the configuration of the machine that are unknown to Ichor, or to
+                  an older Talos.
+                properties:
+                  formerlyUnknown:
+                    description: >-
+                      Those that an earlier version of Ichor did not know, until the machine matches
+                      its objects. Removing one requires an acceptance.
+                    items:
+                      maxLength: 256
+                      type: string
+                    maxItems: 64
+                    type: array
+                  minimumTalos:
+                    description: >-
+                      Oldest minor release of Talos that has all known settings, such as v1.14.
+                      Absent if every supported release has them.
+                    maxLength: 16
+                    type: string
+                  newest:
+                    description: One setting that requires this release.
+                    maxLength: 256
+                    type: string
+                  unknown:
+                    description: >-
+                      Fields and documents that this version of Ichor does not know. The machine
+                      keeps them.
+                    items:
+                      maxLength: 256
+                      type: string
+                    maxItems: 64
+                    type: array
                 type: object
               stage:
                 description: Machine stage as reported by Talos.

@@ -1,7 +1,7 @@
 //! Names that Talos knows: kinds of documents, and keys of v1alpha1.
 
 /// Kinds of documents other than v1alpha1, from Talos's source.
-pub const KINDS: [&str; 89] = [
+const KINDS: [&str; 89] = [
     "BGPInstanceConfig",
     "BlackholeRouteConfig",
     "BondConfig",
@@ -93,6 +93,33 @@ pub const KINDS: [&str; 89] = [
     "ZswapConfig",
 ];
 
+/// The kinds that a pre-release of Talos 1.15 adds.
+const KINDS_OF_1_15: [&str; 16] = [
+    "CPUPartitionConfig",
+    "CPUScalingConfig",
+    "ContentLibraryConfig",
+    "DiskSMARTConfig",
+    "EtcdCAConfig",
+    "EtcdMemberConfig",
+    "KubeAuthenticationWebhookConfig",
+    "MacVLANConfig",
+    "NetworkLinkIngressConfig",
+    "SeccompProfileConfig",
+    "StaticEndpointsConfig",
+    "StoragePoolConfig",
+    "VXLANConfig",
+    "VirtualMachineConfig",
+    "VirtualMachineProfileConfig",
+    "WorkloadResourceConfig",
+];
+
+/// Whether a minor version of Talos has a kind. Versions after 1.15 are invented, and have `FutureConfig`.
+pub fn has_kind(minor: u32, kind: &str) -> bool {
+    KINDS.contains(&kind)
+        || (minor >= 15 && KINDS_OF_1_15.contains(&kind))
+        || (minor >= 16 && kind == "FutureConfig")
+}
+
 /// Keys of `machine` in v1alpha1.
 pub const MACHINE_KEYS: &[&str] = &[
     "type",
@@ -155,7 +182,10 @@ pub const CLUSTER_KEYS: &[&str] = &[
 ];
 
 /// Kinds that are not allowed on workers.
-pub const CONTROL_PLANE_KINDS: [&str; 13] = [
+pub const CONTROL_PLANE_KINDS: [&str; 16] = [
+    "EtcdCAConfig",
+    "EtcdMemberConfig",
+    "KubeAuthenticationWebhookConfig",
     "KubeAPIServerConfig",
     "KubeAdmissionControlConfig",
     "KubeAggregatorCAConfig",

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::documents::{MachineConfig, pem};
-use super::kinds::{CLUSTER_KEYS, CONTROL_PLANE_KINDS, KINDS, MACHINE_KEYS};
+use super::kinds::{CLUSTER_KEYS, CONTROL_PLANE_KINDS, MACHINE_KEYS, has_kind};
 use super::text::{decode_error, split};
 use super::values::{Sizes, label_errors};
 
@@ -36,8 +36,13 @@ impl Loaded {
     }
 }
 
-/// Decodes and validates a configuration. The error is the message of InvalidArgument.
-pub fn load(bytes: &[u8], container: bool, partial_allowed: bool) -> Result<Loaded, String> {
+/// Decodes and validates a configuration as a minor version of Talos does. The error is the message of InvalidArgument.
+pub fn load(
+    bytes: &[u8],
+    minor: u32,
+    container: bool,
+    partial_allowed: bool,
+) -> Result<Loaded, String> {
     let text = std::str::from_utf8(bytes).map_err(|_| "config is not text".to_owned())?;
     if let Some(value) = text
         .chars()
@@ -62,7 +67,7 @@ pub fn load(bytes: &[u8], container: bool, partial_allowed: bool) -> Result<Load
         return Err("config not found".to_owned());
     }
     for (index, (line, document)) in documents.iter().enumerate() {
-        decode(document, *line)?;
+        decode(document, *line, minor)?;
         if documents[..index]
             .iter()
             .any(|(_, other)| title(other) == title(document))
@@ -117,7 +122,7 @@ fn title(document: &Value) -> String {
     }
 }
 
-fn decode(document: &Value, line: usize) -> Result<(), String> {
+fn decode(document: &Value, line: usize, minor: u32) -> Result<(), String> {
     let fail = |reason: &str| {
         Err(format!(
             "error decoding document {} (line {line}): {reason}",
@@ -140,7 +145,7 @@ fn decode(document: &Value, line: usize) -> Result<(), String> {
         document["kind"].as_str().unwrap_or_default(),
         document["apiVersion"].as_str().unwrap_or_default(),
     );
-    if version != "v1alpha1" || !KINDS.contains(&kind) {
+    if version != "v1alpha1" || !has_kind(minor, kind) {
         return fail(&format!("{kind:?} {version:?}: not registered"));
     }
     if kind == "HostnameConfig" {
@@ -210,6 +215,21 @@ enum Fault {
 fn errors(documents: &[Value], container: bool) -> Vec<Fault> {
     let mut errors = Vec::new();
     let find = |kind: &str| documents.iter().find(|document| document["kind"] == kind);
+    // Read in `types/etcd` and `container/validate.go` of a pre-release of 1.15. The texts are not those of Talos.
+    if find("EtcdMemberConfig").is_some() && find("EtcdCAConfig").is_none() {
+        errors.push(Fault::Plain(
+            "EtcdMemberConfig requires EtcdCAConfig".to_owned(),
+        ));
+    }
+    if find("EtcdCAConfig").is_some()
+        && documents
+            .iter()
+            .any(|it| it["cluster"].get("etcd").is_some())
+    {
+        errors.push(Fault::Plain(
+            "etcd is already set in v1alpha1 config".to_owned(),
+        ));
+    }
     if let Some(main) = documents
         .iter()
         .find(|document| document.get("kind").is_none())
@@ -403,7 +423,7 @@ mod tests {
             ] {
                 let file = format!("{folder}/{contract}/{name}.yaml");
                 let text = std::fs::read(&file).expect(&file);
-                let loaded = load(&text, false, false).expect(&file);
+                let loaded = load(&text, 14, false, false).expect(&file);
                 let Loaded::Complete(config) = loaded else {
                     panic!("{file}: no v1alpha1 document");
                 };

@@ -61,8 +61,13 @@ impl Node {
             self.change(|state| state.rollback = None);
         }
         let partial_allowed = maintenance;
-        let loaded = load(&request.data, self.machine.spec.container, partial_allowed)
-            .map_err(Status::invalid_argument)?;
+        let loaded = load(
+            &request.data,
+            self.minor_version(),
+            self.machine.spec.container,
+            partial_allowed,
+        )
+        .map_err(Status::invalid_argument)?;
         let change = (!maintenance).then(|| Change::new(&current, loaded.text()));
         let mode = self.chosen_mode(request.mode(), change.as_ref())?;
         let diff = unified(&current, loaded.text());

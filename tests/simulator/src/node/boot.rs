@@ -101,7 +101,8 @@ impl Node {
         }
         let node = Arc::clone(self);
         self.spawn(async move {
-            tokio::time::sleep(ms(node.shared.timings.boot)).await;
+            let delay = node.read(|state| state.boot_delay);
+            tokio::time::sleep(ms(node.shared.timings.boot) + delay).await;
             match boot {
                 Boot::Runs => node.start_services().await,
                 Boot::FallsBack => node.restart().await,

@@ -379,6 +379,11 @@ impl NodeHandle {
         self.node.change(|state| state.api_server.held = held);
     }
 
+    /// Makes each later boot take this much longer.
+    pub fn delay_boots(&self, delay: std::time::Duration) {
+        self.node.change(|state| state.boot_delay = delay);
+    }
+
     /// Makes each later API server need this much longer until it is ready. Talos reports it as ready meanwhile.
     pub fn delay_api_server(&self, delay: std::time::Duration) {
         self.node.change(|state| state.api_server.delay = delay);

@@ -47,6 +47,13 @@ impl Node {
     ) -> i32 {
         let (host, new) = (self.release(), &image.release);
         let failure = |code| if new.minor() < 14 { 1 } else { code };
+        let text = self.read(super::State::config_text);
+        let loaded =
+            text.map(|text| crate::config::load(text.as_bytes(), new.minor(), false, true));
+        if let Some(Err(why)) = loaded.filter(|_| new.minor() < host.minor()) {
+            print(&format!("error loading machine configuration: {why}"));
+            return failure(REFUSED);
+        }
         print("running pre-flight checks");
         print(&format!("host Talos version: {}", host.version));
         if let Some(reason) = refusal(&host, new) {

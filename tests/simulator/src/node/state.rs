@@ -177,6 +177,8 @@ pub struct State {
     pub logs: Logs,
     /// Whether EPHEMERAL has no space left, so that the kubelet fails.
     pub disk_full: bool,
+    /// What each boot takes beyond the time of its fleet.
+    pub boot_delay: std::time::Duration,
     /// Whether etcd cannot start, as if its image could not be pulled.
     pub etcd_held: bool,
     /// Whether the data directory of etcd has files that belong to no member.
@@ -276,6 +278,7 @@ impl State {
             kubelet_restart: None,
             logs: Logs::default(),
             disk_full: false,
+            boot_delay: std::time::Duration::ZERO,
             etcd_held: false,
             etcd_files: false,
             promotion_held: false,

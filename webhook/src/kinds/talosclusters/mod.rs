@@ -22,7 +22,7 @@ use crate::lookups::{Found, Lookups, Permission, Secret};
 use crate::paths::{Paths, paths};
 use crate::ports::{BundleLookup, Selector};
 use crate::request::{AdmissionKind, Change, DefaultValue, DeletionRule, FieldRule, Rule, Warning};
-use crate::versions::Minor;
+use crate::versions::{Minor, NEWEST_CONTRACT};
 use ichor_certs::bundle::ValueError;
 use ichor_crds::{
     ABANDON, ADOPTED, RETRY, TalosCluster, TalosClusterSpec, TalosConfigPatch, TalosMachine,
@@ -71,6 +71,7 @@ impl AdmissionKind for TalosCluster {
         discovery::addresses,
         discovery::networks,
         networks::networks,
+        networks::fit_contract,
         networks::endpoint_outside_networks,
         rollouts::windows,
         rollouts::health_checks,
@@ -102,6 +103,7 @@ impl AdmissionKind for TalosCluster {
         warning::installer,
         warning::overlays,
         endpoint::default_port,
+        networks::unfit_for_next_contract,
         upgrade::not_upgraded,
     ];
 
@@ -239,7 +241,7 @@ async fn machines(
         .await
 }
 
-/// The contract of a version, which is its minor release.
+/// The newest contract that a version supports.
 fn contract(version: &str) -> Option<String> {
-    Minor::of(version).map(|minor| minor.to_string())
+    Minor::of(version).map(|minor| minor.min(NEWEST_CONTRACT).to_string())
 }

@@ -6,7 +6,9 @@ use super::{Facts, Snapshot};
 use crate::endpoint::Endpoint;
 use crate::field::FieldError;
 use crate::versions::Minor;
+use ichor_core::config::patch_text::{SPLIT_CONTRACT, contract_of};
 use ichor_crds::{Cidr, CidrError, NodeAddress, TalosClusterSpec};
+use ichor_machineconfig::subnet_problems;
 use std::net::IpAddr;
 
 const PODS: &str = "spec.network.podCIDRs";
@@ -61,6 +63,41 @@ pub(super) fn networks(facts: &Facts) -> Vec<FieldError> {
     }
     errors.extend(families(&pods, &services));
     errors
+}
+
+/// Rejects networks that Talos does not accept under the contract of the cluster.
+pub(super) fn fit_contract(facts: &Facts) -> Vec<FieldError> {
+    let spec = facts.spec().filter(|spec| has_split_contract(spec));
+    let is_stored = facts.old().is_some_and(|old| {
+        has_split_contract(old) && spec.is_some_and(|spec| spec.network == old.network)
+    });
+    // Another rule has already named what is wrong with these networks.
+    let spec = spec.filter(|_| !is_stored && networks(facts).is_empty());
+    let errors = spec.into_iter().flat_map(problems).map(|problem| {
+        let why = format!("under contract {SPLIT_CONTRACT}, Talos rejects {problem}");
+        FieldError::forbidden("spec.network", why)
+    });
+    errors.collect()
+}
+
+/// Warns about networks that tie a cluster to its contract, because they are immutable.
+pub(super) fn unfit_for_next_contract(snapshot: &Snapshot) -> Option<String> {
+    let facts = &snapshot.facts;
+    let spec = facts.spec().filter(|spec| !has_split_contract(spec))?;
+    let is_new = facts.old().is_none_or(|old| old.network != spec.network);
+    let problem = problems(spec).into_iter().next().filter(|_| is_new)?;
+    Some(format!(
+        "spec.network: this cluster can never get contract {SPLIT_CONTRACT}, under which Talos rejects {problem}"
+    ))
+}
+
+fn has_split_contract(spec: &TalosClusterSpec) -> bool {
+    Minor::of_release(contract_of(spec)) >= Minor::of_release(SPLIT_CONTRACT)
+}
+
+fn problems(spec: &TalosClusterSpec) -> Vec<String> {
+    let [pods, services] = lists(spec);
+    subnet_problems(&pods, &services)
 }
 
 /// Rejects an endpoint inside the pod or service networks. Checked when either changes.

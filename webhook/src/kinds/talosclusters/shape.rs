@@ -5,7 +5,7 @@ use super::{Facts, Snapshot};
 use crate::field::FieldError;
 use crate::object_names::validate_reference;
 use crate::schematic::validate_schematic;
-use crate::versions::{Minor, NEWEST_TALOS, OLDEST_TALOS};
+use crate::versions::{Minor, NEWEST_CONTRACT, OLDEST_TALOS};
 use ichor_crds::TalosClusterSpec;
 
 pub(super) fn secret_name(facts: &Facts) -> Vec<FieldError> {
@@ -42,10 +42,7 @@ pub(super) fn versions(facts: &Facts) -> Vec<FieldError> {
     };
     let runs = minor("spec.talosVersion", talos, "v1.14.3");
     let on_it = minor("spec.kubernetesVersion", kubernetes, "v1.36.1");
-    if let Some(talos_minor) = runs
-        && !talos_minor.is_known_talos()
-    {
-        let why = format!("Ichor supports Talos {OLDEST_TALOS} to {NEWEST_TALOS}");
+    if let Some(why) = runs.and_then(|runs| runs.unsupported(&spec.accept)) {
         errors.push(FieldError::invalid("spec.talosVersion", talos, why));
     } else if let (Some(talos), Some(minor)) = (runs, on_it)
         && !talos.runs(minor)
@@ -98,8 +95,8 @@ pub(super) fn contract(facts: &Facts) -> Vec<FieldError> {
     let minor = Minor::of(&format!("{text}.0"));
     let talos = Minor::of(&spec.talos_version);
     let why = match (minor, talos) {
-        (Some(minor), _) if !minor.is_known_talos() => {
-            format!("Ichor supports the contracts {OLDEST_TALOS} to {NEWEST_TALOS}")
+        (Some(minor), _) if !minor.is_contract() => {
+            format!("Ichor supports the contracts {OLDEST_TALOS} to {NEWEST_CONTRACT}")
         }
         (Some(minor), Some(talos)) if minor > talos => {
             format!(

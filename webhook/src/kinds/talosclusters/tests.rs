@@ -201,7 +201,7 @@ async fn versions_are_supported_and_compatible() {
             "v1.8.0",
             "v1.31.0",
             "v1.9",
-            "spec.talosVersion: Invalid value: \"v1.8.0\": Ichor supports Talos v1.9 to v1.14",
+            "spec.talosVersion: Invalid value: \"v1.8.0\": Ichor supports Talos v1.9 to v1.15",
         ),
         (
             "1.14",
@@ -322,10 +322,14 @@ async fn version_edits_follow_the_rules_of_upgrades() {
     for (stub, new, want) in [
         (as_spec(), talos("v1.13.9"), ""),
         (as_spec(), talos("v1.14.0"), ""),
+        (as_spec(), contract(talos("v1.12.0")), ""),
         (
             as_spec(),
-            contract(talos("v1.12.0")),
-            "spec.talosVersion: Invalid value: \"v1.12.0\": is older than the running Talos v1.13: a downgrade to an earlier minor release is not supported; to upgrade machines, use ichor upgrade talos",
+            with(
+                talos("v1.11.0"),
+                &[("/spec/versionContract", json!("v1.11"))],
+            ),
+            "spec.talosVersion: Invalid value: \"v1.11.0\": is older than the running Talos v1.13: a downgrade goes back one minor release at most",
         ),
         (
             as_spec(),
@@ -358,12 +362,18 @@ async fn version_edits_follow_the_rules_of_upgrades() {
         // Before a machine was read, the stored spec is used.
         (
             booted(Value::Null),
-            contract(talos("v1.12.0")),
+            with(
+                talos("v1.11.0"),
+                &[("/spec/versionContract", json!("v1.11"))],
+            ),
             "is older than the running Talos v1.13",
         ),
         (
             booted(json!({"talosVersion": "v1.14.0"})),
-            contract(talos("v1.12.0")),
+            with(
+                talos("v1.11.0"),
+                &[("/spec/versionContract", json!("v1.11"))],
+            ),
             "is older than the running Talos v1.13",
         ),
         (
@@ -406,8 +416,8 @@ async fn a_version_can_be_reverted_and_raised_while_machines_differ() {
             "manual",
             ["v1.14.0", "v1.14.0"],
             ["v1.14.0", "v1.13.5"],
-            "is older than the running Talos v1.14",
             "",
+            "use ichor upgrade talos --downgrade",
         ),
         // The status of a machine may be late, too.
         (
@@ -796,8 +806,8 @@ async fn a_new_cluster_fits_the_machines_and_patches_that_exist() {
             "spec.versionContract: Invalid value: \"v1.13\": approved machine a runs Talos v1.12",
         ),
         (
-            machine(&[runs("v1.14.0")]),
-            "spec.talosVersion: Invalid value: \"v1.13.5\": is older than the running Talos v1.14",
+            machine(&[runs("v1.15.0")]),
+            "spec.talosVersion: Invalid value: \"v1.13.5\": is older than the running Talos v1.15",
         ),
     ] {
         let mut stub = empty();

@@ -45,8 +45,9 @@ pub(super) fn one_minor_at_a_time(snapshot: &Snapshot) -> Vec<FieldError> {
     let was_automatic = old.is_some_and(|it| it.upgrade_policy == Some(UpgradePolicy::Automatic));
     let errors = edits(snapshot).into_iter().filter_map(|edit| {
         let name = edit.product.name();
-        // The policy may have upgraded the last machine before the revert arrives.
-        let is_revert = was_automatic && edit.target.next() == edit.oldest;
+        // The policy may have upgraded the last machine before the revert arrives. Talos can follow it.
+        let may_revert = was_automatic || edit.product == Product::Talos;
+        let is_revert = may_revert && edit.target.next() == edit.oldest;
         let why = if edit.target < edit.oldest && !is_revert {
             skew::downgrade(name, edit.oldest)
         } else if edit.newest.skips_minor(edit.target) {
@@ -67,8 +68,12 @@ pub(super) fn not_upgraded(snapshot: &Snapshot) -> Option<String> {
         let (path, version) = (edit.path, short(edit.version));
         if edit.target < edit.newest {
             let newest = edit.newest;
+            let remedy = match edit.product {
+                Product::Talos => " by an edit; to go back, use ichor upgrade talos --downgrade",
+                Product::Kubernetes => "",
+            };
             return Some(format!(
-                "{path} is now {version}, but machines that run {newest} keep it, because nothing is downgraded"
+                "{path} is now {version}, but machines that run {newest} keep it, because nothing is downgraded{remedy}"
             ));
         }
         (edit.target > edit.oldest && !is_automatic).then(|| {

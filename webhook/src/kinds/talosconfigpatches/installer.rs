@@ -4,7 +4,7 @@ use super::trial::contract;
 use crate::installer_image::unpublished_image_warning;
 use crate::lookups::ClusterLookup;
 use ichor_crds::{MachineRole, TalosConfigPatch};
-use ichor_machineconfig::{Patch, sample};
+use ichor_machineconfig::{Allowed, Patch, sample};
 
 type Snapshot = crate::request::Snapshot<TalosConfigPatch>;
 
@@ -19,7 +19,10 @@ pub(super) fn installer(snapshot: &Snapshot) -> Option<String> {
         .and_then(ClusterLookup::found)?;
     let role = spec.target.as_ref().and_then(|target| target.role);
     let base = sample(contract(snapshot)?, role != Some(MachineRole::Worker))?;
-    let patched = Patch::parse(&spec.patch).ok()?.apply(&base).ok()?;
+    let patched = Patch::parse_allowing(&spec.patch, &Allowed::all())
+        .ok()?
+        .apply(&base)
+        .ok()?;
     patched.documents().iter().find_map(|document| {
         let field = match document.kind() {
             "v1alpha1" => "/machine/install/image",

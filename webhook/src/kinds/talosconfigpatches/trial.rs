@@ -6,10 +6,12 @@ use super::text_field;
 use crate::field::FieldError;
 use crate::lookups::ClusterLookup;
 use crate::target::{Overlap, Target};
-use ichor_core::config::patch_text::{concealed, for_role, is_unread, other_contract, parse};
+use ichor_core::config::patch_text::{
+    allowed, concealed, contract_of, for_role, is_unread, other_contract, parse,
+};
 use ichor_crds::text::bounded_bytes;
 use ichor_crds::{MachineRole, TalosClusterSpec, TalosConfigPatch, TalosConfigPatchSpec};
-use ichor_machineconfig::{CONTRACTS, Circumstances, Forbidden, Patch, Rejection, Trial};
+use ichor_machineconfig::{Allowed, CONTRACTS, Circumstances, Forbidden, Patch, Rejection, Trial};
 use std::cell::OnceCell;
 
 type Snapshot = crate::request::Snapshot<TalosConfigPatch>;
@@ -57,9 +59,13 @@ struct Candidate<'a> {
 
 impl<'a> Candidate<'a> {
     /// Reads a stored patch, whose author was checked before.
-    fn read(spec: &'a TalosConfigPatchSpec, cluster: Option<&'a TalosClusterSpec>) -> Self {
+    fn read(
+        spec: &'a TalosConfigPatchSpec,
+        allowed: &Allowed,
+        cluster: Option<&'a TalosClusterSpec>,
+    ) -> Self {
         Self {
-            patch: parse(spec),
+            patch: parse(spec, allowed),
             circumstances: Circumstances {
                 patch: spec,
                 cluster,
@@ -72,7 +78,11 @@ impl<'a> Candidate<'a> {
     }
 
     /// Reads the new or the stored spec of a request.
-    fn of_request(snapshot: &'a Snapshot, spec: &'a TalosConfigPatchSpec) -> Self {
+    fn of_request(
+        snapshot: &'a Snapshot,
+        spec: &'a TalosConfigPatchSpec,
+        allowed: &Allowed,
+    ) -> Self {
         let (name, target) = (
             snapshot.facts.name.as_str(),
             Target::of(spec.target.as_ref()),
@@ -94,7 +104,7 @@ impl<'a> Candidate<'a> {
         });
         let findings = &snapshot.findings;
         let cluster = findings.cluster.as_ref().and_then(ClusterLookup::found);
-        let mut candidate = Self::read(spec, cluster.map(|it| &it.spec));
+        let mut candidate = Self::read(spec, allowed, cluster.map(|it| &it.spec));
         candidate.earlier = earlier.collect();
         candidate.circumstances.has_hostname = spec.only_machine().is_some_and(|name| {
             let mut machines = findings.sources.machines.iter();
@@ -109,7 +119,7 @@ impl<'a> Candidate<'a> {
         let earlier = earlier.filter(move |(spec, _)| role_of(spec).is_none_or(|it| it == role));
         earlier.filter_map(|(spec, parsed)| {
             parsed
-                .get_or_init(|| Patch::parse(&spec.patch).ok())
+                .get_or_init(|| Patch::parse_allowing(&spec.patch, &Allowed::all()).ok())
                 .as_ref()
         })
     }
@@ -127,10 +137,11 @@ pub(super) fn patch<'a>(
     spec: &'a TalosConfigPatchSpec,
 ) -> Result<Option<&'a str>, Vec<FieldError>> {
     let findings = &snapshot.findings;
-    let mut new = Candidate::of_request(snapshot, spec);
+    let mut new = Candidate::of_request(snapshot, spec, &allowed(&snapshot.facts.annotations));
     new.circumstances.may_read_bundle = findings.may_read_bundle;
     let old = findings.source.old(&snapshot.facts);
-    let old = old.map(|old| Candidate::of_request(snapshot, old));
+    let old = old
+        .map(|old| Candidate::of_request(snapshot, old, &allowed(&snapshot.facts.old_annotations)));
     let contract = contract(snapshot);
     let contracts = contract.as_ref().map_or(CONTRACTS, std::slice::from_ref);
     // The newest contract comes first: it accepts most patches, so its errors are the most useful ones.
@@ -221,7 +232,13 @@ fn new_defects(
 pub(super) fn still_broken(snapshot: &Snapshot) -> Option<String> {
     snapshot.facts.old()?;
     let spec = snapshot.findings.source.spec(&snapshot.facts)?;
-    let defects = messages(&trial(contract(snapshot)?, &Candidate::of_request(snapshot, spec)).0);
+    let defects = messages(
+        &trial(
+            contract(snapshot)?,
+            &Candidate::of_request(snapshot, spec, &allowed(&snapshot.facts.annotations)),
+        )
+        .0,
+    );
     let first = concealed([spec]).message(defects.first()?);
     let first: String = first.chars().take(180).collect();
     Some(format!(
@@ -291,11 +308,6 @@ pub(super) fn contract(snapshot: &Snapshot) -> Option<&str> {
     Some(contract_of(&cluster.spec))
 }
 
-fn contract_of(cluster: &TalosClusterSpec) -> &str {
-    let contract = &cluster.version_contract;
-    contract.as_deref().unwrap_or(&cluster.talos_version)
-}
-
 /// The first defect that a stored patch has with the contract of `new` but not with that of `old`. A new cluster has no
 /// old contract.
 pub(crate) fn broken_by(
@@ -310,7 +322,7 @@ pub(crate) fn broken_by(
     if is_unread(patch) || patch.contract.is_some() {
         return None;
     }
-    let mut candidate = Candidate::read(patch, Some(new));
+    let mut candidate = Candidate::read(patch, &Allowed::all(), Some(new));
     let (mut defects, _) = trial(contract_of(new), &candidate);
     if let Some(old) = old.filter(|_| !defects.is_empty()) {
         candidate.circumstances.cluster = Some(old);

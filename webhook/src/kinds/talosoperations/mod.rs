@@ -23,7 +23,7 @@ use crate::request::{AdmissionKind, DefaultValue, FieldRule, Rule, Warning};
 use candidates::Candidates;
 use ichor_core::operations::{Kind, Request, Verb};
 use ichor_crds::{
-    MachineTarget, OperationKind, TalosEtcdBackup, TalosMachine, TalosOperation,
+    MachineTarget, OperationKind, TalosCluster, TalosEtcdBackup, TalosMachine, TalosOperation,
     TalosOperationSpec, is_object_name,
 };
 use serde_json::Value;
@@ -144,8 +144,7 @@ impl AdmissionKind for TalosOperation {
         findings.cluster.as_ref()
     }
 
-    /// Whether the operation wipes a machine or replaces the data of etcd: these kinds require the verb `wipe`, and a
-    /// typed name.
+    /// Whether the operation wipes a machine, replaces the data of etcd, or downgrades Talos: these require a verb of their own.
     fn is_consent(facts: &Facts) -> bool {
         facts.created().and_then(permission).is_some()
     }
@@ -225,6 +224,15 @@ fn of_cluster(spec: &TalosOperationSpec) -> Vec<Selector> {
 /// Returns the permission that a kind needs beside `create` [dedicated-verbs].
 fn permission(spec: &TalosOperationSpec) -> Option<Permission> {
     let kind = Kind::of(spec);
+    if matches!(Request::of(spec), Request::TalosUpgrade(block) if block.downgrade == Some(true)) {
+        return Some(Permission {
+            verb: "update",
+            resource: TalosCluster::RESOURCE,
+            name: spec.cluster_ref.name.clone(),
+            action: "downgrade Talos",
+            role: "ichor-admin",
+        });
+    }
     let action = match kind.verb {
         Verb::Create => return None,
         Verb::Wipe(action) => action,

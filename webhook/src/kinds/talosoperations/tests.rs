@@ -343,8 +343,8 @@ async fn an_upgrade_goes_to_the_next_compatible_minor() {
         (held, talos("v1.14.3"), ""),
         (
             two(),
-            talos("v1.15.0"),
-            "Ichor supports Talos v1.9 to v1.14",
+            talos("v1.16.0"),
+            "Ichor supports Talos v1.9 to v1.15. To use v1.16 anyway",
         ),
         (
             two(),

@@ -1,15 +1,16 @@
-//! Validates upgrades: versions are valid and compatible, no downgrade below the running minor release, and no skipped
-//! minor release [no-skipped-minors].
+//! Validates upgrades: versions are valid and compatible, no minor release is skipped [no-skipped-minors], and machines go back only
+//! if they can [go-back-one-minor].
 
 use super::Snapshot;
 use crate::field::FieldError;
 use crate::installer_image::unpublished_image_warning;
 use crate::lookups::ClusterLookup;
-use crate::versions::{Minor, NEWEST_TALOS, OLDEST_TALOS, running};
+use crate::versions::{Minor, may_run, running};
+use ichor_core::cluster::downgrade::Downgrade;
 use ichor_core::cluster::skew::{self, Product};
 use ichor_core::config::target::includes;
 use ichor_core::operations::Request;
-use ichor_crds::{CniProvider, TalosCluster, TalosOperationSpec};
+use ichor_crds::{CniProvider, TalosCluster, TalosMachine, TalosOperationSpec};
 
 pub(super) fn talos(snapshot: &Snapshot) -> Vec<FieldError> {
     let path = "spec.talosUpgrade.version";
@@ -24,10 +25,9 @@ pub(super) fn talos(snapshot: &Snapshot) -> Vec<FieldError> {
     let Some(target) = Minor::of(version) else {
         return vec![refuse("must be a version such as v1.14.3".to_owned())];
     };
-    if !target.is_known_talos() {
-        return vec![refuse(format!(
-            "Ichor supports Talos {OLDEST_TALOS} to {NEWEST_TALOS}"
-        ))];
+    let accepted = cluster.map_or(&[][..], |it| &it.spec.accept);
+    if let Some(why) = target.unsupported(accepted) {
+        return vec![refuse(why)];
     }
     let machines = &snapshot.findings.machines;
     let mut selected: Vec<_> = machines
@@ -38,8 +38,21 @@ pub(super) fn talos(snapshot: &Snapshot) -> Vec<FieldError> {
     if selected.is_empty() {
         selected = machines.iter().collect();
     }
-    let running = running(selected, cluster.map(|it| &it.spec));
-    let refusals = skew::refusals(Product::Talos, &running, target);
+    let mut running = running(selected.iter().copied(), cluster.map(|it| &it.spec));
+    let mut refusals: Vec<String> = Vec::new();
+    if let Some(cluster) = cluster.filter(|_| block.downgrade == Some(true)) {
+        running.retain(|it| !it.is_beyond(Product::Talos, version));
+        let all = machines.iter().filter(|it| may_run(it));
+        let request = Downgrade {
+            version,
+            cluster: &cluster.spec,
+            machines: &all.map(|it| &***it).collect::<Vec<&TalosMachine>>(),
+        };
+        selected.retain(|it| may_run(it) && !it.has_upgrade_hold());
+        let selected: Vec<&TalosMachine> = selected.into_iter().map(|it| &***it).collect();
+        refusals = request.refusals(&selected);
+    }
+    refusals.extend(skew::refusals(Product::Talos, &running, target));
     refusals.into_iter().map(refuse).collect()
 }
 

@@ -4,14 +4,21 @@ use super::document::{Documents, Piece, commented};
 use crate::config::migrate::effective::disk_match;
 use crate::config::migrate::outline::{Block, Entry, comments_in};
 use crate::config::migrate::table::{
-    ADMISSION, API_SERVER, AUTHORIZER, CONTROL_PLANE, DENIED_ARGUMENTS, FLANNEL, Fate, HOSTNAME,
-    INSTALL, NODE, POD_SECURITY, RESOLVER,
+    ADMISSION, API_SERVER, AUTHORIZER, CLUSTER, DENIED_ARGUMENTS, DNS, FLANNEL, Fate, HOSTNAME,
+    INSTALL, NODE, POD_SECURITY, RESOLVER, default,
 };
 use serde_json::Value;
 
 const NO_SUCCESSOR: &str = "has no successor in contract v1.14";
 const UNREADABLE: &str =
     "becomes another form, so it cannot be a variable, an alias or a deletion; write its value";
+
+/// The deletions of defaults of control planes that a move writes. Talos fails if two patches delete the same key.
+pub const SINGLE_DELETIONS: [&str; 2] = [WITHOUT_TAINT, WITHOUT_LABEL];
+const WITHOUT_TAINT: &str =
+    "taints:\n  node-role.kubernetes.io/control-plane:\n    $patch: delete\n";
+const WITHOUT_LABEL: &str =
+    "labels:\n  node.kubernetes.io/exclude-from-external-load-balancers:\n    $patch: delete\n";
 
 /// Adds the lines for a field to the documents. The error continues a sentence that starts with the path.
 pub(super) fn translate(
@@ -22,10 +29,30 @@ pub(super) fn translate(
 ) -> Result<(), String> {
     let above = comments_in(&entry.above);
     let former = above.clone() + &commented(&entry.with_start(&format!("was {path}:")));
+    let is_deletion = entry
+        .value()
+        .is_some_and(|value| value["$patch"] == "delete");
+    if let Some(default) = default(path, fate).filter(|_| is_deletion) {
+        let comments = comments_in(&entry.text);
+        let text = format!(
+            "{above}{comments}# The default of Talos, because {path} was deleted.\nit: {default}\n"
+        );
+        let block = Block::parse(&text).ok_or(UNREADABLE)?;
+        return translate(path, fate, block.get("it").ok_or(UNREADABLE)?, moved);
+    }
     let value = || entry.value().ok_or(UNREADABLE);
     let flag = || value()?.as_bool().ok_or(UNREADABLE);
     let piece = match fate {
         Fate::Stays => return Ok(()),
+        // The old format gives control planes their own label and taint anyway.
+        Fate::Moves(NODE, "labels") if is_deletion => of_control_planes(former + WITHOUT_LABEL),
+        Fate::Moves(NODE, "taints") if is_deletion => of_control_planes(former),
+        Fate::Moves(CLUSTER, _) if is_deletion => {
+            return Err("is deleted, but contract v1.14 requires it; remove the deletion".into());
+        }
+        Fate::Moves(document, "image") if is_deletion && document != DNS => {
+            return Err("is deleted, which means the version of Kubernetes that Talos has by default; name the image instead".into());
+        }
         Fate::Moves(document, to) => renamed(entry, document, to),
         Fate::Inverts(document) => Piece::new(document, format!("{former}enabled: {}\n", !flag()?)),
         Fate::Switch(document, on) if flag()? == on => Piece::new(document, former),
@@ -54,17 +81,18 @@ pub(super) fn translate(
             piece.text.push_str("auto: \"off\"\n");
             piece
         }
-        Fate::Scheduling => {
-            let deletion = format!("taints:\n  {CONTROL_PLANE}:\n    $patch: delete\n");
-            let text = former + if flag()? { &deletion } else { "" };
-            Piece {
-                is_for_control_planes: true,
-                ..Piece::new(NODE, text)
-            }
-        }
+        Fate::Scheduling => of_control_planes(former + if flag()? { WITHOUT_TAINT } else { "" }),
     };
     moved.push(piece);
     Ok(())
+}
+
+/// Lines about the Node of a control plane.
+fn of_control_planes(text: String) -> Piece {
+    Piece {
+        is_for_control_planes: true,
+        ..Piece::new(NODE, text)
+    }
 }
 
 /// The lines of a field under another path.

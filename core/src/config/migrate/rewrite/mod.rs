@@ -4,6 +4,7 @@ mod document;
 mod field;
 
 pub(super) use document::deletions;
+pub(super) use field::SINGLE_DELETIONS;
 
 use super::outline::{Block, Entry, comments_in, documents, is_filler, split_marker};
 use super::saved::Saved;

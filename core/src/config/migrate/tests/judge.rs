@@ -67,7 +67,7 @@ fn of_kind<K: DeserializeOwned>(text: &str, kind: &str) -> Vec<K> {
 }
 
 /// Renders the machine with a role as the controller does.
-fn render(text: &str, role: &str) -> String {
+pub(super) fn render(text: &str, role: &str) -> String {
     let bundle = include_str!("../../../../../machineconfig/tests/golden/v1.13/secrets.yaml");
     let mut machines: Vec<TalosMachine> = of_kind(text, "TalosMachine");
     machines.retain(|it| it.spec.identity.uuid == role);
@@ -125,7 +125,7 @@ fn talos_accepts_the_results_and_reads_the_same_values() {
     }
 }
 
-fn check(name: &str, differences: &[&str]) {
+pub(super) fn check(name: &str, differences: &[&str]) {
     for text in differences {
         let is_in = |starts: &[&str]| starts.iter().any(|it| text.starts_with(it));
         let is_unused = name.ends_with("worker") && is_in(&OF_CONTROL_PLANES);

@@ -1,9 +1,11 @@
 //! Tests of moves, from the text of files to the text of files [migrate-with-proof].
 
+mod deletions;
 mod generated;
 mod judge;
 mod objects;
 mod plain;
+mod repositories;
 
 use crate::config::migrate::{File, Options, PARTS, Report, plan_files};
 use ichor_crds::MachineRole;

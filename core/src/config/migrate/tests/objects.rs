@@ -76,13 +76,15 @@ fn an_older_contract_reports_what_it_changes_itself() {
     let (files, report) = moved(&files, &options(&[]));
     assert_eq!(report.refusals, [""; 0]);
     assert!(files[0].text.contains("kind: HostnameConfig"));
-    let mut notes = report.notes.iter();
-    assert!(notes.any(|it| it.contains("itself changes") && it.contains("grubUseUKICmdline")));
+    assert!(report.has_exceptions);
 }
 
 #[test]
 fn a_patch_without_machines_is_proved_too() {
-    let text = cluster_file("v1.13", &["machine: {nodeLabels: {$patch: delete}}"]);
+    let text = cluster_file(
+        "v1.13",
+        &["machine: {network: {hostname: {$patch: delete}}}"],
+    );
     let text = text.replace("  patch: |", "  target: {machines: [absent]}\n  patch: |");
     let (_, report) = moved(&[file("all.yaml", &text)], &options(&[]));
     assert!(

@@ -145,7 +145,7 @@ fn what_cannot_be_moved_is_refused_with_a_remedy() {
         (&["machine: {kubelett: {}}"], "not a valid patch: line 1"),
         (&["machine:\n  sysctls: &a {b: c}\n  nodeLabels: *a\n"], "write out anchors and aliases"),
         // Each of these is moved without a complaint, so only the proof finds them.
-        (&["machine: {nodeLabels: {$patch: delete}}"], "would change: KubeNodeConfig: labels.node-role.kubernetes.io/control-plane"),
+        (&["machine: {nodeLabels: {a: b}}", "machine: {nodeLabels: {$patch: delete}}"], "would change: KubeNodeConfig: labels.a"),
         (&["machine: {features: {kubePrism: {enabled: false}}}", "machine: {features: {kubePrism: {port: 1}}}"], "1.yaml: these settings would change"),
     ];
     for (texts, want) in cases {

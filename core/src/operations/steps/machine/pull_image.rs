@@ -86,8 +86,12 @@ impl PlainStep for PullImage {
 fn require_upgradable(task: &Task, software: &Software, image: &str) -> Result<(), StepError> {
     let running = &software.version;
     let wanted = &software.goal.version;
+    // The preflight has judged a downgrade by the status.
+    let status = task.machine.status.as_ref();
+    let judged = status.and_then(|status| Minor::of(status.talos_version.as_deref()?));
     if let Some((own, target)) = Minor::of(running).zip(Minor::of(wanted))
         && (target < own || own.skips_minor(target))
+        && !(task.terms.may_go_back && target.next() == own && judged == Some(own))
     {
         return Err(StepError::Fail(format!(
             "the machine runs {running}, so {wanted} is an older minor release or skips one. Delete the operation"

@@ -250,6 +250,14 @@ impl Pass {
             if config == running {
                 return Ok(Facts::Changed(checks));
             }
+            let kept = config.unknown_settings();
+            let mut unknown = running.unknown_settings().into_iter();
+            if let Some(lost) = unknown.find(|setting| !kept.contains(setting)) {
+                return Err(StepError::Fail(format!(
+                    "the machine would lose {}, which Ichor does not know. Upgrade Ichor, or remove it with talosctl edit machineconfig",
+                    lost.path
+                )));
+            }
             let configuration = Box::new(Rendered::of_text(config.to_yaml()));
             Ok(Facts::Outdated {
                 configuration,

@@ -1,0 +1,236 @@
+//! Decides whether machines can go back one minor release of Talos [go-back-one-minor]. Admission and the preflight both ask.
+
+use super::skew::{Product, Running};
+use crate::config::patch_text::contract_of;
+use crate::support::version::{Minor, is_older};
+use ichor_crds::{MachineRole, SettingsRecord, TalosClusterSpec, TalosMachine, UpgradePolicy};
+
+/// The first release of Talos with each minor release of etcd (`DefaultEtcdVersion` in `pkg/machinery/constants`).
+const ETCD: [(Minor, &str); 3] = [
+    (Minor::new(1, 9), "3.5"),
+    (Minor::new(1, 11), "3.6"),
+    (Minor::new(1, 14), "3.7"),
+];
+
+/// A request to go back.
+#[derive(Clone, Copy, Debug)]
+pub struct Downgrade<'a> {
+    /// The version of Talos to go back to.
+    pub version: &'a str,
+    /// The cluster.
+    pub cluster: &'a TalosClusterSpec,
+    /// All machines of the cluster.
+    pub machines: &'a [&'a TalosMachine],
+}
+
+impl Downgrade<'_> {
+    /// Says why the `selected` machines cannot go back; empty if they can. Each reason names the first machine that it applies to.
+    pub fn refusals(&self, selected: &[&TalosMachine]) -> Vec<String> {
+        let Some(target) = Minor::of(self.version) else {
+            return vec![format!("{} is no version of Talos", self.version)];
+        };
+        let mut reasons: Vec<(String, String)> = Vec::new();
+        for machine in selected {
+            let own = match Running::of(machine).talos.and_then(Minor::of) {
+                None => vec!["has not reported its version of Talos".to_owned()],
+                Some(runs) if runs > target => self.of_machine(machine, runs, target),
+                Some(_) => Vec::new(),
+            };
+            for why in own {
+                if reasons.iter().all(|(_, known)| *known != why) {
+                    reasons.push((machine.label(), why));
+                }
+            }
+        }
+        let named = reasons.iter().map(|(name, why)| format!("{name} {why}"));
+        self.of_cluster(target).into_iter().chain(named).collect()
+    }
+
+    fn of_cluster(&self, target: Minor) -> Vec<String> {
+        let contract = contract_of(self.cluster);
+        let is_too_new = Minor::of_release(contract).is_none_or(|contract| contract > target);
+        let is_undone = self.cluster.upgrade_policy == Some(UpgradePolicy::Automatic)
+            && is_older(self.version, &self.cluster.talos_version);
+        let reasons = [
+            is_too_new.then(|| {
+                format!("Talos {target} cannot read contract {contract} of the cluster")
+            }),
+            is_undone.then(|| {
+                format!(
+                    "upgradePolicy is automatic, and would upgrade the machines again: first set spec.talosVersion of the TalosCluster to {}",
+                    self.version
+                )
+            }),
+        ];
+        reasons.into_iter().flatten().collect()
+    }
+
+    /// Each text follows the name of the machine.
+    fn of_machine(&self, machine: &TalosMachine, runs: Minor, target: Minor) -> Vec<String> {
+        if runs != target.next() {
+            return vec![format!(
+                "runs Talos {runs}, and can go back only one minor release"
+            )];
+        }
+        let is_control_plane = machine.spec.role == Some(MachineRole::ControlPlane);
+        let is_staged = machine.status.iter().any(|status| status.reboot.is_some());
+        let reasons = [
+            older_etcd(runs, target).filter(|_| is_control_plane),
+            kubernetes(machine, target),
+            configuration(machine, target),
+            is_staged.then(|| {
+                "has another configuration for its next boot: reboot it first, or revert that change".to_owned()
+            }),
+            is_control_plane.then(|| self.newer_worker(target)).flatten(),
+        ];
+        reasons.into_iter().flatten().collect()
+    }
+
+    /// Such a setting may depend on the control planes, as `trustdCheckExtKeyUsage` does.
+    fn newer_worker(&self, target: Minor) -> Option<String> {
+        let machines = self.machines.iter();
+        let mut workers = machines.filter(|it| it.spec.role == Some(MachineRole::Worker));
+        workers.find_map(|worker| {
+            let setting = too_new(settings(worker)?, target)?;
+            Some(format!(
+                "must stay while worker {} has {setting}, which may depend on the control planes: remove that first",
+                worker.label()
+            ))
+        })
+    }
+}
+
+fn etcd(talos: Minor) -> Option<&'static str> {
+    let mut releases = ETCD.iter().rev().filter(|_| talos.is_known_talos());
+    let (_, etcd) = releases.find(|(first, _)| *first <= talos)?;
+    Some(etcd)
+}
+
+/// Keeping the newer image of etcd is no remedy, because the older Talos passes flags that it has removed.
+fn older_etcd(runs: Minor, target: Minor) -> Option<String> {
+    let remedy = "only workers can go back, with --role worker";
+    match (etcd(runs), etcd(target)) {
+        (Some(now), Some(then)) => (now != then).then(|| {
+            format!(
+                "is a control plane, and Talos {target} has etcd {then}, which does not start on the data of etcd {now}: {remedy}"
+            )
+        }),
+        (None, _) | (_, None) => Some(format!(
+            "is a control plane, and Ichor does not know whether Talos {target} can read the data of etcd from Talos {runs}: {remedy}"
+        )),
+    }
+}
+
+fn kubernetes(machine: &TalosMachine, target: Minor) -> Option<String> {
+    let version = Running::of(machine).version(Product::Kubernetes);
+    let Some(runs) = version.and_then(Minor::of) else {
+        return Some("has not reported its version of Kubernetes".to_owned());
+    };
+    let (oldest, newest) = target.kubernetes();
+    (!target.runs(runs)).then(|| {
+        format!("runs Kubernetes {runs}, but Talos {target} supports only {oldest} to {newest}")
+    })
+}
+
+fn configuration(machine: &TalosMachine, target: Minor) -> Option<String> {
+    let Some(settings) = settings(machine) else {
+        return Some("has not reported the settings in its configuration".to_owned());
+    };
+    if let Some(setting) = too_new(settings, target) {
+        return Some(format!(
+            "has {setting}, which Talos {target} cannot read: remove it first"
+        ));
+    }
+    settings.unknown.first().map(|setting| {
+        format!(
+            "has {setting}, which Ichor does not know, so Talos {target} may not read it: remove it first, with talosctl edit machineconfig"
+        )
+    })
+}
+
+fn settings(machine: &TalosMachine) -> Option<&SettingsRecord> {
+    machine.status.as_ref()?.settings.as_deref()
+}
+
+fn too_new(settings: &SettingsRecord, target: Minor) -> Option<&str> {
+    let minimum = Minor::of_release(settings.minimum_talos.as_ref()?);
+    let is_too_new = minimum.is_none_or(|minimum| minimum > target);
+    is_too_new.then(|| settings.newest.as_deref().unwrap_or("a newer setting"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::operations::tests::machine;
+    use serde_json::{Value, json};
+
+    fn merged(mut base: Value, changes: &Value) -> Value {
+        for (key, value) in changes.as_object().expect("a map") {
+            base[key] = value.clone();
+        }
+        base
+    }
+
+    /// [go-back-one-minor]
+    #[test]
+    fn a_machine_goes_back_only_if_the_older_talos_can_run_it() {
+        let none = || json!({});
+        let needs = |release: &str| json!({"settings": {"minimumTalos": release, "newest": "document New"}});
+        let automatic =
+            |version: &str| json!({"upgradePolicy": "automatic", "talosVersion": version});
+        #[rustfmt::skip]
+        let cases = [
+            ("worker", [14, 13], none(), none(), none(), ""),
+            ("worker", [13, 13], json!({"settings": null}), none(), none(), ""),
+            ("worker", [14, 13], needs("v1.13"), none(), none(), ""),
+            ("worker", [15, 13], none(), none(), none(), "a runs Talos v1.15, and can go back only one"),
+            ("worker", [14, 13], needs("v1.14"), none(), none(), "a has document New, which Talos v1.13 cannot read"),
+            ("worker", [14, 13], json!({"settings": {"unknown": ["machine.x"]}}), none(), none(), "machine.x, which Ichor does not know"),
+            ("worker", [14, 13], json!({"settings": null}), none(), none(), "has not reported the settings"),
+            ("worker", [14, 13], json!({"kubernetesVersion": null}), none(), none(), "has not reported its version of Kubernetes"),
+            ("worker", [14, 13], json!({"kubernetesVersion": "v1.37.0"}), none(), none(), "runs Kubernetes v1.37, but Talos v1.13 supports only"),
+            ("controlplane", [14, 13], json!({"talosVersion": null}), none(), none(), "has not reported its version of Talos"),
+            ("worker", [14, 13], json!({"reboot": {}}), none(), none(), "another configuration for its next boot"),
+            ("worker", [14, 13], none(), json!({"versionContract": "v1.14"}), none(), "cannot read contract v1.14"),
+            ("worker", [14, 13], none(), automatic("v1.14.0"), none(), "first set spec.talosVersion of the TalosCluster to v1.13.5"),
+            ("worker", [14, 13], none(), automatic("v1.13.9"), none(), "would upgrade the machines again"),
+            ("worker", [14, 13], none(), automatic("v1.13.5"), none(), ""),
+            ("controlplane", [14, 13], none(), none(), none(), "etcd 3.6, which does not start on the data of etcd 3.7"),
+            ("controlplane", [11, 10], none(), none(), none(), "etcd 3.5, which does not start on the data of etcd 3.6"),
+            ("controlplane", [13, 12], none(), none(), none(), ""),
+            ("controlplane", [15, 14], none(), none(), none(), ""),
+            ("controlplane", [15, 14], none(), none(), needs("v1.15"), "must stay while worker b has document New"),
+            ("controlplane", [16, 15], none(), none(), none(), "does not know whether Talos v1.15 can read the data of etcd"),
+        ];
+        for (role, [runs, target], own, cluster, other, want) in cases {
+            let with = |name: &str, role: &str, changes: &Value| {
+                let status = json!({"talosVersion": format!("v1.{runs}.1"), "kubernetesVersion": "v1.33.0", "settings": {}});
+                let mut machine = machine(name, name, role);
+                machine.status = serde_json::from_value(merged(status, changes)).expect("a status");
+                machine
+            };
+            let (first, second) = (with("a", role, &own), with("b", "worker", &other));
+            let spec = json!({
+                "endpoint": "https://10.5.0.2:6443", "talosVersion": "v1.14.0", "versionContract": "v1.10", "kubernetesVersion": "v1.33.0",
+                "secretsBundleRef": {"name": "prod"}, "kubernetesAccess": "bundle",
+            });
+            let request = Downgrade {
+                version: &format!("v1.{target}.5"),
+                cluster: &serde_json::from_value(merged(spec, &cluster)).expect("a spec"),
+                machines: &[&first, &second],
+            };
+            let found = request.refusals(&[&first]);
+            assert_eq!(
+                found.len(),
+                usize::from(!want.is_empty()),
+                "{want}: {found:?}"
+            );
+            assert!(
+                found
+                    .iter()
+                    .all(|why| why.contains(want) && !why.contains("image")),
+                "{found:?}"
+            );
+        }
+    }
+}

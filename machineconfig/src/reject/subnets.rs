@@ -1,0 +1,76 @@
+//! Pod and service networks that a `KubeNetworkConfig` may not have, although the main document may (`k8s/network.go` in
+//! `pkg/machinery/config/types`).
+
+use super::{Finding, Weight};
+use crate::config::Document;
+use crate::network::items;
+use ipnet::IpNet;
+use serde_json::Value;
+
+const SERVICE_HOST_BITS_MAX: u8 = 20;
+/// A pod network has at most 2^16 networks of Nodes.
+const NODE_BITS_MAX: u64 = 16;
+const HOST_BITS_MIN: u8 = 4;
+
+pub(super) fn check(document: &Document, found: &mut Vec<Finding>) {
+    if document.kind() != "KubeNetworkConfig" {
+        return;
+    }
+    let value = document.value();
+    let [pods, services] = ["podSubnets", "serviceSubnets"].map(|field| {
+        let texts = items(&value[field]).iter().filter_map(Value::as_str);
+        texts.map(str::to_owned).collect::<Vec<String>>()
+    });
+    let mut problems = subnet_problems(&pods, &services);
+    problems.extend(pods.iter().filter_map(|text| pod_size(text, value)));
+    found.extend(problems.into_iter().map(|problem| Finding {
+        text: format!("KubeNetworkConfig: Talos rejects {problem}"),
+        weight: Weight::Incomplete,
+    }));
+}
+
+/// Says what Talos rejects about these networks under contract v1.14, with the remedy. Each text can follow "Talos rejects".
+pub fn subnet_problems(pods: &[String], services: &[String]) -> Vec<String> {
+    let mut problems: Vec<String> = Vec::new();
+    if pods.is_empty() || pods.len() != services.len() {
+        problems.push(format!(
+            "{} pod and {} service networks; give both one network for each IP family",
+            pods.len(),
+            services.len()
+        ));
+    }
+    for (what, texts) in [("pod", pods), ("service", services)] {
+        for network in texts.iter().filter_map(|text| text.parse::<IpNet>().ok()) {
+            let bits = network.max_prefix_len();
+            let host_bits = bits - network.prefix_len();
+            let remedy = if network != network.trunc() {
+                format!("it has host bits; write {}", network.trunc())
+            } else if host_bits < HOST_BITS_MIN {
+                format!("use /{} or a shorter prefix", bits - HOST_BITS_MIN)
+            } else if what == "service" && host_bits > SERVICE_HOST_BITS_MAX {
+                format!("use /{} or a longer prefix", bits - SERVICE_HOST_BITS_MAX)
+            } else {
+                continue;
+            };
+            problems.push(format!("the {what} network {network}: {remedy}"));
+        }
+    }
+    problems
+}
+
+fn pod_size(text: &str, document: &Value) -> Option<String> {
+    let network: IpNet = text.parse().ok()?;
+    let (field, default) = match network {
+        IpNet::V4(_) => ("nodeCIDRMaskSizeIPv4", 24),
+        IpNet::V6(_) => ("nodeCIDRMaskSizeIPv6", 64),
+    };
+    let node = document[field].as_u64().filter(|size| *size != 0);
+    let node = node.unwrap_or(default);
+    let widest = node.saturating_sub(NODE_BITS_MAX);
+    let fits = (widest..=node).contains(&network.prefix_len().into());
+    (!fits).then(|| {
+        format!(
+            "the pod network {network}: use a prefix from /{widest} to /{node}, or change {field}"
+        )
+    })
+}

@@ -1,0 +1,247 @@
+//! Settings that this version of Ichor does not know: documents of unknown kinds, and unknown fields. Machines keep them
+//! [keep-unknown-documents], and a patch may have them only if it names them [name-unknown-settings].
+
+use crate::allowed::{Allowed, without_indices};
+use crate::conceal::HIDDEN;
+use crate::config::{Config, Document, Id};
+use crate::decode::below;
+use crate::normalize::{known_part, retain_unknown};
+use crate::protect;
+use crate::schema::{self, OLDEST_MINOR, Type};
+use serde_json::{Map, Value};
+use std::collections::HashSet;
+use std::fmt;
+
+impl Allowed {
+    /// Also allows the unknown settings that a document has.
+    pub(crate) fn beside(&self, document: &Document) -> Self {
+        let mut allowed = self.clone();
+        visit(document, &mut |path, since, _| {
+            if since.is_none() {
+                allowed.add(&path);
+            }
+        });
+        allowed
+    }
+}
+
+/// Whether the path of a [`Difference`](crate::Difference) is that of a setting from [`Config::unknown_settings`] or
+/// [`Config::newer_settings`], or is below it.
+pub fn is_in_setting(difference: &str, setting: &str) -> bool {
+    let path = without_indices(difference);
+    let rest = path.strip_prefix(setting);
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+}
+
+/// A document of an unknown kind, or an unknown field. `Debug` does not show its value.
+#[derive(Clone, PartialEq, Eq)]
+pub struct UnknownSetting<'a> {
+    /// Its path, as in a difference, but without the positions of list items.
+    pub path: String,
+    /// Its value, which may be secret.
+    pub value: &'a Value,
+}
+
+impl fmt::Debug for UnknownSetting<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "UnknownSetting({})", self.path)
+    }
+}
+
+impl Config {
+    /// The settings that Ichor does not know.
+    pub fn unknown_settings(&self) -> Vec<UnknownSetting<'_>> {
+        let mut found = Vec::new();
+        for document in &self.documents {
+            visit(document, &mut |path, since, value| {
+                found.extend(since.is_none().then_some(UnknownSetting { path, value }));
+            });
+        }
+        found
+    }
+
+    /// The paths of the known settings that the oldest supported Talos lacks, each with the minor version that has introduced it.
+    pub fn newer_settings(&self) -> Vec<(usize, String)> {
+        let mut found = Vec::new();
+        for document in &self.documents {
+            visit(document, &mut |path, since, _| {
+                found.extend(since.map(|minor| (minor, path)));
+            });
+        }
+        found
+    }
+
+    /// Adds the unknown settings of the current configuration of a machine, unless this one has values for them.
+    ///
+    /// A field is not added if its document, list item or map entry is gone, or if it is in a protected field. It is then a difference.
+    #[must_use]
+    pub fn keep_unknown(mut self, current: &Self) -> Self {
+        for old in &current.documents {
+            let new = self.documents.iter_mut().find(|new| new.id == old.id);
+            match (old.kind_entry(), new) {
+                (Some(kind), Some(new)) => {
+                    let mut keeper = Keeper {
+                        kind: old.kind(),
+                        path: Vec::new(),
+                    };
+                    keeper.keep(&kind.ty, &old.value, &mut new.value);
+                }
+                (None, None) => self.documents.push(old.clone()),
+                (Some(_), None) | (None, Some(_)) => {}
+            }
+        }
+        self
+    }
+
+    /// Replaces the value of each unknown setting with a text that says so.
+    #[must_use]
+    pub fn hide_unknown(mut self) -> Self {
+        for document in &mut self.documents {
+            let hide = |value: &mut Value| {
+                *value = HIDDEN.into();
+                true
+            };
+            if let Some(kind) = document.kind_entry() {
+                retain_unknown(&kind.ty, &mut document.value, &hide);
+            } else if let Some(fields) = document.value.as_object_mut() {
+                fields.retain(|key, value| Id::FIELDS.contains(&key.as_str()) || hide(value));
+            }
+        }
+        self
+    }
+}
+
+/// Receives the path of a setting, the minor version that has introduced it (`None` if it is unknown), and its value.
+type Visitor<'a, 'v> = &'v mut dyn FnMut(String, Option<usize>, &'a Value);
+
+/// Visits the settings that are unknown, or newer than the oldest supported Talos.
+fn visit<'a>(document: &'a Document, visitor: Visitor<'a, '_>) {
+    let kind = document.kind_entry();
+    let since = kind.map(|kind| kind.since);
+    if since != Some(OLDEST_MINOR) {
+        visitor(format!("document {}", document.id), since, &document.value);
+    }
+    if let Some(kind) = kind {
+        let path = &mut Vec::new();
+        visit_value(&document.id, &kind.ty, &document.value, path, visitor);
+    }
+}
+
+fn visit_value<'a>(
+    id: &Id,
+    ty: &'static Type,
+    value: &'a Value,
+    path: &mut Vec<&'a str>,
+    visitor: Visitor<'a, '_>,
+) {
+    for item in value.as_array().into_iter().flatten() {
+        visit_value(id, ty.item(), item, path, visitor);
+    }
+    for (key, inner) in value.as_object().into_iter().flatten() {
+        path.push(key);
+        let since = ty.field(key).map(|_| ty.since(key));
+        if since != Some(OLDEST_MINOR) {
+            let whole = path.iter().fold(id.prefix(), |all, key| below(&all, key));
+            visitor(whole, since, inner);
+        }
+        if let Some(ty) = ty.field(key) {
+            visit_value(id, ty, inner, path, visitor);
+        }
+        path.pop();
+    }
+}
+
+/// Copies the unknown fields of one document.
+struct Keeper<'a> {
+    kind: &'a str,
+    path: Vec<&'a str>,
+}
+
+impl<'a> Keeper<'a> {
+    fn keep(&mut self, ty: &'static Type, old: &'a Value, new: &mut Value) {
+        if *old == *new {
+            return;
+        }
+        match (old, new) {
+            (Value::Object(old), Value::Object(new)) => self.fields(ty, old, new),
+            (Value::Array(old), Value::Array(new)) => self.items(ty, old, new),
+            // A scalar has no fields.
+            _ => {}
+        }
+    }
+
+    fn fields(
+        &mut self,
+        ty: &'static Type,
+        old: &'a Map<String, Value>,
+        new: &mut Map<String, Value>,
+    ) {
+        for (key, value) in old {
+            self.path.push(key);
+            match (ty.field(key), new.get_mut(key)) {
+                (Some(inner), Some(new)) => self.keep(inner, value, new),
+                (Some(inner), None) if ty.is_struct() && inner.is_struct() => {
+                    let mut parent = Value::Object(Map::new());
+                    self.keep(inner, value, &mut parent);
+                    if parent.as_object().is_some_and(|kept| !kept.is_empty()) {
+                        new.insert(key.clone(), parent);
+                    }
+                }
+                (None, None) if !protect::covers(self.kind, &self.path) => {
+                    new.insert(key.clone(), value.clone());
+                }
+                (Some(_) | None, None) | (None, Some(_)) => {}
+            }
+            self.path.pop();
+        }
+    }
+
+    /// An item is the same if its known fields are, or else if its merge key or its name is.
+    fn items(&mut self, list: &'static Type, old: &'a [Value], new: &mut [Value]) {
+        let ty = list.item();
+        let keys: Vec<&str> = match list {
+            Type::Keyed(name) => schema::keyed(name).map_or_else(Vec::new, |keyed| {
+                keyed.by.iter().map(String::as_str).collect()
+            }),
+            _ => vec!["name"],
+        };
+        let mut known: Option<Vec<Value>> = None;
+        let mut taken: HashSet<usize> = HashSet::new();
+        for item in old.iter().filter(|item| has_unknown(ty, item)) {
+            let known =
+                known.get_or_insert_with(|| new.iter().map(|new| known_part(ty, new)).collect());
+            let own = known_part(ty, item);
+            let has_key = |other: &Value| {
+                let mut keys = keys.iter();
+                keys.any(|key| !own[key].is_null() && own[key] == other[key])
+            };
+            let free = || {
+                known
+                    .iter()
+                    .enumerate()
+                    .filter(|(at, _)| !taken.contains(at))
+            };
+            let same = free().find(|(_, other)| **other == own);
+            let found = same.or_else(|| free().find(|(_, other)| has_key(other)));
+            if let Some((at, new)) = found.and_then(|(at, _)| Some((at, new.get_mut(at)?))) {
+                taken.insert(at);
+                self.keep(ty, item, new);
+            }
+        }
+    }
+}
+
+fn has_unknown(ty: &'static Type, value: &Value) -> bool {
+    let mut items = value.as_array().into_iter().flatten();
+    let mut fields = value.as_object().into_iter().flatten();
+    items.any(|item| has_unknown(ty.item(), item))
+        || fields.any(|(key, inner)| ty.field(key).is_none_or(|ty| has_unknown(ty, inner)))
+}
+
+/// Whether a configuration has any unknown setting.
+pub(crate) fn is_in(config: &Config) -> bool {
+    config.documents.iter().any(|document| {
+        let kind = document.kind_entry();
+        kind.is_none_or(|kind| has_unknown(&kind.ty, &document.value))
+    })
+}
