@@ -108,6 +108,12 @@ fn console(node: &NodeHandle, action: &str) -> Value {
     match action {
         "power-on" => node.power_on(),
         "fail-next-boot" => node.fail_next_boot(),
+        "hang-next-boot" => node.delay_boots(std::time::Duration::from_hours(1)),
+        "finish-boot" => {
+            node.power_off();
+            node.delay_boots(std::time::Duration::ZERO);
+            node.power_on();
+        }
         "fill-disk" => {
             node.set_disk_full(true);
             node.write_log("kubelet", "\x1b[2J<img src=x onerror=alert(1)>\n");

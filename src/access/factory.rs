@@ -44,9 +44,14 @@ pub enum FactoryError {
     },
 }
 
-#[derive(Deserialize)]
-struct Named {
-    name: String,
+/// An extension or an overlay that a factory offers. Its texts are not escaped.
+#[derive(Debug, Deserialize)]
+pub struct Offer {
+    /// Its name, such as `siderolabs/iscsi-tools`.
+    pub name: String,
+    /// What it does. Overlays have no description.
+    #[serde(default)]
+    pub description: String,
 }
 
 #[derive(Deserialize)]
@@ -118,6 +123,14 @@ impl Factory {
         self.get("/versions", "list its versions").await
     }
 
+    /// Returns its `extensions` or its `overlays` for a version.
+    pub async fn offers(&self, kind: &str, version: &str) -> Result<Vec<Offer>, FactoryError> {
+        let path = format!("/version/{version}/{kind}/official");
+        let what = format!("list the {kind} of Talos {version}");
+        let all: Option<Vec<Offer>> = self.get(&path, &what).await?;
+        Ok(all.unwrap_or_default())
+    }
+
     /// Names the parts of a schematic that the factory does not have for a version.
     async fn missing(
         &self,
@@ -125,10 +138,8 @@ impl Factory {
         version: &str,
     ) -> Result<Vec<String>, FactoryError> {
         let names = async |kind: &str| {
-            let path = format!("/version/{version}/{kind}/official");
-            let what = format!("list the {kind} of Talos {version}");
-            let all: Option<Vec<Named>> = self.get(&path, &what).await?;
-            Ok(all.into_iter().flatten().map(|it| it.name).collect())
+            let all = self.offers(kind, version).await?;
+            Ok(all.into_iter().map(|it| it.name).collect())
         };
         let schematic = &registration.schematic;
         let extensions: Vec<String> = names("extensions").await?;

@@ -91,6 +91,22 @@ pub async fn merge<K: Namespaced>(
     bounded(action, objects.patch(name, &params, &Patch::Merge(patch))).await
 }
 
+/// Lets the API server validate a merge patch for the object, without storing it.
+pub async fn try_merge<K: Namespaced>(
+    client: &Client,
+    object: &K,
+    patch: &Value,
+) -> Result<K, ActionError> {
+    let name = object.meta().name.as_deref().unwrap_or_default();
+    let objects = siblings(client, object);
+    let params = patch_params().dry_run();
+    bounded(
+        "checking the change",
+        objects.patch(name, &params, &Patch::Merge(patch)),
+    )
+    .await
+}
+
 /// Returns the parameters of a patch.
 pub fn patch_params() -> PatchParams {
     PatchParams {

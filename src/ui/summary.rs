@@ -11,11 +11,13 @@ use crate::runtime::clock;
 use ichor_api::{self as api, Health, Objects};
 use ichor_core::cluster::access;
 use ichor_core::cluster::database::format_rounded;
+use ichor_core::cluster::skew::Running;
+use ichor_core::operations::{Request, step_label};
 use ichor_core::overview::{Assessment, Inventory, Item, Level, awaits_approval};
 use ichor_crds::text::escape_lines;
 use ichor_crds::{
-    MachineReclaim, REQUESTED_BY, TalosAccessRequest, TalosCluster, TalosConfigPatch, TalosMachine,
-    TalosOperation,
+    AUTOMATIC, CaRotation, MachineOperationPhase, MachineOperationStatus, MachineReclaim,
+    REQUESTED_BY, TalosAccessRequest, TalosCluster, TalosConfigPatch, TalosMachine, TalosOperation,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
@@ -56,12 +58,12 @@ pub fn time(time: Option<&Time>) -> String {
     time.map(|it| it.0.to_string()).unwrap_or_default()
 }
 
-fn text(text: Option<&String>) -> String {
+pub fn text(text: Option<&String>) -> String {
     text.map(|it| visible(it)).unwrap_or_default()
 }
 
 /// Returns the name of a value in the Kubernetes API.
-fn named(value: impl serde::Serialize) -> String {
+pub fn named(value: impl serde::Serialize) -> String {
     serde_json::to_value(value)
         .unwrap_or_default()
         .as_str()
@@ -103,6 +105,7 @@ pub fn overview(inventory: &Inventory, now: Timestamp) -> Summary {
         },
         cluster: visible(&item.cluster),
         subject: visible(&item.subject),
+        count: item.names.len().try_into().unwrap_or(u32::MAX),
         state: state(&item.assessment).into(),
         ..api::Item::default()
     };
@@ -162,6 +165,9 @@ pub fn machine(machine: &TalosMachine) -> Summary {
         address: visible(machine.dial_endpoint().unwrap_or_default()),
         talos_version: text(status.talos_version.as_ref()),
         kubernetes_version: text(status.kubernetes_version.as_ref()),
+        follows_upgrades: Running::joined(machine).is_some() && !machine.has_upgrade_hold(),
+        etcd_member: status.etcd.is_some(),
+        etcd_leader: status.etcd.as_ref().is_some_and(|member| member.leader),
         awaits_approval: awaits_approval(machine),
         awaits_acceptance: !status.awaiting_acceptance.is_empty(),
         hardware: if awaits_approval(machine) {
@@ -202,13 +208,19 @@ pub fn operation(operation: &TalosOperation) -> Summary {
         hostname: text(it.hostname.as_ref()),
         phase: named(it.phase),
         step: text(it.step.as_ref()),
+        step_title: visible(current_step(operation, it)),
         message: text(it.message.as_ref()),
         start_time: time(it.started_at.as_ref()),
         end_time: time(it.completed_at.as_ref().or(it.stopped_at.as_ref())),
         failed: it.failed == Some(true),
         ..api::OperationMachine::default()
     });
+    let request = Request::of(&operation.spec);
+    let authorities = request.rotation().into_iter().flat_map(CaRotation::cas);
     Summary::Operation(api::Operation {
+        automatic: operation.labels().contains_key(AUTOMATIC),
+        authorities: authorities.map(|ca| ca.field().to_owned()).collect(),
+        downgrade: matches!(request, Request::TalosUpgrade(block) if block.downgrade == Some(true)),
         name: operation.name_any(),
         state: state(&assess_operation(operation)).into(),
         cluster: operation.spec.cluster_ref.name.clone(),
@@ -226,6 +238,13 @@ pub fn operation(operation: &TalosOperation) -> Summary {
         machines: machines.collect(),
         ..api::Operation::default()
     })
+}
+
+/// A rollout has thousands of entries, but only a few are in progress.
+fn current_step<'a>(operation: &TalosOperation, entry: &'a MachineOperationStatus) -> &'a str {
+    let is_current = entry.phase == MachineOperationPhase::InProgress;
+    let step = entry.step.as_deref().filter(|_| is_current);
+    step.map_or("", |id| step_label(&operation.spec, id))
 }
 
 pub fn backup(object: &ichor_crds::TalosEtcdBackup) -> Summary {

@@ -2,7 +2,7 @@ import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { createServer as createSite } from "node:http";
 import { connect, createServer } from "node:net";
-import { ADMIN, ALICE, create, expect, follow, inspect, kubectl, machine, press, report, test } from "./ground";
+import { ADMIN, ALICE, create, dialog, expect, follow, inspect, kubectl, machine, press, report, test } from "./ground";
 import { serve } from "./server.js";
 
 const PACKAGE = "ichor.v1alpha1";
@@ -30,20 +30,32 @@ test("a viewer can change nothing, and signs in again when the token has ended",
     code: "permission_denied",
   });
 
-  await page.goto(`${server.url}/nodes/prod-cp-1`);
+  await page.goto(`${server.url}/machines/prod-cp-1`);
   await expect(page.getByLabel("Token")).toBeVisible();
   await inspect(page, "sign-in");
   await page.getByLabel("Token").fill(`Bearer ${token} `);
   await press(page, "Sign in");
-  for (const name of ["Reboot", "Power off", "Reset", "Remove"]) {
-    await expect(page.getByRole("button", { name })).toBeDisabled();
-    await expect(page.getByRole("button", { name })).toHaveAccessibleDescription(/You may not .* The role ichor-/);
-  }
+  await expect(page.getByRole("button", { name: "Reboot" })).toHaveAccessibleDescription(/You may not .* The role ichor-/);
+  await press(page, "More");
+  await expect(page.getByRole("menuitem", { disabled: true })).toHaveText(Array(4).fill(/You may not .* The role ichor-/));
+  await page.keyboard.press("Escape");
   await expect(page.getByText("Ask an administrator for the role ichor-inspector")).toBeVisible();
   await page.getByRole("button", { name: "Reboot" }).hover();
   await expect(page.getByRole("tooltip")).toContainText("You may not create talosoperations");
   await follow(page, "Configuration");
   await expect(page.getByText("You may not read the configuration of machines")).toBeVisible();
+  for (const [link, heading] of [
+    ["Cluster", "Extensions"],
+    ["Add machine", "Already configured"],
+    ["Backups", "Backups"],
+  ]) {
+    await follow(page, link);
+    await expect(page.getByRole("heading", { name: heading })).toBeVisible();
+    for (const menu of await page.getByRole("button", { name: "More" }).all()) await menu.click();
+    const enabled = ["button", "menuitem"].map((role) => page.getByRole("main").getByRole(role, { disabled: false }).allTextContents());
+    expect((await Promise.all(enabled)).flat().filter((it) => !["More", "Copy"].includes(it))).toEqual([]);
+    await page.keyboard.press("Escape");
+  }
   await follow(page, "Patches");
   await expect(page.getByText("You may not read TalosConfigPatch objects")).toBeVisible();
 
@@ -53,9 +65,11 @@ test("a viewer can change nothing, and signs in again when the token has ended",
   await page.getByLabel("Token").fill(account("operator", "ichor-operator"));
   await press(page, "Sign in");
   await expect(page.getByText("No patches yet")).toBeVisible();
-  await follow(page, "Operations");
+  await follow(page, "Cluster");
   await press(page, "Upgrade");
-  await page.getByLabel("Version").fill("v1.14.8");
+  // A server for other people does not dial the factory of this test, so the version is typed.
+  await expect(dialog(page)).toContainText("Image Factory");
+  await page.getByRole("textbox", { name: "Version" }).fill("v1.14.8");
   kubectl("delete serviceaccount operator");
   const another = account("another", "ichor-operator");
   await expect(async () => {
@@ -81,7 +95,7 @@ test("a namespace without a controller is not shown as working", async ({ page }
 test("a link works once, and another site gets nothing", async ({ page, browser, request, local }) => {
   const link = await local.link();
   await page.goto(link);
-  await expect(page.getByRole("heading", { name: "Overview" })).toBeVisible();
+  await expect(page.getByRole("heading", { name: "prod", exact: true })).toBeVisible();
   expect(page.url()).toBe(`${local.url}/`);
   const thief = await browser.newPage();
   await thief.goto(link);

@@ -22,7 +22,7 @@ const browser = await chromium.launch({ executablePath: chromiumPath });
 /** Opens the list with an empty cache. */
 async function open() {
   const page = await browser.newPage();
-  const [link, start] = [(await server.link()).replace("/#", "/nodes#"), Date.now()];
+  const [link, start] = [(await server.link()).replace("/#", "/machines#"), Date.now()];
   const shows = (text) =>
     page.waitForFunction((it) => new RegExp(it).test(globalThis.document.body.textContent), text, { timeout: 120_000 });
   await page.goto(link, { waitUntil: "commit" });

@@ -1,17 +1,16 @@
-import { create, expect, follow, inspect, kubectl, machine, press, report, test } from "./ground";
+import { choose, create, dialog, expect, follow, inspect, kubectl, machine, press, report, section, test } from "./ground";
 
-const dialog = (page) => page.getByRole("dialog");
 const operations = () => JSON.parse(kubectl("get talosoperations -o json")).items;
 
 test("a failed upgrade is resumed behind a confirmation", async ({ alice: page }) => {
   await machine("worker-1", "fail-next-boot");
-  await follow(page.getByRole("main"), /^prod$/);
-  await expect(page.getByText("Secrets", { exact: true })).toBeVisible();
+  await expect(section(page, "etcd")).toContainText("prod-cp-1Leader");
+  await expect(page.getByText(/^Talos v1.\S+ fits this cluster/)).toBeVisible();
   await inspect(page, "cluster");
   await press(page, "Upgrade");
-  await press(page, "List the releases that fit");
-  await press(dialog(page), "v1.14.3");
-  await expect(page.getByLabel("Version")).toHaveValue("v1.14.3");
+  await page.getByLabel("Version").selectOption("v1.14.3");
+  await inspect(page, "versions");
+  await page.getByLabel("Version").selectOption("Type another one");
   await page.getByLabel("Version").fill("1.14");
   await press(page, "Review");
   await expect(page.getByRole("alert")).toContainText("three numbers");
@@ -19,9 +18,13 @@ test("a failed upgrade is resumed behind a confirmation", async ({ alice: page }
   await expect(page.getByRole("alert")).toBeHidden();
   await press(page, "Review");
   await expect(page.getByRole("alert")).toContainText(/^Version "v1.99.0": Ichor supports/);
-  await page.getByLabel("Version").fill("1.14.9");
+  await page.getByLabel("Version").fill("1.14.3");
   await press(page, "Review");
-  await expect(page.getByLabel("Plan").getByRole("listitem")).toHaveText([/prod-cp-1/, /prod-worker-1: pulling the image/]);
+  await expect(page.getByRole("table", { name: "Plan" }).getByRole("row")).toHaveText([
+    /Machine/,
+    /^prod-cp-1v.*v1.14.3Unchanged1$/,
+    /^prod-worker-1.*2$/,
+  ]);
   await page.getByText("Show YAML").last().click();
   await expect(dialog(page)).toContainText("kind: talosUpgrade");
   await inspect(page, "upgrade");
@@ -32,23 +35,108 @@ test("a failed upgrade is resumed behind a confirmation", async ({ alice: page }
   await expect(page.getByRole("row", { name: "prod-cp-1" })).toContainText("Done");
   await expect(page.getByRole("button", { name: "Resume" })).toBeVisible();
   await inspect(page, "operation");
-  await follow(page, "Overview");
-  await inspect(page, "overview");
-  await follow(page, "Talos upgrade v1.14.9 in prod: failed");
+  await follow(page, "Cluster");
+  await expect(page.getByRole("link", { name: "prod-cp-1 Done" })).toBeVisible();
+  await inspect(page, "cluster-failed");
+  await follow(page, "Open: Talos upgrade v1.14.3: failed");
   await press(page, "Resume");
   await expect(dialog(page)).toContainText("re-runs the step that failed");
   expect(operations()[0].metadata.annotations).not.toHaveProperty(["ichor.maesh.dev/retry"]);
   await press(page, "Run the step again");
   await expect(page.getByText("2 of 2")).toBeVisible();
   await expect(page.getByText("Completed").first()).toBeVisible();
-  expect((await machine("worker-1")).version).toBe("v1.14.9");
+  expect((await machine("worker-1")).version).toBe("v1.14.3");
   expect(operations()[0].metadata.annotations["ichor.maesh.dev/requested-by"]).toBe("alice");
 
-  await follow(page, "Operations");
-  await press(page, "Update spec");
+  await follow(page, "Cluster");
+  await expect(section(page, "History")).toContainText("Talos upgrade v1.14.3By alice");
+  await choose(page, "Update spec");
   await press(dialog(page), "Save");
-  await expect(page.getByRole("button", { name: "Update spec" })).toBeHidden();
-  expect(JSON.parse(kubectl("get taloscluster prod -o json")).spec.talosVersion).toBe("v1.14.9");
+  await expect(dialog(page)).toBeHidden();
+  expect(JSON.parse(kubectl("get taloscluster prod -o json")).spec.talosVersion).toBe("v1.14.3");
+});
+
+test("an extension is added and installed without a terminal", async ({ alice: page }) => {
+  await press(page, "Edit the extensions");
+  await page.getByLabel("Search").fill("ISCSI");
+  await expect(dialog(page).getByRole("checkbox")).toHaveCount(1);
+  await page.getByLabel("iscsi-tools").check();
+  await inspect(page, "extensions");
+  await press(page, "Review");
+  await expect(dialog(page).getByLabel("Differences")).toContainText("siderolabs/iscsi-tools");
+  await press(dialog(page), "Save");
+  await expect(section(page, "Extensions")).toContainText("iscsi-tools");
+  await press(page, "Upgrade");
+  await page.getByLabel("Version").selectOption("v1.14.3");
+  await press(page, "Review");
+  await expect(page.getByRole("row", { name: "prod-worker-1" })).toContainText("+ iscsi-tools");
+  await inspect(page, "plan");
+  await page.getByLabel("Type prod").fill("prod");
+  await press(dialog(page), "Upgrade");
+  await expect(page.getByText("2 of 2")).toBeVisible();
+  await follow(page, "prod-worker-1");
+  await expect(section(page, "Details")).toContainText("Extensionsiscsi-tools");
+});
+
+test("the overview leads to what runs now and tonight", async ({ alice: page }) => {
+  const { imageFactory, talosVersion, kubernetesVersion } = JSON.parse(kubectl("get taloscluster prod -o json")).spec;
+  const spec = { endpoint: "https://127.0.0.1:1", secretsBundleRef: { name: "none" }, kubernetesAccess: "bundle" };
+  create("TalosCluster", "second", { spec: { ...spec, imageFactory, talosVersion, kubernetesVersion } });
+  await follow(page.getByRole("navigation"), "prod");
+  await press(page, "Edit the windows and policies");
+  await press(page, "Add window");
+  await page.getByLabel("Schedule (cron)").fill("at night");
+  await press(page, "Review");
+  await expect(page.getByRole("alert")).toContainText("schedule");
+  await page.getByLabel("Schedule (cron)").fill(`0 ${(new Date().getUTCHours() + 12) % 24} * * *`);
+  await page.getByLabel("Time zone").fill("");
+  await inspect(page, "policies");
+  await press(page, "Review");
+  await press(dialog(page), "Save");
+  await expect(section(page, "Windows and policies")).toContainText("for 4h");
+  create("TalosOperation", "tonight", {
+    spec: { clusterRef: { name: "prod" }, kind: "reboot", rollingReboot: { target: { role: "worker" } } },
+  });
+
+  await follow(page, "Overview");
+  await expect(page.getByRole("heading", { level: 2 })).toHaveText(["prod", "second", "Waiting for you"]);
+  await inspect(page, "overview");
+  await follow(page.getByRole("main"), /^prod$/);
+  await expect(section(page, "Next")).toContainText(/Reboot.*, in 1[12] h/);
+  await machine("worker-1", "hang-next-boot");
+  await press(page, "Start now");
+  await press(dialog(page), "Start now");
+  await expect(page.getByRole("link", { name: "prod-worker-1 Rebooting" })).toBeVisible();
+  await expect(page.getByText("In progress").first()).toBeVisible();
+  await inspect(page, "cluster-running");
+  await follow(page, "Overview");
+  await follow(section(page, "prod"), /^Reboot$/);
+  await machine("worker-1", "finish-boot");
+  await expect(page.getByText("1 of 1")).toBeVisible();
+  kubectl("delete taloscluster second");
+  kubectl("patch taloscluster prod --type=merge -p", { spec: { maintenanceWindows: null } });
+});
+
+test("a form gives the YAML of a cluster that Flux owns, and writes nothing", async ({ alice: page, local, request }) => {
+  const stored = () => JSON.parse(kubectl("get taloscluster prod -o json")).spec;
+  const before = stored();
+  kubectl("label taloscluster prod kustomize.toolkit.fluxcd.io/name=apps");
+  await press(page, "Edit the windows and policies");
+  await page.getByLabel("Defragment etcd when").check();
+  await press(page, "Review");
+  await expect(dialog(page)).toContainText("Flux manages this object");
+  await expect(dialog(page).getByLabel("Differences")).toHaveText("spec: defragmentPolicy: automatic");
+  await expect(dialog(page).getByRole("button", { name: "Save" })).toBeHidden();
+  await inspect(page, "flux");
+  const save = async (data) => {
+    const headers = { authorization: `Bearer ${await local.token()}` };
+    const url = `${local.url}/ichor.v1alpha1.SettingsService/SaveCluster`;
+    return (await request.post(url, { headers, data: { cluster: "prod", extensions: {}, confirmation: {}, ...data } })).json();
+  };
+  expect((await save({})).message).toContain("Commit its YAML");
+  kubectl("label taloscluster prod kustomize.toolkit.fluxcd.io/name-");
+  expect((await save({ base: "of another spec" })).code).toBe("aborted");
+  expect(stored()).toEqual(before);
 });
 
 test("a reboot that has not begun names its machines before it is resumed", async ({ alice: page, local }) => {
@@ -63,33 +151,50 @@ test("a reboot that has not begun names its machines before it is resumed", asyn
 test("a cluster is shut down by keyboard, and powered on", async ({ alice: page }) => {
   await follow(page, "Operations");
   await inspect(page, "operations");
-  await page.getByRole("button", { name: "Shut down" }).press("Enter");
+  await follow(page, "Cluster");
+  await page.getByRole("button", { name: "More" }).press("Enter");
+  await inspect(page, "menu");
+  await page.getByRole("menuitem", { name: "Shut down" }).press("Enter");
   await expect(dialog(page)).toContainText("Every machine is POWERED OFF");
   await expect(page.getByLabel("Type prod")).toBeFocused();
   await page.keyboard.type("prod\n");
   await expect(page.getByText("Shut down", { exact: true }).first()).toBeVisible();
   await expect(page.getByRole("row", { name: "prod-cp-1" })).toContainText("Stopped");
   for (const name of ["cp-1", "worker-1"]) await expect.poll(async () => (await machine(name)).on).toBe(false);
-  await follow(page, "Overview");
-  await expect(page.getByText("Powered off by alice").first()).toBeVisible();
-  await follow(page, "Shutdown in prod");
+  await follow(page, "Cluster");
+  await expect(page.getByRole("link", { name: "prod-cp-1 Powered off" })).toBeVisible();
+  await follow(page, "Open: Shutdown");
   for (const name of ["cp-1", "worker-1"]) await machine(name, "power-on");
   await expect(page.getByText("Completed").first()).toBeVisible();
 });
 
 test("a failing backup waits for a person, and takes a snapshot on request", async ({ alice: page }) => {
-  await expect(page.getByRole("link", { name: "Cluster prod: no backup" })).toBeVisible();
   const destination = (claimName) => ({ destination: { volume: { claimName } } });
-  create("TalosEtcdBackup", "nightly", { spec: { clusterRef: { name: "prod" }, schedule: "0 0 29 2 *", ...destination("typo") } });
-  await follow(page, "Backup nightly in prod: claim not mounted");
+  await press(section(page, "Waiting for you"), "Create backup");
+  await page.getByLabel("Store the snapshots in").selectOption("claim");
+  await page.getByLabel(/^Claim/).fill("typo");
+  await page.getByLabel("Public key").fill("AGE-SECRET-KEY-1HUNTER2");
+  await inspect(page, "new-backup");
+  await press(page, "Review");
+  await expect(page.getByRole("alert")).toContainText("must be a public key");
+  await expect(page.getByRole("alert")).not.toContainText("HUNTER2");
+  await page.getByLabel("unencrypted").check();
+  await page.getByLabel("Schedule").fill("0 0 29 2 *");
+  await press(page, "Review");
+  await expect(dialog(page).getByRole("group", { name: "YAML" })).toContainText("claimName: typo");
+  await press(dialog(page), "Create");
+  await expect(page.getByRole("heading", { name: "nightly" })).toBeVisible();
+  await follow(page, "Cluster");
+  await expect(section(page, "Next")).toContainText("Backup nightly");
+  await follow(page, "Open: Backup nightly: claim not mounted");
   await expect(page.getByText("backups.claims")).toBeVisible();
   kubectl("patch talosetcdbackup nightly --type=merge -p", { spec: destination("nfs") });
   await press(page, "Back up now");
-  await expect(page.getByText(/^nightly-.*snap\.zst$/)).toBeVisible();
+  await expect(page.getByText(/^nightly-.*snap\.zst$/).first()).toBeVisible();
   await expect(page.getByText("in the cluster that it protects")).toBeVisible();
   await expect(page.getByText("ichor backup verify --from FOLDER")).toBeVisible();
   await inspect(page, "backups");
-  await press(page, "Restore");
+  await choose(page, "Restore", "More for nightly");
   await expect(dialog(page).getByRole("group", { name: "Command" })).toContainText(/ichor backup restore --from .* --snapshot nightly-/);
   kubectl("delete talosetcdbackup nightly");
 });
@@ -122,7 +227,7 @@ test("a patch shows its diff, and a stale form overwrites nothing", async ({ ali
 
   await follow(page, "tuning");
   await write(20);
-  await follow(page, "Nodes");
+  await follow(page, "Machines");
   await page.goBack();
   await page.reload();
   await shows(20);
@@ -146,13 +251,13 @@ test("a patch shows its diff, and a stale form overwrites nothing", async ({ ali
   kubectl("patch talosconfigpatch tuning --type=merge -p", { spec: { patch: text(40) } });
   await press(page, "Review and save");
   await expect(page.getByRole("alert")).toContainText("Somebody changed or deleted tuning");
-  await press(page, "Cancel");
+  await press(page, "Close");
   await shows(30);
   expect(stored()).toContain('"40"');
-  await press(page, "Delete");
+  await choose(page, "Delete patch");
   await expect(page.getByLabel("Differences")).toContainText("vm.swappiness");
   await page.getByLabel("Type tuning").fill("tuning");
-  await press(dialog(page), "Delete");
+  await press(dialog(page), "Delete patch");
   await expect(page.getByText("No patches yet")).toBeVisible();
 });
 
@@ -160,7 +265,7 @@ test("an access request is approved with its role", async ({ alice: page }) => {
   create("TalosAccessRequest", "debug", {
     spec: { clusterRef: { name: "prod" }, role: "os:reader", duration: "1h", reason: "a full disk", csr: process.env.CSR },
   });
-  await follow(page, "for os:reader in prod: pending");
+  await follow(page, "for os:reader: pending");
   await inspect(page, "access");
   await press(page, "Approve");
   await page.getByLabel("Type os:reader").fill("os:reader");
@@ -184,7 +289,7 @@ test("HTML from a machine or an Event stays text, also on a phone", async ({ ali
     { involvedObject: { kind: "TalosMachine", namespace: "ichor-system", name, uid }, reason: "Seen", message: html("event\u202e") },
     "v1",
   );
-  await follow(page, "Nodes");
+  await follow(page, "Machines");
   await inspect(page, "nodes");
   await page.getByLabel("Search").fill("onerror");
   await expect(page.getByRole("row")).toHaveCount(2);
@@ -198,24 +303,24 @@ test("HTML from a machine or an Event stays text, also on a phone", async ({ ali
   await expect(page.getByRole("main").locator("img")).toHaveCount(0);
   kubectl(`delete talosmachine ${name}`);
 
+  // Earlier releases had this address.
   await page.goto(`${local.url}/nodes/prod-cp-1`);
   await expect(page.getByText("Conditions")).toBeVisible();
   await inspect(page, "node");
   await page.setViewportSize({ width: 360, height: 740 });
-  for (const section of ["Nodes", "Add node", "Operations", "Patches", "Access requests", "Overview"]) {
+  for (const section of ["Machines", "Add machine", "Operations", "Patches", "Access requests", "Cluster"]) {
     await follow(page, section);
     expect(await page.evaluate(() => document.documentElement.scrollWidth), section).toBeLessThanOrEqual(360);
   }
-  await inspect(page, "phone");
 });
 
 // It is the last test: Ichor only watches this cluster, so the approved machine never joins it.
 test("an orphan is reclaimed and approved again", async ({ alice: page }) => {
   const orphan = await machine("orphan-1");
   kubectl("patch taloscluster prod --type=merge -p", { spec: { discovery: { addresses: [orphan.address] } } });
-  await follow(page, "Cluster prod: orphans");
+  await follow(page, "Open: Orphans");
   await inspect(page, "add");
-  await press(page, "Reset and add");
+  await press(page, "Reclaim (reset and add)");
   await expect(page.getByLabel("Talosconfig")).toBeHidden();
   await page.getByLabel("It was removed from this cluster").uncheck();
   await page.getByLabel("Talosconfig", { exact: true }).fill("context: none");
@@ -257,6 +362,6 @@ test("an orphan is reclaimed and approved again", async ({ alice: page }) => {
   await press(dialog(page), "Approve");
   await expect(page.getByRole("heading", { name: "back-again" })).toBeVisible();
   expect(kubectl(`get talosmachine ${orphan.uuid} -o jsonpath={.spec.maintenanceFingerprint}`)).toBe(fingerprint);
-  await follow(page, "Add node");
+  await follow(page, "Add machine");
   await expect(page.getByText("An orphan")).toBeHidden();
 });

@@ -32,18 +32,39 @@ export async function machine(name, action = "look") {
   return (await fetch(`${CONSOLES}/${name}/${action}`)).json();
 }
 
-/** Checks the page with axe in both themes. With SCREENSHOTS, it saves pictures in that folder. */
+/** Returns the texts that reach beyond the screen or their box, and the boxes that scroll sideways. */
+function findCut() {
+  const isCut = (it) => {
+    const box = it.parentElement.closest("section, .mantine-Card-root, .tile, body").getBoundingClientRect();
+    const hides = getComputedStyle(it).overflowX !== "visible" && it.scrollWidth > it.clientWidth + 1;
+    return hides || it.getBoundingClientRect().right > Math.min(box.right, document.documentElement.clientWidth) + 1;
+  };
+  const shown = [...document.querySelectorAll("body *")].filter((it) => it.checkVisibility() && it.textContent.trim());
+  return shown.filter((it) => !it.matches("select, select *") && isCut(it)).map((it) => it.outerHTML.slice(0, 200));
+}
+
+/** Checks the page with axe in both themes, and that a phone cuts nothing. With SCREENSHOTS, it saves pictures in that folder. */
 export async function inspect(page, name) {
+  const save = (variant) =>
+    process.env.SCREENSHOTS && page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}-${variant}.png`, fullPage: true });
   for (const colorScheme of ["dark", "light"]) {
     await page.emulateMedia({ colorScheme });
     await expect(page.locator("html")).toHaveAttribute("data-mantine-color-scheme", colorScheme);
     await page.waitForFunction(() => document.getAnimations().every((it) => it.playState !== "running"));
-    if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}-${colorScheme}.png` });
+    await save(colorScheme);
     const { violations } = await new AxeBuilder({ page }).setLegacyMode().analyze();
     expect
       .soft(violations.flatMap(({ id, nodes }) => nodes.map((it) => `${name} ${colorScheme} ${id}: ${it.html} ${it.failureSummary}`)))
       .toEqual([]);
   }
+  const size = page.viewportSize();
+  await page.setViewportSize({ width: 390, height: 844 });
+  await expect
+    .configure({ soft: true })
+    .poll(() => page.evaluate(findCut), { message: `${name} on a phone`, timeout: 10_000 })
+    .toEqual([]);
+  await save("phone");
+  await page.setViewportSize(size);
 }
 
 export const test = base.extend({
@@ -68,7 +89,7 @@ export const test = base.extend({
   /** The page of alice, who has the role ichor-admin. */
   alice: async ({ page, local }, use) => {
     await page.goto(await local.link());
-    await expect(page.getByRole("heading", { name: "Overview" })).toBeVisible();
+    await expect(page.getByRole("heading", { name: "prod", exact: true })).toBeVisible();
     await use(page);
   },
 });
@@ -79,4 +100,19 @@ export function press(within, name) {
 
 export function follow(within, name) {
   return within.getByRole("link", { name }).first().click();
+}
+
+/** Chooses an entry of the menu More. */
+export async function choose(page, name, menu = "More") {
+  await press(page, menu);
+  await page.getByRole("menuitem", { name, exact: true }).click();
+}
+
+export function dialog(page) {
+  return page.getByRole("dialog");
+}
+
+/** Returns the part of the page with this heading. */
+export function section(page, name) {
+  return page.locator("section").filter({ has: page.getByRole("heading", { name, exact: true }) });
 }

@@ -6,7 +6,7 @@ test("a sick machine shows its cause, and a fast log stays usable", async ({ ali
   expect(loaded).toBeLessThan(300_000);
 
   await machine("worker-1", "fill-disk");
-  await page.goto(`${local.url}/nodes/prod-worker-1`);
+  await page.goto(`${local.url}/machines/prod-worker-1`);
   await expect(page.getByText("kubelet is failing")).toBeVisible();
   await expect(page.getByText("100% of 21.4 GB")).toBeVisible();
   await expect(page.getByRole("img", { name: "Use of CPU" }).locator("canvas")).toBeVisible();
@@ -33,7 +33,6 @@ test("a sick machine shows its cause, and a fast log stays usable", async ({ ali
   expect(peak).toBeLessThan(128 * 1024);
   await page.setViewportSize({ width: 360, height: 740 });
   expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(360);
-  await inspect(page, "log-phone");
 
   expect((await machine("worker-1")).followers).toBe(1);
   await page.close();

@@ -9,40 +9,40 @@ import {
   IconProgress,
   IconServer,
   IconSquarePlus,
-  IconStack2,
   IconSun,
 } from "@tabler/icons-react";
-import { useEffect, useRef, type JSX } from "react";
-import { Link, Route, Switch, useLocation } from "wouter";
+import { Fragment, type JSX } from "react";
+import { Link, Redirect, Route, Switch, useLocation } from "wouter";
 import { Health, token } from "./api/client";
 import { useLive } from "./api/live";
 import { Empty, Loading, Note, Page, toneOf } from "./components/Page";
 import logo from "./logo.svg";
 import { AccessRequests } from "./views/AccessRequests";
-import { AddNode } from "./views/AddNode";
+import { AddMachine } from "./views/AddMachine";
 import { Backups } from "./views/Backups";
 import { ClusterPage } from "./views/Cluster";
-import { NodePage } from "./views/Node";
-import { Nodes } from "./views/Nodes";
+import { MachinePage } from "./views/Machine";
+import { Machines } from "./views/Machines";
 import { OperationPage } from "./views/Operation";
 import { Operations } from "./views/Operations";
-import { Clusters, Overview } from "./views/Overview";
+import { Home, Overview } from "./views/Overview";
 import { PatchPage } from "./views/Patch";
 import { Patches } from "./views/Patches";
 import { ReclaimPage } from "./views/Reclaim";
 import { SignIn } from "./views/SignIn";
-import { tasks } from "./views/tasks";
+import { tasks } from "./views/Tasks";
 
 const SECTIONS = [
   ["/", "Overview", IconLayoutDashboard],
-  ["/clusters", "Clusters", IconStack2],
-  ["/nodes", "Nodes", IconServer],
-  ["/add", "Add node", IconSquarePlus],
+  ["/machines", "Machines", IconServer],
+  ["/add", "Add machine", IconSquarePlus],
   ["/operations", "Operations", IconProgress],
   ["/patches", "Patches", IconAdjustments],
   ["/backups", "Backups", IconDatabase],
   ["/access", "Access requests", IconKey],
 ] as const;
+/** The menu lists the clusters up to this number. */
+const LISTED_MAX = 8;
 
 export function App(): JSX.Element {
   const live = useLive();
@@ -77,12 +77,13 @@ export function App(): JSX.Element {
 function Views(): JSX.Element {
   return (
     <Switch>
-      <Route path="/" component={Overview} />
-      <Route path="/clusters" component={Clusters} />
+      <Route path="/" component={Home} />
+      <Route path="/clusters" component={Overview} />
       <Route path="/clusters/:name">{({ name }) => <ClusterPage key={name} name={name} />}</Route>
-      <Route path="/nodes" component={Nodes} />
-      <Route path="/nodes/:name/:tab?">{({ name, tab }) => <NodePage key={name} name={name} tab={tab} />}</Route>
-      <Route path="/add" component={AddNode} />
+      <Route path="/machines" component={Machines} />
+      <Route path="/machines/:name/:tab?">{({ name, tab }) => <MachinePage key={name} name={name} tab={tab} />}</Route>
+      <Route path="/nodes/*?">{() => <Redirect to={location.pathname.replace("/nodes", "/machines") + location.search} replace />}</Route>
+      <Route path="/add" component={AddMachine} />
       <Route path="/add/:name">{({ name }) => <ReclaimPage key={name} name={name} />}</Route>
       <Route path="/operations" component={Operations} />
       <Route path="/operations/:name">{({ name }) => <OperationPage key={name} name={name} />}</Route>
@@ -108,13 +109,10 @@ function Side(): JSX.Element {
   const { setColorScheme } = useMantineColorScheme({ keepTransitions: true });
   const other = useComputedColorScheme() === "dark" ? "light" : "dark";
   const waiting = tasks(live).length;
-  const section = `/${path.split("/")[1]}`;
-  const menu = useRef<HTMLElement>(null);
-  // On a phone, the menu scrolls sideways.
-  useEffect(() => {
-    const current = menu.current?.querySelector<HTMLElement>("[aria-current]");
-    if (current) menu.current?.scrollTo({ left: current.offsetLeft - (menu.current.clientWidth - current.offsetWidth) / 2 });
-  }, [section]);
+  const isSingle = live.clusters.length === 1;
+  const below = isSingle || live.clusters.length > LISTED_MAX ? [] : live.clusters.map((it) => it.name);
+  const isBelow = below.some((name) => path === `/clusters/${name}`);
+  const section = isBelow ? path : `/${path.split("/")[1]}`.replace("/clusters", "/");
   const signOut = (): void => {
     token.forget();
     // The drafts of forms.
@@ -126,12 +124,25 @@ function Side(): JSX.Element {
       <div className="brand">
         <img src={logo} alt="" width={26} height={26} /> Ichor
       </div>
-      <nav ref={menu} aria-label="Sections">
+      <nav aria-label="Sections">
         {SECTIONS.map(([href, label, Icon]) => (
-          <Link key={href} href={href} aria-current={href === section ? "page" : undefined}>
-            <Icon size={18} aria-hidden /> {label}
-            {href === "/" && waiting > 0 && <span className="status waiting">{waiting}</span>}
-          </Link>
+          <Fragment key={href}>
+            <Link href={href} aria-current={href === section ? "page" : undefined}>
+              <Icon size={18} aria-hidden /> {href === "/" && isSingle ? "Cluster" : label}
+              {href === "/" && waiting > 0 && <span className="status waiting">{waiting}</span>}
+            </Link>
+            {href === "/" &&
+              below.map((name) => (
+                <Link
+                  key={name}
+                  href={`/clusters/${name}`}
+                  className="below"
+                  aria-current={path === `/clusters/${name}` ? "page" : undefined}
+                >
+                  {name}
+                </Link>
+              ))}
+          </Fragment>
         ))}
       </nav>
       <Group gap={6} px={8} wrap="nowrap">

@@ -1,3 +1,4 @@
+import cronstrue from "cronstrue";
 import type { Machine, Operation, Patch } from "./api/client";
 
 /** `AwaitsApproval` becomes `Awaits approval`. */
@@ -14,9 +15,56 @@ export function nameOf(machine: Machine): string {
   return machine.hostname || machine.address || machine.name;
 }
 
+const KINDS: Record<string, string> = { etcdDefragment: "etcd defragmentation", etcdRestore: "etcd restore" };
+
 export function titleOf(operation: Operation, machines: Machine[]): string {
-  const machine = machines.find((it) => it.name === operation.subject);
-  return `${words(operation.kind)} ${machine ? nameOf(machine) : operation.subject}`.trim();
+  const { kind, subject, authorities, downgrade } = operation;
+  if (authorities.length > 0) return `Rotation of the ${authorities.map(words).join(" and ")} CA${authorities.length > 1 ? "s" : ""}`;
+  const machine = machines.find((it) => it.name === subject);
+  const name = machine ? nameOf(machine) : operation.machines.find((it) => it.name === subject)?.hostname;
+  return `${downgrade ? "Talos downgrade" : (KINDS[kind] ?? words(kind))} ${name || subject}`.trim();
+}
+
+/** Who has asked for an operation. Anybody can copy the label of a policy, so a person's name counts first. */
+export function requesterOf({ requester, automatic }: Operation): string {
+  const account = /^system:serviceaccount:[^:]+:(.+)$/.exec(requester)?.[1];
+  if (automatic && (account || !requester)) return "the cluster's policy";
+  return account ? `service account ${account}` : requester || "an unknown user";
+}
+
+/** Ends a message of the server as a sentence. */
+export function sentence(text: string): string {
+  return text.replace(/^(?!etcd)[a-z]+(?= )/, words).replace(/(?<=[^.\n])$/, ".");
+}
+
+/** `At 02:00, only on Saturday (UTC)`, or the expression itself if the library cannot read it. */
+export function scheduleOf(cron: string, timeZone: string): string {
+  const zone = timeZone || "UTC";
+  try {
+    return `${cronstrue.toString(cron, { use24HourTimeFormat: true })} (${zone})`;
+  } catch {
+    return `${cron} (${zone})`;
+  }
+}
+
+/** `Sat 2 Jan, 02:00`, in the time zone of the browser. */
+export function moment(time: string): string {
+  return new Date(time).toLocaleString("en-GB", { weekday: "short", day: "numeric", month: "short", hour: "2-digit", minute: "2-digit" });
+}
+
+/** Names the first entries of a list, and counts the others. */
+export function listed(names: string[], shown = 20): string {
+  return names.slice(0, shown).join(", ") + (names.length > shown ? ` and ${names.length - shown} more` : "");
+}
+
+export function kubernetesOf(machine: Machine): string {
+  return machine.kubernetesVersion.replace(/-(slim|fat)$/, "");
+}
+
+export function isNewer(version: string, than: string): boolean {
+  // A preview is older than its release.
+  const comparable = (text: string): string => (text.includes("-") ? text.replace("-", "a") : `${text}z`);
+  return Boolean(version) && comparable(version).localeCompare(comparable(than), "en", { numeric: true }) > 0;
 }
 
 export function targetOf(patch: Patch, machines: Machine[]): string {

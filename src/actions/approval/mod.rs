@@ -12,7 +12,7 @@ pub use fingerprint::{TYPED, confirms_fingerprint, fingerprint};
 pub use installation::{Additions, Installation, VolumeDisk};
 pub use joining::{Joining, joining};
 pub use plan::{Approval, ApprovalRequest, NotApprovable, describe as describe_disk, name_server};
-pub use rows::hardware_rows;
+pub use rows::{device_rows, hardware_rows};
 
 use super::error::{ActionError, bounded};
 use super::object::{merge, siblings};

@@ -7,17 +7,21 @@ use ichor_crds::{BootImage, HardwareDisk, MachineNetwork, Taint, TalosMachine};
 
 /// The machine with its links and disks.
 pub fn hardware_rows(machine: &TalosMachine) -> Vec<Row> {
+    let address = machine.dial_endpoint().map(visible);
+    let address = row("address", address.unwrap_or_else(|| "unknown".to_owned()));
+    [vec![rows::machine(machine), address], device_rows(machine)].concat()
+}
+
+/// The links and disks of a machine, and the image that it has booted.
+pub fn device_rows(machine: &TalosMachine) -> Vec<Row> {
     let status = machine.status.as_ref();
     let hardware = status.and_then(|status| status.hardware.clone());
     let hardware = hardware.unwrap_or_default();
-    let address = machine.dial_endpoint().map(visible);
     let links = hardware.links.iter().map(|link| {
         let state = if link.up == Some(true) { "up" } else { "down" };
         format!("{} ({}, {state})", visible(&link.name), visible(&link.mac))
     });
     let mut rows = vec![
-        rows::machine(machine),
-        row("address", address.unwrap_or_else(|| "unknown".to_owned())),
         rows::list("links", links),
         Row {
             label: "disks",

@@ -1,5 +1,6 @@
 //! Requests and reads snapshots of etcd, and restores a cluster that has no API server (`recovery`).
 
+mod new;
 mod newcomer;
 mod newer_cas;
 mod preflight;
@@ -10,6 +11,7 @@ mod saved;
 mod source;
 mod survey;
 
+pub use new::NewBackup;
 pub use preflight::try_restore;
 pub use recovery::Recovery;
 pub use request::Request as RecoveryRequest;

@@ -1,6 +1,6 @@
 //! `ichor backup create` and `ichor backup now`.
 
-use crate::actions::backup::{Url, find_backup, request_snapshot, requested_snapshot};
+use crate::actions::backup::{NewBackup, Url, find_backup, request_snapshot, requested_snapshot};
 use crate::actions::cluster::find_cluster;
 use crate::actions::object;
 use crate::actions::text::ichor_command;
@@ -11,12 +11,9 @@ use crate::cli::outcome::Outcome;
 use crate::cli::output::{self, OutputFormat, resource_name};
 use crate::cli::screen::{Label, Line, Screen};
 use crate::runtime::{duration, file, names};
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use ichor_core::support::time::format_duration;
-use ichor_crds::{
-    BackupDestination, BackupEncryption, BackupRetention, LocalReference, S3Destination,
-    TalosEtcdBackup, TalosEtcdBackupSpec, VolumeDestination,
-};
+use ichor_crds::{BackupRetention, TalosEtcdBackup};
 use kube::{Client, ResourceExt as _};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -106,12 +103,6 @@ struct WaitArgs {
 
 impl CreateArgs {
     fn backup(&self, cluster: &str) -> Result<TalosEtcdBackup> {
-        // The API server would repeat it in its error.
-        let is_public = |it: &String| it.trim().starts_with("age1");
-        ensure!(
-            self.recipient.iter().all(is_public),
-            "--recipient must be a public key of age (age1...), which age-keygen -y FILE prints"
-        );
         let ca_bundle = self
             .ca_file
             .as_deref()
@@ -123,44 +114,22 @@ impl CreateArgs {
             !ca_bundle.as_ref().is_some_and(has_key),
             "--ca-file has a private key, which would be stored in the object; give only the certificates"
         );
-        let s3 = self
-            .to
-            .clone()
-            .zip(self.credentials_secret.as_deref())
-            .map(|(url, secret)| S3Destination {
-                endpoint: url.endpoint,
-                bucket: url.bucket,
-                prefix: Some(url.prefix).filter(|it| !it.is_empty()),
-                region: self.region.clone(),
-                path_style: Some(true),
-                credentials_secret_ref: LocalReference::new(secret),
-                ca_bundle,
-            });
-        let volume = self.claim.clone().map(|claim_name| VolumeDestination {
-            claim_name,
-            path: None,
-        });
-        let recipients = self
-            .recipient
-            .iter()
-            .map(|it| it.trim().to_owned())
-            .collect();
-        let max_age = self.max_age.map(format_duration);
-        let spec = TalosEtcdBackupSpec {
-            cluster_ref: LocalReference::new(cluster),
+        let wanted = NewBackup {
+            cluster: cluster.to_owned(),
+            bucket: self.to.clone().zip(self.credentials_secret.clone()),
+            region: self.region.clone(),
+            ca_bundle,
+            claim: self.claim.clone(),
+            recipients: (!self.no_encryption).then(|| self.recipient.clone()),
             schedule: self.schedule.clone(),
             time_zone: self.time_zone.clone(),
-            suspend: None,
-            retention: Some(BackupRetention {
+            retention: BackupRetention {
                 count: Some(self.keep),
-                max_age,
-            }),
-            destination: BackupDestination { s3, volume },
-            encryption: (!self.no_encryption).then_some(BackupEncryption { recipients }),
+                max_age: self.max_age.map(format_duration),
+            },
         };
-        let mut backup = TalosEtcdBackup::new(&self.name, spec);
-        backup.metadata.namespace = Some(self.wait.kube.namespace().to_owned());
-        Ok(backup)
+        let backup = wanted.build(&self.name, self.wait.kube.namespace());
+        backup.map_err(|why| anyhow::anyhow!("--recipient {why}"))
     }
 }
 

@@ -1,13 +1,56 @@
-//! Requests snapshots.
+//! Creates backups, and requests snapshots.
 
 use super::fields;
-use crate::actions::backup::{find_backup, request_snapshot};
-use crate::ui::error::failed;
+use crate::actions::backup::{NewBackup, find_backup, request_snapshot};
+use crate::actions::cluster::find_cluster;
+use crate::actions::{gitops, object};
+use crate::ui::dialog::Dialog;
+use crate::ui::error::{failed, invalid};
 use crate::ui::state::Ui;
-use connectrpc::{RequestContext, Response, ServiceRequest, ServiceResult};
+use connectrpc::{ConnectError, RequestContext, Response, ServiceRequest, ServiceResult};
 use ichor_api as api;
+use ichor_crds::BackupRetention;
 
 impl api::BackupService for Ui {
+    async fn create_backup(
+        &self,
+        context: RequestContext,
+        request: ServiceRequest<'_, api::CreateBackupRequest>,
+    ) -> ServiceResult<api::CreateBackupResponse> {
+        let user = self.user(&context)?;
+        let request = request.to_owned_message();
+        let client = &user.client;
+        let name = fields::name("name", &request.name)?;
+        let backup = wanted(&request)?.build(&name, &self.namespace);
+        let backup = backup.map_err(|why| invalid("recipient", why))?;
+        let cluster = find_cluster(client, &self.namespace, Some(&backup.spec.cluster_ref.name));
+        let cluster = cluster.await.map_err(failed)?;
+        object::create(client, &backup, true)
+            .await
+            .map_err(failed)?;
+        let mut dialog = Dialog::new(&(&name, &backup.spec));
+        dialog.say("Ichor takes the first snapshot at once, which shows whether the backup works.");
+        dialog.writes(&backup);
+        let advice = |tool| {
+            format!("{tool} manages the cluster, so this backup probably belongs in Git, too.")
+        };
+        dialog
+            .review
+            .warnings
+            .extend(gitops::tool(&cluster.metadata).map(advice));
+        let review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
+        if review.is_none() {
+            let created = object::create(client, &backup, false)
+                .await
+                .map_err(failed)?;
+            request_snapshot(client, &created).await.map_err(failed)?;
+        }
+        Response::ok(api::CreateBackupResponse {
+            review: review.into(),
+            ..Default::default()
+        })
+    }
+
     async fn request_snapshot(
         &self,
         context: RequestContext,
@@ -22,4 +65,36 @@ impl api::BackupService for Ui {
             .map_err(failed)?;
         Response::ok(api::RequestSnapshotResponse::default())
     }
+}
+
+fn wanted(request: &api::CreateBackupRequest) -> Result<NewBackup, ConnectError> {
+    let mut bucket = None;
+    if let Some(url) = fields::given(&request.to) {
+        let url = url.parse().map_err(|why| invalid("bucket", why))?;
+        bucket = Some((url, fields::name("Secret", &request.credentials_secret)?));
+    }
+    let claim = fields::given(&request.claim).map(|claim| fields::name("claim", &claim));
+    if bucket.is_some() == claim.is_some() {
+        return Err(invalid("destination", "must be either a bucket or a claim"));
+    }
+    if request.recipients.is_empty() != request.no_encryption {
+        return Err(invalid(
+            "recipient",
+            "give a public key of age, or else choose no encryption",
+        ));
+    }
+    Ok(NewBackup {
+        cluster: fields::name("cluster", &request.cluster)?,
+        bucket,
+        region: fields::given(&request.region),
+        ca_bundle: None,
+        claim: claim.transpose()?,
+        recipients: (!request.no_encryption).then(|| request.recipients.clone()),
+        schedule: request.schedule.trim().to_owned(),
+        time_zone: fields::given(&request.time_zone),
+        retention: BackupRetention {
+            count: Some(request.keep).filter(|count| *count != 0),
+            max_age: None,
+        },
+    })
 }

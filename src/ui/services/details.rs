@@ -1,7 +1,7 @@
 //! Everything that the page shows about one object.
 
-use super::fields;
-use crate::actions::approval::{describe_disk, hardware_rows};
+use super::{described, fields};
+use crate::actions::approval::{describe_disk, device_rows};
 use crate::actions::error::bounded;
 use crate::actions::find::{find, find_machine, machines_of};
 use crate::actions::object::Namespaced;
@@ -62,10 +62,14 @@ pub async fn read(
                 .await
                 .map_err(failed)?;
             let inventory = overview::of_one_cluster(client, &found, &machines).await;
-            with_view(
-                &cluster_view(&found, &machines, &inventory.map_err(failed)?, clock::now()),
-                common(client, &found).await,
-            )
+            let inventory = inventory.map_err(failed)?;
+            let agenda = inventory.agenda.of(&name, clock::now());
+            let view = cluster_view(&found, &machines, &inventory, clock::now());
+            GetObjectResponse {
+                cluster: described::cluster(&found, &machines, agenda).into(),
+                digest: digest(&found.spec),
+                ..with_view(&view, common(client, &found).await)
+            }
         }
         "TalosOperation" => {
             let found: TalosOperation = get(client, namespace, &name).await?;
@@ -112,14 +116,8 @@ fn machine(
     mut view: View,
     details: GetObjectResponse,
 ) -> GetObjectResponse {
-    // The page shows the state and the conditions by itself.
-    view.rows = machine_rows(machine);
-    view.rows.retain(|it| it.label != "disks");
-    view.rows.extend(
-        hardware_rows(machine)
-            .into_iter()
-            .filter(|it| !["machine", "address"].contains(&it.label)),
-    );
+    // The state and the conditions have their own fields.
+    view.rows = [machine_rows(machine), device_rows(machine)].concat();
     let labels = machine.labels().iter().chain(&machine.spec.labels);
     view.rows.push(rows::list(
         "labels",
@@ -136,6 +134,7 @@ fn machine(
         ..api::Choice::default()
     };
     GetObjectResponse {
+        machine: described::machine(machine).into(),
         disks: hardware
             .disks
             .iter()
@@ -186,6 +185,7 @@ async fn common<K: Namespaced>(client: &Client, object: &K) -> GetObjectResponse
         conditions: conditions.iter().map(condition).collect(),
         events: events.iter().map(event).collect(),
         yaml: gitops::yaml(object),
+        owner: gitops::tool(object.meta()).unwrap_or_default().to_owned(),
         ..GetObjectResponse::default()
     }
 }

@@ -8,6 +8,7 @@
 mod access;
 mod backups;
 mod configuration;
+mod described;
 mod details;
 mod fields;
 mod inspection;
@@ -15,15 +16,18 @@ mod machines;
 mod objects;
 mod operations;
 mod patches;
+mod plan;
 mod reclaims;
 mod session;
+mod settings;
 mod versions;
 
 use super::state::Ui;
 use connectrpc::Router;
 use ichor_api::{
     AccessServiceExt, BackupServiceExt, InspectionServiceExt, MachineServiceExt, ObjectServiceExt,
-    OperationServiceExt, PatchServiceExt, ReclaimServiceExt, SessionServiceExt, VersionServiceExt,
+    OperationServiceExt, PatchServiceExt, ReclaimServiceExt, SessionServiceExt, SettingsServiceExt,
+    VersionServiceExt,
 };
 use std::sync::Arc;
 
@@ -37,6 +41,7 @@ pub fn router(ui: Arc<Ui>) -> Router {
         OperationServiceExt::register,
         PatchServiceExt::register,
         ReclaimServiceExt::register,
+        SettingsServiceExt::register,
         VersionServiceExt::register,
     ];
     let router = services

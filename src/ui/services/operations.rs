@@ -1,22 +1,23 @@
 //! Starts, pauses and resumes operations.
 
 use super::fields;
+use super::plan::as_data;
 use crate::actions::backup::find_backup;
 use crate::actions::cluster::find_cluster;
 use crate::actions::find::{find_machine, find_operation, machines_of};
 use crate::actions::operation::{self, ClusterRequest, NodeRequest, State};
-use crate::actions::plan::{self, Plan};
+use crate::actions::plan::{self, Plan, Question};
 use crate::actions::rows::visible;
 use crate::actions::{creation, object};
 use crate::ui::dialog::Dialog;
 use crate::ui::error::{failed, invalid, not_created};
 use crate::ui::state::Ui;
-use crate::ui::user::Patient;
+use crate::ui::user::{Patient, User};
 use connectrpc::{ConnectError, RequestContext, Response, ServiceRequest, ServiceResult};
 use ichor_api as api;
 use ichor_core::operations::steps::Step;
 use ichor_core::operations::{Kind, Request};
-use ichor_crds::{MachineTarget, OperationKind};
+use ichor_crds::{MachineTarget, OperationKind, TalosOperation};
 use kube::{Client, ResourceExt as _};
 
 impl api::OperationService for Ui {
@@ -91,6 +92,12 @@ impl api::OperationService for Ui {
                 "{name} is already completed"
             )));
         }
+        if request.now || request.confirm_findings {
+            return Response::ok(api::SetOperationPausedResponse {
+                review: release(&user, &found, &request).await?.into(),
+                ..Default::default()
+            });
+        }
         let failure = operation::failure(&found).filter(|_| !request.paused);
         let mut dialog = Dialog::new(&(found.uid(), failure));
         let mut review = None;
@@ -113,6 +120,49 @@ impl api::OperationService for Ui {
             ..Default::default()
         })
     }
+}
+
+/// Lets an operation go on outside the windows, or in spite of its findings.
+async fn release(
+    user: &User,
+    found: &TalosOperation,
+    request: &api::SetOperationPausedRequest,
+) -> Result<Option<api::Review>, ConnectError> {
+    if request.paused || (request.now && request.confirm_findings) {
+        return Err(invalid(
+            "paused",
+            "only one of paused, now and confirm_findings can be set",
+        ));
+    }
+    let findings = operation::unconfirmed_findings(found);
+    let failure = operation::failure(found);
+    let mut dialog = Dialog::new(&(found.uid(), &findings, failure));
+    if request.now {
+        dialog.say("The operation no longer waits for a maintenance window. Its machines may go down at once.");
+        let again =
+            failure.map(|reason| format!("The step that failed runs again: {}", visible(reason)));
+        dialog.review.warnings.extend(again);
+        // It may also wait for an older operation, which it would then pass.
+        let waits = operation::message(found).map(|why| format!("Until now: {}", visible(why)));
+        dialog.review.paragraphs.extend(waits);
+    } else if findings.is_empty() {
+        "The operation waits for no confirmation.".clone_into(&mut dialog.review.refusal);
+    } else {
+        dialog.say("The operation goes on in spite of these findings.");
+        dialog.review.warnings = findings.iter().map(|text| visible(text)).collect();
+        dialog.ask_name(Question::name(&found.spec.cluster_ref.name, "go on anyway"));
+    }
+    let review = dialog.unless_confirmed(user, request.confirmation.as_option())?;
+    if review.is_none() && request.now {
+        operation::resume_now(&user.client, found)
+            .await
+            .map_err(failed)?;
+    } else if review.is_none() {
+        operation::confirm(&user.client, found)
+            .await
+            .map_err(failed)?;
+    }
+    Ok(review)
 }
 
 async fn of_machine(
@@ -204,6 +254,7 @@ async fn of_cluster(
             Vec::new()
         },
         only_required: request.only_required,
+        downgrade: false,
         no_drain: request.no_drain,
         power_cycle: request.power_cycle,
     };
@@ -262,6 +313,7 @@ async fn describe(
         format!("{machine}: {from} to {to}, extensions: {changes}")
     });
     dialog.review.paragraphs = [plan.texts.clone(), upgrades.collect(), preview.changes()].concat();
+    dialog.review.plan = as_data(plan, &preview, &batches).into();
     dialog.review.batches = batches;
     dialog
         .review

@@ -14,7 +14,7 @@ use kube::Api;
 use kube::api::PostParams;
 
 /// The verb and the resource that buttons need, with the least role that has them.
-const RIGHTS: [(&str, &str, &str); 15] = [
+const RIGHTS: [(&str, &str, &str); 16] = [
     ("create", "talosoperations", "operator"),
     ("patch", "talosoperations", "operator"),
     ("delete", "talosoperations", "operator"),
@@ -23,6 +23,7 @@ const RIGHTS: [(&str, &str, &str); 15] = [
     ("delete", "machinereclaims", "operator"),
     ("patch", "talosclusters", "operator"),
     ("patch", "talosetcdbackups", "operator"),
+    ("create", "talosetcdbackups", "admin"),
     ("approve", "talosmachines", "approver"),
     ("approve", "talosaccessrequests", "approver"),
     ("wipe", "talosmachines", "admin"),

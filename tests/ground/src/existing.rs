@@ -4,7 +4,7 @@ use crate::etcd::GeneratedSnapshot;
 use crate::leftovers::{self, Objects};
 use crate::{ControlPlane, oracle, recorded};
 use anyhow::{Context as _, Result};
-use ichor_machineconfig::{Config, Patch};
+use ichor_machineconfig::{Allowed, Config, Patch};
 use ichor_simulator::pki::{Algorithm, Authority, Bundle};
 use ichor_simulator::{
     ClusterSpec, Fleet, FleetSpec, ImageSpec, NodeSpec, Role, StartMode, Subnet, Timings,
@@ -120,6 +120,20 @@ impl ExistingCluster {
         machines: &[ExistingMachine],
     ) -> Result<Self> {
         Self::start_from(Setup::inside(Source::Recording, plane), name, machines).await
+    }
+
+    /// Does the same for a cluster that Ichor manages from outside. Its machines register their Nodes in `kubernetes`.
+    pub async fn start_outside(
+        plane: &ControlPlane,
+        kubernetes: &ControlPlane,
+        name: &str,
+        machines: &[ExistingMachine],
+    ) -> Result<Self> {
+        let setup = Setup {
+            plane,
+            ..Setup::inside(Source::Recording, kubernetes)
+        };
+        Self::start_from(setup, name, machines).await
     }
 
     /// Does the same with kubelets that send a heartbeat every second, for steps that wait for one.
@@ -282,7 +296,7 @@ fn node(
     let mut config = generated.clone();
     for patch in &machine.patches {
         let patch = patch.replace("ADDRESS", &address.to_string());
-        config = Patch::parse(&patch)?.apply(&config)?;
+        config = Patch::parse_allowing(&patch, &Allowed::all())?.apply(&config)?;
     }
     Ok(NodeSpec {
         name: machine.name.clone(),

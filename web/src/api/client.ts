@@ -9,11 +9,13 @@ import { OperationService } from "./generated/ichor/v1alpha1/operations_pb";
 import { PatchService } from "./generated/ichor/v1alpha1/patches_pb";
 import { ReclaimService } from "./generated/ichor/v1alpha1/reclaims_pb";
 import { SessionService } from "./generated/ichor/v1alpha1/session_pb";
+import { SettingsService } from "./generated/ichor/v1alpha1/settings_pb";
 import { VersionService } from "./generated/ichor/v1alpha1/versions_pb";
 
 export * from "./generated/ichor/v1alpha1/inspection_pb";
 export * from "./generated/ichor/v1alpha1/objects_pb";
 export * from "./generated/ichor/v1alpha1/review_pb";
+export type { Extension, Policies } from "./generated/ichor/v1alpha1/settings_pb";
 export type { GetSessionResponse } from "./generated/ichor/v1alpha1/session_pb";
 
 const TOKEN = "ichor-token";
@@ -56,6 +58,7 @@ export const api = {
   patches: createClient(PatchService, transport),
   reclaims: createClient(ReclaimService, transport),
   session: createClient(SessionService, transport),
+  settings: createClient(SettingsService, transport),
   versions: createClient(VersionService, transport),
 };
 

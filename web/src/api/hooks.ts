@@ -1,4 +1,4 @@
-import { useEffect, useState } from "react";
+import { useEffect, useEffectEvent, useState } from "react";
 import { api, explain, type GetObjectResponse } from "./client";
 import { useLive, type Kind } from "./live";
 
@@ -24,6 +24,21 @@ export function useDetails(kind: Kind, name: string, version?: unknown): { detai
     };
   }, [kind, name, version]);
   return state.name === name ? state : {};
+}
+
+/** Calls `read` once for each `key`. Both fields are absent until it has ended. */
+export function useAnswer<T>(key: string, read: (signal: AbortSignal) => Promise<T>): { answer?: T; error?: string } {
+  const [state, setState] = useState<{ key: string; answer?: T; error?: string }>();
+  const onRead = useEffectEvent(read);
+  useEffect(() => {
+    const stop = new AbortController();
+    onRead(stop.signal).then(
+      (answer) => setState({ key, answer }),
+      (error) => stop.signal.aborted || setState({ key, error: explain(error) }),
+    );
+    return () => stop.abort();
+  }, [key]);
+  return state?.key === key ? state : {};
 }
 
 export interface Call {

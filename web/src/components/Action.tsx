@@ -1,5 +1,6 @@
-import { Button, Group, Modal, Tooltip } from "@mantine/core";
-import { createContext, useContext, useId, useState, type JSX, type ReactNode } from "react";
+import { Button, Group, Menu, Modal, Text, Tooltip } from "@mantine/core";
+import { IconChevronDown } from "@tabler/icons-react";
+import { createContext, useContext, useId, useRef, useState, type JSX, type ReactNode } from "react";
 import { useRefusal } from "../api/hooks";
 import { useLive } from "../api/live";
 
@@ -10,17 +11,22 @@ interface GuardedProps {
   /** Why it cannot be used now. */
   unless?: string | false;
   look?: "primary" | "danger";
+  size?: "xs";
   busy?: boolean;
+  /** Tells it from other buttons with this label. */
+  name?: string;
 }
 
 /** A button that stays visible, with the reason, when it cannot be used. */
-export function Guarded({ label, needs, unless, look, busy, onClick }: GuardedProps & { onClick: () => void }): JSX.Element {
+export function Guarded({ label, needs, unless, look, size, busy, name, onClick }: GuardedProps & { onClick: () => void }): JSX.Element {
   const [why, id] = [useRefusal(...needs) ?? unless, useId()];
   if (!why)
     return (
       <Button
         variant={look === "primary" ? "filled" : "default"}
         c={look === "danger" ? "var(--failed)" : undefined}
+        size={size}
+        aria-label={name}
         loading={busy}
         onClick={onClick}
       >
@@ -37,7 +43,7 @@ export function Guarded({ label, needs, unless, look, busy, onClick }: GuardedPr
         floatingStrategy="fixed"
         events={{ hover: true, focus: true, touch: true }}
       >
-        <Button variant="default" data-disabled aria-disabled aria-describedby={id}>
+        <Button variant="default" size={size} aria-label={name} data-disabled aria-disabled aria-describedby={id}>
           {label}
         </Button>
       </Tooltip>
@@ -55,41 +61,108 @@ export function useClose(): () => void {
   return useContext(Close);
 }
 
-/** A button that opens a dialog. */
-export function Action({ title, children, ...button }: GuardedProps & { title: string; children: ReactNode }): JSX.Element {
-  const [opened, setOpened] = useState(false);
-  const close = (): void => setOpened(false);
+function Dialog({
+  title,
+  opened,
+  close,
+  children,
+}: {
+  title: string;
+  opened: boolean;
+  close: () => void;
+  children: ReactNode;
+}): JSX.Element {
   // It keeps its content while its user signs in again.
   const isShown = !useLive().signIn;
   return (
+    <Modal.Root
+      hidden={!isShown}
+      trapFocus={isShown}
+      closeOnEscape={isShown}
+      opened={opened}
+      onClose={close}
+      size="xl"
+      padding="lg"
+      radius="md"
+      xOffset="2vw"
+      closeOnClickOutside={false}
+      lockScroll={false}
+    >
+      <Modal.Overlay />
+      <Modal.Content>
+        <Modal.Header role="presentation">
+          <Modal.Title fw={600} fz="lg">
+            {title}
+          </Modal.Title>
+          <Modal.CloseButton aria-label="Close the dialog" />
+        </Modal.Header>
+        <Modal.Body>
+          <Close value={close}>{opened && children}</Close>
+        </Modal.Body>
+      </Modal.Content>
+    </Modal.Root>
+  );
+}
+
+/** A button or an entry of a menu, with its dialog. */
+export type Choice = GuardedProps & { title: string; children: ReactNode };
+
+/** A button that opens a dialog. */
+export function Action({ title, children, ...button }: Choice): JSX.Element {
+  const [opened, setOpened] = useState(false);
+  return (
     <>
       <Guarded {...button} onClick={() => setOpened(true)} />
-      <Modal.Root
-        hidden={!isShown}
-        trapFocus={isShown}
-        closeOnEscape={isShown}
-        opened={opened}
-        onClose={close}
-        size="xl"
-        padding="lg"
-        radius="md"
-        closeOnClickOutside={false}
-        lockScroll={false}
-      >
-        <Modal.Overlay />
-        <Modal.Content>
-          <Modal.Header role="presentation">
-            <Modal.Title fw={600} fz="lg">
-              {title}
-            </Modal.Title>
-            <Modal.CloseButton aria-label="Close" />
-          </Modal.Header>
-          <Modal.Body>
-            <Close value={close}>{opened && children}</Close>
-          </Modal.Body>
-        </Modal.Content>
-      </Modal.Root>
+      <Dialog title={title} opened={opened} close={() => setOpened(false)}>
+        {children}
+      </Dialog>
     </>
+  );
+}
+
+/** The menu of rare and destructive actions. */
+export function More({ choices, name }: { choices: Choice[]; name?: string }): JSX.Element {
+  const [label, setLabel] = useState("");
+  const button = useRef<HTMLButtonElement>(null);
+  const chosen = choices.find((it) => it.label === label);
+  const close = (): void => {
+    setLabel("");
+    setTimeout(() => button.current?.focus());
+  };
+  return (
+    <>
+      <Menu position="bottom-end" withinPortal={false} floatingStrategy="fixed" returnFocus={!chosen} withInitialFocusPlaceholder={false}>
+        <Menu.Target>
+          <Button ref={button} variant="default" aria-label={name} rightSection={<IconChevronDown size={16} aria-hidden />}>
+            More
+          </Button>
+        </Menu.Target>
+        <Menu.Dropdown maw="18rem">
+          {choices.map((it) => (
+            <Entry key={it.label} choice={it} choose={() => setLabel(it.label)} />
+          ))}
+        </Menu.Dropdown>
+      </Menu>
+      <Dialog title={chosen?.title ?? ""} opened={Boolean(chosen)} close={close}>
+        {chosen?.children}
+      </Dialog>
+    </>
+  );
+}
+
+function Entry({ choice, choose }: { choice: Choice; choose: () => void }): JSX.Element {
+  const why = useRefusal(...choice.needs) ?? choice.unless;
+  if (!why)
+    return (
+      <Menu.Item c={choice.look === "danger" ? "var(--failed)" : undefined} onClick={choose}>
+        {choice.label}
+      </Menu.Item>
+    );
+  return (
+    <Menu.Item aria-disabled closeMenuOnClick={false} c="dimmed" style={{ cursor: "not-allowed" }}>
+      {choice.label}
+      <Text size="xs">{why}</Text>
+    </Menu.Item>
   );
 }
 
@@ -101,7 +174,8 @@ export function Buttons({
   disabled,
   back,
 }: {
-  label: string;
+  /** Without it, there is nothing to send. */
+  label?: string;
   busy: boolean;
   danger?: boolean;
   disabled?: boolean;
@@ -109,13 +183,15 @@ export function Buttons({
 }): JSX.Element {
   const close = useClose();
   return (
-    <Group justify="end" gap="xs">
+    <Group justify="end" gap="xs" className="buttons">
       <Button variant="default" onClick={back ?? close}>
-        {back ? "Back" : "Cancel"}
+        {back ? "Back" : "Close"}
       </Button>
-      <Button type="submit" color={danger ? "red" : undefined} loading={busy} disabled={disabled}>
-        {label}
-      </Button>
+      {label && (
+        <Button type="submit" color={danger ? "red" : undefined} loading={busy} disabled={disabled}>
+          {label}
+        </Button>
+      )}
     </Group>
   );
 }

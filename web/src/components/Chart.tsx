@@ -5,12 +5,15 @@ import uPlot from "uplot";
 import "uplot/dist/uPlot.min.css";
 
 const HEIGHT = 140;
-/** The shortest time that is shown, in seconds. */
-const SPAN = 60;
+/** The seconds that one reading stands for. */
+const READING = 2;
 
-function span(times: ArrayLike<number>): [number, number] {
-  const last = times[times.length - 1] ?? 0;
-  return [Math.min(times[0] ?? 0, last - SPAN), last];
+/** The first reading also has its start, so that it is a line. */
+function line(times: number[], values: number[]): [number[], number[]] {
+  return [
+    [...times.slice(0, 1).map((time) => time - READING), ...times],
+    [...values.slice(0, 1), ...values],
+  ];
 }
 
 /** Percentages over time. `times` are in seconds. */
@@ -31,9 +34,9 @@ export default function Chart({ label, times, values }: { label: string; times: 
       padding: [8, 28, 0, 0],
       legend: { show: false },
       cursor: { show: false },
-      scales: { x: { range: ({ data }) => span(data[0]) }, y: { range: [0, 100] } },
+      scales: { y: { range: [0, 100] } },
       axes: [
-        { ...axis, size: 24, space: 80, values: (_, all) => all.map(clock) },
+        { ...axis, size: 24, space: 80, incrs: [1, 2, 5, 10, 15, 30, 60, 120, 300], values: (_, all) => all.map(clock) },
         { ...axis, size: 44, splits: [0, 50, 100], values: (_, all) => all.map((it) => `${it}%`) },
       ],
       series: [{}, { stroke: colour("--working"), fill: "#5b9bf026", width: 2, points: { show: false } }],
@@ -42,7 +45,7 @@ export default function Chart({ label, times, values }: { label: string; times: 
     plot.current = made;
     return () => made.destroy();
   }, [width, scheme]);
-  useEffect(() => plot.current?.setData([times, values]), [times, values, width, scheme]);
+  useEffect(() => plot.current?.setData(line(times, values)), [times, values, width, scheme]);
   return (
     <div ref={ref} role="img" aria-label={label} style={{ height: HEIGHT, position: "relative" }}>
       <div ref={target} style={{ position: "absolute" }} />

@@ -1,14 +1,11 @@
 import { Code, ConnectError } from "@connectrpc/connect";
-import { List, Stack, Text, TextInput } from "@mantine/core";
+import { Stack, TextInput } from "@mantine/core";
 import { useEffect, useEffectEvent, useState, type JSX, type ReactNode } from "react";
 import type { Review } from "../api/client";
 import { useCall } from "../api/hooks";
-import { count } from "../text";
 import { Buttons, useClose } from "./Action";
-import { Diff, Facts, Yaml } from "./Details";
-import { Failure, Loading, Note } from "./Page";
-
-const BATCHES_SHOWN = 100;
+import { Failure, Loading } from "./Page";
+import { Reviewed } from "./Reviewed";
 
 interface Props<T> {
   /** Returns a review without a confirmation, and makes the change with one. */
@@ -18,6 +15,10 @@ interface Props<T> {
   /** The label of the button below the fields. */
   first?: string;
   danger?: boolean;
+  /** Replaces the server's description of an operation. */
+  intro?: string;
+  /** Whether the YAML is shown without a click. */
+  showsYaml?: boolean;
   done?: (answer: T) => void;
   /** The fields that are filled in before the review. */
   children?: ReactNode;
@@ -29,7 +30,9 @@ function focus(input: HTMLInputElement | null): void {
 }
 
 /** Shows what a change would do, asks the server's questions, and makes it. */
-export function Confirm<T extends { review?: Review }>({ call, verb, first = "Review", danger, done, children }: Props<T>): JSX.Element {
+export function Confirm<T extends { review?: Review }>(props: Props<T>): JSX.Element {
+  const { call, verb, first = "Review", danger, intro, showsYaml, done, children } = props;
+  const [confirmed, setConfirmed] = useState<string[]>([]);
   const [review, setReview] = useState<Review>();
   const [answers, setAnswers] = useState<string[]>([]);
   const [{ busy, error, run, dismiss }, close] = [useCall(), useClose()];
@@ -41,13 +44,15 @@ export function Confirm<T extends { review?: Review }>({ call, verb, first = "Re
         throw thrown;
       });
       setAnswers([]);
+      setConfirmed([]);
       if (answer.review) return setReview(answer.review);
       close();
       done?.(answer);
     });
   const open = useEffectEvent(() => children ?? send());
   useEffect(() => void open(), []);
-  const isAnswered = review?.questions.every((_, at) => answers[at]?.trim()) && !review.refusal;
+  const isConfirmed = review?.plan?.findings.every((text) => confirmed.includes(text)) ?? true;
+  const isAnswered = review?.questions.every((_, at) => answers[at]?.trim()) && isConfirmed && !review.refusal;
   const back = (): void => run(() => Promise.resolve(setReview(undefined)));
   return (
     <form
@@ -60,7 +65,11 @@ export function Confirm<T extends { review?: Review }>({ call, verb, first = "Re
       }}
     >
       <Stack>
-        {review ? <Reviewed review={review} /> : (children ?? (busy && <Loading />))}
+        {review ? (
+          <Reviewed review={review} intro={intro} showsYaml={showsYaml} confirmed={confirmed} confirm={setConfirmed} />
+        ) : (
+          (children ?? (busy && <Loading />))
+        )}
         {!review?.refusal &&
           review?.questions.map((question, at) => (
             <TextInput
@@ -76,44 +85,19 @@ export function Confirm<T extends { review?: Review }>({ call, verb, first = "Re
               }
             />
           ))}
-        <Failure error={error || review?.refusal} />
+        <Failure error={error || (review?.owner ? undefined : review?.refusal)} />
         {review ? (
-          <Buttons label={verb} busy={busy} danger={danger} disabled={!isAnswered} back={children ? back : undefined} />
+          <Buttons
+            label={review.owner ? undefined : verb}
+            busy={busy}
+            danger={danger}
+            disabled={!isAnswered}
+            back={children ? back : undefined}
+          />
         ) : (
           <Buttons label={children ? first : "Review again"} busy={busy} />
         )}
       </Stack>
     </form>
-  );
-}
-
-function Reviewed({ review }: { review: Review }): JSX.Element {
-  const more = review.batches.length - BATCHES_SHOWN;
-  return (
-    <>
-      <Facts facts={review.facts} />
-      {review.paragraphs.map((text, at) => (
-        <Text key={at} size="sm" style={{ whiteSpace: "pre-wrap" }}>
-          {text}
-        </Text>
-      ))}
-      {review.batches.length > 0 && (
-        <List type="ordered" size="sm" spacing={4} aria-label="Plan">
-          {review.batches.slice(0, BATCHES_SHOWN).map((it, at) => (
-            <List.Item key={at}>
-              <b>{it.machines.join(", ")}</b>: {it.steps.join(", ")}
-            </List.Item>
-          ))}
-        </List>
-      )}
-      {more > 0 && <Text size="sm">And {count(more, "more step")}.</Text>}
-      {review.diff && <Diff text={review.diff} />}
-      {review.warnings.map((text, at) => (
-        <Note key={at} tone="waiting">
-          {text}
-        </Note>
-      ))}
-      <Yaml text={review.yaml} />
-    </>
   );
 }

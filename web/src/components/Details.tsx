@@ -3,11 +3,11 @@ import { Fragment, type JSX, type ReactNode } from "react";
 import type { Fact, GetObjectResponse } from "../api/client";
 import { useNow } from "../api/hooks";
 import { useLive } from "../api/live";
-import { duration, words } from "../text";
+import { duration, sentence, words } from "../text";
 import { Row, Section } from "./Page";
 
-export function Facts({ facts }: { facts: Fact[] }): ReactNode {
-  const shown = facts.filter((it) => it.values.length > 0);
+export function Facts({ facts }: { facts: Pick<Fact, "label" | "values">[] }): ReactNode {
+  const shown = facts.filter((it) => it.values.some(Boolean));
   return (
     shown.length > 0 && (
       <dl className="facts">
@@ -81,10 +81,10 @@ export function Command({ label, args }: { label: string; args: string }): JSX.E
   );
 }
 
-export function Yaml({ text }: { text: string }): ReactNode {
+export function Yaml({ text, open }: { text: string; open?: boolean }): ReactNode {
   return (
     text && (
-      <details>
+      <details open={open}>
         <summary>Show YAML</summary>
         <Stack gap="xs" mt="xs">
           <Preformatted label="YAML" text={text} />
@@ -108,16 +108,20 @@ export function Ago({ time }: { time: string }): ReactNode {
   );
 }
 
-/** A table. A phone leaves out the columns that are `wide`. */
+/** A phone leaves out the columns that are `wide`. */
+export type Column<T> = [string, (row: T) => ReactNode, "wide"?];
+
 export function List<T extends { name: string }>({
+  label,
   rows,
   columns,
 }: {
+  label?: string;
   rows: T[];
-  columns: [string, (row: T) => ReactNode, "wide"?][];
+  columns: Column<T>[];
 }): JSX.Element {
   return (
-    <Table verticalSpacing="xs" highlightOnHover>
+    <Table verticalSpacing="xs" highlightOnHover aria-label={label}>
       <Table.Thead>
         <Table.Tr>
           {columns.map(([label, , wide]) => (
@@ -128,8 +132,8 @@ export function List<T extends { name: string }>({
         </Table.Tr>
       </Table.Thead>
       <Table.Tbody>
-        {rows.map((row) => (
-          <Table.Tr key={row.name}>
+        {rows.map((row, at) => (
+          <Table.Tr key={`${at} ${row.name}`}>
             {columns.map(([label, cell, wide]) => (
               <Table.Td key={label} className={wide}>
                 {cell(row)}
@@ -153,8 +157,7 @@ export function Conditions({ details }: { details: GetObjectResponse }): JSX.Ele
             key={it.type}
             tone={it.type !== "Ready" ? "inactive" : it.status === "True" ? "good" : "waiting"}
             title={it.status === "True" ? words(it.type) : `${words(it.type)}: ${it.status === "False" ? "no" : "not known"}`}
-            about={it.message || words(it.reason)}
-            whole
+            about={it.message ? sentence(it.message) : it.reason !== it.type && words(it.reason)}
           >
             <Text size="xs" c="dimmed">
               <Ago time={it.time} />
@@ -171,14 +174,14 @@ export function Conditions({ details }: { details: GetObjectResponse }): JSX.Ele
   );
 }
 
-export function Events({ details }: { details?: GetObjectResponse }): ReactNode {
+export function Events({ details, shown = 50 }: { details?: GetObjectResponse; shown?: number }): ReactNode {
   return (
     details && (
       <Stack>
         <Section title="Events">
           <div className="rows">
-            {details.events.slice(0, 50).map((it, at) => (
-              <Row key={at} tone={it.warning ? "waiting" : "inactive"} title={words(it.reason)} about={it.message} whole>
+            {details.events.slice(0, shown).map((it, at) => (
+              <Row key={at} tone={it.warning ? "waiting" : "inactive"} title={words(it.reason)} about={it.message}>
                 <Text size="xs" c="dimmed">
                   <Ago time={it.time} />
                 </Text>

@@ -1,22 +1,42 @@
 import { Group, Stack, Text } from "@mantine/core";
 import type { JSX } from "react";
 import { Link } from "wouter";
-import { Health, type Machine } from "../api/client";
-import { count, nameOf, words } from "../text";
-import { To, toneOf } from "./Page";
+import { Health, type Machine, type Operation } from "../api/client";
+import { useLive } from "../api/live";
+import { count, kubernetesOf, nameOf, words } from "../text";
+import { Dimmed, To, toneOf, type Tone } from "./Page";
+import { stepOf } from "./progress";
 
 /** With more machines, tiles have no text. */
 const NAMED_MAX = 24;
 const SHOWN_MAX = 300;
 
-/** The approved machines of a cluster, with their health and versions. */
-export function MachineMap({ cluster, machines }: { cluster: string; machines: Machine[] }): JSX.Element {
+interface Props {
+  cluster: string;
+  machines: Machine[];
+  /** The operation that has begun and not ended. */
+  operation?: Operation;
+}
+
+/** The approved machines of a cluster, each with its health or its step, and with the versions in which they differ. */
+export function MachineMap({ cluster, machines, operation }: Props): JSX.Element {
+  if (useLive().forbidden.includes("TalosMachine")) return <Dimmed>You may not read the machines.</Dimmed>;
   if (machines.length === 0)
     return (
       <Text size="sm" c="dimmed">
-        No machine is approved yet. <To href="/add">Add a node</To>
+        No machine is approved yet. <To href="/add">Add a machine</To>
       </Text>
     );
+  const entries = new Map(operation?.machines.map((it) => [it.name, it]));
+  const stateOf = (machine: Machine): [Tone, string] => {
+    const entry = entries.get(machine.name);
+    const isFine = machine.state?.health === Health.GOOD || machine.state?.health === Health.WORKING;
+    // A step must not hide a fault, or a machine that is off.
+    if (operation && entry && isFine) return stepOf(entry, operation);
+    return [toneOf(machine.state), words(machine.state?.word ?? "")];
+  };
+  const isCalm = (it: Machine): boolean => it.state?.health === Health.GOOD && entries.get(it.name)?.phase !== "InProgress";
+  const differing = [(it: Machine): string => it.talosVersion, kubernetesOf].filter((version) => new Set(machines.map(version)).size > 1);
   const groups = [
     ["Control plane", machines.filter((it) => it.role === "controlplane")],
     ["Worker", machines.filter((it) => it.role !== "controlplane")],
@@ -27,17 +47,23 @@ export function MachineMap({ cluster, machines }: { cluster: string; machines: M
         .filter(([, all]) => all.length > 0)
         .map(([role, all]) => {
           const isDense = all.length > NAMED_MAX;
-          const isGood = (it: Machine): number => Number(it.state?.health === Health.GOOD);
-          const shown = isDense ? all.toSorted((a, b) => isGood(a) - isGood(b)).slice(0, SHOWN_MAX) : all;
+          const { calm = [], notable = [] } = Object.groupBy(all, (it) => (isCalm(it) ? "calm" : "notable"));
+          const shown = isDense ? [...notable, ...calm].slice(0, SHOWN_MAX) : all;
           return (
             <div key={role}>
               <Group justify="space-between" mb={4} fz="xs" c="dimmed">
                 {count(all.length, role.toLowerCase())}
-                {shown.length < all.length && <To href={`/nodes?cluster=${cluster}`}>Show all</To>}
+                {shown.length < all.length && <To href={`/machines?cluster=${cluster}`}>Show all</To>}
               </Group>
               <div className={isDense ? "map dense" : "map"}>
                 {shown.map((it) => (
-                  <Tile key={it.name} machine={it} isDense={isDense} />
+                  <Tile
+                    key={it.name}
+                    machine={it}
+                    state={stateOf(it)}
+                    versions={differing.map((version) => version(it))}
+                    isDense={isDense}
+                  />
                 ))}
               </div>
             </div>
@@ -47,23 +73,23 @@ export function MachineMap({ cluster, machines }: { cluster: string; machines: M
   );
 }
 
-function Tile({ machine, isDense }: { machine: Machine; isDense: boolean }): JSX.Element {
-  const versions = [machine.talosVersion, machine.kubernetesVersion].filter(Boolean).join(" · ");
-  const state = words(machine.state?.word ?? "");
-  const title = `${nameOf(machine)}: ${state}, ${versions}`;
+interface TileProps {
+  machine: Machine;
+  state: [Tone, string];
+  versions: string[];
+  isDense: boolean;
+}
+
+function Tile({ machine, state: [tone, state], versions, isDense }: TileProps): JSX.Element {
+  const title = isDense ? [`${nameOf(machine)}: ${state}`, ...versions].join(", ") : undefined;
   return (
-    <Link
-      href={`/nodes/${machine.name}`}
-      className={`tile ${toneOf(machine.state)}`}
-      title={title}
-      aria-label={isDense ? title : undefined}
-    >
+    <Link href={`/machines/${machine.name}`} className={`tile ${tone}`} title={title} aria-label={title}>
       {!isDense && (
         <>
           <b>{nameOf(machine)}</b>
           <span className="tone">{state}</span>
           <Text span inherit c="dimmed">
-            {versions || "–"}
+            {versions.filter(Boolean).join(" · ")}
           </Text>
         </>
       )}

@@ -5,7 +5,7 @@ import type { JSX, ReactNode } from "react";
 import { Link } from "wouter";
 import { Health, type State } from "../api/client";
 import { useLive, type Kind } from "../api/live";
-import { words } from "../text";
+import { sentence, words } from "../text";
 
 const ICONS = { good: IconCircleCheck, working: IconProgress, waiting: IconAlertTriangle, failed: IconCircleX, inactive: IconInfoCircle };
 export type Tone = keyof typeof ICONS;
@@ -62,13 +62,15 @@ interface PageProps {
   title: string;
   about?: ReactNode;
   state?: State;
+  /** Stands beside the title, in place of a state with its message. */
+  badge?: ReactNode;
   actions?: ReactNode;
   /** The kind without which the page has no content. */
   kind?: Kind;
   children: ReactNode;
 }
 
-export function Page({ title, about, state, actions, kind, children }: PageProps): JSX.Element {
+export function Page({ title, about, state, badge, actions, kind, children }: PageProps): JSX.Element {
   const { forbidden, session } = useLive();
   useDocumentTitle(`${title} · Ichor`);
   return (
@@ -77,7 +79,7 @@ export function Page({ title, about, state, actions, kind, children }: PageProps
         <div>
           <Group gap="sm">
             <Title size="h2">{title}</Title>
-            {state && <Status state={state} />}
+            {state ? <Status state={state} /> : badge}
           </Group>
           {about && (
             <Text c="dimmed" size="sm" mt={2}>
@@ -87,7 +89,7 @@ export function Page({ title, about, state, actions, kind, children }: PageProps
         </div>
         <Group gap="xs">{actions}</Group>
       </Group>
-      {state?.message && <Note tone={toneOf(state)}>{state.message}</Note>}
+      {state?.message && <Note tone={toneOf(state)}>{sentence(state.message)}</Note>}
       {kind && forbidden.includes(kind) ? (
         <Empty title={`You may not read ${kind} objects`}>
           It needs the verbs list and watch in namespace {session?.namespace}. The role ichor-operator has them. If Ichor is in another
@@ -111,6 +113,14 @@ export function Section({ title, side, children }: { title: ReactNode; side?: Re
       </Group>
       {children}
     </Card>
+  );
+}
+
+export function Dimmed({ children }: { children: ReactNode }): JSX.Element {
+  return (
+    <Text size="sm" c="dimmed">
+      {children}
+    </Text>
   );
 }
 
@@ -146,21 +156,19 @@ interface RowProps {
   tone: Tone;
   title: ReactNode;
   about?: ReactNode;
-  /** Whether a long text is not cut. */
-  whole?: boolean;
   children?: ReactNode;
 }
 
 /** A line of a list, with buttons at its end. */
-export function Row({ tone, title, about, whole, children }: RowProps): JSX.Element {
+export function Row({ tone, title, about, children }: RowProps): JSX.Element {
   return (
-    <Group gap="sm">
+    <Group gap="sm" className="row">
       <ToneIcon tone={tone} size={20} />
-      <div style={{ flex: "1 1 14rem", minWidth: 0 }}>
+      <div style={{ flex: "1 1 10rem", minWidth: 0 }}>
         <Text size="sm" fw={600}>
           {title}
         </Text>
-        <Text size="sm" c="dimmed" lineClamp={whole ? undefined : 2}>
+        <Text size="sm" c="dimmed">
           {about}
         </Text>
       </div>

@@ -4,7 +4,7 @@ import { useLocation } from "wouter";
 import { api, type GetObjectResponse, type Machine } from "../api/client";
 import { useCall, useDetails, useRefusal } from "../api/hooks";
 import { useLive } from "../api/live";
-import { Action, Buttons } from "../components/Action";
+import { Action, Buttons, type Choice } from "../components/Action";
 import { Confirm } from "../components/Confirm";
 import { ROLES, useForm } from "../components/form";
 import { Failure, Loading } from "../components/Page";
@@ -56,7 +56,7 @@ function Settings({ machine, details }: { machine: Machine; details: GetObjectRe
       verb="Approve"
       danger
       call={(confirmation) => api.machines.approveMachine({ ...request, confirmation })}
-      done={() => navigate(`/nodes/${machine.name}`)}
+      done={() => navigate(`/machines/${machine.name}`)}
     >
       <Group grow>
         <NativeSelect label="Cluster" required data={["", ...clusters.map((it) => it.name)]} {...form.text("cluster")} />
@@ -87,12 +87,16 @@ interface Found {
   isOrphan?: boolean;
 }
 
-export function ResetAndAdd(found: Found): JSX.Element {
-  return (
-    <Action label="Reset and add" title="Reset and add a machine" needs={["reclaim machinereclaims", "create machinereclaims"]}>
-      <Reclaim {...found} />
-    </Action>
-  );
+/** Its label has the name of its command, and the name by which record 0136 and a message of ichor adopt refer to it. */
+export function reclaimOf(found: Found): Choice {
+  const needs = ["reclaim machinereclaims", "create machinereclaims"];
+  return { label: "Reclaim (reset and add)", title: "Reclaim a machine", needs, children: <Reclaim {...found} /> };
+}
+
+/** The changes of a cluster that wait for an acceptance. */
+export function acceptanceOf(cluster: string): Choice {
+  const children = <Confirm verb="Accept" danger call={(confirmation) => api.patches.acceptChanges({ cluster, confirmation })} />;
+  return { label: "Review", title: `Accept the changes of ${cluster}`, needs: ["approve talosclusters"], children };
 }
 
 function Reclaim({ address = "", cluster, isOrphan = false }: Found): JSX.Element {

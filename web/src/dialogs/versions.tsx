@@ -1,50 +1,67 @@
-import { Button, Group, Text } from "@mantine/core";
-import { useState, type JSX, type ReactNode } from "react";
+import { NativeSelect, TextInput } from "@mantine/core";
+import { useState, type JSX } from "react";
 import { api, type Cluster } from "../api/client";
-import { useCall } from "../api/hooks";
+import { useAnswer } from "../api/hooks";
 import { useLive } from "../api/live";
-import { Action } from "../components/Action";
+import type { Choice } from "../components/Action";
 import { Confirm } from "../components/Confirm";
-import { Failure } from "../components/Page";
+import { sentence } from "../text";
 
-/** Offers the releases of Talos that fit a cluster. The server asks the Image Factory only after a click, because it may be out of reach. */
-export function OfferedVersions({ cluster, choose }: { cluster: string; choose: (version: string) => void }): JSX.Element {
-  const [versions, setVersions] = useState<string[]>();
-  const { busy, error, run } = useCall();
-  const ask = (): void => run(async () => setVersions((await api.versions.listTalosVersions({ cluster })).versions));
-  if (versions?.length === 0) return <Text size="sm">The Image Factory has no newer release that fits this cluster.</Text>;
+const OTHER = "other";
+
+/** Returns the releases of Talos that fit a cluster, the newest first. It asks again when the machines run other versions. */
+export function useOffered(cluster: string): { running: string[]; versions?: string[]; error?: string } {
+  const members = useLive().machines.filter((it) => it.cluster === cluster && it.approval === "Approved");
+  const running = [...new Set(members.map((it) => it.talosVersion))].filter(Boolean).sort();
+  const { answer, error } = useAnswer([cluster, ...running].join(), (signal) => api.versions.listTalosVersions({ cluster }, { signal }));
+  return { running, versions: answer?.versions, error };
+}
+
+/** A list of versions. It becomes a text field on request, or if the Image Factory does not answer. */
+export function TalosVersion({
+  cluster,
+  value,
+  choose,
+}: {
+  cluster: Cluster;
+  value: string;
+  choose: (version: string) => void;
+}): JSX.Element {
+  const { running, versions, error } = useOffered(cluster.name);
+  const [isTyped, setTyped] = useState(false);
+  if (isTyped || error)
+    return (
+      <TextInput
+        label="Version"
+        required
+        autoFocus={isTyped}
+        description={error ? sentence(error) : `The spec has ${cluster.talosVersion}.`}
+        value={value}
+        onChange={(event) => choose(event.target.value)}
+      />
+    );
+  const label = (version: string): string => {
+    if (running.length === 1 && running[0] === version) return `${version} (runs now: installs changed extensions)`;
+    return version === cluster.talosVersion ? `${version} (in the spec)` : version;
+  };
+  const all = new Set([...(versions ?? []), cluster.talosVersion, ...(running.length === 1 ? running : []), value].filter(Boolean));
   return (
-    <>
-      <Group gap="xs">
-        {versions?.map((it) => (
-          <Button key={it} variant="default" size="xs" onClick={() => choose(it)}>
-            {it}
-          </Button>
-        )) ?? (
-          <Button variant="default" size="xs" loading={busy} onClick={ask}>
-            List the releases that fit
-          </Button>
-        )}
-      </Group>
-      <Failure error={error} />
-    </>
+    <NativeSelect
+      label="Version"
+      required
+      data={[
+        { value: "", label: versions ? "Choose one" : "Asking the Image Factory …" },
+        ...[...all].map((it) => ({ value: it, label: label(it) })),
+        { value: OTHER, label: "Type another one" },
+      ]}
+      value={value}
+      onChange={(event) => (event.target.value === OTHER ? setTyped(true) : choose(event.target.value))}
+    />
   );
 }
 
-/** Offers the edit of the spec that follows an upgrade. */
-export function SaveVersions({ cluster }: { cluster: Cluster }): ReactNode {
-  const machines = useLive().machines.filter((it) => it.cluster === cluster.name && it.approval === "Approved");
-  const isNewer = (runs: string, spec: string): boolean => runs.localeCompare(spec, "en", { numeric: true }) > 0;
-  const isBehind = machines.some(
-    (it) =>
-      isNewer(it.talosVersion, cluster.talosVersion) ||
-      isNewer(it.kubernetesVersion.replace(/-(slim|fat)$/, ""), cluster.kubernetesVersion),
-  );
-  return (
-    isBehind && (
-      <Action label="Update spec" title={`Update the spec of ${cluster.name}`} needs={["update talosclusters"]}>
-        <Confirm verb="Save" call={(confirmation) => api.versions.saveRunningVersions({ cluster: cluster.name, confirmation })} />
-      </Action>
-    )
-  );
+/** The edit of the spec that follows an upgrade. */
+export function saveVersionsOf(cluster: string): Choice {
+  const children = <Confirm verb="Save" showsYaml call={(confirmation) => api.versions.saveRunningVersions({ cluster, confirmation })} />;
+  return { label: "Update spec", title: `Update the spec of ${cluster}`, needs: ["update talosclusters"], children };
 }

@@ -1,24 +1,26 @@
-import { Code, Group, Stack, Text, TextInput } from "@mantine/core";
-import cronstrue from "cronstrue";
+import { Group, NativeSelect, Stack, Text, TextInput } from "@mantine/core";
 import type { JSX, ReactNode } from "react";
 import { api, type Backup, type Snapshot } from "../api/client";
 import { useCall } from "../api/hooks";
 import { useLive } from "../api/live";
-import { Action, Guarded } from "../components/Action";
+import { Action, Guarded, More, type Choice } from "../components/Action";
 import { Ago, Command, Preformatted } from "../components/Details";
 import { useForm } from "../components/form";
 import { Empty, Failure, Note, Page, Row, Section, Status } from "../components/Page";
+import { backupOf } from "../dialogs/backup";
 import { Start } from "../dialogs/operations";
+import { moment, scheduleOf, sentence } from "../text";
 
 export function Backups(): JSX.Element {
-  const { backups } = useLive();
+  const { backups, clusters } = useLive();
   return (
-    <Page title="Backups" kind="TalosEtcdBackup" about="Snapshots of etcd.">
-      {backups.length === 0 && (
-        <Empty title="No backups">
-          Schedule one with <Code>ichor backup create</Code>.
-        </Empty>
-      )}
+    <Page
+      title="Backups"
+      kind="TalosEtcdBackup"
+      about="Snapshots of etcd."
+      actions={<Action {...backupOf(clusters.map((it) => it.name))} look="primary" />}
+    >
+      {backups.length === 0 && <Empty title="No backups">Without one, a lost etcd cannot be restored.</Empty>}
       {backups.map((it) => (
         <One key={it.name} backup={it} />
       ))}
@@ -30,6 +32,14 @@ function One({ backup }: { backup: Backup }): JSX.Element {
   const { name, cluster, state, destination, warnings, snapshots } = backup;
   const { busy, error, run } = useCall();
   const request = (): void => run(async () => void (await api.backups.requestSnapshot({ name })));
+  const restore: Choice = {
+    label: "Restore",
+    title: `Restore ${cluster}`,
+    needs: ["create talosoperations", "wipe talosmachines"],
+    unless: snapshots.length === 0 && "There is no snapshot yet.",
+    look: "danger",
+    children: <Restore backup={backup} />,
+  };
   return (
     <Section
       title={name}
@@ -37,19 +47,19 @@ function One({ backup }: { backup: Backup }): JSX.Element {
         <Group gap="xs">
           <Status state={state} />
           <Guarded label="Back up now" needs={["patch talosetcdbackups"]} busy={busy || backup.busy} onClick={request} />
+          <More name={`More for ${name}`} choices={[restore]} />
         </Group>
       }
     >
       <Stack gap="sm">
         <Text size="sm" c="dimmed">
-          Cluster {cluster} · <span title={backup.schedule}>{scheduleOf(backup)}</span>
-          {backup.nextTime &&
-            `, next at ${new Date(backup.nextTime).toLocaleString([], { dateStyle: "medium", timeStyle: "short" })}`} · {destination}
+          Cluster {cluster} · <span title={backup.schedule}>{scheduleOf(backup.cron, backup.timeZone)}</span>
+          {backup.nextTime && `, next on ${moment(backup.nextTime)}`} · {destination}
         </Text>
         <Failure error={error} />
         {warnings.map((it) => (
           <Note key={it} tone="waiting">
-            {it}
+            {sentence(it)}
           </Note>
         ))}
         {snapshots.length === 0 && <Text size="sm">No snapshot yet.</Text>}
@@ -64,11 +74,7 @@ function One({ backup }: { backup: Backup }): JSX.Element {
                   <Ago time={it.time} /> · {it.size} · {it.encrypted ? "encrypted" : "not encrypted"}
                 </>
               }
-            >
-              <Action label="Restore" title={`Restore ${cluster}`} needs={["create talosoperations", "wipe talosmachines"]} look="danger">
-                <Restore backup={backup} snapshot={it} />
-              </Action>
-            </Row>
+            />
           ))}
         </div>
         <Verify backup={backup} />
@@ -77,17 +83,8 @@ function One({ backup }: { backup: Backup }): JSX.Element {
   );
 }
 
-/** `At 03:00 (UTC)`, or the expression itself if the library cannot read it. */
-function scheduleOf({ cron, timeZone, schedule }: Backup): string {
-  try {
-    return `${cronstrue.toString(cron, { use24HourTimeFormat: true })} (${timeZone})`;
-  } catch {
-    return schedule;
-  }
-}
-
 /** The command that checks the newest snapshot. */
-export function Verify({ backup: { name, destination, inClaim, snapshots } }: { backup: Backup }): ReactNode {
+function Verify({ backup: { name, destination, inClaim, snapshots } }: { backup: Backup }): ReactNode {
   const [newest] = snapshots;
   return (
     newest && (
@@ -99,22 +96,30 @@ export function Verify({ backup: { name, destination, inClaim, snapshots } }: { 
   );
 }
 
-function Restore({ backup, snapshot }: { backup: Backup; snapshot: Snapshot }): JSX.Element {
-  const form = useForm({ identitySecret: "" });
+function Restore({ backup }: { backup: Backup }): JSX.Element {
+  const form = useForm({ snapshot: backup.snapshots[0]?.name ?? "", identitySecret: "" });
   const { clusters } = useLive();
-  if (clusters.some((it) => it.name === backup.cluster && it.runsIchor)) return <RestoreCommand backup={backup} snapshot={snapshot} />;
-  const request = { ...form.values, kind: "etcdRestore", cluster: backup.cluster, backup: backup.name, snapshot: snapshot.name };
+  const snapshot = backup.snapshots.find((it) => it.name === form.values.snapshot);
+  const all = backup.snapshots.map((it) => ({ value: it.name, label: moment(it.time) }));
+  const choice = <NativeSelect label="Snapshot" data={all} {...form.text("snapshot")} />;
+  if (clusters.some((it) => it.name === backup.cluster && it.runsIchor))
+    return (
+      <Stack>
+        {choice}
+        {snapshot && <RestoreCommand backup={backup} snapshot={snapshot} />}
+      </Stack>
+    );
   return (
-    <Start verb="Restore" request={request}>
-      {snapshot.encrypted ? (
+    <Start verb="Restore" request={{ ...form.values, kind: "etcdRestore", cluster: backup.cluster, backup: backup.name }}>
+      {choice}
+      {snapshot?.encrypted && (
         <TextInput
           label="Secret with the identity"
           description="The name of a Secret whose key identity holds your age key. The key itself never passes through this page."
           required
-          data-autofocus
           {...form.text("identitySecret")}
         />
-      ) : undefined}
+      )}
     </Start>
   );
 }

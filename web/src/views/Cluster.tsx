@@ -1,92 +1,89 @@
-import { Stack, Text } from "@mantine/core";
-import type { JSX } from "react";
-import type { Cluster } from "../api/client";
+import { Stack } from "@mantine/core";
+import { useReducer, type JSX } from "react";
 import { useDetails } from "../api/hooks";
 import { useLive } from "../api/live";
-import { Ago, Command, Events, Facts } from "../components/Details";
-import { Meter } from "../components/Meter";
-import { Failure, Loading, Note, Page, Section, Status, To } from "../components/Page";
-import { ClusterActions } from "../dialogs/operations";
-import { percent, size } from "../text";
-import { Verify } from "./Backups";
-import { ClusterCard } from "./Overview";
+import { Action, More } from "../components/Action";
+import { Events } from "../components/Details";
+import { Failure, Loading, Note, Page } from "../components/Page";
+import { isOpen } from "../components/progress";
+import { backupOf } from "../dialogs/backup";
+import { defragmentOf, rebootOf, shutdownOf, upgradeOf } from "../dialogs/operations";
+import { saveVersionsOf } from "../dialogs/versions";
+import { isNewer, kubernetesOf, sentence } from "../text";
+import { Access, Backups, Etcd, Extensions, Schedule } from "./cluster/cards";
+import { ClusterStatus, MachinesCard, useMembers } from "./cluster/MachinesCard";
+import { History, Newer, Next } from "./cluster/work";
+import { Calm, Tasks } from "./Tasks";
+
+/** Any other condition that is true is a warning. */
+const SHOWN_ELSEWHERE = ["Ready", "Healthy", "Reconciling", "Stalled", "Cilium", "VersionsDiffer", "ManifestsDiffer"];
 
 export function ClusterPage({ name }: { name: string }): JSX.Element {
-  const cluster = useLive().clusters.find((it) => it.name === name);
-  // Its message changes with every machine of a rollout, and each reading lists all machines.
-  const version = [cluster?.state?.word, cluster?.state?.reason, cluster?.talosVersion, cluster?.kubernetesVersion].join();
+  const { clusters, operations, backups, overview, outage } = useLive();
+  const cluster = clusters.find((it) => it.name === name);
+  const members = useMembers(name);
+  const [saves, done] = useReducer((number: number) => number + 1, 0);
+  // Each reading lists all machines, so a step of a rollout causes none.
+  const work = operations.filter((it) => it.cluster === name && isOpen(it)).map((it) => it.name + it.state?.word);
+  const version = [cluster?.talosVersion, cluster?.kubernetesVersion, saves, work, backups.map((it) => it.nextTime)].join();
   const { details, error } = useDetails("TalosCluster", name, version);
+  if (!cluster)
+    return (
+      <Page title={name} kind="TalosCluster">
+        {error ? <Failure error={error} /> : <Loading />}
+      </Page>
+    );
+  const own = details?.cluster;
+  const isTask = (reason: string): boolean => overview?.items.some((it) => it.cluster === name && it.state?.reason === reason) ?? false;
+  const warnings =
+    details?.conditions.filter((it) => it.status === "True" && !SHOWN_ELSEWHERE.includes(it.type) && !isTask(it.reason)) ?? [];
+  const cilium = details?.conditions.find((it) => it.type === "Cilium" && it.status !== "True" && !isTask(it.reason));
+  const about = [cluster.endpoint, own && `contract ${own.versionContract}`, details?.owner && `managed by ${details.owner}`];
+  const isBehind = members.some(
+    (it) => isNewer(it.talosVersion, cluster.talosVersion) || isNewer(kubernetesOf(it), cluster.kubernetesVersion),
+  );
+  const saveVersions = { ...saveVersionsOf(name), unless: !isBehind && "No machine runs a newer version than the spec has." };
+  const rare = [rebootOf(name), backupOf([name]), saveVersions, defragmentOf(name), shutdownOf(name)];
   return (
-    <Page title={name} about={cluster?.endpoint} state={cluster?.state} actions={cluster && <ClusterActions cluster={cluster} />}>
-      {cluster && <ClusterCard cluster={cluster} title="Machines" />}
-      {cluster && (
-        <div className="cards">
-          <Database cluster={cluster} />
+    <Page
+      title={name}
+      about={about.filter(Boolean).join(" · ")}
+      badge={<ClusterStatus cluster={cluster} />}
+      actions={
+        <>
+          <Action {...upgradeOf(cluster)} look="primary" />
+          <More choices={rare} />
+        </>
+      }
+    >
+      <MachinesCard cluster={cluster} title="Machines">
+        <Newer cluster={cluster} kubernetes={own?.nextKubernetes} />
+      </MachinesCard>
+      {clusters.length === 1 && <Calm />}
+      <Tasks cluster={name} />
+      {!outage && <Failure error={error} />}
+      {warnings.map((it) => (
+        <Note key={it.type} tone="waiting">
+          {sentence(it.message)}
+        </Note>
+      ))}
+      {cilium && <Note tone="inactive">Cilium: {sentence(cilium.message)}</Note>}
+      <div className="columns">
+        {own && <Next agenda={own.agenda} />}
+        <History cluster={name} />
+      </div>
+      <div className="columns">
+        <Stack>
+          <Etcd cluster={cluster} />
           <Backups cluster={name} />
-          <Section title="Connect">
-            <Stack gap="sm">
-              <Command label="Get a kubeconfig" args={`kubeconfig --cluster ${name}`} />
-              <Command label="Get a talosconfig" args={`talosconfig --cluster ${name}`} />
-            </Stack>
-          </Section>
-        </div>
-      )}
-      {details ? (
-        <div className="columns">
-          <Section title="Details">
-            <Facts facts={details.facts} />
-          </Section>
-          <Events details={details} />
-        </div>
-      ) : error ? (
-        <Failure error={error} />
-      ) : (
-        <Loading />
-      )}
+          {own && <Access cluster={name} details={own} />}
+        </Stack>
+        <Stack>
+          {own && <Extensions cluster={name} details={own} digest={details.digest} done={done} />}
+          {own && <Schedule cluster={name} details={own} digest={details.digest} done={done} />}
+        </Stack>
+      </div>
+      <Events details={details} shown={5} />
     </Page>
-  );
-}
-
-function Database({ cluster: { etcd } }: { cluster: Cluster }): JSX.Element {
-  return (
-    <Section title="etcd">
-      <Stack gap="sm">
-        {etcd?.alarms.map((it) => (
-          <Note key={it} tone="failed">
-            Alarm {it}
-          </Note>
-        ))}
-        {etcd && etcd.quota > 0 && (
-          <Meter label="Size" percent={percent(etcd.size, etcd.quota)} about={`${etcd.sizeText} of ${size(etcd.quota, 1024)}`} />
-        )}
-        {etcd ? (
-          <Meter label="In use" percent={percent(etcd.used, etcd.quota || etcd.size)} about={etcd.usedText} />
-        ) : (
-          <Text size="sm" c="dimmed">
-            No member has reported its size.
-          </Text>
-        )}
-      </Stack>
-    </Section>
-  );
-}
-
-function Backups({ cluster }: { cluster: string }): JSX.Element {
-  const backups = useLive().backups.filter((it) => it.cluster === cluster);
-  return (
-    <Section title="Backups">
-      <Stack gap="sm">
-        {backups.length === 0 && <Command label="There is none. To see how to schedule one" args="backup create --help" />}
-        {backups.map((it) => (
-          <Stack key={it.name} gap="sm">
-            <Text size="sm">
-              <To href="/backups">{it.name}</To> <Status state={it.state} />{" "}
-              {it.snapshots[0] ? <Ago time={it.snapshots[0].time} /> : "no snapshot yet"}
-            </Text>
-            <Verify backup={it} />
-          </Stack>
-        ))}
-      </Stack>
-    </Section>
   );
 }

@@ -1,5 +1,5 @@
 import { Group, Stack, Text } from "@mantine/core";
-import type { JSX } from "react";
+import type { JSX, ReactNode } from "react";
 import { api, Health, type Operation, type OperationMachine } from "../api/client";
 import { useCall, useDetails, useNow } from "../api/hooks";
 import { useLive } from "../api/live";
@@ -7,11 +7,12 @@ import { Action, Buttons, Guarded, useClose } from "../components/Action";
 import { Confirm } from "../components/Confirm";
 import { Ago, Events, List } from "../components/Details";
 import { Badge, Failure, Loading, Page, Section, To, toneOf, type Tone } from "../components/Page";
+import { Done, isOpen, stepOf } from "../components/progress";
 import { Delete } from "../dialogs/Delete";
-import { duration, titleOf, words } from "../text";
-import { Done } from "./Operations";
+import { duration, listed, requesterOf, titleOf, words } from "../text";
 
 const SHOWN_MAX = 200;
+const PATCH = ["patch talosoperations"];
 
 export function OperationPage({ name }: { name: string }): JSX.Element {
   const { operations, machines } = useLive();
@@ -24,10 +25,9 @@ export function OperationPage({ name }: { name: string }): JSX.Element {
         {error ? <Failure error={error} /> : <Loading />}
       </Page>
     );
-  const { cluster, requester, createTime, state, paused, failureReason } = operation;
+  const { cluster, createTime, state, paused } = operation;
   const stage = operation.stages.find((it) => it.phase === "InProgress");
   const planned = details?.plannedMachines ?? [];
-  const needs = ["patch talosoperations"];
   const pause = (): void => pausing.run(() => api.operations.setOperationPaused({ name, paused: true }));
   return (
     <Page
@@ -35,35 +35,22 @@ export function OperationPage({ name }: { name: string }): JSX.Element {
       state={state}
       about={
         <>
-          {name} · <To href={`/clusters/${cluster}`}>{cluster}</To> · created <Ago time={createTime} /> {requester && `by ${requester}`}
+          {name} · <To href={`/clusters/${cluster}`}>{cluster}</To> · created <Ago time={createTime} /> by {requesterOf(operation)}
         </>
       }
       actions={
         <>
-          <Delete kind="TalosOperation" name={name} />
-          {failureReason ? (
-            <Action label="Resume" title="Resume the operation" needs={needs} look="primary">
-              <Confirm
-                verb="Run the step again"
-                danger
-                call={(confirmation) => api.operations.setOperationPaused({ name, paused: false, confirmation })}
-              />
-            </Action>
-          ) : operation.phase === "Completed" ? null : paused ? (
-            <Action label="Resume" title="Resume the operation" needs={needs} look="primary">
-              <Resume operation={operation} planned={planned} />
-            </Action>
-          ) : (
-            state?.health === Health.WORKING && (
-              <Guarded
-                label="Pause"
-                needs={needs}
-                unless={operation.kind === "etcdRestore" && "A restore cannot be paused."}
-                busy={pausing.busy}
-                onClick={pause}
-              />
-            )
+          <Continue operation={operation} planned={planned} />
+          {state?.health === Health.WORKING && !paused && (
+            <Guarded
+              label="Pause"
+              needs={PATCH}
+              unless={operation.kind === "etcdRestore" && "A restore cannot be paused."}
+              busy={pausing.busy}
+              onClick={pause}
+            />
           )}
+          <Delete kind="TalosOperation" name={name} verb={isOpen(operation) ? "Cancel" : "Delete"} />
         </>
       }
     >
@@ -102,14 +89,6 @@ function Stages({ operation }: { operation: Operation }): JSX.Element {
   );
 }
 
-function step(machine: OperationMachine, operation: Operation): [Tone, string] {
-  if (machine.failed && operation.failureReason) return ["failed", "Failed"];
-  if (machine.phase === "InProgress") return [operation.failureReason ? "waiting" : "working", words(machine.step || "Started")];
-  if (machine.phase === "Stopped" && operation.phase === "ShutDown") return ["waiting", "Stopped"];
-  if (machine.phase === "Held") return ["inactive", "Held"];
-  return machine.phase === "Pending" ? ["inactive", "Waiting"] : ["good", "Done"];
-}
-
 function Timeline({ operation }: { operation: Operation }): JSX.Element {
   const now = useNow();
   const times = (it: OperationMachine): [number, number] => [Date.parse(it.startTime), it.endTime ? Date.parse(it.endTime) : now];
@@ -124,7 +103,7 @@ function Timeline({ operation }: { operation: Operation }): JSX.Element {
   const bar = (it: OperationMachine): JSX.Element => {
     const [start, end] = times(it);
     return (
-      <div className={`track ${step(it, operation)[0]}`}>
+      <div className={`track ${stepOf(it, operation)[0]}`}>
         {it.startTime && <div style={{ left: share(start - first), width: share(end - start) }} />}
       </div>
     );
@@ -133,12 +112,12 @@ function Timeline({ operation }: { operation: Operation }): JSX.Element {
     <List
       rows={operation.machines.slice(from, from + SHOWN_MAX)}
       columns={[
-        ["Machine", (it) => <To href={`/nodes/${it.name}`}>{it.hostname || it.name}</To>],
+        ["Machine", (it) => <To href={`/machines/${it.name}`}>{it.hostname || it.name}</To>],
         [
           "Step",
           (it) => (
             <>
-              <Badge tone={step(it, operation)[0]}>{step(it, operation)[1]}</Badge>
+              <Badge tone={stepOf(it, operation)[0]}>{stepOf(it, operation)[1]}</Badge>
               <Text size="xs" c="dimmed" maw="28rem">
                 {it.message}
               </Text>
@@ -152,8 +131,31 @@ function Timeline({ operation }: { operation: Operation }): JSX.Element {
   );
 }
 
-function listed(names: string[]): string {
-  return names.slice(0, 20).join(", ") + (names.length > 20 ? ` and ${names.length - 20} more` : "");
+/** The one button that lets an operation go on. */
+export function Continue({ operation, planned = [] }: { operation: Operation; planned?: string[] }): ReactNode {
+  const { name, state, paused, failureReason } = operation;
+  const ask = (label: string, title: string, verb: string, request: { now?: boolean; confirmFindings?: boolean }): JSX.Element => (
+    <Action label={label} title={title} needs={PATCH} look="primary">
+      <Confirm verb={verb} danger call={(confirmation) => api.operations.setOperationPaused({ name, ...request, confirmation })} />
+    </Action>
+  );
+  const resume = ask("Resume", "Resume the operation", "Run the step again", {});
+  if (state?.word === "Unconfirmed")
+    return (
+      <>
+        {failureReason && resume}
+        {ask("Confirm", "Confirm the findings", "Go on anyway", { confirmFindings: true })}
+      </>
+    );
+  if (!isOpen(operation)) return null;
+  if (failureReason) return resume;
+  if (paused)
+    return (
+      <Action label="Resume" title="Resume the operation" needs={PATCH} look="primary">
+        <Resume operation={operation} planned={planned} />
+      </Action>
+    );
+  return state?.word === "Scheduled" && ask("Start now", `Start now: ${titleOf(operation, [])}`, "Start now", { now: true });
 }
 
 function Resume({ operation, planned }: { operation: Operation; planned: string[] }): JSX.Element {

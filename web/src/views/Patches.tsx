@@ -1,12 +1,11 @@
 import { Card } from "@mantine/core";
 import type { JSX } from "react";
 import { useLocation } from "wouter";
-import { api } from "../api/client";
 import { useLive } from "../api/live";
 import { Action, Guarded } from "../components/Action";
-import { Confirm } from "../components/Confirm";
 import { List } from "../components/Details";
 import { Empty, Page, Row, Section, Status, To } from "../components/Page";
+import { acceptanceOf } from "../dialogs/machines";
 import { nameOf, targetOf } from "../text";
 
 export function Patches(): JSX.Element {
@@ -42,9 +41,7 @@ export function Patches(): JSX.Element {
                 title={`A change could cut off machines of ${cluster}`}
                 about={all.slice(0, 20).map(nameOf).join(", ")}
               >
-                <Action label="Review" title={`Accept the changes of ${cluster}`} needs={["approve talosclusters"]} look="primary">
-                  <Confirm verb="Accept" danger call={(confirmation) => api.patches.acceptChanges({ cluster, confirmation })} />
-                </Action>
+                <Action {...acceptanceOf(cluster)} look="primary" />
               </Row>
             ))}
           </div>

@@ -36,12 +36,11 @@ export function ReclaimPage({ name }: { name: string }): JSX.Element {
   const machine = machines.find((it) => it.name === inspection?.uuid);
   return (
     <Page
-      title={`Reset of ${reclaim.address}`}
+      title={`Reclaim of ${reclaim.address}`}
       about={name}
       state={state}
       actions={
         <>
-          <Delete kind="MachineReclaim" name={name} />
           {state?.health === Health.WAITING && (
             <Action
               label="Wipe"
@@ -56,13 +55,14 @@ export function ReclaimPage({ name }: { name: string }): JSX.Element {
             <Guarded label="Look for the machine" needs={["patch talosclusters"]} busy={finishing.busy} onClick={() => finish(true)} />
           )}
           {isDone && machine?.awaitsApproval && <Decide machine={machine} />}
+          <Delete kind="MachineReclaim" name={name} />
         </>
       }
     >
       <Failure error={finishing.error} />
       {isDone && machine ? (
         <Note tone="good">
-          The machine is back: <To href={`/nodes/${machine.name}`}>{machine.name}</To>
+          The machine is back: <To href={`/machines/${machine.name}`}>{machine.name}</To>
         </Note>
       ) : (
         finished && <Note tone="working">{finished}. Ichor is looking for the machine.</Note>

@@ -8,6 +8,7 @@ mod installed;
 mod installer;
 mod record;
 mod schematic;
+mod shared;
 mod source;
 #[cfg(test)]
 mod tests;
@@ -17,5 +18,6 @@ pub use first::{check_first, first_installer, schematic_to_register};
 pub use installer::{Installer, Origin, PUBLIC_FACTORY, running_schematic, same_image};
 pub use record::update_record;
 pub use schematic::{EMPTY_SCHEMATIC, Schematic};
+pub use shared::shared_schematic;
 pub use source::{Registration, Source, factory_url};
 pub use upgrade::{Choice, Exchange, Upgrade, running_arguments};

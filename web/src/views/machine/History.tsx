@@ -4,7 +4,7 @@ import type { GetObjectResponse } from "../../api/client";
 import { useLive } from "../../api/live";
 import { Ago, Events } from "../../components/Details";
 import { Row, Section, Status, To, toneOf } from "../../components/Page";
-import { titleOf } from "../../text";
+import { requesterOf, titleOf } from "../../text";
 
 export function History({ details, bootTime }: { details: GetObjectResponse; bootTime?: string }): JSX.Element {
   const { operations, machines } = useLive();
@@ -31,7 +31,7 @@ export function History({ details, bootTime }: { details: GetObjectResponse; boo
               title={<To href={`/operations/${it.name}`}>{titleOf(it, machines)}</To>}
               about={
                 <>
-                  By {it.requester || "an unknown user"}, <Ago time={it.createTime} />
+                  By {requesterOf(it)}, <Ago time={it.createTime} />
                 </>
               }
             >

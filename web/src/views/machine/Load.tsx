@@ -34,8 +34,8 @@ export function Load({ name, vitals, isReady }: { name: string; vitals: Vitals; 
         .map((it) => (
           <Note key={it.name} tone="failed">
             <b>{it.name} is failing.</b> {it.event.replace(/\.?$/, ".")}{" "}
-            <To href={`/nodes/${name}/logs?log=${encodeURIComponent(it.name)}`}>Read its log</To>
-            {isReady && <div>This is read live. The state Ready is what Ichor has stored, and does not reflect it.</div>}
+            <To href={`/machines/${name}/logs?log=${encodeURIComponent(it.name)}`}>Read its log</To>
+            {isReady && <div>This is read live. The state above is what Ichor has stored, and does not reflect it.</div>}
           </Note>
         ))}
       {[...latest.diagnostics.map((it) => [it.message, ...it.details].join("\n")), ...latest.missing].map((text) => (

@@ -1,7 +1,8 @@
 import { Checkbox, Group, NativeSelect, Text, TextInput } from "@mantine/core";
+import { useElementSize } from "@mantine/hooks";
 import { IconSearch } from "@tabler/icons-react";
 import { useVirtualizer } from "@tanstack/react-virtual";
-import { useLayoutEffect, useMemo, useRef, useState, type JSX } from "react";
+import { useCallback, useLayoutEffect, useMemo, useRef, useState, type JSX } from "react";
 import { useSearchParams } from "wouter";
 import { api } from "../../api/client";
 import { useStream } from "../../api/stream";
@@ -12,6 +13,13 @@ const TAIL = 10_000;
 /** Older lines are dropped. */
 const LINES_MAX = 20_000;
 const LINE_HEIGHT = 20;
+/** The number of characters in the element that measures their width. */
+const SAMPLE = 20;
+
+/** The number of rows on the screen. A character beyond Latin may be twice as wide. */
+function rowsOf(line: string, columns: number): number {
+  return Math.max(1, Math.ceil((line.length + (line.match(/[^ -ɏ]/g)?.length ?? 0)) / columns));
+}
 
 export default function Logs({ name }: { name: string }): JSX.Element {
   const [query, setQuery] = useSearchParams();
@@ -66,11 +74,22 @@ export default function Logs({ name }: { name: string }): JSX.Element {
 /** Renders only the visible lines. Scrolling up calls `hold`. */
 function Lines({ lines, follows, hold }: { lines: string[]; follows: boolean; hold: () => void }): JSX.Element {
   const box = useRef<HTMLDivElement>(null);
+  const { ref: page, width } = useElementSize<HTMLDivElement>();
+  const { ref: sample, width: sampleWidth } = useElementSize<HTMLSpanElement>();
+  const columns = sampleWidth > 0 ? Math.max(1, Math.floor((width * SAMPLE) / sampleWidth)) : Infinity;
+  // The list computes the heights again when this function is another one.
+  const getItemKey = useCallback((index: number) => `${columns} ${lines.length} ${index}`, [columns, lines]);
   // eslint-disable-next-line react-hooks/incompatible-library -- The page is not built with React's compiler.
-  const list = useVirtualizer({ count: lines.length, getScrollElement: () => box.current, estimateSize: () => LINE_HEIGHT, overscan: 20 });
+  const list = useVirtualizer({
+    count: lines.length,
+    getScrollElement: () => box.current,
+    getItemKey,
+    estimateSize: (index) => LINE_HEIGHT * rowsOf(lines[index] ?? "", columns),
+    overscan: 20,
+  });
   useLayoutEffect(() => {
     if (follows) box.current?.scrollTo({ top: box.current.scrollHeight });
-  }, [lines, follows]);
+  }, [lines, follows, columns]);
   return (
     <div
       ref={box}
@@ -80,7 +99,8 @@ function Lines({ lines, follows, hold }: { lines: string[]; follows: boolean; ho
       aria-label="Lines"
       onScroll={({ currentTarget: it }) => follows && it.scrollHeight - it.scrollTop - it.clientHeight > 2 * LINE_HEIGHT && hold()}
     >
-      <div style={{ height: list.getTotalSize() }}>
+      <div ref={page} style={{ height: list.getTotalSize() }}>
+        <span ref={sample} style={{ position: "absolute", width: `${SAMPLE}ch` }} />
         {list.getVirtualItems().map(({ index, start }) => (
           <div key={index} style={{ top: start, lineHeight: `${LINE_HEIGHT}px` }}>
             {lines[index]}

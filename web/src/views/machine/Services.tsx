@@ -20,7 +20,7 @@ export function Services({ name, vitals }: { name: string; vitals: Vitals }): JS
       <List
         rows={vitals.latest.services}
         columns={[
-          ["Service", (it) => <To href={`/nodes/${name}/logs?log=${encodeURIComponent(it.name)}`}>{it.name}</To>],
+          ["Service", (it) => <To href={`/machines/${name}/logs?log=${encodeURIComponent(it.name)}`}>{it.name}</To>],
           ["State", state],
           ["Last event", (it) => it.event],
           ["Changed", (it) => <Ago time={it.time} />, "wide"],

@@ -150,6 +150,22 @@ impl Schematic {
         all.unwrap_or_default()
     }
 
+    /// Replaces its extensions. Their order is a part of the ID, so those that it has keep their places.
+    #[must_use]
+    pub fn with_extensions(mut self, names: &[String]) -> Self {
+        let mut all = self.extensions().to_vec();
+        all.retain(|name| names.contains(name));
+        for name in names {
+            if !all.contains(name) {
+                all.push(name.clone());
+            }
+        }
+        self.customization.get_or_insert_default().system_extensions = Some(Extensions {
+            official_extensions: Some(all),
+        });
+        self
+    }
+
     /// Returns the name of its overlay, such as `rpi_generic`.
     pub fn overlay(&self) -> Option<&str> {
         let name = self.overlay.as_ref().map(|it| it.name.as_str());

@@ -16,7 +16,7 @@ pub(crate) async fn run(alice: &Person, plane: &ControlPlane) -> Result<Existing
     print(
         "\nThe cluster home was made with talosctl 1.9 and some patches, and has been upgraded since. alice has its talosconfig.",
     );
-    let home = start(plane, "home").await?;
+    let home = start(plane, plane, "home").await?;
     let talosconfig = home.talosconfig();
     let adopt = format!(
         "ichor adopt --cluster home --talosconfig {} --yes",
@@ -31,8 +31,12 @@ pub(crate) async fn run(alice: &Person, plane: &ControlPlane) -> Result<Existing
     Ok(home)
 }
 
-/// Starts a cluster that runs without Ichor.
-pub(crate) async fn start(plane: &ControlPlane, name: &str) -> Result<ExistingCluster> {
+/// Starts a cluster that runs without Ichor, with `kubernetes` as its API.
+pub(crate) async fn start(
+    plane: &ControlPlane,
+    kubernetes: &ControlPlane,
+    name: &str,
+) -> Result<ExistingCluster> {
     let machine = |host: &str, talos, own| {
         ExistingMachine::new(
             &format!("{name}-{host}"),
@@ -46,6 +50,6 @@ pub(crate) async fn start(plane: &ControlPlane, name: &str) -> Result<ExistingCl
         machine("worker-1", "v1.13.9", LINK),
         machine("worker-2", "v1.12.11", LINK),
     ];
-    let started = ExistingCluster::start_recorded(plane, name, &machines).await;
+    let started = ExistingCluster::start_outside(plane, kubernetes, name, &machines).await;
     started.context("the simulated machines did not start")
 }

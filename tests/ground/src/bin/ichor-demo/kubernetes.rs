@@ -1,4 +1,4 @@
-//! The Kubernetes API of the new cluster. The simulated machines register their Nodes in the control plane of the demo, so requests are forwarded
+//! The Kubernetes API of the new cluster. The simulated machines register their Nodes in a control plane with another CA, so requests are forwarded
 //! to it.
 
 use anyhow::Result;

@@ -14,6 +14,7 @@ mod person;
 mod progress;
 mod reclaim;
 mod result;
+mod surroundings;
 mod upkeep;
 
 use anyhow::{Context, Result, ensure};
@@ -26,10 +27,13 @@ use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
+use surroundings::Surroundings;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Exit code of a command that SIGINT ended, as in a shell.
 const INTERRUPTED: u8 = 130;
+/// The time that a machine needs to boot after the story, so that a person can watch an operation.
+const WATCHABLE_BOOT: Duration = Duration::from_secs(12);
 
 #[tokio::main]
 async fn main() -> ExitCode {
@@ -85,15 +89,15 @@ async fn run() -> Result<ExitCode, Failure> {
     let mut stop = pin!(stop_requested().map_err(Failure::before_start)?);
     print("Starting a Kubernetes control plane and Ichor's controller …");
     let ichor = sibling_program("ichor").map_err(Failure::before_start)?;
-    let world = tokio::select! {
-        world = start_world(&ichor) => world,
+    let started = tokio::select! {
+        started = async { tokio::try_join!(start_world(&ichor), Surroundings::start()) } => started,
         () = &mut stop => return Ok(ExitCode::from(INTERRUPTED)),
     };
-    let world = world
+    let (world, around) = started
         .context("a Kubernetes control plane with Ichor's controller did not start")
         .map_err(Failure::before_start)?;
     let ended = tokio::select! {
-        ended = Box::pin(show(&world, &ichor, start)) => ended.map(Some),
+        ended = Box::pin(show(&world, &around, &ichor, start)) => ended.map(Some),
         stuck = progress::wait_until_stuck(&world.plane) => Err(stuck),
         () = &mut stop => Ok(None),
     };
@@ -108,8 +112,8 @@ async fn run() -> Result<ExitCode, Failure> {
         Ok(None) => Ok(ExitCode::from(INTERRUPTED)),
         Err(what) => Err(Failure::in_step(what, &world)),
     };
-    let stopped = world.stop().await.map_err(Failure::before_start);
-    first_failure(ended, stopped)
+    let stopped = world.stop().await.and(around.stop().await);
+    first_failure(ended, stopped.map_err(Failure::before_start))
 }
 
 /// Returns the result of the demo. A failed step is reported first, because it may also be the reason why the processes do not stop.
@@ -153,21 +157,27 @@ struct Stage {
 }
 
 /// Runs all parts of the demo.
-async fn show(world: &World, ichor: &Path, start: Instant) -> Result<Stage> {
+async fn show(world: &World, around: &Surroundings, ichor: &Path, start: Instant) -> Result<Stage> {
     let alice = Person::administrator("alice", world, ichor).await?;
     let page = Page::serve(&alice, ichor).await?;
-    let lab = adopt::start(&world.plane, "lab").await?;
+    let lab = adopt::start(&world.plane, &around.lab, "lab").await?;
     print(&format!("Ready after {} s.", start.elapsed().as_secs()));
     print_access(&alice, &page, &lab);
 
     let home = adopt::run(&alice, &world.plane).await?;
+    around.give_factory(&alice, "home").await?;
     backup::run(&alice, &world.plane).await?;
-    let edge = new_cluster::run(&alice, &world.plane).await?;
+    let edge = new_cluster::run(&alice, &world.plane, around).await?;
     upkeep::run(&alice, &world.plane, &edge).await?;
     operations::run(&alice, &edge).await?;
-    let prod = reclaim::run(&alice, world).await?;
+    let prod = reclaim::run(&alice, &world.plane, around).await?;
     result::run(&alice, &edge, &prod).await?;
     result::leave_a_fault(&alice, &home.fleet).await?;
+    for fleet in [&home.fleet, &lab.fleet, &edge, &prod.fleet] {
+        for node in fleet.nodes() {
+            node.delay_boots(WATCHABLE_BOOT);
+        }
+    }
     print(&format!("\nThe demo took {} s.", start.elapsed().as_secs()));
     Ok(Stage {
         alice,

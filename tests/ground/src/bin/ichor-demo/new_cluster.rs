@@ -3,6 +3,7 @@
 use crate::kubernetes;
 use crate::person::Person;
 use crate::print;
+use crate::surroundings::Surroundings;
 use anyhow::{Context, Result, ensure};
 use ichor_crds::{BUNDLE_KEY, TalosCluster};
 use ichor_ground::ControlPlane;
@@ -17,7 +18,11 @@ use tokio::net::TcpSocket;
 const HOSTS: [&str; 4] = ["edge-cp-1", "edge-cp-2", "edge-cp-3", "edge-worker-1"];
 
 /// Runs the steps, and fails at the first one with an unexpected result. The machines run until the returned fleet is dropped.
-pub(crate) async fn run(alice: &Person, plane: &ControlPlane) -> Result<Fleet> {
+pub(crate) async fn run(
+    alice: &Person,
+    plane: &ControlPlane,
+    around: &Surroundings,
+) -> Result<Fleet> {
     let subnet = Subnet::claim()?;
     // The socket refuses connections until the cluster has a Kubernetes API. A cluster whose API answers gets no Bootstrap.
     let socket = TcpSocket::new_v4()?;
@@ -30,6 +35,7 @@ pub(crate) async fn run(alice: &Person, plane: &ControlPlane) -> Result<Fleet> {
         "ichor cluster create edge --endpoint https://{endpoint} --discovery-cidrs {network}/24"
     );
     alice.run(&create).await?;
+    around.give_factory(alice, "edge").await?;
 
     print("\nFour machines are booted with Talos, and wait for a configuration. Ichor finds them.");
     let fleet = start(plane, subnet).await;
@@ -57,7 +63,7 @@ pub(crate) async fn run(alice: &Person, plane: &ControlPlane) -> Result<Fleet> {
         "the machines got {bootstraps} Bootstraps instead of one"
     );
     let ca = fleet.secrets("edge")?.kubernetes_ca()?;
-    kubernetes::serve(socket.listen(64)?, &ca, plane)?;
+    kubernetes::serve(socket.listen(64)?, &ca, &around.edge)?;
     let kubeconfig = kubernetes::kubeconfig(&ca, endpoint, plane.folder())?;
     fleet.maintain_kubernetes_nodes("edge", &kubeconfig).await?;
     Ok(fleet)

@@ -31,7 +31,7 @@ async fn upgrade(alice: &Person, nodes: &[NodeHandle], worker: &NodeHandle) -> R
     let output = alice.run_with_code(upgrade, WAITING).await?;
     print("\nalice resumes the operation, and Ichor installs the image again.");
     let resume = format!("ichor operation resume {} --watch", created(&output)?);
-    alice.run(&resume).await?;
+    alice.run_briefly(&resume).await?;
     ensure!(
         nodes.iter().all(|node| node.talos_version() == "v1.14.3"),
         "not all machines were upgraded"

@@ -59,6 +59,14 @@ impl Person {
         Ok(output.out)
     }
 
+    /// Runs a command whose progress would repeat an earlier one. Prints the command and its last line.
+    pub(crate) async fn run_briefly(&self, command: &str) -> Result<()> {
+        print(&format!("\n$ {command}"));
+        let output = self.run_unseen(command).await?;
+        print(&format!("…\n{}", output.lines().last().unwrap_or_default()));
+        Ok(())
+    }
+
     /// Runs a command that would add nothing to the story. Only its error is shown.
     pub(crate) async fn run_unseen(&self, command: &str) -> Result<String> {
         let output = self.exec(command).await?;

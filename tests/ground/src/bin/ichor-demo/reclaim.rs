@@ -2,14 +2,20 @@
 
 use crate::person::Person;
 use crate::print;
+use crate::surroundings::Surroundings;
 use anyhow::{Context, Result, ensure};
-use ichor_ground::{ClusterSetup, GroundCluster, World};
+use ichor_ground::{ClusterSetup, ControlPlane, GroundCluster};
 
 /// Runs the steps, and fails at the first one with an unexpected result. The machines run until the returned cluster is dropped.
-pub(crate) async fn run(alice: &Person, world: &World) -> Result<GroundCluster> {
+pub(crate) async fn run(
+    alice: &Person,
+    plane: &ControlPlane,
+    around: &Surroundings,
+) -> Result<GroundCluster> {
     print("\n=== 6. An orphan ===");
-    let cluster = world.cluster(&setup()).await;
+    let cluster = GroundCluster::start(plane, &around.prod, &setup()).await;
     let cluster = cluster.context("the simulated cluster did not start")?;
+    around.give_factory(alice, "prod").await?;
     cluster.settled().await?;
     let orphan = cluster.node("orphan-1")?;
     let (address, uuid) = (orphan.address(), orphan.uuid());
@@ -34,7 +40,7 @@ pub(crate) async fn run(alice: &Person, world: &World) -> Result<GroundCluster> 
         "the machine is not in maintenance mode"
     );
     let nodes = ["get", "nodes", "-o", "name"];
-    let nodes = cluster.kubectl().run(&nodes).await?;
+    let nodes = around.prod.kubectl().run(&nodes).await?;
     ensure!(
         !nodes.contains("prod-orphan-1"),
         "the Kubernetes Node was not deleted: {nodes}"
@@ -50,6 +56,7 @@ fn setup() -> ClusterSetup {
         control_planes: 3,
         workers: 1,
         orphans: 2,
+        access: "bundle",
         adjust: |node| {
             if node.name.contains("orphan") {
                 node.manufacturer = "Dell Inc.".into();

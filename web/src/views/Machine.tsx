@@ -1,15 +1,16 @@
-import { Group, Stack } from "@mantine/core";
 import { lazy, Suspense, type JSX, type ReactNode } from "react";
 import { Link, Redirect } from "wouter";
 import { Health, type Machine } from "../api/client";
 import { useDetails } from "../api/hooks";
 import { useLive } from "../api/live";
-import { Conditions, Facts } from "../components/Details";
+import { Action } from "../components/Action";
+import { Conditions } from "../components/Details";
 import { Failure, Loading, Note, Page, Section, To } from "../components/Page";
-import { Decide } from "../dialogs/machines";
-import { NodeActions } from "../dialogs/operations";
+import { acceptanceOf, Decide } from "../dialogs/machines";
+import { MachineActions } from "../dialogs/operations";
 import { nameOf, roleOf, words } from "../text";
 import { Configuration } from "./machine/Configuration";
+import { Description } from "./machine/Description";
 import { History } from "./machine/History";
 import { Load } from "./machine/Load";
 import { Services } from "./machine/Services";
@@ -17,7 +18,7 @@ import { useVitals, type Vitals } from "./machine/vitals";
 
 const Logs = lazy(() => import("./machine/Logs"));
 
-export function NodePage({ name, tab: wanted }: { name: string; tab?: string }): JSX.Element {
+export function MachinePage({ name, tab: wanted }: { name: string; tab?: string }): JSX.Element {
   const machine = useLive().machines.find((it) => it.name === name);
   const { details, error } = useDetails("TalosMachine", name, machine);
   const isMember = machine?.approval === "Approved";
@@ -28,7 +29,7 @@ export function NodePage({ name, tab: wanted }: { name: string; tab?: string }):
   const vitals = useVitals(isLive && tab !== "logs" ? name : "");
   // The address may have another name of the machine.
   if (details && details.name !== name)
-    return <Redirect to={`/nodes/${details.name}${wanted ? `/${wanted}${location.search}` : ""}`} replace />;
+    return <Redirect to={`/machines/${details.name}${wanted ? `/${wanted}${location.search}` : ""}`} replace />;
   return (
     <Page
       title={machine ? nameOf(machine) : name}
@@ -44,7 +45,8 @@ export function NodePage({ name, tab: wanted }: { name: string; tab?: string }):
         machine && (
           <>
             {(!isMember || machine.awaitsApproval) && <Decide machine={machine} />}
-            {isMember && <NodeActions machine={machine} />}
+            {machine.awaitsAcceptance && <Action {...acceptanceOf(machine.cluster)} label="Review the change" look="primary" />}
+            {isMember && <MachineActions machine={machine} />}
           </>
         )
       }
@@ -55,7 +57,7 @@ export function NodePage({ name, tab: wanted }: { name: string; tab?: string }):
         <>
           <nav className="tabs" aria-label="Machine">
             {tabs.map((it) => (
-              <Link key={it} href={`/nodes/${name}/${it}`} aria-current={it === tab ? "page" : undefined}>
+              <Link key={it} href={`/machines/${name}/${it}`} aria-current={it === tab ? "page" : undefined}>
                 {words(it)}
               </Link>
             ))}
@@ -66,18 +68,9 @@ export function NodePage({ name, tab: wanted }: { name: string; tab?: string }):
               {isMember && machine.state?.health !== Health.GOOD && <Next machine={machine} text={details.next} vitals={vitals} />}
               <div className="columns">
                 <Section title="Details">
-                  <Facts facts={details.facts} />
+                  {machine && details.machine && <Description machine={machine} details={details.machine} />}
                 </Section>
-                <Stack>
-                  <Conditions details={details} />
-                  {isMember && (
-                    <Section title="Wipe this machine">
-                      <Group gap="xs">
-                        <NodeActions machine={machine} wipes />
-                      </Group>
-                    </Section>
-                  )}
-                </Stack>
+                <Conditions details={details} />
               </div>
             </>
           )}
@@ -99,9 +92,10 @@ export function NodePage({ name, tab: wanted }: { name: string; tab?: string }):
 
 /** What to do next. Where the page can do it, it replaces the command. */
 function Next({ machine, text, vitals: { latest } }: { machine: Machine; text: string; vitals: Vitals }): ReactNode {
-  const tab = (name: string, label: string): JSX.Element => <To href={`/nodes/${machine.name}/${name}`}>{label}</To>;
+  const tab = (name: string, label: string): JSX.Element => <To href={`/machines/${machine.name}/${name}`}>{label}</To>;
   // The note of the service says more.
   if (latest?.services.some((it) => it.failing)) return null;
+  if (machine.awaitsAcceptance || machine.state?.reason === "OperationInProgress") return null;
   switch (machine.state?.reason) {
     case "RebootRequired":
       return <Note tone="inactive">A change waits for a reboot. Press Reboot when the machine can go down.</Note>;

@@ -6,7 +6,6 @@ import { Health, type Machine } from "../api/client";
 import { useLive } from "../api/live";
 import { List } from "../components/Details";
 import { Empty, Page, Status, To } from "../components/Page";
-import { ResetAndAdd } from "../dialogs/machines";
 import { count, items, nameOf, roleOf, words } from "../text";
 
 const PAGE = 50;
@@ -33,7 +32,7 @@ function searchable(it: Machine): string {
     .toLowerCase();
 }
 
-export function Nodes(): JSX.Element {
+export function Machines(): JSX.Element {
   const [{ machines, clusters, synced }, [query, setQuery]] = [useLive(), useSearchParams()];
   const [cluster, state, terms] = [query.get("cluster"), query.get("state"), items(query.get("search")?.toLowerCase() ?? "")];
   const set = (key: string, value: string): void => setQuery({ ...Object.fromEntries(query), page: "1", [key]: value }, { replace: true });
@@ -50,12 +49,7 @@ export function Nodes(): JSX.Element {
   const pages = Math.ceil(found.length / PAGE);
   const page = Math.max(1, Math.min(Number(query.get("page")) || 1, pages));
   return (
-    <Page
-      title="Nodes"
-      kind="TalosMachine"
-      about={count(machines.length, "machine") + (synced ? "" : " so far")}
-      actions={<ResetAndAdd cluster={cluster || undefined} />}
-    >
+    <Page title="Machines" kind="TalosMachine" about={count(machines.length, "machine") + (synced ? "" : " so far")}>
       <Group gap="xs">
         <TextInput
           type="search"
@@ -74,14 +68,14 @@ export function Nodes(): JSX.Element {
       </Group>
       {found.length === 0 ? (
         <Empty title={machines.length > 0 ? "No machine matches" : "No machines yet"}>
-          <To href="/add">Add a node</To>
+          <To href="/add">Add a machine</To>
         </Empty>
       ) : (
         <Card p="xs">
           <List
             rows={found.slice((page - 1) * PAGE, page * PAGE)}
             columns={[
-              ["Name", (it) => <To href={`/nodes/${it.name}`}>{nameOf(it)}</To>],
+              ["Name", (it) => <To href={`/machines/${it.name}`}>{nameOf(it)}</To>],
               ["State", (it) => <Status state={it.state} />],
               ["Cluster", (it) => it.cluster],
               ["Role", (it) => roleOf(it.role), "wide"],

@@ -1,9 +1,9 @@
 import { Text } from "@mantine/core";
 import type { JSX, ReactNode } from "react";
 import { useLive } from "../api/live";
-import { Action } from "../components/Action";
+import { Action, More } from "../components/Action";
 import { Page, Row, Section, Status, To, toneOf } from "../components/Page";
-import { Decide, Look, ResetAndAdd } from "../dialogs/machines";
+import { Decide, Look, reclaimOf } from "../dialogs/machines";
 import { nameOf } from "../text";
 
 function Rows({ none, children }: { none: string; children: ReactNode[] }): JSX.Element {
@@ -20,7 +20,7 @@ function Rows({ none, children }: { none: string; children: ReactNode[] }): JSX.
   );
 }
 
-export function AddNode(): JSX.Element {
+export function AddMachine(): JSX.Element {
   const { machines, clusters, reclaims } = useLive();
   const rejected = machines.filter((it) => it.approval === "Rejected");
   const configured = clusters.flatMap(({ name: cluster, orphanAddresses, alreadyConfiguredAddresses }) => [
@@ -29,18 +29,21 @@ export function AddNode(): JSX.Element {
   ]);
   return (
     <Page
-      title="Add node"
+      title="Add machine"
       kind="TalosMachine"
       about="Boot a machine with Talos and without a configuration. It appears here when discovery finds it."
       actions={
-        <Action
-          label="Look for machines"
-          title="Look for machines"
-          needs={["patch talosclusters"]}
-          unless={clusters.length === 0 && "There is no cluster yet."}
-        >
-          <Look />
-        </Action>
+        <>
+          <Action
+            label="Look for machines"
+            title="Look for machines"
+            needs={["patch talosclusters"]}
+            unless={clusters.length === 0 && "There is no cluster yet."}
+          >
+            <Look />
+          </Action>
+          <More choices={[reclaimOf({})]} />
+        </>
       }
     >
       <Section title="Waiting for approval">
@@ -51,7 +54,7 @@ export function AddNode(): JSX.Element {
               <Row
                 key={it.name}
                 tone="waiting"
-                title={<To href={`/nodes/${it.name}`}>{nameOf(it)}</To>}
+                title={<To href={`/machines/${it.name}`}>{nameOf(it)}</To>}
                 about={[it.hardware, it.name, it.cluster && `found by ${it.cluster}`].filter(Boolean).join(" · ")}
               >
                 <Decide machine={it} />
@@ -69,10 +72,10 @@ export function AddNode(): JSX.Element {
               about={
                 it.isOrphan
                   ? `An orphan: a Node of ${it.cluster} without a TalosMachine. To keep its data, use ichor adopt instead.`
-                  : `Found by ${it.cluster}, but none of its Nodes. A reset needs its talosconfig.`
+                  : `Found by ${it.cluster}, but none of its Nodes. A reclaim needs its talosconfig.`
               }
             >
-              <ResetAndAdd {...it} />
+              <Action {...reclaimOf(it)} />
             </Row>
           ))}
         </Rows>
@@ -81,7 +84,7 @@ export function AddNode(): JSX.Element {
         <Section title="Rejected">
           <div className="rows">
             {rejected.map((it) => (
-              <Row key={it.name} tone="inactive" title={<To href={`/nodes/${it.name}`}>{nameOf(it)}</To>} about={it.name}>
+              <Row key={it.name} tone="inactive" title={<To href={`/machines/${it.name}`}>{nameOf(it)}</To>} about={it.name}>
                 <Decide machine={it} />
               </Row>
             ))}
@@ -89,13 +92,13 @@ export function AddNode(): JSX.Element {
         </Section>
       )}
       {reclaims.length > 0 && (
-        <Section title="Resets">
+        <Section title="Reclaims">
           <div className="rows">
             {reclaims.map((it) => (
               <Row
                 key={it.name}
                 tone={toneOf(it.state)}
-                title={<To href={`/add/${it.name}`}>Reset of {it.address}</To>}
+                title={<To href={`/add/${it.name}`}>Reclaim of {it.address}</To>}
                 about={it.state?.message}
               >
                 <Status state={it.state} />

@@ -1,0 +1,233 @@
+//! Changes the extensions, the windows and the policies of a cluster.
+
+use super::fields;
+use crate::access::Factory;
+use crate::actions::cluster::{approved_machines, find_cluster};
+use crate::actions::error::ActionError;
+use crate::actions::rows::visible;
+use crate::actions::{gitops, object};
+use crate::ui::dialog::{Dialog, digest};
+use crate::ui::error::{failed, invalid};
+use crate::ui::state::Ui;
+use connectrpc::{ConnectError, RequestContext, Response, ServiceRequest, ServiceResult};
+use ichor_api as api;
+use ichor_core::config::image::{factory_url, shared_schematic};
+use ichor_crds::{
+    DefragmentPolicy, DriftPolicy, MaintenanceWindow, RebootPolicy, TalosCluster, TalosClusterSpec,
+    UpgradePolicy,
+};
+use kube::Client;
+use serde_json::{Value, json};
+
+/// Maximum number of writes that may meet a new status.
+const WRITES_MAX: usize = 5;
+
+impl api::SettingsService for Ui {
+    async fn list_extensions(
+        &self,
+        context: RequestContext,
+        request: ServiceRequest<'_, api::ListExtensionsRequest>,
+    ) -> ServiceResult<api::ListExtensionsResponse> {
+        let user = self.user(&context)?;
+        let name = fields::name("cluster", request.cluster)?;
+        let cluster = find_cluster(&user.client, &self.namespace, Some(&name)).await;
+        let spec = &cluster.map_err(failed)?.spec;
+        let factory = Factory::new(&factory_url(spec), self.may_dial_local_addresses());
+        let factory = factory.map_err(failed)?;
+        let offers = factory.offers("extensions", &spec.talos_version).await;
+        let offers = offers.map_err(failed)?.into_iter();
+        let extensions = offers.map(|offer| api::Extension {
+            name: visible(&offer.name),
+            description: visible(
+                &offer
+                    .description
+                    .split_whitespace()
+                    .collect::<Vec<_>>()
+                    .join(" "),
+            ),
+            ..Default::default()
+        });
+        Response::ok(api::ListExtensionsResponse {
+            extensions: extensions.collect(),
+            ..Default::default()
+        })
+    }
+
+    async fn save_cluster(
+        &self,
+        context: RequestContext,
+        request: ServiceRequest<'_, api::SaveClusterRequest>,
+    ) -> ServiceResult<api::SaveClusterResponse> {
+        let user = self.user(&context)?;
+        let request = request.to_owned_message();
+        let client = &user.client;
+        let name = fields::name("cluster", &request.cluster)?;
+        let stored = find_cluster(client, &self.namespace, Some(&name)).await;
+        let stored = stored.map_err(failed)?;
+        if !request.base.is_empty() && request.base != digest(&stored.spec) {
+            return Err(changed());
+        }
+        let mut cluster = stored.clone();
+        if let Some(extensions) = request.extensions.as_option() {
+            cluster.spec.schematic = schematic(client, &stored, &extensions.names).await?;
+        }
+        if let Some(policies) = request.policies.as_option() {
+            set_policies(&mut cluster.spec, policies);
+        }
+        if cluster.spec == stored.spec {
+            return Err(ConnectError::failed_precondition("Nothing is changed."));
+        }
+        let patch = merge_patch(&stored.spec, &cluster.spec);
+        object::try_merge(client, &stored, &patch)
+            .await
+            .map_err(failed)?;
+        let mut dialog = Dialog::new(&(&stored.spec, &cluster.spec));
+        dialog.review.paragraphs = consequences(&stored.spec, &cluster.spec);
+        dialog.review.diff = serde_saphyr::to_string(&patch).map_err(failed)?;
+        dialog.review.yaml = gitops::yaml(&cluster);
+        if let Some(tool) = gitops::tool(&stored.metadata) {
+            tool.clone_into(&mut dialog.review.owner);
+            dialog.review.refusal = format!(
+                "{tool} manages this TalosCluster, and would revert the change. Commit its YAML instead."
+            );
+        }
+        let review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
+        if review.is_none() {
+            save(client, &stored, patch).await?;
+        }
+        Response::ok(api::SaveClusterResponse {
+            review: review.into(),
+            ..Default::default()
+        })
+    }
+}
+
+/// Returns `spec.schematic` with these extensions. Its text stays as it was written if they are the same.
+async fn schematic(
+    client: &Client,
+    cluster: &TalosCluster,
+    names: &[String],
+) -> Result<Option<String>, ConnectError> {
+    let machines = approved_machines(client, cluster).await.map_err(failed)?;
+    let machines: Vec<_> = machines.iter().collect();
+    let old =
+        shared_schematic(&cluster.spec, &machines).map_err(|why| invalid("extensions", why))?;
+    let new = old.clone().with_extensions(names);
+    if new.extensions() == old.extensions() {
+        return Ok(cluster.spec.schematic.clone());
+    }
+    Ok(Some(new.text()))
+}
+
+/// Reads the policies of a spec, with their defaults.
+pub fn policies(spec: &TalosClusterSpec) -> api::Policies {
+    let window = |window: &MaintenanceWindow| api::Window {
+        schedule: visible(&window.schedule),
+        duration: visible(&window.duration),
+        time_zone: visible(window.time_zone.as_deref().unwrap_or_default()),
+        ..Default::default()
+    };
+    api::Policies {
+        upgrades: spec.upgrade_policy == Some(UpgradePolicy::Automatic),
+        reboots: spec.reboot_policy == Some(RebootPolicy::Rolling),
+        defragments: spec.defragment_policy == Some(DefragmentPolicy::Automatic),
+        corrects_drift: spec.drift_policy != Some(DriftPolicy::WarnOnly),
+        windows: spec.maintenance_windows.iter().map(window).collect(),
+        ..Default::default()
+    }
+}
+
+/// A policy that stays is not touched, so the YAML differs only in what was changed.
+fn set_policies(spec: &mut TalosClusterSpec, new: &api::Policies) {
+    let old = policies(spec);
+    if new.upgrades != old.upgrades {
+        spec.upgrade_policy = new.upgrades.then_some(UpgradePolicy::Automatic);
+    }
+    if new.reboots != old.reboots {
+        spec.reboot_policy = new.reboots.then_some(RebootPolicy::Rolling);
+    }
+    if new.defragments != old.defragments {
+        spec.defragment_policy = new.defragments.then_some(DefragmentPolicy::Automatic);
+    }
+    if new.corrects_drift != old.corrects_drift {
+        spec.drift_policy = (!new.corrects_drift).then_some(DriftPolicy::WarnOnly);
+    }
+    let windows = new.windows.iter().map(|window| MaintenanceWindow {
+        schedule: window.schedule.trim().to_owned(),
+        duration: window.duration.trim().to_owned(),
+        time_zone: fields::given(&window.time_zone),
+    });
+    spec.maintenance_windows = windows.collect();
+}
+
+/// Returns the changed fields as a merge patch, so that those of a newer Ichor stay.
+fn merge_patch(old: &TalosClusterSpec, new: &TalosClusterSpec) -> Value {
+    let before = json!(old);
+    let after = json!(new);
+    let specs = [&before, &after].into_iter().filter_map(Value::as_object);
+    let keys = specs.flat_map(serde_json::Map::keys);
+    let changed = keys.filter(|key| before[key] != after[key]);
+    let spec: serde_json::Map<_, _> = changed
+        .map(|key| (key.clone(), after[key].clone()))
+        .collect();
+    json!({"spec": spec})
+}
+
+/// Writes the patch, unless the spec is no longer that of `stored`. The controller may write the status in between.
+async fn save(
+    client: &Client,
+    stored: &TalosCluster,
+    mut patch: Value,
+) -> Result<(), ConnectError> {
+    for _ in 0..WRITES_MAX {
+        let found = object::find(client, stored).await.map_err(failed)?;
+        let is_same =
+            |now: &TalosCluster| now.metadata.uid == stored.metadata.uid && now.spec == stored.spec;
+        let now = found.filter(is_same).ok_or_else(changed)?;
+        patch["metadata"] = json!({"resourceVersion": now.metadata.resource_version});
+        match object::merge(client, stored, patch.clone(), "changing the cluster").await {
+            Err(ActionError::Kube(kube::Error::Api(status))) if status.is_conflict() => {}
+            written => return written.map(drop).map_err(failed),
+        }
+    }
+    Err(ConnectError::unavailable(
+        "The status of the cluster changes all the time, so nothing was saved. Try again.",
+    ))
+}
+
+fn changed() -> ConnectError {
+    ConnectError::aborted(
+        "Somebody changed the cluster after you opened this form, so nothing was saved. Close it, and open it again.",
+    )
+}
+
+/// Says what Ichor begins by itself after a change.
+fn consequences(old: &TalosClusterSpec, new: &TalosClusterSpec) -> Vec<String> {
+    let before = policies(old);
+    let after = policies(new);
+    let when = if after.windows.is_empty() {
+        "at once"
+    } else {
+        "in the next maintenance window"
+    };
+    let has_new_image = old.schematic != new.schematic;
+    let texts = [
+        (has_new_image && after.upgrades).then(|| {
+            format!("Upgrades are automatic, so Ichor installs the new image {when}, and reboots each machine for it.")
+        }),
+        (has_new_image && !after.upgrades).then(|| {
+            "No machine changes yet. They get the new image with their next upgrade, which may be to the version that they run.".to_owned()
+        }),
+        (after.upgrades && !before.upgrades).then(|| {
+            format!("If the spec has newer versions or other images than the machines, Ichor upgrades them {when}.")
+        }),
+        (after.reboots && !before.reboots).then(|| format!("Ichor reboots the machines that wait for a reboot {when}.")),
+        (after.corrects_drift && !before.corrects_drift).then(|| {
+            "Ichor undoes changes of the configuration that were made with talosctl.".to_owned()
+        }),
+        (after.windows.is_empty() && !before.windows.is_empty()).then(|| {
+            "Without a window, work that waits for one starts at once.".to_owned()
+        }),
+    ];
+    texts.into_iter().flatten().collect()
+}

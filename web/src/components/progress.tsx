@@ -1,0 +1,54 @@
+import { Group, Progress, Text } from "@mantine/core";
+import type { ReactNode } from "react";
+import { Health, type Operation, type OperationMachine } from "../api/client";
+import { words } from "../text";
+import { toneOf, type Tone } from "./Page";
+
+export function hasBegun(operation: Operation): boolean {
+  return operation.machines.some((it) => it.phase !== "Pending");
+}
+
+/** Whether Ichor works on it now. That includes a wait for a drain or a health check. */
+export function isRunning(operation: Operation): boolean {
+  const isDelayed = operation.state?.word === "Delayed" && hasBegun(operation);
+  return operation.state?.health === Health.WORKING && (operation.phase === "InProgress" || isDelayed);
+}
+
+/** Whether it has neither ended nor come from an export. */
+export function isOpen(operation: Operation): boolean {
+  return operation.state?.health !== Health.GOOD && operation.state?.health !== Health.INACTIVE;
+}
+
+export function newestFirst(operations: Operation[]): Operation[] {
+  return operations.toSorted((a, b) => b.createTime.localeCompare(a.createTime));
+}
+
+export function stepOf(machine: OperationMachine, operation: Operation): [Tone, string] {
+  if (machine.failed && operation.failureReason) return ["failed", "Failed"];
+  if (machine.phase === "InProgress") return [operation.failureReason ? "waiting" : "working", words(machine.stepTitle || "Started")];
+  if (machine.phase === "Stopped" && operation.phase === "ShutDown") return ["waiting", "Stopped"];
+  if (machine.phase === "Held") return ["inactive", "Held"];
+  return machine.phase === "Pending" ? ["inactive", "Queued"] : ["good", "Done"];
+}
+
+export function Done({ operation }: { operation: Operation }): ReactNode {
+  const all = operation.machines.length;
+  const done = operation.machines.filter(
+    (it) => it.phase === "Completed" || (it.phase === "Stopped" && operation.phase !== "ShutDown"),
+  ).length;
+  const { stages } = operation;
+  const stagesDone = stages.filter((it) => it.phase === "Completed").length;
+  const isInStage = stages.some((it) => it.phase === "InProgress");
+  // The machines are only those of the current stage.
+  const share = stages.length > 0 ? (stagesDone + (isInStage ? done / all : 0)) / stages.length : done / all;
+  return (
+    all > 0 && (
+      <Group gap="xs" wrap="nowrap">
+        <Progress value={100 * share} w={90} color={`var(--${toneOf(operation.state)})`} aria-label="Progress" />
+        <Text size="xs" c="dimmed" style={{ whiteSpace: "nowrap" }}>
+          {stages.length > 0 ? `${stagesDone} of ${stages.length} stages` : `${done} of ${all}`}
+        </Text>
+      </Group>
+    )
+  );
+}

@@ -1,0 +1,61 @@
+import { Stack, Text } from "@mantine/core";
+import type { JSX, ReactNode } from "react";
+import { Health, type Cluster, type Machine } from "../../api/client";
+import { useLive } from "../../api/live";
+import { MachineMap, spread } from "../../components/MachineMap";
+import { Badge, Row, Section, Status, To } from "../../components/Page";
+import { Done, hasBegun, isOpen, isRunning } from "../../components/progress";
+import { kubernetesOf, requesterOf, sentence, titleOf, words } from "../../text";
+
+export function useMembers(cluster: string): Machine[] {
+  return useLive().machines.filter((it) => it.cluster === cluster && it.approval === "Approved");
+}
+
+/** Between two machines of a rollout, all are healthy, but the cluster is not at rest. */
+export function ClusterStatus({ cluster }: { cluster: Cluster }): JSX.Element {
+  const operations = useLive().operations.filter((it) => it.cluster === cluster.name);
+  if (cluster.state?.health !== Health.GOOD) return <Status state={cluster.state} />;
+  if (operations.some(isRunning)) return <Badge tone="working">In progress</Badge>;
+  const isStopped = operations.some((it) => isOpen(it) && hasBegun(it) && it.state?.health !== Health.WORKING);
+  return isStopped ? <Badge tone="waiting">Waiting</Badge> : <Status state={cluster.state} />;
+}
+
+interface Props {
+  cluster: Cluster;
+  title: ReactNode;
+  side?: ReactNode;
+  children?: ReactNode;
+}
+
+/** The versions of a cluster, its running operation, and its machines with their steps. */
+export function MachinesCard({ cluster, title, side, children }: Props): JSX.Element {
+  const operations = useLive().operations.filter((it) => it.cluster === cluster.name);
+  const machines = useMembers(cluster.name);
+  const running = operations.find(isRunning);
+  const begun = running ?? operations.find((it) => isOpen(it) && hasBegun(it));
+  const stage = running?.stages.find((it) => it.phase === "InProgress");
+  return (
+    <Section title={title} side={side}>
+      <Stack gap="sm" mt={-8}>
+        <Text size="sm" c="dimmed">
+          Talos {spread(machines.map((it) => it.talosVersion)) || cluster.talosVersion} · Kubernetes{" "}
+          {spread(machines.map(kubernetesOf)) || cluster.kubernetesVersion}
+          {!cluster.managed && " · not configured by Ichor"}
+        </Text>
+        {running && (
+          <Row
+            tone="working"
+            title={<To href={`/operations/${running.name}`}>{titleOf(running, machines)}</To>}
+            about={[`By ${requesterOf(running)}`, words(stage?.title ?? ""), sentence(running.state?.message ?? "")]
+              .filter(Boolean)
+              .join(" · ")}
+          >
+            <Done operation={running} />
+          </Row>
+        )}
+        <MachineMap cluster={cluster.name} machines={machines} operation={begun} />
+        {children}
+      </Stack>
+    </Section>
+  );
+}
