@@ -140,6 +140,26 @@ test("a form gives the YAML of a cluster that Flux owns, and writes nothing", as
   expect(stored()).toEqual(before);
 });
 
+test("a finding is confirmed above the plan", async ({ alice: page }) => {
+  const onWorker = { key: "kubernetes.io/hostname", operator: "In", values: ["prod-worker-1"] };
+  const nodeAffinity = { required: { nodeSelectorTerms: [{ matchExpressions: [onWorker] }] } };
+  const volume = { capacity: { storage: "1Gi" }, accessModes: ["ReadWriteOnce"], local: { path: "/var/data" }, nodeAffinity };
+  create("PersistentVolume", "data", { spec: { ...volume, claimRef: { namespace: "ichor-system", name: "data" } } }, "v1");
+  kubectl("patch persistentvolume data --subresource=status --type=merge -p", { status: { phase: "Bound" } });
+  await follow(page, "prod-worker-1");
+  await choose(page, "Reset");
+  await press(page, "Review");
+  await page.getByLabel("Type prod-worker-1").fill("prod-worker-1");
+  await expect(dialog(page)).toContainText("ichor-system/data");
+  const reset = dialog(page).getByRole("button", { name: "Reset", exact: true });
+  await expect(reset).toBeDisabled();
+  await page.getByLabel("Go on anyway").check();
+  await expect(reset).toBeEnabled();
+  await inspect(page, "finding");
+  kubectl("patch persistentvolume data --type=merge -p", { metadata: { finalizers: null } });
+  kubectl("delete persistentvolume data");
+});
+
 test("a reboot that has not begun names its machines before it is resumed", async ({ alice: page, local }) => {
   const spec = { clusterRef: { name: "prod" }, kind: "reboot", paused: true, node: { name: "prod-worker-1" } };
   create("TalosOperation", "later", { spec });

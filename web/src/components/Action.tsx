@@ -183,7 +183,7 @@ export function Buttons({
 }): JSX.Element {
   const close = useClose();
   return (
-    <Group justify="end" gap="xs" className="buttons">
+    <Group justify="end" gap="xs">
       <Button variant="default" onClick={back ?? close}>
         {back ? "Back" : "Close"}
       </Button>

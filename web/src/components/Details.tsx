@@ -174,14 +174,20 @@ export function Conditions({ details }: { details: GetObjectResponse }): JSX.Ele
   );
 }
 
-export function Events({ details, shown = 50 }: { details?: GetObjectResponse; shown?: number }): ReactNode {
+/** An Event does not repeat the text that the page has `said` above. */
+export function Events({ details, shown = 50, said }: { details?: GetObjectResponse; shown?: number; said?: string }): ReactNode {
   return (
     details && (
       <Stack>
         <Section title="Events">
           <div className="rows">
             {details.events.slice(0, shown).map((it, at) => (
-              <Row key={at} tone={it.warning ? "waiting" : "inactive"} title={words(it.reason)} about={it.message}>
+              <Row
+                key={at}
+                tone={it.warning ? "waiting" : "inactive"}
+                title={words(it.reason)}
+                about={it.message !== said && sentence(it.message)}
+              >
                 <Text size="xs" c="dimmed">
                   <Ago time={it.time} />
                 </Text>

@@ -67,7 +67,7 @@ export function OperationPage({ name }: { name: string }): JSX.Element {
           )}
         </Section>
       )}
-      <Events details={details} />
+      <Events details={details} said={state?.message} />
     </Page>
   );
 }
@@ -119,7 +119,7 @@ function Timeline({ operation }: { operation: Operation }): JSX.Element {
             <>
               <Badge tone={stepOf(it, operation)[0]}>{stepOf(it, operation)[1]}</Badge>
               <Text size="xs" c="dimmed" maw="28rem">
-                {it.message}
+                {!(it.failed && operation.failureReason.includes(it.message)) && it.message}
               </Text>
             </>
           ),
