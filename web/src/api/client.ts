@@ -15,7 +15,7 @@ import { VersionService } from "./generated/ichor/v1alpha1/versions_pb";
 export * from "./generated/ichor/v1alpha1/inspection_pb";
 export * from "./generated/ichor/v1alpha1/objects_pb";
 export * from "./generated/ichor/v1alpha1/review_pb";
-export type { Extension, Policies } from "./generated/ichor/v1alpha1/settings_pb";
+export type { Policies } from "./generated/ichor/v1alpha1/settings_pb";
 export type { GetSessionResponse } from "./generated/ichor/v1alpha1/session_pb";
 
 const TOKEN = "ichor-token";

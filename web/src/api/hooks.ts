@@ -1,6 +1,11 @@
 import { useEffect, useEffectEvent, useState } from "react";
-import { api, explain, type GetObjectResponse } from "./client";
+import { api, explain, type GetObjectResponse, type Machine } from "./client";
 import { useLive, type Kind } from "./live";
+
+/** The approved machines of a cluster. */
+export function useMembers(cluster: string): Machine[] {
+  return useLive().machines.filter((it) => it.cluster === cluster && it.approval === "Approved");
+}
 
 /** Reads the details of an object, and reads them again when `version` changes. The last answer stays during an outage. */
 export function useDetails(kind: Kind, name: string, version?: unknown): { details?: GetObjectResponse; error?: string } {

@@ -1,8 +1,7 @@
 import { NativeSelect, TextInput } from "@mantine/core";
 import { useState, type JSX } from "react";
 import { api, type Cluster } from "../api/client";
-import { useAnswer } from "../api/hooks";
-import { useLive } from "../api/live";
+import { useAnswer, useMembers } from "../api/hooks";
 import type { Choice } from "../components/Action";
 import { Confirm } from "../components/Confirm";
 import { sentence } from "../text";
@@ -11,7 +10,7 @@ const OTHER = "other";
 
 /** Returns the releases of Talos that fit a cluster, the newest first. It asks again when the machines run other versions. */
 export function useOffered(cluster: string): { running: string[]; versions?: string[]; error?: string } {
-  const members = useLive().machines.filter((it) => it.cluster === cluster && it.approval === "Approved");
+  const members = useMembers(cluster);
   const running = [...new Set(members.map((it) => it.talosVersion))].filter(Boolean).sort();
   const { answer, error } = useAnswer([cluster, ...running].join(), (signal) => api.versions.listTalosVersions({ cluster }, { signal }));
   return { running, versions: answer?.versions, error };

@@ -1,6 +1,6 @@
 import { Stack } from "@mantine/core";
 import { useReducer, type JSX } from "react";
-import { useDetails } from "../api/hooks";
+import { useDetails, useMembers } from "../api/hooks";
 import { useLive } from "../api/live";
 import { Action, More } from "../components/Action";
 import { Events } from "../components/Details";
@@ -11,7 +11,7 @@ import { defragmentOf, rebootOf, shutdownOf, upgradeOf } from "../dialogs/operat
 import { saveVersionsOf } from "../dialogs/versions";
 import { isNewer, kubernetesOf, sentence } from "../text";
 import { Access, Backups, Etcd, Extensions, Schedule } from "./cluster/cards";
-import { ClusterStatus, MachinesCard, useMembers } from "./cluster/MachinesCard";
+import { ClusterStatus, MachinesCard } from "./cluster/MachinesCard";
 import { History, Newer, Next } from "./cluster/work";
 import { Calm, Tasks } from "./Tasks";
 

@@ -1,15 +1,12 @@
 import { Stack, Text } from "@mantine/core";
 import type { JSX, ReactNode } from "react";
-import { Health, type Cluster, type Machine } from "../../api/client";
+import { Health, type Cluster } from "../../api/client";
+import { useMembers } from "../../api/hooks";
 import { useLive } from "../../api/live";
 import { MachineMap, spread } from "../../components/MachineMap";
 import { Badge, Row, Section, Status, To } from "../../components/Page";
 import { Done, hasBegun, isOpen, isRunning } from "../../components/progress";
 import { kubernetesOf, requesterOf, sentence, titleOf, words } from "../../text";
-
-export function useMembers(cluster: string): Machine[] {
-  return useLive().machines.filter((it) => it.cluster === cluster && it.approval === "Approved");
-}
 
 /** Between two machines of a rollout, all are healthy, but the cluster is not at rest. */
 export function ClusterStatus({ cluster }: { cluster: Cluster }): JSX.Element {

@@ -1,6 +1,7 @@
 import { Group, Stack } from "@mantine/core";
 import type { JSX, ReactNode } from "react";
 import { Health, type Cluster, type ClusterDetails, type Machine } from "../../api/client";
+import { useMembers } from "../../api/hooks";
 import { useLive } from "../../api/live";
 import { Action } from "../../components/Action";
 import { Ago, Command, Facts } from "../../components/Details";
@@ -8,7 +9,6 @@ import { Meter } from "../../components/Meter";
 import { Badge, Dimmed, Row, Section, To, toneOf, type Tone } from "../../components/Page";
 import { ExtensionsForm, POLICIES, PoliciesForm, shortName } from "../../dialogs/settings";
 import { nameOf, percent, scheduleOf, size } from "../../text";
-import { useMembers } from "./MachinesCard";
 
 /** The status of a machine that does not answer still has its last report. */
 function membership(machine: Machine): [Tone, string] {

@@ -4,13 +4,14 @@ import type { GetObjectResponse } from "../../api/client";
 import { useLive } from "../../api/live";
 import { Ago, Events } from "../../components/Details";
 import { Row, Section, Status, To, toneOf } from "../../components/Page";
+import { newestFirst } from "../../components/progress";
 import { requesterOf, titleOf } from "../../text";
 
 export function History({ details, bootTime }: { details: GetObjectResponse; bootTime?: string }): JSX.Element {
   const { operations, machines } = useLive();
-  const own = operations
-    .filter((it) => it.subject === details.name || it.machines.some((one) => one.name === details.name && one.phase !== "Held"))
-    .toSorted((a, b) => b.createTime.localeCompare(a.createTime));
+  const own = newestFirst(
+    operations.filter((it) => it.subject === details.name || it.machines.some((one) => one.name === details.name && one.phase !== "Held")),
+  );
   return (
     <div className="columns">
       <Section
