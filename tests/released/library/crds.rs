@@ -1,32 +1,33 @@
 //! The released items of `ichor_crds`.
 
-use ichor_crds::{ABANDON, ADOPTED, AGE_IDENTITY_KEY, AUTOMATIC, Acceptance, AccessApproval, AccessMode, ActiveSnapshot, AddressError,
-    ApplyManifests, Approval, AutomaticReboot, AutomaticUpgrade, BACKUP_NOW, BUNDLE_KEY, BackupDestination, BackupEncryption,
-    BackupRetention, BootImage, BootstrapRecord, COPIED, CaRotation, Cidr, CidrError, CiliumSettings, CiliumUpgrade, ClusterCa, CniHandover,
-    CniHandoverPhase, CniHandoverStatus, CniProvider, CniSettings, ControlPlaneSettings, DECIDED_BY, DECISION_ID, DefragmentPolicy,
-    Discovery, DrainSettings, DriftPolicy, EXTERNAL_BACKUP, EndpointVip, EtcdAlarm, EtcdDatabase, EtcdDefragment, EtcdMemberView,
-    EtcdRestore, FIRST_LED_AT, GROUP, Hardware, HardwareDisk, HardwareLink, HealthCheck, IdentityMatch, ImageRecord, Install,
-    InstallationRecord, KubernetesUpgrade, LabelOperator, LabelRequirement, LocalReference, MachineAddressing, MachineIdentity,
-    MachineNetwork, MachineOperationPhase, MachineOperationStatus, MachineReclaim, MachineReclaimSpec, MachineReclaimStatus, MachineRole,
-    MachineSelector, MachineTarget, MachineVolume, MachineVolumes, MaintenanceWindow, ManifestObject, ManifestState, NODE_ROLE, Network,
-    NodeAddress, NodeOperation, NodeView, OperationKind, OperationPhase, PatchSecretRef, REQUESTED_AT, REQUESTED_BY, REQUESTED_BY_UID,
-    REQUEST_ID, RETRY, RebootPolicy, RebootRecord, ReclaimInspection, ReclaimPhase, ReclaimProgress, ReplaceControlPlane, ResetRecord,
-    ResetTries, RiskyChange, RollingReboot, RotatedCa, RotatedCas, RotationPass, Route, S3Destination, S3_KEYS, S3_TOKEN_KEY,
-    SEPARATE_PARTITIONS, Selectable, Snapshot, SnapshotCause, SystemUuid, TALOSCONFIG_KEY, TALOSCONFIG_SECRET_TYPE, Taint,
-    TalosAccessRequest, TalosAccessRequestSpec, TalosAccessRequestStatus, TalosCluster, TalosClusterSpec, TalosClusterStatus,
-    TalosConfigPatch, TalosConfigPatchSpec, TalosConfigPatchStatus, TalosEtcdBackup, TalosEtcdBackupSpec, TalosEtcdBackupStatus,
-    TalosMachine, TalosMachineSpec, TalosMachineStatus, TalosOperation, TalosOperationSpec, TalosOperationStatus, TalosRole, TalosStorage,
-    TalosStorageSpec, TalosStorageStatus, TalosUpgrade, TrialRecord, TryRecord, UpgradePolicy, UserVolume, UuidError, VERSION, VolumeCheck,
+use ichor_crds::{ABANDON, ADOPTED, AGE_IDENTITY_KEY, ALLOW_UNKNOWN, AUTOMATIC, Acceptance, AccessApproval, AccessMode, ActiveSnapshot,
+    AddressError, ApplyManifests, Approval, AutomaticReboot, AutomaticUpgrade, BACKUP_NOW, BUNDLE_KEY, BackupDestination, BackupEncryption,
+    BackupRetention, BootImage, BootstrapRecord, COPIED, CaRotation, Cidr, CidrError, CiliumSettings, CiliumUpgrade, ClusterCa,
+    ClusterShutdown, CniHandover, CniHandoverPhase, CniHandoverStatus, CniProvider, CniSettings, ControlPlaneSettings, DECIDED_BY,
+    DECISION_ID, DefragmentPolicy, Discovery, DrainSettings, DriftPolicy, EXTERNAL_BACKUP, EndpointVip, EtcdAlarm, EtcdDatabase,
+    EtcdDefragment, EtcdMemberView, EtcdRestore, FIRST_LED_AT, GROUP, Hardware, HardwareDisk, HardwareLink, HealthCheck, IdentityMatch,
+    ImageRecord, Install, InstallationRecord, KubernetesUpgrade, LabelOperator, LabelRequirement, LocalReference, MachineAddressing,
+    MachineIdentity, MachineNetwork, MachineOperationPhase, MachineOperationStatus, MachineReclaim, MachineReclaimSpec,
+    MachineReclaimStatus, MachineRole, MachineSelector, MachineTarget, MachineVolume, MachineVolumes, MaintenanceWindow, ManifestObject,
+    ManifestState, NODE_ROLE, Network, NodeAddress, NodeOperation, NodeView, OperationKind, OperationPhase, PatchSecretRef, PowerCut,
+    PreflightFinding, REQUESTED_AT, REQUESTED_BY, REQUESTED_BY_UID, REQUEST_ID, RETRY, RebootPolicy, RebootRecord, ReclaimInspection,
+    ReclaimPhase, ReclaimProgress, ReplaceControlPlane, ResetRecord, ResetTries, RiskyChange, RollingReboot, RotatedCa, RotatedCas,
+    RotationPass, Route, S3Destination, S3_KEYS, S3_TOKEN_KEY, SEPARATE_PARTITIONS, Selectable, SettingsRecord, Snapshot, SnapshotCause,
+    SystemUuid, TALOSCONFIG_KEY, TALOSCONFIG_SECRET_TYPE, Taint, TalosAccessRequest, TalosAccessRequestSpec, TalosAccessRequestStatus,
+    TalosCluster, TalosClusterSpec, TalosClusterStatus, TalosConfigPatch, TalosConfigPatchSpec, TalosConfigPatchStatus, TalosEtcdBackup,
+    TalosEtcdBackupSpec, TalosEtcdBackupStatus, TalosMachine, TalosMachineSpec, TalosMachineStatus, TalosOperation, TalosOperationSpec,
+    TalosOperationStatus, TalosRole, TalosStorage, TalosStorageSpec, TalosStorageStatus, TalosUpgrade, TrialRecord, TryRecord,
+    UnprovenChange, UpcomingOperation, UpgradePolicy, UpsAddress, UpsAddressError, UserVolume, UuidError, VERSION, VolumeCheck,
     VolumeDestination, VolumeDiskSelector, VolumeEncryption, VolumeFilesystem, VolumeKey, VolumePhase, VolumeView, WIPED_PARTITIONS, YES,
     all_crds, condition, is_copied, is_local_network, is_namespace_name, is_object_name, is_request_id, is_worker_role, kubelet_may_set,
     node_name, request_id};
 fields!(Acceptance: setting value);
-methods!(Acceptance: CLOSED_PORT CNI DISK_ENCRYPTION ENDPOINT HOSTNAME KUBE_PRISM NEXT_BOOT OTHER_SETTINGS REMOVE_ADDRESS SHARED_ADDRESS
-    TRY_AGAIN WITHOUT_VIP);
+methods!(Acceptance: CLOSED_BUDGET CLOSED_PORT CNI DISK_ENCRYPTION ENDPOINT HOSTNAME KUBE_PRISM LAST_HEALTHY_NODE NEXT_BOOT OTHER_SETTINGS
+    OVERLAY REMOVE_ADDRESS REMOVE_FROM_IMAGE SHARED_ADDRESS TRY_AGAIN UNTESTED_TALOS WITHOUT_VIP is_for_operations);
 variants!(AccessApproval: Approved Denied Pending);
 variants!(AccessMode: Bundle OwnCluster);
 fields!(ActiveSnapshot: cause machine name started_at);
-variants!(AddressError: Empty NotAnAddress NotOneMachine Port);
+variants!(AddressError: Empty NotAnAddress(0) NotOneMachine(0) Port(0));
 fields!(ApplyManifests: prune);
 variants!(Approval: Approved Pending Rejected);
 fields!(AutomaticReboot: changes operation refusal);
@@ -34,16 +35,17 @@ fields!(AutomaticUpgrade: goal held last_joined_at operation);
 fields!(BackupDestination: s3 volume);
 fields!(BackupEncryption: recipients);
 fields!(BackupRetention: count max_age);
-fields!(BootImage: definition extensions factory platform schematic secure_boot);
+fields!(BootImage: definition extensions factory platform schematic secure_boot uki);
 fields!(BootstrapRecord: accepted_at boot_id completed_at machine recorded_at);
 methods!(CaRotation: cas);
 fields!(CaRotation: kubernetes max_unavailable secret_ref talos);
 methods!(Cidr: addresses around contains is_v6 overlaps prefix);
-variants!(CidrError: HostBits NotCidr);
+variants!(CidrError: HostBits(0) NotCidr);
 fields!(CiliumSettings: chart helm_image values version);
 fields!(CiliumUpgrade: version);
 variants!(ClusterCa: Kubernetes Talos);
 methods!(ClusterCa: ALL field);
+fields!(ClusterShutdown: within);
 variants!(CniHandover: Automatic Disabled Manual);
 variants!(CniHandoverPhase: Completed InProgress Reverted Reverting);
 fields!(CniHandoverStatus: completed_at machine message moved_machines phase started_at);
@@ -52,7 +54,7 @@ fields!(CniSettings: cilium handover provider);
 fields!(ControlPlaneSettings: etcd_partition_size max);
 variants!(DefragmentPolicy: Automatic Manual);
 fields!(Discovery: addresses cidrs interval);
-fields!(DrainSettings: delete_empty_dir_data force timeout);
+fields!(DrainSettings: delete_empty_dir_data enabled force timeout);
 methods!(DrainSettings: of_new_cluster);
 variants!(DriftPolicy: Correct WarnOnly);
 fields!(EndpointVip: address control_planes);
@@ -67,7 +69,7 @@ fields!(HardwareDisk: boot_medium bus_path contents member model names path read
 fields!(HardwareLink: current_mac mac name up);
 fields!(HealthCheck: api_version expression kind name namespace optional);
 variants!(IdentityMatch: Conflict Different Same);
-fields!(ImageRecord: configured installed installed_schematic settled);
+fields!(ImageRecord: configured extra_kernel_arguments ignores_kernel_arguments installed installed_schematic settled);
 fields!(Install: disk disk_selector image schematic);
 fields!(InstallationRecord: boot_id completed_at failed image recorded_at);
 fields!(KubernetesUpgrade: max_unavailable version);
@@ -78,10 +80,11 @@ variants!(MachineAddressing: Dhcp4 Static);
 methods!(MachineAddressing: as_str);
 fields!(MachineIdentity: macs serial uuid);
 methods!(MachineIdentity: compare system_uuid);
-fields!(MachineNetwork: addresses addressing current_mac interface routes);
+fields!(MachineNetwork: addresses addressing current_mac interface nameservers routes);
 variants!(MachineOperationPhase: Completed Held InProgress Pending Stopped);
 fields!(MachineOperationStatus: accepted_at attempt batch boot_id change completed_at cordoned etcd_member_id failed healthy_since hostname
-    image message name node_identity phase recorded_at recorded_request refusals started_at step stopped_at volumes warned was_healthy);
+    image kernel_arguments message name node_identity phase recorded_at recorded_request refusals started_at step stopped_at volumes warned
+    was_healthy);
 fields!(MachineReclaimSpec: address cluster_credentials cluster_ref confirm_cluster_name confirm_uuid credential_secret_ref force
     force_ungraceful);
 fields!(MachineReclaimStatus: completed_at conditions consented_at inspection observed_generation phase progress reset result tries);
@@ -103,6 +106,9 @@ methods!(OperationKind: is_carried_out is_of_one_machine);
 variants!(OperationPhase: Completed InProgress Paused Pending ShutDown);
 fields!(PatchSecretRef: key name);
 methods!(PatchSecretRef: DEFAULT_KEY);
+fields!(PowerCut: ups warn_only within);
+fields!(PreflightFinding: message setting value);
+methods!(PreflightFinding: acceptance);
 variants!(RebootPolicy: Manual Rolling);
 fields!(RebootRecord: accepted_at automatic boot_id change config_hash cordoned drain_started_at operation recorded_at);
 fields!(ReclaimInspection: boot_id cluster_id cluster_name cluster_name_needed etcd_member_id etcd_members force graceful hostname identity
@@ -124,6 +130,7 @@ variants!(RotationPass: Accept Drop Issue);
 methods!(RotationPass: ALL);
 fields!(Route: gateway network);
 fields!(S3Destination: bucket ca_bundle credentials_secret_ref endpoint path_style prefix region);
+fields!(SettingsRecord: formerly_unknown minimum_talos newest unknown);
 fields!(Snapshot: cluster_id encrypted encryption_key_hash hash kubernetes_version lost_in_restore machine name revision size taken_at
     talos_version);
 variants!(SnapshotCause: Request Schedule);
@@ -134,15 +141,16 @@ methods!(TalosAccessRequestSpec: is_inspection);
 fields!(TalosAccessRequestStatus: ca certificate conditions endpoints expires_at issued_at observed_generation);
 methods!(TalosCluster: is_managed rotated_cas);
 fields!(TalosClusterSpec: accept allow_scheduling_on_control_planes bootstrap cert_sans cni contract_patches control_plane defragment_policy
-    discovery drain drift_policy endpoint health_checks image_factory install_image kubernetes_access kubernetes_version maintenance_windows
-    manage network paused reboot_policy schematic secrets_bundle_ref talos_version upgrade_policy version_contract wait_for_storage);
+    discovery drain drift_policy endpoint external_storage_drivers health_checks image_factory install_image kubernetes_access
+    kubernetes_version maintenance_windows manage network paused power_cut reboot_policy schematic secrets_bundle_ref talos_version
+    upgrade_policy version_contract wait_for_storage);
 methods!(TalosClusterSpec: is_managed);
 fields!(TalosClusterStatus: automatic_reboot automatic_upgrades bootstrap ca_expiry cilium_version cluster_id cni_handover conditions
-    control_planes controller_node endpoint_vip etcd kubernetes_versions last_automatic_defragment machines manifests observed_generation
-    pending_machines ready_machines rotated_cas talos_versions);
+    control_planes controller_node endpoint_vip etcd healthy_machines kubernetes_versions last_automatic_defragment machines manifests
+    observed_generation pending_machines ready_machines rotated_cas running_kubernetes running_talos talos_versions upcoming);
 fields!(TalosConfigPatchSpec: cluster_ref contract patch priority secret_ref target);
 methods!(TalosConfigPatchSpec: only_machine);
-fields!(TalosConfigPatchStatus: applied_machines conditions machines observed_generation secret_version);
+fields!(TalosConfigPatchStatus: applied_machines conditions configured_machines machines observed_generation secret_version);
 fields!(TalosEtcdBackupSpec: cluster_ref destination encryption retention schedule suspend time_zone);
 fields!(TalosEtcdBackupStatus: active conditions last_schedule_time last_successful_time location next_schedule_time observed_generation
     snapshots);
@@ -152,23 +160,27 @@ fields!(TalosMachineSpec: adopted approval cluster_ref drift_policy endpoint hos
 fields!(TalosMachineStatus: answering_endpoint api_server_port applied_at applied_hash awaiting_acceptance boot_id cluster_settings
     conditions config_hash etcd hardware has_etcd_partition ignores_roles image_record installation joined_at keys_hash kubernetes_version
     maintenance_fingerprint matched_at network_try node_name observed_endpoint observed_endpoint_for observed_generation pod_network_seen
-    reboot rebooted_by_change running_image stage talos_version trial virtual_addresses);
-fields!(TalosOperationSpec: apply_manifests ca_rotation cilium_upgrade cluster_ref confirm_data_loss etcd_defragment etcd_restore kind
-    kubernetes_upgrade node paused replace_control_plane rolling_reboot talos_upgrade);
+    reboot rebooted_by_change running_image settings stage talos_version trial unproven_change virtual_addresses);
+fields!(TalosOperationSpec: accept apply_manifests ca_rotation cilium_upgrade cluster_ref confirm_data_loss etcd_defragment etcd_restore
+    ignore_maintenance_windows kind kubernetes_upgrade node paused replace_control_plane rolling_reboot shutdown talos_upgrade);
 methods!(TalosOperationSpec: is_rollout new target);
-fields!(TalosOperationStatus: completed_at conditions failure_reason from_version last_retry machines observed_generation phase snapshot
-    stage started_at storage_baseline);
+fields!(TalosOperationStatus: completed_at conditions failure_reason findings from_version last_retry machines observed_generation phase
+    snapshot stage started_at storage_baseline);
 methods!(TalosOperationStatus: has_started);
 variants!(TalosRole: Admin Operator Reader);
 methods!(TalosRole: as_str);
 fields!(TalosStorageSpec: cluster_ref target volumes);
 fields!(TalosStorageStatus: conditions failed machines observed_generation provisioned waiting);
-fields!(TalosUpgrade: image max_unavailable no_drain power_cycle target version);
+fields!(TalosUpgrade: downgrade image max_unavailable no_drain power_cycle target version);
 fields!(TrialRecord: alone boot_id change endpoint_worked repairs started_at was_ready);
-fields!(TryRecord: address config_hash deadline failed network_hash recorded_at);
+fields!(TryRecord: address api_server config_hash deadline failed network_hash recorded_at);
+fields!(UnprovenChange: hash parts recorded_at replaces staged_on undone);
+fields!(UpcomingOperation: kind version);
 variants!(UpgradePolicy: Automatic Manual);
+methods!(UpsAddress: host name port server);
+variants!(UpsAddressError: Host Name Port);
 fields!(UserVolume: disk_selector encryption filesystem grow max_size min_size name);
-fields!(VolumeCheck: evacuates lost unknown was_schedulable);
+fields!(VolumeCheck: evacuates has_last_replica lost uncertain unknown was_schedulable);
 fields!(VolumeDestination: claim_name path);
 fields!(VolumeDiskSelector: expression);
 fields!(VolumeEncryption: key);
@@ -182,9 +194,9 @@ const _: fn(String, String) -> Acceptance = Acceptance::new;
 const _: fn(String) -> PatchSecretRef = PatchSecretRef::new;
 
 mod conditions {
-    use ichor_crds::conditions::{BOOTSTRAP_LOST, CILIUM, COMPLETE, ETCD_WIPED, FAILED, MANIFESTS_DIFFER, OVERDUE, PAUSED, READY,
-        RECONCILING, REMOVAL, SHUTDOWN, SNAPSHOT_MISSING, STALE, STALLED, STORE_IN_CLUSTER, UNMANAGED_NODES, UUID_MISMATCH, VERSIONS_DIFFER,
-        WAITING};
+    use ichor_crds::conditions::{BOOTSTRAP_LOST, CILIUM, COMPLETE, ETCD_WIPED, FAILED, HEALTHY, MAINS_POWER, MANIFESTS_DIFFER, OVERDUE,
+        PAUSED, READY, RECONCILING, REMOVAL, SHUTDOWN, SNAPSHOT_MISSING, STALE, STALLED, STORE_IN_CLUSTER, UNMANAGED_NODES, UUID_MISMATCH,
+        VERSIONS_DIFFER, WAITING};
 }
 
 mod conditions_access {
@@ -199,25 +211,29 @@ mod conditions_backup {
 
 mod conditions_cluster {
     use ichor_crds::conditions::cluster::{BOOTSTRAP_LOST, BUNDLE_DIFFERS, CILIUM_DIFFERS, CILIUM_INSTALLED, CILIUM_NOT_MANAGED,
-        CILIUM_PENDING, CONFLICT, HANDOVER_PLANNED, HANDOVER_UNCONFIRMED, MANIFESTS_DIFFER, PAUSED, READY, RESTORE_DELETED, RESTORING,
-        SECRETS_BUNDLE_UNAVAILABLE, VERSIONS_DIFFER};
+        CILIUM_PENDING, CONFLICT, HANDOVER_PLANNED, HANDOVER_UNCONFIRMED, MANIFESTS_DIFFER, ON_BATTERY, ON_MAINS, PAUSED, POWER_CUT, READY,
+        RESTORE_DELETED, RESTORING, SECRETS_BUNDLE_UNAVAILABLE, UPS_SILENT, VERSIONS_DIFFER};
+}
+
+mod conditions_health {
+    use ichor_crds::conditions::health::{HEALTHY, NOT_KNOWN, NOT_RUNNING, UNHEALTHY, UNREACHABLE};
 }
 
 mod conditions_machine {
     use ichor_crds::conditions::machine::{APPLIED, APPLY_FAILED, AWAITING_ACCEPTANCE, AWAITING_APPROVAL, AWAITING_BOOTSTRAP,
-        AWAITING_CONTROL_PLANE, BOOTSTRAPPING, BOOTSTRAP_LOST, BUNDLE_DIFFERS, CLUSTER_LOCK_HELD, CLUSTER_NOT_FOUND, CLUSTER_SHUTTING_DOWN,
-        CLUSTER_TRANSITIONING, CONFIG_DIFF_FAILED, CONFLICT, CONTROL_PLANE_OVER_CAP, CONVERGED, CURRENT_CONFIG_UNAVAILABLE, DRAINING,
-        DRAIN_BLOCKED, DRIFT_CORRECTED, DRY_RUN_FAILED, EXISTING_CLUSTER, HEALTH_CHECK_FAILED, IDENTITY_MISMATCH, INSTALLING,
-        INSTALL_DISK_REFUSED, INSTALL_TIME_ONLY_CHANGE, JOINING, MAINTENANCE_CERTIFICATE_CHANGED, NETWORK_TRY_FAILED, NODE_DRIFTED,
-        NOT_RUNNING, OPERATION_IN_PROGRESS, OUTSIDE_WINDOW, PAUSED, REBOOTING, REBOOT_REQUIRED, RECORDED_NOT_OBSERVED, REJECTED,
-        RENDER_FAILED, RESTORE_DELETED, SECRETS_BUNDLE_UNAVAILABLE, TALOS_CLIENT_NOT_CONFIGURED, TALOS_CONNECT_FAILED, TALOS_WARNING,
-        TRYING_NETWORK, UNHEALTHY, UNSUPPORTED_TALOS_VERSION};
+        AWAITING_CONTROL_PLANE, BOOTSTRAPPING, BOOTSTRAP_LOST, BUNDLE_DIFFERS, CHANGE_UNDONE, CLUSTER_LOCK_HELD, CLUSTER_NOT_FOUND,
+        CLUSTER_SHUTTING_DOWN, CLUSTER_TRANSITIONING, CONFIG_DIFF_FAILED, CONFLICT, CONTROL_PLANE_OVER_CAP, CONVERGED,
+        CURRENT_CONFIG_UNAVAILABLE, DRAINING, DRAIN_BLOCKED, DRIFT_CORRECTED, DRY_RUN_FAILED, EXISTING_CLUSTER, HEALTH_CHECK_FAILED,
+        IDENTITY_MISMATCH, INSTALLING, INSTALL_DISK_REFUSED, INSTALL_TIME_ONLY_CHANGE, JOINING, MAINTENANCE_CERTIFICATE_CHANGED,
+        NETWORK_TRY_FAILED, NODE_DRIFTED, NOT_RUNNING, OPERATION_IN_PROGRESS, OUTSIDE_WINDOW, PAUSED, REBOOTING, REBOOT_REQUIRED,
+        RECORDED_NOT_OBSERVED, REJECTED, RENDER_FAILED, RESTORE_DELETED, SECRETS_BUNDLE_UNAVAILABLE, TALOS_CLIENT_NOT_CONFIGURED,
+        TALOS_CONNECT_FAILED, TALOS_WARNING, TRYING_API_SERVER, TRYING_NETWORK, UNHEALTHY, UNSUPPORTED_TALOS_VERSION};
 }
 
 mod conditions_operation {
-    use ichor_crds::conditions::operation::{APPLYING_MANIFESTS, AWAITING_SNAPSHOT, CLEANING_UP, COMPLETED, COPIED, DATA_LOSS_UNCONFIRMED,
-        DEFRAGMENTING, EVACUATING, IN_PROGRESS, LEAVING_ETCD, PAUSED, POWERING_OFF, RESTORING, ROTATING, SHUTTING_DOWN, SHUT_DOWN,
-        STEP_FAILED, UPGRADING};
+    use ichor_crds::conditions::operation::{APPLYING_MANIFESTS, AWAITING_SNAPSHOT, AWAITING_UPS, CLEANING_UP, COMPLETED, COPIED,
+        DATA_LOSS_UNCONFIRMED, DEFRAGMENTING, EVACUATING, FINDING_UNCONFIRMED, IN_PROGRESS, LEAVING_ETCD, PAUSED, POWERING_OFF, QUEUED,
+        RESTORING, ROTATING, SHUTDOWN_INCOMPLETE, SHUTTING_DOWN, SHUT_DOWN, STEP_FAILED, UPGRADING, WITHDRAWN};
 }
 
 mod conditions_reclaim {

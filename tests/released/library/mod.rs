@@ -1,4 +1,7 @@
-//! The public items of the released libraries. This module does not compile if one of them is gone.
+//! The public items of the released libraries. This module does not compile if one of them is gone, or if an exhaustive struct, enum or
+//! variant gains a member. Either would break the programs of users, so undo the change, and do not edit these lists.
+//!
+//! `, ..` marks a type that was released as `non_exhaustive` or with a private field. Only such a type may grow.
 
 #![allow(
     deprecated,
@@ -7,11 +10,19 @@
 )]
 
 macro_rules! fields {
-    ($type:ty: $($name:ident)*) => { const _: fn(&$type) = |it| { $(let _ = &it.$name;)* }; };
+    ($type:ty, ..: $($name:tt)*) => { const _: fn(&$type) = |value| { $(let _ = &value.$name;)* }; };
+    ($type:ident $(<$argument:tt>)?: $($name:tt)*) => {
+        const _: fn(&$type $(<$argument>)?) = |$type { $($name: _),* }| {};
+    };
 }
 
 macro_rules! variants {
-    ($type:ident: $($name:ident)*) => { const _: () = { use $type::{$($name),*}; }; };
+    ($type:ident, ..: $($name:ident $(($($field:tt)*))?)*) => {
+        const _: fn(&$type) -> bool = |value| matches!(value, $($type::$name { $($($field: _),*)? })|*);
+    };
+    ($type:ident $(<$argument:tt>)?: $($name:ident $(($($field:tt)*))?)*) => {
+        const _: fn(&$type $(<$argument>)?) = |value| match value { $($type::$name { $($($field: _),*)? })|* => {} };
+    };
 }
 
 /// Also for constants.
