@@ -4,6 +4,7 @@ use super::conditions::if_true;
 use super::error::{ActionError, bounded};
 use super::find::machines_of;
 use super::object::{merge, siblings};
+use ichor_core::config::lifetime::Lifetime;
 use ichor_core::support::version::{Minor, NEWEST_TALOS};
 use ichor_crds::conditions::READY;
 use ichor_crds::{Acceptance, RiskyChange, TalosCluster, TalosMachine};
@@ -23,17 +24,15 @@ pub struct Pending {
 }
 
 impl Pending {
-    /// Reads the changes from the statuses of the machines. Earlier entries are dropped, unless a machine or a policy may still need them.
+    /// Reads the changes from the statuses of the machines. Earlier entries are dropped, unless they are standing, or a machine may still need them.
     pub fn of<'a>(
         cluster: &TalosCluster,
         machines: impl IntoIterator<Item = &'a TalosMachine>,
     ) -> Self {
         let accepted = &cluster.spec.accept;
         let (mut changes, mut accept) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
-        let is_lasting = |entry: &&Acceptance| {
-            entry.is_for_operations() || entry.setting == Acceptance::UNTESTED_TALOS
-        };
-        accept.extend(accepted.iter().filter(is_lasting).cloned());
+        let is_standing = |entry: &&Acceptance| Lifetime::of(entry) == Lifetime::Standing;
+        accept.extend(accepted.iter().filter(is_standing).cloned());
         for machine in machines.into_iter().filter(|it| it.is_approved()) {
             let awaited = machine.status.iter().flat_map(|it| &it.awaiting_acceptance);
             for change in awaited.clone() {
@@ -108,7 +107,7 @@ pub fn describe(change: &RiskyChange) -> String {
             "{setting}: new control planes cannot hold {value}, so the endpoint is down when the others are"
         ),
         Acceptance::TRY_AGAIN => {
-            format!("{setting}: the network change that was reverted is tried again ({value})")
+            format!("{setting}: the change that was reverted or undone is sent again ({value})")
         }
         Acceptance::NEXT_BOOT => format!(
             "{setting}: another configuration is saved for the next boot, and is replaced by the running one"
@@ -181,7 +180,7 @@ mod tests {
         let cluster = json!({"metadata": {}, "spec": {
             "endpoint": "https://10.5.0.3:6443", "talosVersion": "v1.14.0", "kubernetesVersion": "v1.37.0",
             "secretsBundleRef": {"name": "prod"}, "kubernetesAccess": "self",
-            "accept": [{"setting": "cni", "value": "none"}, {"setting": "hostname", "value": "old"}],
+            "accept": [{"setting": "cni", "value": "none"}, {"setting": "hostname", "value": "old"}, {"setting": "withoutVIP", "value": "10.5.0.9"}],
         }});
         let cluster: TalosCluster = serde_json::from_value(cluster).expect("a cluster");
         let waits = json!({"awaitingAcceptance": [
@@ -193,10 +192,14 @@ mod tests {
         for (third, want, dropped) in [
             (
                 ready,
-                vec!["cni", "endpoint"],
+                vec!["cni", "endpoint", "withoutVIP"],
                 vec![Acceptance::new("hostname", "old")],
             ),
-            (json!({}), vec!["cni", "endpoint", "hostname"], vec![]),
+            (
+                json!({}),
+                vec!["cni", "endpoint", "hostname", "withoutVIP"],
+                vec![],
+            ),
         ] {
             let machines = [("b", &waits), ("a", &waits), ("c", &third)];
             let machines = machines.map(|(name, status)| machine(name, status));

@@ -6,6 +6,7 @@ pub mod etcd_quota;
 pub mod fleet;
 pub mod image;
 pub mod install_settings;
+pub mod lifetime;
 pub mod migrate;
 pub mod parts;
 pub mod patch_text;
