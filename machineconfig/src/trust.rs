@@ -1,7 +1,8 @@
 //! The CAs from which a machine issues certificates, and those that it accepts, wherever a contract has them.
 
-use crate::Config;
+use crate::limits::MAX_NODES;
 use crate::schema::MAIN;
+use crate::{Config, yaml};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use ichor_crds::ClusterCa;
@@ -20,6 +21,37 @@ pub struct Trust {
 }
 
 impl Trust {
+    /// Reads only the certificates of an API from a configuration, even if [`Config::parse`] refuses its other settings. `None` if the text is
+    /// not YAML, or has no such certificate.
+    pub fn read(configuration: &str, ca: ClusterCa) -> Option<Self> {
+        let nodes = yaml::parse(configuration, MAX_NODES).ok()?;
+        let documents: Vec<Value> = nodes.iter().map(yaml::Node::to_value).collect();
+        let is_own =
+            |document: &&Value| ca == ClusterCa::Kubernetes && document["kind"] == DOCUMENT;
+        let is_main = |document: &&Value| document.is_object() && document["kind"].is_null();
+        let own = documents.iter().find(is_own);
+        Self::in_document(own.or_else(|| documents.iter().find(is_main))?, ca)
+    }
+
+    fn in_document(document: &Value, ca: ClusterCa) -> Option<Self> {
+        let mut all: Vec<String> = if document["kind"] == DOCUMENT {
+            let all = std::iter::once(&document["issuingCA"]["cert"])
+                .chain(list(&document["acceptedCAs"]));
+            all.filter_map(|it| it.as_str().map(str::to_owned))
+                .collect()
+        } else {
+            let fields = &document[section(ca)];
+            let all = std::iter::once(&fields["ca"]).chain(list(&fields["acceptedCAs"]));
+            all.filter_map(|it| decoded(&it["crt"])).collect()
+        };
+        // In the document of a worker, the first accepted CA stands for the issuing one.
+        let issuing = (!all.is_empty()).then(|| all.remove(0))?;
+        Some(Self {
+            issuing,
+            accepted: all,
+        })
+    }
+
     /// Whether a CA is the issuing one, or an accepted one.
     pub fn has(&self, certificate: &str) -> bool {
         let mut all = std::iter::once(&self.issuing).chain(&self.accepted);
@@ -42,23 +74,7 @@ impl Config {
     /// Returns the certificates of an API; `None` if it has none.
     pub fn trust(&self, ca: ClusterCa) -> Option<Trust> {
         let document = self.documents.get(self.place(ca)?)?;
-        let mut all: Vec<String> = if document.kind() == DOCUMENT {
-            let fields = &document.value;
-            let all =
-                std::iter::once(&fields["issuingCA"]["cert"]).chain(list(&fields["acceptedCAs"]));
-            all.filter_map(|it| it.as_str().map(str::to_owned))
-                .collect()
-        } else {
-            let fields = &document.value[section(ca)];
-            let all = std::iter::once(&fields["ca"]).chain(list(&fields["acceptedCAs"]));
-            all.filter_map(|it| decoded(&it["crt"])).collect()
-        };
-        // In the document of a worker, the first accepted CA stands for the issuing one.
-        let issuing = (!all.is_empty()).then(|| all.remove(0))?;
-        Some(Trust {
-            issuing,
-            accepted: all,
-        })
+        Trust::in_document(&document.value, ca)
     }
 
     /// Replaces the certificates of an API. `key` is that of the issuing CA, and only replaces a key: a worker gets none.
@@ -152,6 +168,31 @@ mod tests {
 
     fn pem(name: &str) -> String {
         format!("-----BEGIN CERTIFICATE-----\n{name}\n-----END CERTIFICATE-----\n")
+    }
+
+    #[test]
+    fn the_cas_are_read_beside_a_setting_of_the_wrong_type() {
+        for contract in CONTRACTS {
+            for is_control_plane in [false, true] {
+                for ca in ClusterCa::ALL {
+                    let trust = Trust {
+                        issuing: pem("new"),
+                        accepted: vec![pem("old")],
+                    };
+                    let mut config = sample(contract, is_control_plane).expect("a sample");
+                    config.set_trust(ca, &trust, "key");
+                    let text = format!(
+                        "---\n---\n{}---\napiVersion: v1alpha1\nkind: KmsgLogConfig\nname: a\nurl: [1]\n",
+                        config.to_yaml()
+                    );
+                    assert!(Config::parse(&text).is_err());
+                    assert_eq!(Trust::read(&text, ca), Some(trust), "{contract} {ca}");
+                }
+            }
+        }
+        for text in ["", "cluster: [", "cluster: {ca: 1}"] {
+            assert_eq!(Trust::read(text, ClusterCa::Kubernetes), None, "{text}");
+        }
     }
 
     #[test]

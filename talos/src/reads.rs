@@ -105,12 +105,19 @@ impl Connection {
     /// The configuration that the node runs, as it was sent; `None` without one. It contains secrets and requires
     /// os:admin.
     pub async fn configuration(&self) -> Result<Option<String>, TalosError> {
-        Ok(self.versioned_configuration().await?.map(|(text, _)| text))
+        Ok(self
+            .configuration_with("v1alpha1")
+            .await?
+            .map(|(text, _)| text))
     }
 
     /// The same with its version, which starts again at each boot, and grows with each change.
     pub async fn versioned_configuration(&self) -> Result<Option<(String, u64)>, TalosError> {
-        self.configuration_with("v1alpha1").await
+        let Some((text, version)) = self.configuration_with("v1alpha1").await? else {
+            return Ok(None);
+        };
+        let version = version.ok_or_else(|| self.invalid_answer(CONFIGURATION.name))?;
+        Ok(Some((text, version)))
     }
 
     /// The configuration with which the node boots the next time. After [`ApplyMode::Staged`](crate::ApplyMode::Staged), it
@@ -122,7 +129,10 @@ impl Connection {
             .map(|(text, _)| text))
     }
 
-    async fn configuration_with(&self, id: &str) -> Result<Option<(String, u64)>, TalosError> {
+    async fn configuration_with(
+        &self,
+        id: &str,
+    ) -> Result<Option<(String, Option<u64>)>, TalosError> {
         let Some(resource) = self
             .resource(CONFIGURATION, id, CONFIGURATION_LIMIT)
             .await?
@@ -137,7 +147,7 @@ impl Connection {
             .map_err(|fault| self.undecodable(CONFIGURATION, &fault))?;
         let text = String::from_utf8(spec.yaml_marshalled)
             .map_err(|_| self.invalid_answer(CONFIGURATION.name))?;
-        Ok(Some((text, version.unwrap_or_default())))
+        Ok(Some((text, version)))
     }
 
     /// The configured type of the node.

@@ -6,7 +6,6 @@ use crate::access::credential;
 use crate::access::keychain::{part, wanted};
 use crate::actions::config::read_keychain;
 use crate::actions::error::{ActionError, bounded};
-use crate::runtime::clock;
 use anyhow::{Context as _, Result, ensure};
 use futures::future::join_all;
 use ichor_certs::SecretsBundle;
@@ -15,8 +14,8 @@ use ichor_certs::keys::certificates;
 use ichor_core::backup::restored::{NEWER_CAS_KEY, NewerCas, newer_cas_secret};
 use ichor_core::config::rotation::after_restore;
 use ichor_crds::{BUNDLE_KEY, ClusterCa, MachineRole, NodeAddress, TalosCluster, TalosMachine};
-use ichor_machineconfig::Config;
-use ichor_talos::{Connection, Dialer};
+use ichor_machineconfig::Trust;
+use ichor_talos::Dialer;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt as _};
@@ -47,7 +46,7 @@ pub(super) async fn not_reached(
             .connect(address.ip(), &credential(bundle).ok()?)
             .await
             .ok()?;
-        Config::parse(&connection.configuration().await.ok()??).ok()
+        connection.configuration().await.ok()?
     };
     let read = async |address| match read_with(address, &saved.bundle).await {
         None => read_with(address, &older).await,
@@ -64,7 +63,8 @@ pub(super) async fn not_reached(
     let configs: Vec<_> = configs.into_iter().flatten().collect();
     let is_older = |ca: &ClusterCa| {
         CaPair::read(text, part(*ca)).is_ok_and(|old| {
-            let issues = |config: &Config| config.trust(*ca).is_some_and(|it| old.is(&it.issuing));
+            let issues =
+                |config: &String| Trust::read(config, *ca).is_some_and(|it| old.is(&it.issuing));
             !configs.is_empty() && configs.iter().all(issues)
         })
     };
@@ -72,20 +72,20 @@ pub(super) async fn not_reached(
     all.map(|it| it.field().to_owned()).collect()
 }
 
-/// Fails if a machine has another Kubernetes CA. The connection proves that it accepts the Talos CA.
-pub(super) async fn check(
-    saved: &Saved,
+/// Fails if the configuration of a machine has another Kubernetes CA. The connection has proved that it accepts the Talos CA. If the CA cannot
+/// be read, returns a warning that a person must confirm.
+pub(super) fn check(
+    bundle: &SecretsBundle,
     address: NodeAddress,
-    connection: &Connection,
-) -> Result<()> {
-    let config = connection
-        .configuration()
-        .await?
-        .and_then(|it| Config::parse(&it).ok());
-    let Some(runs) = config.and_then(|it| it.trust(ClusterCa::Kubernetes)) else {
-        return Ok(());
+    config: Option<&str>,
+    now: jiff::Timestamp,
+) -> Result<Option<String>> {
+    let Some(runs) = config.and_then(|text| Trust::read(text, ClusterCa::Kubernetes)) else {
+        return Ok(Some(format!(
+            "Ichor cannot read the Kubernetes CA of {address}, so it does not know whether the secrets of this restore fit. {REMEDY}. --yes does not confirm this"
+        )));
     };
-    let ca = saved.bundle.kubernetes_ca(clock::now())?;
+    let ca = bundle.kubernetes_ca(now)?;
     let issuing = certificates(runs.issuing.as_bytes());
     let is_trusted = ca
         .trusted_der()
@@ -94,7 +94,7 @@ pub(super) async fn check(
         is_trusted && runs.has(&ca.certificate_pem()),
         "{address} has another Kubernetes CA than the secrets of this restore, so nothing was wiped. {REMEDY}"
     );
-    Ok(())
+    Ok(None)
 }
 
 /// Leaves the CAs of a control plane for each Ichor in the restored cluster that manages it with older ones.
@@ -128,12 +128,11 @@ pub(super) async fn hand_over(
     let connection = dialer
         .connect(address.ip(), &credential(&saved.bundle)?)
         .await?;
-    let config = connection
-        .configuration()
-        .await?
-        .and_then(|it| Config::parse(&it).ok());
+    let config = connection.configuration().await?;
     for cluster in &clusters {
-        if let Some(secret) = Box::pin(secret_for(client, cluster, saved, config.as_ref())).await? {
+        if let Some(secret) =
+            Box::pin(secret_for(client, cluster, saved, config.as_deref())).await?
+        {
             let secrets: Api<Secret> =
                 Api::namespaced(client.clone(), &cluster.namespace().unwrap_or_default());
             let (name, how) = (
@@ -155,7 +154,7 @@ async fn secret_for(
     client: &Client,
     cluster: &TalosCluster,
     saved: &Saved,
-    config: Option<&Config>,
+    config: Option<&str>,
 ) -> Result<Option<Secret>> {
     // Without its bundle, the cluster needs a person anyway.
     let keychain = match read_keychain(client, cluster).await {
@@ -170,7 +169,7 @@ async fn secret_for(
         let own = CaPair::read(&saved.text, part(ca))?;
         file = own.put_into(file.as_bytes(), None)?.to_string();
         if let Some((runs, in_bundle)) = config
-            .and_then(|it| it.trust(ca))
+            .and_then(|text| Trust::read(text, ca))
             .zip(keychain.in_bundle(ca).ok())
             && let Some(record) =
                 after_restore(&wanted(ca, (&own, &name), &in_bundle, restored), &runs)
@@ -188,4 +187,35 @@ async fn secret_for(
     })?;
     let secret = json!({"metadata": {"name": name}, "stringData": {BUNDLE_KEY: file, NEWER_CAS_KEY: record}});
     Ok(Some(serde_json::from_value(secret)?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_configuration_that_cannot_be_parsed_does_not_pass_the_check() -> Result<()> {
+        let golden = ichor_ground::paths::workspace().join("machineconfig/tests/golden");
+        let bundle = SecretsBundle::parse(&std::fs::read(golden.join("v1.13/secrets.yaml"))?)?;
+        let unparsable = |contract: &str| {
+            let text =
+                std::fs::read_to_string(golden.join(contract).join("controlplane-default.yaml"))?;
+            let text = text.replace("debug: false", "debug: [1]");
+            ensure!(ichor_machineconfig::Config::parse(&text).is_err());
+            Ok(text)
+        };
+        let address = "10.5.0.2".parse()?;
+        let now = "2027-01-01T00:00:00Z".parse()?;
+        assert_eq!(
+            check(&bundle, address, Some(&unparsable("v1.13")?), now)?,
+            None
+        );
+        let other = check(&bundle, address, Some(&unparsable("v1.14")?), now);
+        assert!(other.is_err_and(|error| error.to_string().contains("another Kubernetes CA")));
+        for unread in [None, Some("cluster: [")] {
+            let warning = check(&bundle, address, unread, now)?.context("no warning")?;
+            assert!(warning.contains("cannot read the Kubernetes CA of 10.5.0.2"));
+        }
+        Ok(())
+    }
 }

@@ -81,6 +81,8 @@ pub struct Recovery {
     pub candidates: Vec<Candidate>,
     /// Whether an earlier run has begun.
     pub has_begun: bool,
+    /// Warnings about checks without a result, which a person has to confirm.
+    pub unchecked: Vec<String>,
     /// What it wipes, unless it has begun.
     wipe: Option<Wipe>,
     folder: StateFolder,
@@ -176,11 +178,13 @@ impl Recovery {
         };
         let (snapshot, _) = snapshot.keep(&copy).await?;
         let (has_begun, mut candidates, mut wipe) = (earlier.is_some(), Vec::new(), None);
+        let mut unchecked = Vec::new();
         let state = if let Some(state) = earlier {
             state
         } else {
             let found = Box::pin(survey(&dialer, &saved, &request)).await?;
             wipe = Some(found.wipe);
+            unchecked = found.unchecked;
             let successions;
             (successions, candidates) = found.newcomers.into_iter().unzip();
             let operation = new_restore(&found.cluster.name_any(), "", ("", &snapshot.name), None);
@@ -203,6 +207,7 @@ impl Recovery {
             snapshot,
             candidates,
             has_begun,
+            unchecked,
             wipe,
             folder,
             state,

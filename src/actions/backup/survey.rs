@@ -7,6 +7,7 @@ use super::request::Request;
 use crate::access::{Maintenance, Probe, add_to_restore, credential, machine_identity};
 use crate::actions::config::ClusterObjects;
 use crate::actions::init::{Candidate, patiently};
+use crate::runtime::clock;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use futures::future::join_all;
 use ichor_core::cluster::vip;
@@ -30,6 +31,8 @@ pub(super) struct Survey {
     pub gone: Vec<String>,
     /// What the restore wipes.
     pub wipe: Wipe,
+    /// Warnings about machines whose CA could not be checked.
+    pub unchecked: Vec<String>,
 }
 
 /// A machine that accepts the certificate of the cluster.
@@ -122,7 +125,7 @@ pub(super) async fn survey(dialer: &Dialer, saved: &Saved, request: &Request) ->
         .iter()
         .filter_map(address_of)
         .chain(request.workers.iter().copied());
-    check_cas(dialer, saved, &members, witnesses.collect()).await?;
+    let unchecked = check_cas(dialer, saved, &members, witnesses.collect()).await?;
 
     let cluster = match (&saved.objects, members.first()) {
         (Some(objects), _) => objects.cluster.clone(),
@@ -187,22 +190,25 @@ pub(super) async fn survey(dialer: &Dialer, saved: &Saved, request: &Request) ->
         machines,
         newcomers,
         wipe,
+        unchecked,
         gone: old.iter().map(TalosMachine::name_any).collect(),
     })
 }
 
-/// Fails if the cluster has other CAs than the restore. If no control plane is left, the workers show that.
+/// Fails if the cluster has other CAs than the restore. If no control plane is left, the workers show that. Returns a warning for
+/// each machine whose CA cannot be read.
 async fn check_cas(
     dialer: &Dialer,
     saved: &Saved,
     members: &[(NodeAddress, Member)],
     workers: Vec<NodeAddress>,
-) -> Result<()> {
+) -> Result<Vec<String>> {
+    let mut unchecked = Vec::new();
     for (address, member) in members {
-        newer_cas::check(saved, *address, &member.connection).await?;
+        unchecked.extend(check_ca(saved, *address, member).await?);
     }
     if !members.is_empty() {
-        return Ok(());
+        return Ok(unchecked);
     }
     let read = join_all(
         workers
@@ -212,7 +218,7 @@ async fn check_cas(
     .await;
     let mut read = workers.iter().zip(read);
     if let Some((address, worker)) = read.find_map(|(address, it)| Some((address, it.ok()?))) {
-        return newer_cas::check(saved, *address, &worker.connection).await;
+        return check_ca(saved, *address, &worker).await.map(Vec::from_iter);
     }
     let probes = join_all(workers.iter().map(|it| Box::pin(patiently(dialer, *it)))).await;
     match workers
@@ -223,8 +229,13 @@ async fn check_cas(
         Some((address, _)) => bail!(
             "worker {address} does not accept the secrets of this cluster. {REMEDY}. If it has left the cluster, switch it off"
         ),
-        None => Ok(()),
+        None => Ok(unchecked),
     }
+}
+
+async fn check_ca(saved: &Saved, address: NodeAddress, member: &Member) -> Result<Option<String>> {
+    let config = member.connection.configuration().await?;
+    newer_cas::check(&saved.bundle, address, config.as_deref(), clock::now())
 }
 
 /// Fails if a control plane runs that is not `listed`. It may be one of the `others`, or one that the `members` have discovered.

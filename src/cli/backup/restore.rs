@@ -224,7 +224,7 @@ async fn directly(args: &RestoreArgs, location: Location) -> Result<Outcome> {
             .as_ref()
             .and_then(|it| Some(it.taken_at.as_ref()?.0)),
     )
-    .unless(args.yes);
+    .unless(args.yes && recovery.unchecked.is_empty());
     plan.rows = vec![
         row("endpoint", visible(&cluster.spec.endpoint)),
         rows::list("wiped", control_planes),
@@ -243,11 +243,12 @@ async fn directly(args: &RestoreArgs, location: Location) -> Result<Outcome> {
     }));
     dialogue.screen.print(&operation::about(&plan))?;
     let loss = Box::pin(recovery.data_loss()).await;
-    let loss: Vec<_> = loss
+    let warnings: Vec<_> = loss
         .into_iter()
+        .chain(recovery.unchecked.clone())
         .map(|it| Line::step(Label::Warning, it))
         .collect();
-    dialogue.screen.print(&loss)?;
+    dialogue.screen.print(&warnings)?;
     if args.start.dry_run {
         return Ok(Outcome::Done);
     }
