@@ -1,5 +1,6 @@
-# Save this as .sops.yaml in the root of your repository, with the public key from age-keygen. Names stay readable.
+# Save this as .sops.yaml in the root of your repository, with the public key from age-keygen.
+# It encrypts every value except those that identify a Secret, so it also protects a secrets bundle, a talosconfig or a machine configuration.
+# The common rule "encrypted_regex: ^(data|stringData)$" leaves all keys of such files readable.
 creation_rules:
-- path_regex: secrets.*\.yaml$
-  encrypted_regex: ^(data|stringData)$
+- unencrypted_regex: ^(apiVersion|kind|metadata|type)$
   age: age1replacewithyourpublickey

@@ -12,6 +12,7 @@ pub(super) fn text(cluster: &TalosCluster, sections: &[String]) -> String {
         "# Cluster {}
 
 **These files have the keys of the cluster, and are not encrypted.** Encrypt them, for example with SOPS, before you commit or copy them.
+A SOPS rule with `encrypted_regex: ^(data|stringData)$` leaves their keys readable.
 
 | file | content |
 |---|---|

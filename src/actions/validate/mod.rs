@@ -6,6 +6,7 @@ mod files;
 mod load;
 mod machines;
 mod report;
+mod secrecy;
 mod single;
 mod skipped;
 #[cfg(test)]

@@ -2,16 +2,15 @@
 
 use super::document;
 use super::report::{Problem, Severity};
+use super::secrecy::{self, MISSED_BY_SOPS, NOT_ENCRYPTED, is_encrypted};
 use ichor_crds::GROUP;
 use serde_json::Value;
-
-const NOT_ENCRYPTED: &str = "these secrets are not encrypted; do not commit them like this";
 
 const OPEN_KEY: &str = "this private key is not encrypted; keep it outside the repository";
 
 /// Whether a warning says only that something is not encrypted.
 pub(super) fn is_about_secrecy(warning: &str) -> bool {
-    [NOT_ENCRYPTED, OPEN_KEY].contains(&warning)
+    [NOT_ENCRYPTED, MISSED_BY_SOPS, OPEN_KEY].contains(&warning)
 }
 
 /// Whether a document is an object of Ichor that can be checked.
@@ -21,6 +20,9 @@ pub(super) fn is_checked(value: &Value) -> bool {
 
 /// Returns the warning about a document that is not checked.
 pub(super) fn warning(value: &Value) -> Option<&'static str> {
+    if let Some(text) = secrecy::warning(value) {
+        return Some(text);
+    }
     if value.get("sops").is_some() {
         // SOPS encrypts only values. A file that it treats as binary becomes one value.
         let is_opaque = value["kind"].is_null() && value["data"].is_string();
@@ -28,9 +30,6 @@ pub(super) fn warning(value: &Value) -> Option<&'static str> {
             |it: &Value| is_own(it) || (is_encrypted(&it["apiVersion"]) && has_own_spec(it));
         return (is_opaque || contains(value, &is_object))
             .then_some("this object is encrypted, so it is not checked; encrypt only Secrets");
-    }
-    if has_secrets(value) {
-        return Some(NOT_ENCRYPTED);
     }
     if contains(value, &|it| is_own(it) && it["spec"].is_object()) {
         return Some(if value.is_array() {
@@ -54,14 +53,10 @@ pub(super) fn warning(value: &Value) -> Option<&'static str> {
 /// Finds a secret in a file that is not checked.
 pub(super) fn find_secret(text: &str) -> Option<Problem> {
     let in_document = || {
-        let document = document::read(text)
-            .flatten()
-            .find(|it| has_secrets(&it.value))?;
-        Some(Problem::new(
-            Severity::Warning,
-            document.line(""),
-            NOT_ENCRYPTED,
-        ))
+        document::read(text).flatten().find_map(|document| {
+            let warning = secrecy::warning(&document.value)?;
+            Some(Problem::new(Severity::Warning, document.line(""), warning))
+        })
     };
     find_private_key(text).or_else(in_document)
 }
@@ -109,27 +104,6 @@ fn has_own_spec(value: &Value) -> bool {
     let fields = ["clusterRef", "secretsBundleRef", "credentialSecretRef"];
     let spec = &value["spec"];
     fields.iter().any(|it| spec.get(it).is_some()) || spec["identity"].get("uuid").is_some()
-}
-
-fn is_encrypted(value: &Value) -> bool {
-    value.as_str().is_some_and(|it| it.starts_with("ENC["))
-}
-
-/// Recognises a Secret, a secrets bundle, a machine configuration, a talosconfig and a kubeconfig, unless SOPS has encrypted them.
-fn has_secrets(value: &Value) -> bool {
-    let mut contexts = value["contexts"]
-        .as_object()
-        .into_iter()
-        .flat_map(|it| it.values());
-    let mut users = value["users"].as_array().into_iter().flatten();
-    let is_secret =
-        value["kind"] == "Secret" && (value["data"].is_object() || value["stringData"].is_object());
-    let has_keys = value["certs"]["os"]["key"].is_string()
-        || value["machine"]["token"].is_string()
-        || contexts.any(|it| it["key"].is_string())
-        || users
-            .any(|it| it["user"]["client-key-data"].is_string() || it["user"]["token"].is_string());
-    (is_secret || has_keys) && value.get("sops").is_none()
 }
 
 /// Whether the value, or one inside it, passes the test. The parser has limited the depth.

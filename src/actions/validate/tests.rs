@@ -184,7 +184,18 @@ async fn other_files_are_skipped_and_secrets_are_named_but_not_shown() {
     let secret = "apiVersion: v1\nkind: Secret\nstringData: {bundle: hunter2}\n";
     for (other, want) in [
         (secret, &[("patch:1 Warning", "not encrypted")][..]),
-        (&format!("{secret}sops: {{mac: x}}"), &[]),
+        (
+            &format!("{secret}sops: {{mac: x}}"),
+            &[("patch:1 Warning", "although SOPS")],
+        ),
+        (
+            "kind: Secret\ndata: {bundle: 'ENC[AES256_GCM,data:a]'}\nsops: {mac: x}",
+            &[],
+        ),
+        (
+            "certs: {os: {key: hunter2}}\nsops: {mac: x}",
+            &[("patch:1 Warning", "although SOPS")],
+        ),
         (
             "certs: {os: {key: hunter2}}",
             &[("patch:1 Warning", "not encrypted")],
@@ -229,7 +240,7 @@ async fn a_document_that_is_not_checked_gets_a_warning() {
         (format!("{encrypted}spec: {{clusterRef: {{name: x}}}}"), Some("encrypt only Secrets")),
         (format!("{encrypted}spec: {{secretsBundleRef: {{name: x}}}}"), Some("encrypt only Secrets")),
         (r#"{"data": "ENC[AES256_GCM,data:a]", "sops": {}}"#.to_owned(), Some("encrypt only Secrets")),
-        (format!("{encrypted}stringData: {{bundle: x}}"), None),
+        (format!("{encrypted}stringData: {{bundle: 'ENC[AES256_GCM,data:c]'}}"), None),
         (format!("[{patch}]"), Some("kubectl refuses objects in an array")),
         (format!("- {patch}"), Some("kubectl refuses objects in an array")),
         (format!("items: [{patch}]"), Some("is nested")),

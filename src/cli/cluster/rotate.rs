@@ -82,10 +82,11 @@ pub async fn rotate(args: &RotateArgs) -> anyhow::Result<Outcome> {
     let (bundle, kubeconfig) = rotation.write(&folder)?;
     rotation.store(&client).await?;
     let stored = format!(
-        "Secret {} has the new CAs, and {} is the new secrets bundle. It is NOT ENCRYPTED: encrypt it, for example with SOPS, and let it replace \
-         the old one in Git when the rotation is completed",
+        "Secret {} has the new CAs, and {} is the new secrets bundle. It is NOT ENCRYPTED, and no manifest, so do not commit it. \
+         If Secret {} is in Git, put this file under its key \"bundle\" when the rotation is completed: docs/guides/rotate-cas.md#update-git",
         rotation.secret,
-        bundle.display()
+        bundle.display(),
+        cluster.spec.secrets_bundle_ref.name
     );
     screen.print(&[Line::step(Label::Done, stored)])?;
     if let Some(path) = kubeconfig {
