@@ -6,10 +6,12 @@ use crate::conformance::cluster::report_unchecked;
 use crate::conformance::release::Release;
 use anyhow::{Result, ensure};
 use ichor_ground::control_plane::requester;
+use ichor_ground::kubectl::CommandOutput;
 use ichor_ground::{ControlPlane, eventually};
 use serde_json::{Value, json};
 
 const ACCOUNT: &str = "system:serviceaccount:ichor-system:ichor-controller";
+const INVALID: &str = ": Invalid value: ";
 const KIND: &str = "MachineReclaim";
 
 /// Tries every row of docs/reference/admission.md with kubectl. If a CRD or a policy has the same rule, its message may come first.
@@ -20,10 +22,27 @@ pub async fn every_rule(ichor: &Release<'_>) -> Result<()> {
     fixtures::set_up(ichor.kubectl()).await?;
     let wrong = try_all(ichor.kubectl(), |row, output| {
         let webhook = refused(output, row.message);
-        webhook.or_else(|error| refused(output, row.first.ok_or(error)?))
+        webhook.or_else(|error| refused_first(output, row.first.ok_or(error)?))
     })
     .await?;
     ensure!(wrong.is_empty(), "{}", wrong.join("\n"));
+    Ok(())
+}
+
+/// Compares the field and Ichor's message. Between them, each release of Kubernetes shows the value, its type, or nothing.
+fn refused_first(output: &CommandOutput, expected: &str) -> Result<()> {
+    let Some((field, message)) = expected.split_once(INVALID) else {
+        return refused(output, expected);
+    };
+    let start = format!("{field}{INVALID}");
+    let mut errors = output
+        .err
+        .lines()
+        .filter_map(|line| line.split_once(&start));
+    ensure!(
+        !output.ok && errors.any(|(_, rest)| rest.contains(message)),
+        "expected a refusal of {field} with {message:?}, got {output:?}"
+    );
     Ok(())
 }
 

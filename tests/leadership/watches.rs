@@ -130,8 +130,17 @@ async fn every_cluster_gets_a_status(count: usize) -> Result<()> {
     })
     .await?;
     ensure!(leader.controller.leads().await?);
-    clusters
-        .delete_collection(&DeleteParams::default(), &many)
+    // The API server gives a request one minute, in which a busy machine cannot delete the whole collection.
+    let how = DeleteParams::default();
+    futures::stream::iter(0..count)
+        .map(async |number| {
+            clusters
+                .delete(&format!("many-{number}"), &how)
+                .await
+                .map(drop)
+        })
+        .buffer_unordered(16)
+        .try_collect::<()>()
         .await?;
     eventually("the deletion of the clusters", async || {
         Ok(clusters.list(&many).await?.items.is_empty().then_some(()))

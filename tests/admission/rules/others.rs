@@ -154,7 +154,7 @@ fn requests() -> Vec<Row> {
             create(json!({"approval": "Approved"})),
             "spec.approval: Forbidden: must be Pending on create; another person approves or denies the request",
         )
-        .first("spec.approval: Invalid value: \"Approved\": must be Pending on create; another person approves or denies the request"),
+        .first("spec.approval: Invalid value: must be Pending on create; another person approves or denies the request"),
         row(
             kind,
             "all other fields are immutable",
@@ -176,7 +176,8 @@ fn requests() -> Vec<Row> {
             as_is(),
             create(json!({"duration": "200h"})),
             "spec.duration: Invalid value: \"200h\": must be a duration from 10m to 168h in days, hours, minutes and seconds, such as 8h",
-        ),
+        )
+        .first("spec.duration: Invalid value: must be a duration from 10m to 168h in days, hours, minutes and seconds, such as 8h"),
         row(
             kind,
             "the certificate signing request must be valid",

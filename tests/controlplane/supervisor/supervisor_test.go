@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"syscall"
@@ -49,9 +50,15 @@ func TestTwoControlPlanes(t *testing.T) {
 func TestOneControlPlane(t *testing.T) {
 	plane := planetest.Start(t)
 
-	t.Run("all programs have version 1.37.2", func(t *testing.T) {
+	t.Run("client and server have the version of the selected Kubernetes", func(t *testing.T) {
+		printed, err := exec.Command(planetest.Built(t, "kube-apiserver"), "--version").Output()
+		// Without the flags of scripts/go-build, a compiled program calls itself v0.0.0.
+		selected := regexp.MustCompile(`v1\.\d+\.\d+`).FindString(string(printed))
+		if err != nil || selected == "" {
+			t.Fatalf("kube-apiserver --version printed %q: %v", printed, err)
+		}
 		version := plane.Kubectl(t, "version")
-		for _, line := range []string{"Client Version: v1.37.2", "Server Version: v1.37.2"} {
+		for _, line := range []string{"Client Version: " + selected, "Server Version: " + selected} {
 			if !strings.Contains(version, line) {
 				t.Errorf("%q is not in %q", line, version)
 			}

@@ -164,6 +164,8 @@ impl Proxy {
         let mute = Arc::clone(&muted);
         let task = tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
+                // As in the API server. Otherwise the end of each response would wait 40 ms for a delayed acknowledgement.
+                stream.set_nodelay(true).ok();
                 let (acceptor, client, gate) = (acceptor.clone(), client.clone(), gate.clone());
                 let mute = Arc::clone(&mute);
                 let mut cut = cut.clone();
