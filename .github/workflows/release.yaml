@@ -1,4 +1,4 @@
-# Publishes a tag such as v0.4.0: the files as a GitHub release, and the image and the chart in the repository's registry.
+# Publishes a tag such as v0.5.0: the files as a GitHub release, and the image and the chart in the repository's registry.
 name: release
 on:
   push: {tags: ["v*"]}

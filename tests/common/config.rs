@@ -5,6 +5,11 @@ use ichor_certs::bundle::{CaPair, Part};
 use ichor_crds::ClusterCa;
 use ichor_machineconfig::Config;
 
+/// The ID and the text of a schematic with the overlay of a board.
+pub const BOARD: &str = "ee21ef4a5ef808a9b7484cc0dda0f25075021691c8c09a276591eedb638ea1f9";
+pub const BOARD_TEXT: &str =
+    "overlay:\n    image: siderolabs/sbc-raspberrypi\n    name: rpi_generic\ncustomization: {}\n";
+
 /// Whether all images of Kubernetes have this version.
 pub fn runs_kubernetes(config: &str, version: &str) -> bool {
     let is_image = |line: &&str| line.contains("image:") && line.contains("/kube");

@@ -2,6 +2,7 @@
 
 use super::ground;
 use crate::cli::terminal::{check_order, check_output, run};
+use crate::common::config::{BOARD, BOARD_TEXT};
 use anyhow::{Result, ensure};
 use ichor_crds::conditions::VERSIONS_DIFFER;
 use ichor_crds::{OperationPhase, TalosCluster, TalosOperation};
@@ -12,9 +13,6 @@ use ichor_simulator::{ImageFactory, ImageSpec};
 use kube::Api;
 use serde_json::{Value, json};
 
-const BOARD: &str = "ee21ef4a5ef808a9b7484cc0dda0f25075021691c8c09a276591eedb638ea1f9";
-const BOARD_TEXT: &str =
-    "overlay:\n    image: siderolabs/sbc-raspberrypi\n    name: rpi_generic\ncustomization: {}\n";
 const LONGHORN: &str = "613e1592b2da41ae5e265e8789429f22e121aab91cb4deb6bc3c0b6262961245";
 
 /// An adopted cluster with a board's overlay on its control plane and its worker. The control plane uses Secure Boot. Their configurations name

@@ -1,7 +1,9 @@
 //! Lets the current controller finish the work that a release has left half-way, and checks the result.
 
+use super::site::Awaited;
 use super::stored::{Cluster, api, name};
 use super::{longhorn, snapshots};
+use crate::cli::terminal::{check_output, run};
 use crate::common::config::{has_only_ca, runs_kubernetes};
 use crate::crash::calls::changes_machine;
 use anyhow::{Context as _, Result, ensure};
@@ -45,6 +47,10 @@ impl Cluster {
             }
         }
         self.label("first").await?;
+        if let Some(awaited) = self.header.awaits {
+            self.check_hold(awaited).await?;
+            self.end_hold(awaited).await?;
+        }
         let restores = self.offline.is_some() || self.has_running("etcdRestore");
         let mut is_staged = false;
         for (before, node, machine) in watched {
@@ -77,6 +83,59 @@ impl Cluster {
             longhorn::evacuate(&self.site).await?;
         }
         Ok(())
+    }
+
+    /// Checks that the current controller reads the machines, and holds what the release has held.
+    async fn check_hold(&self, awaited: Awaited) -> Result<()> {
+        let nodes = self.site.fleet.nodes();
+        for round in 0..3 {
+            let before: usize = nodes.iter().map(visits).sum();
+            self.label(&format!("held-{round}")).await?;
+            let is_read = || nodes.iter().map(visits).sum::<usize>() >= before + nodes.len();
+            promptly("visits during the hold", is_read).await?;
+        }
+        for node in nodes {
+            ensure_eq!(
+                (node.name(), changes(node)),
+                (node.name(), Vec::<String>::new())
+            );
+        }
+        let record = match awaited {
+            Awaited::Trial => "/status/trial",
+            Awaited::Acceptance => "/status/unprovenChange/undone",
+            Awaited::Confirmation => "/status/findings/0",
+        };
+        let stored = self
+            .objects
+            .iter()
+            .find(|object| object.pointer(record).is_some());
+        let stored = stored.with_context(|| format!("the recording lacks {record}"))?;
+        let current = api(&self.client, stored)?.get(name(stored)).await?.data;
+        ensure!(
+            current.pointer(record).is_some(),
+            "{record} is gone: {current}"
+        );
+        Ok(())
+    }
+
+    /// Lets the machine on trial become healthy, or gives the consent of a person.
+    async fn end_hold(&self, awaited: Awaited) -> Result<()> {
+        let [noun, verb] = match awaited {
+            Awaited::Trial => {
+                for node in self.site.fleet.nodes() {
+                    node.set_pod_network(true);
+                }
+                return Ok(());
+            }
+            Awaited::Acceptance => ["cluster", "accept"],
+            Awaited::Confirmation => ["operation", "confirm"],
+        };
+        let command = [noun, verb, &self.site.cluster, "--yes"];
+        // Admission may time out on a busy machine.
+        eventually("the consent", async || {
+            check_output(&run(&self.kubectl, &command, "").await?, 0, &[]).map(Some)
+        })
+        .await
     }
 
     async fn check_ends(&self) -> Result<()> {
@@ -229,7 +288,7 @@ impl Cluster {
         let mut conditions = status["conditions"].as_array().into_iter().flatten();
         let is_done = conditions.any(|one| one["type"] == wanted && one["status"] == "True");
         ensure!(is_done && status["reboot"].is_null(), "{status}");
-        // No released version has written the condition `Healthy`.
+        // Releases before 0.4.0 have not written the condition `Healthy`.
         let mut conditions = status["conditions"].as_array().into_iter().flatten();
         let has_health = stored["kind"] == "TalosCluster" || stored["kind"] == "TalosMachine";
         ensure!(

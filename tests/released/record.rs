@@ -2,7 +2,7 @@
 
 use super::finish::changes;
 use super::offline::Restore;
-use super::site::{Header, Machine, Site, generate_lasting_keys, keys_of};
+use super::site::{Awaited, Header, Machine, Site, generate_lasting_keys, keys_of};
 use super::stored::{api, name};
 use super::{data, longhorn, names, snapshots};
 use anyhow::{Context as _, Result, ensure};
@@ -23,6 +23,7 @@ use std::time::Duration;
 /// A cluster in `scenario.yaml`, which explains the fields.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent")]
 struct Case {
     machines: BTreeMap<String, Option<String>>,
     calls: BTreeMap<String, Vec<String>>,
@@ -30,6 +31,8 @@ struct Case {
     separate: bool,
     longhorn: bool,
     offline: bool,
+    boards: bool,
+    awaits: Option<Awaited>,
     steps: Vec<Vec<Value>>,
 }
 
@@ -100,6 +103,7 @@ async fn record_a_release() -> Result<()> {
 /// All cases reach their last step together, so that none waits for long with a call that it has sent.
 async fn make_steps(plane: &ControlPlane, runs: &[Run]) -> Result<()> {
     let steps = runs.iter().map(|run| run.case.steps.len()).max();
+    let mut repairs = Vec::new();
     for left in (1..=steps.unwrap_or_default()).rev() {
         for run in runs {
             let Some(step) = run.case.steps.len().checked_sub(left) else {
@@ -107,6 +111,10 @@ async fn make_steps(plane: &ControlPlane, runs: &[Run]) -> Result<()> {
             };
             if left == 1 {
                 run.hold_calls()?;
+                if run.case.awaits == Some(Awaited::Acceptance) {
+                    let nodes = run.site.fleet.nodes().iter();
+                    repairs.extend(nodes.map(|node| (node, node.config())));
+                }
             }
             for object in &run.case.steps[step] {
                 run.apply(plane, object.clone()).await?;
@@ -117,7 +125,14 @@ async fn make_steps(plane: &ControlPlane, runs: &[Run]) -> Result<()> {
         }
         settle(plane).await?;
     }
-    Ok(())
+    for (node, before) in repairs {
+        if node.config() != before {
+            node.edit_config(&before.context("no configuration")?)?;
+            node.hold_api_server(false);
+            node.forget_calls();
+        }
+    }
+    settle(plane).await
 }
 
 impl Run {
@@ -134,6 +149,9 @@ impl Run {
             stopped: clock::now(),
             machines: machines.map(|short| (short, Machine::default())).collect(),
             longhorn: Vec::new(),
+            token: (!case.separate).then(|| "record.0123456789abcdef".to_owned()),
+            boards: case.boards,
+            awaits: case.awaits,
         };
         let mode = if case.cluster.contains_key("bootstrap") {
             StartMode::Maintenance

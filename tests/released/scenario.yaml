@@ -8,6 +8,8 @@
 # longhorn: whether that API has Longhorn, with the only replica of a volume on the machine "worker".
 # offline:  whether "ichor backup restore --from" begins to restore the cluster's snapshot after the controller is killed. The recording then has
 #           its state folder.
+# boards:   whether the machines run an image with the overlay of a board.
+# awaits:   what holds the work: "trial", "confirmation" or "acceptance". For an acceptance, the last step is undone by hand.
 # steps:    lists of objects, which get the cluster as their clusterRef and as their default name. A step begins when the
 #           controller has nothing left to do.
 
@@ -36,6 +38,11 @@ shutdown:
   machines: {cp: Shutdown, worker: Shutdown}
   steps:
   - - {kind: TalosOperation, spec: {kind: shutdown}}
+
+deadline:
+  machines: {cp: Shutdown, worker: Shutdown}
+  steps:
+  - - {kind: TalosOperation, spec: {kind: shutdown, shutdown: {within: 15m}}}
 
 # One reclaim has sent its reset, and the other one waits for the UUID.
 reclaim:
@@ -75,6 +82,25 @@ staged:
   - - {kind: TalosCluster, spec: *running}
   - - {kind: TalosConfigPatch, spec: {patch: 'machine: {env: {STAGED: "yes"}}'}}
 
+# One control plane has the change, and its API server has not come back yet. The other one waits.
+trial:
+  machines: {cp: ApplyConfiguration, cp2: ApplyConfiguration}
+  cluster: *new
+  awaits: trial
+  steps: &flag
+  - - {kind: TalosCluster, spec: *running}
+  - - kind: TalosConfigPatch
+      spec:
+        target: {role: controlplane}
+        patch: '{apiVersion: v1alpha1, kind: KubeAPIServerConfig, extraArgs: {goaway-chance: "0.001"}}'
+
+# A person has repaired that control plane, and the patch still exists.
+undone:
+  machines: {cp: ApplyConfiguration, cp2: ApplyConfiguration}
+  cluster: *new
+  awaits: acceptance
+  steps: *flag
+
 rolling:
   machines: {cp: Reboot}
   cluster: *new
@@ -99,6 +125,15 @@ talos:
   steps:
   - - {kind: TalosCluster, spec: *running}
   - - {kind: TalosOperation, spec: {kind: talosUpgrade, talosUpgrade: {version: v1.14.3}}}
+
+# The image may lack the overlay, so no machine has got it.
+held:
+  machines: {cp: null, worker: null}
+  calls: {cp: *upgraded, worker: *upgraded}
+  boards: true
+  awaits: confirmation
+  steps:
+  - - {kind: TalosOperation, spec: {kind: talosUpgrade, talosUpgrade: {version: v1.14.3, image: ghcr.io/siderolabs/installer}}}
 
 # One API server runs the new version, and the other one has only got its configuration.
 kubernetes:

@@ -1,5 +1,6 @@
 //! A simulated cluster, and the recording of what a release stored about it.
 
+use crate::common::config::{BOARD, BOARD_TEXT};
 use anyhow::{Context as _, Result};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -8,7 +9,8 @@ use ichor_ground::pki::KubernetesCa;
 use ichor_ground::{ControlPlane, eventually};
 use ichor_simulator::pki::{Algorithm, Authority, Bundle};
 use ichor_simulator::{
-    ClusterSpec, Fleet, FleetSpec, NodeHandle, NodeSpec, Role, StartMode, Subnet, Timings,
+    ClusterSpec, Fleet, FleetSpec, ImageSpec, NodeHandle, NodeSpec, Role, StartMode, Subnet,
+    Timings,
 };
 use ichor_talos::{Credential, Dialer, DialerOptions, Talosconfig};
 use k8s_openapi::api::core::v1::Node;
@@ -34,6 +36,25 @@ pub struct Header {
     /// The objects of Longhorn.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub longhorn: Vec<Value>,
+    /// The token of the machines. The hash in `status.unprovenChange` depends on it, so it is the same in each run.
+    pub token: Option<String>,
+    /// Whether the machines run an image with the overlay of a board.
+    #[serde(default)]
+    pub boards: bool,
+    /// What the work waits for. No machine may change before it.
+    pub awaits: Option<Awaited>,
+}
+
+/// The event that ends a hold.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Awaited {
+    /// The first machine with a change becomes healthy.
+    Trial,
+    /// A person accepts a change that was undone.
+    Acceptance,
+    /// A person confirms the findings of an operation.
+    Confirmation,
 }
 
 /// A machine at the time when the controller was killed.
@@ -96,6 +117,11 @@ impl Site {
             let os_ca = Authority::new(Algorithm::Ed25519, Some("talos"))?;
             (Bundle::around(&os_ca, &kubernetes_ca)?, None)
         };
+        let mut bundle = serde_json::to_value(bundle)?;
+        if let Some(token) = &header.token {
+            bundle["trustdinfo"]["token"] = token.as_str().into();
+        }
+        let bundle = Bundle::deserialize(bundle)?;
         let plane = separate.as_ref().unwrap_or(plane);
         let subnet = Subnet::claim()?;
         let nodes = header.machines.iter().zip(1..);
@@ -113,6 +139,11 @@ impl Site {
             },
             cluster: Some(cluster.clone()),
             talos_version: (machine.talos.clone()).unwrap_or(NodeSpec::default().talos_version),
+            image: if header.boards {
+                board_image()
+            } else {
+                ImageSpec::default()
+            },
             ..NodeSpec::default()
         });
         let fleet = Fleet::start(FleetSpec {
@@ -150,6 +181,9 @@ impl Site {
         site.set("bundle", STANDARD.encode(bundle.yaml()?));
         site.set("talosconfig", STANDARD.encode(talosconfig));
         site.set_all("bundle", &serde_json::to_value(&bundle)?);
+        if header.token.is_some() {
+            site.values.remove("${bundle.trustdinfo.token}");
+        }
         site.note(header)?;
         site.note_hashes(header);
         Ok(site)
@@ -248,6 +282,14 @@ impl Site {
         for (key, inner) in value.as_object().into_iter().flatten() {
             self.set_all(&format!("{name}.{key}"), inner);
         }
+    }
+}
+
+fn board_image() -> ImageSpec {
+    ImageSpec {
+        schematic: Some(BOARD.to_owned()),
+        definition: BOARD_TEXT.to_owned(),
+        ..ImageSpec::default()
     }
 }
 

@@ -3,7 +3,7 @@
 //! [state-in-status], and without a new configuration for any machine [same-input-same-bytes].
 
 use super::offline::{self, Restore};
-use super::site::{Header, Site, claims, keys_of, talos_client};
+use super::site::{Awaited, Header, Site, claims, keys_of, talos_client};
 use super::{data, longhorn, names, snapshots};
 use crate::common::ichor;
 use anyhow::{Context as _, Result, bail, ensure};
@@ -14,7 +14,7 @@ use ichor::runtime::clock;
 use ichor_certs::serving::ServingSecret;
 use ichor_crds as crds;
 use ichor_ground::controller::NAMESPACE;
-use ichor_ground::{ControlPlane, Controller, World, ensure_eq, eventually};
+use ichor_ground::{ControlPlane, Controller, Kubectl, World, ensure_eq, eventually};
 use ichor_simulator::{Bundle, StartMode};
 use ichor_talos::{ApplyMode, UpgradeApi};
 use k8s_openapi::api::coordination::v1::Lease;
@@ -30,7 +30,7 @@ use std::path::Path;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 /// Only the work of this version makes the controller report every released metric.
-const LAST_VERSION: &str = "0.3.0";
+const LAST_VERSION: &str = "0.4.0";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn objects_of_the_first_version_open_whole_and_their_work_continues() -> Result<()> {
@@ -45,6 +45,11 @@ async fn objects_of_the_second_version_open_whole_and_their_work_continues() -> 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn objects_of_the_third_version_open_whole_and_their_work_continues() -> Result<()> {
     Box::pin(upgrade_from("0.3.0", 15)).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn objects_of_the_fourth_version_open_whole_and_their_work_continues() -> Result<()> {
+    Box::pin(upgrade_from("0.4.0", 17)).await
 }
 
 /// Continues the work of all releases with this version, whose machines have got at least this many calls.
@@ -110,6 +115,7 @@ pub struct Cluster {
     pub(super) site: Site,
     pub(super) objects: Vec<Value>,
     pub(super) client: Client,
+    pub(super) kubectl: Kubectl,
     /// The restore that the command line has begun.
     pub(super) offline: Option<Restore>,
 }
@@ -126,6 +132,7 @@ impl Cluster {
         let mut cluster = Self {
             objects: Vec::new(),
             client: plane.client().await?,
+            kubectl: plane.kubectl(),
             offline: None,
             header,
             site,
@@ -166,8 +173,20 @@ impl Cluster {
                     .patch(node.name(), &how, &Patch::Merge(&patch))
                     .await?;
             }
-            if machine.call.as_deref() == Some("ApplyConfiguration") {
+            if machine.is_sent && machine.call.as_deref() == Some("ApplyConfiguration") {
                 node.hold_api_server(true);
+            }
+            // The old API server still answers, so the trial would pass before the test has seen the hold.
+            if machine.is_sent && self.header.awaits == Some(Awaited::Trial) {
+                node.set_pod_network(false);
+                let object = format!("node/{}", node.name());
+                let wait = [
+                    "wait",
+                    &object,
+                    "--for=condition=Ready=false",
+                    "--timeout=4m",
+                ];
+                self.kubectl.run(&wait).await?;
             }
             if let Some(config) = &machine.config {
                 node.edit_config(&site.fill(config))?;

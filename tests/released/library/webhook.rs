@@ -12,7 +12,7 @@ variants!(BundleLookup: Defect(0) NoKey NoSecret Sound(cluster_id));
 fields!(Called: cluster name);
 fields!(Candidates: machines others);
 variants!(Cause: Duplicate(0) Forbidden Invalid(0) NotFound(0) Required TooLong TooMany);
-variants!(Change: Create(spec) Delete(old) Metadata Spec(spec old status));
+variants!(Change<MachineReclaim>: Create(spec) Delete(old) Metadata Spec(spec old status));
 methods!(ClientAuthorities: named replace);
 variants!(ClusterLookup: Found(0) Missing(existing));
 fields!(ClusterSecrets: cluster_id secret);
