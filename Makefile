@@ -1,4 +1,4 @@
-# The targets build everything that they need. `make unit` requires only Rust; most others also Go, Node.js and a C compiler.
+# The targets build everything that they need. `make unit` requires only Rust; most others also Linux, Go, Node.js and a C compiler.
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
@@ -11,8 +11,6 @@ DIRECT := env -u HTTP_PROXY -u HTTPS_PROXY -u ALL_PROXY -u http_proxy -u https_p
 # For a single crate, cargo would compile the shared dependencies again.
 ALL := --locked --workspace
 INTEGRATION := cargo test $(ALL) --test integration
-# The demo has its own folder, because it may use an older Kubernetes than the tests.
-DEMO_KUBERNETES := target/demo/bin
 # Most tests wait, for example for a lease or a boot, so more of them run at once than there are cores.
 THREADS ?= 8
 
@@ -28,13 +26,13 @@ help: ## List the targets
 
 .PHONY: demo
 demo: ## Adopt a cluster and back it up, create one, change and upgrade it, and reclaim an orphan, with a real API server and simulated nodes, until Ctrl-C (DEMO_ONCE=1: until the last step)
-	@scripts/tools cargo go cc npm
+	@scripts/tools linux cargo go cc npm
 	@$(MAKE) --jobs page demo-go demo-rust
-	@CONTROLPLANE_PROGRAMS=$(DEMO_KUBERNETES) $(DIRECT) "$${CARGO_TARGET_DIR:-target}/debug/ichor-demo"
+	@$(DIRECT) "$${CARGO_TARGET_DIR:-target}/debug/ichor-demo"
 
 .PHONY: demo-go demo-rust
 demo-go:
-	@$(GO) scripts/kubernetes --conda $(DEMO_KUBERNETES)
+	@$(GO) scripts/kubernetes
 	@$(GO) scripts/go-build controlplane snapshot
 demo-rust:
 	@cargo build $(ALL) --bin ichor --bin ichor-demo
@@ -44,20 +42,34 @@ unit: ## Run the unit tests of the pure crates: API types, decisions and machine
 	@scripts/tools cargo cc
 	@cargo test --quiet --locked -p ichor-crds -p ichor-core -p ichor-machineconfig --lib
 
-.PHONY: test
-test: ## Run all tests, with a sample of the crash points; as root with apt, install Chromium, curl and zstd if they are missing
-	@scripts/tools cargo go cc npm chromium curl zstd
-	@rm -rf $(LOGS) && mkdir -p $(LOGS)
-	@scripts/steps programs -- test-replay+test-go test-rust test-rights && status=0 || status=$$?; scripts/test-summary $(LOGS); exit $$status
+.PHONY: try
+try: ## Build only what the Rust tests with T=NAME in their name need, and run them
+	@THREADS=$(THREADS) $(GO) $(DIRECT) scripts/try "$${T:-}"
+
+# The two tiers. scripts/tier divides the Rust tests between them.
+.PHONY: test test-more
+test: ## Run the unit tests, the simulations, and the integration tests that guard a wipe, a key or the main path
+	@scripts/tools linux cargo go cc npm
+	@$(call tier,test-programs -- test-rust); \
+		echo "make test-more adds the other integration tests, crash points, upgrades from releases, conformance, the simulator's replay, the Go tests and the browser."; \
+		exit $$status
+test-more: ## Run the tests that `make test` leaves out, with a sample of the crash points; as root with apt, install Chromium, curl and zstd
+	@scripts/tools linux cargo go cc npm chromium curl zstd
+	@$(call tier,programs -- test-replay+test-go test-more-rust); exit $$status
+
+.PHONY: test-rights
+test-rights: ## After both tiers: check that the controller has exactly the rights that it used in them
+	@scripts/tools linux cargo cc
+	@ICHOR_AUDIT_DIRS=$(AUDIT)/test:$(AUDIT)/test-more $(INTEGRATION) --quiet audit:: -- --ignored
 
 .PHONY: test-all
-test-all: ## Run `make test` and `make lint`, then the acceptance suite, the test of the release, the attacks, the soak test and every crash point
-	@scripts/tools cargo go cc npm chromium curl zstd shellcheck musl-gcc readelf skopeo
-	@scripts/steps -- test lint acceptance-simulated test-dist limits soak crash
+test-all: ## Run both tiers, the audit of the rights and the linters, then the acceptance suite, the test of the release, the attacks, the soak test and every crash point
+	@scripts/tools linux cargo go cc npm chromium curl zstd shellcheck readelf skopeo
+	@scripts/steps -- test test-more test-rights lint acceptance-simulated test-dist limits soak crash
 
 .PHONY: lint
 lint: ## Check the format and the lints of Rust, Go, TypeScript and shell code, and of the API; warnings are errors
-	@scripts/tools cargo go cc npm shellcheck
+	@scripts/tools linux cargo go cc npm shellcheck
 	@$(MAKE) --silent web/node_modules
 	@cargo fmt --all --check
 	@unformatted=$$(gofmt -l tests); [ -z "$$unformatted" ] || { echo "run gofmt -w $$unformatted"; exit 1; }
@@ -66,33 +78,31 @@ lint: ## Check the format and the lints of Rust, Go, TypeScript and shell code, 
 	@$(GO) go -C tests vet ./...
 	@npm --prefix web run --silent lint
 
-# The steps of `make test`. The replay and the Go tests mostly wait. The Rust tests keep the audit logs of their control planes for the
-# last step.
+# The steps of the tiers. The replay and the Go tests mostly wait. The Rust tests keep the audit logs of their control planes.
 AUDIT := $(CURDIR)/target/audit
 LOGS := target/test-logs
-# Stable Rust reports the time of each test only with this variable. Only the tests get it, because it would make cargo build again.
-TIMED := cargo test $(ALL) --no-fail-fast --config 'target."cfg(all())".runner="env RUSTC_BOOTSTRAP=1"'
-TIMES := -Zunstable-options --report-time
-.PHONY: test-replay test-rust test-go test-rights
+# Makes the steps of a tier, and leaves the result in the shell's variable `status`.
+tier = rm -rf "$(AUDIT)/$@" $(LOGS)/$@; mkdir -p $(LOGS)/$@; scripts/steps $(1) && status=0 || status=$$?; scripts/test-summary $(LOGS)/$@
+# Runs a part of the Rust tests.
+part = THREADS=$(THREADS) $(DIRECT) cargo test $(ALL) --tests --no-fail-fast --config 'target."cfg(all())".runner=["$(CURDIR)/scripts/tier","$(1)"]' 2>&1
+.PHONY: test-rust test-more-rust test-replay test-go
+test-rust test-more-rust: %-rust:
+	@mkdir -p $(LOGS)/$*
+	@ICHOR_AUDIT_DIR="$(AUDIT)/$*" $(call part,$*) | tee $(LOGS)/$*/rust.log
 test-replay:
-	@mkdir -p $(LOGS)
-	@$(DIRECT) $(TIMED) --test integration -- $(TIMES) replay:: 2>&1 | tee $(LOGS)/replay.log
-test-rust:
-	@rm -rf $(AUDIT) && mkdir -p $(LOGS)
-	@ICHOR_AUDIT_DIR=$(AUDIT) $(DIRECT) $(TIMED) --tests -- $(TIMES) --test-threads=$(THREADS) --skip replay:: 2>&1 | tee $(LOGS)/rust.log
+	@mkdir -p $(LOGS)/test-more
+	@$(call part,replay) | tee $(LOGS)/test-more/replay.log
 test-go:
 	@$(GO) $(DIRECT) go -C tests test -vet=off -count=1 ./...
-test-rights:
-	@ICHOR_AUDIT_DIR=$(AUDIT) $(INTEGRATION) --quiet audit:: -- --ignored
 
 .PHONY: crash
-crash: programs release ## Interrupt the controller at every point of every scenario; `make test` runs a sample (ICHOR_CRASH_SCENARIOS, ICHOR_CRASH_POINTS)
+crash: programs release ## Interrupt the controller at every point of every scenario; `make test-more` runs a sample (ICHOR_CRASH_SCENARIOS, ICHOR_CRASH_POINTS)
 	@ICHOR_CRASH_POINTS=$${ICHOR_CRASH_POINTS:-all} ICHOR_CRASH_RUNNERS=$${ICHOR_CRASH_RUNNERS:-8} ICHOR_CRASH_PROGRAM="$$(realpath "$${CARGO_TARGET_DIR:-target}/release/ichor")" \
 		$(DIRECT) $(INTEGRATION) crash:: -- --nocapture
 
 .PHONY: cpu
 cpu: ## Print the CPU seconds of each suite of the Rust tests by program (SUITES="cli crash")
-	@scripts/tools cargo go cc npm chromium curl zstd perf pgrep
+	@scripts/tools linux cargo go cc npm chromium curl zstd perf pgrep
 	@$(MAKE) programs
 	@THREADS=$(THREADS) $(DIRECT) scripts/cpu $(SUITES)
 
@@ -117,7 +127,7 @@ check: lint ## Also check import cycles, each crate alone, documentation and dep
 
 .PHONY: generate
 generate: ## Write the generated files: CRDs, files of the chart, table of Talos's types, and generated parts of the docs
-	@scripts/tools cargo go cc
+	@scripts/tools linux cargo go cc
 	@$(GO) scripts/go-build oracle
 	@target/go/oracle schema >machineconfig/data/talos.json
 	@cargo run --quiet --locked -p ichor-crds --example generate
@@ -128,9 +138,9 @@ generate: ## Write the generated files: CRDs, files of the chart, table of Talos
 
 .PHONY: bench
 bench: ## Measure Ichor and its peers in one run
-	@scripts/tools cargo go cc npm
+	@scripts/tools linux cargo go cc npm
 	@# The Go programs get all optimisations.
-	@GOFLAGS="$(GO_FLAGS)" scripts/kubernetes target/go
+	@COMPILE_KUBERNETES=1 GOFLAGS="$(GO_FLAGS)" scripts/kubernetes
 	@GOFLAGS="$(GO_FLAGS)" scripts/go-build controlplane snapshot oracle peer versitygw
 	@scripts/bench
 
@@ -145,27 +155,28 @@ conformance: programs ## Install the chart and test every rule, on the cluster i
 
 .PHONY: acceptance acceptance-simulated
 acceptance: ## Adopt, patch, reboot, upgrade and restore the disposable cluster in ACCEPTANCE_TALOSCONFIG, or a simulated one
-	@scripts/tools cargo go cc
-	@$(GO) scripts/kubernetes --conda $(DEMO_KUBERNETES)
+	@scripts/tools linux cargo go cc
+	@$(GO) scripts/kubernetes
 	@$(GO) scripts/go-build controlplane snapshot acceptance
 	@cargo build $(ALL) --bin ichor --bin ichor-acceptance
-	@CONTROLPLANE_PROGRAMS=$(DEMO_KUBERNETES) $(DIRECT) "$${CARGO_TARGET_DIR:-target}/debug/ichor-acceptance"
+	@$(DIRECT) "$${CARGO_TARGET_DIR:-target}/debug/ichor-acceptance"
 # `make test-all` never touches a real cluster, whatever the environment says.
 acceptance-simulated:
 	@$(MAKE) acceptance ACCEPTANCE_TALOSCONFIG= ACCEPTANCE_CHAPTERS= ACCEPTANCE_ICHOR= ACCEPTANCE_SPARE= ACCEPTANCE_KUBERNETES= ACCEPTANCE_TALOS=
 
-MUSL := $(shell uname -m)-unknown-linux-musl
 PLATFORM := linux-$(subst x86_64,amd64,$(subst aarch64,arm64,$(shell uname -m)))
-.PHONY: dist static
-static: page
-	@scripts/tools cargo musl-gcc
-	@rustup target list --installed | grep -x $(MUSL) >/dev/null || rustup target add $(MUSL)
-	@cargo build --locked --release -p ichor --target $(MUSL)
-dist: static ## Build the release for this machine's architecture in target/dist: archive, image, chart, install.yaml (IMAGE=REGISTRY/ichor)
-	@scripts/tools go readelf
-	@$(GO) scripts/kubernetes target/go kubectl
+.PHONY: dist dist-go static
+static:
+	@scripts/tools linux cargo cc npm
+	@$(MAKE) --silent page
+	@scripts/static
+dist: ## Build the release for this machine's architecture in target/dist: archive, image, chart, install.yaml (IMAGE=REGISTRY/ichor)
+	@scripts/tools linux cargo go cc npm readelf
+	@$(MAKE) --jobs static dist-go
+	@scripts/dist $(PLATFORM)=target/static/ichor
+dist-go:
+	@$(GO) scripts/kubernetes kubectl
 	@$(GO) scripts/go-build helm
-	@scripts/dist $(PLATFORM)="$${CARGO_TARGET_DIR:-target}/$(MUSL)/release/ichor"
 
 .PHONY: test-dist
 test-dist: programs dist ## Run the demo with the program of the archive and with that of `cargo install --git`, and check the image (needs skopeo)
@@ -176,13 +187,14 @@ test-dist: programs dist ## Run the demo with the program of the archive and wit
 clean: ## Remove all build output
 	@cargo clean
 
-.PHONY: programs go-programs rust-programs
-programs: ## Build the tests, and the programs that they start
-	@scripts/tools cargo go cc npm
+.PHONY: programs test-programs go-programs rust-programs
+programs: test-programs ## Build the tests, and the programs that they start
+	@$(GO) scripts/go-build helm
+test-programs:
+	@scripts/tools linux cargo go cc npm
 	@$(MAKE) --jobs page go-programs rust-programs
-go-programs:
-	@$(GO) scripts/kubernetes target/go
-	@$(GO) scripts/go-build controlplane snapshot helm oracle versitygw age age-keygen
+go-programs: demo-go
+	@$(GO) scripts/go-build oracle versitygw age age-keygen
 rust-programs:
 	@cargo build $(ALL) --bin ichor --bin ichor-demo --tests
 

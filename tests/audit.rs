@@ -1,7 +1,7 @@
 //! Compares the rights of the controller's roles with its requests in the whole test run [least-privilege]: no request was forbidden, and
 //! every right was used.
 //!
-//! This is the last step of `make test`. The other tests write the audit logs of their API servers to the folder `ICHOR_AUDIT_DIR`.
+//! This is `make test-rights`. Each tier of the tests writes the audit logs of its API servers to its own `ICHOR_AUDIT_DIR`.
 //! Tests that act as the controller's account write theirs elsewhere (`ControlPlane::start_unaudited`).
 
 use anyhow::{Context, Result, ensure};
@@ -156,17 +156,21 @@ fn rights() -> Result<Vec<Right>> {
 
 /// Returns the paths of the audit logs.
 fn logs() -> Result<Vec<PathBuf>> {
-    let folder = std::env::var_os("ICHOR_AUDIT_DIR").context(
-        "ICHOR_AUDIT_DIR is not set: this test reads the audit logs of all other tests, so run `make test`",
-    )?;
+    let remedy = "this test reads the audit logs of all other tests, so run `make test test-more test-rights`";
+    let folders = std::env::var_os("ICHOR_AUDIT_DIRS")
+        .with_context(|| format!("ICHOR_AUDIT_DIRS is not set: {remedy}"))?;
     let mut logs = Vec::new();
-    for entry in std::fs::read_dir(&folder)? {
-        let path = entry?.path();
-        if path.extension().is_some_and(|kind| kind == "log") {
-            logs.push(path);
+    for folder in std::env::split_paths(&folders) {
+        let missing = || format!("no audit log in {}: {remedy}", folder.display());
+        let before = logs.len();
+        for entry in std::fs::read_dir(&folder).with_context(missing)? {
+            let path = entry?.path();
+            if path.extension().is_some_and(|kind| kind == "log") {
+                logs.push(path);
+            }
         }
+        ensure!(logs.len() > before, missing());
     }
-    ensure!(!logs.is_empty(), "no audit log in {}", folder.display());
     Ok(logs)
 }
 
@@ -258,7 +262,7 @@ fn a_starting_api_server_is_told_from_a_missing_right() -> Result<()> {
 }
 
 #[test]
-#[ignore = "reads the audit logs of all other tests: the last step of make test"]
+#[ignore = "reads the audit logs of all other tests: make test-rights"]
 fn the_controller_has_exactly_the_rights_that_it_uses() -> Result<()> {
     let mut audit = Audit::new(rights()?);
     let mut count = 0_u64;

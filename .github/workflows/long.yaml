@@ -1,4 +1,4 @@
-# The tests that `make test` leaves out.
+# The tests that are too long for every change, and both tiers with the Kubernetes of tests/go.mod.
 name: long
 on:
   schedule: [{cron: "0 2 * * 6"}]
@@ -9,14 +9,15 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [crash, limits, soak]
+        target: [crash, limits, soak, test test-more test-rights]
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     env:
       CARGO_INCREMENTAL: "0" # each clone is built only once
+      COMPILE_KUBERNETES: "1"
     steps:
     - uses: actions/checkout@v4
     - uses: actions/setup-go@v5
       with:
         go-version: "1.26"
-    - run: make ${{ matrix.target }}
+    - run: make --keep-going ${{ matrix.target }}

@@ -12,7 +12,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [demo, test, check, test-dist]
+        target: [demo, test test-more test-rights, check, test-dist]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     env:
@@ -33,8 +33,7 @@ jobs:
           target/go
           target/tools
         key: ${{ matrix.target }}-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'tests/go.sum', 'scripts/*') }}
-    - if: matrix.target == 'demo'
-      uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v2
     - if: matrix.target == 'test-dist'
       run: sudo apt-get update && sudo apt-get install --yes musl-tools skopeo && sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
-    - run: make ${{ matrix.target }}
+    - run: make --keep-going ${{ matrix.target }}

@@ -5,7 +5,7 @@
 //! first configuration and one reboot on a boot, one Bootstrap in an attempt, and one request of each kind for a machine in an attempt of an
 //! operation. If one of them was lost, a condition says what a person can do, and this must work.
 //!
-//! `make test` runs a sample, which includes a point at a call or a record of each scenario. `make crash` runs all points. Variables:
+//! `make test-more` runs a sample, which includes a point at a call or a record of each scenario. `make crash` runs all points. Variables:
 //!
 //! - `ICHOR_CRASH_SCENARIOS` selects the scenarios whose name contains it, such as `Upgrade`. Separate several texts with `|`.
 //! - `ICHOR_CRASH_POINTS` is `all`, `calls` for the calls that change a machine and their records, or such texts for the descriptions of points.
