@@ -47,15 +47,18 @@ try: ## Build only what the Rust tests with T=NAME in their name need, and run t
 	@THREADS=$(THREADS) $(GO) $(DIRECT) scripts/try "$${T:-}"
 
 # The two tiers. scripts/tier divides the Rust tests between them.
+ifneq ($(filter test-more test-rights,$(MAKECMDGOALS)),)
+# With -j, the audit would read the logs before the tiers have written them.
+.NOTPARALLEL:
+endif
 .PHONY: test test-more
 test: ## Run the unit tests, the simulations, and the integration tests that guard a wipe, a key or the main path
 	@scripts/tools linux cargo go cc npm
-	@$(call tier,test-programs -- test-rust); \
-		echo "make test-more adds the other integration tests, crash points, upgrades from releases, conformance, the simulator's replay, the Go tests and the browser."; \
-		exit $$status
+	@$(call tier,test-programs -- test-rust)
+	@echo "make test-more adds the other integration tests, crash points, upgrades from releases, conformance, the simulator's replay, the Go tests and the browser."
 test-more: ## Run the tests that `make test` leaves out, with a sample of the crash points; as root with apt, install Chromium, curl and zstd
 	@scripts/tools linux cargo go cc npm chromium curl zstd
-	@$(call tier,programs -- test-replay+test-go test-more-rust); exit $$status
+	@$(call tier,programs -- test-replay+test-go test-more-rust)
 
 .PHONY: test-rights
 test-rights: ## After both tiers: check that the controller has exactly the rights that it used in them
@@ -81,8 +84,9 @@ lint: ## Check the format and the lints of Rust, Go, TypeScript and shell code, 
 # The steps of the tiers. The replay and the Go tests mostly wait. The Rust tests keep the audit logs of their control planes.
 AUDIT := $(CURDIR)/target/audit
 LOGS := target/test-logs
-# Makes the steps of a tier, and leaves the result in the shell's variable `status`.
-tier = rm -rf "$(AUDIT)/$@" $(LOGS)/$@; mkdir -p $(LOGS)/$@; scripts/steps $(1) && status=0 || status=$$?; scripts/test-summary $(LOGS)/$@
+# Makes the steps of a tier, and sums them up.
+tier = rm -rf "$(AUDIT)/$@" $(LOGS)/$@; mkdir -p $(LOGS)/$@; scripts/steps $(1) && status=0 || status=$$?; scripts/test-summary $(LOGS)/$@; \
+	((status == 0)) || { echo "make $@ has FAILED. The list under \"== time\" names the step."; exit $$status; }
 # Runs a part of the Rust tests.
 part = THREADS=$(THREADS) $(DIRECT) cargo test $(ALL) --tests --no-fail-fast --config 'target."cfg(all())".runner=["$(CURDIR)/scripts/tier","$(1)"]' 2>&1
 .PHONY: test-rust test-more-rust test-replay test-go
