@@ -287,9 +287,11 @@ async fn consent_requires_an_inspection_and_is_final() {
     // The rule in the CRD fails first [rules-hold-without-webhook].
     let both = json!({"spec": {"confirmUUID": null, "force": true}});
     let output = try_patch(&alice, "consent", &both, &[]).await;
+    // Older releases of Kubernetes print the type of the value.
+    let errors = output.err.replace("\"object\": ", "");
     assert!(
-        output.err.starts_with("The MachineReclaim \"consent\" is invalid: \n* spec.confirmUUID: Invalid value: confirmUUID cannot change after the machine's UUID is confirmed")
-            && output.err.contains("\n* spec.force: Invalid value: force cannot change after the machine is inspected"),
+        errors.starts_with("The MachineReclaim \"consent\" is invalid: \n* spec.confirmUUID: Invalid value: confirmUUID cannot change after the machine's UUID is confirmed")
+            && errors.contains("\n* spec.force: Invalid value: force cannot change after the machine is inspected"),
         "{}",
         output.err
     );
