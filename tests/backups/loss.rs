@@ -260,6 +260,7 @@ async fn snapshots_of_talosctl_and_talos_backup_are_restored_on_the_old_machines
     ensure_eq!(cluster.resets(), 0);
 
     let restore = restore.replace("10.5.0.2", &format!("{one},{two} --workers {worker}"));
+    asks_about_an_unreadable_ca(&desk, &restore, &nodes[1]).await?;
     check_output(
         &desk
             .sh(&format!("{restore} --dry-run --state-dir ."), "")
@@ -301,6 +302,16 @@ async fn snapshots_of_talosctl_and_talos_backup_are_restored_on_the_old_machines
     );
     ensure_eq!(cluster.fleet.etcd_members("plain")?.len(), 2);
     Ok(())
+}
+
+/// Gives a control plane more documents than Ichor reads.
+async fn asks_about_an_unreadable_ca(desk: &Desk, restore: &str, node: &NodeHandle) -> Result<()> {
+    let config = node.config().context("no configuration")?;
+    node.edit_config(&format!("{config}\n{}", "---\n".repeat(1001)))?;
+    let unanswered = desk.sh(&format!("{restore} --yes"), "").await?;
+    check_output(&unanswered, 3, &["cannot read the Kubernetes CA"])?;
+    ensure_eq!(node.calls_of("Reset").len(), 0);
+    node.edit_config(&config)
 }
 
 /// Takes a snapshot while the statuses of the machines have no versions, as right after an adoption.

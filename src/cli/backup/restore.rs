@@ -38,7 +38,7 @@ const DIRECT: &str = "With --from";
 pub struct RestoreArgs {
     #[command(flatten)]
     snapshot: SnapshotArgs,
-    /// Do not ask for the name of the cluster.
+    /// Do not ask for the name of the cluster, unless the CA of a machine cannot be checked.
     #[arg(long)]
     yes: bool,
     /// Addresses of the control planes to restore, old or new [default: those in the objects].
