@@ -97,6 +97,7 @@ fn find_objects<'a>(source: &'a Source, report: &mut Report) -> Vec<Object<'a>> 
     // A folder may also have templates and other files that are not YAML.
     let is_own = text.contains(GROUP);
     let mut objects = Vec::new();
+    let mut has_known_secret = false;
     for document in document::read(text) {
         match document {
             Err(it) if is_own => report.add(Severity::Error, file, it.line, it.why),
@@ -110,9 +111,13 @@ fn find_objects<'a>(source: &'a Source, report: &mut Report) -> Vec<Object<'a>> 
             Ok(document) => {
                 if let Some(why) = skipped::warning(&document.value) {
                     report.add(Severity::Warning, file, document.line(""), why);
+                    has_known_secret |= skipped::is_about_secrecy(why);
                 }
             }
         }
+    }
+    if !has_known_secret && let Some(key) = skipped::find_encoded_key(text) {
+        report.add(key.severity, file, key.line, key.text);
     }
     objects
 }

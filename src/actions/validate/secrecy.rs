@@ -9,6 +9,8 @@ pub(super) const NOT_ENCRYPTED: &str =
 pub(super) const MISSED_BY_SOPS: &str = "these secrets are not encrypted, although SOPS has processed the file; decrypt it, make the rule in \
     .sops.yaml cover their fields, and encrypt it again. If it was pushed, the secrets have leaked";
 
+pub(super) const IN_ANNOTATION: &str = "the annotation last-applied-configuration has a copy of this Secret that is not encrypted; remove it with sops edit";
+
 /// The places of keys in the files that Ichor and talosctl write. `*` is any field or item.
 const KEYS: &[&[&str]] = &[
     // A secrets bundle.
@@ -56,20 +58,63 @@ const BESIDE_KEYS: &[&[&str]] = &[&["cluster", "secret"], &["cluster", "token"]]
 
 const IN_A_SECRET: &[&[&str]] = &[&["data", "*"], &["stringData", "*"]];
 
+/// `kubectl apply` copies the whole object into this annotation.
+const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+
+/// How private keys and secrets bundles begin in base64.
+const ENCODED: [&str; 6] = [
+    "LS0tLS1CRUdJTiBFQyBQUklWQVRF",     // ECDSA
+    "LS0tLS1CRUdJTiBFRDI1NTE5IFBSSVZB", // Ed25519
+    "LS0tLS1CRUdJTiBQUklWQVRF",         // PKCS #8
+    "LS0tLS1CRUdJTiBSU0EgUFJJVkFU",     // RSA
+    "Y2x1c3RlcjoKICAgIGlk",             // a bundle
+    "Y2x1c3RlcjoKICBpZDog",             // a bundle, indented by two spaces
+];
+
+/// Returns the number of the first line with an encoded key. This finds keys without a known place, such as those in a comment.
+pub(super) fn line_with_key(text: &str) -> Option<usize> {
+    let has_key = |line: &str| ENCODED.iter().any(|start| line.contains(start));
+    text.lines().position(has_key).map(|index| index + 1)
+}
+
 /// Returns the warning about a document in which a secret can be read.
 pub(super) fn warning(document: &Value) -> Option<&'static str> {
     let mut secrets = select(document, KEYS);
     if !secrets.is_empty() {
         secrets.extend(select(document, BESIDE_KEYS));
     }
-    if document["kind"] == "Secret" || is_encrypted(&document["kind"]) {
+    let is_secret = document["kind"] == "Secret" || is_encrypted(&document["kind"]);
+    if is_secret {
         secrets.extend(select(document, IN_A_SECRET));
     }
-    let text = match document.get("sops") {
-        Some(_) => MISSED_BY_SOPS,
-        None => NOT_ENCRYPTED,
-    };
-    secrets.into_iter().any(is_readable).then_some(text)
+    let has_readable = secrets.into_iter().any(is_readable);
+    if document.get("sops").is_none() {
+        return has_readable.then_some(NOT_ENCRYPTED);
+    }
+    if has_readable || is_untouched_patch(document) {
+        return Some(MISSED_BY_SOPS);
+    }
+    let copy = &document["metadata"]["annotations"][LAST_APPLIED];
+    (is_secret && is_readable(copy)).then_some(IN_ANNOTATION)
+}
+
+/// Whether SOPS has encrypted nothing in a Talos patch. Its password may be in any field.
+fn is_untouched_patch(document: &Value) -> bool {
+    let is_patch = document["apiVersion"] == "v1alpha1"
+        || document["machine"].is_object()
+        || document["cluster"].is_object();
+    let fields = document.as_object().into_iter().flatten();
+    let settings: Vec<_> = fields
+        .filter(|(name, _)| !["apiVersion", "kind", "sops"].contains(&name.as_str()))
+        .map(|(_, value)| value)
+        .collect();
+    is_patch
+        && settings.iter().copied().any(is_readable)
+        && !settings.into_iter().any(has_encrypted)
+}
+
+fn has_encrypted(value: &Value) -> bool {
+    is_encrypted(value) || children(value, "*").into_iter().any(has_encrypted)
 }
 
 /// Whether SOPS has encrypted a value.
@@ -145,6 +190,8 @@ mod tests {
             for file in ["secrets.yaml", "controlplane-default.yaml"] {
                 let text = std::fs::read_to_string(golden.join(contract).join(file))
                     .expect("a golden file");
+                let first_key = text.lines().position(|line| line.contains(" key: "));
+                assert_eq!(line_with_key(&text), first_key.map(|index| index + 1));
                 let mut keys = 0;
                 for plain in document::read(&text).flatten() {
                     let pointers = texts(&plain.value, "");
@@ -178,6 +225,26 @@ mod tests {
     #[test]
     fn the_values_of_a_secret_decide() {
         for (case, document, expected) in [
+            (
+                "from kubectl get",
+                json!({"kind": "Secret", "metadata": {"annotations": {LAST_APPLIED: "{}"}}, "sops": {}}),
+                Some(IN_ANNOTATION),
+            ),
+            (
+                "a missed patch",
+                json!({"apiVersion": "v1alpha1", "password": "x", "sops": {"mac": CIPHER}}),
+                Some(MISSED_BY_SOPS),
+            ),
+            (
+                "a patch with one password",
+                json!({"machine": {"env": {"A": "x", "B": CIPHER}}, "sops": {}}),
+                None,
+            ),
+            (
+                "a document without settings",
+                json!({"apiVersion": "v1alpha1", "kind": "KubeProxyConfig", "sops": {}}),
+                None,
+            ),
             (
                 "encrypted",
                 json!({"kind": "Secret", "data": {"a": CIPHER, "empty": ""}, "sops": {}}),

@@ -2,7 +2,7 @@
 
 use super::document;
 use super::report::{Problem, Severity};
-use super::secrecy::{self, MISSED_BY_SOPS, NOT_ENCRYPTED, is_encrypted};
+use super::secrecy::{self, IN_ANNOTATION, MISSED_BY_SOPS, NOT_ENCRYPTED, is_encrypted};
 use ichor_crds::GROUP;
 use serde_json::Value;
 
@@ -10,7 +10,7 @@ const OPEN_KEY: &str = "this private key is not encrypted; keep it outside the r
 
 /// Whether a warning says only that something is not encrypted.
 pub(super) fn is_about_secrecy(warning: &str) -> bool {
-    [NOT_ENCRYPTED, MISSED_BY_SOPS, OPEN_KEY].contains(&warning)
+    [NOT_ENCRYPTED, MISSED_BY_SOPS, IN_ANNOTATION, OPEN_KEY].contains(&warning)
 }
 
 /// Whether a document is an object of Ichor that can be checked.
@@ -58,7 +58,15 @@ pub(super) fn find_secret(text: &str) -> Option<Problem> {
             Some(Problem::new(Severity::Warning, document.line(""), warning))
         })
     };
-    find_private_key(text).or_else(in_document)
+    find_private_key(text)
+        .or_else(in_document)
+        .or_else(|| find_encoded_key(text))
+}
+
+/// Finds a key in base64, wherever it is.
+pub(super) fn find_encoded_key(text: &str) -> Option<Problem> {
+    let line = secrecy::line_with_key(text)?;
+    Some(Problem::new(Severity::Warning, line, NOT_ENCRYPTED))
 }
 
 /// Finds an identity of age, or a file of PEM with a private key.

@@ -247,6 +247,9 @@ async fn a_document_that_is_not_checked_gets_a_warning() {
         ("healthChecks: [{apiVersion: ichor.maesh.dev/v1alpha1, kind: TalosCluster, name: prod}]".to_owned(), None),
         ("Kind: TalosStorage\nspec: {clusterRef: {name: prod}}".to_owned(), Some("has no apiVersion")),
         ("AGE-SECRET-KEY-1HUNTER2".to_owned(), Some("private key")),
+        ("# key: LS0tLS1CRUdJTiBFQyBQUklWQVRFHUNTER2".to_owned(), Some("not encrypted")),
+        ("certs: {os: {key: LS0tLS1CRUdJTiBFQyBQUklWQVRFHUNTER2}}".to_owned(), Some("not encrypted")),
+        ("# crt: LS0tLS1CRUdJTiBDRVJUSUZJQ0FURS0t".to_owned(), None),
         ("users: [{user: {client-key-data: HUNTER2}}]".to_owned(), Some("not encrypted")),
     ] {
         let found = findings(&files(CLUSTER, MACHINE, &text)).await;
