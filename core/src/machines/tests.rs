@@ -24,7 +24,6 @@ use crate::config::configuration::tests::secrets;
 use crate::config::configuration::{Objects, Rendered};
 use crate::node::calls::{Answer, Cause, NotCarriedOut, ReadFailure};
 use crate::node::health::{Etcd, Health};
-use crate::operations::reboot_policy::RebootProgress;
 use crate::{Next, Parsed};
 use ichor_crds::conditions::{BOOTSTRAP_LOST, READY, machine as reason};
 use ichor_crds::{

@@ -11,9 +11,10 @@ use ichor_certs::CertificateAuthority;
 use ichor_core::machines::{
     Connection, Evidence, Facts, Reading, Running, Stored, Trace, Trial, Waiting, is_new, is_same,
     is_trying, lacks_configuration, may_have_moved, needs_comparison, needs_evidence, needs_node,
-    reboot_since, rebooted_on, replaces, request, tried_address, tries_api_server,
+    reboot_since, tried_address, tries_api_server,
 };
 use ichor_core::node::calls::{Cause, ReadFailure};
+use ichor_core::operations::acting::{rebooted_on, replaces, request};
 use ichor_core::operations::awaits_endpoint;
 use ichor_core::operations::reboot_policy::{self, RebootProgress};
 use ichor_core::support::text::field;

@@ -1,7 +1,7 @@
 //! Reports why a change that was planned is not made now.
 
 use crate::machines::hold::Hold;
-use crate::machines::report::report;
+use crate::machines::status::report::report;
 use crate::machines::{Facts, Report, Settings, rules};
 use crate::node::halt::Wait;
 use crate::node::membership::ready;

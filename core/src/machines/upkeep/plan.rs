@@ -1,18 +1,19 @@
 //! Turns the next step for a running machine into a plan.
 
+use super::confirmation;
 use super::delay::{report_turn, with_health};
 use super::reboot::{awaited, is_automatic};
+use super::rollout::Turn;
 use super::rules::{Step, changes, converged, needs_repair, step};
-use super::tried;
-use super::turn::Turn;
 use crate::Next;
 use crate::config::configuration::{Rendered, Update};
+use crate::machines::change::reboot::{note_staged, recorded, unstage};
+use crate::machines::change::unproven;
+use crate::machines::health::readiness::unhealthy;
 use crate::machines::hold::Hold;
-use crate::machines::readiness::unhealthy;
-use crate::machines::reboot::{note_staged, recorded, unstage};
-use crate::machines::report::{Report, report};
-use crate::machines::status::set_ready;
-use crate::machines::{Facts, Settings, Upkeep, unproven};
+use crate::machines::hold::set_ready;
+use crate::machines::status::report::{Report, report};
+use crate::machines::{Facts, Settings, Upkeep};
 use crate::node::health::Etcd;
 use crate::node::membership::has_joined;
 use crate::node::readyz::Answer;
@@ -68,7 +69,7 @@ pub(in crate::machines) fn decide<C>(
         Step::Nothing
     };
     match step {
-        Step::Apply(update) => match tried::timeout(facts, update, settings) {
+        Step::Apply(update) => match confirmation::timeout(facts, update, settings) {
             Some(timeout) => try_out(facts, to, update, timeout, health, settings),
             None => apply(facts, to, update, health, settings),
         },
@@ -168,7 +169,7 @@ fn try_out<C>(
     settings: &Settings,
 ) -> Change<C> {
     let report = report(facts, health, health.is_none(), settings);
-    let (announced, report) = tried::begin(facts, update, timeout, report, settings);
+    let (announced, report) = confirmation::begin(facts, update, timeout, report, settings);
     Change::Apply(Box::new(ApplyPlan {
         connection: to,
         configuration: update.rendered.clone(),

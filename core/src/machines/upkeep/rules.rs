@@ -2,12 +2,12 @@
 
 use crate::config::configuration::{Rendered, Update};
 use crate::config::risks;
+use crate::machines::change::reboot::{is_rebooting, record, recorded, was_requested};
+use crate::machines::change::{acceptance, tries, unproven};
 use crate::machines::hold::Hold;
-use crate::machines::reboot::{is_rebooting, record, recorded, was_requested};
 use crate::machines::{
     Comparison, Facts, Outcome, Settings, Stored, Upkeep, configures_machines, rules,
 };
-use crate::machines::{acceptance, tries, unproven};
 use crate::node::health::Etcd;
 use crate::node::membership::{is_configured, is_running, is_silent, ready};
 use crate::support::text::{LINE_MAX, listed, shorten};

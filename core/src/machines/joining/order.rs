@@ -27,7 +27,7 @@ pub fn may_be_joining(machine: &TalosMachine, now: Timestamp) -> bool {
 }
 
 /// Returns the reason why a control plane is not ready while its etcd or its API server does not work.
-pub(super) fn etcd_reason(machine: &TalosMachine) -> &'static str {
+pub(crate) fn etcd_reason(machine: &TalosMachine) -> &'static str {
     // Every reboot of a member begins like this.
     if has_joined(machine) {
         reason::NOT_RUNNING
@@ -37,14 +37,14 @@ pub(super) fn etcd_reason(machine: &TalosMachine) -> &'static str {
 }
 
 /// Whether the machine is joining its cluster. One that takes longer than `overdue` no longer delays others [dead-machines-do-not-block].
-pub(super) fn is_joining(machine: &TalosMachine, now: Timestamp, overdue: Duration) -> bool {
+pub(crate) fn is_joining(machine: &TalosMachine, now: Timestamp, overdue: Duration) -> bool {
     let status = machine.status.as_ref();
     let applied = status.and_then(|status| status.applied_at.as_ref());
     applied.is_some_and(|at| elapsed(at.0, now) < overdue) && !has_joined(machine)
 }
 
 /// Whether the machine is in line for its first configuration: it was just approved, or is waiting for its turn.
-pub(super) fn is_next(machine: &TalosMachine) -> bool {
+pub(crate) fn is_next(machine: &TalosMachine) -> bool {
     let reason = ready(machine).map(|ready| ready.reason.as_str());
     let waits = [reason::AWAITING_APPROVAL, reason::CLUSTER_TRANSITIONING];
     let status = machine.status.as_ref();
@@ -59,7 +59,7 @@ pub(super) fn is_next(machine: &TalosMachine) -> bool {
 }
 
 /// Whether one approved machine has priority over another. Configured machines come first, then older ones. Names break ties.
-pub(super) fn precedes(one: &TalosMachine, other: &TalosMachine) -> bool {
+pub(crate) fn precedes(one: &TalosMachine, other: &TalosMachine) -> bool {
     rank(one) < rank(other)
 }
 

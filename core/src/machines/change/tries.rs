@@ -1,14 +1,14 @@
 //! Determines the state of a machine's try from `status.networkTry`, and what it means for other machines [try-network-changes]
 //! [try-the-only-api-server].
 
-use super::Settings;
-use super::comparison::{Comparison, Upkeep};
-use super::facts::{Facts, Reading};
-use super::hold::Hold;
-use super::identity::is_same;
 use crate::cluster::runs_ichor;
 use crate::config::configuration::Update;
 use crate::config::risks::change;
+use crate::machines::Settings;
+use crate::machines::facts::comparison::{Comparison, Upkeep};
+use crate::machines::facts::identity::is_same;
+use crate::machines::facts::{Facts, Reading};
+use crate::machines::hold::Hold;
 use crate::node::calls::Cause;
 pub use crate::node::calls::{is_trying, try_record};
 use crate::node::membership::has_joined;
@@ -16,7 +16,7 @@ use ichor_crds::conditions::machine as reason;
 use ichor_crds::{Acceptance, NodeAddress, RiskyChange, TalosMachine};
 
 /// The cause of a failed try. Ichor cannot tell whether the change or something else prevented the connection.
-pub(super) const NOT_CONFIRMED: &str =
+pub(crate) const NOT_CONFIRMED: &str =
     "Ichor could not confirm a change of the network on a new connection in time";
 
 /// Whether the last try of the machine has ended without a confirmation.
@@ -30,7 +30,7 @@ pub fn tries_api_server(machine: &TalosMachine) -> bool {
 }
 
 /// Whether a change could stop the only API server of the cluster in which Ichor runs. Ichor could not repair that.
-pub(super) fn risks_only_api_server(facts: &Facts, update: &Update) -> bool {
+pub(crate) fn risks_only_api_server(facts: &Facts, update: &Update) -> bool {
     // One that was only approved serves nothing yet.
     let is_only = !facts.control_planes.iter().any(|other| has_joined(other));
     facts.is_control_plane()
@@ -56,12 +56,12 @@ pub fn may_miss_try(facts: &Facts) -> bool {
 }
 
 /// Returns the hash of the configuration that the machine runs.
-pub(super) fn running_hash(facts: &Facts) -> Option<&str> {
+pub(crate) fn running_hash(facts: &Facts) -> Option<&str> {
     Some(&facts.running()?.configuration.as_ref()?.hash)
 }
 
 /// Whether the machine runs the configuration of its try. If the rollback was cancelled, it does so even after the deadline.
-pub(super) fn runs_tried(facts: &Facts) -> bool {
+pub(crate) fn runs_tried(facts: &Facts) -> bool {
     let is_own = facts
         .identity()
         .is_some_and(|it| is_same(&facts.machine, it));
@@ -70,7 +70,7 @@ pub(super) fn runs_tried(facts: &Facts) -> bool {
 }
 
 /// Whether the machine gets nothing but the confirmation of its try. A wiped machine has nothing to confirm.
-pub(super) fn is_open(facts: &Facts) -> bool {
+pub(crate) fn is_open(facts: &Facts) -> bool {
     let is_wiped = matches!(facts.reading, Reading::Maintenance(_))
         && facts
             .identity()
@@ -79,7 +79,7 @@ pub(super) fn is_open(facts: &Facts) -> bool {
 }
 
 /// Returns the acceptance that a change needs because the same one has failed. Ichor does not try it again by itself.
-pub(super) fn same_failed_try(facts: &Facts, update: &Update) -> Option<RiskyChange> {
+pub(crate) fn same_failed_try(facts: &Facts, update: &Update) -> Option<RiskyChange> {
     let record = try_record(&facts.machine)?;
     let at = record.recorded_at.as_ref()?.0.to_string();
     let is_same = update.risks.network.is_some() && record.network_hash == update.risks.network;
@@ -87,7 +87,7 @@ pub(super) fn same_failed_try(facts: &Facts, update: &Update) -> Option<RiskyCha
 }
 
 /// Whether the objects no longer ask for the change whose try has failed.
-pub(super) fn is_given_up(facts: &Facts) -> bool {
+pub(crate) fn is_given_up(facts: &Facts) -> bool {
     let comparison = facts.upkeep.as_ref().map(|upkeep| &upkeep.comparison);
     match comparison {
         Some(Comparison::Unchanged) => true,
@@ -97,7 +97,7 @@ pub(super) fn is_given_up(facts: &Facts) -> bool {
 }
 
 /// `NetworkTryFailed`: the rollout stops at the first machine that was cut off.
-pub(super) fn failed_elsewhere(
+pub(crate) fn failed_elsewhere(
     facts: &Facts,
     upkeep: &Upkeep,
     settings: &Settings,
@@ -116,7 +116,7 @@ pub(super) fn failed_elsewhere(
 }
 
 /// `ClusterTransitioning`: a first configuration cannot be tried, so it must not contain a change of the network that may cut the machine off.
-pub(super) fn unproven(facts: &Facts, settings: &Settings) -> Option<Hold> {
+pub(crate) fn unproven(facts: &Facts, settings: &Settings) -> Option<Hold> {
     facts.waiting()?;
     let text = format!(
         "TalosMachine {} has a change of the network that is not confirmed, and this machine could get the same one",
@@ -127,7 +127,7 @@ pub(super) fn unproven(facts: &Facts, settings: &Settings) -> Option<Hold> {
 }
 
 /// `CurrentConfigUnavailable` for a machine that does not answer after the deadline.
-pub(super) fn lost(facts: &Facts, settings: &Settings) -> Option<Hold> {
+pub(crate) fn lost(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let Reading::Failed(failure) = &facts.reading else {
         return None;
     };

@@ -1,11 +1,11 @@
 //! What the status of a control plane says about its API server and the endpoint of its cluster [ask-the-api-server].
 
-use super::Settings;
-use super::acceptance::accept_command;
-use super::facts::{Facts, Reading};
-use super::hold::Hold;
-use super::identity::is_same;
 use crate::config::risks::change;
+use crate::machines::Settings;
+use crate::machines::change::acceptance::accept_command;
+use crate::machines::facts::identity::is_same;
+use crate::machines::facts::{Facts, Reading};
+use crate::machines::hold::Hold;
 use ichor_crds::TalosMachineStatus;
 
 /// Number of settle times after which a silent server is probably not just restarting.
@@ -31,7 +31,7 @@ pub fn record_answers(status: &mut TalosMachineStatus, facts: &Facts) {
 }
 
 /// Offers to accept a port that has been silent for longer than a restart takes.
-pub(super) fn offer_acceptance(mut hold: Hold, facts: &Facts, settings: &Settings) -> Hold {
+pub(crate) fn offer_acceptance(mut hold: Hold, facts: &Facts, settings: &Settings) -> Hold {
     let (Some(seen), Ok(cluster)) = (facts.running(), &facts.cluster) else {
         return hold;
     };
@@ -52,7 +52,7 @@ pub(super) fn offer_acceptance(mut hold: Hold, facts: &Facts, settings: &Setting
 }
 
 /// Adds the servers that Ichor cannot reach to the message of a ready machine.
-pub(super) fn with_unchecked(text: &str, facts: &Facts) -> String {
+pub(crate) fn with_unchecked(text: &str, facts: &Facts) -> String {
     let probes = facts
         .running()
         .into_iter()

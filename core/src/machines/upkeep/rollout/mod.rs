@@ -5,16 +5,21 @@
 //! The statuses of the machines record which of them are changing, and which change caused a reboot. The number of machines that kept running is
 //! not recorded, so another process begins with a single machine again.
 
-use super::current::Current;
-use super::turn::Turn;
-use super::waiting::Waiting;
-use crate::machines::tries::try_record;
+mod trial;
+mod turn;
+mod waiting;
+
+pub use turn::Turn;
+
+use crate::machines::change::tries::try_record;
 use crate::machines::{Facts, Outcome, Settings, Trial};
 use ichor_crds::{TalosMachine, TalosMachineStatus};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
+use trial::Current;
+use waiting::Waiting;
 
 /// Maximum number of changes whose outcome is remembered.
 const OUTCOMES_MAX: usize = 1024;

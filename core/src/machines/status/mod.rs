@@ -1,17 +1,21 @@
 //! Builds the status of a TalosMachine, and its Events.
 
-use super::api_server::{record_answers, with_unchecked};
-use super::comparison::Upkeep;
-use super::facts::{Facts, Reading, configures_machines};
-use super::hold::Hold;
-use super::identity::is_same;
-use super::readiness::{NO_POD_NETWORK, awaits_pod_network, note_pod_network, show_health};
-use super::rules::pending;
-use super::trial::Trial;
-use super::{settings, tries};
+pub(super) mod report;
+
 use crate::Notice;
 use crate::cluster::database;
 use crate::config::image::{self, Upgrade};
+use crate::machines::change::{settings, tries};
+use crate::machines::facts::Trial;
+use crate::machines::facts::comparison::Upkeep;
+use crate::machines::facts::identity::is_same;
+use crate::machines::facts::{Facts, Reading, configures_machines};
+use crate::machines::health::api_server::{record_answers, with_unchecked};
+use crate::machines::health::readiness::{
+    NO_POD_NETWORK, awaits_pod_network, note_pod_network, show_health,
+};
+use crate::machines::hold::{Hold, set_ready};
+use crate::machines::rules::pending;
 use crate::node::address::record_address;
 use crate::node::membership::{MAINTENANCE, ready};
 use crate::support::status::set_progress;
@@ -237,21 +241,6 @@ fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
         }
         Reading::Nothing | Reading::Failed(_) => {}
     }
-}
-
-/// Sets the condition `Ready`.
-pub(super) fn set_ready(
-    status: &mut TalosMachineStatus,
-    machine: &TalosMachine,
-    ready: bool,
-    reason: &str,
-    message: &str,
-    now: Timestamp,
-) {
-    let generation = machine.metadata.generation;
-    status.observed_generation = generation;
-    let conditions = &mut status.conditions;
-    condition(conditions, READY, ready, reason, message, generation, now);
 }
 
 /// Returns an Event if the reason of the condition `Ready` changed. After `Applied` and `DriftCorrected`, `Converged` is nothing new.

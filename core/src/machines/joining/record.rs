@@ -1,11 +1,11 @@
 //! The records of the first configuration and of the Bootstrap. Each is stored before the call is sent, and only the process that has stored it
 //! may send the call [at-most-once].
 
-use super::bootstrap::has_retry;
-use super::facts::Facts;
-use super::status::set_ready;
 use crate::Recorded;
 use crate::config::configuration::Rendered;
+use crate::machines::facts::Facts;
+use crate::machines::hold::set_ready;
+use crate::machines::joining::bootstrap::has_retry;
 use crate::node::calls::{Answer, NotCarriedOut};
 use crate::support::time::as_stored;
 use ichor_crds::conditions::{BOOTSTRAP_LOST, machine as reason};
@@ -40,7 +40,7 @@ pub struct ConfigurationOrder<M> {
 
 impl<M> ConfigurationPlan<M> {
     /// Only a decision creates a plan.
-    pub(super) fn new(
+    pub(crate) fn new(
         connection: M,
         configuration: Rendered,
         machine: TalosMachine,
@@ -94,7 +94,7 @@ impl<M> ConfigurationPlan<M> {
 }
 
 /// Whether the live machine is unchanged since the decision, apart from its status.
-pub(super) fn is_unchanged_since(live: &TalosMachine, decided: &TalosMachine) -> bool {
+pub(crate) fn is_unchanged_since(live: &TalosMachine, decided: &TalosMachine) -> bool {
     live.metadata.uid == decided.metadata.uid
         && live.metadata.deletion_timestamp.is_none()
         && live.spec == decided.spec
@@ -150,7 +150,7 @@ pub struct BootstrapPlan<C> {
 
 impl<C> BootstrapPlan<C> {
     /// Only a decision creates a plan.
-    pub(super) fn new(connection: C, cluster: TalosCluster, facts: &Facts) -> Self {
+    pub(crate) fn new(connection: C, cluster: TalosCluster, facts: &Facts) -> Self {
         let record = BootstrapRecord {
             machine: facts.machine.name_any(),
             boot_id: facts.running().and_then(|seen| seen.boot_id.clone()),

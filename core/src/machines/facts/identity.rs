@@ -13,7 +13,7 @@ pub fn is_same(machine: &TalosMachine, seen: &MachineIdentity) -> bool {
 
 /// A handwritten TalosMachine may have only the UUID. That is enough if no other board has it. A board may report its UUID in either
 /// byte order [accept-both-byte-orders].
-pub(super) fn compare(own: &MachineIdentity, seen: &MachineIdentity) -> IdentityMatch {
+pub(crate) fn compare(own: &MachineIdentity, seen: &MachineIdentity) -> IdentityMatch {
     let uuids = own.system_uuid().zip(seen.system_uuid());
     let Some((uuid, _)) = uuids.filter(|(own, seen)| own.same_board(*seen)) else {
         return IdentityMatch::Different;
@@ -38,7 +38,7 @@ pub fn has_other_parts(machine: &TalosMachine, seen: &MachineIdentity) -> bool {
 }
 
 /// Whether only the UUID differs. A new firmware or a new Talos may report another one for the same board.
-pub(super) fn has_new_uuid(machine: &TalosMachine, seen: &MachineIdentity) -> bool {
+pub(crate) fn has_new_uuid(machine: &TalosMachine, seen: &MachineIdentity) -> bool {
     let own = &machine.spec.identity;
     let has_card = seen.macs.iter().any(|mac| has_mac(own, mac));
     has_card && own.serial == seen.serial && compare(own, seen) == IdentityMatch::Different

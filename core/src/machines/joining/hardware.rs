@@ -1,16 +1,16 @@
 //! The rules that withhold a first configuration with which a machine would not install, or would lose its network.
 
-use super::Settings;
-use super::facts::Facts;
-use super::hold::Hold;
 use crate::config::configuration::install_image;
+use crate::machines::Settings;
+use crate::machines::facts::Facts;
+use crate::machines::hold::Hold;
 use crate::{config::image, node::installation};
 use ichor_crds::conditions::machine::RENDER_FAILED;
 use ichor_machineconfig::Config;
 
 /// The machine must be able to start what it installs. An image in a patch takes the place of one that Ichor cannot choose
 /// [install-what-was-booted].
-pub(super) fn installer(facts: &Facts, settings: &Settings) -> Option<Hold> {
+pub(crate) fn installer(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let (seen, cluster) = (facts.waiting()?, facts.cluster.as_ref().ok()?);
     let config = Config::parse(facts.rendered()?.text()).ok()?;
     let rendered = install_image(&config);
@@ -28,7 +28,7 @@ pub(super) fn installer(facts: &Facts, settings: &Settings) -> Option<Hold> {
 }
 
 /// A selector by the permanent MAC address does not fall back to the current one.
-pub(super) fn link(facts: &Facts, settings: &Settings) -> Option<Hold> {
+pub(crate) fn link(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let spec = &facts.machine.spec;
     let link = installation::link_with_current_mac(spec, &facts.waiting()?.hardware)?;
     let text = format!(

@@ -1,13 +1,13 @@
 //! Decides when a control plane bootstraps etcd. A Bootstrap creates an etcd cluster without data, so each cluster gets only one, and none if it
 //! already has etcd. Talos may accept a Bootstrap and lose it. Then a person decides whether Ichor sends another one.
 
-use super::Settings;
-use super::facts::{Discovered, Evidence, Facts, Reading, Stored, Trace};
-use super::hold::Hold;
-use super::identity::is_same;
-use super::order::{etcd_reason, is_joining, is_new, precedes};
-use super::rivals::named_node;
-use crate::backup::wiped::deleted_restore;
+use crate::cluster::deleted_restore;
+use crate::machines::Settings;
+use crate::machines::facts::identity::is_same;
+use crate::machines::facts::{Discovered, Evidence, Facts, Reading, Stored, Trace};
+use crate::machines::hold::Hold;
+use crate::machines::joining::order::{etcd_reason, is_joining, is_new, precedes};
+use crate::machines::joining::rivals::named_node;
 use crate::node::address::addresses;
 use crate::node::health::Etcd;
 use crate::node::membership::{has_joined, is_running};
@@ -77,7 +77,7 @@ fn is_lost(
 }
 
 /// Whether a person has requested another Bootstrap.
-pub(super) fn has_retry(cluster: &TalosCluster) -> bool {
+pub(crate) fn has_retry(cluster: &TalosCluster) -> bool {
     let retry = cluster.annotations().get(RETRY);
     retry.is_some_and(|value| value == YES)
 }
@@ -95,7 +95,7 @@ pub fn needs_evidence(facts: &Facts, settings: &Settings) -> bool {
 }
 
 /// Returns the hold for a control plane without etcd; `None` if it must bootstrap etcd now.
-pub(super) fn wait(facts: &Facts, cluster: &TalosCluster, settings: &Settings) -> Option<Hold> {
+pub(crate) fn wait(facts: &Facts, cluster: &TalosCluster, settings: &Settings) -> Option<Hold> {
     let soon = |reason, text: &str| Some(Hold::time(reason, text, settings.watch));
     let state = state(facts, cluster, settings);
     if let Some(wiped) = cluster.status.as_ref().and_then(deleted_restore)
@@ -280,7 +280,7 @@ fn peer_with_etcd(evidence: &Evidence, record: Option<&BootstrapRecord>) -> Opti
 }
 
 /// Returns the status of the cluster if a control plane shows that its etcd runs, or that its Bootstrap was lost.
-pub(super) fn report(facts: &Facts, settings: &Settings) -> Option<TalosClusterStatus> {
+pub(crate) fn report(facts: &Facts, settings: &Settings) -> Option<TalosClusterStatus> {
     let cluster = facts.cluster.as_ref().ok()?;
     if matches!(facts.reading, Reading::Nothing) || !facts.is_control_plane() {
         return None;
@@ -336,7 +336,7 @@ fn retry(cluster: &TalosCluster) -> String {
 
 /// Whether a request for another Bootstrap has no effect, because etcd runs or the last Bootstrap is recent. It is removed, so that it does not
 /// apply later.
-pub(super) fn is_retry_void(facts: &Facts, is_ready: bool, settings: &Settings) -> bool {
+pub(crate) fn is_retry_void(facts: &Facts, is_ready: bool, settings: &Settings) -> bool {
     let requested = facts.cluster.as_ref().ok().filter(|it| has_retry(it));
     let runs = facts.is_control_plane() && facts.running().is_some();
     let is_recent = |cluster| state(facts, cluster, settings) == State::Recorded;

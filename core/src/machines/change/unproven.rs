@@ -1,13 +1,13 @@
 //! Keeps `status.unprovenChange`, so that a change which has broken a machine is not sent again after its repair [repair-by-hand-wins].
 
-use super::Settings;
-use super::comparison::{Comparison, Upkeep};
-use super::facts::Facts;
-use super::hold::Hold;
-use super::reboot::recorded;
 use crate::config::configuration::{Rendered, Update};
 use crate::config::parts;
 use crate::config::risks::change;
+use crate::machines::Settings;
+use crate::machines::change::reboot::recorded;
+use crate::machines::facts::Facts;
+use crate::machines::facts::comparison::{Comparison, Upkeep};
+use crate::machines::hold::Hold;
 use crate::support::time::as_stored;
 use ichor_crds::conditions::machine::CLUSTER_TRANSITIONING;
 use ichor_crds::{Acceptance, RiskyChange, TalosMachine, TalosMachineStatus, UnprovenChange};
@@ -35,7 +35,7 @@ fn revision(facts: &Facts) -> Option<String> {
 }
 
 /// Returns the record in the status of an accepted change, as it is before Talos answers.
-pub(super) fn unanswered(
+pub(crate) fn unanswered(
     accepted: &TalosMachineStatus,
     facts: &Facts,
     update: &Update,
@@ -49,7 +49,7 @@ pub(super) fn unanswered(
 
 /// Records a change. `staged_on` is the current boot if the change needs another one. The parts of an earlier unproven change stay, because
 /// either may be the cause of a fault.
-pub(super) fn note(
+pub(crate) fn note(
     status: &mut TalosMachineStatus,
     facts: &Facts,
     update: &Update,
@@ -92,7 +92,7 @@ fn awaits_boot(record: &UnprovenChange, facts: &Facts) -> bool {
 }
 
 /// Notes what a comparison shows. The record ends when the machine runs its parts as the objects declare them, and `is_well`.
-pub(super) fn update_record(status: &mut TalosMachineStatus, facts: &Facts, is_well: bool) {
+pub(crate) fn update_record(status: &mut TalosMachineStatus, facts: &Facts, is_well: bool) {
     let (Some(record), Some(upkeep)) = (&mut status.unproven_change, &facts.upkeep) else {
         return;
     };
@@ -108,7 +108,7 @@ pub(super) fn update_record(status: &mut TalosMachineStatus, facts: &Facts, is_w
 }
 
 /// Whether somebody else has saved a configuration for the next boot of a machine that runs an unproven change.
-pub(super) fn may_have_staged_repair(facts: &Facts, upkeep: &Upkeep) -> bool {
+pub(crate) fn may_have_staged_repair(facts: &Facts, upkeep: &Upkeep) -> bool {
     let is_foreign = upkeep
         .staged
         .as_deref()
@@ -117,7 +117,7 @@ pub(super) fn may_have_staged_repair(facts: &Facts, upkeep: &Upkeep) -> bool {
 }
 
 /// Returns the acceptance that a change needs because it was undone, and the objects still ask for it.
-pub(super) fn undone(facts: &Facts, update: &Update) -> Option<RiskyChange> {
+pub(crate) fn undone(facts: &Facts, update: &Update) -> Option<RiskyChange> {
     let record = record(&facts.machine)?;
     let has_not_arrived = record.replaces.is_some() && record.replaces == revision(facts);
     let at = record.recorded_at.as_ref()?.0.to_string();
@@ -129,7 +129,7 @@ pub(super) fn undone(facts: &Facts, update: &Update) -> Option<RiskyChange> {
 }
 
 /// `ClusterTransitioning`: the repaired machine is healthy again, which must not let the change go on to others.
-pub(super) fn undone_elsewhere(
+pub(crate) fn undone_elsewhere(
     facts: &Facts,
     upkeep: &Upkeep,
     settings: &Settings,
@@ -148,7 +148,7 @@ pub(super) fn undone_elsewhere(
 }
 
 /// `ClusterTransitioning` for a first configuration with an undone change.
-pub(super) fn of_new_machine(facts: &Facts, settings: &Settings) -> Option<Hold> {
+pub(crate) fn of_new_machine(facts: &Facts, settings: &Settings) -> Option<Hold> {
     facts.waiting()?;
     let is_same = |record: &UnprovenChange| {
         let hash = facts

@@ -1,11 +1,11 @@
 //! Decides whether a machine that runs as part of its cluster is also healthy [one-health-check].
 
-use super::Settings;
-use super::facts::{Facts, Reading};
-use super::hold::Hold;
-use super::identity::is_same;
-use super::reboot::is_rebooting;
-use super::trial::Trial;
+use crate::machines::Settings;
+use crate::machines::change::reboot::is_rebooting;
+use crate::machines::facts::Trial;
+use crate::machines::facts::identity::is_same;
+use crate::machines::facts::{Facts, Reading};
+use crate::machines::hold::Hold;
 use crate::node::health::Node;
 use crate::node::membership::{has_joined, health, is_running, ready};
 use ichor_crds::conditions::{HEALTHY, health as health_reason, machine as reason};
@@ -17,7 +17,7 @@ pub const NO_POD_NETWORK: &str =
     "the machine runs, but its Node is not ready until you install a CNI";
 
 /// `Unhealthy`. This blocks no change, because the change may be the repair.
-pub(super) fn unhealthy(facts: &Facts, settings: &Settings) -> Option<Hold> {
+pub(crate) fn unhealthy(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let problem = facts.running()?.health.problem();
     let problem = problem.filter(|_| !awaits_pod_network(facts))?;
     Some(Hold::time(
@@ -28,7 +28,7 @@ pub(super) fn unhealthy(facts: &Facts, settings: &Settings) -> Option<Hold> {
 }
 
 /// Sets the condition `Healthy` from the reading alone, so that no waiting change affects it. A machine that was not read has none.
-pub(super) fn show_health(status: &mut TalosMachineStatus, facts: &Facts) {
+pub(crate) fn show_health(status: &mut TalosMachineStatus, facts: &Facts) {
     let unreachable = |text: &str| (health_reason::UNREACHABLE, text.to_owned());
     let not_running = |text: &str| (health_reason::NOT_RUNNING, text.to_owned());
     let (why, text) = match &facts.reading {
@@ -62,7 +62,7 @@ pub(super) fn show_health(status: &mut TalosMachineStatus, facts: &Facts) {
 
 /// Whether the machine only lacks the pod network of a cluster that has never had one. It counts as ready, because people and tools wait for
 /// that before they install a CNI.
-pub(super) fn awaits_pod_network(facts: &Facts) -> bool {
+pub(crate) fn awaits_pod_network(facts: &Facts) -> bool {
     let Some(seen) = facts.running() else {
         return false;
     };
@@ -79,7 +79,7 @@ pub(super) fn awaits_pod_network(facts: &Facts) -> bool {
 }
 
 /// Records in the status of a control plane that the cluster has got its pod network.
-pub(super) fn note_pod_network(status: &mut TalosMachineStatus, node: &Node) {
+pub(crate) fn note_pod_network(status: &mut TalosMachineStatus, node: &Node) {
     if *node == Node::Ready && installs_no_cni(&status.cluster_settings) {
         status.pod_network_seen = Some(true);
     }
@@ -103,7 +103,7 @@ pub fn needs_node(facts: &Facts) -> bool {
 }
 
 /// Returns the polling interval for a machine that is not running yet. A member that has just started to answer is usually running within seconds.
-pub(super) fn pace(facts: &Facts, settings: &Settings) -> Duration {
+pub(crate) fn pace(facts: &Facts, settings: &Settings) -> Duration {
     let may_be_starting = facts.stopped_for < settings.settle && facts.trial != Trial::Failed;
     if has_joined(&facts.machine) && !is_rebooting(facts, settings) && !may_be_starting {
         settings.recheck

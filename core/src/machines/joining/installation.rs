@@ -3,10 +3,10 @@
 //! Until Talos is installed, its configuration is only in memory, so a restart brings back maintenance mode. An installer that has begun to write
 //! may leave the configuration on a disk that does not boot, and Talos then takes that disk for an installation.
 
-use super::Settings;
-use super::facts::Facts;
-use super::hold::{Hold, approve};
-use super::order::is_new;
+use crate::machines::Settings;
+use crate::machines::facts::Facts;
+use crate::machines::hold::{Hold, approve};
+use crate::machines::joining::order::is_new;
 use crate::node::health::Etcd;
 use crate::node::membership::ready;
 use crate::support::time::in_words;
@@ -21,7 +21,7 @@ const MAY_NOT_BOOT: &str = "The disk may not boot";
 const ERASE_FIRST: &str = "erase its disk with a rescue system, because Talos would use the configuration there and not install again. Then boot Talos";
 
 /// Returns the hold of a machine that answers, and reports an error of its installation.
-pub(super) fn failing(facts: &Facts, settings: &Settings) -> Option<Hold> {
+pub(crate) fn failing(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let seen = facts.running()?;
     let text = match &seen.health.installation_error {
         Some(why) => format!(
@@ -62,7 +62,7 @@ pub fn describe_failed_installation(why: &str, etcd: Etcd) -> String {
 }
 
 /// Says what to do about a silent machine that was never seen to run. With contract v1.14, Talos installs at stage `booting`.
-pub(super) fn not_returned(facts: &Facts, settings: &Settings) -> Option<String> {
+pub(crate) fn not_returned(facts: &Facts, settings: &Settings) -> Option<String> {
     let stage = facts.machine.status.as_ref()?.stage.as_deref();
     (is_new(&facts.machine) && stage != Some("running")).then(|| {
         format!(
@@ -75,7 +75,7 @@ pub(super) fn not_returned(facts: &Facts, settings: &Settings) -> Option<String>
 }
 
 /// Says what to do about a machine that is in maintenance mode on a later boot than that of its first configuration.
-pub(super) fn returned_unconfigured(facts: &Facts) -> Option<&'static str> {
+pub(crate) fn returned_unconfigured(facts: &Facts) -> Option<&'static str> {
     let recorded_boot = facts.machine.status.as_ref()?.boot_id.as_deref();
     let has_rebooted = !facts.waiting()?.is_boot(recorded_boot);
     (is_new(&facts.machine) && has_rebooted).then_some(

@@ -1,11 +1,11 @@
 //! The rules that keep a risky change from a machine: until a person accepts it [accept-risky-changes], or for good [keys-never-change].
 
-use super::reboot::recorded;
-use super::settings::learned;
-use super::{tries, unproven};
 use crate::cluster::vip;
 use crate::config::configuration::{Update, hash};
 use crate::config::risks::{change, cluster_settings, of_difference, unknown_changes};
+use crate::machines::change::reboot::recorded;
+use crate::machines::change::settings::learned;
+use crate::machines::change::{tries, unproven};
 use crate::machines::hold::Hold;
 use crate::machines::{Facts, Settings, Upkeep, keys_differ};
 use crate::support::text::{LINE_MAX, listed, namespace_flag, shorten};
@@ -35,7 +35,7 @@ fn is_drift(facts: &Facts, update: &Update) -> bool {
 
 /// `BundleDiffers`: with other keys, a cluster cannot read its Secrets, or its members do not trust each other. Drift is corrected only while a
 /// control plane still has the keys of the bundle.
-pub(super) fn keys(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
+pub(crate) fn keys(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let update = upkeep.update()?;
     let others = facts.control_planes.iter().map(|other| &***other);
     let is_rotated = keys_differ(facts.keys.as_deref(), others.chain([&facts.machine]));
@@ -52,7 +52,7 @@ pub(super) fn keys(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Optio
 }
 
 /// `AwaitingAcceptance`, and `NetworkTryFailed` or `ChangeUndone` for a change that was sent before.
-pub(super) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
+pub(crate) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let (cluster, update) = (facts.cluster.as_ref().ok()?, upkeep.update()?);
     let failed_try = tries::same_failed_try(facts, update);
     let again = failed_try
@@ -121,7 +121,7 @@ pub(super) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) ->
 
 /// `AwaitingAcceptance` for a new machine that would get another endpoint or pod network than all control planes run, or a setting that
 /// Ichor does not know.
-pub(super) fn of_new_machine(facts: &Facts, settings: &Settings) -> Option<Hold> {
+pub(crate) fn of_new_machine(facts: &Facts, settings: &Settings) -> Option<Hold> {
     facts.waiting()?;
     let cluster = facts.cluster.as_ref().ok()?;
     let statuses = facts.control_planes.iter().flat_map(|other| &other.status);
@@ -154,7 +154,7 @@ pub(super) fn of_new_machine(facts: &Facts, settings: &Settings) -> Option<Hold>
 }
 
 /// `AwaitingAcceptance` for a new control plane that could not hold the VIP of the endpoint [endpoint-survives].
-pub(super) fn of_missing_vip(facts: &Facts, settings: &Settings) -> Option<Hold> {
+pub(crate) fn of_missing_vip(facts: &Facts, settings: &Settings) -> Option<Hold> {
     facts.waiting().filter(|_| facts.is_control_plane())?;
     let cluster = facts.cluster.as_ref().ok()?;
     let address = vip::required(cluster)?;
@@ -172,7 +172,7 @@ pub(super) fn of_missing_vip(facts: &Facts, settings: &Settings) -> Option<Hold>
     })
 }
 
-pub(super) fn accept_command(cluster: &TalosCluster) -> String {
+pub(crate) fn accept_command(cluster: &TalosCluster) -> String {
     let flag = namespace_flag(cluster.metadata.namespace.as_deref());
     format!("ichor cluster accept {}{flag}", cluster.name_any())
 }

@@ -6,7 +6,7 @@ use crate::node::membership::is_configured;
 use ichor_crds::{NodeAddress, TalosMachine, node_name};
 
 /// Names the value that two machines share, such as `UUID`.
-pub(super) fn shared(one: &TalosMachine, other: &TalosMachine) -> Option<String> {
+pub(crate) fn shared(one: &TalosMachine, other: &TalosMachine) -> Option<String> {
     let uuid = |machine: &TalosMachine| machine.spec.identity.system_uuid();
     let uuids = uuid(one).zip(uuid(other));
     if uuids.is_some_and(|(one, other)| one.same_board(other)) {
@@ -32,7 +32,7 @@ fn taken_node(one: &TalosMachine, other: &TalosMachine) -> Option<String> {
 }
 
 /// Returns the Kubernetes Node name that follows from a machine's spec.
-pub(super) fn named_node(machine: &TalosMachine) -> Option<String> {
+pub(crate) fn named_node(machine: &TalosMachine) -> Option<String> {
     machine.spec.hostname.as_deref().and_then(node_name)
 }
 

@@ -2,27 +2,27 @@
 //!
 //! Releases up to 0.3.0 have rebooted machines without an operation. Such an inherited record keeps others waiting until the machine is back.
 
-use super::Settings;
-use super::facts::Facts;
-use super::trial::Trial;
 use crate::cluster::disruption::Transition;
-use crate::operations::reboot_policy::RebootProgress;
+use crate::machines::RebootProgress;
+use crate::machines::Settings;
+use crate::machines::facts::Facts;
+use crate::machines::facts::Trial;
 use ichor_crds::{RebootRecord, TalosMachine, TalosMachineStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
-pub(super) fn record(machine: &TalosMachine) -> Option<&RebootRecord> {
+pub(crate) fn record(machine: &TalosMachine) -> Option<&RebootRecord> {
     machine.status.as_ref()?.reboot.as_deref()
 }
 
 /// Returns the hash of the configuration that Ichor sent for the next boot.
-pub(super) fn recorded(facts: &Facts) -> Option<&str> {
+pub(crate) fn recorded(facts: &Facts) -> Option<&str> {
     record(&facts.machine)?.config_hash.as_deref()
 }
 
 /// Whether Ichor is draining the machine or waiting for it to return.
-pub(super) fn is_active(record: &RebootRecord) -> bool {
+pub(crate) fn is_active(record: &RebootRecord) -> bool {
     record.drain_started_at.is_some()
 }
 
@@ -39,12 +39,12 @@ fn has_rebooted(record: &RebootRecord, facts: &Facts) -> bool {
 }
 
 /// Whether a reboot was requested on this boot. It is not requested again [at-most-once].
-pub(super) fn was_requested(facts: &Facts) -> bool {
+pub(crate) fn was_requested(facts: &Facts) -> bool {
     record(&facts.machine).is_some_and(|it| it.recorded_at.is_some() && !has_rebooted(it, facts))
 }
 
 /// Whether the machine is rebooting at Ichor's request, and is not overdue.
-pub(super) fn is_rebooting(facts: &Facts, settings: &Settings) -> bool {
+pub(crate) fn is_rebooting(facts: &Facts, settings: &Settings) -> bool {
     match &facts.policy_reboot {
         RebootProgress::Current { entry, .. } => entry.recorded_at.is_some(),
         _ => awaits_inherited(facts, settings),
@@ -56,12 +56,12 @@ fn is_inherited(record: &RebootRecord) -> bool {
 }
 
 /// Whether the machine has an inherited reboot, whether that has ended or not.
-pub(super) fn has_inherited(facts: &Facts) -> bool {
+pub(crate) fn has_inherited(facts: &Facts) -> bool {
     record(&facts.machine).is_some_and(is_inherited)
 }
 
 /// Whether an inherited reboot goes on: the machine has yet to stop, to come back, or to pass its trial [dead-machines-do-not-block].
-pub(super) fn awaits_inherited(facts: &Facts, settings: &Settings) -> bool {
+pub(crate) fn awaits_inherited(facts: &Facts, settings: &Settings) -> bool {
     let has_ended = match facts.running() {
         Some(_) if was_requested(facts) => facts.reboot_for >= settings.observe,
         Some(_) => facts.trial == Trial::Passed,
@@ -71,7 +71,7 @@ pub(super) fn awaits_inherited(facts: &Facts, settings: &Settings) -> bool {
 }
 
 /// Repeats the progress of the operation in the record, or ends that. The machine is due only if [`note_staged`] says so again.
-pub(super) fn note_progress(status: &mut TalosMachineStatus, facts: &Facts, settings: &Settings) {
+pub(crate) fn note_progress(status: &mut TalosMachineStatus, facts: &Facts, settings: &Settings) {
     let Some(record) = &mut status.reboot else {
         return;
     };
@@ -99,7 +99,7 @@ pub(super) fn note_progress(status: &mut TalosMachineStatus, facts: &Facts, sett
 }
 
 /// Records the configuration for the next boot. `boot` is the one on which the machine has accepted it.
-pub(super) fn note_staged(
+pub(crate) fn note_staged(
     status: &mut TalosMachineStatus,
     facts: &Facts,
     hash: &str,
@@ -118,7 +118,7 @@ pub(super) fn note_staged(
 }
 
 /// Returns the ID of the change that has led to a configuration. An edit that leaves the configuration as it is staged is no new change.
-pub(super) fn staged_change(facts: &Facts, hash: &str) -> Option<String> {
+pub(crate) fn staged_change(facts: &Facts, hash: &str) -> Option<String> {
     let same = record(&facts.machine).filter(|it| it.config_hash.as_deref() == Some(hash));
     let new = facts
         .upkeep
@@ -128,7 +128,7 @@ pub(super) fn staged_change(facts: &Facts, hash: &str) -> Option<String> {
 }
 
 /// Records that no configuration is staged for the next boot.
-pub(super) fn unstage(status: &mut TalosMachineStatus) {
+pub(crate) fn unstage(status: &mut TalosMachineStatus) {
     status
         .reboot
         .take_if(|it| !is_active(it) && it.recorded_at.is_none());
@@ -140,7 +140,7 @@ pub(super) fn unstage(status: &mut TalosMachineStatus) {
 }
 
 /// Keeps the reboot policy away from a machine that gets, or waits for, another change.
-pub(super) fn postpone(status: &mut TalosMachineStatus) {
+pub(crate) fn postpone(status: &mut TalosMachineStatus) {
     if let Some(record) = &mut status.reboot {
         record.automatic = None;
     }

@@ -1,8 +1,8 @@
 //! Records the settings of a machine that Ichor or an older Talos does not know [keep-unknown-documents]. A release of Ichor that has learned one of
 //! them would see it as a difference, so it is removed only with an acceptance [corrections-wait].
 
-use super::facts::{Facts, configures_machines};
 use crate::config::configuration::Update;
+use crate::machines::facts::{Facts, configures_machines};
 use ichor_crds::SettingsRecord;
 use ichor_crds::text::bounded;
 use ichor_machineconfig::{Config, Difference, is_in_setting};
@@ -37,7 +37,7 @@ fn listed(paths: impl Iterator<Item = String>) -> Vec<String> {
 }
 
 /// Returns the new record of a machine; `None` if its configuration was not read.
-pub(super) fn record(facts: &Facts) -> Option<SettingsRecord> {
+pub(crate) fn record(facts: &Facts) -> Option<SettingsRecord> {
     let configuration = facts.running()?.configuration.as_ref()?;
     let mut record = configuration.settings.as_deref()?.clone();
     let status = facts.machine.status.as_ref();
@@ -58,7 +58,7 @@ pub(super) fn record(facts: &Facts) -> Option<SettingsRecord> {
 }
 
 /// Returns the differences that remove what an earlier release has kept because it did not know it.
-pub(super) fn learned<'a>(facts: &Facts, update: &'a Update) -> Vec<&'a Difference> {
+pub(crate) fn learned<'a>(facts: &Facts, update: &'a Update) -> Vec<&'a Difference> {
     let former = record(facts).map(|record| record.formerly_unknown);
     let removed = update.differences.iter().filter(|it| it.rendered.is_none());
     let is_former = |difference: &&Difference| {

@@ -1,8 +1,8 @@
 //! Tracks a changed machine until it has stayed ready for the settle time. Another process can resume from `status.trial`.
 
 use super::turn::Turn;
-use crate::machines::reboot::{has_inherited, is_active, record, was_requested};
-use crate::machines::tries::{has_failed_try, is_trying, try_record};
+use crate::machines::change::reboot::{has_inherited, is_active, record, was_requested};
+use crate::machines::change::tries::{has_failed_try, is_trying, try_record};
 use crate::machines::{Facts, Settings, Trial, is_same, rules};
 use crate::node::health::Health;
 use crate::support::time::{as_stored, elapsed};

@@ -1,7 +1,7 @@
 //! Decides where to look for a machine that is not at its address (record 0086). It may get another one when it starts with its configuration.
 
-use super::facts::{Facts, Reading};
-use super::identity::is_same;
+use crate::machines::facts::identity::is_same;
+use crate::machines::facts::{Facts, Reading};
 use crate::node::address::addresses;
 use crate::node::calls::Cause;
 use ichor_crds::{NodeAddress, TalosMachine};

@@ -1,11 +1,11 @@
 //! Selects the versions for the first configuration of a machine: those that the control planes run. A kubelet may not be newer than the API
 //! server, and an edit of the TalosCluster upgrades nothing.
 
-use super::facts::{Facts, configures_machines};
-use super::order::is_new;
 use crate::config::image::{
     Installer, Registration, Source, first_installer, schematic_to_register,
 };
+use crate::machines::facts::{Facts, configures_machines};
+use crate::machines::joining::order::is_new;
 use crate::node::membership::{is_in_maintenance, is_running, is_silent, ready};
 use ichor_crds::{Hardware, MachineRole, TalosCluster, TalosMachine};
 

@@ -40,7 +40,7 @@ pub enum Comparison {
 }
 
 impl Upkeep {
-    pub(super) fn update(&self) -> Option<&Update> {
+    pub(crate) fn update(&self) -> Option<&Update> {
         match &self.comparison {
             Comparison::Update(update) => Some(update),
             _ => None,
@@ -48,14 +48,14 @@ impl Upkeep {
     }
 
     /// Returns the rendered configuration if the machine runs it.
-    pub(super) fn converged(&self) -> Option<&Rendered> {
+    pub(crate) fn converged(&self) -> Option<&Rendered> {
         let update = self.update()?;
         let is_equal = update.differences.is_empty();
         is_equal.then_some(&update.rendered)
     }
 
     /// Returns when the change takes effect. The dry run and the outcome on another machine take precedence over the table of effects.
-    pub(super) fn effect(&self) -> Effect {
+    pub(crate) fn effect(&self) -> Effect {
         let differences = self.update().map(|update| &update.differences);
         let listed = effect(differences.map(Vec::as_slice).unwrap_or_default());
         let reboots = self.dry_run == Some(Ok(true)) || self.outcome == Some(Outcome::Rebooted);

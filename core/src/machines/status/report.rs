@@ -1,10 +1,13 @@
 //! The status updates for a machine and its cluster.
 
-use super::facts::Facts;
-use super::hold::Hold;
-use super::trial::Trial;
-use super::{Settings, api_server, bootstrap, readiness, reboot, status, unproven};
 use crate::Next;
+use crate::machines::change::{reboot, unproven};
+use crate::machines::facts::Facts;
+use crate::machines::facts::Trial;
+use crate::machines::health::{api_server, readiness};
+use crate::machines::hold::Hold;
+use crate::machines::joining::bootstrap;
+use crate::machines::{Settings, status};
 use ichor_crds::conditions::{STALLED, machine as reason};
 use ichor_crds::{TalosClusterStatus, TalosMachineStatus};
 use std::time::Duration;
@@ -28,7 +31,7 @@ pub struct Report {
 
 impl Report {
     /// Writes a status whose condition `Ready` stays as it is until the machine is read again.
-    pub(super) fn unread(mut status: TalosMachineStatus, again: Duration) -> Self {
+    pub(crate) fn unread(mut status: TalosMachineStatus, again: Duration) -> Self {
         reboot::postpone(&mut status);
         let mut conditions = status.conditions.iter();
         Self {
@@ -56,7 +59,7 @@ const LONG_WAITS: [&str; 8] = [
 ];
 
 /// Builds the report for a machine. Without a `hold`, it is ready if it is healthy. `runs` says whether it runs as part of its cluster.
-pub(super) fn report(
+pub(crate) fn report(
     facts: &Facts,
     hold: Option<&Hold>,
     runs: bool,

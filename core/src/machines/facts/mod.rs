@@ -1,20 +1,21 @@
 //! The facts about a machine, as plain data.
 
-use super::comparison::Upkeep;
-use super::trial::Trial;
+pub(super) mod comparison;
+pub(super) mod identity;
+pub(super) mod keys;
+pub(super) mod moved;
+
 use crate::Parsed;
 use crate::config::configuration::Rendered;
 use crate::config::install_settings::InstallSettings;
+use crate::machines::facts::comparison::Upkeep;
 use crate::node::calls::ReadFailure;
 use crate::node::disks::Disk;
+use crate::node::halt::Wait;
 use crate::node::health::Health;
-use crate::operations::Kind;
-use crate::operations::reboot_policy::{RebootProgress, is_policy_reboot};
-use crate::operations::{awaits_endpoint, holds_configurations, is_over, may_act_on};
-use crate::reclaim::CompetingReclaim;
 use ichor_crds::{
-    Acceptance, Hardware, MachineIdentity, MachineReclaim, MachineRole, NodeAddress, TalosCluster,
-    TalosMachine, TalosOperation, node_name,
+    Acceptance, Hardware, MachineIdentity, MachineOperationStatus, MachineRole, NodeAddress,
+    RebootPolicy, TalosCluster, TalosMachine, node_name,
 };
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -75,6 +76,39 @@ pub struct Facts {
     pub moved_to: Option<NodeAddress>,
     /// Evidence of etcd in the cluster. It is gathered only before a Bootstrap.
     pub evidence: Option<Evidence>,
+}
+
+/// The result of the last change to a machine. The change may be a new configuration or a reboot.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Trial {
+    /// The machine remained ready for long enough, or it did not change.
+    #[default]
+    Passed,
+    /// The machine must remain ready. It is read again after this time.
+    Watched(Duration),
+    /// The machine was ready before, and is not ready now.
+    Failed,
+}
+
+/// Where the reboot policy stands for one machine.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub enum RebootProgress {
+    /// It has no operation.
+    #[default]
+    None,
+    /// A person has deleted the operation for these changes.
+    Deleted(Vec<String>),
+    /// If the machine is due, it waits for this.
+    Queued(Wait),
+    /// The operation drains or reboots the machine.
+    Current {
+        /// The name of the operation.
+        operation: String,
+        /// The entry of the machine.
+        entry: Box<MachineOperationStatus>,
+        /// What the operation waits for.
+        wait: Option<Wait>,
+    },
 }
 
 /// Evidence of etcd in a cluster.
@@ -305,53 +339,7 @@ pub fn configures_machines(cluster: &TalosCluster) -> bool {
     cluster.is_managed()
 }
 
-/// Whether a machine replaces another control plane of its cluster, and joins before that one leaves.
-pub fn replaces<'a>(
-    machine: &TalosMachine,
-    operations: impl IntoIterator<Item = &'a Parsed<TalosOperation>>,
-) -> bool {
-    let name = machine.name_any();
-    operations.into_iter().any(|operation| {
-        let block = Kind::of(&operation.spec).replacement();
-        let is_for_it =
-            block.is_some_and(|it| it.replacement == name && it.unreachable != Some(true));
-        is_for_it && !is_over(operation)
-    })
-}
-
-/// Finds the request that acts on a machine [one-actor-per-machine]. The caller passes the reclaims for its UUID and addresses.
-pub fn request<'a>(
-    machine: &TalosMachine,
-    reclaims: impl IntoIterator<Item = &'a Parsed<MachineReclaim>>,
-    operations: impl IntoIterator<Item = &'a Parsed<TalosOperation>>,
-) -> Option<String> {
-    let name = machine.name_any();
-    let mut reclaims = reclaims.into_iter();
-    let reclaim = reclaims.find(|one| CompetingReclaim::of(one).active);
-    let reclaim = reclaim.map(|one| format!("machinereclaim/{}", one.name_any()));
-    let cluster = machine.spec.cluster_ref.as_ref();
-    let acting = operations.into_iter().filter(|one| {
-        cluster == Some(&one.spec.cluster_ref)
-            && match awaits_endpoint(one) {
-                Some(restored) => restored != name,
-                None => may_act_on(one, &name) || holds_configurations(one),
-            }
-    });
-    // The reboot policy gives way to every other request.
-    let operation = acting.min_by_key(|one| is_policy_reboot(one));
-    reclaim.or_else(|| operation.map(|one| format!("talosoperation/{}", one.name_any())))
-}
-
-/// Returns the boot on which `request` has recorded the reboot of a machine.
-pub fn rebooted_on<'a>(
-    machine: &TalosMachine,
-    request: &str,
-    operations: impl IntoIterator<Item = &'a Parsed<TalosOperation>>,
-) -> Option<String> {
-    let name = request.strip_prefix("talosoperation/")?;
-    let operation = operations.into_iter().find(|it| it.name_any() == name)?;
-    let mut entries = operation.status.as_ref()?.machines.iter();
-    let entry = entries.find(|it| it.name == machine.name_any())?;
-    let is_reboot = entry.recorded_request.as_deref() == Some("Reboot");
-    entry.boot_id.clone().filter(|_| is_reboot)
+/// Whether a cluster lets Ichor reboot its machines.
+pub fn is_rolling(cluster: &TalosCluster) -> bool {
+    cluster.spec.reboot_policy == Some(RebootPolicy::Rolling)
 }

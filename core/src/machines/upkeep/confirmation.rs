@@ -7,12 +7,13 @@
 use super::rules::changes;
 use crate::Next;
 use crate::config::configuration::Update;
-use crate::machines::reboot::{postpone, unstage};
-use crate::machines::status::set_ready;
-use crate::machines::tries::{
+use crate::machines::change::reboot::{postpone, unstage};
+use crate::machines::change::tries::{
     has_failed_try, risks_only_api_server, running_hash, runs_tried, tries_api_server,
 };
-use crate::machines::{Facts, Report, Settings, rules, unproven};
+use crate::machines::change::unproven;
+use crate::machines::hold::set_ready;
+use crate::machines::{Facts, Report, Settings, rules};
 use crate::node::address::record_address;
 use crate::node::health::{ApiServer, Node};
 use crate::node::readyz::Answer;
