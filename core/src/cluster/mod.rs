@@ -18,6 +18,7 @@ pub mod ups;
 mod versions;
 pub mod vip;
 pub mod volumes;
+pub mod warnings;
 
 pub use health::{add_health, affects_health};
 pub use versions::{add_versions, versions};

@@ -1,5 +1,6 @@
 //! The reason why a machine is not ready, and when to check it again.
 
+use super::Facts;
 use crate::Next;
 use ichor_crds::conditions::READY;
 use ichor_crds::{RiskyChange, TalosMachine, TalosMachineStatus, condition};
@@ -90,4 +91,26 @@ pub(super) fn set_ready(
     status.observed_generation = generation;
     let conditions = &mut status.conditions;
     condition(conditions, READY, ready, reason, message, generation, now);
+}
+
+/// Sets a condition to a status, a reason and a message, or removes it.
+pub(super) fn set_condition(
+    status: &mut TalosMachineStatus,
+    facts: &Facts,
+    kind: &str,
+    value: Option<(bool, &str, &str)>,
+) {
+    let Some((is_true, reason, text)) = value else {
+        return status.conditions.retain(|one| one.type_ != kind);
+    };
+    let generation = facts.machine.metadata.generation;
+    condition(
+        &mut status.conditions,
+        kind,
+        is_true,
+        reason,
+        text,
+        generation,
+        facts.now,
+    );
 }

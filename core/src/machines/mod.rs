@@ -18,14 +18,14 @@ mod tests;
 mod upkeep;
 
 pub use crate::node::address::{addresses, is_spec_endpoint};
-pub use crate::node::membership::{health, is_running, node_of};
+pub use crate::node::membership::{condition_of, health, is_running, node_of};
 pub use change::reboot::reboot_since;
 pub use change::settings::first_settings_record;
 pub use change::tries::{
     has_failed_try, is_trying, may_miss_try, tried_address, tries_api_server, try_record,
 };
-pub use change::unproven::has_undone_change;
-pub use facts::comparison::{Comparison, Outcome, Upkeep, change};
+pub use change::verdict::needs_render;
+pub use facts::comparison::{Comparison, Outcome, Upkeep};
 pub use facts::identity::{describe_new_uuid, has_other_parts, is_same, recognise};
 pub use facts::keys::{control_plane_keys, keys_differ, keys_hash};
 pub use facts::moved::{may_have_moved, other_addresses};
@@ -45,11 +45,12 @@ pub use joining::record::{
 pub use joining::versions::{install_image, kubernetes_version};
 pub use plan::{Connection, Plan, decide};
 pub use rules::{is_unwell, needs_edit};
-pub use status::report::{ALSO_UNHEALTHY, Report};
+pub use status::report::{LONG_WAITS, Report};
 pub use status::{ONLY_WATCHED, first_status, notices};
 pub use upkeep::{
-    ApplyPlan, Change, ConfirmPlan, Rollout, Turn, converged, may_uncordon, needs_comparison,
-    needs_dry_run, needs_staged, node_settings, report_refusal, report_turn, report_wait,
+    ApplyPlan, Change, ConfirmPlan, Intent, Rank, Rollout, Turn, converged, holds_endpoint,
+    may_uncordon, needs_addresses, needs_comparison, needs_dry_run, needs_staged, node_settings,
+    report_node_failure, report_refusal, report_turn, report_wait,
 };
 
 use std::time::Duration;

@@ -6,7 +6,7 @@ use crate::machines::hold::Hold;
 use crate::machines::joining::record::{BootstrapPlan, ConfigurationPlan};
 use crate::machines::status::report::{Report, report};
 use crate::machines::upkeep::{self, ApplyPlan, Change, ConfirmPlan, confirmation};
-use crate::machines::{Settings, rules};
+use crate::machines::{Comparison, Settings, rules};
 use crate::node::health::Etcd;
 use ichor_crds::conditions::machine::CURRENT_CONFIG_UNAVAILABLE;
 
@@ -79,6 +79,17 @@ pub fn decide<M, C>(
             let hold = Hold::time(CURRENT_CONFIG_UNAVAILABLE, text, settings.recheck);
             Plan::Report(Box::new(report(facts, Some(&hold), false, settings)))
         }
+    }
+}
+
+impl<M, C> Plan<M, C> {
+    /// Whether the machine needs nothing but its turn.
+    pub fn wants_turn(&self, facts: &Facts) -> bool {
+        let waits = facts
+            .upkeep
+            .iter()
+            .any(|upkeep| matches!(upkeep.comparison, Comparison::Waits(_)));
+        waits || matches!(self, Self::Apply(plan) if plan.turn.is_some())
     }
 }
 

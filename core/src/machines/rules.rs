@@ -3,7 +3,7 @@
 
 use crate::config::rotation::is_switching;
 use crate::machines::change::reboot::is_rebooting;
-use crate::machines::change::{acceptance, tries, unproven};
+use crate::machines::change::{acceptance, gate, tries};
 use crate::machines::facts::Trial;
 use crate::machines::facts::identity::{compare, describe_new_uuid, has_new_uuid};
 use crate::machines::facts::{Facts, Reading, Stored, configures_machines};
@@ -27,7 +27,7 @@ use kube::ResourceExt;
 /// Returns the machine's hold; `None` if the rule does not apply.
 type Rule = fn(&Facts, &Settings) -> Option<Hold>;
 
-const RULES: [Rule; 25] = [
+const RULES: [Rule; 24] = [
     approval,
     unique,
     cluster,
@@ -50,8 +50,7 @@ const RULES: [Rule; 25] = [
     version,
     acceptance::of_new_machine,
     acceptance::of_missing_vip,
-    tries::unproven,
-    unproven::of_new_machine,
+    gate::of_first,
     pause,
 ];
 

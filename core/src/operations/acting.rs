@@ -58,3 +58,17 @@ pub fn rebooted_on<'a>(
     let is_reboot = entry.recorded_request.as_deref() == Some("Reboot");
     entry.boot_id.clone().filter(|_| is_reboot)
 }
+
+/// Whether `request` still expects its machine to return. Until it fails, a silent machine may only be rebooting.
+pub fn awaits<'a>(
+    request: &str,
+    operations: impl IntoIterator<Item = &'a Parsed<TalosOperation>>,
+) -> bool {
+    let name = request.strip_prefix("talosoperation/");
+    let operation = operations
+        .into_iter()
+        .find(|operation| operation.metadata.name.as_deref() == name);
+    operation
+        .and_then(|operation| operation.status.as_ref()?.failure_reason.as_ref())
+        .is_none()
+}

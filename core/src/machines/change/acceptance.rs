@@ -1,11 +1,12 @@
 //! The rules that keep a risky change from a machine: until a person accepts it [accept-risky-changes], or for good [keys-never-change].
 
+use super::state::{ChangeState, Failure, try_again};
+use super::{tries, verdict};
 use crate::cluster::vip;
 use crate::config::configuration::{Update, hash};
 use crate::config::risks::{change, cluster_settings, of_difference, unknown_changes};
 use crate::machines::change::reboot::recorded;
 use crate::machines::change::settings::learned;
-use crate::machines::change::{tries, unproven};
 use crate::machines::hold::Hold;
 use crate::machines::{Facts, Settings, Upkeep, keys_differ};
 use crate::support::text::{LINE_MAX, listed, namespace_flag, shorten};
@@ -55,9 +56,14 @@ pub(crate) fn keys(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Optio
 pub(crate) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let (cluster, update) = (facts.cluster.as_ref().ok()?, upkeep.update()?);
     let failed_try = tries::same_failed_try(facts, update);
+    let is_undone = verdict::judge(facts, settings) == ChangeState::Failed(Failure::Undone);
+    // A machine that has got the change back by hand only has to stay healthy.
+    let undone = try_again(&facts.machine).filter(|_| is_undone && !update.differences.is_empty());
     let again = failed_try
         .clone()
-        .or_else(|| unproven::undone(facts, update));
+        .filter(|tried| !cluster.spec.accept.contains(&tried.acceptance()))
+        .or(undone)
+        .or(failed_try.clone());
     let required = again.iter().cloned().chain(risky(facts, upkeep, update));
     let required = within_limit(required.collect());
     let is_missing = |it: &RiskyChange| !cluster.spec.accept.contains(&it.acceptance());

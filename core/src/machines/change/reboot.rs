@@ -2,7 +2,9 @@
 //!
 //! Releases up to 0.3.0 have rebooted machines without an operation. Such an inherited record keeps others waiting until the machine is back.
 
+use super::tries::running_hash;
 use crate::cluster::disruption::Transition;
+use crate::config::configuration::Update;
 use crate::machines::RebootProgress;
 use crate::machines::Settings;
 use crate::machines::facts::Facts;
@@ -21,6 +23,15 @@ pub(crate) fn recorded(facts: &Facts) -> Option<&str> {
     record(&facts.machine)?.config_hash.as_deref()
 }
 
+/// Returns the hash of the configuration for the next boot. Talos 1.9 does not return it, so the record stands in.
+pub(crate) fn next_hash(facts: &Facts) -> Option<&str> {
+    let read = facts
+        .upkeep
+        .as_ref()
+        .and_then(|upkeep| upkeep.staged.as_deref());
+    read.or(recorded(facts)).or(running_hash(facts))
+}
+
 /// Whether Ichor is draining the machine or waiting for it to return.
 pub(crate) fn is_active(record: &RebootRecord) -> bool {
     record.drain_started_at.is_some()
@@ -34,8 +45,8 @@ pub fn reboot_since(machine: &TalosMachine) -> Option<Timestamp> {
 }
 
 fn has_rebooted(record: &RebootRecord, facts: &Facts) -> bool {
-    let boot = facts.running().map(|seen| &seen.boot_id);
-    record.recorded_at.is_some() && boot.is_some_and(|boot| *boot != record.boot_id)
+    let boot = facts.running().and_then(|seen| seen.boot_id.as_ref());
+    record.recorded_at.is_some() && boot.is_some_and(|boot| Some(boot) != record.boot_id.as_ref())
 }
 
 /// Whether a reboot was requested on this boot. It is not requested again [at-most-once].
@@ -120,10 +131,7 @@ pub(crate) fn note_staged(
 /// Returns the ID of the change that has led to a configuration. An edit that leaves the configuration as it is staged is no new change.
 pub(crate) fn staged_change(facts: &Facts, hash: &str) -> Option<String> {
     let same = record(&facts.machine).filter(|it| it.config_hash.as_deref() == Some(hash));
-    let new = facts
-        .upkeep
-        .as_ref()
-        .map(|it| format!("{:.16}", it.objects));
+    let new = facts.update().map(Update::id);
     same.and_then(|it| it.change.clone()).or(new)
 }
 

@@ -1,11 +1,11 @@
-//! Determines the state of a machine's try from `status.networkTry`, and what it means for other machines [try-network-changes]
+//! Determines the state of a machine's try from `status.networkTry` [try-network-changes]
 //! [try-the-only-api-server].
 
 use crate::cluster::runs_ichor;
 use crate::config::configuration::Update;
 use crate::config::risks::change;
 use crate::machines::Settings;
-use crate::machines::facts::comparison::{Comparison, Upkeep};
+use crate::machines::facts::comparison::Comparison;
 use crate::machines::facts::identity::is_same;
 use crate::machines::facts::{Facts, Reading};
 use crate::machines::hold::Hold;
@@ -94,36 +94,6 @@ pub(crate) fn is_given_up(facts: &Facts) -> bool {
         Some(Comparison::Update(update)) => same_failed_try(facts, update).is_none(),
         _ => false,
     }
-}
-
-/// `NetworkTryFailed`: the rollout stops at the first machine that was cut off.
-pub(crate) fn failed_elsewhere(
-    facts: &Facts,
-    upkeep: &Upkeep,
-    settings: &Settings,
-) -> Option<Hold> {
-    upkeep.update()?.risks.network.as_ref()?;
-    // Two machines of one batch must not wait for each other.
-    if has_failed_try(&facts.machine) {
-        return None;
-    }
-    let text = format!(
-        "a change of the network has failed on TalosMachine {}, so no other machine gets one. Its condition says what to do",
-        facts.other_try.as_ref()?
-    );
-    let hold = Hold::time(reason::NETWORK_TRY_FAILED, text, settings.recheck);
-    Some(hold)
-}
-
-/// `ClusterTransitioning`: a first configuration cannot be tried, so it must not contain a change of the network that may cut the machine off.
-pub(crate) fn unproven(facts: &Facts, settings: &Settings) -> Option<Hold> {
-    facts.waiting()?;
-    let text = format!(
-        "TalosMachine {} has a change of the network that is not confirmed, and this machine could get the same one",
-        facts.other_try.as_ref()?
-    );
-    let hold = Hold::time(reason::CLUSTER_TRANSITIONING, text, settings.recheck);
-    Some(hold)
 }
 
 /// `CurrentConfigUnavailable` for a machine that does not answer after the deadline.

@@ -1,6 +1,6 @@
 //! Compares the configuration of a running machine with the rendered one.
 
-use crate::config::configuration::{Rendered, Update, hash};
+use crate::config::configuration::{Rendered, Update};
 use ichor_machineconfig::{Effect, effect};
 use std::time::Duration;
 
@@ -13,8 +13,8 @@ pub struct Upkeep {
     pub state: String,
     /// Identifies those inputs that all machines of the cluster share.
     pub objects: String,
-    /// Identifies the change, which other machines of the cluster may get, too.
-    pub change: String,
+    /// Whether the machine has the address of the endpoint, or a VIP. It is false if that was not read.
+    pub holds_endpoint: bool,
     /// The outcome of the change on the machines that received it.
     pub outcome: Option<Outcome>,
     /// Hash of the configuration for the next boot. `None` if it was not read, or if Talos does not return it.
@@ -74,13 +74,4 @@ pub enum Outcome {
     KeptRunning(usize),
     /// The first machine rebooted by itself.
     Rebooted,
-    /// The machine with this name has not been ready since then.
-    Lost(String),
-}
-
-/// Identifies a change by its differences and by the state of the objects, because the differences do not show all values.
-pub fn change(update: &Update, objects: &str) -> String {
-    let differences = update.differences.iter();
-    let differences: Vec<_> = differences.map(|it| (&it.path, &it.rendered)).collect();
-    hash(&format!("{objects} {differences:?}"))
 }

@@ -4,9 +4,10 @@ pub(super) mod comparison;
 pub(super) mod identity;
 pub(super) mod keys;
 pub(super) mod moved;
+pub(super) mod pod_network;
 
 use crate::Parsed;
-use crate::config::configuration::Rendered;
+use crate::config::configuration::{Rendered, Update};
 use crate::config::install_settings::InstallSettings;
 use crate::machines::facts::comparison::Upkeep;
 use crate::node::calls::ReadFailure;
@@ -38,6 +39,8 @@ pub struct Facts {
     pub rivals: Vec<Stored>,
     /// The request that acts on the machine, such as `machinereclaim/reclaim-x7k2p`.
     pub request: Option<String>,
+    /// Whether there is such a request, and it has not failed.
+    pub is_awaited: bool,
     /// The boot on which that request has rebooted the machine, if it is a reboot. Afterwards, it only waits for the machine's health.
     pub rebooted_on: Option<String>,
     /// Where the reboot policy stands for it.
@@ -66,10 +69,10 @@ pub struct Facts {
     pub reboot_for: Duration,
     /// For how long this process had known its try of a network change when it dialled the machine.
     pub tried_for: Duration,
-    /// Another machine of its cluster whose try has failed. For a machine in maintenance mode, also one whose try is open.
-    pub other_try: Option<String>,
-    /// The other machines of its cluster that report an undone change.
-    pub undone_elsewhere: Vec<Stored>,
+    /// The other machines of its cluster that the gate must see.
+    pub unsettled: Vec<Stored>,
+    /// What its objects declare, if its change has failed and it cannot be compared.
+    pub uncompared: Option<Rendered>,
     /// Hash of the keys in the secrets bundle. `None` unless the machine would get other keys than it has.
     pub keys: Option<String>,
     /// The address where it was found, if it has moved (record 0086).
@@ -296,6 +299,16 @@ impl Facts {
     pub(super) fn rendered(&self) -> Option<&Rendered> {
         let first = self.configuration.as_ref().and_then(|it| it.as_ref().ok());
         first.or_else(|| Some(&self.upkeep.as_ref()?.update()?.rendered))
+    }
+
+    /// Returns what its objects declare, even if that was rendered without the machine.
+    pub(super) fn declared(&self) -> Option<&Rendered> {
+        self.rendered().or(self.uncompared.as_ref())
+    }
+
+    /// Returns the result of a comparison that was just made.
+    pub(super) fn update(&self) -> Option<&Update> {
+        self.upkeep.as_ref()?.update()
     }
 
     /// Whether the operation of the reboot policy acts on the machine, and no other request.

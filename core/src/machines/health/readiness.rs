@@ -4,12 +4,15 @@ use crate::machines::Settings;
 use crate::machines::change::reboot::is_rebooting;
 use crate::machines::facts::Trial;
 use crate::machines::facts::identity::is_same;
+use crate::machines::facts::pod_network::awaits_pod_network;
 use crate::machines::facts::{Facts, Reading};
-use crate::machines::hold::Hold;
-use crate::node::health::Node;
+use crate::machines::hold::{Hold, set_condition};
+use crate::node::health::{Etcd, NO_LEADER};
 use crate::node::membership::{has_joined, health, is_running, ready};
-use ichor_crds::conditions::{HEALTHY, health as health_reason, machine as reason};
-use ichor_crds::{Acceptance, TalosMachineStatus, condition};
+use ichor_crds::TalosMachineStatus;
+use ichor_crds::conditions::{
+    ETCD_HAS_LEADER, HEALTHY, health as health_reason, machine as reason,
+};
 use std::time::Duration;
 
 /// The message of a machine that is ready although its Node is not.
@@ -49,45 +52,27 @@ pub(crate) fn show_health(status: &mut TalosMachineStatus, facts: &Facts) {
             Some(_) | None => (health_reason::HEALTHY, String::new()),
         },
     };
-    condition(
-        &mut status.conditions,
+    set_condition(
+        status,
+        facts,
         HEALTHY,
-        why == health_reason::HEALTHY,
-        why,
-        &text,
-        facts.machine.metadata.generation,
-        facts.now,
+        Some((why == health_reason::HEALTHY, why, &text)),
     );
 }
 
-/// Whether the machine only lacks the pod network of a cluster that has never had one. It counts as ready, because people and tools wait for
-/// that before they install a CNI.
-pub(crate) fn awaits_pod_network(facts: &Facts) -> bool {
-    let Some(seen) = facts.running() else {
-        return false;
-    };
-    let others = facts.control_planes.iter().flat_map(|it| &it.status);
-    let own = seen
-        .control_plane()
-        .map(|it| &it.cluster_settings)
-        .into_iter();
-    let mut settings = own.chain(others.clone().map(|it| &it.cluster_settings));
-    let mut statuses = others.chain(&facts.machine.status);
-    seen.health.may_lack_only_pod_network()
-        && settings.any(|it| installs_no_cni(it))
-        && statuses.all(|it| it.pod_network_seen != Some(true))
-}
-
-/// Records in the status of a control plane that the cluster has got its pod network.
-pub(crate) fn note_pod_network(status: &mut TalosMachineStatus, node: &Node) {
-    if *node == Node::Ready && installs_no_cni(&status.cluster_settings) {
-        status.pod_network_seen = Some(true);
-    }
-}
-
-fn installs_no_cni(settings: &[Acceptance]) -> bool {
-    let mut settings = settings.iter();
-    settings.any(|it| it.setting == Acceptance::CNI && it.value == "none")
+/// Sets the condition `EtcdHasLeader`, from which views tell whether the cluster has lost its quorum. A control plane that `runs` has a leader.
+pub(crate) fn show_leader(status: &mut TalosMachineStatus, facts: &Facts, runs: bool) {
+    let seen = facts
+        .running()
+        .filter(|seen| !runs && is_same(&facts.machine, &seen.identity));
+    let value = seen.and_then(|seen| match seen.health.etcd {
+        Etcd::Member => Some((true, health_reason::HEALTHY, "")),
+        Etcd::Unhealthy if !seen.health.is_corrupt() => {
+            Some((false, health_reason::UNHEALTHY, NO_LEADER))
+        }
+        Etcd::Unhealthy | Etcd::NotRead | Etcd::Starting | Etcd::Absent | Etcd::Learner => None,
+    });
+    set_condition(status, facts, ETCD_HAS_LEADER, value);
 }
 
 /// Whether Kubernetes must be asked about the Node. Once the machine has been healthy on this boot, the report of Talos is enough.

@@ -4,19 +4,20 @@
 //! may leave the configuration on a disk that does not boot, and Talos then takes that disk for an installation.
 
 use crate::machines::Settings;
-use crate::machines::facts::Facts;
-use crate::machines::hold::{Hold, approve};
+use crate::machines::facts::{Facts, Reading};
+use crate::machines::hold::{Hold, approve, set_condition};
 use crate::machines::joining::order::is_new;
 use crate::node::health::Etcd;
-use crate::node::membership::ready;
+use crate::node::membership::{condition_of, ready};
 use crate::support::time::in_words;
-use ichor_crds::TalosMachine;
-use ichor_crds::conditions::machine::INSTALLING;
+use ichor_crds::conditions::{INSTALLER_FAILED, machine::INSTALLING};
+use ichor_crds::{TalosMachine, TalosMachineStatus};
 
 /// Talos puts this into the error of an installer that has run, and so may have written to the disk.
 pub const INSTALLER_HAS_RUN: &str = "exit code";
 
-const MAY_NOT_BOOT: &str = "The disk may not boot";
+/// Release 0.4.0 has stored a failed installer only as these words in the message of `Ready`.
+const STORED_BY_0_4: &str = "The disk may not boot";
 
 const ERASE_FIRST: &str = "erase its disk with a rescue system, because Talos would use the configuration there and not install again. Then boot Talos";
 
@@ -24,21 +25,46 @@ const ERASE_FIRST: &str = "erase its disk with a rescue system, because Talos wo
 pub(crate) fn failing(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let seen = facts.running()?;
     let text = match &seen.health.installation_error {
-        Some(why) => format!(
-            "{}, and approve it again: {}",
-            describe_failed_installation(why, seen.health.etcd),
-            approve_again(facts)
-        ),
+        Some(why) => describe(facts, why, seen.health.etcd),
         None => earlier_failure(&facts.machine, seen.boot_id.as_deref())?.to_owned(),
     };
     Some(Hold::time(INSTALLING, text, settings.watch))
 }
 
-/// Talos's log forgets a failed installer. Only another boot shows that the disk works.
+/// Sets the condition `InstallerFailed`, because Talos's log forgets a failed installer. Only another boot shows that the disk works.
+pub(crate) fn show_failure(status: &mut TalosMachineStatus, facts: &Facts) {
+    let text = match &facts.reading {
+        Reading::Nothing | Reading::Failed(_) => {
+            earlier_failure(&facts.machine, None).map(str::to_owned)
+        }
+        Reading::Maintenance(_) => None,
+        Reading::Running(seen) => match &seen.health.installation_error {
+            Some(why) if why.contains(INSTALLER_HAS_RUN) => {
+                Some(describe(facts, why, seen.health.etcd))
+            }
+            Some(_) | None => {
+                earlier_failure(&facts.machine, seen.boot_id.as_deref()).map(str::to_owned)
+            }
+        },
+    };
+    let value = text.as_deref().map(|text| (true, INSTALLING, text));
+    set_condition(status, facts, INSTALLER_FAILED, value);
+}
+
 fn earlier_failure<'a>(machine: &'a TalosMachine, boot_id: Option<&str>) -> Option<&'a str> {
-    let is_same_boot = machine.status.as_ref()?.boot_id.as_deref() == boot_id;
-    let message = ready(machine)?.message.as_str();
-    (is_same_boot && message.contains(MAY_NOT_BOOT)).then_some(message)
+    let may_be_same_boot =
+        boot_id.is_none() || machine.status.as_ref()?.boot_id.as_deref() == boot_id;
+    let inherited = || ready(machine).filter(|ready| ready.message.contains(STORED_BY_0_4));
+    let failure = condition_of(machine, INSTALLER_FAILED).or_else(inherited)?;
+    may_be_same_boot.then_some(&failure.message)
+}
+
+fn describe(facts: &Facts, why: &str, etcd: Etcd) -> String {
+    format!(
+        "{}, and approve it again: {}",
+        describe_failed_installation(why, etcd),
+        approve_again(facts)
+    )
 }
 
 /// Returns an error of Talos, and the way back to maintenance mode.
@@ -56,7 +82,7 @@ pub fn describe_failed_installation(why: &str, etcd: Etcd) -> String {
         }
     };
     format!(
-        "installation: {why}. {MAY_NOT_BOOT}, even if Talos goes on from its boot medium. {leave}Unless another attempt succeeds, fix the \
+        "installation: {why}. The disk may not boot, even if Talos goes on from its boot medium. {leave}Unless another attempt succeeds, fix the \
          cause that the console shows, and {ERASE_FIRST}"
     )
 }

@@ -3,6 +3,7 @@
 
 use crate::Recorded;
 use crate::config::configuration::Rendered;
+use crate::machines::change::record::forget;
 use crate::machines::facts::Facts;
 use crate::machines::hold::set_ready;
 use crate::machines::joining::bootstrap::has_retry;
@@ -74,6 +75,7 @@ impl<M> ConfigurationPlan<M> {
         status.boot_id = Some(self.boot.clone());
         status.stage = Some("installing".to_owned());
         status.node_name = None;
+        forget(&mut status);
         let text = "Ichor sends the configuration only once, and is waiting for the machine to leave maintenance mode";
         set_ready(&mut status, live, false, reason::INSTALLING, text, self.now);
         Some(status)

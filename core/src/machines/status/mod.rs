@@ -9,21 +9,23 @@ use crate::machines::change::{settings, tries};
 use crate::machines::facts::Trial;
 use crate::machines::facts::comparison::Upkeep;
 use crate::machines::facts::identity::is_same;
+use crate::machines::facts::pod_network::{awaits_pod_network, note_pod_network};
 use crate::machines::facts::{Facts, Reading, configures_machines};
 use crate::machines::health::api_server::{record_answers, with_unchecked};
-use crate::machines::health::readiness::{
-    NO_POD_NETWORK, awaits_pod_network, note_pod_network, show_health,
-};
-use crate::machines::hold::{Hold, set_ready};
+use crate::machines::health::readiness::{NO_POD_NETWORK, show_health, show_leader};
+use crate::machines::hold::{Hold, set_condition, set_ready};
+use crate::machines::joining::installation::show_failure;
 use crate::machines::rules::pending;
 use crate::node::address::record_address;
 use crate::node::membership::{MAINTENANCE, ready};
 use crate::support::status::set_progress;
 use crate::support::text::field;
 use crate::support::version::Minor;
-use ichor_crds::conditions::{PAUSED, READY, RECONCILING, STALLED, VERSIONS_DIFFER};
+use ichor_crds::conditions::{
+    AWAITING_POD_NETWORK, PAUSED, READY, RECONCILING, STALLED, VERSIONS_DIFFER,
+};
 use ichor_crds::conditions::{cluster as cluster_reason, machine as reason};
-use ichor_crds::{TalosCluster, TalosMachine, TalosMachineStatus, condition};
+use ichor_crds::{TalosCluster, TalosMachine, TalosMachineStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 
@@ -81,11 +83,8 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
         (None, None, None) => (reason::APPLIED, with_unchecked(ONLY_WATCHED, facts)),
     };
     let is_ready = hold.is_none();
-    let text = if is_ready && awaits_pod_network(facts) {
-        NO_POD_NETWORK
-    } else {
-        &text
-    };
+    let lacks_cni = is_ready && awaits_pod_network(facts);
+    let text = if lacks_cni { NO_POD_NETWORK } else { &text };
     // The time of a wait, which alerts measure, starts again when the window opens.
     let was_scheduled = ready(machine).is_some_and(|it| it.reason == reason::OUTSIDE_WINDOW);
     if was_scheduled && reason != reason::OUTSIDE_WINDOW {
@@ -94,6 +93,10 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
     set_ready(&mut status, machine, is_ready, reason, text, facts.now);
     show_health(&mut status, facts);
     show_pause(&mut status, facts);
+    show_failure(&mut status, facts);
+    show_leader(&mut status, facts, runs);
+    let awaited = lacks_cni.then_some((true, AWAITING_POD_NETWORK, NO_POD_NETWORK));
+    set_condition(&mut status, facts, AWAITING_POD_NETWORK, awaited);
     status
 }
 
@@ -119,17 +122,12 @@ fn unproven(facts: &Facts) -> Option<&Condition> {
 
 /// Sets or removes the condition `Paused`.
 fn show_pause(status: &mut TalosMachineStatus, facts: &Facts) {
-    let conditions = &mut status.conditions;
-    let Some(why) = facts.paused() else {
-        // The cluster may just be temporarily unavailable.
-        let is_known = facts.cluster.is_ok();
-        return conditions.retain(|one| !is_known || one.type_ != PAUSED);
-    };
-    let generation = facts.machine.metadata.generation;
-    let reason = reason::PAUSED;
-    condition(
-        conditions, PAUSED, true, reason, &why, generation, facts.now,
-    );
+    let why = facts.paused();
+    // The cluster may just be temporarily unavailable.
+    if why.is_some() || facts.cluster.is_ok() {
+        let value = why.as_deref().map(|why| (true, reason::PAUSED, why));
+        set_condition(status, facts, PAUSED, value);
+    }
 }
 
 /// Updates the record of images, and sets or removes the condition `VersionsDiffer`, which means that the machine's image differs from the specs.
@@ -153,20 +151,10 @@ fn show_image(status: &mut TalosMachineStatus, facts: &Facts) {
         (Reading::Maintenance(_), _) => None,
         _ => return,
     };
-    let conditions = &mut status.conditions;
-    let Some(text) = text else {
-        return conditions.retain(|one| one.type_ != VERSIONS_DIFFER);
-    };
-    let (reason, generation) = (cluster_reason::VERSIONS_DIFFER, machine.metadata.generation);
-    condition(
-        conditions,
-        VERSIONS_DIFFER,
-        true,
-        reason,
-        &text,
-        generation,
-        facts.now,
-    );
+    let value = text
+        .as_deref()
+        .map(|text| (true, cluster_reason::VERSIONS_DIFFER, text));
+    set_condition(status, facts, VERSIONS_DIFFER, value);
 }
 
 fn other_image(machine: &TalosMachine, cluster: &TalosCluster) -> Option<String> {
@@ -205,13 +193,13 @@ fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
             status.image_record = None;
             status.installation = None;
             status.network_try = None;
-            status.unproven_change = None;
         }
         Reading::Running(seen) => {
             status.running_image.clone_from(&seen.image);
             status.has_etcd_partition = seen.has_etcd_partition;
             status.stage.clone_from(&seen.stage);
-            status.boot_id.clone_from(&seen.boot_id);
+            // An unread boot ID must not look like another boot.
+            status.boot_id = seen.boot_id.clone().or(status.boot_id.take());
             status.talos_version.clone_from(&seen.talos_version);
             if let Some(configuration) = &seen.configuration {
                 if let Some(version) = &configuration.kubernetes_version {

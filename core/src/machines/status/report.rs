@@ -1,7 +1,7 @@
 //! The status updates for a machine and its cluster.
 
 use crate::Next;
-use crate::machines::change::{reboot, unproven};
+use crate::machines::change::{ChangeState, gate, reboot, record, verdict};
 use crate::machines::facts::Facts;
 use crate::machines::facts::Trial;
 use crate::machines::health::{api_server, readiness};
@@ -45,9 +45,8 @@ impl Report {
     }
 }
 
-/// Begins the message of an unhealthy machine whose reason is about a change that waits.
-pub const ALSO_UNHEALTHY: &str = "the machine is not healthy";
-const LONG_WAITS: [&str; 8] = [
+/// The reasons of changes that may wait for days. Their messages also name a fault of the machine.
+pub const LONG_WAITS: [&str; 8] = [
     reason::AWAITING_ACCEPTANCE,
     reason::CHANGE_UNDONE,
     reason::HEALTH_CHECK_FAILED,
@@ -66,12 +65,11 @@ pub(crate) fn report(
     settings: &Settings,
 ) -> Report {
     let unhealthy = readiness::unhealthy(facts, settings);
-    let is_well = runs && unhealthy.is_none() && facts.trial == Trial::Passed;
     let hold = match (hold.cloned(), unhealthy) {
         // A change may wait for days, and must not hide a fault meanwhile.
         (Some(hold), Some(fault)) if runs && LONG_WAITS.contains(&hold.reason) => Some(Hold {
             message: format!(
-                "{ALSO_UNHEALTHY}: {}. Besides, {}",
+                "the machine is not healthy: {}. Besides, {}",
                 fault.message, hold.message
             ),
             ..hold
@@ -82,11 +80,15 @@ pub(crate) fn report(
     let hold = hold.as_ref();
     let mut status = status::report(facts, hold, runs);
     reboot::note_progress(&mut status, facts, settings);
-    unproven::update_record(&mut status, facts, is_well);
+    let state = verdict::judge(facts, settings);
+    record::show(&mut status, facts, state);
+    gate::show_boot(&mut status, facts, state);
     // A converged machine is read again, "so an unreachable node ends up Ready=False" (record 0086).
     let again = match facts.trial {
         Trial::Watched(again) => again,
         _ if facts.is_with_reboot_policy() => settings.watch,
+        // A change that came with a boot has no trial.
+        _ if state == ChangeState::Settling || state.is_judged() => settings.settle,
         Trial::Passed | Trial::Failed => settings.probe,
     };
     Report {

@@ -11,7 +11,7 @@ use crate::machines::change::reboot::{postpone, unstage};
 use crate::machines::change::tries::{
     has_failed_try, risks_only_api_server, running_hash, runs_tried, tries_api_server,
 };
-use crate::machines::change::unproven;
+use crate::machines::change::{ChangeState, record::note};
 use crate::machines::hold::set_ready;
 use crate::machines::{Facts, Report, Settings, rules};
 use crate::node::address::record_address;
@@ -71,13 +71,15 @@ pub(super) fn begin(
         deadline: now.checked_add(timeout).ok().map(Time),
         failed: None,
     });
-    let mut announced = facts.machine.status.clone().unwrap_or_default();
+    let mut announced = note(
+        &mut report.status,
+        facts,
+        update,
+        ChangeState::Trying,
+        settings,
+    );
     announced.network_try = Some(record.clone());
     postpone(&mut announced);
-    unproven::note(&mut report.status, facts, update, None);
-    announced
-        .unproven_change
-        .clone_from(&report.status.unproven_change);
     let (reason, condition) = describe(&record);
     report.status.network_try = Some(record);
     let text = format!(

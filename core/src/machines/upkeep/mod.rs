@@ -7,16 +7,18 @@
 pub(super) mod confirmation;
 mod delay;
 mod node;
+mod order;
 mod plan;
 mod reboot;
 mod rollout;
 mod rules;
 
 pub use confirmation::ConfirmPlan;
-pub use delay::{report_refusal, report_turn, report_wait};
+pub use delay::{report_node_failure, report_refusal, report_turn, report_wait};
 pub use node::{may_uncordon, node_settings};
+pub use order::{holds_endpoint, needs_addresses};
 pub use plan::{ApplyPlan, Change};
-pub use rollout::{Rollout, Turn};
+pub use rollout::{Intent, Rank, Rollout, Turn};
 pub use rules::{converged, needs_comparison, needs_dry_run, needs_staged};
 
 pub(super) use plan::decide;

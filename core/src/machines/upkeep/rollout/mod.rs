@@ -1,6 +1,6 @@
 //! Lets the machines of a cluster change one after the other. The first machine that gets a change must remain ready for a while before others
 //! follow, because the change may have unexpected effects. Then a batch of workers must do the same, and then all other workers
-//! follow. Control planes change one at a time.
+//! follow. Control planes change one at a time. A machine whose change has failed delays nobody here: the gate holds its change.
 //!
 //! The statuses of the machines record which of them are changing, and which change caused a reboot. The number of machines that kept running is
 //! not recorded, so another process begins with a single machine again.
@@ -9,9 +9,11 @@ mod trial;
 mod turn;
 mod waiting;
 
-pub use turn::Turn;
+pub use turn::{Intent, Rank, Turn};
 
 use crate::machines::change::tries::try_record;
+use crate::machines::change::verdict::is_unwell;
+use crate::machines::change::{ChangeState, Failure};
 use crate::machines::{Facts, Outcome, Settings, Trial};
 use ichor_crds::{TalosMachine, TalosMachineStatus};
 use k8s_openapi::jiff::Timestamp;
@@ -36,6 +38,8 @@ pub struct Rollout {
     followers: HashMap<String, Current>,
     /// The outcomes of changes by their IDs.
     outcomes: HashMap<String, Outcome>,
+    /// The change that each machine was the first to pass. When it gets another one, a return to that change begins with one machine again.
+    proven_by: HashMap<String, String>,
     /// The machines that had to wait.
     waiting: Waiting,
     /// The changes that caused unexpected reboots, by machine name.
@@ -72,7 +76,7 @@ impl Rollout {
         }
     }
 
-    /// Whether a machine is being changed on its own. If so, its record must be stored before the change is sent.
+    /// Whether a machine is being changed on its own.
     pub fn is_alone(&self, machine: &str) -> bool {
         self.current.get(machine).is_some_and(|it| it.turn.alone)
     }
@@ -83,14 +87,18 @@ impl Rollout {
     }
 
     /// Returns the outcome of a change on the machines that received it.
-    pub fn outcome(&self, change: &str, now: Instant, overdue: Duration) -> Option<Outcome> {
-        let mut current = self.current.values();
-        let lost = current.find(|it| {
-            let is_same = it.turn.change == change && !it.turn.repairs;
-            is_same && it.is_late(now, overdue)
-        });
-        let lost = lost.map(|it| Outcome::Lost(it.turn.machine.clone()));
-        lost.or_else(|| self.outcomes.get(change).cloned())
+    pub fn outcome(&self, change: &str) -> Option<Outcome> {
+        self.outcomes.get(change).cloned()
+    }
+
+    /// Whether a machine may have to let another one go first.
+    pub fn may_yield(&self, turn: &Turn) -> bool {
+        turn.rank == Rank::Last || (turn.rank == Rank::Later && self.kept(&turn.change) == 0)
+    }
+
+    /// Whether a machine lets another one go first [order-by-harm].
+    pub fn yields(&self, turn: &Turn, other: &TalosMachine, intent: Intent<'_>) -> bool {
+        turn.yields_to(other, intent, |turn| self.kept(&turn.change) == 0)
     }
 
     /// Lets a machine change, unless another one must run first. The error is the time since the other machine began to change.
@@ -105,6 +113,12 @@ impl Rollout {
         }
         let kept = self.kept(&turn.change);
         turn.alone |= kept == 0;
+        if let Some(earlier) = self.proven_by.remove(&turn.machine)
+            && self.kept(&earlier) > 0
+        {
+            self.outcomes.remove(&earlier);
+        }
+        turn.marks = Box::default();
         let before = self.current.remove(&turn.machine);
         let name = turn.machine.clone();
         let mut current = Current::new(turn, now);
@@ -134,17 +148,19 @@ impl Rollout {
         let kept = self.kept(&turn.change);
         let alone = turn.alone || kept == 0;
         let blocks = |other: &&Current| {
-            let is_late = other.is_late(now, overdue);
-            let has_failed = is_late || other.ready_since.is_none();
-            if has_failed && other.turn.change == turn.change {
-                !(turn.repairs && other.turn.repairs)
-            } else {
-                alone && other.turn.alone && !is_late && !turn.repairs
-            }
+            // Until its verdict is stored, the gate cannot tell which changes have a part of this one.
+            let may_have_failed =
+                other.ready_since.is_none() && !(turn.repairs && other.turn.repairs);
+            let is_suspect = may_have_failed && (other.turn.change == turn.change || !turn.repairs);
+            is_suspect || (alone && other.turn.alone && !turn.repairs)
         };
         let others = || {
             let current = self.current.values();
-            current.filter(|other| other.turn.machine != turn.machine)
+            current.filter(|other| {
+                other.turn.machine != turn.machine
+                    && !other.is_judged
+                    && !other.is_late(now, overdue)
+            })
         };
         let in_batch = |other: &&Current| other.turn.change == turn.change && !other.turn.alone;
         let full = || others().filter(in_batch).nth(BATCH.checked_sub(kept)?);
@@ -166,15 +182,22 @@ impl Rollout {
             return Trial::Passed;
         };
         let trial = current.observe(facts, now, settings);
+        let was_judged = current.is_judged;
+        current.is_judged = trial == Trial::Failed && current.has_verdict(facts);
+        if current.is_judged && !was_judged {
+            self.waiting.wake(BATCH);
+        }
         if trial == Trial::Passed
             && let Some(current) = self.current.remove(&name)
         {
-            self.learn(current);
+            // A machine that was sick before, or that has lost the change again, proves nothing.
+            let is_undone = ChangeState::of(&facts.machine).failure() == Some(Failure::Undone);
+            self.learn(current, !is_undone && !is_unwell(facts));
         }
         trial
     }
 
-    fn learn(&mut self, done: Current) {
+    fn learn(&mut self, done: Current, is_witness: bool) {
         let kept = self.kept(&done.turn.change);
         if self.outcomes.len() >= OUTCOMES_MAX {
             self.outcomes.retain(|_, it| *it == Outcome::Rebooted);
@@ -184,8 +207,12 @@ impl Rollout {
             self.outcomes
                 .insert(done.turn.change.clone(), Outcome::Rebooted);
             self.rebooted.insert(done.turn.machine, done.turn.change);
-        } else if !done.may_be_unsent {
+        } else if !done.may_be_unsent && is_witness {
             // Another process may have ended before it sent the change, so only changes sent by this process prove anything.
+            if kept == 0 {
+                self.proven_by
+                    .insert(done.turn.machine, done.turn.change.clone());
+            }
             let outcome = self.outcomes.entry(done.turn.change);
             if let Outcome::KeptRunning(number) = outcome.or_insert(Outcome::KeptRunning(0)) {
                 *number = kept + 1;
@@ -235,6 +262,7 @@ impl Rollout {
         self.current.remove(machine);
         self.followers.remove(machine);
         self.rebooted.remove(machine);
+        self.proven_by.remove(machine);
         self.waiting.remove(machine);
         self.waiting.wake(1);
     }

@@ -3,6 +3,7 @@
 use super::turn::Turn;
 use crate::machines::change::reboot::{has_inherited, is_active, record, was_requested};
 use crate::machines::change::tries::{has_failed_try, is_trying, try_record};
+use crate::machines::change::{ChangeState, verdict::is_blamed};
 use crate::machines::{Facts, Settings, Trial, is_same, rules};
 use crate::node::health::Health;
 use crate::support::time::{as_stored, elapsed};
@@ -34,6 +35,8 @@ pub(super) struct Current {
     is_rebooted: bool,
     /// Whether the change may not have been sent: another process began it, or the next attempt was withdrawn.
     pub(super) may_be_unsent: bool,
+    /// Whether its trial has failed, and its status tells the gate all that follows from this.
+    pub(super) is_judged: bool,
     /// The record of its try, until the store shows it.
     pub(super) unseen_try: Option<TryRecord>,
     /// The machine's previous change, kept until this one is sent.
@@ -52,6 +55,7 @@ impl Current {
             ready_since: Some(now),
             is_rebooted: false,
             may_be_unsent: false,
+            is_judged: false,
             unseen_try: None,
             replaced: None,
         }
@@ -69,13 +73,17 @@ impl Current {
             change: trial.change.clone()?,
             alone: trial.alone == Some(true),
             repairs: trial.repairs == Some(true),
+            ..Turn::default()
         };
         let steps = trial.started_at.iter().chain(&status.applied_at);
         let steps = steps.chain(record(machine).and_then(|it| it.recorded_at.as_ref()));
         let earlier = steps.map(|step| elapsed(step.0, at)).min();
         let drains = record(machine).is_some_and(|it| is_active(it) && it.recorded_at.is_none());
         Some(Self {
-            earlier: earlier.filter(|_| !drains).unwrap_or_default(),
+            // However old a recorded change is, others wait until this process has judged it.
+            earlier: earlier
+                .filter(|_| !drains && status.unproven_change.is_none())
+                .unwrap_or_default(),
             // The machine may have failed meanwhile. A drain changes nothing yet.
             ready_since: drains.then_some(now),
             is_rebooted: trial.boot_id.is_none(),
@@ -159,6 +167,17 @@ impl Current {
         }
     }
 
+    /// Whether the stored status has the verdict on this change, or needs none.
+    pub(super) fn has_verdict(&self, facts: &Facts) -> bool {
+        let stored = facts
+            .machine
+            .status
+            .as_ref()
+            .and_then(|status| status.trial.as_ref()?.change.as_ref());
+        stored == Some(&self.turn.change)
+            && (ChangeState::of(&facts.machine).is_judged() || !is_blamed(facts))
+    }
+
     /// Whether everything works that did before the change.
     fn is_as_before(&self, health: &Health) -> bool {
         let broke_machine = self.turn.was_ready && !health.is_good();
@@ -166,7 +185,7 @@ impl Current {
         !broke_machine && !broke_endpoint
     }
 
-    /// Whether it has not become ready in time. Then it delays only those that would get the same change [dead-machines-do-not-block].
+    /// Whether it has not become ready in time. Then it delays nobody [dead-machines-do-not-block].
     pub(super) fn is_late(&self, now: Instant, overdue: Duration) -> bool {
         now.saturating_duration_since(self.last) + self.earlier >= overdue
     }

@@ -1,23 +1,23 @@
-//! Divides a configuration into parts, by which Ichor recognizes a change that it has sent before [repair-by-hand-wins]. A part is a section of
-//! the main document, such as `machine.kubelet`, or all documents of one kind.
+//! Divides a configuration into sections: a field of the main document such as `machine.kubelet`, or all documents of one kind. They stand for a
+//! change whose settings are not listed.
 
 use crate::support::text::hash;
 use ichor_crds::text::bounded;
-use ichor_machineconfig::{Config, Difference};
+use ichor_machineconfig::Config;
 use serde_json::Value;
 
 /// The kind of the document with `machine` and `cluster`.
 const MAIN: &str = "v1alpha1";
 
-/// Returns the part that has a difference.
-pub fn of(difference: &Difference) -> String {
-    let path = difference.path.trim_start_matches("document ");
+/// Returns the section of a path.
+pub fn of(path: &str) -> String {
+    let path = path.trim_start_matches("document ");
     let start = path.split([' ', ':', '[']).next().unwrap_or_default();
     let names: Vec<&str> = start.split('.').take(2).collect();
     bounded(&names.join("."), 60)
 }
 
-/// Returns a hash of the content of some parts. It includes the token of the cluster, so that nobody can test a guess of a password.
+/// Returns a hash of the content of some sections. It includes the token of the cluster, so that nobody can test a guess of a password.
 pub fn fingerprint(config: &Config, parts: &[String]) -> String {
     let mut contents = Vec::new();
     for part in parts.iter().map(String::as_str).chain(["machine.token"]) {
