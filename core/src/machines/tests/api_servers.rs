@@ -235,7 +235,7 @@ fn without_a_quorum_the_remedy_is_a_restore() {
             let mut other = TalosMachine::clone(&stopped(number));
             let mut status = other.status.take().expect("a status");
             let why = reason::CURRENT_CONFIG_UNAVAILABLE;
-            crate::machines::hold::set_ready(&mut status, &other, false, why, "", now());
+            crate::machines::status::set_ready(&mut status, &other, false, why, "", now());
             other.status = Some(status);
             stored(other)
         };
