@@ -35,7 +35,7 @@ impl Acceptance {
     pub const CLOSED_PORT: &str = "closedPort";
     /// Control planes may lack this virtual IP address of the endpoint.
     pub const WITHOUT_VIP: &str = "withoutVIP";
-    /// The change that was sent at this time, and then undone, is sent once more.
+    /// The change that was sent at this time, and has failed, is sent once more.
     pub const TRY_AGAIN: &str = "tryAgain";
     /// What a restored machine has saved for its next boot is replaced by the configuration that it runs.
     pub const NEXT_BOOT: &str = "nextBoot";

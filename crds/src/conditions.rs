@@ -44,6 +44,32 @@ pub const MANIFESTS_DIFFER: &str = "ManifestsDiffer";
 pub const MAINS_POWER: &str = "MainsPower";
 /// The Bootstrap of a TalosCluster was recorded, but etcd did not start. Only present while it is true.
 pub const BOOTSTRAP_LOST: &str = "BootstrapLost";
+/// The last change of a TalosMachine has failed, and reaches no other machine. It is false from the end of that hold until the machine is healthy.
+pub const CHANGE_FAILED: &str = "ChangeFailed";
+/// A TalosMachine has staged a change that has failed on another machine. Only present while it is true.
+pub const UNSAFE_TO_REBOOT: &str = "UnsafeToReboot";
+/// The installer of a TalosMachine has failed on this boot, and may have written to the disk. Only present while it is true.
+pub const INSTALLER_FAILED: &str = "InstallerFailed";
+/// Whether the etcd member of a control plane has a leader. Only present while the TalosMachine answers, but does not run as part of its cluster.
+pub const ETCD_HAS_LEADER: &str = "EtcdHasLeader";
+/// A TalosMachine is ready although its Node is not, because the cluster has no CNI yet. Only present while it is true.
+pub const AWAITING_POD_NETWORK: &str = "AwaitingPodNetwork";
+
+/// Reasons of the condition `ChangeFailed`.
+pub mod change {
+    /// Talos or a person has taken the change back.
+    pub const UNDONE: &str = "Undone";
+    /// The machine answers, but has not stayed healthy with the change.
+    pub const UNHEALTHY: &str = "Unhealthy";
+    /// The machine has stopped answering.
+    pub const LOST: &str = "Lost";
+    /// The objects of the machine no longer have the whole change.
+    pub const CORRECTED: &str = "Corrected";
+    /// A person has accepted `tryAgain`.
+    pub const ACCEPTED: &str = "Accepted";
+    /// The machine has got a correction, and has yet to become healthy.
+    pub const RETRYING: &str = "Retrying";
+}
 
 /// Reasons of the conditions of a MachineReclaim.
 pub mod reclaim {

@@ -199,7 +199,10 @@ impl Index {
 }
 
 /// The keys of an item. If a type has only one key, it is used even if it is empty.
-fn keys<'a>(keyed: &'a Keyed, item: &'a Value) -> impl Iterator<Item = (usize, String)> + 'a {
+pub(crate) fn keys<'a>(
+    keyed: &'a Keyed,
+    item: &'a Value,
+) -> impl Iterator<Item = (usize, String)> + 'a {
     let empty = |it: &Value| it.is_null() || it.as_str() == Some("") || it.as_u64() == Some(0);
     let fields = keyed.by.iter().enumerate();
     fields.filter_map(move |(number, field)| match &item[field] {

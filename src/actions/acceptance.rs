@@ -107,7 +107,9 @@ pub fn describe(change: &RiskyChange) -> String {
             "{setting}: new control planes cannot hold {value}, so the endpoint is down when the others are"
         ),
         Acceptance::TRY_AGAIN => {
-            format!("{setting}: the change that was reverted or undone is sent again ({value})")
+            format!(
+                "{setting}: the change that has failed is sent again, also to other machines ({value})"
+            )
         }
         Acceptance::NEXT_BOOT => format!(
             "{setting}: another configuration is saved for the next boot, and is replaced by the running one"

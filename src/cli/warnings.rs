@@ -2,12 +2,10 @@
 
 use crate::runtime::api_server::warnings;
 use http::Response;
+use ichor_core::cluster::warnings::Planned;
 use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::sync::{Mutex, PoisonError};
-
-/// Identifies the warnings that a command gives in its own words: about the reboot of one of two control planes, and about an abandoned object.
-const IN_THE_PLAN: [&str; 2] = ["so etcd has no quorum", "/abandon=true: "];
 
 /// Prints each warning once, even if the API server repeats it.
 #[derive(Debug, Default)]
@@ -28,7 +26,8 @@ impl Warnings {
 
     fn is_new(&self, text: &str) -> bool {
         let mut printed = self.printed.lock().unwrap_or_else(PoisonError::into_inner);
-        !IN_THE_PLAN.iter().any(|it| text.contains(it)) && printed.insert(text.to_owned())
+        !Planned::ALL.iter().any(|planned| planned.text() == text)
+            && printed.insert(text.to_owned())
     }
 }
 

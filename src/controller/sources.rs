@@ -198,6 +198,13 @@ impl Sources {
         Ok((update, objects.patches))
     }
 
+    /// Renders what the objects declare for a machine whose configuration was not read. The result is never sent.
+    pub async fn declared(&self, machine: &TalosMachine) -> Result<Rendered, String> {
+        let config = self.objects(machine).await?.render(None, &self.secrets);
+        let config = config.map_err(|error| error.to_string())?;
+        Ok(Rendered::of_text(config.to_yaml()))
+    }
+
     /// Fails if a machine would get the host name of another one in its cluster.
     fn check_hostname(&self, objects: &Objects, current: Option<&str>) -> Result<(), String> {
         let (machine, patches) = (&objects.machine, self.patches.iter().map(|it| &***it));

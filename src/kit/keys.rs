@@ -1,7 +1,7 @@
 //! Keys by which reconcilers find objects, in addition to their names.
 
 use ichor_core::InPart;
-use ichor_core::machines::{addresses, has_failed_try, has_undone_change, is_trying};
+use ichor_core::machines::{addresses, change::gate::concerns_others};
 use ichor_crds::{
     LocalReference, MachineIdentity, MachineReclaim, MachineRole, NodeAddress, Selectable,
     SystemUuid, TalosAccessRequest, TalosCluster, TalosConfigPatch, TalosMachine, TalosOperation,
@@ -38,12 +38,8 @@ pub enum Key {
     Cluster(String),
     /// The same, for control planes. There are only a few, but a cluster may have thousands of machines.
     ControlPlane(String),
-    /// The same, for machines whose try of a network change has failed.
-    FailedTry(String),
-    /// The same, for machines whose try is open.
-    OpenTry(String),
-    /// The same, for machines with an undone change.
-    UndoneChange(String),
+    /// The same, for machines whose change may hold others.
+    Unsettled(String),
     /// SMBIOS UUID of the machine. Both byte orders of a UUID give the same key.
     Uuid(SystemUuid),
     /// An address of the machine.
@@ -98,17 +94,13 @@ impl Kind for TalosMachine {
         let cluster = spec.cluster_ref.as_ref();
         let is_control_plane = spec.role == Some(MachineRole::ControlPlane);
         let control_plane = cluster.filter(|_| is_control_plane);
-        let failed_try = cluster.filter(|_| has_failed_try(self));
-        let open_try = cluster.filter(|_| is_trying(self));
-        let undone = cluster.filter(|_| has_undone_change(self));
+        let unsettled = cluster.filter(|_| concerns_others(self));
         let status = self.status.as_ref();
         let dialled = self.dial_endpoint().and_then(|text| text.parse().ok());
         let keys = [
             Key::cluster(cluster),
             control_plane.map(|cluster| Key::ControlPlane(cluster.name.clone())),
-            failed_try.map(|cluster| Key::FailedTry(cluster.name.clone())),
-            open_try.map(|cluster| Key::OpenTry(cluster.name.clone())),
-            undone.map(|cluster| Key::UndoneChange(cluster.name.clone())),
+            unsettled.map(|cluster| Key::Unsettled(cluster.name.clone())),
             Key::uuid(&spec.identity),
             spec.hostname.as_deref().and_then(node_name).map(Key::Node),
             status.and_then(|it| it.node_name.clone()).map(Key::Node),

@@ -50,6 +50,7 @@ fn every_reason_has_an_entry() -> Result<()> {
         let heading = match module.split(' ').next().unwrap_or_default() {
             "access" => "TalosAccessRequest",
             "backup" => "TalosEtcdBackup",
+            "change" => "The condition ChangeFailed",
             "cluster" => "TalosCluster",
             "health" => "The condition Healthy",
             "machine" => "TalosMachine",

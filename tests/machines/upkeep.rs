@@ -6,6 +6,8 @@ mod addresses;
 mod conflicts;
 #[path = "upkeep_contract.rs"]
 mod contract;
+#[path = "upkeep_gate.rs"]
+mod gate;
 #[path = "upkeep_health.rs"]
 mod health;
 #[path = "upkeep_mistakes.rs"]

@@ -54,7 +54,7 @@ impl NewCluster {
     }
 
     /// Approves another machine in maintenance mode.
-    async fn approve_another(&mut self, host: &str) -> Result<NodeHandle> {
+    pub(super) async fn approve_another(&mut self, host: &str) -> Result<NodeHandle> {
         let address = Subnet::claim()?.address(1).to_string();
         let node = NodeSpec::maintenance(host, &address)?;
         let node = self.fleet.add(node).await?;

@@ -1,6 +1,8 @@
 //! Reports that a restore has left a cluster without etcd. The cluster keeps this in its own status, because the restore can be deleted
 //! [restore-outlives-deletion].
 
+pub use crate::cluster::deleted_restore;
+
 use crate::node::membership::{is_ready, is_running};
 use crate::operations::steps::Step;
 use crate::operations::{Class, Kind, is_over};
@@ -91,11 +93,6 @@ pub fn report(
     };
     let (conditions, generation) = (&mut status.conditions, cluster.metadata.generation);
     condition(conditions, ETCD_WIPED, true, reason, &text, generation, now);
-}
-
-/// Returns the condition of a cluster whose etcd stays empty until a person restores it again.
-pub fn deleted_restore(status: &TalosClusterStatus) -> Option<&Condition> {
-    find(status).filter(|it| it.reason == reason::RESTORE_DELETED)
 }
 
 fn find(status: &TalosClusterStatus) -> Option<&Condition> {

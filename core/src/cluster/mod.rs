@@ -18,15 +18,24 @@ pub mod ups;
 mod versions;
 pub mod vip;
 pub mod volumes;
+pub mod warnings;
 
 pub use health::{add_health, affects_health};
 pub use versions::{add_versions, versions};
 
 use crate::Notice;
-use ichor_crds::conditions::{BOOTSTRAP_LOST, MAINS_POWER, PAUSED, READY, cluster as reason};
+use ichor_crds::conditions::{
+    BOOTSTRAP_LOST, ETCD_WIPED, MAINS_POWER, PAUSED, READY, cluster as reason,
+};
 use ichor_crds::{AccessMode, TalosCluster, TalosClusterStatus, condition};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
+
+/// Returns the condition of a cluster whose etcd stays empty until a person restores it again.
+pub fn deleted_restore(status: &TalosClusterStatus) -> Option<&Condition> {
+    let mut conditions = status.conditions.iter();
+    conditions.find(|wiped| wiped.type_ == ETCD_WIPED && wiped.reason == reason::RESTORE_DELETED)
+}
 
 /// What is known about the secrets of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]

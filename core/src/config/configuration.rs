@@ -9,8 +9,8 @@ use crate::config::risks::Risks;
 use crate::config::rotation;
 use ichor_crds::{MachineRole, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
 use ichor_machineconfig::{
-    Circumstances, Concealed, Config, Difference, Input, Patch, RankedPatch, RenderError, Running,
-    Secrets, Weight, findings,
+    Circumstances, Concealed, Config, Difference, Input, Inventory, Part, Patch, RankedPatch,
+    RenderError, Running, Secrets, Weight, findings,
 };
 use kube::ResourceExt;
 use serde_json::Value;
@@ -18,6 +18,7 @@ use std::borrow::Cow;
 use std::collections::HashSet;
 use std::fmt;
 use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
 
 /// The objects that determine the configuration of a machine.
 #[derive(Clone, Debug)]
@@ -33,11 +34,13 @@ pub struct Objects {
 }
 
 /// A configuration as it is sent to a machine. `Debug` does not show its secrets.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone)]
 pub struct Rendered {
     text: String,
     hash: String,
     concealed: Concealed,
+    /// It is made at its first use, because most configurations are only compared.
+    inventory: Arc<OnceLock<Option<Inventory>>>,
 }
 
 impl Rendered {
@@ -48,6 +51,7 @@ impl Rendered {
             text,
             hash,
             concealed,
+            inventory: Arc::default(),
         }
     }
 
@@ -58,6 +62,7 @@ impl Rendered {
             text,
             hash,
             concealed,
+            inventory: Arc::default(),
         }
     }
 
@@ -75,7 +80,21 @@ impl Rendered {
     pub fn hash(&self) -> &str {
         &self.hash
     }
+
+    /// Returns the digest of its value at the place of a part.
+    pub fn value(&self, part: &Part) -> Option<u64> {
+        let list = || Config::parse(&self.text).ok().as_ref().map(Inventory::of);
+        self.inventory.get_or_init(list).as_ref()?.value(part)
+    }
 }
+
+impl PartialEq for Rendered {
+    fn eq(&self, other: &Self) -> bool {
+        self.text == other.text && self.concealed == other.concealed
+    }
+}
+
+impl Eq for Rendered {}
 
 impl fmt::Debug for Rendered {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -90,6 +109,8 @@ pub struct Update {
     pub rendered: Rendered,
     /// How it differs from the current one. A machine without differences needs no update, even if the texts differ.
     pub differences: Vec<Difference>,
+    /// The same, in the form by which the change is recognized on other machines.
+    pub parts: Vec<Part>,
     /// What is risky about the differences.
     pub risks: Risks,
     /// The addresses that the machine does not have yet. [`crate::config::fleet::Fleet::shared`] compares them with those of other machines.
@@ -215,8 +236,16 @@ impl Objects {
         let mut risks = Risks::of(&self.machine, current, &config, &differences, &keyed);
         let rotated = rotation::replaceable(&self.cluster, current);
         risks.keys.retain(|it| !rotated.contains(it));
+        let mut rendered = Rendered::new(&config, concealed);
+        let mut parts = Vec::new();
+        if !differences.is_empty() {
+            let inventory = Inventory::of(&config);
+            parts = inventory.since(&Inventory::of(current));
+            rendered.inventory = Arc::new(Some(inventory).into());
+        }
         Ok(Update {
-            rendered: Rendered::new(&config, concealed),
+            rendered,
+            parts,
             risks,
             corrections: self.corrections(current, &config, &differences, secrets),
             differences,

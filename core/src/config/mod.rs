@@ -2,15 +2,16 @@
 
 pub mod claims;
 pub mod configuration;
+pub mod content;
 pub mod etcd_quota;
 pub mod fleet;
 pub mod image;
 pub mod install_settings;
 pub mod lifetime;
 pub mod migrate;
-pub mod parts;
 pub mod patch_text;
 pub mod recipe;
 pub mod risks;
 pub mod rotation;
+pub mod sections;
 pub mod target;

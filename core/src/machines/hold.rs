@@ -1,7 +1,10 @@
 //! The reason why a machine is not ready, and when to check it again.
 
+use super::Facts;
 use crate::Next;
-use ichor_crds::{RiskyChange, TalosMachine};
+use ichor_crds::conditions::READY;
+use ichor_crds::{RiskyChange, TalosMachine, TalosMachineStatus, condition};
+use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use std::time::Duration;
 
@@ -73,4 +76,41 @@ pub(super) fn approve(machine: &TalosMachine, has_control_plane: bool) -> String
         None => " --role controlplane",
     };
     format!("ichor machine approve {name}{role} -n {namespace}")
+}
+
+/// Sets the condition `Ready`.
+pub(super) fn set_ready(
+    status: &mut TalosMachineStatus,
+    machine: &TalosMachine,
+    ready: bool,
+    reason: &str,
+    message: &str,
+    now: Timestamp,
+) {
+    let generation = machine.metadata.generation;
+    status.observed_generation = generation;
+    let conditions = &mut status.conditions;
+    condition(conditions, READY, ready, reason, message, generation, now);
+}
+
+/// Sets a condition to a status, a reason and a message, or removes it.
+pub(super) fn set_condition(
+    status: &mut TalosMachineStatus,
+    facts: &Facts,
+    kind: &str,
+    value: Option<(bool, &str, &str)>,
+) {
+    let Some((is_true, reason, text)) = value else {
+        return status.conditions.retain(|one| one.type_ != kind);
+    };
+    let generation = facts.machine.metadata.generation;
+    condition(
+        &mut status.conditions,
+        kind,
+        is_true,
+        reason,
+        text,
+        generation,
+        facts.now,
+    );
 }

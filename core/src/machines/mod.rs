@@ -3,70 +3,55 @@
 //!
 //! [`decide`] turns the [`Facts`] into one [`Plan`], which leaves no choice to its executor.
 
-mod acceptance;
-mod api_server;
-mod bootstrap;
-mod comparison;
+pub mod change;
 mod facts;
-mod hardware;
+mod health;
 mod hold;
-mod identity;
-mod installation;
-mod keys;
-mod moved;
-mod order;
+mod joining;
 pub mod patches;
 mod plan;
-mod readiness;
-mod reboot;
-mod record;
-mod report;
-mod rivals;
 mod rules;
-mod settings;
 mod status;
 pub mod storages;
 #[cfg(test)]
 mod tests;
-mod trial;
-mod tries;
-mod unproven;
 mod upkeep;
-mod versions;
 
 pub use crate::node::address::{addresses, is_spec_endpoint};
-pub use crate::node::membership::{health, is_running, node_of};
-pub use api_server::record_answers;
-pub use bootstrap::needs_evidence;
-pub use comparison::{Comparison, Outcome, Upkeep, change};
-pub use facts::{
-    ControlPlaneSettings, Discovered, Evidence, Facts, Reading, Running, RunningConfiguration,
-    Stored, Trace, Waiting, configures_machines, lacks_configuration, rebooted_on, replaces,
-    request,
-};
-pub use identity::{describe_new_uuid, has_other_parts, is_same, recognise};
-pub use installation::{INSTALLER_HAS_RUN, describe_failed_installation};
-pub use keys::{control_plane_keys, keys_differ, keys_hash};
-pub use moved::{may_have_moved, other_addresses};
-pub use order::{affects_others, is_new, is_waiting, may_be_joining};
-pub use plan::{Connection, Plan, decide};
-pub use readiness::{NO_POD_NETWORK, needs_node};
-pub use reboot::reboot_since;
-pub use record::{BootstrapPlan, ConfigurationOrder, ConfigurationPlan, bootstrapped, configured};
-pub use report::{ALSO_UNHEALTHY, Report};
-pub use rules::{is_unwell, needs_edit};
-pub use settings::first_settings_record;
-pub use status::{ONLY_WATCHED, first_status, notices};
-pub use trial::Trial;
-pub use tries::{
+pub use crate::node::membership::{condition_of, health, is_running, node_of};
+pub use change::reboot::reboot_since;
+pub use change::settings::first_settings_record;
+pub use change::tries::{
     has_failed_try, is_trying, may_miss_try, tried_address, tries_api_server, try_record,
 };
-pub use unproven::has_undone_change;
-pub use upkeep::{
-    ApplyPlan, Change, ConfirmPlan, Rollout, Turn, converged, may_uncordon, needs_comparison,
-    needs_dry_run, needs_staged, node_settings, report_refusal, report_turn, report_wait,
+pub use change::verdict::needs_render;
+pub use facts::comparison::{Comparison, Outcome, Upkeep};
+pub use facts::identity::{describe_new_uuid, has_other_parts, is_same, recognise};
+pub use facts::keys::{control_plane_keys, keys_differ, keys_hash};
+pub use facts::moved::{may_have_moved, other_addresses};
+pub use facts::{
+    ControlPlaneSettings, Discovered, Evidence, Facts, Reading, RebootProgress, Running,
+    RunningConfiguration, Stored, Trace, Trial, Waiting, configures_machines, is_rolling,
+    lacks_configuration,
 };
-pub use versions::{install_image, kubernetes_version};
+pub use health::api_server::record_answers;
+pub use health::readiness::{NO_POD_NETWORK, needs_node};
+pub use joining::bootstrap::needs_evidence;
+pub use joining::installation::{INSTALLER_HAS_RUN, describe_failed_installation};
+pub use joining::order::{affects_others, is_new, is_waiting, may_be_joining};
+pub use joining::record::{
+    BootstrapPlan, ConfigurationOrder, ConfigurationPlan, bootstrapped, configured,
+};
+pub use joining::versions::{install_image, kubernetes_version};
+pub use plan::{Connection, Plan, decide};
+pub use rules::{is_unwell, needs_edit};
+pub use status::report::{LONG_WAITS, Report};
+pub use status::{ONLY_WATCHED, first_status, notices};
+pub use upkeep::{
+    ApplyPlan, Change, ConfirmPlan, Intent, Rank, Rollout, Turn, converged, holds_endpoint,
+    may_uncordon, needs_addresses, needs_comparison, needs_dry_run, needs_staged, node_settings,
+    report_node_failure, report_refusal, report_turn, report_wait,
+};
 
 use std::time::Duration;
 

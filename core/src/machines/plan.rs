@@ -1,11 +1,12 @@
 //! Turns the facts about a machine into one plan.
 
-use super::facts::{Facts, Reading};
-use super::hold::Hold;
-use super::record::{BootstrapPlan, ConfigurationPlan};
-use super::report::{Report, report};
-use super::upkeep::{self, ApplyPlan, Change, ConfirmPlan, tried};
-use super::{Settings, rules, tries};
+use crate::machines::change::tries;
+use crate::machines::facts::{Facts, Reading};
+use crate::machines::hold::Hold;
+use crate::machines::joining::record::{BootstrapPlan, ConfigurationPlan};
+use crate::machines::status::report::{Report, report};
+use crate::machines::upkeep::{self, ApplyPlan, Change, ConfirmPlan, confirmation};
+use crate::machines::{Comparison, Settings, rules};
 use crate::node::health::Etcd;
 use ichor_crds::conditions::machine::CURRENT_CONFIG_UNAVAILABLE;
 
@@ -43,12 +44,12 @@ pub fn decide<M, C>(
 ) -> Plan<M, C> {
     if tries::is_open(facts) {
         let confirmed = match connection {
-            Connection::Running(to) => tried::confirm(facts, to, settings),
+            Connection::Running(to) => confirmation::confirm(facts, to, settings),
             Connection::Maintenance(_) | Connection::Nothing => None,
         };
         return match confirmed {
             Some(plan) => Plan::Confirm(Box::new(plan)),
-            None => Plan::Report(Box::new(tried::wait(facts, settings))),
+            None => Plan::Report(Box::new(confirmation::wait(facts, settings))),
         };
     }
     if let Some(hold) = rules::hold(facts, settings) {
@@ -78,6 +79,17 @@ pub fn decide<M, C>(
             let hold = Hold::time(CURRENT_CONFIG_UNAVAILABLE, text, settings.recheck);
             Plan::Report(Box::new(report(facts, Some(&hold), false, settings)))
         }
+    }
+}
+
+impl<M, C> Plan<M, C> {
+    /// Whether the machine needs nothing but its turn.
+    pub fn wants_turn(&self, facts: &Facts) -> bool {
+        let waits = facts
+            .upkeep
+            .iter()
+            .any(|upkeep| matches!(upkeep.comparison, Comparison::Waits(_)));
+        waits || matches!(self, Self::Apply(plan) if plan.turn.is_some())
     }
 }
 

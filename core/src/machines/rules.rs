@@ -1,17 +1,20 @@
 //! The rules that keep a machine from being ready, in the order in which they apply: approval, cluster, secrets, identity, versions, number
 //! of control planes, configuration, connection, and then the machine's next step. The reasons are those of record 0060.
 
-use super::facts::{Facts, Reading, Stored, configures_machines};
-use super::hardware;
-use super::hold::{Hold, approve};
-use super::identity::{compare, describe_new_uuid, has_new_uuid};
-use super::order::{etcd_reason, is_joining, is_next, precedes};
-use super::readiness::pace;
-use super::reboot::is_rebooting;
-use super::trial::Trial;
-use super::{Settings, bootstrap, keys_differ, rivals};
-use super::{acceptance, installation, readiness, tries, unproven};
 use crate::config::rotation::is_switching;
+use crate::machines::change::reboot::is_rebooting;
+use crate::machines::change::{acceptance, gate, tries};
+use crate::machines::facts::Trial;
+use crate::machines::facts::identity::{compare, describe_new_uuid, has_new_uuid};
+use crate::machines::facts::{Facts, Reading, Stored, configures_machines};
+use crate::machines::health::readiness;
+use crate::machines::health::readiness::pace;
+use crate::machines::hold::{Hold, approve};
+use crate::machines::joining::hardware;
+use crate::machines::joining::installation;
+use crate::machines::joining::order::{etcd_reason, is_joining, is_next, precedes};
+use crate::machines::joining::{bootstrap, rivals};
+use crate::machines::{Settings, keys_differ};
 use crate::node::calls::Cause;
 use crate::node::disks;
 use crate::node::health::{API_SERVER_LOG, API_SERVER_UNSEEN, ApiServer, Etcd};
@@ -24,7 +27,7 @@ use kube::ResourceExt;
 /// Returns the machine's hold; `None` if the rule does not apply.
 type Rule = fn(&Facts, &Settings) -> Option<Hold>;
 
-const RULES: [Rule; 25] = [
+const RULES: [Rule; 24] = [
     approval,
     unique,
     cluster,
@@ -47,8 +50,7 @@ const RULES: [Rule; 25] = [
     version,
     acceptance::of_new_machine,
     acceptance::of_missing_vip,
-    tries::unproven,
-    unproven::of_new_machine,
+    gate::of_first,
     pause,
 ];
 

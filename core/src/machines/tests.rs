@@ -4,14 +4,17 @@ mod acceptances;
 mod addressing;
 mod api_servers;
 mod bootstraps;
+mod gate;
 mod health;
 mod installations;
 mod joining;
 mod messages;
 mod newer;
+mod order;
 mod reboots;
 mod records;
 mod rollout;
+mod simulation;
 mod staged;
 mod tries;
 mod undone;
@@ -24,7 +27,6 @@ use crate::config::configuration::tests::secrets;
 use crate::config::configuration::{Objects, Rendered};
 use crate::node::calls::{Answer, Cause, NotCarriedOut, ReadFailure};
 use crate::node::health::{Etcd, Health};
-use crate::operations::reboot_policy::RebootProgress;
 use crate::{Next, Parsed};
 use ichor_crds::conditions::{BOOTSTRAP_LOST, READY, machine as reason};
 use ichor_crds::{
@@ -176,8 +178,9 @@ fn facts(machine: TalosMachine, reading: Reading) -> Facts {
         upkeep: None,
         reboot_for: Duration::ZERO,
         tried_for: Duration::ZERO,
-        other_try: None,
-        undone_elsewhere: Vec::new(),
+        uncompared: None,
+        is_awaited: false,
+        unsettled: Vec::new(),
         keys: None,
         moved_to: None,
         evidence: Some(Evidence {

@@ -81,14 +81,12 @@ pub enum Node {
 impl Health {
     /// Says why the machine does not work as a control plane. Others must not rely on it then.
     pub fn outage(&self) -> Option<String> {
-        let mut alarms = self.database.iter().flat_map(|it| &it.alarms);
-        let is_corrupt = alarms.any(|it| *it == EtcdAlarm::Corrupt);
         let text = match (self.etcd, self.api_server) {
             (Etcd::Starting | Etcd::Absent, _) => "etcd is not running on the machine yet",
             (Etcd::Learner, _) => {
                 "the machine is copying etcd data before it becomes a voting member, which may take minutes"
             }
-            (Etcd::Unhealthy, _) if is_corrupt => "etcd has the alarm CORRUPT",
+            (Etcd::Unhealthy, _) if self.is_corrupt() => "etcd has the alarm CORRUPT",
             (Etcd::Unhealthy, _) => NO_LEADER,
             (_, ApiServer::NotReady) => "the API server on the machine is not ready",
             (_, ApiServer::Outdated) => {
@@ -99,6 +97,12 @@ impl Health {
             }
         };
         Some(text.to_owned())
+    }
+
+    /// Whether etcd has the alarm CORRUPT.
+    pub fn is_corrupt(&self) -> bool {
+        let mut alarms = self.database.iter().flat_map(|database| &database.alarms);
+        alarms.any(|alarm| *alarm == EtcdAlarm::Corrupt)
     }
 
     /// Whether nothing shows that its API server works: neither the server itself, nor Talos, nor a Node that has reported on this boot.

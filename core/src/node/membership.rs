@@ -87,12 +87,16 @@ pub(crate) fn is_silent(machine: &TalosMachine) -> bool {
 
 /// Returns the condition `Ready`. A machine without one was never reconciled, or its status was lost.
 pub(crate) fn ready(machine: &TalosMachine) -> Option<&Condition> {
-    let mut conditions = machine.status.as_ref()?.conditions.iter();
-    conditions.find(|condition| condition.type_ == READY)
+    condition_of(machine, READY)
 }
 
 /// Returns the condition `Healthy`. Without it, the health of the machine is not known.
 pub fn health(machine: &TalosMachine) -> Option<&Condition> {
+    condition_of(machine, HEALTHY)
+}
+
+/// Returns the condition of a type.
+pub fn condition_of<'a>(machine: &'a TalosMachine, kind: &str) -> Option<&'a Condition> {
     let mut conditions = machine.status.as_ref()?.conditions.iter();
-    conditions.find(|condition| condition.type_ == HEALTHY)
+    conditions.find(|condition| condition.type_ == kind)
 }

@@ -4,6 +4,7 @@
 //! turns the request into batches of machines with steps, in one stage or several. [`next`] selects the machines to work on, `preflight` checks them, `steps` decides about one step for
 //! each, and [`conclude`] turns their progress into one status. The shutdown of a cluster has its own state machine (`shutdown`).
 
+pub mod acting;
 mod batch;
 mod conclude;
 mod conflicts;

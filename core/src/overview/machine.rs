@@ -4,12 +4,14 @@ use super::activities::{Activities, Activity, RESTART};
 use super::{Assessment, Level, SCHEDULED, minute};
 use crate::cluster::access::is_control_plane;
 use crate::cluster::skew::Running;
-use crate::machines::{ALSO_UNHEALTHY, NO_POD_NETWORK};
-use crate::node::health::NO_LEADER;
-use crate::node::membership::{has_joined, health, is_in_maintenance, is_ready, is_running, ready};
+use crate::machines::LONG_WAITS;
+use crate::node::membership::{
+    condition_of, has_joined, health, is_in_maintenance, is_ready, is_running, ready,
+};
 use ichor_crds::conditions::operation::STEP_FAILED;
 use ichor_crds::conditions::{
-    READY, STALLED, VERSIONS_DIFFER, health::UNHEALTHY, machine as reason,
+    AWAITING_POD_NETWORK, ETCD_HAS_LEADER, READY, STALLED, VERSIONS_DIFFER, health::UNHEALTHY,
+    machine as reason,
 };
 use ichor_crds::{Approval, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -120,7 +122,7 @@ impl MachineDigest {
             is_healthy: (health(machine).map(|it| it.status == "True"))
                 .or_else(|| is_ready(machine).then_some(true)),
             is_paused: spec.paused == Some(true),
-            lacks_pod_network: ready(machine).is_some_and(|it| it.message == NO_POD_NETWORK),
+            lacks_pod_network: is_true(machine, AWAITING_POD_NETWORK),
             versions: [running.talos, running.kubernetes].map(|it| it.map(str::to_owned)),
             is_member: Running::joined(machine).is_some(),
             etcd: read_etcd(machine),
@@ -215,7 +217,7 @@ fn assess_by_status(machine: &TalosMachine) -> Assessment {
     if ready.status == "True" {
         return Assessment::new(Level::Working, READY, &ready.message);
     }
-    if ready.message.starts_with(ALSO_UNHEALTHY) {
+    if fault(machine).is_some() && LONG_WAITS.contains(&ready.reason.as_str()) {
         return Assessment::new(Level::Broken, reason::UNHEALTHY, &ready.message);
     }
     let waits_its_turn = [reason::CLUSTER_LOCK_HELD, reason::CLUSTER_TRANSITIONING];
@@ -226,6 +228,14 @@ fn assess_by_status(machine: &TalosMachine) -> Assessment {
     let level = match ready.reason.as_str() {
         reason::CURRENT_CONFIG_UNAVAILABLE => return unreachable(ready),
         why if DECISIONS.contains(&why) => Level::Waiting,
+        reason::CLUSTER_TRANSITIONING
+            if machine
+                .status
+                .iter()
+                .any(|status| !status.awaiting_acceptance.is_empty()) =>
+        {
+            Level::Waiting
+        }
         why if IN_PROGRESS.contains(&why) && !is_true(machine, STALLED) => Level::InProgress,
         _ => Level::Broken,
     };
@@ -281,14 +291,12 @@ fn deadline(machine: &TalosMachine, why: &str) -> Option<Timestamp> {
 }
 
 fn read_etcd(machine: &TalosMachine) -> Etcd {
-    let says = |words: &str| ready(machine).is_some_and(|it| it.message.contains(words));
     if !is_control_plane(machine) {
         return Etcd::Nothing;
     }
-    // Only a voting member reports on its API server.
-    if is_running(machine) || says("the API server") {
+    if is_running(machine) || is_true(machine, ETCD_HAS_LEADER) {
         Etcd::HasLeader
-    } else if says(NO_LEADER) {
+    } else if condition_of(machine, ETCD_HAS_LEADER).is_some() {
         Etcd::HasNoLeader
     } else {
         Etcd::Nothing

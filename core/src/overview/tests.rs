@@ -1,5 +1,4 @@
 use super::*;
-use crate::node::health::NO_LEADER;
 use Level::{Broken, InProgress, Inactive, NotKnown, PoweredOff, Waiting, Working};
 use ichor_crds::{EXTERNAL_BACKUP, REQUESTED_BY};
 use serde_json::{Value, json};
@@ -259,9 +258,14 @@ fn the_reason_is_not_all_that_a_status_says() {
     );
     let (mut installing, mut without_cni) = (machine("a", "Installing"), adopted.clone());
     adopted["status"]["maintenanceFingerprint"] = "from before its configuration".into();
-    waiting["status"]["conditions"][0]["message"] = crate::machines::ALSO_UNHEALTHY.into();
+    set_condition(&mut waiting, "Healthy", "False", "Unhealthy");
     installing["status"]["appliedAt"] = "2026-12-01T11:40:00Z".into();
-    without_cni["status"]["conditions"][0]["message"] = crate::machines::NO_POD_NETWORK.into();
+    set_condition(
+        &mut without_cni,
+        "AwaitingPodNetwork",
+        "True",
+        "AwaitingPodNetwork",
+    );
     for (machine, level, want) in [
         (adopted, Working, &[][..]),
         (waiting, Broken, &["Unhealthy"]),
@@ -490,9 +494,18 @@ fn machines_with_one_reason_share_an_item_and_faults_come_first() {
     });
     assert_eq!(json!(items[0]), want);
 
-    machines[1]["status"]["conditions"][0]["message"] = NO_LEADER.into();
+    set_condition(&mut machines[1], "EtcdHasLeader", "False", "Unhealthy");
     assert_eq!(
         reasons(&inventory(cluster(), &machines[1..3])),
         [QUORUM_LOST, "NotRunning"]
     );
+}
+
+fn set_condition(machine: &mut Value, kind: &str, status: &str, reason: &str) {
+    let conditions = machine["status"]["conditions"]
+        .as_array_mut()
+        .expect("conditions");
+    conditions.retain(|old| old["type"] != kind);
+    let time = conditions[0]["lastTransitionTime"].clone();
+    conditions.push(json!({"type": kind, "status": status, "reason": reason, "message": "", "lastTransitionTime": time}));
 }

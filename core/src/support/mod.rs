@@ -7,6 +7,8 @@ pub(crate) mod notice;
 pub(crate) mod parsed;
 pub(crate) mod recorded;
 pub mod schema;
+#[cfg(test)]
+pub(crate) mod seeded_tests;
 pub mod status;
 pub mod text;
 pub mod time;

@@ -221,11 +221,11 @@ pub struct TryRecord {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct UnprovenChange {
-    /// The parts that have changed: sections such as machine.kubelet, or kinds of documents.
+    /// The settings and list items that have changed, each as a path with keyed digests. An entry without digests stands for a whole section, such as machine.kubelet.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 128), inner(length(max = 64)))]
+    #[schemars(length(max = 128), inner(length(max = 128)))]
     pub parts: Vec<String>,
-    /// Hash of their new content. With another content, the change counts as corrected.
+    /// Hash of the new content of whole sections. With another content, the change counts as corrected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     pub hash: Option<String>,
@@ -269,7 +269,7 @@ pub struct RebootRecord {
     /// Time when Talos accepted the request. Absent if no answer was received.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted_at: Option<Time>,
-    /// ID of the edit of the objects that led to the configuration. Machines that were staged by the same edit share it.
+    /// ID of the staged change. Machines that have staged the same settings and values share it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub change: Option<String>,

@@ -56,6 +56,12 @@ impl Machine {
         Ok(text.and_then(|text| Some((hash(&text), Config::parse(&text).ok()?))))
     }
 
+    /// Reads the addresses that the machine has now, including virtual ones.
+    pub async fn addresses(&self) -> Result<Vec<std::net::IpAddr>, ReadError> {
+        let addresses = self.connection.addresses().await?;
+        Ok([addresses.own, addresses.floating].concat())
+    }
+
     /// Reads the hash of the configuration with which the machine boots the next time; `None` if Talos does not return it.
     pub async fn next_configuration(&self) -> Result<Option<String>, ReadError> {
         let text = self.connection.next_configuration().await?;

@@ -262,7 +262,6 @@ fn next(
 mod tests {
     use super::*;
     use crate::actions::overview::Assessed as _;
-    use ichor_core::node::health::NO_LEADER;
     use ichor_crds::REQUESTED_BY;
     use serde_json::{Value, json};
 
@@ -387,20 +386,18 @@ mod tests {
     #[test]
     fn a_lost_quorum_is_named_with_its_remedy() {
         let usable = cluster(&json!([condition("Ready", "True", "Ready", "")]));
-        let (gone, silent) = (
-            "no route",
-            "the API server at 10.5.0.3:6443 does not answer",
-        );
-        for (messages, is_lost) in [
-            ([NO_LEADER, gone, gone], true),
-            ([NO_LEADER, silent, silent], false),
-            ([gone, gone, gone], false),
+        for (leaders, is_lost) in [
+            ([Some("False"), None, None], true),
+            ([Some("False"), Some("True"), Some("True")], false),
+            ([None, None, None], false),
         ] {
-            let machines = messages.map(|message| {
+            let machines = leaders.map(|has_leader| {
+                let mut conditions = vec![condition("Ready", "False", "NotRunning", "")];
+                conditions.extend(has_leader.map(|status| condition("EtcdHasLeader", status, "Unhealthy", "")));
                 let machine = json!({
                     "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosMachine", "metadata": {"name": "cp"},
                     "spec": {"approval": "Approved", "role": "controlplane", "identity": {"uuid": "cp"}},
-                    "status": {"conditions": [condition("Ready", "False", "NotRunning", message)]},
+                    "status": {"conditions": conditions},
                 });
                 Parsed::read(&machine).expect("a machine")
             });

@@ -6,8 +6,9 @@ use crate::cli::follow::{Follower, update};
 use crate::cli::outcome::Outcome;
 use crate::cli::output::resource_name;
 use crate::cli::screen::{Label, Line, Screen};
-use ichor_core::machines::NO_POD_NETWORK;
+use ichor_core::machines::condition_of;
 use ichor_crds::TalosMachine;
+use ichor_crds::conditions::AWAITING_POD_NETWORK;
 use kube::{Client, ResourceExt as _};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -34,7 +35,11 @@ pub async fn until_ready(
             return Ok(Outcome::Continues);
         }
         let (label, text) = match joining(&machine) {
-            Some((Joining::Joined, NO_POD_NETWORK)) => (Label::Done, NO_POD_NETWORK),
+            Some((Joining::Joined, text))
+                if condition_of(&machine, AWAITING_POD_NETWORK).is_some() =>
+            {
+                (Label::Done, text)
+            }
             Some((Joining::Joined, _)) => (Label::Done, "the machine is a member of its cluster"),
             Some((Joining::NeedsPerson, text)) => (Label::Waiting, text),
             Some((Joining::InProgress, text)) if seen.insert(text.to_owned()) => {

@@ -2,13 +2,15 @@
 
 use super::context::{Context, uid};
 use super::memory::Converged;
+use super::turns;
 use crate::access::{Machine, Managed, ReadError};
 use ichor_core::Parsed;
 use ichor_core::config::configuration::hash;
+use ichor_core::machines::change::ChangeState;
 use ichor_core::machines::patches::{Verified, secret_version};
 use ichor_core::machines::{
-    Comparison, Facts, Reading, Upkeep, change, converged, is_trying, is_unwell, may_miss_try,
-    needs_dry_run, needs_staged, reboot_since,
+    Comparison, Facts, Rank, Reading, Upkeep, converged, holds_endpoint, is_trying, is_unwell,
+    may_miss_try, needs_addresses, needs_dry_run, needs_staged, reboot_since,
 };
 use ichor_core::node::calls::Cause;
 use ichor_crds::{ALLOW_UNKNOWN, LocalReference, TalosConfigPatch, TalosMachine};
@@ -36,16 +38,15 @@ pub async fn add_upkeep(
     let mut upkeep = Upkeep {
         comparison,
         state: state.clone(),
-        objects: objects.clone(),
-        change: String::new(),
+        objects,
+        holds_endpoint: false,
         outcome: None,
         staged: None,
         dry_run: None,
     };
     if let Comparison::Update(update) = &upkeep.comparison {
-        let change = change(update, &objects);
-        upkeep.outcome = context.outcome(&facts.machine, &change);
-        upkeep.change = change;
+        let outcome = |id: String| context.rollout(&facts.machine, |rollout| rollout.outcome(&id));
+        upkeep.outcome = outcome(update.id()).or_else(|| outcome(update.old_id(&upkeep.objects)));
         if !update.risks.keys.is_empty() {
             facts.keys = Some(context.sources.stored(cluster).await?.keys());
         }
@@ -72,9 +73,17 @@ pub async fn add_upkeep(
         });
     }
     let needs_dry_run = needs_dry_run(facts, &context.settings);
+    // A holder that cannot be read delays nobody.
+    let holds = needs_dry_run
+        && needs_addresses(facts)
+        && read
+            .addresses()
+            .await
+            .is_ok_and(|own| holds_endpoint(facts, &own));
     if let Some(upkeep) = facts.upkeep.as_mut().filter(|_| needs_dry_run)
         && let Comparison::Update(update) = &upkeep.comparison
     {
+        upkeep.holds_endpoint = holds;
         upkeep.dry_run = Some(read.dry_run(&update.rendered).await?);
     }
     Ok(())
@@ -100,6 +109,10 @@ fn if_allowed(read: Result<Option<String>, ReadError>) -> Result<Option<String>,
 /// because of it.
 fn known(context: &Context, facts: &Facts, state: &str) -> Option<Comparison> {
     let machine = &facts.machine;
+    // Only a render shows whether a failed change is corrected.
+    if ChangeState::of(machine).is_judged() {
+        return None;
+    }
     let (converged, waits) = context
         .memory
         .known(uid(machine), |it| (it.converged, it.waits.clone()))?;
@@ -109,8 +122,10 @@ fn known(context: &Context, facts: &Facts, state: &str) -> Option<Comparison> {
     let may_wait = facts.request.is_none()
         && reboot_since(machine).is_none()
         && !is_unwell(facts, &context.settings);
-    let waits = waits.filter(|waits| may_wait && waits.state == state)?;
-    let waited = context.wait(machine, &waits.turn)?;
+    // The VIP may have moved to another machine. This one must then go first.
+    let waits =
+        waits.filter(|waits| may_wait && waits.state == state && waits.turn.rank != Rank::Last)?;
+    let waited = turns::wait(context, machine, &waits.turn, state)?;
     Some(Comparison::Waits(waited))
 }
 

@@ -1,7 +1,7 @@
 //! Clients, stores and settings of the machine reconciler.
 
 use super::args::MachineArgs;
-use super::memory::{Remembered, Timer, Waits};
+use super::memory::{Remembered, Timer};
 use crate::controller::services::Services;
 use crate::controller::sources::SourceReader;
 use crate::kit::events::Events;
@@ -10,11 +10,12 @@ use crate::kit::memory::Memory;
 use crate::kit::{Key, Manager, Store};
 use crate::runtime::clock;
 use ichor_core::Parsed;
-use ichor_core::machines::{Facts, Outcome, Rollout, Settings, Turn, is_unwell, try_record};
+use ichor_core::machines::{Facts, Rollout, Settings, Stored, is_unwell, try_record};
 use ichor_crds::{MachineReclaim, TalosCluster, TalosMachine, TalosOperation};
 use k8s_openapi::jiff::Timestamp;
-use kube::{Api, ResourceExt};
+use kube::Api;
 use std::collections::HashMap;
+use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -46,6 +47,8 @@ pub struct Context {
     pub memory: Memory<Box<Remembered>>,
     /// The changes of machines, by cluster.
     rollouts: Mutex<HashMap<String, Rollout>>,
+    /// Counts the events after which any machine may need a change.
+    pub epoch: Arc<AtomicU32>,
     /// Wakes the reconciler for a machine.
     pub wake: OnceLock<Wake>,
     /// Writes Events.
@@ -68,6 +71,7 @@ impl Context {
             bootstraps: FirstSeen::default(),
             memory: Memory::default(),
             rollouts: Mutex::default(),
+            epoch: Arc::new(AtomicU32::new(1)),
             wake: OnceLock::new(),
             events: manager.events.clone(),
             settings: Settings {
@@ -131,41 +135,13 @@ impl Context {
             .known(uid(machine), |it| it.timers[timer as usize] = None);
     }
 
-    /// Returns another machine of the cluster whose try has failed.
-    pub fn failed_try(&self, machine: &TalosMachine) -> Option<String> {
-        self.first_other(machine, &Key::FailedTry(cluster_of(machine).to_owned()))
-    }
-
-    /// Returns the first name of another approved machine with this key.
-    pub fn first_other(&self, machine: &TalosMachine, key: &Key) -> Option<String> {
-        let found = self.machines.find(key).into_iter();
-        let names = found.filter(|it| it.is_approved()).map(|it| it.name_any());
-        names.filter(|name| *name != machine.name_any()).min()
-    }
-
-    /// Returns what a change did to other machines of the cluster.
-    pub fn outcome(&self, machine: &TalosMachine, change: &str) -> Option<Outcome> {
-        let (now, overdue) = (clock::monotonic(), self.settings.overdue);
-        self.rollout(machine, |it| it.outcome(change, now, overdue))
-    }
-
-    /// Returns the time since another machine, which must run first, began to change; `None` if the machine may change now.
-    pub fn wait(&self, machine: &TalosMachine, turn: &Turn) -> Option<Duration> {
-        let (now, overdue) = (clock::monotonic(), self.settings.overdue);
-        self.rollout(machine, |it| it.wait(turn, now, overdue))
-    }
-
-    /// Lets a machine change, unless another one of its cluster must run first. The error is the time since that one began to change.
-    pub fn begin(&self, facts: &Facts, turn: Turn) -> Result<(), Duration> {
-        let (now, overdue) = (clock::monotonic(), self.settings.overdue);
-        let begins = |it: &mut Rollout| it.begin(turn.clone(), now, overdue);
-        let begun = self.rollout(&facts.machine, begins);
-        if let (Err(_), Some(upkeep)) = (&begun, &facts.upkeep) {
-            let state = upkeep.state.clone();
-            let waits = Some(Box::new(Waits { state, turn }));
-            self.memory.note(uid(&facts.machine), |it| it.waits = waits);
-        }
-        begun
+    /// Returns the other machines of the cluster that the gate must see.
+    pub fn unsettled(&self, machine: &TalosMachine) -> Vec<Stored> {
+        let mut found = self
+            .machines
+            .find(&Key::Unsettled(cluster_of(machine).to_owned()));
+        found.retain(|other| other.is_approved() && other.metadata.name != machine.metadata.name);
+        found
     }
 
     /// Uses the changes of all machines in the cluster of a machine. Wakes those that no longer have to wait.

@@ -1,17 +1,19 @@
 //! Carries out plans: writes statuses, and sends the first configuration or the Bootstrap after its record was stored. What follows from the
 //! answers is decided in core.
 
-use super::apply;
 use super::context::{Context, cluster_of};
 use super::report::{remove_retry, report};
+use super::{apply, node};
 use crate::access::{Machine, Maintenance};
 use crate::kit::{Next, spec_changed, status};
 use crate::runtime::clock;
 use ichor_core::Parsed;
+use ichor_core::machines::change::gate;
 use ichor_core::machines::{
     BootstrapPlan, ConfigurationPlan, Facts, Plan, bootstrapped, configured,
 };
 use ichor_core::node::calls::Answer;
+use ichor_core::operations::holds_configurations;
 use ichor_crds::{TalosCluster, TalosMachine};
 use kube::ResourceExt;
 
@@ -21,31 +23,42 @@ pub async fn carry_out(
     facts: &mut Facts,
     plan: Plan<Maintenance, Machine>,
 ) -> anyhow::Result<Next> {
-    if matches!(plan, Plan::Apply(_)) && is_outdated(context, facts) {
+    if matches!(plan, Plan::Apply(_) | Plan::Configure(_)) && is_outdated(context, facts) {
         return Ok(Next::After(context.settings.watch));
     }
     match plan {
         Plan::Report(plan) if plan.is_settled => {
-            let settled = Box::pin(apply::settle(context, facts, *plan)).await;
+            let settled = Box::pin(node::settle(context, facts, *plan)).await;
             report(context, facts, settled).await
         }
         Plan::Report(plan) => report(context, facts, *plan).await,
         Plan::Configure(plan) => Box::pin(configure(context, facts, *plan)).await,
         Plan::Bootstrap(plan) => Box::pin(bootstrap(context, facts, *plan)).await,
+        Plan::Apply(_) if is_upgrading(context, facts) => Ok(Next::After(context.settings.watch)),
         Plan::Apply(plan) => Box::pin(apply::apply(context, facts, *plan)).await,
         Plan::Confirm(plan) => Box::pin(apply::confirm(context, facts, *plan)).await,
     }
 }
 
 /// Whether the machine or its cluster was edited or deleted while the machine was read. For example, a person may have paused it. So is
-/// the decision if another machine's try has failed meanwhile.
-fn is_outdated(context: &Context, facts: &Facts) -> bool {
+/// the decision if its change has failed elsewhere meanwhile.
+fn is_outdated(context: &Context, facts: &mut Facts) -> bool {
+    facts.unsettled = context.unsettled(&facts.machine);
     let machine = context.machines.get(&facts.machine.name_any());
     let cluster = context.services.clusters.named(cluster_of(&facts.machine));
     let clusters = facts.cluster.as_ref().ok().zip(cluster);
     machine.is_none_or(|now| spec_changed(&facts.machine, &**now))
         || clusters.is_none_or(|(before, now)| spec_changed(before, &**now))
-        || context.failed_try(&facts.machine) != facts.other_try
+        || gate::is_held(facts, &context.settings)
+}
+
+/// Whether an upgrade has begun since the machine was read. The configuration would undo its step.
+fn is_upgrading(context: &Context, facts: &Facts) -> bool {
+    let cluster = cluster_of(&facts.machine);
+    let all = context.operations.all();
+    all.iter().any(|operation| {
+        operation.spec.cluster_ref.name == cluster && holds_configurations(operation)
+    })
 }
 
 /// Writes the record of the first configuration, then sends it at most once [at-most-once].

@@ -11,9 +11,10 @@ use ichor_certs::CertificateAuthority;
 use ichor_core::machines::{
     Connection, Evidence, Facts, Reading, Running, Stored, Trace, Trial, Waiting, is_new, is_same,
     is_trying, lacks_configuration, may_have_moved, needs_comparison, needs_evidence, needs_node,
-    reboot_since, rebooted_on, replaces, request, tried_address, tries_api_server,
+    needs_render, reboot_since, tried_address, tries_api_server,
 };
 use ichor_core::node::calls::{Cause, ReadFailure};
+use ichor_core::operations::acting::{awaits, rebooted_on, replaces, request};
 use ichor_core::operations::awaits_endpoint;
 use ichor_core::operations::reboot_policy::{self, RebootProgress};
 use ichor_core::support::text::field;
@@ -77,8 +78,6 @@ pub async fn facts(context: &Context, machine: &TalosMachine) -> anyhow::Result<
     leads.or_else(|error| failure(error).map(drop))?;
     context.observe(&mut facts);
     if lacks_configuration(machine, &facts.reading) {
-        let open = context.first_other(machine, &Key::OpenTry(cluster.name.clone()));
-        facts.other_try = facts.other_try.or(open);
         match context.sources.stored(&cluster).await {
             Ok(sources) => {
                 facts.keys = Some(sources.keys());
@@ -97,6 +96,12 @@ pub async fn facts(context: &Context, machine: &TalosMachine) -> anyhow::Result<
         if let Err(error) = compared {
             facts.reading = Reading::Failed(failure(error)?);
         }
+    }
+    if needs_render(&facts)
+        && let Ok(sources) = context.sources.stored(&cluster).await
+    {
+        // Without a render, the change does not count as corrected.
+        facts.uncompared = Box::pin(sources.declared(machine)).await.ok();
     }
     match &connection {
         Connection::Running(read) if needs_evidence(&facts, &context.settings) => {
@@ -151,6 +156,7 @@ fn stored(context: &Context, machine: &TalosMachine) -> Facts {
         applied_for: age(Timer::Applied, applied.map(|at| at.0)),
         rivals: keys.iter().flat_map(others).chain(namesakes).collect(),
         rebooted_on: (request.as_ref()).and_then(|it| rebooted_on(machine, it, operations())),
+        is_awaited: request.iter().any(|request| awaits(request, operations())),
         request,
         policy_reboot: policy_reboot(context, machine),
         replaces: replaces(machine, operations()),
@@ -168,8 +174,8 @@ fn stored(context: &Context, machine: &TalosMachine) -> Facts {
         upkeep: None,
         reboot_for: age(Timer::Reboot, reboot_since(machine)),
         tried_for: context.tried_for(machine),
-        other_try: context.failed_try(machine),
-        undone_elsewhere: others(&Key::UndoneChange(cluster_of(machine).to_owned())),
+        unsettled: context.unsettled(machine),
+        uncompared: None,
         keys: None,
         moved_to: None,
         evidence: None,

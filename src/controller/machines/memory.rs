@@ -21,6 +21,8 @@ pub struct Remembered {
     pub converged: Option<Converged>,
     /// The turn for which it had to wait.
     pub waits: Option<Box<Waits>>,
+    /// The epoch in which its last decision began.
+    pub decided: u32,
     /// When its Kubernetes Node was read last.
     pub node: Option<Look>,
     /// The schematic that was registered for its first installation, with the factory and the version.
@@ -51,6 +53,8 @@ pub struct Waits {
     pub state: String,
     /// The turn that it needs.
     pub turn: Turn,
+    /// The epoch since which it only waits to let others go first.
+    pub yields_since: Option<u32>,
 }
 
 /// A machine whose configuration was up to date. While this is current, the configuration is not rendered and compared again.

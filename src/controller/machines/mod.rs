@@ -15,6 +15,7 @@ mod memory;
 mod metrics;
 mod node;
 mod report;
+mod turns;
 
 pub use args::MachineArgs as Args;
 pub use metrics::MachineMetrics as Metrics;
@@ -24,8 +25,9 @@ use crate::kit::status::Reported;
 use crate::kit::{Key, Kind, Manager, Next, Reconciler, Store, spec_changed};
 use context::{Context, uid};
 use ichor_core::Notice;
+use ichor_core::machines::change::ChangeState;
 use ichor_core::machines::patches::secret_version;
-use ichor_core::machines::{affects_others, decide, is_waiting, notices};
+use ichor_core::machines::{Stored, affects_others, decide, is_waiting, notices};
 use ichor_core::operations::reboot_policy::is_policy_reboot;
 use ichor_core::operations::{Holds, Request};
 use ichor_core::operations::{is_over, machines_of, worked_on};
@@ -37,6 +39,7 @@ use ichor_crds::{
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use tracing::Instrument as _;
 
 /// Name of the controller in metrics.
@@ -63,6 +66,20 @@ pub fn add(args: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc
     context
         .wake
         .get_or_init(|| Box::new(move |name| next.wake(name)));
+    let machines = Audience {
+        machines,
+        epoch: Arc::clone(&context.epoch),
+    };
+    let has_new_verdict =
+        |before: &TalosMachine, now: &TalosMachine| ChangeState::of(before) != ChangeState::of(now);
+    let all = machines.clone();
+    manager.wake_on::<TalosMachine>(&waker, has_new_verdict, move |machine| {
+        let cluster = machine.spec.cluster_ref.as_ref();
+        let judged = cluster.filter(|_| ChangeState::of(machine).is_judged());
+        judged
+            .map(|cluster| waiting(&all, cluster))
+            .unwrap_or_default()
+    });
     let all = machines.clone();
     manager.wake_on::<TalosMachine>(&waker, affects_others, move |machine| {
         let cluster = machine.spec.cluster_ref.as_ref();
@@ -105,15 +122,30 @@ pub fn add(args: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc
     });
 }
 
+/// Finds the machines that an event concerns.
+#[derive(Clone)]
+struct Audience {
+    machines: Store<TalosMachine>,
+    epoch: Arc<AtomicU32>,
+}
+
+impl Audience {
+    /// Begins a new epoch, because the last decisions of these machines are outdated.
+    fn after_event(&self, cluster: &LocalReference) -> Vec<Stored> {
+        self.epoch.fetch_add(1, Ordering::SeqCst);
+        self.machines.find(&Key::Cluster(cluster.name.clone()))
+    }
+}
+
 /// Returns the names of the machines of a cluster.
-fn of_cluster(machines: &Store<TalosMachine>, cluster: &LocalReference) -> Vec<String> {
-    let all = machines.find(&Key::Cluster(cluster.name.clone()));
+fn of_cluster(machines: &Audience, cluster: &LocalReference) -> Vec<String> {
+    let all = machines.after_event(cluster);
     all.iter().map(|machine| machine.name_any()).collect()
 }
 
 /// Returns the names of the machines of a cluster that may wait for another object.
-fn waiting(machines: &Store<TalosMachine>, cluster: &LocalReference) -> Vec<String> {
-    let all = machines.find(&Key::Cluster(cluster.name.clone()));
+fn waiting(machines: &Audience, cluster: &LocalReference) -> Vec<String> {
+    let all = machines.after_event(cluster);
     let all = all.iter().filter(|machine| is_waiting(machine));
     all.map(|machine| machine.name_any()).collect()
 }
@@ -164,13 +196,18 @@ impl Reconciler for Machines {
         }
         let request_id = machine.request_id();
         let span = tracing::info_span!("machine", request_id, machine = name);
-        async {
+        let epoch = context.epoch.load(Ordering::SeqCst);
+        let mut wants_turn = false;
+        let next = async {
             let (mut facts, connection) = Box::pin(gather::facts(context, &machine)).await?;
             let plan = decide(&facts, connection, &context.settings);
+            wants_turn = plan.wants_turn(&facts);
             Box::pin(execute::carry_out(context, &mut facts, plan)).await
         }
         .instrument(span)
-        .await
+        .await;
+        turns::finish(context, &machine, epoch, wants_turn);
+        next
     }
 
     async fn deleted(&self, machine: &TalosMachine) {

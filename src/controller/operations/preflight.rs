@@ -1,9 +1,13 @@
 //! Runs the preflight before an operation touches its next machines.
 
 use super::context::Context;
+use crate::kit::Key;
 use ichor_core::operations::preflight::{self, Facts, Readings};
 use ichor_core::operations::steps::{StepError, Task};
 use ichor_core::operations::{Halt, Kind, OperationFacts, Procedure, Report, halted};
+use ichor_crds::TalosMachine;
+use kube::ResourceExt as _;
+use std::borrow::Cow;
 
 /// Returns what the operation does instead of starting these tasks. It reads only for the checks that can hold it.
 pub async fn check(context: &Context, snapshot: &OperationFacts, tasks: &[Task]) -> Option<Report> {
@@ -12,10 +16,20 @@ pub async fn check(context: &Context, snapshot: &OperationFacts, tasks: &[Task])
     }
     // An operation without its cluster has no tasks.
     let cluster = snapshot.cluster.as_ref()?;
+    // The operation reads only its own machines, but a change may have failed on any.
+    let mut machines = Cow::Borrowed(snapshot.machines.as_slice());
+    for other in context.machines.find(&Key::Unsettled(cluster.name_any())) {
+        if machines
+            .iter()
+            .all(|read| read.metadata.name != other.metadata.name)
+        {
+            machines.to_mut().push(TalosMachine::clone(&other));
+        }
+    }
     let facts = Facts {
         operation: &snapshot.operation,
         cluster,
-        machines: &snapshot.machines,
+        machines: &machines,
         plan: &Procedure::of_tasks(cluster, tasks),
         now: snapshot.now,
     };

@@ -312,14 +312,15 @@ fn a_new_machine_gets_nothing_that_the_control_planes_do_not() {
         let mut other = (**with_keys(3, "bundle")).clone();
         other.status.get_or_insert_default().unproven_change =
             Some(Box::new(ichor_crds::UnprovenChange {
+                undone: Some(true),
                 parts: vec!["machine.kubelet".to_owned()],
-                hash: Some(crate::config::parts::fingerprint(
+                hash: Some(crate::config::sections::fingerprint(
                     &rendered,
                     &[part.to_owned()],
                 )),
                 ..Default::default()
             }));
-        new.undone_elsewhere = vec![stored(other)];
+        new.unsettled = vec![stored(other)];
         assert_eq!(
             matches!(plan(&new), Plan::Report(_)),
             is_same,
@@ -327,7 +328,9 @@ fn a_new_machine_gets_nothing_that_the_control_planes_do_not() {
         );
     }
 
-    new.other_try = Some(uuid(2));
+    let mut trying = machine(2, "worker");
+    trying.status.get_or_insert_default().network_try = Some(Box::default());
+    new.unsettled = vec![stored(trying)];
     assert!(ready(&reported(&new).status).2.contains("not confirmed"));
 }
 

@@ -64,7 +64,7 @@ fn approved_machines_share_no_uuid_node_or_address() {
     for (what, change, want) in rows {
         let (mut own, mut other) = (machine(1, "worker"), machine(9, "worker"));
         change(&mut own, &mut other);
-        let shared = rivals::shared(&own, &other);
+        let shared = crate::machines::joining::rivals::shared(&own, &other);
         let is_wanted = |shared: &String| want.is_some_and(|want| shared.ends_with(want));
         assert_eq!(shared.is_some(), want.is_some(), "{what}");
         assert!(shared.iter().all(is_wanted), "{what}: {shared:?}");

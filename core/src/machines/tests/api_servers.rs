@@ -1,6 +1,7 @@
 //! Tests what the answers of API servers mean for the status and for changes [ask-the-api-server], and the VIP of a new control plane
 //! [endpoint-survives].
 
+use super::gate::{is_held, judged};
 use super::upkeep::{SYSCTL, joined, member, objects, outcome, spec, stopped};
 use super::*;
 use crate::node::readyz::{Answer as Readyz, Probe, Question, Server};
@@ -101,9 +102,9 @@ fn what_answered_before_a_change_stops_its_rollout_in_another_process_too() {
         };
         let (turn, start) = (plan.turn.expect("a turn"), Instant::now());
         let mut rollout = Rollout::default();
-        assert!(rollout.begin(turn.clone(), start, SETTINGS.overdue).is_ok());
+        assert!(rollout.begin(turn, start, SETTINGS.overdue).is_ok());
         let mut machine = facts.machine.clone();
-        let status = machine.status.get_or_insert_default();
+        let status = machine.status.insert(plan.report.status);
         record_answers(status, &facts);
         rollout.record(&uuid(1), status, now());
 
@@ -111,12 +112,8 @@ fn what_answered_before_a_change_stops_its_rollout_in_another_process_too() {
         let mut facts = member(machine, SYSCTL, SYSCTL);
         ask(&mut facts, own, endpoint);
         let later = start + SETTINGS.overdue * 2;
-        assert_eq!(rollout.observe(&facts, later, &SETTINGS), Trial::Failed);
-        let next = Turn {
-            machine: uuid(2),
-            ..turn
-        };
-        assert!(rollout.begin(next, later, SETTINGS.overdue).is_err());
+        facts.trial = rollout.observe(&facts, later, &SETTINGS);
+        assert!(is_held(&judged(facts), "", SYSCTL));
     }
 }
 
@@ -235,7 +232,7 @@ fn without_a_quorum_the_remedy_is_a_restore() {
             let mut other = TalosMachine::clone(&stopped(number));
             let mut status = other.status.take().expect("a status");
             let why = reason::CURRENT_CONFIG_UNAVAILABLE;
-            crate::machines::status::set_ready(&mut status, &other, false, why, "", now());
+            crate::machines::hold::set_ready(&mut status, &other, false, why, "", now());
             other.status = Some(status);
             stored(other)
         };

@@ -99,7 +99,7 @@ fn only_a_silent_control_plane_is_offered_for_removal() {
     ] {
         let mut other = machine(2, "controlplane");
         let mut status = configured(Duration::from_mins(1), Some("cp-2")).expect("a status");
-        crate::machines::status::set_ready(&mut status, &other, false, why, "", now());
+        crate::machines::hold::set_ready(&mut status, &other, false, why, "", now());
         status.kubernetes_version = None;
         other.status = Some(status);
         let (new, cluster) = (machine(1, "worker"), cluster());

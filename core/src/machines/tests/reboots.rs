@@ -83,7 +83,9 @@ fn a_staged_machine_is_due_while_nothing_speaks_against_its_reboot() {
         ),
         (
             "its operation was deleted",
-            |it| it.policy_reboot = RebootProgress::Deleted(vec!["objects".to_owned()]),
+            |it| {
+                it.policy_reboot = RebootProgress::Deleted(vec![update(&it.machine, "", ENV).id()])
+            },
             true,
             reason::REBOOT_REQUIRED,
         ),

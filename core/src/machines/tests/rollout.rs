@@ -58,11 +58,6 @@ impl Changes {
         );
         Self(Rollout::resumed([&first], now() + age, self.1), self.1)
     }
-
-    fn outcome(&self, change: &str, second: u64) -> Option<Outcome> {
-        let now = self.1 + Duration::from_secs(second);
-        self.0.outcome(change, now, SETTINGS.overdue)
-    }
 }
 
 /// Talos and the kubelet notice only after a while that the API server does not start.
@@ -83,7 +78,7 @@ fn others_follow_when_the_first_machine_has_remained_ready() {
         let trial = all.read(&seen(1, "boot-1", is_ready), second);
         assert_eq!(trial, want, "{second}");
     }
-    assert_eq!(all.outcome("a", 105), Some(Outcome::KeptRunning(1)));
+    assert_eq!(all.0.outcome("a"), Some(Outcome::KeptRunning(1)));
     assert_eq!(all.0.take_next(), [uuid(2), uuid(3)]);
     assert!(all.0.take_next().is_empty(), "they were woken");
     assert!(all.begin(turn(2, "a"), 105));
@@ -142,18 +137,28 @@ fn again_after(seconds: u64) -> Trial {
 
 /// [dead-machines-do-not-block]
 #[test]
-fn a_change_after_which_a_machine_is_not_ready_is_not_made_on_others() {
+fn a_machine_that_is_not_ready_delays_all_others_until_its_verdict_is_stored() {
     let mut all = Changes::new();
-    let overdue = SETTINGS.overdue.as_secs();
     assert!(all.begin(turn(1, "a"), 0));
-    let failed = seen(1, "boot-1", false);
-    for second in [60, overdue] {
-        assert_eq!(all.read(&failed, second), Trial::Failed);
-        assert!(!all.begin(turn(2, "a"), second));
-        assert_eq!(all.begin(turn(2, "b"), second), second == overdue);
+    let mut failed = seen(1, "boot-1", false);
+    for (machine, is_judged) in [
+        (undone::changed(upkeep::SYSCTL), false),
+        (gate::lost(upkeep::SYSCTL), true),
+    ] {
+        failed.machine = machine;
+        all.0.record(
+            &uuid(1),
+            failed.machine.status.get_or_insert_default(),
+            now(),
+        );
+        assert_eq!(all.read(&failed, 60), Trial::Failed);
+        let mut late = Changes(
+            Rollout::resumed([&failed.machine], now() + SETTINGS.overdue, all.1),
+            all.1,
+        );
+        assert!(!late.begin(turn(2, "b"), 0), "a new leader reads it first");
+        assert_eq!(all.begin(turn(2, "b"), 60), is_judged);
     }
-    let lost = Some(Outcome::Lost(uuid(1)));
-    assert_eq!(all.outcome("a", overdue), lost);
 
     // The correction must make it ready again, although it is not ready now.
     let correction = Turn {
@@ -161,12 +166,24 @@ fn a_change_after_which_a_machine_is_not_ready_is_not_made_on_others() {
         ..turn(1, "c")
     };
     all.0.forget(&uuid(2));
-    assert!(all.begin(correction, overdue));
-    assert_eq!(all.outcome("a", overdue), None);
-    assert_eq!(all.read(&failed, overdue + 60), Trial::Failed);
-    assert!(!all.begin(turn(2, "c"), overdue + 60), "it was seen");
+    assert!(all.begin(correction, 60));
+    assert_eq!(all.read(&failed, 120), Trial::Failed);
+    assert!(
+        !all.begin(turn(2, "c"), 120),
+        "the verdict is on the earlier change"
+    );
     all.0.forget(&uuid(1));
-    assert!(all.begin(turn(2, "c"), overdue + 60));
+    assert!(all.begin(turn(2, "c"), 120));
+}
+
+#[test]
+fn a_return_to_an_earlier_change_begins_with_one_machine_again() {
+    let mut all = Changes::new();
+    for (change, second) in [("a", 0), ("b", 60), ("a", 120)] {
+        assert!(all.begin(turn(1, change), second));
+        assert!(!all.begin(turn(2, change), second), "{second}");
+        all.read(&seen(1, "boot-1", true), second + 60);
+    }
 }
 
 /// [match-whole-identity]
@@ -194,7 +211,7 @@ fn a_control_plane_that_reboots_by_itself_stops_a_change_that_a_worker_has_passe
     assert!(all.begin(control_plane, 60));
     assert_eq!(all.read(&seen(2, "boot-2", true), 120), WATCHED);
     assert_eq!(all.read(&seen(2, "boot-2", true), 180), Trial::Passed);
-    assert_eq!(all.outcome("a", 180), Some(Outcome::Rebooted));
+    assert_eq!(all.0.outcome("a"), Some(Outcome::Rebooted));
 }
 
 /// Otherwise, an unrelated reboot of the first machine would make all others reboot.
@@ -220,7 +237,7 @@ fn a_change_needs_a_reboot_only_if_the_first_machine_reboots_because_of_it() {
         let rebooted = seen(1, "boot-2", true);
         assert_eq!(all.read(&rebooted, 60), WATCHED, "{what}");
         assert_eq!(all.read(&rebooted, 120), Trial::Passed, "{what}");
-        assert_eq!(all.outcome("a", 120), Some(want), "{what}");
+        assert_eq!(all.0.outcome("a"), Some(want), "{what}");
     }
 }
 
@@ -265,7 +282,7 @@ fn a_new_leader_knows_whether_a_change_caused_a_reboot() {
         all.read(&seen(1, after, true), 0);
         assert_eq!(all.read(&seen(1, after, true), 60), Trial::Passed, "{what}");
         let want = reboots.then_some(Outcome::Rebooted);
-        assert_eq!(all.outcome("a", 60), want, "{what}");
+        assert_eq!(all.0.outcome("a"), want, "{what}");
     }
 }
 
@@ -284,12 +301,14 @@ fn a_new_leader_waits_for_the_machines_that_were_changing() {
         };
         assert!(all.begin(first, 0));
         let mut all = all.restart(age);
-        assert!(!all.begin(turn(2, "a"), 0), "{what}");
         assert_eq!(all.read(&seen(1, "boot-1", false), 0), want, "{what}");
-        let lost = (age == SETTINGS.overdue).then(|| Outcome::Lost(uuid(1)));
-        assert_eq!(all.outcome("a", 0), lost, "{what}");
-        assert!(!all.begin(turn(2, "a"), 0), "{what}");
-        assert_eq!(all.begin(turn(2, "b"), 0), lost.is_some(), "{what}");
+        for change in ["a", "b"] {
+            assert_eq!(
+                all.begin(turn(2, change), 0),
+                age == SETTINGS.overdue,
+                "{what}"
+            );
+        }
     }
 }
 
@@ -328,7 +347,6 @@ fn a_new_leader_does_not_count_a_long_drain_as_a_failure() {
         }));
         all.0.record(&uuid(1), status, now() - SETTINGS.overdue);
         all.0 = Rollout::resumed([&first], now(), all.1);
-        assert_eq!(all.outcome("a", 0).is_some(), is_lost, "{what}");
         assert_eq!(all.begin(turn(2, "b"), 0), is_lost, "{what}");
     }
 }
@@ -344,7 +362,7 @@ fn a_change_that_was_not_sent_proves_nothing_and_ends_no_earlier_trial() {
         all.0.withdraw(&uuid(1));
         assert_eq!(all.begin(turn(2, "a and b"), 5), !has_earlier);
         assert_eq!(all.read(&seen(1, "boot-1", true), 65), Trial::Passed);
-        assert_eq!(all.outcome("b", 65), None, "{has_earlier}");
+        assert_eq!(all.0.outcome("b"), None, "{has_earlier}");
         assert!(all.begin(turn(2, "a and b"), 65), "{has_earlier}");
     }
 }
@@ -360,10 +378,7 @@ fn refused_changes_neither_end_nor_extend_an_earlier_trial() {
             assert!(!all.begin(turn(2, "a"), second), "{second}");
         }
         assert_eq!(all.read(&seen(1, "boot-1", is_ready), 60), want);
-        assert_eq!(
-            all.begin(turn(2, "a"), SETTINGS.overdue.as_secs()),
-            is_ready
-        );
+        assert_eq!(all.begin(turn(2, "a"), 60), is_ready);
     }
 }
 
@@ -380,6 +395,6 @@ fn a_trial_starts_when_the_change_is_sent() {
         assert_eq!(all.read(&seen(1, "boot-1", true), 21), WATCHED, "{boot}");
         assert_eq!(all.read(&seen(1, boot, true), 79), WATCHED, "{boot}");
         assert_eq!(all.read(&seen(1, boot, true), 139), Trial::Passed, "{boot}");
-        assert_eq!(all.outcome("a", 139), Some(want), "{boot}");
+        assert_eq!(all.0.outcome("a"), Some(want), "{boot}");
     }
 }

@@ -167,7 +167,7 @@ fn a_failed_try_stops_network_changes_of_other_machines() {
         (SYSCTL, reason::APPLIED),
     ] {
         let mut facts = member(joined("worker"), "", patch);
-        facts.other_try = Some(uuid(2));
+        facts.unsettled = vec![stored(reverted(&rule("10.6.0.0/24")))];
         assert_eq!(outcome(&facts).1, want);
     }
     let lost = Reading::Failed(failure(Cause::Unreachable));
@@ -208,5 +208,8 @@ fn the_trial_of_a_tried_change_does_not_pass_before_its_end() {
     }
     let failed = member(reverted(BLOCK), "", BLOCK);
     assert_eq!(rollout.observe(&failed, later, &SETTINGS), Trial::Passed);
-    assert_eq!(rollout.outcome("change", later, SETTINGS.overdue), None);
+    assert_eq!(
+        rollout.outcome(&update(&before.machine, "", BLOCK).id()),
+        None
+    );
 }

@@ -9,7 +9,7 @@ use ichor_crds::RiskyChange;
 const FLAG: &str = "cluster: {apiServer: {extraArgs: {v: \"2\"}}}";
 const KUBELET: &str = "machine: {kubelet: {extraArgs: {v: \"2\"}}}";
 
-fn sent(facts: &Facts) -> ApplyPlan<()> {
+pub(super) fn sent(facts: &Facts) -> ApplyPlan<()> {
     match plan(facts) {
         Plan::Apply(plan) => *plan,
         other => panic!("{other:?}"),
@@ -48,9 +48,17 @@ fn trying() -> Facts {
 }
 
 /// A worker that has accepted a patch.
-fn changed(patch: &str) -> TalosMachine {
+pub(super) fn changed(patch: &str) -> TalosMachine {
     let mut facts = member(joined("worker"), "", patch);
     facts.machine.status = Some(sent(&facts).report.status);
+    facts.machine
+}
+
+/// The same worker after a person has taken the patch back, and rebooted it.
+pub(super) fn undone(patch: &str) -> TalosMachine {
+    let mut facts = member(changed(patch), "", patch);
+    running(&mut facts).boot_id = Some("boot-3".to_owned());
+    facts.machine.status = Some(reported(&facts).status);
     facts.machine
 }
 
@@ -183,6 +191,12 @@ fn a_repair_by_hand_stays_until_the_objects_are_corrected() {
         ("reverted", "", KUBELET, true),
         ("another value", &repaired, KUBELET, true),
         ("an unrelated edit", "", &with_sysctl, true),
+        (
+            "a setting beside it",
+            &KUBELET.replace("{v:", "{w: a, v:"),
+            KUBELET,
+            true,
+        ),
         ("corrected", "", &repaired, false),
         ("drift in another part", &with_sysctl, KUBELET, false),
     ] {
@@ -267,7 +281,7 @@ fn other_machines_do_not_get_an_undone_change() {
         (SYSCTL, reason::APPLIED),
     ] {
         let mut facts = member(joined("worker"), "", patch);
-        facts.undone_elsewhere = vec![stored(changed(KUBELET))];
+        facts.unsettled = vec![stored(undone(KUBELET))];
         assert_eq!(outcome(&facts).1, want);
     }
 }
@@ -277,7 +291,7 @@ fn a_machine_that_has_staged_an_undone_change_is_not_rebooted() {
     let mut facts = member(changed(ENV), "", ENV);
     spec(&mut facts).reboot_policy = Some(ichor_crds::RebootPolicy::Rolling);
     assert!(is_due(&reported(&facts)));
-    facts.undone_elsewhere = vec![stored(changed(ENV))];
+    facts.unsettled = vec![stored(undone(ENV))];
     let report = reported(&facts);
     assert!(!is_due(&report) && ready(&report.status).2.contains("Do not reboot"));
 }
@@ -288,7 +302,11 @@ fn a_pause_does_not_hide_an_undone_change_from_other_machines() {
         let mut facts = member(changed(KUBELET), "", wanted);
         facts.machine.spec.paused = Some(true);
         facts.machine.status = Some(reported(&facts).status);
-        assert_eq!(has_undone_change(&facts.machine), is_undone, "{wanted}");
+        assert_eq!(
+            change::ChangeState::of(&facts.machine).failure().is_some(),
+            is_undone,
+            "{wanted}"
+        );
     }
 }
 
@@ -296,8 +314,7 @@ fn a_pause_does_not_hide_an_undone_change_from_other_machines() {
 fn a_change_without_an_answer_is_sent_again_only_if_it_has_not_arrived() {
     for (changes, want) in [(0, reason::APPLIED), (2, reason::CHANGE_UNDONE)] {
         let mut facts = member(joined("worker"), "", KUBELET);
-        let unanswered = sent(&facts).unanswered;
-        facts.machine.status.get_or_insert_default().unproven_change = unanswered;
+        facts.machine.status = sent(&facts).announced;
         running(&mut facts)
             .configuration
             .get_or_insert_default()
@@ -312,7 +329,7 @@ fn an_upgrade_does_not_count_as_a_correction() {
         let config = ichor_machineconfig::Config::parse(&format!(
             "machine: {{kubelet: {{image: \"{image}\"}}}}"
         ));
-        crate::config::parts::fingerprint(
+        crate::config::sections::fingerprint(
             &config.expect("a configuration"),
             &["machine.kubelet".to_owned()],
         )

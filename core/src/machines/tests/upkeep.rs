@@ -56,7 +56,7 @@ pub(super) fn member(machine: TalosMachine, runs: &str, wanted: &str) -> Facts {
         comparison: Comparison::Update(Box::new(update)),
         state: "state".to_owned(),
         objects: "objects".to_owned(),
-        change: "change".to_owned(),
+        holds_endpoint: false,
         outcome: None,
         staged: None,
         dry_run: Some(Ok(false)),
@@ -166,7 +166,7 @@ const WAITS: [(&str, Change, &str, bool, Next); 11] = [
     ),
     (
         "a machine that was lost after this change",
-        |it| upkeep(it).outcome = Some(Outcome::Lost("other".to_owned())),
+        |it| it.unsettled = vec![stored(super::gate::lost(SYSCTL))],
         reason::CLUSTER_TRANSITIONING,
         false,
         RECHECK,

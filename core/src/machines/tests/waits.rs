@@ -1,6 +1,7 @@
 //! Tests what a machine waits for before it is ready.
 
 use super::*;
+use crate::operations::acting::request;
 
 /// What prevents the first configuration, in the order of the rules: a change, the reason, whether it needs a person, and what comes next.
 const OBSTACLES: [(&str, Change, &str, bool, Next); 24] = [

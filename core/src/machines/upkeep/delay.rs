@@ -1,11 +1,13 @@
 //! Reports why a change that was planned is not made now.
 
+use crate::machines::change::ChangeState;
 use crate::machines::hold::Hold;
-use crate::machines::report::report;
+use crate::machines::status::report::report;
 use crate::machines::{Facts, Report, Settings, rules};
 use crate::node::halt::Wait;
-use crate::node::membership::ready;
+use crate::node::membership::{is_running, ready};
 use ichor_crds::conditions::machine as reason;
+use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
 use std::time::Duration;
 
 /// Reasons that no longer hold for a machine that only waits for its turn.
@@ -30,19 +32,46 @@ pub fn report_refusal(facts: &Facts, why: &str, settings: &Settings) -> Report {
     report_wait(facts, Wait::new(reason::APPLY_FAILED, text), settings)
 }
 
+/// Changes the report of a machine whose Node did not get its labels and taints.
+pub fn report_node_failure(
+    facts: &Facts,
+    mut report: Report,
+    why: String,
+    settings: &Settings,
+) -> Report {
+    // A change that awaits acceptance stays visible: it may be what repairs the Kubernetes API.
+    if report.status.awaiting_acceptance.is_empty() {
+        let matched_at = report.status.matched_at;
+        report = report_wait(facts, Wait::new(KUBERNETES_UNAVAILABLE, why), settings);
+        report.status.matched_at = matched_at;
+    }
+    // The spec is not processed yet.
+    let status = facts.machine.status.as_ref();
+    report.status.observed_generation = status.and_then(|status| status.observed_generation);
+    report
+}
+
 /// Builds the report for a machine that waits for another one, whose change began this long ago.
 pub fn report_turn(facts: &Facts, waited: Duration, settings: &Settings) -> Report {
     if waited < settings.settle + settings.recheck
         && rules::health(facts, settings).is_none()
+        && is_running(&facts.machine)
+        && !ChangeState::of(&facts.machine).is_judged()
+        && facts
+            .machine
+            .status
+            .iter()
+            .all(|status| status.awaiting_acceptance.is_empty())
         && ready(&facts.machine).is_some_and(|it| !RESOLVED.contains(&it.reason.as_str()))
     {
         // The wait is usually short, so the machine is not marked as not ready yet.
         let status = facts.machine.status.clone().unwrap_or_default();
         // A machine is woken when its turn comes. Thousands of workers would keep the controller busy with shorter intervals.
-        let mut again = settings.recheck;
-        if !facts.is_control_plane() {
-            again += settings.settle;
-        }
+        let again = if facts.is_control_plane() {
+            settings.watch
+        } else {
+            settings.recheck + settings.settle
+        };
         return Report::unread(status, again);
     }
     // The other machine is not named, because the message would change too often.

@@ -4,23 +4,21 @@
 //! The rules determine the next step, which becomes a plan. The machines of a cluster change one after the other. A change that needs a reboot is only
 //! staged here, and an operation reboots the machine.
 
-mod current;
+pub(super) mod confirmation;
 mod delay;
 mod node;
+mod order;
 mod plan;
 mod reboot;
 mod rollout;
 mod rules;
-pub(super) mod tried;
-mod turn;
-mod waiting;
 
-pub use delay::{report_refusal, report_turn, report_wait};
+pub use confirmation::ConfirmPlan;
+pub use delay::{report_node_failure, report_refusal, report_turn, report_wait};
 pub use node::{may_uncordon, node_settings};
+pub use order::{holds_endpoint, needs_addresses};
 pub use plan::{ApplyPlan, Change};
-pub use rollout::Rollout;
+pub use rollout::{Intent, Rank, Rollout, Turn};
 pub use rules::{converged, needs_comparison, needs_dry_run, needs_staged};
-pub use tried::ConfirmPlan;
-pub use turn::Turn;
 
 pub(super) use plan::decide;

@@ -1,27 +1,28 @@
 //! Turns the next step for a running machine into a plan.
 
+use super::confirmation;
 use super::delay::{report_turn, with_health};
+use super::order::turn;
 use super::reboot::{awaited, is_automatic};
-use super::rules::{Step, changes, converged, needs_repair, step};
-use super::tried;
-use super::turn::Turn;
+use super::rollout::{Rollout, Turn};
+use super::rules::{Step, changes, converged, step};
 use crate::Next;
 use crate::config::configuration::{Rendered, Update};
+use crate::machines::change::reboot::{note_staged, recorded, unstage};
+use crate::machines::change::verdict::{Arrival, arrival};
+use crate::machines::change::{ChangeState, record::note};
+use crate::machines::health::readiness::unhealthy;
 use crate::machines::hold::Hold;
-use crate::machines::readiness::unhealthy;
-use crate::machines::reboot::{note_staged, recorded, unstage};
-use crate::machines::report::{Report, report};
-use crate::machines::status::set_ready;
-use crate::machines::{Facts, Settings, Upkeep, unproven};
-use crate::node::health::Etcd;
+use crate::machines::hold::set_ready;
+use crate::machines::status::report::{Report, report};
+use crate::machines::{Facts, Settings, Upkeep};
+use crate::node::calls::Answer;
 use crate::node::membership::has_joined;
-use crate::node::readyz::Answer;
 use crate::support::time::as_stored;
+use ichor_crds::TalosMachineStatus;
 use ichor_crds::conditions::machine as reason;
-use ichor_crds::{TalosMachineStatus, UnprovenChange};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::ResourceExt;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// The action to take for a running machine.
 #[derive(Debug)]
@@ -37,21 +38,44 @@ pub enum Change<C> {
 pub struct ApplyPlan<C> {
     /// The connection.
     pub connection: C,
+    /// Whether the spec of the cluster is read again before the call [read-live-before-acting].
+    pub checks_cluster: bool,
     /// The configuration.
     pub configuration: Rendered,
     /// Whether the machine must use it only after its next boot.
     pub staged: bool,
     /// The time after which Talos reverts it, if it is only tried.
     pub timeout: Option<Duration>,
-    /// The status to write before the configuration is staged or tried. Without it, a change that is reverted after a crash would stay staged,
-    /// and a tried one would look permanent.
+    /// The status to write before the call. The change may stop this process, and its successor must neither roll the change out to other
+    /// machines, nor send it again after a repair [repair-by-hand-wins].
     pub announced: Option<TalosMachineStatus>,
-    /// The record to write first if the machine changes alone, and nothing is announced [repair-by-hand-wins].
-    pub unanswered: Option<Box<UnprovenChange>>,
     /// The turn that the machine needs for a change that takes effect at once.
     pub turn: Option<Turn>,
     /// The report to write if the machine accepts the configuration.
     pub report: Report,
+}
+
+impl<C> ApplyPlan<C> {
+    /// Adapts the plan to the turn that the machine has got.
+    pub fn adapt(&mut self, rollout: &Rollout, settings: &Settings) {
+        let Some(turn) = &self.turn else { return };
+        // The others follow a machine that has checked it.
+        self.checks_cluster = rollout.is_alone(&turn.machine);
+        // No machine waits for one of the thousands of workers that get a proven change. Only a try needs its record first, and an early check.
+        if rollout.is_follower(&turn.machine) && self.timeout.is_none() {
+            self.announced = None;
+            self.report.next = Next::After(settings.probe);
+        }
+    }
+
+    /// Starts the trial, or gives the turn back. Without an `answer`, nothing was sent.
+    pub fn note_answer(&self, rollout: &mut Rollout, answer: Option<&Answer>, now: Instant) {
+        let Some(turn) = &self.turn else { return };
+        match answer {
+            Some(Answer::Accepted | Answer::Unknown) => rollout.mark_sent(&turn.machine, now),
+            Some(Answer::NotCarriedOut { .. }) | None => rollout.withdraw(&turn.machine),
+        }
+    }
 }
 
 /// Decides the next action for a configured machine. `health` is the reason why it is not running as part of its cluster, if any.
@@ -68,12 +92,12 @@ pub(in crate::machines) fn decide<C>(
         Step::Nothing
     };
     match step {
-        Step::Apply(update) => match tried::timeout(facts, update, settings) {
+        Step::Apply(update) => match confirmation::timeout(facts, update, settings) {
             Some(timeout) => try_out(facts, to, update, timeout, health, settings),
             None => apply(facts, to, update, health, settings),
         },
         Step::Stage(update) => stage(facts, to, update, health, settings),
-        Step::Staged(update) => Change::None(Box::new(staged(facts, update, health, settings))),
+        Step::Staged(update) => Change::None(Box::new(staged(facts, update, health, settings).1)),
         Step::Turn(waited) => Change::None(Box::new(report_turn(facts, waited, settings))),
         Step::Wait(hold) => {
             let hold = with_health(health, hold);
@@ -101,23 +125,6 @@ fn may_be_repaired(facts: &Facts, settings: &Settings) -> bool {
     !is_joining && matches!(stage, Some("running" | "booting"))
 }
 
-fn turn(facts: &Facts, settings: &Settings) -> Turn {
-    let change = facts.upkeep.as_ref().map(|upkeep| upkeep.change.clone());
-    let seen = facts.running();
-    let endpoint = seen.and_then(|seen| seen.health.endpoint.as_ref());
-    let votes = seen.is_some_and(|seen| seen.health.etcd == Etcd::Member);
-    Turn {
-        machine: facts.machine.name_any(),
-        boot: seen.and_then(|seen| seen.boot_id.clone()),
-        was_ready: seen.is_some_and(|seen| seen.health.is_good()),
-        endpoint_worked: endpoint.is_some_and(|it| it.answer == Answer::Ready),
-        change: change.unwrap_or_default(),
-        alone: facts.is_control_plane(),
-        // Members of etcd change one at a time, even if only their API servers are down. A restored etcd has only one.
-        repairs: (!votes || facts.restore_awaits_endpoint) && needs_repair(facts, settings),
-    }
-}
-
 /// `Applied` and `DriftCorrected`. If the configuration is the one that was applied last, the machine has drifted.
 fn apply<C>(
     facts: &Facts,
@@ -133,7 +140,7 @@ fn apply<C>(
     status.applied_hash = Some(hash.to_owned());
     status.applied_at = Some(Time(as_stored(facts.now)));
     unstage(status);
-    unproven::note(status, facts, update, None);
+    let announced = note(status, facts, update, ChangeState::Unanswered, settings);
     let (machine, now) = (&facts.machine, facts.now);
     if health.is_none() && unhealthy(facts, settings).is_none() && !update.differences.is_empty() {
         let (reason, what) = if has_drifted {
@@ -148,12 +155,12 @@ fn apply<C>(
     report.next = Next::After(settings.watch);
     Change::Apply(Box::new(ApplyPlan {
         connection: to,
+        checks_cluster: true,
         configuration: update.rendered.clone(),
         staged: false,
         timeout: None,
-        announced: None,
-        unanswered: unproven::unanswered(&report.status, facts, update),
-        turn: Some(turn(facts, settings)),
+        announced: Some(announced),
+        turn: Some(turn(facts, update, settings)),
         report,
     }))
 }
@@ -168,15 +175,15 @@ fn try_out<C>(
     settings: &Settings,
 ) -> Change<C> {
     let report = report(facts, health, health.is_none(), settings);
-    let (announced, report) = tried::begin(facts, update, timeout, report, settings);
+    let (announced, report) = confirmation::begin(facts, update, timeout, report, settings);
     Change::Apply(Box::new(ApplyPlan {
         connection: to,
+        checks_cluster: true,
         configuration: update.rendered.clone(),
         staged: false,
         timeout: Some(timeout),
         announced: Some(announced),
-        unanswered: None,
-        turn: Some(turn(facts, settings)),
+        turn: Some(turn(facts, update, settings)),
         report,
     }))
 }
@@ -188,45 +195,56 @@ fn stage<C>(
     health: Option<&Hold>,
     settings: &Settings,
 ) -> Change<C> {
-    let report = staged(facts, update, health, settings);
+    let (mut status, report) = staged(facts, update, health, settings);
     let hash = update.rendered.hash();
-    let announced = (recorded(facts) != Some(hash)).then(|| {
-        let mut status = facts.machine.status.clone().unwrap_or_default();
+    let announced = (recorded(facts) != Some(hash)
+        || Some(&status) != facts.machine.status.as_ref())
+    .then(|| {
         // Without a boot ID, the record does not mark the configuration as accepted.
         note_staged(&mut status, facts, hash, None);
         status
     });
     Change::Apply(Box::new(ApplyPlan {
         connection: to,
+        checks_cluster: true,
         configuration: update.rendered.clone(),
         staged: true,
         timeout: None,
         announced,
-        unanswered: None,
         turn: None,
         report,
     }))
 }
 
-/// Builds the report for a machine that has accepted a configuration for its next boot.
-fn staged(facts: &Facts, update: &Update, health: Option<&Hold>, settings: &Settings) -> Report {
+/// Returns the status with the record of a configuration for the next boot, and the report for after the machine has accepted it.
+fn staged(
+    facts: &Facts,
+    update: &Update,
+    health: Option<&Hold>,
+    settings: &Settings,
+) -> (TalosMachineStatus, Report) {
     let hold = with_health(health, awaited(facts, update, settings));
     let mut report = report(facts, Some(&hold), health.is_none(), settings);
     let boot = facts.running().and_then(|seen| seen.boot_id.clone());
-    if boot.is_some() {
-        unproven::note(&mut report.status, facts, update, boot.clone());
-    }
+    let announced = note(
+        &mut report.status,
+        facts,
+        update,
+        ChangeState::Staged,
+        settings,
+    );
     note_staged(&mut report.status, facts, update.rendered.hash(), boot);
     let record = report.status.reboot.get_or_insert_default();
     record.automatic = is_automatic(facts).then_some(true);
-    report
+    (announced, report)
 }
 
 /// A machine that runs the desired configuration needs no reboot.
 fn settle(status: &mut TalosMachineStatus, facts: &Facts) {
-    let converged = facts.upkeep.as_ref().and_then(Upkeep::converged);
-    // After a revert, the staged configuration is replaced when the operation has let go of the machine.
-    if converged.is_some() && !facts.is_with_reboot_policy() {
+    let rendered = facts.upkeep.as_ref().and_then(Upkeep::converged);
+    // After a revert, the record stays until the staged configuration is replaced. A pause or an operation may delay that.
+    let is_still_staged = converged(facts).is_none() && arrival(facts) == Arrival::Pending;
+    if rendered.is_some() && !is_still_staged && !facts.is_with_reboot_policy() {
         unstage(status);
     }
 }

@@ -2,11 +2,11 @@
 
 use super::rules::{changes, stopped_control_plane};
 use crate::config::configuration::Update;
+use crate::machines::change::reboot::{staged_change, was_requested};
 use crate::machines::hold::Hold;
-use crate::machines::reboot::{staged_change, was_requested};
 use crate::machines::{Facts, Settings};
+use crate::machines::{RebootProgress, is_rolling};
 use crate::node::membership::has_joined;
-use crate::operations::reboot_policy::{RebootProgress, is_rolling};
 use ichor_crds::conditions::machine as reason;
 use kube::ResourceExt as _;
 

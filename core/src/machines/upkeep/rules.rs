@@ -2,12 +2,14 @@
 
 use crate::config::configuration::{Rendered, Update};
 use crate::config::risks;
+use crate::machines::change::reboot::{is_rebooting, next_hash, record, recorded, was_requested};
+use crate::machines::change::record::{content, may_have_staged_repair};
+use crate::machines::change::verdict::{self, Arrival};
+use crate::machines::change::{acceptance, gate, tries};
 use crate::machines::hold::Hold;
-use crate::machines::reboot::{is_rebooting, record, recorded, was_requested};
 use crate::machines::{
-    Comparison, Facts, Outcome, Settings, Stored, Upkeep, configures_machines, rules,
+    Comparison, Facts, Settings, Stored, Trial, Upkeep, configures_machines, rules,
 };
-use crate::machines::{acceptance, tries, unproven};
 use crate::node::health::Etcd;
 use crate::node::membership::{is_configured, is_running, is_silent, ready};
 use crate::support::text::{LINE_MAX, listed, shorten};
@@ -73,7 +75,7 @@ fn change<'a>(facts: &'a Facts, settings: &Settings) -> Step<'a> {
         Err(hold) => return Step::Wait(hold),
     };
     if update.differences.is_empty() {
-        let is_reverted = waits_for_boot(facts, upkeep, &update.rendered);
+        let is_reverted = waits_for_boot(facts, &update.rendered);
         return if is_reverted && may_replace_staged(facts, upkeep, settings) {
             acceptance::acceptance(facts, upkeep, settings).map_or(Step::Apply(update), Step::Wait)
         } else {
@@ -118,14 +120,14 @@ const RULES: [Rule; 12] = [
     installation,
     acceptance::keys,
     acceptance::acceptance,
-    tries::failed_elsewhere,
-    unproven::undone_elsewhere,
+    |facts, _, settings| gate::of_update(facts, settings),
     dry_run,
-    lost_machine,
+    unread_boot,
+    own_trial,
     control_planes,
 ];
 /// Number of rules before [`dry_run`].
-const BEFORE_DRY_RUN: usize = 9;
+const BEFORE_DRY_RUN: usize = 8;
 
 fn obstacle(rules: &[Rule], facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     rules.iter().find_map(|rule| rule(facts, upkeep, settings))
@@ -151,7 +153,7 @@ pub fn needs_staged(facts: &Facts) -> bool {
 pub fn converged(facts: &Facts) -> Option<&Rendered> {
     let upkeep = facts.upkeep.as_ref()?;
     let rendered = upkeep.converged()?;
-    (!waits_for_boot(facts, upkeep, rendered)).then_some(rendered)
+    (!waits_for_boot(facts, rendered)).then_some(rendered)
 }
 
 /// Whether Talos must check the change first.
@@ -187,19 +189,15 @@ fn has_accepted(facts: &Facts) -> bool {
 }
 
 /// Whether the machine runs the rendered configuration, but has a different one staged for its next boot.
-fn waits_for_boot(facts: &Facts, upkeep: &Upkeep, rendered: &Rendered) -> bool {
-    let runs = facts
-        .running()
-        .and_then(|seen| Some(seen.configuration.as_ref()?.hash.as_str()));
-    let next = upkeep.staged.as_deref().or(recorded(facts));
-    next.is_some_and(|next| Some(next) != runs && next != rendered.hash())
+fn waits_for_boot(facts: &Facts, rendered: &Rendered) -> bool {
+    ![tries::running_hash(facts), Some(rendered.hash())].contains(&next_hash(facts))
 }
 
 /// Whether Ichor may replace the configuration for the next boot. If Ichor has not sent it, this corrects drift.
 fn may_replace_staged(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> bool {
     let is_own = recorded(facts).is_some();
     (is_own || drift_policy(facts, upkeep, settings).is_none())
-        && !unproven::may_have_staged_repair(facts, upkeep)
+        && !may_have_staged_repair(facts, upkeep)
         && obstacle(&[paused, one_actor], facts, upkeep, settings).is_none()
 }
 
@@ -294,17 +292,26 @@ fn dry_run(_: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     Some(Hold::time(reason::DRY_RUN_FAILED, text, settings.recheck))
 }
 
-/// If a machine did not come back after a change, no other machine gets that change.
-fn lost_machine(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
-    let Some(Outcome::Lost(other)) = &upkeep.outcome else {
-        return None;
-    };
-    let text = format!(
-        "TalosMachine {other} got the same change first, and has not been ready since. Repair it, or revert the change. {}",
-        if_gone(facts, other)
-    );
-    let hold = Hold::time(reason::CLUSTER_TRANSITIONING, text, settings.recheck);
-    (*other != facts.machine.name_any()).then_some(hold)
+/// `ConfigDiffFailed`: only the boot ID shows whether a change is still staged, or was undone.
+fn unread_boot(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
+    let update = upkeep.update()?;
+    let may_be_undone = verdict::arrival(facts) == Arrival::Unknown
+        && content(&facts.machine)
+            .is_some_and(|last| last.is_in(&update.rendered) && last.comes_with(update));
+    let cannot_stage = facts.running()?.boot_id.is_none() && upkeep.effect() == Effect::Reboot;
+    let text = "Ichor cannot read the boot ID of the machine, so it does not change the machine";
+    (may_be_undone || cannot_stage)
+        .then(|| Hold::time(reason::CONFIG_DIFF_FAILED, text, settings.recheck))
+}
+
+/// `ClusterTransitioning`: a record is either staged or on trial. If both were mixed, a repair by hand would look like a missing reboot.
+fn own_trial(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
+    let waits = upkeep.effect() == Effect::Reboot
+        && matches!(facts.trial, Trial::Watched(_))
+        && verdict::arrival(facts) == Arrival::Arrived
+        && content(&facts.machine)?.is_in(&upkeep.update()?.rendered);
+    let text = "the machine must stay healthy with its last change before it stages the next one";
+    waits.then(|| Hold::time(reason::CLUSTER_TRANSITIONING, text, settings.watch))
 }
 
 /// `ClusterTransitioning`: etcd loses its quorum if two of three control planes stop, and a change may have unexpected effects.

@@ -13,6 +13,7 @@ mod held;
 mod images;
 mod kubernetes;
 mod request;
+mod staged;
 #[cfg(test)]
 mod tests;
 
@@ -28,7 +29,7 @@ use ichor_crds::Acceptance;
 type Check = fn(&Facts<'_>, &Readings) -> Vec<Finding>;
 
 /// The checks, in the order of a plan. The data comes last, next to the question.
-const CHECKS: [Check; 17] = [
+const CHECKS: [Check; 18] = [
     request::downgrade,
     kubernetes::removed_apis,
     kubernetes::components,
@@ -43,6 +44,7 @@ const CHECKS: [Check; 17] = [
     images::warnings,
     images::ignored_arguments,
     images::lost_parts,
+    staged::failed_changes,
     drain::last_healthy_node,
     drain::closed_budgets,
     data::lost_claims,

@@ -10,15 +10,14 @@ mod start;
 #[cfg(test)]
 mod tests;
 
-pub use progress::{RebootProgress, progress};
+pub use crate::machines::{RebootProgress, is_rolling};
+pub use progress::progress;
 pub(super) use revise::{is_uncordoning, revised, staged};
 pub use start::{Decision, decide, unconfirmed};
 
 use super::kinds::Request;
 use crate::node::membership::{is_ready, is_running};
-use ichor_crds::{
-    AUTOMATIC, RebootPolicy, RebootRecord, TalosCluster, TalosMachine, TalosOperation,
-};
+use ichor_crds::{AUTOMATIC, RebootRecord, TalosCluster, TalosMachine, TalosOperation};
 use kube::ResourceExt as _;
 
 /// Begins the names of the operations.
@@ -41,11 +40,6 @@ pub fn affects_policy(before: &TalosMachine, now: &TalosMachine) -> bool {
 pub fn affects_operation(before: &TalosMachine, now: &TalosMachine) -> bool {
     let health = |it| (is_running(it), is_ready(it));
     affects_policy(before, now) || health(before) != health(now)
-}
-
-/// Whether a cluster lets Ichor reboot its machines.
-pub fn is_rolling(cluster: &TalosCluster) -> bool {
-    cluster.spec.reboot_policy == Some(RebootPolicy::Rolling)
 }
 
 /// Whether a machine may reboot now, and has staged the configuration with this hash.

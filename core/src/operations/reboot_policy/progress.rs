@@ -2,9 +2,10 @@
 
 use super::is_policy_reboot;
 use super::start::{is_open, unconfirmed};
+use crate::machines::RebootProgress;
 use crate::node::halt::Wait;
 use ichor_crds::conditions::{WAITING, machine as reason, operation, reclaim};
-use ichor_crds::{MachineOperationPhase, MachineOperationStatus, TalosCluster, TalosOperation};
+use ichor_crds::{MachineOperationPhase, TalosCluster, TalosOperation};
 use kube::ResourceExt as _;
 
 /// The waits of an operation that its machines report with the same reason.
@@ -18,27 +19,6 @@ const SHARED: [&str; 8] = [
     reason::PAUSED,
     reclaim::KUBERNETES_UNAVAILABLE,
 ];
-
-/// Where the reboot policy stands for one machine.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub enum RebootProgress {
-    /// It has no operation.
-    #[default]
-    None,
-    /// A person has deleted the operation for these changes.
-    Deleted(Vec<String>),
-    /// If the machine is due, it waits for this.
-    Queued(Wait),
-    /// The operation drains or reboots the machine.
-    Current {
-        /// The name of the operation.
-        operation: String,
-        /// The entry of the machine.
-        entry: Box<MachineOperationStatus>,
-        /// What the operation waits for.
-        wait: Option<Wait>,
-    },
-}
 
 /// Determines the progress for the machine of this name, from the operations of its cluster.
 pub fn progress(

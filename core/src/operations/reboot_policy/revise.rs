@@ -2,7 +2,8 @@
 //! machines show how to go on.
 
 use super::{due, is_rolling, record, staged_change};
-use crate::node::membership::{is_ready, is_running};
+use crate::machines::change::{ChangeState, Release, gate};
+use crate::node::membership::{health, is_ready, is_running, is_silent};
 use crate::operations::kinds::{MACHINES_MAX, is_control_plane, one_at_a_time};
 use crate::operations::steps::{StagedConfiguration, Step, window};
 use crate::operations::{CONSENT, OperationFacts};
@@ -93,7 +94,7 @@ fn revise(entry: &mut MachineOperationStatus, cluster: &TalosCluster, snapshot: 
             entry,
             "it kept running after the request, which is sent only once. Reboot it",
         );
-    } else if !is_rolling(cluster) || is_superseded(entry, cluster, snapshot) {
+    } else if !is_rolling(cluster) || is_superseded(entry, machine, cluster, snapshot) {
         give_up(entry, "it has not come back healthy", snapshot);
     }
 }
@@ -104,20 +105,58 @@ fn is_needed_by_etcd(
     machine: &TalosMachine,
     snapshot: &OperationFacts,
 ) -> bool {
-    let is_own = |text: &str| entry.message.as_ref().is_some_and(|it| text.ends_with(it));
+    // One machine works at a time, so a wait of the operation is that of its first open entry. A wait of a step leaves a message there.
+    let mut entries = snapshot
+        .operation
+        .status
+        .iter()
+        .flat_map(|status| &status.machines);
+    let first = entries.find(|open| matches!(open.phase, Pending | InProgress));
+    let is_own = first.is_some_and(|first| first.name == entry.name) && entry.message.is_some();
     let mut conditions = snapshot
         .operation
         .status
         .iter()
         .flat_map(|it| &it.conditions);
-    let waits = conditions
-        .any(|it| it.type_ == WAITING && it.reason == CLUSTER_TRANSITIONING && is_own(&it.message));
-    waits && is_control_plane(machine)
+    let waits = conditions.any(|it| it.type_ == WAITING && it.reason == CLUSTER_TRANSITIONING);
+    is_own && waits && is_control_plane(machine)
 }
 
-/// Whether a failed machine gates the others no longer, because their change was reverted, or replaced by another one
-/// [dead-machines-do-not-block].
+/// Whether the operation goes on without a machine that has not come back [dead-machines-do-not-block] [one-gate].
 fn is_superseded(
+    entry: &MachineOperationStatus,
+    machine: &TalosMachine,
+    cluster: &TalosCluster,
+    snapshot: &OperationFacts,
+) -> bool {
+    let mut others = snapshot
+        .machines
+        .iter()
+        .filter(|other| other.name_any() != entry.name);
+    match ChangeState::of(machine) {
+        // A machine that answers is about to stage its correction, and then gets it first.
+        ChangeState::Released(Release::Corrected) => {
+            is_silent(machine) || others.any(|other| due(cluster, other).is_some())
+        }
+        ChangeState::Released(Release::Accepted) => true,
+        ChangeState::Failed(_) => others.any(|other| {
+            due(cluster, other).is_some() && gate::of_boot(other, [machine]).is_none()
+        }),
+        // Its reconciler has yet to judge the change, so the gate would let every machine pass.
+        ChangeState::Unanswered
+        | ChangeState::Trying
+        | ChangeState::Staged
+        | ChangeState::Settling => false,
+        // Release 0.4.0 has ended the record at the first healthy reading. The machine may have failed after that.
+        ChangeState::Settled => {
+            let is_healthy = health(machine).is_some_and(|healthy| healthy.status == "True");
+            is_healthy || have_other_changes(entry, cluster, snapshot)
+        }
+    }
+}
+
+/// Whether the machines that were to follow a failed one no longer have the changes for which they were planned.
+fn have_other_changes(
     entry: &MachineOperationStatus,
     cluster: &TalosCluster,
     snapshot: &OperationFacts,
@@ -125,19 +164,21 @@ fn is_superseded(
     let entries = snapshot.status().machines;
     let followers: HashMap<_, _> = entries
         .iter()
-        .filter(|it| it.phase == Pending)
-        .map(|it| (&it.name, it.change.as_ref()))
+        .filter(|follower| follower.phase == Pending)
+        .map(|follower| (&follower.name, follower.change.as_ref()))
         .collect();
     let is_unchanged = |machine: &&TalosMachine| {
         let before = followers.get(&machine.name_any()).copied().flatten();
-        staged_change(machine).is_some_and(|it| [entry.change.as_ref(), before].contains(&Some(it)))
+        staged_change(machine)
+            .is_some_and(|staged| [entry.change.as_ref(), before].contains(&Some(staged)))
     };
     let others = snapshot
         .machines
         .iter()
-        .filter(|it| it.name_any() != entry.name);
+        .filter(|other| other.name_any() != entry.name);
     // A machine that is not due may be unable to stage the correction.
-    let (ready, waiting): (Vec<_>, Vec<_>) = others.partition(|it| due(cluster, it).is_some());
+    let (ready, waiting): (Vec<_>, Vec<_>) =
+        others.partition(|other| due(cluster, other).is_some());
     if ready.is_empty() {
         return !followers.is_empty() && !waiting.iter().any(is_unchanged);
     }

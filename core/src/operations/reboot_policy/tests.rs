@@ -11,7 +11,7 @@ use crate::operations::{
 };
 use ichor_crds::MachineOperationPhase::{self, Completed, Held, InProgress, Pending};
 use ichor_crds::conditions::{READY, WAITING, machine as reason};
-use ichor_crds::{MaintenanceWindow, OperationKind, TalosOperationSpec, condition};
+use ichor_crds::{MaintenanceWindow, OperationKind, RebootPolicy, TalosOperationSpec, condition};
 use std::collections::BTreeSet;
 
 struct Site {

@@ -21,6 +21,7 @@ use crate::node::calls::{
 };
 use crate::operations::steps::tests::{Fake, decided, succeeded};
 use crate::operations::steps::{Action, Drained, Kubelet, Lock, Progress, Task};
+use crate::support::seeded_tests::Random;
 use ichor_crds::conditions::machine::OUTSIDE_WINDOW;
 use ichor_crds::{
     EtcdMemberView, MachineOperationPhase, OperationKind, OperationPhase, RETRY, TalosMachine,
@@ -69,23 +70,6 @@ struct Machine {
 }
 
 type Sent = (usize, String, Option<i32>, Option<(String, String)>);
-
-/// A seeded source of numbers.
-#[derive(Clone)]
-struct Random(u64);
-
-impl Random {
-    fn new(seed: u64) -> Self {
-        Self(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1)
-    }
-
-    fn below(&mut self, limit: usize) -> usize {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        usize::try_from(self.0 >> 40).expect("24 bits") % limit
-    }
-}
 
 struct World {
     seed: u64,

@@ -97,6 +97,14 @@ impl Vip {
 }
 
 impl Node {
+    /// Returns the VIP if it holds it now.
+    pub(crate) fn held_vip(&self) -> Option<std::net::IpAddr> {
+        let cluster = self.read(State::cluster_id);
+        let vip = lock(&self.shared.vips).get(&cluster).cloned()?;
+        let holder = vip.elect(&self.shared)?;
+        (holder.machine.name == self.machine.name).then(|| vip.address.ip())
+    }
+
     /// Returns whether the endpoint of its cluster leads to an API server. One that is no VIP always does.
     pub(super) fn reaches_endpoint(&self) -> bool {
         let cluster = self.read(State::cluster_id);

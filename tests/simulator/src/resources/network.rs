@@ -288,6 +288,10 @@ fn address_statuses(node: &Node) -> Vec<Draft> {
         draft("lo", 1, IpAddr::from([127, 0, 0, 1]), 8, host),
         draft("lo", 1, IpAddr::from([0, 0, 0, 0, 0, 0, 0, 1]), 128, host),
     ];
+    if let Some(vip) = node.held_vip() {
+        let length = if vip.is_ipv4() { 32 } else { 128 };
+        drafts.push(draft("eth0", 2, vip, length, (0, "global")));
+    }
     if let Some([a, b, c, d, e, f]) = node.machine.macs.first().copied() {
         let join = |high: u8, low: u8| u16::from(high) << 8 | u16::from(low);
         let link_local = [

@@ -4,6 +4,7 @@ use super::{Facts, Snapshot};
 use crate::common::short;
 use crate::installer_image::{overlay_warning, unpublished_image_warning};
 use crate::kinds::talosconfigpatches::trial::broken_by;
+use ichor_core::cluster::warnings::Planned;
 use ichor_core::setup::discovery::DISCOVER_NOW;
 use ichor_core::support::text::namespace_flag;
 use ichor_crds::{ABANDON, Acceptance, RETRY, TalosClusterSpec};
@@ -62,11 +63,10 @@ pub(super) fn installer(snapshot: &Snapshot) -> Option<String> {
 }
 
 pub(super) fn abandoned(snapshot: &Snapshot) -> Option<String> {
-    snapshot.facts.annotates(ABANDON).then(|| {
-        format!(
-            "{ABANDON}=true: after this cluster is deleted, its machines keep running unmanaged"
-        )
-    })
+    snapshot
+        .facts
+        .annotates(ABANDON)
+        .then(|| Planned::AbandonedCluster.text())
 }
 
 /// Warns about a request to retry in an applied file [warn-about-repeated-requests].

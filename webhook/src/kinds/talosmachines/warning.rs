@@ -2,6 +2,7 @@
 
 use super::{Snapshot, approves};
 use crate::installer_image::{overlay_warning, unpublished_image_warning};
+use ichor_core::cluster::warnings::Planned;
 use ichor_crds::ABANDON;
 
 /// Configurations are sent only to a machine with the approved certificate [pin-maintenance-certificate]. The warning does not
@@ -27,9 +28,10 @@ pub(super) fn shared_uuid(snapshot: &Snapshot) -> Option<String> {
 }
 
 pub(super) fn abandoned(snapshot: &Snapshot) -> Option<String> {
-    snapshot.facts.annotates(ABANDON).then(|| {
-        format!("{ABANDON}=true: after this TalosMachine is deleted, the machine keeps running with its configuration and keys until ichor machine reclaim wipes it")
-    })
+    snapshot
+        .facts
+        .annotates(ABANDON)
+        .then(|| Planned::AbandonedMachine.text())
 }
 
 /// Warns about an image that the machine cannot pull.

@@ -2,6 +2,7 @@
 
 use super::{Snapshot, kind_name};
 use crate::common::short;
+use ichor_core::cluster::warnings::Planned;
 use ichor_core::operations::{Kind, NodeAction, Request, waits_for};
 use ichor_crds::{MachineRole, OperationPhase, RETRY, TalosOperation, YES};
 
@@ -29,7 +30,7 @@ pub(super) fn quorum(snapshot: &Snapshot) -> Option<String> {
         _ => return None,
     };
     let has_two = cluster.status.as_ref()?.control_planes == Some(2);
-    (has_two && role != Some(MachineRole::Worker)).then(|| "the cluster has two control planes, so etcd has no quorum and the Kubernetes API is down while one of them reboots".to_owned())
+    (has_two && role != Some(MachineRole::Worker)).then(|| Planned::NoQuorum.text())
 }
 
 /// Warns that the operation has to wait for another one in the cluster, with the text of record 0067.

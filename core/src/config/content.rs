@@ -1,0 +1,203 @@
+//! The identity of a change: the settings and list items that it sets or removes, with their values [one-gate].
+
+use super::configuration::{Rendered, Update, hash};
+use super::sections;
+use ichor_crds::UnprovenChange;
+use ichor_machineconfig::{Config, Part};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Maximum number of entries in a record.
+const ENTRIES_MAX: usize = 128;
+/// Length of the ID of a change. The IDs of earlier releases are longer.
+pub const ID_LENGTH: usize = 16;
+
+/// What a change consists of.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Content {
+    /// Its settings and list items.
+    Parts(Vec<Part>),
+    /// Whole sections, if it is too large to list, or if release 0.4.0 has recorded it.
+    Sections {
+        /// Their names.
+        names: Vec<String>,
+        /// Their fingerprint after the change.
+        hash: Option<String>,
+    },
+}
+
+impl Content {
+    /// Reads a record.
+    pub fn of_record(record: &UnprovenChange) -> Self {
+        match record.parts.iter().map(|text| Part::parse(text)).collect() {
+            Some(parts) => Self::Parts(parts),
+            None => Self::Sections {
+                names: record.parts.clone(),
+                hash: record.hash.clone(),
+            },
+        }
+    }
+
+    /// Returns the sum of this change and an update. A part that returns to its first value is left out, so nothing remains after a revert.
+    #[must_use]
+    pub fn followed_by(&self, update: &Update) -> Self {
+        let is_listed = update.differences.is_empty() || !update.parts.is_empty();
+        if let Self::Parts(earlier) = self
+            && is_listed
+        {
+            let all = update.parts.iter().chain(earlier);
+            let mut by_place: BTreeMap<u64, Part> =
+                all.map(|part| (part.place, part.clone())).collect();
+            by_place.retain(|_, part| {
+                part.after = update.rendered.value(part);
+                part.before != part.after
+            });
+            if by_place.len() <= ENTRIES_MAX {
+                return Self::Parts(by_place.into_values().collect());
+            }
+        }
+        let mut names = self.sections();
+        names.extend(changed_sections(update));
+        let names: Vec<String> = names.into_iter().take(ENTRIES_MAX).collect();
+        let hash = fingerprint(&update.rendered, &names);
+        Self::Sections { names, hash }
+    }
+
+    /// Keeps the parts in the sections of another change. Whole sections do not show whether they revert it, so none is kept.
+    #[must_use]
+    pub fn within(self, other: &Self) -> Self {
+        let Self::Parts(mut parts) = self else {
+            return Self::Parts(Vec::new());
+        };
+        let allowed = other.sections();
+        parts.retain(|part| allowed.contains(&sections::of(&part.path)));
+        Self::Parts(parts)
+    }
+
+    /// Returns a record that has only this content; `None` if it is empty.
+    pub fn to_record(&self) -> Option<UnprovenChange> {
+        let (parts, hash) = match self {
+            Self::Parts(parts) => (parts.iter().map(Part::to_string).collect(), None),
+            Self::Sections { names, hash } => (names.clone(), hash.clone()),
+        };
+        (!parts.is_empty()).then(|| UnprovenChange {
+            parts,
+            hash,
+            ..UnprovenChange::default()
+        })
+    }
+
+    /// Whether a configuration has all of it.
+    pub fn is_in(&self, rendered: &Rendered) -> bool {
+        match self {
+            Self::Parts(parts) => parts.iter().all(|part| rendered.value(part) == part.after),
+            Self::Sections { names, hash } => *hash == fingerprint(rendered, names),
+        }
+    }
+
+    /// Whether a first configuration has any of it. A machine of another role may always have lacked what the change removes.
+    pub fn reaches(&self, first: &Rendered, has_same_role: bool) -> bool {
+        let is_there = |part: &Part| {
+            first.value(part) == part.after && (part.after.is_some() || has_same_role)
+        };
+        match self {
+            Self::Parts(parts) => parts.iter().any(is_there),
+            Self::Sections { .. } => has_same_role || self.is_in(first),
+        }
+    }
+
+    /// Whether an update would newly give its machine any of it.
+    pub fn comes_with(&self, update: &Update) -> bool {
+        match self {
+            Self::Parts(parts) => share_one(parts, &update.parts),
+            Self::Sections { .. } => self.shares_section(update),
+        }
+    }
+
+    /// Whether an update gives any of its parts another value than its machine runs.
+    pub fn is_touched_by(&self, update: &Update) -> bool {
+        match self {
+            Self::Parts(parts) => {
+                (update.parts.iter()).any(|new| parts.iter().any(|part| part.place == new.place))
+            }
+            Self::Sections { .. } => self.shares_section(update),
+        }
+    }
+
+    /// Whether an update changes anything in its sections.
+    pub fn shares_section(&self, update: &Update) -> bool {
+        let own = self.sections();
+        changed_sections(update).any(|name| own.contains(&name))
+    }
+
+    /// Whether another change has any of it.
+    pub fn overlaps(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Parts(own), Self::Parts(others)) => share_one(own, others),
+            (Self::Sections { .. }, _) | (_, Self::Sections { .. }) => {
+                !self.sections().is_disjoint(&other.sections())
+            }
+        }
+    }
+
+    /// Returns the fields or sections that it changes, for a message.
+    pub fn paths(&self) -> BTreeSet<String> {
+        match self {
+            Self::Parts(parts) => parts.iter().map(|part| part.path.clone()).collect(),
+            Self::Sections { names, .. } => names.iter().cloned().collect(),
+        }
+    }
+
+    fn sections(&self) -> BTreeSet<String> {
+        self.paths().iter().map(|path| sections::of(path)).collect()
+    }
+}
+
+impl Update {
+    /// Returns one number for each part. It is the same on each machine that gets this part.
+    pub fn marks(&self) -> impl Iterator<Item = u64> {
+        self.parts.iter().map(mark)
+    }
+
+    /// Returns a short name of the content. It is the same on each machine that gets exactly this change.
+    pub fn id(&self) -> String {
+        let marks: Vec<String> = self.marks().map(|mark| mark.to_string()).collect();
+        let long = if marks.is_empty() {
+            self.old_id("")
+        } else {
+            hash(&marks.join(" "))
+        };
+        format!("{long:.ID_LENGTH$}")
+    }
+
+    /// Returns the ID that releases up to 0.4.0 have stored. `objects` identifies the state of the objects.
+    pub fn old_id(&self, objects: &str) -> String {
+        let differences: Vec<_> = self
+            .differences
+            .iter()
+            .map(|one| (&one.path, &one.rendered))
+            .collect();
+        hash(&format!("{objects} {differences:?}"))
+    }
+}
+
+/// The digest of a value covers its place.
+fn mark(part: &Part) -> u64 {
+    part.after.unwrap_or(part.place)
+}
+
+fn share_one(some: &[Part], others: &[Part]) -> bool {
+    let marks: BTreeSet<u64> = some.iter().map(mark).collect();
+    others.iter().any(|part| marks.contains(&mark(part)))
+}
+
+/// The differences may be cut off, and the parts leave out the version of Kubernetes.
+fn changed_sections(update: &Update) -> impl Iterator<Item = String> {
+    let differences = update.differences.iter().map(|difference| &difference.path);
+    let paths = differences.chain(update.parts.iter().map(|part| &part.path));
+    paths.map(|path| sections::of(path))
+}
+
+fn fingerprint(rendered: &Rendered, names: &[String]) -> Option<String> {
+    let config = Config::parse(rendered.text()).ok()?;
+    Some(sections::fingerprint(&config, names))
+}

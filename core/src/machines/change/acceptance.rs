@@ -1,0 +1,238 @@
+//! The rules that keep a risky change from a machine: until a person accepts it [accept-risky-changes], or for good [keys-never-change].
+
+use super::state::{ChangeState, Failure, try_again};
+use super::{tries, verdict};
+use crate::cluster::vip;
+use crate::config::configuration::{Update, hash};
+use crate::config::risks::{change, cluster_settings, of_difference, unknown_changes};
+use crate::machines::change::reboot::recorded;
+use crate::machines::change::settings::learned;
+use crate::machines::hold::Hold;
+use crate::machines::{Facts, Settings, Upkeep, keys_differ};
+use crate::support::text::{LINE_MAX, listed, namespace_flag, shorten};
+use ichor_crds::conditions::machine as reason;
+use ichor_crds::{Acceptance, RiskyChange, TalosCluster};
+use ichor_machineconfig::network::virtual_addresses;
+use ichor_machineconfig::{Config, Effect};
+use kube::ResourceExt;
+
+/// Maximum number of changes in a status.
+const LISTED_MAX: usize = 32;
+
+/// Whether Ichor knows that the objects describe the machine: it has sent it a configuration, or has found it running the rendered one. After a
+/// restore, patches may still be missing.
+fn has_record(facts: &Facts) -> bool {
+    let status = facts.machine.status.as_ref();
+    let is_known = status.is_some_and(|it| it.applied_at.is_some() || it.matched_at.is_some());
+    is_known || recorded(facts).is_some()
+}
+
+/// Whether the machine had the rendered configuration before, and somebody has changed it.
+fn is_drift(facts: &Facts, update: &Update) -> bool {
+    let status = facts.machine.status.as_ref();
+    let applied = status.and_then(|status| status.applied_hash.as_deref());
+    has_record(facts) && applied == Some(update.rendered.hash())
+}
+
+/// `BundleDiffers`: with other keys, a cluster cannot read its Secrets, or its members do not trust each other. Drift is corrected only while a
+/// control plane still has the keys of the bundle.
+pub(crate) fn keys(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
+    let update = upkeep.update()?;
+    let others = facts.control_planes.iter().map(|other| &***other);
+    let is_rotated = keys_differ(facts.keys.as_deref(), others.chain([&facts.machine]));
+    if update.risks.keys.is_empty() || (is_drift(facts, update) && !is_rotated) {
+        return None;
+    }
+    let text = format!(
+        "Secret {} has other values than the machine for {}. Ichor never replaces keys: store the bundle that the cluster uses",
+        facts.cluster.as_ref().ok()?.spec.secrets_bundle_ref.name,
+        update.risks.keys.join(", ")
+    );
+    // Secrets are not watched.
+    Some(Hold::person(reason::BUNDLE_DIFFERS, text).with_recheck(settings.recheck))
+}
+
+/// `AwaitingAcceptance`, and `NetworkTryFailed` or `ChangeUndone` for a change that was sent before.
+pub(crate) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
+    let (cluster, update) = (facts.cluster.as_ref().ok()?, upkeep.update()?);
+    let failed_try = tries::same_failed_try(facts, update);
+    let is_undone = verdict::judge(facts, settings) == ChangeState::Failed(Failure::Undone);
+    // A machine that has got the change back by hand only has to stay healthy.
+    let undone = try_again(&facts.machine).filter(|_| is_undone && !update.differences.is_empty());
+    let again = failed_try
+        .clone()
+        .filter(|tried| !cluster.spec.accept.contains(&tried.acceptance()))
+        .or(undone)
+        .or(failed_try.clone());
+    let required = again.iter().cloned().chain(risky(facts, upkeep, update));
+    let required = within_limit(required.collect());
+    let is_missing = |it: &RiskyChange| !cluster.spec.accept.contains(&it.acceptance());
+    let missing = required.iter().filter(|it| is_missing(it));
+    let missing: Vec<String> = missing.map(describe).collect();
+    if missing.is_empty() {
+        return None;
+    }
+    let missing = shorten(&listed(&missing), LINE_MAX);
+    let command = accept_command(cluster);
+    let (reason, text) = if failed_try.as_ref().is_some_and(is_missing) {
+        let staged = recorded(facts)
+            .map(|_| " Do not reboot it: an earlier change is staged, and may contain the same.");
+        let text = format!(
+            "{}, and the machine runs its earlier configuration.{} Correct the change, or try it again: {command}",
+            tries::NOT_CONFIRMED,
+            staged.unwrap_or_default()
+        );
+        (reason::NETWORK_TRY_FAILED, text)
+    } else if again.as_ref().is_some_and(is_missing) {
+        let paths: Vec<String> = update
+            .differences
+            .iter()
+            .map(|it| it.path.clone())
+            .collect();
+        let text = format!(
+            "the machine was never seen healthy with its last change, and Talos or a person has undone it. It differs from its objects in {}. \
+             Correct the objects, or send the change again: {command}",
+            shorten(&listed(&paths), LINE_MAX)
+        );
+        (reason::CHANGE_UNDONE, text)
+    } else if update.risks.unknown.iter().any(is_missing) {
+        let text = format!(
+            "this changes settings that this version of Ichor does not know: {missing}. Revert it, or accept it: {command}"
+        );
+        (reason::AWAITING_ACCEPTANCE, text)
+    } else if has_record(facts)
+        && !(update.corrections.is_empty() && learned(facts, update).is_empty())
+    {
+        let text = format!(
+            "this release of Ichor follows Talos more closely, and would change the machine: {missing}. Edit the patches, or accept it: {command}"
+        );
+        (reason::AWAITING_ACCEPTANCE, text)
+    } else if has_record(facts) {
+        let text = format!(
+            "this change could cut off the cluster: {missing}. Revert it, or accept it: {command}"
+        );
+        (reason::AWAITING_ACCEPTANCE, text)
+    } else {
+        let text = format!(
+            "Ichor has no record of this machine, and the objects differ from what it runs: {missing}. Restore the missing objects, or accept \
+             the difference: {command}"
+        );
+        (reason::AWAITING_ACCEPTANCE, text)
+    };
+    Some(Hold {
+        awaits: required,
+        ..Hold::person(reason, text).with_recheck(settings.probe)
+    })
+}
+
+/// `AwaitingAcceptance` for a new machine that would get another endpoint or pod network than all control planes run, or a setting that
+/// Ichor does not know.
+pub(crate) fn of_new_machine(facts: &Facts, settings: &Settings) -> Option<Hold> {
+    facts.waiting()?;
+    let cluster = facts.cluster.as_ref().ok()?;
+    let statuses = facts.control_planes.iter().flat_map(|other| &other.status);
+    let running: Vec<_> = statuses.flat_map(|it| &it.cluster_settings).collect();
+    let first = Config::parse(facts.rendered()?.text()).ok()?;
+    let wanted = cluster_settings(&first).into_iter();
+    let wanted = wanted.filter(|it| !running.contains(&it) && !cluster.spec.accept.contains(it));
+    let awaits = wanted.filter_map(|new| {
+        let old = running.iter().find(|it| it.setting == new.setting)?;
+        Some(change(&new.setting, &new.value, Some(&old.value)))
+    });
+    let unknown = unknown_changes(None, &first, facts.rendered()?.concealed());
+    let awaits = within_limit(awaits.chain(unknown.clone()).collect());
+    let mut missing = awaits.iter();
+    let missing = missing.find(|it| !cluster.spec.accept.contains(&it.acceptance()))?;
+    let what = if unknown.contains(missing) {
+        "a setting that this version of Ichor does not know"
+    } else {
+        "another setting than the control planes run"
+    };
+    let text = format!(
+        "the machine would get {what}: {}. Revert it, or accept it: {}",
+        describe(missing),
+        accept_command(cluster)
+    );
+    Some(Hold {
+        awaits,
+        ..Hold::person(reason::AWAITING_ACCEPTANCE, text).with_recheck(settings.recheck)
+    })
+}
+
+/// `AwaitingAcceptance` for a new control plane that could not hold the VIP of the endpoint [endpoint-survives].
+pub(crate) fn of_missing_vip(facts: &Facts, settings: &Settings) -> Option<Hold> {
+    facts.waiting().filter(|_| facts.is_control_plane())?;
+    let cluster = facts.cluster.as_ref().ok()?;
+    let address = vip::required(cluster)?;
+    let first = Config::parse(facts.rendered()?.text()).ok()?;
+    if virtual_addresses(&first).contains(&address.parse().ok()?) {
+        return None;
+    }
+    let text = format!(
+        "the control plane could not hold the VIP of the endpoint. {}",
+        vip::remedy(address)
+    );
+    Some(Hold {
+        awaits: vec![change(Acceptance::WITHOUT_VIP, address, None)],
+        ..Hold::person(reason::AWAITING_ACCEPTANCE, text).with_recheck(settings.recheck)
+    })
+}
+
+pub(crate) fn accept_command(cluster: &TalosCluster) -> String {
+    let flag = namespace_flag(cluster.metadata.namespace.as_deref());
+    format!("ichor cluster accept {}{flag}", cluster.name_any())
+}
+
+/// Returns the changes that require an acceptance.
+fn risky(facts: &Facts, upkeep: &Upkeep, update: &Update) -> Vec<RiskyChange> {
+    // A configuration that Ichor has staged takes effect at the next boot anyway.
+    if recorded(facts) == Some(update.rendered.hash()) {
+        return Vec::new();
+    }
+    let learned = learned(facts, update).into_iter().map(of_difference);
+    let mut changes: Vec<RiskyChange> = update
+        .risks
+        .unknown
+        .iter()
+        .cloned()
+        .chain(learned)
+        .collect();
+    if is_drift(facts, update) {
+        return changes;
+    }
+    let shared = update.shared.iter();
+    let shared = shared.map(|it| change(Acceptance::SHARED_ADDRESS, &it.to_string(), None));
+    let guarded = update.risks.to_accept(upkeep.effect()).cloned();
+    changes.extend(guarded.chain(shared));
+    // Talos cannot try a change that needs a reboot.
+    if upkeep.effect() != Effect::Immediate && tries::risks_only_api_server(facts, update) {
+        changes.extend(update.risks.api_server.iter().cloned());
+    }
+    let unexplained = if has_record(facts) {
+        &update.corrections
+    } else {
+        &update.differences
+    };
+    let all = unexplained.iter().map(of_difference);
+    let others: Vec<_> = all.filter(|it| !changes.contains(it)).collect();
+    changes.extend(others);
+    if !has_record(facts) && changes.is_empty() {
+        changes.push(change(Acceptance::NEXT_BOOT, "running", None));
+    }
+    changes
+}
+
+/// Replaces the changes that do not fit into a status by one that identifies them.
+fn within_limit(mut changes: Vec<RiskyChange>) -> Vec<RiskyChange> {
+    if changes.len() > LISTED_MAX {
+        let others = changes.split_off(LISTED_MAX - 1);
+        let lines: Vec<String> = others.iter().map(describe).collect();
+        let value = format!("{} ({:.16})", others.len(), hash(&lines.join("\n")));
+        changes.push(change(Acceptance::OTHER_SETTINGS, &value, None));
+    }
+    changes
+}
+
+fn describe(change: &RiskyChange) -> String {
+    format!("{} = {}", change.setting, change.value)
+}

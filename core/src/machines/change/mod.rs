@@ -1,0 +1,17 @@
+//! The life of a change of a running machine [one-gate]. `docs/architecture.md` has its states in a diagram.
+//!
+//! `record` writes the content of a change into the status of its machine before it is sent. `verdict` judges it with each reading, and `state`
+//! reads the result from a status. `gate` keeps a failed change from all other machines.
+//!
+//! A change that needs consent waits in `acceptance`. `tries` and `reboot` keep the records of a tried and of a staged configuration.
+
+pub(super) mod acceptance;
+pub mod gate;
+pub(super) mod reboot;
+pub(super) mod record;
+pub(super) mod settings;
+mod state;
+pub(super) mod tries;
+pub(super) mod verdict;
+
+pub use state::{ChangeState, Failure, Release};

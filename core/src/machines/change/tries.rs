@@ -1,0 +1,112 @@
+//! Determines the state of a machine's try from `status.networkTry` [try-network-changes]
+//! [try-the-only-api-server].
+
+use crate::cluster::runs_ichor;
+use crate::config::configuration::Update;
+use crate::config::risks::change;
+use crate::machines::Settings;
+use crate::machines::facts::comparison::Comparison;
+use crate::machines::facts::identity::is_same;
+use crate::machines::facts::{Facts, Reading};
+use crate::machines::hold::Hold;
+use crate::node::calls::Cause;
+pub use crate::node::calls::{is_trying, try_record};
+use crate::node::membership::has_joined;
+use ichor_crds::conditions::machine as reason;
+use ichor_crds::{Acceptance, NodeAddress, RiskyChange, TalosMachine};
+
+/// The cause of a failed try. Ichor cannot tell whether the change or something else prevented the connection.
+pub(crate) const NOT_CONFIRMED: &str =
+    "Ichor could not confirm a change of the network on a new connection in time";
+
+/// Whether the last try of the machine has ended without a confirmation.
+pub fn has_failed_try(machine: &TalosMachine) -> bool {
+    try_record(machine).is_some() && !is_trying(machine)
+}
+
+/// Whether the last try of the machine has changed its API server.
+pub fn tries_api_server(machine: &TalosMachine) -> bool {
+    try_record(machine).is_some_and(|record| record.api_server == Some(true))
+}
+
+/// Whether a change could stop the only API server of the cluster in which Ichor runs. Ichor could not repair that.
+pub(crate) fn risks_only_api_server(facts: &Facts, update: &Update) -> bool {
+    // One that was only approved serves nothing yet.
+    let is_only = !facts.control_planes.iter().any(|other| has_joined(other));
+    facts.is_control_plane()
+        && is_only
+        && facts.cluster.as_ref().is_ok_and(runs_ichor)
+        && !update.risks.api_server.is_empty()
+}
+
+/// Returns the address to which the tried configuration moves the machine.
+pub fn tried_address(machine: &TalosMachine) -> Option<NodeAddress> {
+    try_record(machine)?.address.as_deref()?.parse().ok()
+}
+
+/// Whether the status may be older than a try of the machine, so that it must be read from the API server [read-live-before-acting].
+pub fn may_miss_try(facts: &Facts) -> bool {
+    let Some(upkeep) = facts.upkeep.as_ref().filter(|it| it.update().is_some()) else {
+        return false;
+    };
+    let status = facts.machine.status.as_ref();
+    let applied = status.and_then(|status| status.applied_hash.as_deref());
+    let saved = upkeep.staged.as_deref().or(applied);
+    [applied, saved] != [running_hash(facts); 2]
+}
+
+/// Returns the hash of the configuration that the machine runs.
+pub(crate) fn running_hash(facts: &Facts) -> Option<&str> {
+    Some(&facts.running()?.configuration.as_ref()?.hash)
+}
+
+/// Whether the machine runs the configuration of its try. If the rollback was cancelled, it does so even after the deadline.
+pub(crate) fn runs_tried(facts: &Facts) -> bool {
+    let is_own = facts
+        .identity()
+        .is_some_and(|it| is_same(&facts.machine, it));
+    let tried = try_record(&facts.machine).and_then(|it| it.config_hash.as_deref());
+    is_own && tried.is_some() && tried == running_hash(facts)
+}
+
+/// Whether the machine gets nothing but the confirmation of its try. A wiped machine has nothing to confirm.
+pub(crate) fn is_open(facts: &Facts) -> bool {
+    let is_wiped = matches!(facts.reading, Reading::Maintenance(_))
+        && facts
+            .identity()
+            .is_some_and(|it| is_same(&facts.machine, it));
+    runs_tried(facts) || (is_trying(&facts.machine) && !is_wiped)
+}
+
+/// Returns the acceptance that a change needs because the same one has failed. Ichor does not try it again by itself.
+pub(crate) fn same_failed_try(facts: &Facts, update: &Update) -> Option<RiskyChange> {
+    let record = try_record(&facts.machine)?;
+    let at = record.recorded_at.as_ref()?.0.to_string();
+    let is_same = update.risks.network.is_some() && record.network_hash == update.risks.network;
+    is_same.then(|| change(Acceptance::TRY_AGAIN, &at, None))
+}
+
+/// Whether the objects no longer ask for the change whose try has failed.
+pub(crate) fn is_given_up(facts: &Facts) -> bool {
+    let comparison = facts.upkeep.as_ref().map(|upkeep| &upkeep.comparison);
+    match comparison {
+        Some(Comparison::Unchanged) => true,
+        Some(Comparison::Update(update)) => same_failed_try(facts, update).is_none(),
+        _ => false,
+    }
+}
+
+/// `CurrentConfigUnavailable` for a machine that does not answer after the deadline.
+pub(crate) fn lost(facts: &Facts, settings: &Settings) -> Option<Hold> {
+    let Reading::Failed(failure) = &facts.reading else {
+        return None;
+    };
+    let text = format!(
+        "{}. {NOT_CONFIRMED}. If the machine has not answered since then, restart it to return to its saved configuration",
+        failure.message
+    );
+    let hold = Hold::time(reason::CURRENT_CONFIG_UNAVAILABLE, text, settings.recheck);
+    let is_silent = matches!(failure.cause, Cause::Unreachable | Cause::NotReady);
+    let changed_network = try_record(&facts.machine).is_some_and(|it| it.network_hash.is_some());
+    (is_silent && changed_network && has_failed_try(&facts.machine)).then_some(hold)
+}

@@ -1,0 +1,236 @@
+//! Judges the last change of a machine by its latest reading. What was not read leaves the state as it is.
+
+use super::reboot::next_hash;
+use super::state::{ChangeState, Failure, Release, try_again, unproven};
+use super::tries::running_hash;
+use crate::config::configuration::Update;
+use crate::config::content::Content;
+use crate::machines::facts::identity::is_same;
+use crate::machines::facts::pod_network::awaits_pod_network;
+use crate::machines::{Comparison, Facts, Reading, Running, Settings, Trial};
+use crate::node::membership::{condition_of, health};
+use crate::support::time::elapsed;
+use ichor_crds::UnprovenChange;
+use ichor_crds::conditions::CHANGE_FAILED;
+use k8s_openapi::jiff::Timestamp;
+
+/// Whether a change has taken effect at some time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Arrival {
+    Arrived,
+    /// It waits for a boot, or its call was lost.
+    Pending,
+    /// The boot ID was not read.
+    Unknown,
+}
+
+/// Returns the state that follows from the stored one and the reading.
+pub(crate) fn judge(facts: &Facts, settings: &Settings) -> ChangeState {
+    let stored = ChangeState::of(&facts.machine);
+    if stored == ChangeState::Settled || matches!(facts.reading, Reading::Nothing) {
+        return stored;
+    }
+    if is_proven(facts, settings) || (is_wiped(facts) && stored.failure().is_none()) {
+        return ChangeState::Settled;
+    }
+    let Some(record) = unproven(&facts.machine) else {
+        return stored;
+    };
+    let is_declared = || Some(Content::of_record(record).is_in(facts.declared()?));
+    let stays = matches!(
+        stored,
+        ChangeState::Trying | ChangeState::Released(Release::Accepted)
+    ) || (stored == ChangeState::Released(Release::Corrected)
+        && is_declared() != Some(true));
+    if stays {
+        return stored;
+    }
+    match (
+        failure(facts, record, stored.failure(), settings),
+        arrival(facts),
+    ) {
+        (Some(_), _) if is_declared() == Some(false) => ChangeState::Released(Release::Corrected),
+        (Some(_), _) if is_accepted(facts) => ChangeState::Released(Release::Accepted),
+        (Some(failure), _) => ChangeState::Failed(failure),
+        (None, Arrival::Unknown) => stored,
+        (None, Arrival::Arrived) => ChangeState::Settling,
+        (None, Arrival::Pending) if record.staged_on.is_some() => ChangeState::Staged,
+        (None, Arrival::Pending) => ChangeState::Unanswered,
+    }
+}
+
+fn failure(
+    facts: &Facts,
+    record: &UnprovenChange,
+    earlier: Option<Failure>,
+    settings: &Settings,
+) -> Option<Failure> {
+    if arrival(facts) == Arrival::Pending {
+        return None;
+    }
+    if is_wiped(facts)
+        || facts
+            .update()
+            .is_some_and(|update| is_undone(facts, record, update))
+    {
+        return Some(Failure::Undone);
+    }
+    let is_compared = facts.update().is_some() && arrival(facts) == Arrival::Arrived;
+    if !is_unwell(facts) || (earlier == Some(Failure::Undone) && !is_compared) {
+        return earlier;
+    }
+    let sent = record.recorded_at.as_ref().map_or(facts.now, |at| at.0);
+    let has_lasted = elapsed(since(facts, "False").max(sent), facts.now) >= settings.settle;
+    // A staged change has no trial. If the machine has one, it is that of an earlier change. The verdict on a trial does not wait for a request,
+    // which may outlast the time for which the rollout keeps others back.
+    let is_late = match facts.trial {
+        Trial::Failed if record.staged_on.is_none() => true,
+        Trial::Watched(_) => false,
+        Trial::Failed | Trial::Passed => has_lasted && !facts.is_awaited,
+    };
+    let has_failed = earlier.is_some() || (is_late && is_blamed(facts));
+    has_failed.then(|| own_reading(facts).map_or(Failure::Lost, |_| Failure::Unhealthy))
+}
+
+/// Whether the objects still ask for a change that something has taken back [repair-by-hand-wins]. A repair may also add a setting beside it.
+fn is_undone(facts: &Facts, record: &UnprovenChange, update: &Update) -> bool {
+    let content = Content::of_record(record);
+    let applied = facts
+        .machine
+        .status
+        .as_ref()
+        .and_then(|status| status.applied_hash.as_deref());
+    let was_edited = record.undone == Some(true) || applied == Some(update.rendered.hash());
+    let differs = content.comes_with(update) || (was_edited && content.shares_section(update));
+    differs && arrival(facts) == Arrival::Arrived && content.is_in(&update.rendered)
+}
+
+/// Whether the machine works, and runs the parts of its change as the objects declare them.
+fn is_proven(facts: &Facts, settings: &Settings) -> bool {
+    let record = unproven(&facts.machine);
+    let is_as_declared = match facts.upkeep.as_ref().map(|upkeep| &upkeep.comparison) {
+        Some(Comparison::Unchanged) => true,
+        Some(Comparison::Update(update)) => record.is_none_or(|record| {
+            !Content::of_record(record).is_touched_by(update) && !is_undone(facts, record, update)
+        }),
+        Some(Comparison::Waits(_) | Comparison::Unreadable | Comparison::NotRendered(_)) | None => {
+            false
+        }
+    };
+    let has_settled = match arrival(facts) {
+        _ if record.is_none_or(|record| record.staged_on.is_none()) => true,
+        Arrival::Arrived => {
+            !facts.is_awaited && elapsed(since(facts, "True"), facts.now) >= settings.settle
+        }
+        // It was reverted, but the next boot may still have it.
+        Arrival::Pending => next_hash(facts) == running_hash(facts),
+        Arrival::Unknown => false,
+    };
+    let serves = own_reading(facts).is_some_and(|seen| seen.health.endpoint_problem().is_none());
+    is_as_declared && has_settled && serves && !is_unwell(facts) && facts.trial == Trial::Passed
+}
+
+/// Whether a fault of the machine counts against its change. An older fault does not, unless the change was meant to correct it. Otherwise, one
+/// sick machine would hold every revert.
+pub(crate) fn is_blamed(facts: &Facts) -> bool {
+    let Some(record) = unproven(&facts.machine) else {
+        return false;
+    };
+    let trial = facts
+        .machine
+        .status
+        .as_ref()
+        .and_then(|status| status.trial.as_ref());
+    let is_new = record
+        .recorded_at
+        .as_ref()
+        .is_none_or(|at| since(facts, "False") >= at.0);
+    let has_stopped = match own_reading(facts) {
+        None => trial.is_some() || record.staged_on.is_some(),
+        Some(seen) => record.staged_on.is_some() && !is_up(seen),
+    };
+    let was_ready = trial.is_some_and(|trial| trial.was_ready == Some(true));
+    // Without a quorum, no control plane recovers before the others have the change, too.
+    let lacks_quorum = trial.is_some_and(|trial| trial.repairs == Some(true));
+    (is_new || has_stopped || was_ready || has_verdict(facts)) && !lacks_quorum
+}
+
+/// Whether a change of Ichor keeps the machine from working. It then gets every edit, because any of them may be its repair.
+pub(crate) fn is_broken(facts: &Facts) -> bool {
+    let was_undone = ChangeState::of(&facts.machine) == ChangeState::Failed(Failure::Undone);
+    // Early in a trial, its kubelet may only be restarting.
+    let is_suspect = !matches!(facts.trial, Trial::Watched(_))
+        && arrival(facts) != Arrival::Pending
+        && is_blamed(facts);
+    is_unwell(facts) && !was_undone && (has_verdict(facts) || is_suspect)
+}
+
+/// Whether the machine itself does not work. The endpoint counts only in a trial, because it may depend on another machine.
+pub(crate) fn is_unwell(facts: &Facts) -> bool {
+    let works =
+        |seen: &Running| is_up(seen) && (seen.health.is_good() || awaits_pod_network(facts));
+    facts.trial == Trial::Failed || !own_reading(facts).is_some_and(works)
+}
+
+/// Whether the objects of a machine that was not compared must be rendered. A correction, and its revert, must be noticed while the machine is down.
+pub fn needs_render(facts: &Facts) -> bool {
+    ChangeState::of(&facts.machine).is_judged() && facts.declared().is_none()
+}
+
+pub(crate) fn arrival(facts: &Facts) -> Arrival {
+    let record = unproven(&facts.machine);
+    let compare = |recorded: &String, now: Option<&String>| match now {
+        None => Arrival::Unknown,
+        Some(now) if now == recorded => Arrival::Pending,
+        Some(_) => Arrival::Arrived,
+    };
+    if let Some(boot) = record.and_then(|record| record.staged_on.as_ref()) {
+        return compare(
+            boot,
+            own_reading(facts).and_then(|seen| seen.boot_id.as_ref()),
+        );
+    }
+    let replaced = record.and_then(|record| record.replaces.as_ref());
+    replaced.map_or(Arrival::Arrived, |replaced| {
+        compare(replaced, revision(facts).as_ref())
+    })
+}
+
+/// Identifies the configuration that the machine runs. A repair changes this, even if it restores the same text.
+pub(super) fn revision(facts: &Facts) -> Option<String> {
+    let seen = own_reading(facts)?;
+    let version = seen.configuration.as_ref()?.version;
+    Some(format!("{}/{version}", seen.boot_id.as_ref()?))
+}
+
+pub(super) fn has_verdict(facts: &Facts) -> bool {
+    condition_of(&facts.machine, CHANGE_FAILED).is_some()
+}
+
+fn is_accepted(facts: &Facts) -> bool {
+    let both = try_again(&facts.machine).zip(facts.cluster.as_ref().ok());
+    both.is_some_and(|(again, cluster)| cluster.spec.accept.contains(&again.acceptance()))
+}
+
+/// Another machine may have taken over the address [match-whole-identity].
+fn own_reading(facts: &Facts) -> Option<&Running> {
+    facts
+        .running()
+        .filter(|seen| is_same(&facts.machine, &seen.identity))
+}
+
+pub(super) fn is_wiped(facts: &Facts) -> bool {
+    facts
+        .waiting()
+        .is_some_and(|seen| is_same(&facts.machine, &seen.identity))
+}
+
+fn is_up(seen: &Running) -> bool {
+    seen.stage.as_deref() == Some("running") && seen.health.outage().is_none()
+}
+
+/// Returns since when the condition `Healthy` has had this status. If it has another one, the reading is the first to show the new one.
+fn since(facts: &Facts, status: &str) -> Timestamp {
+    let same = health(&facts.machine).filter(|healthy| healthy.status == status);
+    same.map_or(facts.now, |healthy| healthy.last_transition_time.0)
+}

@@ -1,0 +1,77 @@
+//! Compares the configuration of a running machine with the rendered one.
+
+use crate::config::configuration::{Rendered, Update};
+use ichor_machineconfig::{Effect, effect};
+use std::time::Duration;
+
+/// Facts about the configuration of a running machine.
+#[derive(Clone, Debug)]
+pub struct Upkeep {
+    /// How the configuration differs from the rendered one.
+    pub comparison: Comparison,
+    /// Identifies all inputs of the comparison. The same inputs give the same result.
+    pub state: String,
+    /// Identifies those inputs that all machines of the cluster share.
+    pub objects: String,
+    /// Whether the machine has the address of the endpoint, or a VIP. It is false if that was not read.
+    pub holds_endpoint: bool,
+    /// The outcome of the change on the machines that received it.
+    pub outcome: Option<Outcome>,
+    /// Hash of the configuration for the next boot. `None` if it was not read, or if Talos does not return it.
+    pub staged: Option<String>,
+    /// Whether Talos would reboot the machine for the change, or why it rejects the change. `None` if it was not asked.
+    pub dry_run: Option<Result<bool, String>>,
+}
+
+/// The configuration that a machine runs, compared with the rendered one.
+#[derive(Clone, Debug)]
+pub enum Comparison {
+    /// They were equivalent, and neither the machine nor the objects have changed since then.
+    Unchanged,
+    /// They differed, and neither the machine nor the objects have changed since then. The machine is waiting for another one, whose change began
+    /// this long ago.
+    Waits(Duration),
+    /// They were compared.
+    Update(Box<Update>),
+    /// The machine returned no readable configuration. This may happen while it boots.
+    Unreadable,
+    /// The configuration cannot be rendered, for this reason.
+    NotRendered(String),
+}
+
+impl Upkeep {
+    pub(crate) fn update(&self) -> Option<&Update> {
+        match &self.comparison {
+            Comparison::Update(update) => Some(update),
+            _ => None,
+        }
+    }
+
+    /// Returns the rendered configuration if the machine runs it.
+    pub(crate) fn converged(&self) -> Option<&Rendered> {
+        let update = self.update()?;
+        let is_equal = update.differences.is_empty();
+        is_equal.then_some(&update.rendered)
+    }
+
+    /// Returns when the change takes effect. The dry run and the outcome on another machine take precedence over the table of effects.
+    pub(crate) fn effect(&self) -> Effect {
+        let differences = self.update().map(|update| &update.differences);
+        let listed = effect(differences.map(Vec::as_slice).unwrap_or_default());
+        let reboots = self.dry_run == Some(Ok(true)) || self.outcome == Some(Outcome::Rebooted);
+        if reboots {
+            listed.max(Effect::Reboot)
+        } else {
+            listed
+        }
+    }
+}
+
+/// The outcome of a change on the machines that received it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// This many machines received it, one at a time or in batches, and kept running.
+    KeptRunning(usize),
+    /// The first machine rebooted by itself.
+    Rebooted,
+}

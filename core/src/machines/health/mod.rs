@@ -1,0 +1,4 @@
+//! Decides whether a machine works [one-health-check].
+
+pub(super) mod api_server;
+pub(super) mod readiness;

@@ -1,0 +1,41 @@
+//! The rules that withhold a first configuration with which a machine would not install, or would lose its network.
+
+use crate::config::configuration::install_image;
+use crate::machines::Settings;
+use crate::machines::facts::Facts;
+use crate::machines::hold::Hold;
+use crate::{config::image, node::installation};
+use ichor_crds::conditions::machine::RENDER_FAILED;
+use ichor_machineconfig::Config;
+
+/// The machine must be able to start what it installs. An image in a patch takes the place of one that Ichor cannot choose
+/// [install-what-was-booted].
+pub(crate) fn installer(facts: &Facts, settings: &Settings) -> Option<Hold> {
+    let (seen, cluster) = (facts.waiting()?, facts.cluster.as_ref().ok()?);
+    let config = Config::parse(facts.rendered()?.text()).ok()?;
+    let rendered = install_image(&config);
+    let own = facts.machine.spec.install.as_ref();
+    let named = own.and_then(|it| it.image.as_deref());
+    let named = named.or(cluster.spec.install_image.as_deref());
+    let text = match facts.install_image(cluster) {
+        Err(why) if rendered.is_none() || rendered == named => format!(
+            "Ichor cannot choose an installer image for the machine: {why}. Set spec.install.image or spec.install.schematic of the \
+             TalosMachine, or spec.installImage of its TalosCluster"
+        ),
+        _ => image::check_first(rendered?, &seen.hardware).err()?,
+    };
+    Some(Hold::time(RENDER_FAILED, text, settings.recheck))
+}
+
+/// A selector by the permanent MAC address does not fall back to the current one.
+pub(crate) fn link(facts: &Facts, settings: &Settings) -> Option<Hold> {
+    let spec = &facts.machine.spec;
+    let link = installation::link_with_current_mac(spec, &facts.waiting()?.hardware)?;
+    let text = format!(
+        "link {} has no permanent MAC address, so Talos would not find it, and the machine could become unreachable. Set \
+         spec.network.currentMAC of the TalosMachine to true",
+        link.name
+    );
+    let hold = Hold::time(RENDER_FAILED, text, settings.recheck);
+    (spec.network.as_ref()?.current_mac != Some(true)).then_some(hold)
+}

@@ -1,0 +1,115 @@
+//! Says why the first installation of a machine has failed, and how to begin again.
+//!
+//! Until Talos is installed, its configuration is only in memory, so a restart brings back maintenance mode. An installer that has begun to write
+//! may leave the configuration on a disk that does not boot, and Talos then takes that disk for an installation.
+
+use crate::machines::Settings;
+use crate::machines::facts::{Facts, Reading};
+use crate::machines::hold::{Hold, approve, set_condition};
+use crate::machines::joining::order::is_new;
+use crate::node::health::Etcd;
+use crate::node::membership::{condition_of, ready};
+use crate::support::time::in_words;
+use ichor_crds::conditions::{INSTALLER_FAILED, machine::INSTALLING};
+use ichor_crds::{TalosMachine, TalosMachineStatus};
+
+/// Talos puts this into the error of an installer that has run, and so may have written to the disk.
+pub const INSTALLER_HAS_RUN: &str = "exit code";
+
+/// Release 0.4.0 has stored a failed installer only as these words in the message of `Ready`.
+const STORED_BY_0_4: &str = "The disk may not boot";
+
+const ERASE_FIRST: &str = "erase its disk with a rescue system, because Talos would use the configuration there and not install again. Then boot Talos";
+
+/// Returns the hold of a machine that answers, and reports an error of its installation.
+pub(crate) fn failing(facts: &Facts, settings: &Settings) -> Option<Hold> {
+    let seen = facts.running()?;
+    let text = match &seen.health.installation_error {
+        Some(why) => describe(facts, why, seen.health.etcd),
+        None => earlier_failure(&facts.machine, seen.boot_id.as_deref())?.to_owned(),
+    };
+    Some(Hold::time(INSTALLING, text, settings.watch))
+}
+
+/// Sets the condition `InstallerFailed`, because Talos's log forgets a failed installer. Only another boot shows that the disk works.
+pub(crate) fn show_failure(status: &mut TalosMachineStatus, facts: &Facts) {
+    let text = match &facts.reading {
+        Reading::Nothing | Reading::Failed(_) => {
+            earlier_failure(&facts.machine, None).map(str::to_owned)
+        }
+        Reading::Maintenance(_) => None,
+        Reading::Running(seen) => match &seen.health.installation_error {
+            Some(why) if why.contains(INSTALLER_HAS_RUN) => {
+                Some(describe(facts, why, seen.health.etcd))
+            }
+            Some(_) | None => {
+                earlier_failure(&facts.machine, seen.boot_id.as_deref()).map(str::to_owned)
+            }
+        },
+    };
+    let value = text.as_deref().map(|text| (true, INSTALLING, text));
+    set_condition(status, facts, INSTALLER_FAILED, value);
+}
+
+fn earlier_failure<'a>(machine: &'a TalosMachine, boot_id: Option<&str>) -> Option<&'a str> {
+    let may_be_same_boot =
+        boot_id.is_none() || machine.status.as_ref()?.boot_id.as_deref() == boot_id;
+    let inherited = || ready(machine).filter(|ready| ready.message.contains(STORED_BY_0_4));
+    let failure = condition_of(machine, INSTALLER_FAILED).or_else(inherited)?;
+    may_be_same_boot.then_some(&failure.message)
+}
+
+fn describe(facts: &Facts, why: &str, etcd: Etcd) -> String {
+    format!(
+        "{}, and approve it again: {}",
+        describe_failed_installation(why, etcd),
+        approve_again(facts)
+    )
+}
+
+/// Returns an error of Talos, and the way back to maintenance mode.
+pub fn describe_failed_installation(why: &str, etcd: Etcd) -> String {
+    if !why.contains(INSTALLER_HAS_RUN) {
+        return format!(
+            "installation: {why}. Talos tries again. If the image or the disk is wrong, correct it, restart the machine"
+        );
+    }
+    // Talos joins etcd by itself, so it may have done that when somebody reads this.
+    let leave = match etcd {
+        Etcd::NotRead => "",
+        Etcd::Starting | Etcd::Absent | Etcd::Learner | Etcd::Member | Etcd::Unhealthy => {
+            "If the machine has joined the etcd of other control planes, first run talosctl etcd leave on it. "
+        }
+    };
+    format!(
+        "installation: {why}. The disk may not boot, even if Talos goes on from its boot medium. {leave}Unless another attempt succeeds, fix the \
+         cause that the console shows, and {ERASE_FIRST}"
+    )
+}
+
+/// Says what to do about a silent machine that was never seen to run. With contract v1.14, Talos installs at stage `booting`.
+pub(crate) fn not_returned(facts: &Facts, settings: &Settings) -> Option<String> {
+    let stage = facts.machine.status.as_ref()?.stage.as_deref();
+    (is_new(&facts.machine) && stage != Some("running")).then(|| {
+        format!(
+            "the machine does not answer, and has not finished its first installation within {}. If its console shows a failed installer or \
+             a boot that hangs, {ERASE_FIRST}, and approve it again: {}. If it runs at another address, correct spec.endpoint",
+            in_words(settings.overdue),
+            approve_again(facts)
+        )
+    })
+}
+
+/// Says what to do about a machine that is in maintenance mode on a later boot than that of its first configuration.
+pub(crate) fn returned_unconfigured(facts: &Facts) -> Option<&'static str> {
+    let recorded_boot = facts.machine.status.as_ref()?.boot_id.as_deref();
+    let has_rebooted = !facts.waiting()?.is_boot(recorded_boot);
+    (is_new(&facts.machine) && has_rebooted).then_some(
+        "the machine has got its configuration, and is back in maintenance mode without joining its cluster. Unless it was restarted or reset, \
+         its installation has failed: check that it can pull its installer image, and that its disk works",
+    )
+}
+
+fn approve_again(facts: &Facts) -> String {
+    approve(&facts.machine, !facts.control_planes.is_empty())
+}

@@ -1,0 +1,255 @@
+//! Builds the status of a TalosMachine, and its Events.
+
+pub(super) mod report;
+
+use crate::Notice;
+use crate::cluster::database;
+use crate::config::image::{self, Upgrade};
+use crate::machines::change::{settings, tries};
+use crate::machines::facts::Trial;
+use crate::machines::facts::comparison::Upkeep;
+use crate::machines::facts::identity::is_same;
+use crate::machines::facts::pod_network::{awaits_pod_network, note_pod_network};
+use crate::machines::facts::{Facts, Reading, configures_machines};
+use crate::machines::health::api_server::{record_answers, with_unchecked};
+use crate::machines::health::readiness::{NO_POD_NETWORK, show_health, show_leader};
+use crate::machines::hold::{Hold, set_condition, set_ready};
+use crate::machines::joining::installation::show_failure;
+use crate::machines::rules::pending;
+use crate::node::address::record_address;
+use crate::node::membership::{MAINTENANCE, ready};
+use crate::support::status::set_progress;
+use crate::support::text::field;
+use crate::support::version::Minor;
+use ichor_crds::conditions::{
+    AWAITING_POD_NETWORK, PAUSED, READY, RECONCILING, STALLED, VERSIONS_DIFFER,
+};
+use ichor_crds::conditions::{cluster as cluster_reason, machine as reason};
+use ichor_crds::{TalosCluster, TalosMachine, TalosMachineStatus};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::jiff::Timestamp;
+
+/// The message of a ready machine in a cluster that Ichor has neither created nor adopted.
+pub const ONLY_WATCHED: &str =
+    "the machine runs its own configuration, which Ichor does not change";
+
+/// Builds the status of a machine from its reading and its `hold`. Without a hold, it is ready. `runs` says whether it is running as part of its
+/// cluster.
+pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMachineStatus {
+    let machine = &facts.machine;
+    let mut status = machine.status.clone().unwrap_or_default();
+    // An edit of `spec.endpoint` overrides the observed address (record 0086), so lists must no longer show it.
+    if status.observed_endpoint_for != machine.spec.endpoint {
+        (status.observed_endpoint, status.observed_endpoint_for) = (None, None);
+    }
+    if let Some(configuration) = facts.rendered() {
+        status.config_hash = Some(configuration.hash().to_owned());
+    }
+    // If the machine differs from it later, it has drifted.
+    if let Some(configuration) = facts.upkeep.as_ref().and_then(Upkeep::converged) {
+        status.applied_hash = Some(configuration.hash().to_owned());
+    }
+    if tries::is_given_up(facts) {
+        status.network_try = None;
+    }
+    status.awaiting_acceptance = hold.map(|hold| hold.awaits.clone()).unwrap_or_default();
+    // Ignore readings that came from a different machine.
+    if facts.identity().is_some_and(|seen| is_same(machine, seen)) {
+        let had_joined = status.node_name.is_some();
+        add_reading(&mut status, &facts.reading, runs);
+        if !had_joined && status.node_name.is_some() {
+            status.joined_at = Some(Time(facts.now));
+        }
+        show_image(&mut status, facts);
+        if let Some(record) = settings::record(facts) {
+            status.settings = Some(Box::new(record));
+        }
+        if let Some(address) = facts.moved_to {
+            record_address(&mut status, machine, address);
+        }
+    }
+    record_answers(&mut status, facts);
+    let (reason, text) = match (hold, unproven(facts), &facts.upkeep) {
+        (Some(hold), ..) => (hold.reason, hold.message.clone()),
+        (None, Some(changed), _) => (changed.reason.as_str(), changed.message.clone()),
+        (None, None, Some(_)) => {
+            let text = "the machine runs the rendered configuration";
+            (reason::CONVERGED, with_unchecked(text, facts))
+        }
+        (None, None, None) if facts.cluster.as_ref().is_ok_and(configures_machines) => {
+            let text = "the machine runs, and its configuration is compared next";
+            (reason::APPLIED, with_unchecked(text, facts))
+        }
+        (None, None, None) => (reason::APPLIED, with_unchecked(ONLY_WATCHED, facts)),
+    };
+    let is_ready = hold.is_none();
+    let lacks_cni = is_ready && awaits_pod_network(facts);
+    let text = if lacks_cni { NO_POD_NETWORK } else { &text };
+    // The time of a wait, which alerts measure, starts again when the window opens.
+    let was_scheduled = ready(machine).is_some_and(|it| it.reason == reason::OUTSIDE_WINDOW);
+    if was_scheduled && reason != reason::OUTSIDE_WINDOW {
+        status.conditions.retain(|it| it.type_ != RECONCILING);
+    }
+    set_ready(&mut status, machine, is_ready, reason, text, facts.now);
+    show_health(&mut status, facts);
+    show_pause(&mut status, facts);
+    show_failure(&mut status, facts);
+    show_leader(&mut status, facts, runs);
+    let awaited = lacks_cni.then_some((true, AWAITING_POD_NETWORK, NO_POD_NETWORK));
+    set_condition(&mut status, facts, AWAITING_POD_NETWORK, awaited);
+    status
+}
+
+/// Returns the complete status of a machine that discovery has just registered, so that the reconciler has nothing to add. `has_control_plane`
+/// says whether its cluster has an approved control plane.
+pub fn first_status(
+    machine: &TalosMachine,
+    has_control_plane: bool,
+    now: Timestamp,
+) -> TalosMachineStatus {
+    let mut status = machine.status.clone().unwrap_or_default();
+    let hold = pending(machine, has_control_plane);
+    set_ready(&mut status, machine, false, hold.reason, &hold.message, now);
+    set_progress(&mut status.conditions, hold.needs_person, now);
+    status
+}
+
+/// Returns the condition `Ready` of a machine that was just changed. It stays until the change has passed its trial.
+fn unproven(facts: &Facts) -> Option<&Condition> {
+    let changed = ready(&facts.machine).filter(|ready| ready.status == "True");
+    changed.filter(|_| matches!(facts.trial, Trial::Watched(_)))
+}
+
+/// Sets or removes the condition `Paused`.
+fn show_pause(status: &mut TalosMachineStatus, facts: &Facts) {
+    let why = facts.paused();
+    // The cluster may just be temporarily unavailable.
+    if why.is_some() || facts.cluster.is_ok() {
+        let value = why.as_deref().map(|why| (true, reason::PAUSED, why));
+        set_condition(status, facts, PAUSED, value);
+    }
+}
+
+/// Updates the record of images, and sets or removes the condition `VersionsDiffer`, which means that the machine's image differs from the specs.
+/// If this is unknown, both are left unchanged.
+fn show_image(status: &mut TalosMachineStatus, facts: &Facts) {
+    let machine = &facts.machine;
+    let text = match (&facts.reading, &facts.cluster) {
+        (Reading::Running(seen), Ok(cluster))
+            if let Some(configuration) = &seen.configuration
+                && seen.image.is_some() =>
+        {
+            let mut updated = machine.clone();
+            updated.status = Some(status.clone());
+            image::update_record(&mut updated, &cluster.spec, &configuration.install);
+            status.image_record = updated
+                .status
+                .as_ref()
+                .and_then(|it| it.image_record.clone());
+            other_image(&updated, cluster)
+        }
+        (Reading::Maintenance(_), _) => None,
+        _ => return,
+    };
+    let value = text
+        .as_deref()
+        .map(|text| (true, cluster_reason::VERSIONS_DIFFER, text));
+    set_condition(status, facts, VERSIONS_DIFFER, value);
+}
+
+fn other_image(machine: &TalosMachine, cluster: &TalosCluster) -> Option<String> {
+    if !configures_machines(cluster) && cluster.spec.upgrade_policy.is_none() {
+        return None;
+    }
+    let status = machine.status.as_ref()?;
+    let (version, runs) = (
+        status.talos_version.as_ref()?,
+        status.running_image.as_ref()?,
+    );
+    match Upgrade::new(version, None, machine, &cluster.spec) {
+        Ok(upgrade) => upgrade.difference(runs),
+        Err(why) => Some(why),
+    }
+}
+
+fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
+    match reading {
+        Reading::Maintenance(seen) => {
+            status.stage = Some(MAINTENANCE.to_owned());
+            status.talos_version = field(&seen.talos_version, 64);
+            status.maintenance_fingerprint = Some(seen.fingerprint.clone());
+            // A person confirms a disk together with the fingerprint, so both are from the same reading.
+            status.hardware = Some(seen.hardware.clone());
+            status.kubernetes_version = None;
+            status.keys_hash = None;
+            status.settings = None;
+            status.cluster_settings.clear();
+            status.virtual_addresses.clear();
+            status.etcd = None;
+            status.pod_network_seen = None;
+            status.ignores_roles = None;
+            status.running_image = None;
+            status.has_etcd_partition = None;
+            status.image_record = None;
+            status.installation = None;
+            status.network_try = None;
+        }
+        Reading::Running(seen) => {
+            status.running_image.clone_from(&seen.image);
+            status.has_etcd_partition = seen.has_etcd_partition;
+            status.stage.clone_from(&seen.stage);
+            // An unread boot ID must not look like another boot.
+            status.boot_id = seen.boot_id.clone().or(status.boot_id.take());
+            status.talos_version.clone_from(&seen.talos_version);
+            if let Some(configuration) = &seen.configuration {
+                if let Some(version) = &configuration.kubernetes_version {
+                    status.kubernetes_version = Some(version.clone());
+                }
+                status.keys_hash.clone_from(&configuration.keys);
+                let version = seen.talos_version.as_deref().and_then(Minor::of);
+                let is_optional = version.is_some_and(|it| it < Minor::new(1, 12));
+                status.ignores_roles = (configuration.lacks_rbac && is_optional).then_some(true);
+                let settings = seen.control_plane().cloned().unwrap_or_default();
+                status.cluster_settings = settings.cluster_settings;
+                let exact = seen.health.database.as_deref();
+                let round = |it| database::round(it, settings.etcd_quota, status.etcd.as_deref());
+                status.etcd = exact.map(round).map(Box::new);
+                // Talos may revert a try, but the cluster would remember its VIP.
+                if status.network_try.is_none() {
+                    status.virtual_addresses = settings.virtual_addresses;
+                }
+                // After a restore, this marks the machine as configured. It is no record that Ichor may change it [accept-risky-changes].
+                let applied = &mut status.applied_hash;
+                applied.get_or_insert_with(|| configuration.hash.clone());
+            }
+            if runs {
+                status.node_name.clone_from(&seen.node_name);
+                note_pod_network(status, &seen.health.node);
+            }
+        }
+        Reading::Nothing | Reading::Failed(_) => {}
+    }
+}
+
+/// Returns an Event if the reason of the condition `Ready` changed. After `Applied` and `DriftCorrected`, `Converged` is nothing new.
+pub fn notices(old: Option<&TalosMachineStatus>, new: &TalosMachineStatus) -> Vec<Notice> {
+    let before = old.and_then(|old| find(old, READY));
+    let ready = find(new, READY);
+    let is_new = |ready: &&Condition| {
+        before.is_none_or(|before| {
+            let was_ready = before.status == "True" && ready.reason == reason::CONVERGED;
+            before.reason != ready.reason && !was_ready
+        })
+    };
+    let ready = ready.filter(is_new);
+    let notice = ready.map(|ready| Notice {
+        warning: find(new, STALLED).is_some() && ready.reason != reason::AWAITING_APPROVAL,
+        reason: ready.reason.clone(),
+        note: ready.message.clone(),
+    });
+    notice.into_iter().collect()
+}
+
+fn find<'a>(status: &'a TalosMachineStatus, kind: &str) -> Option<&'a Condition> {
+    status.conditions.iter().find(|one| one.type_ == kind)
+}

@@ -1,0 +1,102 @@
+//! The status updates for a machine and its cluster.
+
+use crate::Next;
+use crate::machines::change::{ChangeState, gate, reboot, record, verdict};
+use crate::machines::facts::Facts;
+use crate::machines::facts::Trial;
+use crate::machines::health::{api_server, readiness};
+use crate::machines::hold::Hold;
+use crate::machines::joining::bootstrap;
+use crate::machines::{Settings, status};
+use ichor_crds::conditions::{STALLED, machine as reason};
+use ichor_crds::{TalosClusterStatus, TalosMachineStatus};
+use std::time::Duration;
+
+/// The statuses to write, and when to reconcile the machine again.
+#[derive(Clone, Debug)]
+pub struct Report {
+    /// The status of the machine.
+    pub status: TalosMachineStatus,
+    /// The status of its cluster, if the machine shows something new about etcd.
+    pub cluster: Option<TalosClusterStatus>,
+    /// Whether the request for another Bootstrap is removed from the cluster, because it has no effect.
+    pub removes_retry: bool,
+    /// Whether only a person can make the machine ready.
+    pub needs_person: bool,
+    /// Whether the machine runs as part of its cluster, and is not rebooting.
+    pub is_settled: bool,
+    /// When the machine is reconciled again.
+    pub next: Next,
+}
+
+impl Report {
+    /// Writes a status whose condition `Ready` stays as it is until the machine is read again.
+    pub(crate) fn unread(mut status: TalosMachineStatus, again: Duration) -> Self {
+        reboot::postpone(&mut status);
+        let mut conditions = status.conditions.iter();
+        Self {
+            needs_person: conditions.any(|one| one.type_ == STALLED),
+            status,
+            cluster: None,
+            removes_retry: false,
+            is_settled: false,
+            next: Next::After(again),
+        }
+    }
+}
+
+/// The reasons of changes that may wait for days. Their messages also name a fault of the machine.
+pub const LONG_WAITS: [&str; 8] = [
+    reason::AWAITING_ACCEPTANCE,
+    reason::CHANGE_UNDONE,
+    reason::HEALTH_CHECK_FAILED,
+    reason::INSTALL_TIME_ONLY_CHANGE,
+    reason::NODE_DRIFTED,
+    reason::OUTSIDE_WINDOW,
+    reason::PAUSED,
+    reason::REBOOT_REQUIRED,
+];
+
+/// Builds the report for a machine. Without a `hold`, it is ready if it is healthy. `runs` says whether it runs as part of its cluster.
+pub(crate) fn report(
+    facts: &Facts,
+    hold: Option<&Hold>,
+    runs: bool,
+    settings: &Settings,
+) -> Report {
+    let unhealthy = readiness::unhealthy(facts, settings);
+    let hold = match (hold.cloned(), unhealthy) {
+        // A change may wait for days, and must not hide a fault meanwhile.
+        (Some(hold), Some(fault)) if runs && LONG_WAITS.contains(&hold.reason) => Some(Hold {
+            message: format!(
+                "the machine is not healthy: {}. Besides, {}",
+                fault.message, hold.message
+            ),
+            ..hold
+        }),
+        (hold, unhealthy) => hold.or(unhealthy),
+    };
+    let hold = hold.map(|hold| api_server::offer_acceptance(hold, facts, settings));
+    let hold = hold.as_ref();
+    let mut status = status::report(facts, hold, runs);
+    reboot::note_progress(&mut status, facts, settings);
+    let state = verdict::judge(facts, settings);
+    record::show(&mut status, facts, state);
+    gate::show_boot(&mut status, facts, state);
+    // A converged machine is read again, "so an unreachable node ends up Ready=False" (record 0086).
+    let again = match facts.trial {
+        Trial::Watched(again) => again,
+        _ if facts.is_with_reboot_policy() => settings.watch,
+        // A change that came with a boot has no trial.
+        _ if state == ChangeState::Settling || state.is_judged() => settings.settle,
+        Trial::Passed | Trial::Failed => settings.probe,
+    };
+    Report {
+        status,
+        cluster: bootstrap::report(facts, settings),
+        removes_retry: bootstrap::is_retry_void(facts, runs, settings),
+        needs_person: hold.is_some_and(|hold| hold.needs_person),
+        is_settled: runs && !reboot::is_rebooting(facts, settings),
+        next: hold.map_or(Next::After(again), |hold| hold.next),
+    }
+}

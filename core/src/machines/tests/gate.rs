@@ -1,0 +1,244 @@
+//! Tests the cases of the gate that the simulation does not have [one-gate].
+
+use super::undone::{changed, sent, undone};
+use super::upkeep::{ENV, SYSCTL, joined, member, objects, outcome, spec, update};
+use super::*;
+use crate::config::configuration::hash;
+use crate::config::content::Content;
+use crate::config::sections::fingerprint;
+use crate::machines::change::gate::of_boot;
+use crate::machines::change::{ChangeState, Failure, Release};
+use crate::node::health::Node;
+use ichor_machineconfig::Config;
+
+const OTHER_SYSCTL: &str = "machine: {sysctls: {vm.y: \"1\"}}";
+
+pub(super) fn judged(mut facts: Facts) -> TalosMachine {
+    facts.machine.status = Some(reported(&facts).status);
+    facts.machine
+}
+
+fn render(patch: &str) -> Rendered {
+    objects(&joined("worker"), patch)
+        .render_first(&secrets())
+        .expect("a render")
+}
+
+fn silent(machine: TalosMachine, wanted: Option<&str>) -> Facts {
+    Facts {
+        configuration: None,
+        uncompared: wanted.map(render),
+        trial: Trial::Failed,
+        ..facts(machine, Reading::Failed(failure(Cause::Unreachable)))
+    }
+}
+
+fn sick(machine: TalosMachine, runs: &str, wanted: &str) -> Facts {
+    let mut facts = member(machine, runs, wanted);
+    running(&mut facts).health.node = Node::NotReady(None);
+    facts.trial = Trial::Failed;
+    facts
+}
+
+/// A worker that has not answered since it got a patch.
+pub(super) fn lost(patch: &str) -> TalosMachine {
+    judged(silent(changed(patch), None))
+}
+
+pub(super) fn is_held(failed: &TalosMachine, runs: &str, wanted: &str) -> bool {
+    let mut facts = member(joined("worker"), runs, wanted);
+    facts.unsettled = vec![stored(failed.clone())];
+    outcome(&facts).1 == reason::CLUSTER_TRANSITIONING
+}
+
+#[test]
+fn a_machine_is_held_if_it_would_newly_get_any_part() {
+    let both = format!("{SYSCTL}\n---\n{OTHER_SYSCTL}");
+    for (what, failed, runs, wanted, want) in [
+        ("one of two parts", both.as_str(), "", SYSCTL, true),
+        (
+            "another setting of the section",
+            SYSCTL,
+            "",
+            OTHER_SYSCTL,
+            false,
+        ),
+        (
+            "another value",
+            SYSCTL,
+            "",
+            &SYSCTL.replace('1', "2"),
+            false,
+        ),
+        ("it has the part already", SYSCTL, SYSCTL, &both, false),
+        ("a revert", SYSCTL, SYSCTL, "", false),
+    ] {
+        assert_eq!(is_held(&lost(failed), runs, wanted), want, "{what}");
+    }
+}
+
+#[test]
+fn a_silent_machine_is_corrected_only_by_a_render_without_its_change() {
+    let holds = ChangeState::Failed(Failure::Lost);
+    for (wanted, want) in [
+        (None, holds),
+        (Some(SYSCTL), holds),
+        (Some(""), ChangeState::Released(Release::Corrected)),
+    ] {
+        assert_eq!(
+            ChangeState::of(&judged(silent(lost(SYSCTL), wanted))),
+            want,
+            "{wanted:?}"
+        );
+    }
+}
+
+#[test]
+fn the_hold_returns_with_the_patch() {
+    let corrected = judged(silent(lost(SYSCTL), Some("")));
+    for (wanted, want) in [(None, false), (Some(""), false), (Some(SYSCTL), true)] {
+        assert_eq!(
+            is_held(&judged(silent(corrected.clone(), wanted)), "", SYSCTL),
+            want,
+            "{wanted:?}"
+        );
+    }
+}
+
+#[test]
+fn a_request_delays_no_verdict_on_a_trial() {
+    let mut facts = silent(changed(SYSCTL), None);
+    facts.is_awaited = true;
+    assert!(is_held(&judged(facts), "", SYSCTL));
+}
+
+#[test]
+fn an_edit_while_the_kubelet_restarts_becomes_part_of_the_change() {
+    let mut facts = sick(
+        changed(SYSCTL),
+        SYSCTL,
+        &format!("{SYSCTL}\n---\n{OTHER_SYSCTL}"),
+    );
+    facts.trial = Trial::Watched(SETTINGS.watch);
+    facts.machine.status = Some(sent(&facts).report.status);
+    assert!(is_held(
+        &judged(silent(facts.machine, None)),
+        "",
+        OTHER_SYSCTL
+    ));
+}
+
+#[test]
+fn a_repair_after_consent_stays_if_the_change_fails_on_another_machine() {
+    let mut held = member(joined("worker"), "", SYSCTL);
+    held.unsettled = vec![stored(lost(SYSCTL))];
+    let mut accepted = silent(lost(SYSCTL), None);
+    spec(&mut accepted).accept = vec![reported(&held).status.awaiting_acceptance[0].acceptance()];
+    let mut repaired = sick(judged(accepted), "", SYSCTL);
+    assert!(matches!(plan(&repaired), Plan::Apply(_)));
+    repaired.unsettled = held.unsettled;
+    assert!(matches!(plan(&repaired), Plan::Report(_)));
+}
+
+#[test]
+fn a_machine_that_stays_sick_holds_its_correction_but_never_its_revert() {
+    let label = "machine: {nodeLabels: {a: b}}";
+    for (wanted, want) in [
+        ("", false),
+        (label, false),
+        (&SYSCTL.replace('1', "2"), true),
+    ] {
+        let mut machine = lost(SYSCTL);
+        machine.status = Some(sent(&sick(machine.clone(), SYSCTL, wanted)).report.status);
+        assert_eq!(
+            is_held(&judged(sick(machine, wanted, wanted)), SYSCTL, wanted),
+            want,
+            "{wanted}"
+        );
+    }
+}
+
+#[test]
+fn an_older_fault_does_not_count_against_a_change() {
+    let mut facts = sick(judged(sick(joined("worker"), "", "")), "", SYSCTL);
+    facts.now += SETTINGS.overdue;
+    facts.machine.status = Some(sent(&facts).report.status);
+    assert!(!is_held(
+        &judged(sick(facts.machine, SYSCTL, SYSCTL)),
+        "",
+        SYSCTL
+    ));
+}
+
+#[test]
+fn a_wipe_does_not_end_a_hold() {
+    let mut wiped = facts(lost(SYSCTL), in_maintenance(1));
+    wiped.control_planes = vec![stored(judged(member(joined("controlplane"), "", "")))];
+    assert!(
+        matches!(plan(&wiped), Plan::Configure(_)),
+        "without the patch"
+    );
+    wiped.configuration = Some(Ok(render(SYSCTL)));
+    let machine = judged(wiped.clone());
+    assert!(is_held(&machine, "", SYSCTL));
+    spec(&mut wiped).accept =
+        vec![machine.status.expect("a status").awaiting_acceptance[0].acceptance()];
+    assert!(matches!(plan(&wiped), Plan::Configure(_)), "with consent");
+}
+
+#[test]
+fn a_reboot_stays_unsafe_after_a_revert_until_the_staged_configuration_is_replaced() {
+    let mut facts = member(changed(ENV), "", ENV);
+    assert!(of_boot(&facts.machine, []).is_none());
+    assert!(of_boot(&facts.machine, [&undone(ENV)]).is_some());
+    facts.unsettled = vec![stored(undone(ENV))];
+    let mut reverted = member(judged(facts), "", "");
+    spec(&mut reverted).paused = Some(true);
+    for _ in 0..2 {
+        reverted.machine = judged(reverted.clone());
+        assert!(of_boot(&reverted.machine, []).is_some());
+    }
+    spec(&mut reverted).paused = None;
+    reverted.machine.status = Some(sent(&reverted).report.status);
+    assert!(of_boot(&reverted.machine, []).is_none());
+}
+
+#[test]
+fn an_old_record_and_a_large_change_stand_for_their_sections() {
+    let mut old = changed(SYSCTL);
+    let record = old
+        .status
+        .get_or_insert_default()
+        .unproven_change
+        .get_or_insert_default();
+    record.parts = vec!["machine.sysctls".to_owned()];
+    record.hash = Some(fingerprint(
+        &Config::parse(render(SYSCTL).text()).expect("a configuration"),
+        &record.parts,
+    ));
+    let sysctls: serde_json::Map<_, _> = (0..200)
+        .map(|number| (format!("vm.x{number}"), json!("1")))
+        .collect();
+    let large = json!({"machine": {"sysctls": sysctls}}).to_string();
+    assert!(matches!(
+        Content::Parts(Vec::new()).followed_by(&update(&old, "", &large)),
+        Content::Sections { .. }
+    ));
+    for (machine, patch) in [(old, SYSCTL), (changed(&large), &large)] {
+        let failed = judged(silent(machine, Some(patch)));
+        assert!(is_held(&failed, "", OTHER_SYSCTL) && !is_held(&failed, "", ENV));
+        assert!(!is_held(&judged(silent(failed, Some(""))), patch, ""));
+    }
+}
+
+#[test]
+fn a_trial_without_a_record_keeps_holding_its_change() {
+    let mut old = joined("worker");
+    let id = hash(r#"objects [("machine.sysctls.vm.x", Some("1"))]"#);
+    old.status
+        .get_or_insert_default()
+        .trial
+        .get_or_insert_default()
+        .change = Some(id);
+    assert!(is_held(&old, "", SYSCTL) && !is_held(&old, "", OTHER_SYSCTL));
+}

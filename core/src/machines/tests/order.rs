@@ -1,0 +1,75 @@
+//! Tests which machine gets a change first [order-by-harm].
+
+use super::undone::sent;
+use super::upkeep::{SYSCTL, joined, member, upkeep};
+use super::*;
+use crate::node::health::Node;
+
+/// Returns a machine that is described by these words, and its turn for a patch.
+fn asking(words: &str) -> (TalosMachine, Turn) {
+    let role = if words.contains("worker") {
+        "worker"
+    } else {
+        "controlplane"
+    };
+    let mut facts = if words.contains("reverted") {
+        Facts {
+            unsettled: vec![stored(gate::lost(SYSCTL))],
+            ..member(joined(role), SYSCTL, "")
+        }
+    } else {
+        member(joined(role), "", SYSCTL)
+    };
+    upkeep(&mut facts).holds_endpoint = words.contains("holder");
+    if words.contains("sick") {
+        running(&mut facts).health.node = Node::NotReady(None);
+    }
+    let plan = sent(&facts);
+    facts.machine.status = Some(plan.report.status);
+    (facts.machine, plan.turn.expect("a turn"))
+}
+
+#[test]
+fn a_healthy_worker_is_first_and_the_holder_of_the_endpoint_last() {
+    for (own, other, if_waiting, if_unknown) in [
+        ("control plane", "worker", true, true),
+        ("sick worker", "worker", true, true),
+        ("holder", "worker", true, true),
+        ("holder", "control plane", true, true),
+        ("holder", "holder", false, true),
+        ("control plane", "reverted worker", false, true),
+        ("worker", "worker", false, false),
+        ("control plane", "control plane", false, false),
+        ("control plane", "sick worker", false, false),
+        ("sick holder", "worker", false, false),
+        ("reverted holder", "reverted worker", false, false),
+    ] {
+        let (_, turn) = asking(own);
+        let (machine, others) = asking(other);
+        let intents = [Intent::Waits(&others), Intent::Unknown, Intent::Nothing];
+        let yields = intents.map(|intent| Rollout::default().yields(&turn, &machine, intent));
+        assert_eq!(yields, [if_waiting, if_unknown, false], "{own} and {other}");
+    }
+}
+
+#[test]
+fn the_holder_has_the_endpoint_or_a_vip_now() {
+    let mut facts = member(joined("controlplane"), "", SYSCTL);
+    let settings = running(&mut facts)
+        .configuration
+        .get_or_insert_default()
+        .control_plane
+        .get_or_insert_default();
+    settings.virtual_addresses = vec!["10.5.0.100".to_owned()];
+    for (address, want) in [
+        ("10.5.0.1", true),
+        ("10.5.0.100", true),
+        ("10.5.0.2", false),
+    ] {
+        assert_eq!(
+            holds_endpoint(&facts, &[address.parse().expect("an address")]),
+            want,
+            "{address}"
+        );
+    }
+}

@@ -1,0 +1,131 @@
+//! Runs the decisions about changes on a model of a cluster, with real renders [one-gate].
+//!
+//! `world` has the machines, and knows by itself which change has broken which one. `controller` and `operations` call the decisions as the
+//! reconcilers do. `ICHOR_SEEDS=0..10000` selects other schedules than the usual ones.
+
+mod controller;
+mod operations;
+mod patches;
+mod world;
+
+use patches::{Setting, Value};
+use world::{Event, World};
+
+const SEEDS: std::ops::Range<u64> = 0..20;
+/// Rounds after which every time limit has passed.
+const LONG: usize = 14;
+
+#[test]
+fn a_failed_change_stays_and_a_correction_gets_through() {
+    let seeds = std::env::var("ICHOR_SEEDS").map_or(SEEDS, |text| {
+        let (first, end) = text.split_once("..").expect("a range");
+        first.parse().expect("a number")..end.parse().expect("a number")
+    });
+    let has_failed = |seed: &u64| std::panic::catch_unwind(|| play(*seed)).is_err();
+    assert_eq!(seeds.filter(has_failed).collect::<Vec<_>>(), [0; 0]);
+}
+
+fn play(seed: u64) {
+    let mut world = World::new(seed);
+    world.has_faults = true;
+    world.happen(Event::Rolling(seed.is_multiple_of(2)));
+    for _ in 0..10 {
+        let event = world.any_event();
+        world.happen(event);
+        let rounds = [0, 1, 1, 3, 5, LONG][world.random.below(6)];
+        world.run(rounds);
+    }
+    world.has_faults = false;
+    world.run(5);
+    world.check_explained();
+    world.correct_everything();
+}
+
+/// Returns a cluster in which a bad value has broken one machine, long ago.
+fn broken_by(setting: Setting, value: Value) -> World {
+    let mut world = World::new(0);
+    world.happen(Event::Rolling(true));
+    world.happen(Event::Edit(setting, value));
+    world.run(LONG);
+    assert_eq!(world.broken().len(), 1);
+    world
+}
+
+#[test]
+fn a_pause_another_patch_and_a_new_machine_do_not_spread_a_failed_change() {
+    let mut world = broken_by(Setting::Sysctl, Value::Kills);
+    for event in [
+        Event::Pause(true),
+        Event::Pause(false),
+        Event::Edit(Setting::Label, Value::Good),
+        Event::Restart,
+        Event::AddMachine,
+        Event::Edit(Setting::Env, Value::Good),
+    ] {
+        world.happen(event);
+        world.run(3);
+    }
+    assert_eq!(world.broken().len(), 1);
+    world.correct_everything();
+}
+
+#[test]
+fn an_upgrade_does_not_boot_into_a_change_that_was_repaired_by_hand() {
+    let mut world = World::new(0);
+    for event in [
+        Event::Edit(Setting::Env, Value::Sickens),
+        Event::Reboot(0),
+        Event::Repair,
+        Event::Upgrade,
+    ] {
+        world.happen(event);
+        world.run(LONG);
+    }
+    assert_eq!(world.broken(), [0; 0]);
+    world.correct_everything();
+}
+
+#[test]
+fn a_label_is_no_correction_for_the_reboot_policy() {
+    let mut world = World::new(0);
+    world.only_workers = true;
+    for event in [
+        Event::Rolling(true),
+        Event::Edit(Setting::Env, Value::Kills),
+        Event::Edit(Setting::Label, Value::Good),
+    ] {
+        world.happen(event);
+        world.run(LONG);
+    }
+    assert_eq!(world.broken().len(), 1);
+    world.correct_everything();
+}
+
+#[test]
+fn an_unread_boot_id_undoes_nothing() {
+    let mut world = World::new(0);
+    for event in [Event::Edit(Setting::Env, Value::Good), Event::HideBoot(3)] {
+        world.happen(event);
+        world.run(2);
+    }
+    world.correct_everything();
+}
+
+#[test]
+fn an_added_setting_repairs_a_machine_and_ends_the_hold() {
+    for setting in [Setting::Sysctl, Setting::Env, Setting::Name] {
+        let mut world = broken_by(setting, Value::Sickens);
+        world.happen(Event::Edit(Setting::Remedy, Value::Good));
+        world.converge();
+    }
+}
+
+#[test]
+fn consent_or_a_removal_lets_a_change_reach_one_more_machine() {
+    for (event, broken) in [(Event::Accept, 2), (Event::Remove, 1)] {
+        let mut world = broken_by(Setting::Sysctl, Value::Kills);
+        world.happen(event);
+        world.run(LONG);
+        assert_eq!(world.broken().len(), broken, "{event:?}");
+    }
+}

@@ -1,0 +1,186 @@
+//! Runs the reboot policy and an upgrade in the simulation.
+
+use super::world::World;
+use crate::Parsed;
+use crate::cluster::etcd::Etcd;
+use crate::node::calls::{Answer, Cause, EtcdAnswer, Order};
+use crate::operations::preflight::{self, Hold, Readings, needs_preflight};
+use crate::operations::reboot_policy::{self, is_policy_reboot};
+use crate::operations::steps::tests::{Fake, decided, succeeded};
+use crate::operations::steps::{Halt, Progress, Task};
+use crate::operations::{
+    self, Entry, OperationFacts, Plan, Procedure, Report, RequestPlan, Settings, Turn, acting,
+    is_over,
+};
+use ichor_crds::conditions::machine::CLUSTER_TRANSITIONING;
+use ichor_crds::{EtcdMemberView, MachineOperationPhase, TalosOperation};
+use kube::ResourceExt as _;
+use serde_json::json;
+use std::time::Duration;
+
+const LIMITS: Settings = Settings {
+    overdue: Duration::from_mins(3),
+    ..operations::tests::SETTINGS
+};
+/// The versions of Talos before and after the upgrade. The first one installs and reboots in one call.
+const VERSIONS: [&str; 2] = ["v1.12.9", "v1.13.9"];
+
+impl World {
+    pub fn start_upgrade(&mut self) {
+        if self.operations.iter().all(is_policy_reboot) {
+            let block = json!({"version": VERSIONS[1], "image": "installer"});
+            let spec = json!({"clusterRef": {"name": "prod"}, "kind": "talosUpgrade", "talosUpgrade": block});
+            let spec = serde_json::from_value(spec).expect("a spec");
+            self.operations.push(TalosOperation::new("upgrade", spec));
+        }
+    }
+
+    pub fn open_operations(&self) -> Vec<Parsed<TalosOperation>> {
+        let open = self
+            .operations
+            .iter()
+            .filter(|operation| !is_over(operation));
+        open.cloned().map(Parsed::from).collect()
+    }
+
+    pub fn request(&self, index: usize) -> Option<String> {
+        acting::request(&self.machines[index].object, [], &self.open_operations())
+    }
+
+    /// Reconciles the cluster, and each operation unless another one has the lock.
+    pub fn operate(&mut self) {
+        let machines: Vec<_> = self.objects().collect();
+        let decision =
+            reboot_policy::decide(&self.cluster, &machines, &Vec::from_iter(&self.operations));
+        self.cluster.status.get_or_insert_default().automatic_reboot = decision.record;
+        self.operations.extend(decision.start);
+        for at in 0..self.operations.len() {
+            let holder = self.operations.iter().position(is_working);
+            if !is_over(&self.operations[at]) && holder.is_none_or(|holder| holder == at) {
+                self.advance(at);
+            }
+        }
+    }
+
+    fn advance(&mut self, at: usize) {
+        let facts = OperationFacts {
+            now: self.now(),
+            operation: self.operations[at].clone(),
+            cluster: Some(self.cluster.clone()),
+            machines: self.objects().cloned().collect(),
+            own_node: None,
+            is_own_cluster: false,
+            known: Duration::MAX,
+            leads_since: operations::tests::at(0),
+            superseded_by: None,
+        };
+        let turn = match operations::entry(&facts) {
+            Entry::Continue => operations::next(&facts, &LIMITS),
+            Entry::Stop(report) => Turn::Report(Box::new(report)),
+            Entry::Retry(_) | Entry::RemoveRetry => panic!("nobody resumes an operation"),
+        };
+        let plan = match turn {
+            Turn::Report(report) => Plan::Report(report),
+            Turn::Start(tasks) | Turn::Continue(tasks) => {
+                if let Some(report) = self.preflight(&facts, &tasks) {
+                    Plan::Report(Box::new(report))
+                } else {
+                    let progress = tasks.iter().map(|task| self.step(task)).collect();
+                    operations::conclude(&facts, progress, &LIMITS)
+                }
+            }
+        };
+        match plan {
+            Plan::Report(report) => {
+                self.operations[at].status = report.status.or(facts.operation.status)
+            }
+            Plan::Request(plan) => self.call(at, *plan),
+        }
+    }
+
+    fn preflight(&self, snapshot: &OperationFacts, tasks: &[Task]) -> Option<Report> {
+        let tasks: Vec<_> = tasks
+            .iter()
+            .filter(|task| needs_preflight(task))
+            .cloned()
+            .collect();
+        let facts = preflight::Facts {
+            operation: &snapshot.operation,
+            cluster: &self.cluster,
+            machines: &snapshot.machines,
+            plan: &Procedure::of_tasks(&self.cluster, &tasks),
+            now: snapshot.now,
+        };
+        let mut findings = preflight::findings(&facts, &Readings::default());
+        // The model has no Kubernetes.
+        findings.retain(|finding| finding.hold != Hold::UntilRead);
+        preflight::hold(snapshot, &findings, &LIMITS)
+    }
+
+    fn step(&self, task: &Task) -> Progress<usize> {
+        let mut machines = self.machines.iter();
+        let index = machines.position(|machine| machine.object.name_any() == task.entry.name);
+        let index = index.expect("a machine");
+        let machine = &self.machines[index];
+        // The reboot policy reads the objects again before its call.
+        let is_before_call = task.entry.step.as_deref() == Some("rebooting")
+            && task.entry.recorded_request.is_none();
+        if task.terms.staged.is_some() && is_before_call && machine.saved != self.wanted(index) {
+            return task.halted(Halt::wait(CLUSTER_TRANSITIONING, "not wanted"));
+        }
+        let member = |member: usize| EtcdMemberView {
+            id: member.to_string(),
+            healthy: !self.machines[member].runs.kill(),
+            ..EtcdMemberView::default()
+        };
+        let mut fake = Fake {
+            etcd: (index < 3).then(|| Etcd {
+                answer: EtcdAnswer::Answers,
+                own: Some(index.to_string()),
+                members: (0..3).map(member).collect(),
+                ..Etcd::default()
+            }),
+            problem: machine
+                .runs
+                .harm()
+                .then(|| "the Node is not ready".to_owned()),
+            silent_for: task.waited,
+            ..Fake::on_boot(&machine.boot.to_string(), index)
+        };
+        fake.report.is_control_plane = index < 3;
+        VERSIONS[usize::from(machine.is_upgraded)].clone_into(&mut fake.report.version);
+        if machine.runs.kill() || !machine.is_installed {
+            fake = fake.failing(Cause::Unreachable);
+        }
+        succeeded(task, decided(task, &fake))
+    }
+
+    fn call(&mut self, at: usize, plan: RequestPlan<usize>) {
+        self.operations[at].status = Some(plan.status().clone());
+        let recorded = self.operations[at].clone();
+        let mut answers = Vec::new();
+        for (name, order) in plan.recorded(&recorded).expect("the record") {
+            let (index, way) = match order.into_order() {
+                Order::Power(index, _) => (index, "policy"),
+                Order::Install { fresh, .. } => (fresh, "upgrade"),
+                other => panic!("{other:?}"),
+            };
+            self.check_spread(index, self.machines[index].saved, way);
+            self.machines[index].is_upgraded |= way == "upgrade";
+            self.boot(index, way == "policy");
+            answers.push((name, Answer::Accepted));
+        }
+        self.operations[at].status =
+            operations::answered(&recorded, &recorded, &answers, self.now());
+    }
+}
+
+fn is_working(operation: &TalosOperation) -> bool {
+    let status = operation
+        .status
+        .iter()
+        .filter(|status| status.failure_reason.is_none());
+    let mut entries = status.flat_map(|status| &status.machines);
+    entries.any(|entry| entry.phase == MachineOperationPhase::InProgress)
+        && !preflight::is_held(operation)
+}

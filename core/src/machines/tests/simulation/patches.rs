@@ -1,0 +1,92 @@
+//! The patches of the simulation, what they do to a machine, and their renders.
+
+use crate::config::configuration::tests::secrets;
+use crate::config::configuration::{Objects, Rendered, Update};
+use crate::machines::tests::upkeep::{between, joined, objects};
+use serde_json::json;
+use std::cell::RefCell;
+use std::collections::HashMap;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Setting {
+    Sysctl,
+    /// It needs a reboot.
+    Env,
+    /// An item of a list.
+    Name,
+    Label,
+    /// It cures a machine that another setting sickens.
+    Remedy,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum Value {
+    #[default]
+    Absent,
+    Good,
+    /// The Node is not ready.
+    Sickens,
+    /// The machine does not answer.
+    Kills,
+}
+
+/// The value of each setting.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Patches(pub [Value; 5]);
+
+type Role = &'static str;
+
+thread_local! {
+    static FIRST: RefCell<HashMap<(Role, Patches), Rendered>> = RefCell::default();
+    static UPDATES: RefCell<HashMap<(Role, Patches, Patches), Update>> = RefCell::default();
+}
+
+impl Value {
+    pub fn is_bad(self) -> bool {
+        matches!(self, Self::Sickens | Self::Kills)
+    }
+}
+
+impl Patches {
+    pub fn kill(self) -> bool {
+        self.0.contains(&Value::Kills)
+    }
+
+    pub fn harm(self) -> bool {
+        let is_cured = self.0[Setting::Remedy as usize] == Value::Good;
+        self.kill() || (self.0.contains(&Value::Sickens) && !is_cured)
+    }
+
+    /// Returns the settings that have other values than `before`.
+    pub fn changed(self, before: Self) -> impl Iterator<Item = usize> {
+        (0..self.0.len()).filter(move |at| self.0[*at] != before.0[*at])
+    }
+
+    pub fn render(self, role: Role) -> Rendered {
+        let render = || {
+            self.objects(role)
+                .render_first(&secrets())
+                .expect("a render")
+        };
+        FIRST.with_borrow_mut(|all| all.entry((role, self)).or_insert_with(render).clone())
+    }
+
+    pub fn update(self, role: Role, runs: Self) -> Update {
+        let update = || between(&runs.objects(role), &self.objects(role));
+        UPDATES.with_borrow_mut(|all| all.entry((role, runs, self)).or_insert_with(update).clone())
+    }
+
+    fn objects(self, role: Role) -> Objects {
+        let mut machine = json!({});
+        let fields = ["sysctls", "env", "certSANs", "nodeLabels", "sysfs"];
+        for (field, value) in fields.into_iter().zip(self.0) {
+            let text = format!("{value:?}").to_lowercase();
+            match (field, value) {
+                (_, Value::Absent) => {}
+                ("certSANs", _) => machine[field] = json!([text]),
+                _ => machine[field] = json!({"key": text}),
+            }
+        }
+        objects(&joined(role), &json!({"machine": machine}).to_string())
+    }
+}

@@ -1,0 +1,204 @@
+//! Tries a change of the network [try-network-changes], or of the only API server [try-the-only-api-server]. It is recorded, and sent in
+//! Talos's mode TRY. It becomes permanent when Ichor confirms it on a new connection; otherwise Talos reverts it.
+//!
+//! While the record is open, the machine is not compared and gets no other call: it shows the tried configuration, and even a dry run would cancel
+//! the rollback.
+
+use super::rules::changes;
+use crate::Next;
+use crate::config::configuration::Update;
+use crate::machines::change::reboot::{postpone, unstage};
+use crate::machines::change::tries::{
+    has_failed_try, risks_only_api_server, running_hash, runs_tried, tries_api_server,
+};
+use crate::machines::change::{ChangeState, record::note};
+use crate::machines::hold::set_ready;
+use crate::machines::{Facts, Report, Settings, rules};
+use crate::node::address::record_address;
+use crate::node::health::{ApiServer, Node};
+use crate::node::readyz::Answer;
+use crate::support::time::{as_stored, elapsed};
+use ichor_crds::conditions::machine as reason;
+use ichor_crds::{TalosMachineStatus, TryRecord};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use std::time::Duration;
+
+/// The confirmation of a tried configuration, with `C` as the new connection [same-connection].
+#[derive(Debug)]
+pub struct ConfirmPlan<C> {
+    /// The connection.
+    pub connection: C,
+    /// Hash of the configuration, which the machine runs and gets again.
+    pub hash: String,
+    /// The report to write if the machine accepts it.
+    pub report: Report,
+}
+
+/// Returns the time after which Talos must revert a change; `None` if the change is not tried.
+pub(super) fn timeout(facts: &Facts, update: &Update, settings: &Settings) -> Option<Duration> {
+    let network = update.risks.network.as_ref().map(|_| settings.try_timeout);
+    let api_server = risks_only_api_server(facts, update).then_some(settings.api_try_timeout);
+    network.max(api_server)
+}
+
+/// Returns the reason of a machine during this try, and what must work for its confirmation.
+fn describe(record: &TryRecord) -> (&'static str, &'static str) {
+    if record.api_server == Some(true) {
+        (
+            reason::TRYING_API_SERVER,
+            "its API server restarts with them, and Ichor can use it",
+        )
+    } else {
+        (reason::TRYING_NETWORK, "Ichor can still connect")
+    }
+}
+
+/// Returns the status with the record of a try, and the report for after it was sent.
+pub(super) fn begin(
+    facts: &Facts,
+    update: &Update,
+    timeout: Duration,
+    mut report: Report,
+    settings: &Settings,
+) -> (TalosMachineStatus, Report) {
+    let now = as_stored(facts.now);
+    let record = Box::new(TryRecord {
+        config_hash: Some(update.rendered.hash().to_owned()),
+        network_hash: update.risks.network.clone(),
+        api_server: risks_only_api_server(facts, update).then_some(true),
+        address: update.risks.moves_to.map(|it| it.to_string()),
+        recorded_at: Some(Time(now)),
+        deadline: now.checked_add(timeout).ok().map(Time),
+        failed: None,
+    });
+    let mut announced = note(
+        &mut report.status,
+        facts,
+        update,
+        ChangeState::Trying,
+        settings,
+    );
+    announced.network_try = Some(record.clone());
+    postpone(&mut announced);
+    let (reason, condition) = describe(&record);
+    report.status.network_try = Some(record);
+    let text = format!(
+        "the machine is trying these settings, and Talos reverts them unless {condition}: {}",
+        changes(update)
+    );
+    set_ready(
+        &mut report.status,
+        &facts.machine,
+        false,
+        reason,
+        &text,
+        facts.now,
+    );
+    report.next = Next::After(settings.try_delay);
+    (announced, report)
+}
+
+/// Whether the API server has started with the tried settings, and is ready.
+fn has_new_api_server(facts: &Facts) -> bool {
+    facts.running().is_some_and(|seen| {
+        let health = &seen.health;
+        let has_answered = health
+            .readyz
+            .as_ref()
+            .is_some_and(|it| it.answer == Answer::Ready);
+        let is_new = match health.api_server {
+            ApiServer::Ready => health.readyz.is_some(),
+            // Talos cannot read the kubelet, and has defined the Pod minutes ago. A kubelet that works has stopped the old process by now.
+            ApiServer::Unknown => has_answered && health.node == Node::Ready,
+            ApiServer::NotReady | ApiServer::Outdated => false,
+        };
+        is_new && health.outage().is_none()
+    })
+}
+
+/// Confirms the try if the machine runs it on a connection that was made after Talos had time to change the network.
+pub(in crate::machines) fn confirm<C>(
+    facts: &Facts,
+    connection: C,
+    settings: &Settings,
+) -> Option<ConfirmPlan<C>> {
+    if !runs_tried(facts) || facts.tried_for < settings.try_delay {
+        return None;
+    }
+    let is_for_api_server = tries_api_server(&facts.machine);
+    if is_for_api_server && !has_new_api_server(facts) {
+        return None;
+    }
+    let (machine, now, hash) = (&facts.machine, facts.now, running_hash(facts)?.to_owned());
+    let mut status = machine.status.clone().unwrap_or_default();
+    let reason = if status.applied_hash.as_ref() == Some(&hash) {
+        reason::DRIFT_CORRECTED
+    } else {
+        reason::APPLIED
+    };
+    status.network_try = None;
+    status.applied_hash = Some(hash.clone());
+    status.applied_at = Some(Time(as_stored(now)));
+    unstage(&mut status);
+    if let Some(address) = facts.moved_to {
+        record_address(&mut status, machine, address);
+    }
+    let text = if is_for_api_server {
+        "the API server works, so its changed settings are now permanent"
+    } else {
+        "a new connection works, so the changed network settings are now permanent"
+    };
+    match rules::outage(facts, settings) {
+        None => set_ready(&mut status, machine, true, reason, text, now),
+        Some(hold) => set_ready(&mut status, machine, false, hold.reason, &hold.message, now),
+    }
+    let mut report = Report::unread(status, settings.watch);
+    report.needs_person = false;
+    Some(ConfirmPlan {
+        connection,
+        hash,
+        report,
+    })
+}
+
+/// Builds the report for an open try that cannot be confirmed now. It has failed when Talos has certainly reverted it.
+pub(in crate::machines) fn wait(facts: &Facts, settings: &Settings) -> Report {
+    let mut status = facts.machine.status.clone().unwrap_or_default();
+    let record = status.network_try.get_or_insert_default();
+    let times = record.recorded_at.as_ref().zip(record.deadline.as_ref());
+    let timeout = times.map_or(Duration::ZERO, |(from, to)| elapsed(from.0, to.0));
+    // A process that could not start during the try has not measured its time. It sees the result instead.
+    let is_overdue = |deadline: &Time| elapsed(deadline.0, facts.now) >= settings.try_delay;
+    let runs_other = running_hash(facts).is_some() && !runs_tried(facts);
+    let is_reverted = runs_other && record.deadline.as_ref().is_some_and(is_overdue);
+    if is_reverted || facts.tried_for >= timeout + settings.try_delay {
+        // The next reading shows what has become of the machine.
+        record.failed = Some(true);
+    }
+    let (reason, condition) = describe(record);
+    if has_failed_try(&facts.machine) && runs_tried(facts) && tries_api_server(&facts.machine) {
+        let text = "the API server does not work with the tried settings, and Talos has not reverted them, as after a dry run of talosctl. \
+                    Reboot the machine with talosctl to return to its saved configuration";
+        set_ready(
+            &mut status,
+            &facts.machine,
+            false,
+            reason::UNHEALTHY,
+            text,
+            facts.now,
+        );
+        let mut report = Report::unread(status, settings.recheck);
+        report.needs_person = true;
+        return report;
+    }
+    let text =
+        &format!("the machine is trying new settings, and Talos reverts them unless {condition}");
+    let mut conditions = status.conditions.iter();
+    if !conditions.any(|one| one.reason == reason) {
+        set_ready(&mut status, &facts.machine, false, reason, text, facts.now);
+    }
+    let until = settings.try_delay.checked_sub(facts.tried_for);
+    let mut report = Report::unread(status, until.unwrap_or(settings.watch));
+    report.needs_person = false;
+    report
+}

@@ -1,0 +1,79 @@
+//! Determines the turn that a machine asks for in the rollout of its change [order-by-harm].
+
+use super::rollout::{Rank, Turn};
+use super::rules::needs_repair;
+use crate::config::configuration::Update;
+use crate::machines::change::ChangeState;
+use crate::machines::change::record::content;
+use crate::machines::change::verdict::is_unwell;
+use crate::machines::{Facts, Running, Settings};
+use crate::node::health::Etcd;
+use crate::node::readyz::Answer;
+use crate::support::text::host_of;
+use kube::ResourceExt as _;
+use std::net::IpAddr;
+
+/// Maximum number of parts by which turns are compared. Thousands of machines may wait with theirs.
+const MARKS_MAX: usize = 32;
+
+/// Whether the order depends on the addresses that the machine has now.
+pub fn needs_addresses(facts: &Facts) -> bool {
+    facts.is_control_plane() && !facts.control_planes.is_empty()
+}
+
+/// Whether one of these addresses of the machine is the endpoint, or a VIP that may be behind its name.
+pub fn holds_endpoint(facts: &Facts, addresses: &[IpAddr]) -> bool {
+    let settings = facts.running().and_then(Running::control_plane);
+    let vips = settings
+        .iter()
+        .flat_map(|settings| &settings.virtual_addresses);
+    let is_held = |text: &str| {
+        text.parse()
+            .is_ok_and(|address| addresses.contains(&address))
+    };
+    vips.map(String::as_str).any(is_held)
+        || facts
+            .cluster
+            .iter()
+            .any(|cluster| is_held(host_of(&cluster.spec.endpoint)))
+}
+
+pub(super) fn turn(facts: &Facts, update: &Update, settings: &Settings) -> Turn {
+    let seen = facts.running();
+    let endpoint = seen.and_then(|seen| seen.health.endpoint.as_ref());
+    let votes = seen.is_some_and(|seen| seen.health.etcd == Etcd::Member);
+    Turn {
+        machine: facts.machine.name_any(),
+        boot: seen.and_then(|seen| seen.boot_id.clone()),
+        was_ready: seen.is_some_and(|seen| seen.health.is_good()),
+        endpoint_worked: endpoint.is_some_and(|it| it.answer == Answer::Ready),
+        change: update.id(),
+        marks: update.marks().take(MARKS_MAX).collect(),
+        rank: rank(facts, update),
+        alone: facts.is_control_plane(),
+        // Members of etcd change one at a time, even if only their API servers are down. A restored etcd has only one.
+        repairs: (!votes || facts.restore_awaits_endpoint) && needs_repair(facts, settings),
+    }
+}
+
+fn rank(facts: &Facts, update: &Update) -> Rank {
+    let machines = facts
+        .unsettled
+        .iter()
+        .map(|other| &***other)
+        .chain([&facts.machine]);
+    let mut unproven = machines.filter_map(content);
+    let is_correction = update.differences.is_empty()
+        || ChangeState::of(&facts.machine).is_judged()
+        || unproven.any(|change| change.is_touched_by(update) && !change.is_in(&update.rendered));
+    let holds_endpoint = facts
+        .upkeep
+        .as_ref()
+        .is_some_and(|upkeep| upkeep.holds_endpoint);
+    match (facts.is_control_plane(), is_unwell(facts)) {
+        _ if is_correction || facts.restore_awaits_endpoint => Rank::First,
+        (false, false) | (true, true) => Rank::First,
+        (true, false) if holds_endpoint => Rank::Last,
+        (true, false) | (false, true) => Rank::Later,
+    }
+}

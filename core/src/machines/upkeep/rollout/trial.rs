@@ -1,0 +1,192 @@
+//! Tracks a changed machine until it has stayed ready for the settle time. Another process can resume from `status.trial`.
+
+use super::turn::Turn;
+use crate::machines::change::reboot::{has_inherited, is_active, record, was_requested};
+use crate::machines::change::tries::{has_failed_try, is_trying, try_record};
+use crate::machines::change::{ChangeState, verdict::is_blamed};
+use crate::machines::{Facts, Settings, Trial, is_same, rules};
+use crate::node::health::Health;
+use crate::support::time::{as_stored, elapsed};
+use ichor_crds::{TalosMachine, TalosMachineStatus, TrialRecord, TryRecord};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt;
+use std::time::{Duration, Instant};
+
+/// A reboot is attributed to a change only if the machine goes down within this time.
+const AT_ONCE: Duration = Duration::from_secs(15);
+
+/// A machine that is being changed.
+#[derive(Debug)]
+pub(super) struct Current {
+    pub(super) turn: Turn,
+    pub(super) began: Instant,
+    /// Time of the last step. A drain has several steps.
+    last: Instant,
+    /// Time between the last step of another process and `last`.
+    earlier: Duration,
+    /// The boot ID that was read last.
+    boot: Option<String>,
+    /// When it was last seen running with the boot ID from before the change.
+    ran_until: Instant,
+    /// Start of its current period of readiness. `None` if it was not ready at the last reading.
+    pub(super) ready_since: Option<Instant>,
+    /// Whether something other than the change, such as a request, would explain a reboot.
+    is_rebooted: bool,
+    /// Whether the change may not have been sent: another process began it, or the next attempt was withdrawn.
+    pub(super) may_be_unsent: bool,
+    /// Whether its trial has failed, and its status tells the gate all that follows from this.
+    pub(super) is_judged: bool,
+    /// The record of its try, until the store shows it.
+    pub(super) unseen_try: Option<TryRecord>,
+    /// The machine's previous change, kept until this one is sent.
+    pub(super) replaced: Option<Box<Self>>,
+}
+
+impl Current {
+    pub(super) fn new(turn: Turn, now: Instant) -> Self {
+        Self {
+            boot: turn.boot.clone(),
+            turn,
+            began: now,
+            last: now,
+            earlier: Duration::ZERO,
+            ran_until: now,
+            ready_since: Some(now),
+            is_rebooted: false,
+            may_be_unsent: false,
+            is_judged: false,
+            unseen_try: None,
+            replaced: None,
+        }
+    }
+
+    /// Continues with the record of another process.
+    pub(super) fn resumed(machine: &TalosMachine, at: Timestamp, now: Instant) -> Option<Self> {
+        let status = machine.status.as_ref()?;
+        let trial = status.trial.as_ref()?;
+        let turn = Turn {
+            machine: machine.name_any(),
+            boot: trial.boot_id.clone(),
+            was_ready: trial.was_ready == Some(true),
+            endpoint_worked: trial.endpoint_worked == Some(true),
+            change: trial.change.clone()?,
+            alone: trial.alone == Some(true),
+            repairs: trial.repairs == Some(true),
+            ..Turn::default()
+        };
+        let steps = trial.started_at.iter().chain(&status.applied_at);
+        let steps = steps.chain(record(machine).and_then(|it| it.recorded_at.as_ref()));
+        let earlier = steps.map(|step| elapsed(step.0, at)).min();
+        let drains = record(machine).is_some_and(|it| is_active(it) && it.recorded_at.is_none());
+        Some(Self {
+            // However old a recorded change is, others wait until this process has judged it.
+            earlier: earlier
+                .filter(|_| !drains && status.unproven_change.is_none())
+                .unwrap_or_default(),
+            // The machine may have failed meanwhile. A drain changes nothing yet.
+            ready_since: drains.then_some(now),
+            is_rebooted: trial.boot_id.is_none(),
+            may_be_unsent: true,
+            ..Self::new(turn, now)
+        })
+    }
+
+    /// Returns the record for a status of the machine. For a worker in a batch it never changes, so it needs no write of its own.
+    pub(super) fn to_record(&self, status: &TalosMachineStatus, at: Timestamp) -> TrialRecord {
+        let turn = &self.turn;
+        let change = Some(turn.change.clone());
+        let before = status.trial.as_ref().filter(|it| it.change == change);
+        let started_at = before.and_then(|it| it.started_at.clone());
+        let is_suspect =
+            self.would_explain_reboot() && !status.reboot.as_deref().is_some_and(is_active);
+        TrialRecord {
+            change,
+            started_at: started_at.or_else(|| Some(Time(as_stored(at)))),
+            boot_id: turn.boot.clone().filter(|_| is_suspect),
+            was_ready: turn.was_ready.then_some(true),
+            endpoint_worked: turn.endpoint_worked.then_some(true),
+            alone: turn.alone.then_some(true),
+            repairs: turn.repairs.then_some(true),
+        }
+    }
+
+    /// Notes that the change was sent. The trial starts now.
+    pub(super) fn mark_sent(&mut self, now: Instant) {
+        self.last = now;
+        self.ready_since = self.ready_since.map(|_| now);
+        self.replaced = None;
+    }
+
+    /// Whether the change made the machine reboot.
+    pub(super) fn has_rebooted_by_itself(&self) -> bool {
+        self.boot != self.turn.boot && self.would_explain_reboot()
+    }
+
+    /// Whether a reboot would be attributed to the change. In a batch, a reboot may be a coincidence.
+    fn would_explain_reboot(&self) -> bool {
+        let ran_for = self.ran_until.saturating_duration_since(self.last);
+        self.turn.alone && !self.is_rebooted && ran_for < AT_ONCE
+    }
+
+    /// Updates the trial with the latest reading.
+    pub(super) fn observe(&mut self, facts: &Facts, now: Instant, settings: &Settings) -> Trial {
+        // The trial begins with the confirmation of a tried change, and a reverted one proves nothing.
+        (self.unseen_try).take_if(|sent| Some(&*sent) == try_record(&facts.machine));
+        if self.unseen_try.is_some() || is_trying(&facts.machine) {
+            return Trial::Watched(settings.watch);
+        }
+        self.may_be_unsent |= has_failed_try(&facts.machine);
+        let is_stopping = has_inherited(facts) && was_requested(facts);
+        let runs = !is_stopping && rules::health(facts, settings).is_none();
+        // Another machine may have taken over the address [match-whole-identity].
+        let seen = facts.running();
+        let seen = seen.filter(|seen| is_same(&facts.machine, &seen.identity));
+        let boot = seen.and_then(|seen| seen.boot_id.as_ref());
+        self.is_rebooted |= facts.request.is_some() || has_inherited(facts);
+        if seen.is_some() && runs && boot == self.turn.boot.as_ref() {
+            self.ran_until = now;
+        }
+        if boot.is_some() && boot != self.boot.as_ref() {
+            self.boot = boot.cloned();
+            self.ready_since = None;
+        }
+        let is_ready = seen.is_some_and(|seen| runs && self.is_as_before(&seen.health));
+        self.ready_since = self.ready_since.or(Some(now)).filter(|_| is_ready);
+        let age = |at: Instant| now.saturating_duration_since(at);
+        match self.ready_since.map(age) {
+            Some(ready) if ready >= settings.settle => Trial::Passed,
+            Some(_) if self.turn.alone => Trial::Watched(settings.watch),
+            // There may be thousands of workers, so they are not polled while they settle.
+            Some(ready) => Trial::Watched(settings.settle.saturating_sub(ready)),
+            // For example, the kubelet is restarting with its new settings.
+            None if age(self.last) < settings.settle && !self.may_be_unsent => {
+                Trial::Watched(settings.watch)
+            }
+            None => Trial::Failed,
+        }
+    }
+
+    /// Whether the stored status has the verdict on this change, or needs none.
+    pub(super) fn has_verdict(&self, facts: &Facts) -> bool {
+        let stored = facts
+            .machine
+            .status
+            .as_ref()
+            .and_then(|status| status.trial.as_ref()?.change.as_ref());
+        stored == Some(&self.turn.change)
+            && (ChangeState::of(&facts.machine).is_judged() || !is_blamed(facts))
+    }
+
+    /// Whether everything works that did before the change.
+    fn is_as_before(&self, health: &Health) -> bool {
+        let broke_machine = self.turn.was_ready && !health.is_good();
+        let broke_endpoint = self.turn.endpoint_worked && health.endpoint_problem().is_some();
+        !broke_machine && !broke_endpoint
+    }
+
+    /// Whether it has not become ready in time. Then it delays nobody [dead-machines-do-not-block].
+    pub(super) fn is_late(&self, now: Instant, overdue: Duration) -> bool {
+        now.saturating_duration_since(self.last) + self.earlier >= overdue
+    }
+}

@@ -1,0 +1,74 @@
+//! Tells the reconciler of a machine what requests do to it.
+
+use super::conflicts::{awaits_endpoint, holds_configurations, is_over, may_act_on};
+use super::kinds::Kind;
+use super::reboot_policy::is_policy_reboot;
+use crate::Parsed;
+use crate::reclaim::CompetingReclaim;
+use ichor_crds::{MachineReclaim, TalosMachine, TalosOperation};
+use kube::ResourceExt;
+
+/// Whether a machine replaces another control plane of its cluster, and joins before that one leaves.
+pub fn replaces<'a>(
+    machine: &TalosMachine,
+    operations: impl IntoIterator<Item = &'a Parsed<TalosOperation>>,
+) -> bool {
+    let name = machine.name_any();
+    operations.into_iter().any(|operation| {
+        let block = Kind::of(&operation.spec).replacement();
+        let is_for_it =
+            block.is_some_and(|it| it.replacement == name && it.unreachable != Some(true));
+        is_for_it && !is_over(operation)
+    })
+}
+
+/// Finds the request that acts on a machine [one-actor-per-machine]. The caller passes the reclaims for its UUID and addresses.
+pub fn request<'a>(
+    machine: &TalosMachine,
+    reclaims: impl IntoIterator<Item = &'a Parsed<MachineReclaim>>,
+    operations: impl IntoIterator<Item = &'a Parsed<TalosOperation>>,
+) -> Option<String> {
+    let name = machine.name_any();
+    let mut reclaims = reclaims.into_iter();
+    let reclaim = reclaims.find(|one| CompetingReclaim::of(one).active);
+    let reclaim = reclaim.map(|one| format!("machinereclaim/{}", one.name_any()));
+    let cluster = machine.spec.cluster_ref.as_ref();
+    let acting = operations.into_iter().filter(|one| {
+        cluster == Some(&one.spec.cluster_ref)
+            && match awaits_endpoint(one) {
+                Some(restored) => restored != name,
+                None => may_act_on(one, &name) || holds_configurations(one),
+            }
+    });
+    // The reboot policy gives way to every other request.
+    let operation = acting.min_by_key(|one| is_policy_reboot(one));
+    reclaim.or_else(|| operation.map(|one| format!("talosoperation/{}", one.name_any())))
+}
+
+/// Returns the boot on which `request` has recorded the reboot of a machine.
+pub fn rebooted_on<'a>(
+    machine: &TalosMachine,
+    request: &str,
+    operations: impl IntoIterator<Item = &'a Parsed<TalosOperation>>,
+) -> Option<String> {
+    let name = request.strip_prefix("talosoperation/")?;
+    let operation = operations.into_iter().find(|it| it.name_any() == name)?;
+    let mut entries = operation.status.as_ref()?.machines.iter();
+    let entry = entries.find(|it| it.name == machine.name_any())?;
+    let is_reboot = entry.recorded_request.as_deref() == Some("Reboot");
+    entry.boot_id.clone().filter(|_| is_reboot)
+}
+
+/// Whether `request` still expects its machine to return. Until it fails, a silent machine may only be rebooting.
+pub fn awaits<'a>(
+    request: &str,
+    operations: impl IntoIterator<Item = &'a Parsed<TalosOperation>>,
+) -> bool {
+    let name = request.strip_prefix("talosoperation/");
+    let operation = operations
+        .into_iter()
+        .find(|operation| operation.metadata.name.as_deref() == name);
+    operation
+        .and_then(|operation| operation.status.as_ref()?.failure_reason.as_ref())
+        .is_none()
+}

@@ -1,0 +1,22 @@
+//! Checks that no machine boots into a change that has failed on another one [one-gate].
+
+use super::{Facts, Finding, Hold, Readings, by_machine};
+use crate::machines::change::gate;
+use ichor_crds::Acceptance;
+
+/// Only the step `Reboot` counts. A shutdown and a restore have none, and must never wait for a patch.
+pub(super) fn failed_changes(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
+    let unsettled: Vec<_> = facts
+        .machines
+        .iter()
+        .filter(|other| gate::concerns_others(other))
+        .collect();
+    let rebooting = facts.plan.batches.iter().filter(|batch| batch.reboots());
+    by_machine(rebooting.flat_map(|batch| &batch.machines).filter_map(|machine| {
+        let blocker = gate::of_boot(machine, unsettled.iter().copied())?;
+        let text = format!("a reboot would activate a staged configuration, but {}. Revert or correct the change", blocker.cause);
+        let by_name = || Acceptance::new(Acceptance::TRY_AGAIN, machine.label());
+        let consent = blocker.consent.map_or_else(by_name, |again| again.acceptance());
+        Some((machine.label(), Finding::warning(text).holding(Hold::UntilAccepted(vec![consent]))))
+    }))
+}

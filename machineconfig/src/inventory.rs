@@ -1,0 +1,309 @@
+//! Lists the settings and list items of a configuration as digests, by which one change is recognized on different machines [one-gate].
+
+use crate::component::{Component, at_version};
+use crate::config::{Config, Document, Id};
+use crate::schema::{self, Type};
+use crate::{merge, normalize};
+use serde_json::Value;
+use sha2::{Digest as _, Sha256};
+use std::collections::{BTreeMap, HashMap};
+use std::fmt;
+
+/// Maximum length of the path of a part, in characters.
+const PATH_MAX: usize = 80;
+
+/// The settings and list items of a configuration. The digests are keyed with the token of the cluster, so nobody can test a guess of a secret.
+#[derive(Clone, Debug)]
+pub struct Inventory(BTreeMap<u64, Entry>);
+
+/// One setting or list item that a change sets or removes. Its text is stored in statuses, so the digests never change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Part {
+    /// The field that has it, such as `machine.env` or `KubeletConfig: extraArgs`. The keys of maps are left out, because they may be secret.
+    pub path: String,
+    /// Digest of its full path. For a list item, it covers the item instead of its position.
+    pub place: u64,
+    /// Digest of its value before the change; `None` if it was absent.
+    pub before: Option<u64>,
+    /// Digest of its value after the change; `None` if it is removed.
+    pub after: Option<u64>,
+}
+
+#[derive(Clone, Debug)]
+struct Entry {
+    path: String,
+    value: u64,
+    /// Whether it has no entries below it. Any other entry comes and goes with those, and is no change of its own.
+    is_leaf: bool,
+}
+
+impl Inventory {
+    /// Lists a configuration. The version of Kubernetes is left out, because an upgrade neither makes nor corrects a change.
+    pub fn of(config: &Config) -> Self {
+        let main = config.documents().first().map(Document::value);
+        let token = main.and_then(|main| main["machine"]["token"].as_str());
+        let mut listing = Listing {
+            key: Sha256::digest(token.unwrap_or_default()).into(),
+            entries: BTreeMap::new(),
+            repeats: HashMap::new(),
+        };
+        for document in config.documents() {
+            let is_main = document.id.is_main();
+            let top = Position {
+                place: listing.digest(
+                    0,
+                    &format!(
+                        "{} {}",
+                        document.kind(),
+                        document.name().unwrap_or_default()
+                    ),
+                ),
+                path: if is_main {
+                    String::new()
+                } else {
+                    format!("{}: ", document.kind())
+                },
+                ty: document.kind_entry().map(|kind| &kind.ty),
+            };
+            listing.add(&top, &settings(document));
+        }
+        Self(listing.entries)
+    }
+
+    /// Returns the digest of the value at the place of a part.
+    pub fn value(&self, part: &Part) -> Option<u64> {
+        self.0.get(&part.place).map(|entry| entry.value)
+    }
+
+    /// Returns what was set or removed since an earlier configuration, sorted by place.
+    pub fn since(&self, earlier: &Self) -> Vec<Part> {
+        let removed = earlier
+            .0
+            .iter()
+            .filter(|(place, _)| !self.0.contains_key(place));
+        let mut parts = Vec::new();
+        for (place, entry) in self.0.iter().chain(removed) {
+            let before = earlier.0.get(place).map(|old| old.value);
+            let after = self.0.get(place).map(|new| new.value);
+            if before != after && (entry.is_leaf || before.and(after).is_some()) {
+                parts.push(Part {
+                    path: entry
+                        .path
+                        .trim_end_matches(['.', ':', ' '])
+                        .chars()
+                        .take(PATH_MAX)
+                        .collect(),
+                    place: *place,
+                    before,
+                    after,
+                });
+            }
+        }
+        parts.sort_by_key(|part| part.place);
+        parts
+    }
+}
+
+impl Part {
+    /// Reads the text of a part; `None` for any other text.
+    pub fn parse(text: &str) -> Option<Self> {
+        let (rest, values) = text.rsplit_once(' ')?;
+        let (path, place) = rest.rsplit_once(' ')?;
+        let (before, after) = values.split_once('>')?;
+        let digest = |text: &str| u64::from_str_radix(text, 16);
+        let value = |text: &str| (!text.is_empty()).then(|| digest(text)).transpose();
+        Some(Self {
+            path: path.to_owned(),
+            place: digest(place).ok()?,
+            before: value(before).ok()?,
+            after: value(after).ok()?,
+        })
+    }
+}
+
+/// Writes `PATH PLACE BEFORE>AFTER`. An absent value is empty.
+impl fmt::Display for Part {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let text = |value: Option<u64>| {
+            value
+                .map(|digest| format!("{digest:x}"))
+                .unwrap_or_default()
+        };
+        write!(
+            f,
+            "{} {:x} {}>{}",
+            self.path,
+            self.place,
+            text(self.before),
+            text(self.after)
+        )
+    }
+}
+
+fn settings(document: &Document) -> Value {
+    let mut settings = normalize::of(document);
+    if let Some(fields) = settings.as_object_mut() {
+        fields.retain(|key, _| !Id::FIELDS.contains(&key.as_str()));
+    }
+    for (kind, pointer) in Component::ALL.into_iter().flat_map(Component::images) {
+        if kind == document.kind()
+            && let Some(Value::String(image)) = settings.pointer_mut(pointer)
+            && let Some(without_version) = at_version(image, "")
+        {
+            *image = without_version;
+        }
+    }
+    settings
+}
+
+/// Where a value is in its document.
+struct Position {
+    place: u64,
+    path: String,
+    /// `None` for an unknown setting.
+    ty: Option<&'static Type>,
+}
+
+struct Listing {
+    key: [u8; 32],
+    entries: BTreeMap<u64, Entry>,
+    /// How often each item has appeared in its list.
+    repeats: HashMap<u64, usize>,
+}
+
+impl Listing {
+    fn add(&mut self, at: &Position, value: &Value) {
+        match value {
+            Value::Object(fields) => {
+                self.insert(at, at.place, "", fields.is_empty());
+                for (key, field) in fields {
+                    let is_named = at.ty.is_some_and(Type::is_struct);
+                    let below = Position {
+                        place: self.digest(at.place, &format!(".{key}")),
+                        path: if is_named {
+                            format!("{}{key}.", at.path)
+                        } else {
+                            at.path.clone()
+                        },
+                        ty: at.ty.and_then(|ty| ty.field(key)),
+                    };
+                    self.add(&below, field);
+                }
+            }
+            Value::Array(items) => self.add_list(at, items),
+            scalar => self.insert(at, at.place, &scalar.to_string(), true),
+        }
+    }
+
+    /// A patch may set one field of an item that has a key, such as the MTU of a link. The other fields differ between machines.
+    fn add_list(&mut self, at: &Position, items: &[Value]) {
+        self.insert(at, at.place, "", items.is_empty());
+        let keyed = if let Some(Type::Keyed(name)) = at.ty {
+            schema::keyed(name)
+        } else {
+            None
+        };
+        let mut texts = Vec::new();
+        for item in items {
+            let mut item = item.clone();
+            item.sort_all_objects();
+            if let Some((_, key)) = keyed.and_then(|keyed| merge::keys(keyed, &item).next()) {
+                let inside = Position {
+                    place: self.place_of_item(at, &key),
+                    path: at.path.clone(),
+                    ty: at.ty.map(Type::item),
+                };
+                self.add(&inside, &item);
+                texts.push(key);
+            } else {
+                let text = item.to_string();
+                let place = self.place_of_item(at, &text);
+                self.insert(at, place, "", true);
+                texts.push(text);
+            }
+        }
+        // Only lists with the same items share the place of their order.
+        let order = texts.join(",");
+        texts.sort();
+        let place = self.digest(at.place, &format!("order {}", texts.join(",")));
+        self.insert(at, place, &order, false);
+    }
+
+    fn place_of_item(&mut self, at: &Position, text: &str) -> u64 {
+        let item = self.digest(at.place, &format!("item {text}"));
+        let repeats = self.repeats.entry(item).or_default();
+        *repeats += 1;
+        let number = repeats.to_string();
+        self.digest(item, &number)
+    }
+
+    fn insert(&mut self, at: &Position, place: u64, value: &str, is_leaf: bool) {
+        let entry = Entry {
+            path: at.path.clone(),
+            value: self.digest(place, value),
+            is_leaf,
+        };
+        self.entries.insert(place, entry);
+    }
+
+    /// Returns 48 bits. Thousands of statuses may have them.
+    fn digest(&self, parent: u64, text: &str) -> u64 {
+        let keyed = Sha256::new_with_prefix(self.key).chain_update(parent.to_be_bytes());
+        let bytes = keyed.chain_update(text).finalize();
+        bytes
+            .iter()
+            .take(6)
+            .fold(0, |digest, byte| digest << 8 | u64::from(*byte))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parts(token: &str, before: &str, after: &str) -> Vec<Part> {
+        let inventory = |fields: &str| {
+            let text = format!("machine: {{token: {token}, {fields}}}");
+            Inventory::of(&Config::parse(&text).expect("a configuration"))
+        };
+        inventory(after).since(&inventory(before))
+    }
+
+    #[test]
+    #[rustfmt::skip]
+    fn one_patch_is_one_change_on_different_machines() {
+        let link = |fields| format!("network: {{interfaces: [{{interface: eth0, {fields}}}]}}");
+        for (what, one, other, is_same) in [
+            ("another old value", ["", "env: {A: b}"], ["env: {A: c}", "env: {A: b}"], true),
+            ("another new value", ["", "env: {A: b}"], ["", "env: {A: c}"], false),
+            ("a removal", ["env: {A: b}", ""], ["env: {A: c, B: d}", "env: {B: d}"], true),
+            ("an item", ["", "certSANs: [a]"], ["certSANs: [b]", "certSANs: [b, a]"], true),
+            ("a repeated item", ["", "certSANs: [a]"], ["certSANs: [a]", "certSANs: [a, a]"], false),
+            ("two orders", ["certSANs: [a, b]", "certSANs: [b, a]"], ["certSANs: [b, a]", "certSANs: [a, b]"], false),
+            ("a field of a link", [&link(""), &link("mtu: 9")], [&link("dhcp: true"), &link("dhcp: true, mtu: 9")], true),
+            ("beside another link", [&link(""), &link("mtu: 9")], [&link("}, {interface: eth1, mtu: 9"), &link("mtu: 9}, {interface: eth1, mtu: 9")], true),
+            ("an upgrade", ["", "kubelet: {image: 'a:v1.35.0'}"], ["", "kubelet: {image: 'a:v1.36.0'}"], true),
+            ("the order of fields", ["", "files: [{op: create, path: /var/a}]"], ["", "files: [{path: /var/a, op: create}]"], true),
+        ] {
+            let [one, other] = [one, other].map(|[before, after]| match parts("t", before, after).as_slice() {
+                [part] => (part.place, part.after),
+                parts => panic!("{what}: {parts:?}"),
+            });
+            assert_eq!(one == other, is_same, "{what}");
+        }
+    }
+
+    #[test]
+    fn the_stored_text_stays_the_same_and_depends_on_the_token() {
+        let part = |token| parts(token, "", "env: {PASSWORD: tiger}").remove(0);
+        assert_eq!(
+            part("t").to_string(),
+            "machine.env 9e1bf78bef7c >88da31b67706"
+        );
+        assert_eq!(Part::parse(&part("t").to_string()), Some(part("t")));
+        assert_ne!(part("t").place, part("u").place);
+        assert_ne!(part("t").after, part("u").after);
+        assert_eq!(Part::parse("machine.env"), None);
+    }
+}

@@ -1,0 +1,91 @@
+//! Tests the wiring of the gate and of the order of a rollout [one-gate] [order-by-harm]. The simulation in `core` tests their rules.
+
+use super::has;
+use crate::machines::{NewCluster, ground};
+use anyhow::{Context as _, Result, ensure};
+use ichor_crds::conditions::machine::REBOOT_REQUIRED;
+use ichor_ground::controller::NAMESPACE;
+use ichor_ground::{ensure_eq, eventually};
+use ichor_simulator::NodeHandle;
+use serde_json::json;
+
+#[tokio::test]
+async fn a_change_goes_in_the_order_of_harm_and_stays_on_the_machine_that_it_kills() -> Result<()> {
+    let hosts = ["gate-cp-1", "gate-cp-2", "gate-worker"];
+    let mut cluster = NewCluster::joined_with("gate", &hosts).await?;
+    let holder = cluster.fleet.node(hosts[0])?;
+    let other = cluster.fleet.node(hosts[1])?;
+    let worker = cluster.fleet.node(hosts[2])?;
+    cluster.settled().await?;
+    let endpoint = format!("https://{}:6443", holder.address());
+    let accept = json!([{"setting": "endpoint", "value": endpoint}]);
+    cluster
+        .set(&json!({"endpoint": endpoint, "accept": accept}))
+        .await?;
+    cluster.all_have(&endpoint).await?;
+    cluster.settled().await?;
+
+    cluster
+        .patch("machine: {sysctls: {vm.order: \"1\"}}")
+        .await?;
+    cluster.all_have("vm.order").await?;
+    let times = [
+        changed_at(&worker)?,
+        changed_at(&other)?,
+        changed_at(&holder)?,
+    ];
+    ensure!(times.is_sorted(), "{times:?}");
+
+    cluster.settled().await?;
+    cluster.patch("machine: {env: {KILLS: \"yes\"}}").await?;
+    for node in cluster.fleet.nodes() {
+        cluster.has_reason(node, REBOOT_REQUIRED).await?;
+    }
+    worker.power_off();
+    cluster.wait_for_message(&other, "Do not reboot").await?;
+    let new = cluster.approve_another("gate-worker-2").await?;
+    cluster
+        .wait_for_message(&new, "has failed on machine gate-worker")
+        .await?;
+    let boot = other.boot_id();
+    let reboot = json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation", "metadata": {"name": "gate", "namespace": NAMESPACE},
+        "spec": {"clusterRef": {"name": "gate"}, "kind": "reboot", "node": {"name": other.hostname(), "noDrain": true}},
+    });
+    let kubectl = ground().await?.plane.kubectl();
+    kubectl.apply(&reboot.to_string()).await?;
+    let held = "--for=jsonpath={.status.findings[0].setting}=tryAgain";
+    kubectl
+        .run(&[
+            "wait",
+            "talosoperation/gate",
+            held,
+            "--timeout=2m",
+            "-n",
+            NAMESPACE,
+        ])
+        .await?;
+    ensure_eq!(other.boot_id(), boot);
+    ensure_eq!(new.applies(), []);
+
+    // The worker stays down.
+    cluster
+        .patch("machine: {sysctls: {vm.order: \"1\"}}")
+        .await?;
+    eventually("the reboot and the new machine", async || {
+        Ok((other.boot_id() != boot && has(&new, "vm.order")?).then_some(()))
+    })
+    .await?;
+    ensure!(
+        !has(&other, "KILLS")? && !has(&new, "KILLS")?,
+        "the change has spread"
+    );
+    Ok(())
+}
+
+/// Returns the time of the last configuration that a machine got.
+fn changed_at(node: &NodeHandle) -> Result<jiff::Timestamp> {
+    let mut calls = node.calls().into_iter();
+    let last = calls.rfind(|call| call.name() == "ApplyConfiguration");
+    Ok(last.context("a configuration")?.time)
+}
