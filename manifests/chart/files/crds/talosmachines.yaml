@@ -871,8 +871,8 @@ spec:
                     type: string
                   change:
                     description: >-
-                      ID of the edit of the objects that led to the configuration. Machines that were
-                      staged by the same edit share it.
+                      ID of the staged change. Machines that have staged the same settings and values
+                      share it.
                     maxLength: 64
                     type: string
                   configHash:
@@ -1022,13 +1022,17 @@ spec:
                   Ichor sends it again only with an acceptance.
                 properties:
                   hash:
-                    description: Hash of their new content. With another content, the change counts as corrected.
+                    description: >-
+                      Hash of the new content of whole sections. With another content, the change
+                      counts as corrected.
                     maxLength: 128
                     type: string
                   parts:
-                    description: "The parts that have changed: sections such as machine.kubelet, or kinds of documents."
+                    description: >-
+                      The settings and list items that have changed, each as a path with keyed
+                      digests. An entry without digests stands for a whole section, such as machine.kubelet.
                     items:
-                      maxLength: 64
+                      maxLength: 128
                       type: string
                     maxItems: 128
                     type: array
