@@ -193,7 +193,7 @@ clean: ## Remove all build output
 
 .PHONY: programs test-programs go-programs rust-programs
 programs: test-programs ## Build the tests, and the programs that they start
-	@$(GO) scripts/go-build helm
+	@$(GO) scripts/go-build helm gitops
 test-programs:
 	@scripts/tools linux cargo go cc npm
 	@$(MAKE) --jobs page go-programs rust-programs

@@ -12,6 +12,7 @@ mod controller;
 mod crash;
 mod documents;
 mod examples;
+mod git;
 mod leadership;
 mod limits;
 mod machines;

@@ -39,6 +39,8 @@ impl Acceptance {
     pub const TRY_AGAIN: &str = "tryAgain";
     /// What a restored machine has saved for its next boot is replaced by the configuration that it runs.
     pub const NEXT_BOOT: &str = "nextBoot";
+    /// Machines lose their settings after all patches and storages from Git were deleted. The value is the time of that.
+    pub const PRUNED: &str = "pruned";
     /// Machines may run this minor release of Talos, which follows the newest one that Ichor knows.
     pub const UNTESTED_TALOS: &str = "untestedTalos";
     /// The changes that do not fit into a status, by their number and a hash.

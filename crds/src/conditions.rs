@@ -54,6 +54,10 @@ pub const INSTALLER_FAILED: &str = "InstallerFailed";
 pub const ETCD_HAS_LEADER: &str = "EtcdHasLeader";
 /// A TalosMachine is ready although its Node is not, because the cluster has no CNI yet. Only present while it is true.
 pub const AWAITING_POD_NETWORK: &str = "AwaitingPodNetwork";
+/// Whether all patches and storages that Flux or Argo CD owned for a TalosCluster are gone. Only present once they have owned two.
+pub const PRUNED: &str = "Pruned";
+/// An upgrade or a rolling reboot of a TalosCluster has failed, or is held. Only present while it is true.
+pub const ROLLOUT_BLOCKED: &str = "RolloutBlocked";
 
 /// Reasons of the condition `ChangeFailed`.
 pub mod change {
@@ -247,6 +251,14 @@ pub mod health {
 
 /// Reasons of the conditions of a TalosCluster.
 pub mod cluster {
+    /// Flux or Argo CD owns patches or storages of the cluster.
+    pub const OWNED_BY_GIT: &str = "OwnedByGit";
+    /// None of them is left.
+    pub const PRUNED: &str = "Pruned";
+    /// A rollout has failed, and waits for a resume.
+    pub const ROLLOUT_FAILED: &str = "RolloutFailed";
+    /// The preflight holds a rollout.
+    pub const ROLLOUT_HELD: &str = "RolloutHeld";
     /// The secrets bundle is valid.
     pub const READY: &str = "Ready";
     /// The secrets bundle is missing or invalid.
@@ -306,6 +318,8 @@ pub mod machine {
     pub const CONFIG_DIFF_FAILED: &str = "ConfigDiffFailed";
     /// The node rejected the dry run of the configuration.
     pub const DRY_RUN_FAILED: &str = "DryRunFailed";
+    /// A change waits for the rest of its commit, and then for its turn.
+    pub const CHANGE_PENDING: &str = "ChangePending";
     /// The node rejected the configuration.
     pub const APPLY_FAILED: &str = "ApplyFailed";
     /// Another control plane of the cluster is in transition.

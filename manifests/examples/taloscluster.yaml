@@ -10,6 +10,9 @@ kind: TalosCluster
 metadata:
   name: prod
   namespace: ichor-system
+  annotations: # Flux and Argo CD never delete this object
+    kustomize.toolkit.fluxcd.io/prune: disabled
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
 spec:
   # A load balancer for the control planes, or a virtual IP address, which requires a TalosConfigPatch in a new cluster
   # (docs/guides/create-cluster.md).

@@ -7,6 +7,9 @@ kind: TalosMachine
 metadata:
   name: 4c4c4544-0042-3510-8052-b4c04f463131
   namespace: ichor-system
+  annotations: # Flux and Argo CD never delete this object
+    kustomize.toolkit.fluxcd.io/prune: disabled
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
 spec:
   clusterRef:
     name: prod
@@ -34,6 +37,9 @@ kind: TalosMachine
 metadata:
   name: 4c4c4544-0042-3510-8052-b4c04f463134
   namespace: ichor-system
+  annotations: # Flux and Argo CD never delete this object
+    kustomize.toolkit.fluxcd.io/prune: disabled
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
 spec:
   clusterRef:
     name: prod
@@ -55,6 +61,9 @@ kind: TalosMachine
 metadata:
   name: 4c4c4544-0042-3510-8052-b4c04f463137
   namespace: ichor-system
+  annotations: # Flux and Argo CD never delete this object
+    kustomize.toolkit.fluxcd.io/prune: disabled
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
   # These labels select machines for patches and storage. The labels of the Kubernetes Node are in the spec.
   labels:
     rack: r7
@@ -97,6 +106,9 @@ kind: TalosMachine
 metadata:
   name: 4c4c4544-0042-3510-8052-b4c04f463138
   namespace: ichor-system
+  annotations: # Flux and Argo CD never delete this object
+    kustomize.toolkit.fluxcd.io/prune: disabled
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
 spec:
   clusterRef:
     name: prod

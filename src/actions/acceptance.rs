@@ -111,6 +111,9 @@ pub fn describe(change: &RiskyChange) -> String {
                 "{setting}: the change that has failed is sent again, also to other machines ({value})"
             )
         }
+        Acceptance::PRUNED => format!(
+            "{setting}: the machines lose the settings of all patches and storages from Git, which are gone since {value}"
+        ),
         Acceptance::NEXT_BOOT => format!(
             "{setting}: another configuration is saved for the next boot, and is replaced by the running one"
         ),

@@ -20,3 +20,13 @@ pub fn bundle_secret(cluster: &str, namespace: &str, bundle: &str) -> Secret {
     secret.metadata.namespace = Some(namespace.to_owned());
     secret
 }
+
+/// Does what the API server does with a Secret from a file.
+pub fn merge_string_data(secret: &mut Secret) {
+    for (key, text) in secret.string_data.take().into_iter().flatten() {
+        secret
+            .data
+            .get_or_insert_default()
+            .insert(key, ByteString(text.into_bytes()));
+    }
+}

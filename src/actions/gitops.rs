@@ -1,60 +1,20 @@
 //! What a person who works from Git needs to know about an edit.
 
-use ichor_crds::{ALLOW_UNKNOWN, EXTERNAL_BACKUP, GROUP};
+use ichor_core::git::tools::{TOOLS, Tool};
+use ichor_crds::{ALLOW_UNKNOWN, EXTERNAL_BACKUP, GROUP, VERSION};
 use kube::Resource;
 use kube::api::ObjectMeta;
 use serde::Serialize;
-use serde_json::json;
-
-/// Each tool, with its labels and annotations, and its field managers.
-const TOOLS: [(&str, [&str; 2], [&str; 2]); 2] = [
-    (
-        "Flux",
-        [
-            "kustomize.toolkit.fluxcd.io/name",
-            "helm.toolkit.fluxcd.io/name",
-        ],
-        ["kustomize-controller", "helm-controller"],
-    ),
-    (
-        "Argo CD",
-        [
-            "argocd.argoproj.io/tracking-id",
-            "argocd.argoproj.io/instance",
-        ],
-        ["argocd-controller", "argocd-application-controller"],
-    ),
-];
+use serde_json::{Value, json};
 
 /// Returns the tool that manages an object, if Flux or Argo CD does.
 pub fn tool(meta: &ObjectMeta) -> Option<&'static str> {
-    let marks = [&meta.labels, &meta.annotations];
-    let is_marked = |key: &&str| {
-        marks
-            .iter()
-            .copied()
-            .flatten()
-            .any(|all| all.contains_key(*key))
-    };
-    let manages = |name: &&str| {
-        meta.managed_fields
-            .iter()
-            .flatten()
-            .any(|it| it.manager.as_deref() == Some(name))
-    };
-    let (tool, ..) = TOOLS
-        .iter()
-        .find(|(_, marks, managers)| marks.iter().any(is_marked) || managers.iter().any(manages))?;
-    Some(tool)
+    Some(Tool::of(meta)?.name)
 }
 
 /// Returns a warning if Flux or Argo CD manages the object.
 pub fn warning<K: Resource<DynamicType = ()>>(object: &K) -> Option<String> {
-    let tool = tool(object.meta())?;
-    Some(format!(
-        "{tool} manages this {}, and may revert the change. Make it in Git instead, or there too.",
-        K::kind(&())
-    ))
+    Some(Tool::of(object.meta())?.warning(&K::kind(&())))
 }
 
 /// Whether a label or an annotation is written by a person, and not by kubectl, Helm, Flux or Argo CD.
@@ -72,7 +32,23 @@ fn is_written(key: &str) -> bool {
 
 /// Returns the object as it would be in a repository.
 pub fn yaml<K: Resource<DynamicType = ()> + Serialize>(object: &K) -> String {
-    let meta = object.meta();
+    serde_saphyr::to_string(&manifest(object)).unwrap_or_default()
+}
+
+/// Does the same without formatting it.
+pub fn manifest<K: Resource<DynamicType = ()> + Serialize>(object: &K) -> Value {
+    declaration(&K::kind(&()), object.meta(), &json!(object)["spec"])
+}
+
+/// Does the same for the parts of an object of Ichor.
+pub fn declaration(kind: &str, meta: &ObjectMeta, spec: &Value) -> Value {
+    let is_kept = ["TalosCluster", "TalosMachine"].contains(&kind);
+    json!({"apiVersion": format!("{GROUP}/{VERSION}"), "kind": kind, "metadata": metadata(meta, is_kept), "spec": spec})
+}
+
+/// Returns the metadata for a repository. Ichor refuses to delete what `is_kept`. If a tool tried that, its Kustomization or Application
+/// would never end, and would ignore the revert [pruning-changes-nothing].
+pub fn metadata(meta: &ObjectMeta, is_kept: bool) -> Value {
     let mut metadata = json!({"name": meta.name, "namespace": meta.namespace});
     let mut labels = meta.labels.clone().unwrap_or_default();
     labels.retain(|key, _| is_written(key));
@@ -81,14 +57,26 @@ pub fn yaml<K: Resource<DynamicType = ()> + Serialize>(object: &K) -> String {
         |key: &str| !key.starts_with(GROUP) || [ALLOW_UNKNOWN, EXTERNAL_BACKUP].contains(&key);
     let mut annotations = meta.annotations.clone().unwrap_or_default();
     annotations.retain(|key, _| is_written(key) && is_setting(key));
+    for (key, wanted) in TOOLS.iter().filter(|_| is_kept).map(|tool| tool.keep) {
+        // Argo CD has other options in the same list.
+        let options = annotations
+            .get(key)
+            .into_iter()
+            .flat_map(|options| options.split(','));
+        let others = options.filter(|option| {
+            option
+                .split_once('=')
+                .is_some_and(|(name, _)| !wanted.contains(name.trim()))
+        });
+        let value = others.chain([wanted]).collect::<Vec<_>>().join(",");
+        annotations.insert(key.to_owned(), value);
+    }
     for (name, all) in [("labels", labels), ("annotations", annotations)] {
         if !all.is_empty() {
             metadata[name] = json!(all);
         }
     }
-    let spec = serde_json::to_value(object).unwrap_or_default()["spec"].take();
-    let object = json!({"apiVersion": K::api_version(&()), "kind": K::kind(&()), "metadata": metadata, "spec": spec});
-    serde_saphyr::to_string(&object).unwrap_or_default()
+    metadata
 }
 
 #[cfg(test)]

@@ -23,6 +23,7 @@ pub mod export;
 pub mod find;
 mod folder;
 pub mod follow;
+pub mod git_folder;
 pub mod gitops;
 pub mod images;
 pub mod init;

@@ -5,6 +5,7 @@ mod access;
 mod args;
 mod backups;
 mod cluster;
+mod commits;
 mod discovery;
 mod lock;
 mod machines;

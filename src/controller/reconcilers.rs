@@ -141,6 +141,7 @@ impl Reconcilers {
             own_node,
             self.args.backups.backup_claims_dir.clone(),
             self.args.machines.machine_settle_time,
+            self.args.machines.machine_quiet_time,
         ));
         add(&self.args, &self.own_metrics, &mut manager, &services);
         manager.start();

@@ -1,5 +1,6 @@
 //! Services that all reconcilers share: access to machines and clusters, and the disruption locks.
 
+use super::commits::Commits;
 use super::snapshots::Snapshots;
 use crate::access::{Clusters, KubernetesAccess, Machines};
 use crate::controller::lock::DisruptionLocks;
@@ -25,6 +26,8 @@ pub struct Services {
     pub clusters: Arc<Clusters>,
     /// Machines, and the Kubernetes API of their clusters.
     pub machines: Machines,
+    /// The recent edits of the objects.
+    pub commits: Arc<Commits>,
     /// The stores of snapshots.
     pub snapshots: Snapshots,
     /// The disruption locks.
@@ -76,6 +79,7 @@ impl Services {
         own_node: Option<String>,
         claims: PathBuf,
         settle: Duration,
+        quiet: Duration,
     ) -> Self {
         let (client, namespace) = (manager.client.clone(), manager.namespace.clone());
         let allow_local_addresses = settings.allow_local_addresses;
@@ -100,6 +104,7 @@ impl Services {
             clusters,
             machines,
             locks,
+            commits: Commits::watch(manager, quiet),
             registrations: Registrations::default(),
             verified: Memory::default(),
             machine_objects: manager.api(),

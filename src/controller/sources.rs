@@ -1,5 +1,6 @@
 //! Renders configurations of machines from the objects and secrets of their cluster.
 
+use super::commits::Commits;
 use super::services::Services;
 use crate::access::{CheckedSecrets, Managed, ReadError};
 use crate::controller::patches::read_secret;
@@ -7,14 +8,15 @@ use crate::kit::{Kind, Manager, Store, live};
 use ichor_core::Parsed;
 use ichor_core::config::configuration::{ConfigurationError, Objects, Rendered, Update};
 use ichor_core::config::fleet::{Claim, Fleet, are_contested};
-use ichor_core::config::patch_text;
 use ichor_core::config::target::applies;
+use ichor_core::config::{patch_text, repeats};
 use ichor_core::machines::Facts;
 use ichor_core::machines::patches::hostnames;
 use ichor_crds::{TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
 use ichor_machineconfig::{Config, network};
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 use kube::{Api, ResourceExt};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Reads [`Sources`].
@@ -39,6 +41,7 @@ pub struct Sources {
     secrets: Arc<CheckedSecrets>,
     /// Reads the texts of patches, whenever a configuration is rendered.
     patch_secrets: Api<Secret>,
+    commits: Arc<Commits>,
     /// Only read if a machine gets a new address or host name.
     machines: Store<TalosMachine>,
 }
@@ -66,6 +69,7 @@ impl SourceReader {
             storages: self.storages.all(),
             cluster: (**cluster.object).clone(),
             patch_secrets: self.secrets.clone(),
+            commits: Arc::clone(&self.services.commits),
             machines: self.machines.clone(),
         })
     }
@@ -102,8 +106,20 @@ impl SourceReader {
             storages,
             secrets,
             patch_secrets: self.secrets.clone(),
+            commits: Arc::clone(&self.services.commits),
             machines: self.machines.clone(),
         }))
+    }
+
+    /// Whether the stores have the patches and storages that the API server has. A watch may stall in the middle of a commit.
+    pub async fn are_current(&self, cluster: &str) -> Result<bool, kube::Error> {
+        let patches = is_current(&self.patches, &self.patches_live, |patch| {
+            patch.spec.cluster_ref.name == cluster
+        });
+        let storages = is_current(&self.storages, &self.storages_live, |storage| {
+            storage.spec.cluster_ref.name == cluster
+        });
+        Ok(patches.await? && storages.await?)
     }
 
     /// Whether Ichor's namespace is being deleted. Its patches may then be gone before its machines [removal-changes-no-machine].
@@ -156,6 +172,7 @@ impl Sources {
         let first = objects.first(&self.secrets);
         let (rendered, added) = first.map_err(|error| error.to_string())?;
         self.check_hostname(&objects, None)?;
+        repeats::check(&objects, None, &self.secrets)?;
         if self.are_contested(machine, &added) {
             let check = |fleet: &Fleet<'_>| fleet.check_first(machine, &added);
             self.among_others(&objects, check).await?;
@@ -163,12 +180,12 @@ impl Sources {
         Ok(rendered)
     }
 
-    /// Renders the configuration of a machine that runs `current`, and compares them. Also returns the patches as they were used.
+    /// Renders the configuration of a machine that runs `current`, and compares them. Also returns the objects as they were used.
     pub async fn update(
         &self,
         machine: &TalosMachine,
         current: &Config,
-    ) -> Result<(Update, Vec<TalosConfigPatch>), String> {
+    ) -> Result<(Update, Objects), String> {
         let objects = self.objects(machine).await?;
         let update = objects.update(current, &self.secrets);
         let mut update = update.map_err(|error| error.to_string())?;
@@ -180,6 +197,7 @@ impl Sources {
         patch_text::awaited(&self.cluster.spec, specs, current).map_or(Ok(()), Err)?;
         if !update.differences.is_empty() {
             self.check_hostname(&objects, network::hostname(current))?;
+            repeats::check(&objects, Some(current), &self.secrets)?;
         }
         if self.are_contested(machine, &update.added) {
             let check = |fleet: &Fleet<'_>| {
@@ -195,7 +213,7 @@ impl Sources {
             };
             update.shared = self.among_others(&objects, check).await?;
         }
-        Ok((update, objects.patches))
+        Ok((update, objects))
     }
 
     /// Renders what the objects declare for a machine whose configuration was not read. The result is never sent.
@@ -261,6 +279,9 @@ impl Sources {
         for patch in &mut patches {
             let read = read_secret(&self.patch_secrets, patch).await;
             let read = read.map_err(|error| unread(patch, &error))?;
+            if patch.spec.secret_ref.is_some() {
+                self.commits.note_text(patch);
+            }
             read.map_err(|error| format!("TalosConfigPatch {}: {error}", patch.name_any()))?;
         }
         Ok(Objects {
@@ -273,6 +294,21 @@ impl Sources {
             })?,
         })
     }
+}
+
+async fn is_current<K: Kind>(
+    store: &Store<K>,
+    api: &Api<Parsed<K>>,
+    is_own: impl Fn(&K) -> bool,
+) -> Result<bool, kube::Error> {
+    let version = |object: &K| is_own(object).then(|| (object.uid(), object.meta().generation));
+    let stored: BTreeSet<_> = store
+        .all()
+        .iter()
+        .filter_map(|object| version(object))
+        .collect();
+    let live = live::list(api, None, |object| version(&object)).await?;
+    Ok(stored == BTreeSet::from_iter(live))
 }
 
 /// The cause is only logged, because it may differ with each attempt [steady-state-writes-nothing].

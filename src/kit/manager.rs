@@ -148,19 +148,29 @@ impl<'a> Manager<'a> {
         map: impl Fn(&K) -> Vec<String> + Send + 'static,
     ) {
         let waker = waker.clone();
+        self.on_change(wakes_on, move |object| {
+            for name in map(object) {
+                waker.wake(name);
+            }
+        });
+    }
+
+    /// Calls `notify` when an object of kind `K` is created or deleted, or when `differs` finds that it changed.
+    pub fn on_change<K: Watched>(
+        &mut self,
+        differs: impl Fn(&K, &K) -> bool + Send + 'static,
+        notify: impl Fn(&K) + Send + 'static,
+    ) {
         K::store(&self.stores).subscribe(move |change| {
             let object = match change {
                 Change::Applied { object, before } => {
-                    let changed = before
-                        .as_ref()
-                        .is_none_or(|before| wakes_on(before, object));
+                    let changed = before.as_ref().is_none_or(|before| differs(before, object));
                     changed.then_some(object)
                 }
                 Change::Deleted(object) => Some(object),
             };
-            let names = object.map(|object| map(object)).unwrap_or_default();
-            for name in names {
-                waker.wake(name);
+            if let Some(object) = object {
+                notify(object);
             }
         });
     }

@@ -30,6 +30,7 @@ pub use reflector::WATCH_SECONDS;
 pub use store::Store;
 pub use stores::{Stores, Watched};
 
+use ichor_core::git::tools::Tool;
 use ichor_crds::GROUP;
 use kube::Resource;
 use std::future::Future;
@@ -37,12 +38,20 @@ use std::future::Future;
 /// Removes metadata that no reconciler reads, and that may be larger than all the rest: managed fields, and annotations of other programs.
 fn trim(object: &mut impl Resource) {
     let metadata = object.meta_mut();
+    let tool = Tool::of(metadata);
     metadata.managed_fields = None;
     // An empty map would keep its memory.
     metadata.annotations.take_if(|annotations| {
         annotations.retain(|name, _| name.starts_with(GROUP));
         annotations.is_empty()
     });
+    // Argo CD sets no label.
+    if let Some(tool) = tool.filter(|_| Tool::of(metadata).is_none()) {
+        metadata
+            .annotations
+            .get_or_insert_default()
+            .insert(tool.marks[0].to_owned(), String::new());
+    }
 }
 
 /// Whether the spec of an object changed, or its deletion began.

@@ -73,7 +73,9 @@ impl Dialog {
             digest, answers, ..
         }) = confirmation
         else {
-            self.review.warnings.extend(user.warnings());
+            let mut warnings = user.warnings();
+            warnings.retain(|warning| !self.review.warnings.contains(warning));
+            self.review.warnings.extend(warnings);
             return Ok(Some(self.review));
         };
         if !digest.is_empty() && *digest != self.review.digest {

@@ -639,6 +639,7 @@ fn the_document_lists_every_warning() -> Result<()> {
         found.push(sources.join("installer_image.rs"));
         found.push(sources.join("rendered.rs"));
         found.push(sources.join("../../certs/src/bundle/values.rs"));
+        found.push(sources.join("../../core/src/cluster/warnings.rs"));
         let all: Result<Vec<String>, _> = found.iter().map(fs::read_to_string).collect();
         let all = all?.concat().replace("\\\"", "\"");
         for (_, name, _, message) in WARNINGS.iter().filter(|row| row.0 == kind) {

@@ -28,6 +28,7 @@ async fn ground() -> Result<&'static World> {
     let flags = [
         ("--machine-watch-interval", "1s"),
         ("--machine-probe-interval", "3s"),
+        ("--machine-quiet-time", "200ms"),
         ("--machine-settle-time", "1s"),
         ("--machine-bootstrap-timeout", "5s"),
         ("--machine-try-timeout", "15s"),

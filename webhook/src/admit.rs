@@ -7,6 +7,7 @@ use crate::copies::{self, ADMISSION_RECORDS};
 use crate::denial::Denial;
 use crate::evaluate::{Verdict, evaluate, gather};
 use crate::field::FieldError;
+use crate::git;
 use crate::lookups::Lookups;
 use crate::mutate;
 use crate::recent::{ANY, ObjectId};
@@ -63,9 +64,9 @@ pub(crate) async fn mutate_request<K: AdmissionKind>(
     request: Request<'_>,
 ) -> Outcome {
     let span = span(webhook, &request, &request.uid);
+    let may_be_forced = git::may_be_forced(&request);
     let outcome = mutate::<K>(state, request).instrument(span.clone()).await;
-    record_outcome(&span, &outcome);
-    outcome
+    finish(&span, outcome, may_be_forced)
 }
 
 async fn mutate<K: AdmissionKind>(state: &WebhookState, request: Request<'_>) -> Outcome {
@@ -80,7 +81,8 @@ async fn mutate<K: AdmissionKind>(state: &WebhookState, request: Request<'_>) ->
                 Err(_) => json_patch::Patch::default(),
                 Ok(facts) => {
                     let defaults = default_values(state, &request, &facts).await;
-                    mutate::patch(&facts, defaults, &object, old.as_ref())
+                    let owners = git::handed_over(&request, &object).filter(|_| !K::IS_ACTION);
+                    mutate::patch(&facts, defaults, owners, &object, old.as_ref())
                 }
             }
         }
@@ -140,15 +142,19 @@ pub(crate) async fn validate_request<K: AdmissionKind>(
         .and_then(Option::as_ref)
         .and_then(mutation_request_id);
     let span = span(webhook, &request, id.unwrap_or(&request.uid));
+    let may_be_forced = git::may_be_forced(&request);
     let outcome = validate(state, request, read)
         .instrument(span.clone())
         .await;
-    record_outcome(&span, &outcome);
-    outcome
+    finish(&span, outcome, may_be_forced)
 }
 
-fn record_outcome(span: &Span, outcome: &Outcome) {
+fn finish(span: &Span, mut outcome: Outcome, may_be_forced: bool) -> Outcome {
     tracing::record_all!(span, decision = outcome.decision, reason = outcome.reason);
+    if may_be_forced {
+        outcome.answer.prevent_deletion();
+    }
+    outcome
 }
 
 /// The request ID that the mutating webhook recorded. Its review had another UID.
@@ -203,7 +209,8 @@ async fn validate<K: AdmissionKind>(
     let (name, caller) = (&facts.name, &facts.caller);
     let dry_run = request.dry_run.unwrap_or(false);
     let (answer, decision, reason) = match outcome {
-        Ok(warnings) => {
+        Ok(mut warnings) => {
+            warnings.extend(git::warnings(&request, K::KIND).into_iter().flatten());
             tracing::debug!(dry_run, "allowed");
             if !dry_run {
                 remember(state, &facts, object);

@@ -58,6 +58,23 @@ impl Answer {
         Self::denied(uid, status(400, "BadRequest", message))
     }
 
+    /// Rewrites a refusal so that Flux does not take it for one of an immutable field: by its code, its reason, or that word.
+    pub(crate) fn prevent_deletion(&mut self) {
+        let Some(refusal) = &mut self.status else {
+            return;
+        };
+        let message = refusal
+            .message
+            .take()
+            .unwrap_or_default()
+            .replace("immutable", "unchangeable");
+        if matches!(refusal.code, Some(409 | 422)) {
+            *refusal = status(400, "BadRequest", message);
+        } else {
+            refusal.message = Some(message);
+        }
+    }
+
     /// Adds `patch`, unless it is empty.
     pub(crate) fn with_patch(mut self, patch: &Patch) -> Result<Self, serde_json::Error> {
         if !patch.0.is_empty() {

@@ -31,6 +31,7 @@ mod endpoint;
 mod evaluate;
 mod field;
 mod fixed;
+mod git;
 mod handler;
 mod incomplete_bodies;
 mod installer_image;

@@ -2,6 +2,7 @@
 //! kind. The patch is minimal, and applying it again changes nothing.
 
 use crate::common::recorded_annotations;
+use crate::git::HANDED_OVER;
 use crate::request::{AdmissionKind, DefaultValue, Facts};
 use crate::stored::Stored;
 use json_patch::jsonptr::PointerBuf;
@@ -9,15 +10,29 @@ use json_patch::{AddOperation, Patch, PatchOperation, RemoveOperation, ReplaceOp
 use serde_json::{Value, json};
 
 /// The patch for `object`, which replaces `old`; `filled` has the defaults for a spec that is created or changes.
+/// `owners` replaces its managed fields.
 pub(crate) fn patch<K: AdmissionKind>(
     facts: &Facts<K>,
     filled: Vec<DefaultValue>,
+    owners: Option<Value>,
     object: &Stored<'_>,
     old: Option<&Stored<'_>>,
 ) -> Patch {
     let filled = spec(object, filled);
     let changes = facts.spec().is_some() && !restores(object, old, &filled);
-    let mut operations = annotations(object, &recorded_annotations(facts, changes));
+    let mut recorded = Vec::from_iter(recorded_annotations(facts, changes));
+    recorded.extend(
+        owners
+            .as_ref()
+            .map(|_| (HANDED_OVER, Some(facts.review.as_str()))),
+    );
+    let mut operations = annotations(object, &recorded);
+    operations.extend(owners.map(|owners| {
+        replace(
+            PointerBuf::from_tokens(["metadata", "managedFields"]),
+            owners,
+        )
+    }));
     operations.extend(filled);
     Patch(operations)
 }

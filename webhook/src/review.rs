@@ -68,6 +68,16 @@ pub(crate) struct Request<'a> {
     pub(crate) object: Option<&'a RawValue>,
     pub(crate) old_object: Option<&'a RawValue>,
     pub(crate) dry_run: Option<bool>,
+    /// Empty if the caller has named none.
+    pub(crate) field_manager: Cow<'a, str>,
+}
+
+/// The options of a write.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Options<'a> {
+    #[serde(borrow)]
+    field_manager: Cow<'a, str>,
 }
 
 /// A request before its size limits are checked.
@@ -93,6 +103,8 @@ struct Unchecked<'a> {
     old_object: Option<&'a RawValue>,
     #[serde(default)]
     dry_run: Option<bool>,
+    #[serde(borrow, default)]
+    options: Option<Options<'a>>,
 }
 
 impl<'a> Unchecked<'a> {
@@ -114,6 +126,7 @@ impl<'a> Unchecked<'a> {
             object: self.object,
             old_object: self.old_object,
             dry_run: self.dry_run,
+            field_manager: self.options.unwrap_or_default().field_manager,
         })
     }
 }

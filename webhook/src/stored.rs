@@ -171,6 +171,12 @@ impl<'a> Stored<'a> {
         managers.filter_map(|manager| manager.time).max()
     }
 
+    /// The entries of the managed fields.
+    pub(crate) fn managed_fields(&self) -> Vec<Value> {
+        let entries = self.metadata.managed_fields.map_or("[]", RawValue::get);
+        serde_json::from_str(entries).unwrap_or_default()
+    }
+
     fn managers(&self) -> Vec<Manager<'_>> {
         let managers = self.metadata.managed_fields.map_or("[]", RawValue::get);
         serde_json::from_str(managers).unwrap_or_default()

@@ -123,6 +123,16 @@ impl Content {
         }
     }
 
+    /// Whether a part of an update restores what was there before this change.
+    pub fn is_reverted_by(&self, new: &Part) -> bool {
+        match self {
+            Self::Parts(parts) => parts
+                .iter()
+                .any(|part| (part.place, part.before) == (new.place, new.after)),
+            Self::Sections { names, .. } => names.contains(&sections::of(&new.path)),
+        }
+    }
+
     /// Whether an update changes anything in its sections.
     pub fn shares_section(&self, update: &Update) -> bool {
         let own = self.sections();

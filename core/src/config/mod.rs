@@ -11,6 +11,7 @@ pub mod lifetime;
 pub mod migrate;
 pub mod patch_text;
 pub mod recipe;
+pub mod repeats;
 pub mod risks;
 pub mod rotation;
 pub mod sections;

@@ -3,7 +3,7 @@
 
 use crate::config::rotation::is_switching;
 use crate::machines::change::reboot::is_rebooting;
-use crate::machines::change::{acceptance, gate, tries};
+use crate::machines::change::{acceptance, commit, gate, tries};
 use crate::machines::facts::Trial;
 use crate::machines::facts::identity::{compare, describe_new_uuid, has_new_uuid};
 use crate::machines::facts::{Facts, Reading, Stored, configures_machines};
@@ -27,7 +27,7 @@ use kube::ResourceExt;
 /// Returns the machine's hold; `None` if the rule does not apply.
 type Rule = fn(&Facts, &Settings) -> Option<Hold>;
 
-const RULES: [Rule; 24] = [
+const RULES: [Rule; 26] = [
     approval,
     unique,
     cluster,
@@ -48,6 +48,8 @@ const RULES: [Rule; 24] = [
     hardware::link,
     turn,
     version,
+    |facts, _| commit::incomplete(facts).filter(|_| facts.waiting().is_some()),
+    |facts, settings| commit::pruned(facts, settings).filter(|_| facts.waiting().is_some()),
     acceptance::of_new_machine,
     acceptance::of_missing_vip,
     gate::of_first,

@@ -4,6 +4,7 @@ mod acceptances;
 mod addressing;
 mod api_servers;
 mod bootstraps;
+mod commits;
 mod gate;
 mod health;
 mod installations;
@@ -181,6 +182,8 @@ fn facts(machine: TalosMachine, reading: Reading) -> Facts {
         uncompared: None,
         is_awaited: false,
         unsettled: Vec::new(),
+        edits_end_in: None,
+        owned_by_git: 0,
         keys: None,
         moved_to: None,
         evidence: Some(Evidence {

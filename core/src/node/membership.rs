@@ -39,10 +39,11 @@ pub(crate) fn is_ready(machine: &TalosMachine) -> bool {
 
 /// The reasons why a machine that runs as part of its cluster is not ready: it must change, cannot be compared, or has a fault on which no
 /// other machine depends.
-const OUTDATED: [&str; 23] = [
+const OUTDATED: [&str; 24] = [
     reason::APPLY_FAILED,
     reason::AWAITING_ACCEPTANCE,
     reason::BUNDLE_DIFFERS,
+    reason::CHANGE_PENDING,
     reason::CHANGE_UNDONE,
     reason::CLUSTER_LOCK_HELD,
     reason::CLUSTER_SHUTTING_DOWN,

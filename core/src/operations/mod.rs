@@ -6,6 +6,7 @@
 
 pub mod acting;
 mod batch;
+pub mod blocked;
 mod conclude;
 mod conflicts;
 pub mod defragment_policy;

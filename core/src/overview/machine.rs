@@ -24,8 +24,9 @@ const AWAITS_APPROVAL: &str = "AwaitsApproval";
 const UNREACHABLE: &str = "Unreachable";
 
 /// Ichor is changing the machine, or the machine waits for its turn.
-const IN_PROGRESS: [&str; 10] = [
+const IN_PROGRESS: [&str; 11] = [
     reason::AWAITING_CONTROL_PLANE,
+    reason::CHANGE_PENDING,
     reason::CLUSTER_LOCK_HELD,
     reason::CLUSTER_SHUTTING_DOWN,
     reason::CLUSTER_TRANSITIONING,
@@ -220,7 +221,11 @@ fn assess_by_status(machine: &TalosMachine) -> Assessment {
     if fault(machine).is_some() && LONG_WAITS.contains(&ready.reason.as_str()) {
         return Assessment::new(Level::Broken, reason::UNHEALTHY, &ready.message);
     }
-    let waits_its_turn = [reason::CLUSTER_LOCK_HELD, reason::CLUSTER_TRANSITIONING];
+    let waits_its_turn = [
+        reason::CHANGE_PENDING,
+        reason::CLUSTER_LOCK_HELD,
+        reason::CLUSTER_TRANSITIONING,
+    ];
     if let Some(fault) = fault(machine).filter(|_| waits_its_turn.contains(&ready.reason.as_str()))
     {
         return Assessment::new(Level::Broken, reason::UNHEALTHY, &fault.message);

@@ -88,6 +88,7 @@ fn a_fault_is_never_shown_as_progress() {
         ("Installing", Broken),
         ("Joining", Broken),
         ("HealthCheckFailed", Waiting),
+        ("ChangePending", InProgress),
         ("ClusterTransitioning", InProgress),
         ("OutsideMaintenanceWindow", InProgress),
         ("RebootRequired", Waiting),

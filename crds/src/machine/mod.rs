@@ -160,7 +160,7 @@ pub enum MachineRole {
 /// Disk to install Talos on, by path or selector, and installer image.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("has(self.disk) != has(self.diskSelector)").message("exactly one of disk and diskSelector is required"))]
+#[x_kube(validation = Rule::new("has(self.disk) != has(self.diskSelector)").message("exactly one of disk and diskSelector is required; after a new approval, copy spec.install from the stored TalosMachine into your file"))]
 #[x_kube(validation = Rule::new("!has(self.image) || !has(self.schematic)").message("image and schematic exclude each other; remove one of them").field_path(".schematic"))]
 pub struct Install {
     /// Path of the disk, such as /dev/sda.

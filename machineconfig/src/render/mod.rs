@@ -59,11 +59,26 @@ pub struct Skipped {
 /// Renders the configuration of a machine. Without volumes, patches and settings of the machine, it is equivalent to
 /// that of Talos's own generator for the contract of the cluster [render-like-talos].
 pub fn render(input: &Input<'_>) -> Result<Config, RenderError> {
-    render_noting(input).map(|(config, _)| config)
+    patched(input).map(|(config, _)| config)
 }
 
-/// Like [`render`], and also returns the deletions that it has skipped.
+/// Like [`render`], and also returns the deletions that it has skipped. Two patches may delete the same default, so that each works by itself.
 pub fn render_noting(input: &Input<'_>) -> Result<(Config, Vec<Skipped>), RenderError> {
+    let (config, mut skipped) = patched(input)?;
+    for patch in input.patches.iter().filter(|_| input.patches.len() > 1) {
+        if skipped.iter().any(|deletion| deletion.patch == patch.name)
+            && let Ok((_, alone)) = patched(&Input {
+                patches: std::slice::from_ref(patch),
+                ..*input
+            })
+        {
+            skipped.retain(|deletion| deletion.patch != patch.name || alone.contains(deletion));
+        }
+    }
+    Ok((config, skipped))
+}
+
+fn patched(input: &Input<'_>) -> Result<(Config, Vec<Skipped>), RenderError> {
     let mut draft = draft(input)?;
     cluster::fill(&mut draft, input);
     machine::fill(&mut draft, input.machine)?;
@@ -75,6 +90,8 @@ pub fn render_noting(input: &Input<'_>) -> Result<(Config, Vec<Skipped>), Render
     }
     let mut volumes = input.volumes.to_vec();
     volumes.sort_by_key(|volume| &volume.name);
+    // While a TalosStorage is renamed, it exists twice.
+    volumes.dedup();
     for volume in volumes {
         machine::add_volume(&mut draft, volume)?;
     }

@@ -35,8 +35,8 @@ spec:
     directory: {exclude: "*.sops.yaml"}
   destination: {name: in-cluster, namespace: ichor-system}
   syncPolicy:
-    # Pruning a patch changes machines, so a person starts it.
-    automated: {prune: false, selfHeal: true}
+    # Without pruning, a renamed patch would exist twice.
+    automated: {prune: true, selfHeal: true}
     # The first attempts fail until Ichor runs.
     retry: {limit: 10, backoff: {duration: 30s, maxDuration: 5m}}
     syncOptions: [ServerSideApply=true]

@@ -27,27 +27,38 @@ spec:
   retryInterval: 1m
   # A patch that is removed from Git is removed from its machines.
   prune: true
-  # Otherwise, deleting or renaming this object would remove all patches.
+  # Never set force: true. If the schema refuses an edit, Flux would delete the stored patch.
+  force: false
+  # Otherwise, deleting or renaming this object would delete all patches and backups.
   deletionPolicy: Orphan
   decryption:
     provider: sops
     secretRef: {name: sops-age}
   wait: true
   timeout: 10m
-  # Without these, an object that has no status yet would count as healthy.
+  # Flux applies no newer commit while it waits. So work for a later maintenance window is healthy, and whatever needs a person fails at once.
   healthCheckExprs:
   - apiVersion: ichor.maesh.dev/v1alpha1
     kind: TalosCluster
+    failed: status.conditions.exists(c, c.type in ['Stalled', 'RolloutBlocked'] && c.status == 'True')
     current: status.conditions.exists(c, c.type == 'Ready' && c.status == 'True')
   - apiVersion: ichor.maesh.dev/v1alpha1
     kind: TalosMachine
-    current: status.conditions.exists(c, c.type == 'Ready' && c.status == 'True')
+    failed: >-
+      status.conditions.exists(c, (c.type in ['Stalled', 'ChangeFailed'] && c.status == 'True') ||
+      (c.type == 'Ready' && c.reason in ['RenderFailed', 'DryRunFailed']))
+    current: >-
+      status.conditions.exists(c, c.type == 'Ready' && (c.status == 'True' ||
+      (c.reason == 'OutsideMaintenanceWindow' && status.conditions.exists(h, h.type == 'Healthy' && h.status == 'True'))))
   - apiVersion: ichor.maesh.dev/v1alpha1
     kind: TalosConfigPatch
-    current: status.conditions.exists(c, c.type == 'Ready' && c.status == 'True')
+    failed: status.conditions.exists(c, c.type == 'Stalled' || (c.type == 'Ready' && c.reason == 'RenderFailed'))
+    current: status.conditions.exists(c, (c.type == 'Ready' && c.status == 'True') || c.reason == 'OutsideMaintenanceWindow')
   - apiVersion: ichor.maesh.dev/v1alpha1
     kind: TalosStorage
-    current: status.conditions.exists(c, c.type == 'Ready' && c.status == 'True')
+    failed: status.conditions.exists(c, c.type == 'Stalled' || (c.type == 'Ready' && c.reason in ['Failed', 'SizeDiffers']))
+    current: status.conditions.exists(c, (c.type == 'Ready' && c.status == 'True') || c.reason == 'OutsideMaintenanceWindow')
   - apiVersion: ichor.maesh.dev/v1alpha1
     kind: TalosEtcdBackup
+    failed: status.conditions.exists(c, c.type == 'Ready' && c.status == 'False' && c.reason != 'ClusterNotFound')
     current: status.conditions.exists(c, c.type == 'Ready' && c.status == 'True')

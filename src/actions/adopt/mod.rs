@@ -11,7 +11,7 @@ mod write;
 
 pub use credential::{credential_from_bundle, unexpired};
 pub use error::AdoptError;
-pub use files::{documents, read_patches, write_files};
+pub use files::{read_patches, write_files};
 pub use stored::check_installed;
 pub use write::write;
 

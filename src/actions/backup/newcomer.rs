@@ -2,9 +2,9 @@
 
 use super::request::Request;
 use crate::access::{Factory, Maintenance};
-use crate::actions::adopt::documents;
 use crate::actions::approval::{ApprovalRequest, Installation};
 use crate::actions::config::ClusterObjects;
+use crate::actions::git_folder::documents;
 use crate::actions::init::{Candidate, check_installer, sighted};
 use anyhow::{Context as _, Result, bail};
 use ichor_core::config::image::{Source, schematic_to_register};

@@ -2,6 +2,7 @@
 
 use crate::access::keychain::{Keychain, part};
 use crate::access::owner;
+use crate::actions::bundle::merge_string_data;
 use crate::actions::config::{ClusterObjects, items};
 use anyhow::{Context as _, Result, anyhow, bail};
 use ichor_certs::bundle::{CaPair, SecretsBundle};
@@ -12,7 +13,6 @@ use ichor_crds::{
 };
 use ichor_machineconfig::Secrets;
 use ichor_webhook::patch_text;
-use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
 use serde::de::DeserializeOwned;
@@ -156,16 +156,6 @@ impl Saved {
     /// Returns what a snapshot of the cluster must show.
     pub fn owner(&self) -> Result<Owner> {
         owner(&self.bundle, &self.secrets)
-    }
-}
-
-/// Does what the API server does with a Secret from a file.
-fn merge_string_data(secret: &mut Secret) {
-    for (key, text) in secret.string_data.take().into_iter().flatten() {
-        secret
-            .data
-            .get_or_insert_default()
-            .insert(key, ByteString(text.into_bytes()));
     }
 }
 

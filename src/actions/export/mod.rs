@@ -1,10 +1,12 @@
 //! Writes everything that talosctl needs to manage a cluster without Ichor [a-way-out].
 
 mod folder;
+mod git;
 mod objects;
 mod readme;
 
 pub use folder::{OBJECTS, TALOSCONFIG, read_file};
+pub use git::{for_git, outside_git};
 pub use objects::Declared;
 
 use super::config::{self, Access, Answers, ClusterObjects};

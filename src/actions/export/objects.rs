@@ -1,6 +1,6 @@
 //! Lists the objects that declare a cluster.
 
-use crate::actions::adopt::documents;
+use crate::actions::git_folder::documents;
 use crate::actions::gitops;
 use crate::actions::object::{self, Namespaced};
 use anyhow::Result;

@@ -4,8 +4,10 @@ use super::report::{Object, Report, Severity};
 use super::{
     OBJECTS_MAX, REQUESTS, Source, check_alone, document, find_objects, is_first, skipped,
 };
+use crate::actions::bundle::merge_string_data;
 use anyhow::{Result, ensure};
 use ichor_core::support::schema::Schemas;
+use k8s_openapi::api::core::v1::Secret;
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -72,6 +74,31 @@ pub fn load(sources: &[Source], namespace: &str) -> Result<Loaded> {
         .collect();
     loaded.add_secrets(sources);
     Ok(loaded)
+}
+
+/// Returns the decrypted Secrets of patches.
+pub(super) fn readable_secrets(objects: &[Object<'_>], sources: &[Source]) -> Vec<Secret> {
+    let patches = objects
+        .iter()
+        .map(Object::value)
+        .filter(|object| object["spec"]["secretRef"].is_object());
+    let mut loaded = Loaded {
+        objects: patches.cloned().collect(),
+        ..Loaded::default()
+    };
+    if !loaded.objects.is_empty() {
+        loaded.add_secrets(sources);
+    }
+    // A Secret that cannot be decoded counts as missing, and the report says that its patch was not checked.
+    let found = loaded
+        .objects
+        .into_iter()
+        .filter(|object| object["kind"] == "Secret");
+    let mut secrets: Vec<Secret> = found
+        .filter_map(|secret| serde_json::from_value(secret).ok())
+        .collect();
+    secrets.iter_mut().for_each(merge_string_data);
+    secrets
 }
 
 impl Loaded {

@@ -2,12 +2,13 @@
 
 use super::report::{Object, Report, Severity};
 use ichor_core::config::configuration::{ConfigurationError, Objects};
-use ichor_core::config::patch_text::is_unread;
+use ichor_core::config::patch_text::{allowed, concealed, is_unread, parse};
 use ichor_core::config::target::applies;
 use ichor_crds::{
     LocalReference, MachineTarget, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage,
 };
 use ichor_machineconfig::{RenderError, Secrets};
+use k8s_openapi::api::core::v1::Secret;
 use kube::{Resource, ResourceExt as _};
 use serde::de::DeserializeOwned;
 
@@ -25,12 +26,17 @@ fn of_kind<K: Resource<DynamicType = ()> + DeserializeOwned>(
 }
 
 /// Renders the approved machines whose objects have no errors, which would only be reported again.
-pub(super) fn render(all: &mut [Object<'_>], report: &mut Report) {
+pub(super) fn render(all: &mut [Object<'_>], secrets: &[Secret], report: &mut Report) {
     let (clusters, machines) = (of_kind::<TalosCluster>(all), of_kind::<TalosMachine>(all));
-    let (patches, storages) = (
+    let (mut patches, storages) = (
         of_kind::<TalosConfigPatch>(all),
         of_kind::<TalosStorage>(all),
     );
+    for (index, patch) in &mut patches {
+        if let Err(why) = add_text(patch, secrets) {
+            report.about(Severity::Error, &mut all[*index], "spec.secretRef", &why);
+        }
+    }
     let is_wrong: Vec<_> = all.iter().map(|it| it.has_errors).collect();
     report.secret_patches = patches.iter().filter(|(_, it)| is_unread(&it.spec)).count();
     for (index, machine) in machines.iter().filter(|(_, it)| it.is_approved()) {
@@ -112,6 +118,21 @@ pub(super) fn render(all: &mut [Object<'_>], report: &mut Report) {
             report.about(Severity::Warning, &mut all[*index], &path, text);
         }
     }
+}
+
+/// Puts the text of its Secret into a patch, if the files have that Secret.
+fn add_text(patch: &mut TalosConfigPatch, secrets: &[Secret]) -> Result<(), String> {
+    if let Some(reference) = &patch.spec.secret_ref
+        && let Some(secret) = secrets
+            .iter()
+            .find(|secret| secret.name_any() == reference.name)
+    {
+        patch.spec.patch = ichor_webhook::patch_text(reference, Some(secret))
+            .map_err(|error| error.to_string())?;
+        parse(&patch.spec, &allowed(patch.annotations()))
+            .map_err(|why| concealed(std::iter::once(&patch.spec)).message(&why))?;
+    }
+    Ok(())
 }
 
 /// An adopted machine may already run with what Ichor would not install.

@@ -77,7 +77,8 @@ pub async fn validate(sources: &[Source], settings: Settings) -> Result<Report> 
             _ => warn(&admission, object, warnings, &mut report).await,
         }
     }
-    machines::render(&mut objects, &mut report);
+    let secrets = load::readable_secrets(&objects, sources);
+    machines::render(&mut objects, &secrets, &mut report);
     Ok(report)
 }
 

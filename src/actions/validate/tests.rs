@@ -474,3 +474,39 @@ async fn too_many_objects_are_refused() {
     let refused = validate(&sources, Settings::new("ichor-system")).await;
     assert!(refused.is_err_and(|it| it.to_string().contains("more than 5000 objects")));
 }
+
+#[tokio::test]
+async fn the_patch_in_a_decrypted_secret_is_checked() {
+    let start = PATCH.split("  patch").next().expect("a start");
+    for (text, is_wrong) in [
+        ("machine: {env: {A: hunter2}}", false),
+        ("machine: {envs: {A: hunter2}}", true),
+        ("machine: {token: hunter2}", true),
+    ] {
+        let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s"}, "stringData": {"patch": text}});
+        let patch = format!("{start}  secretRef: {{name: s, key: patch}}\n---\n{secret}\n");
+        let found = findings(&files(CLUSTER, MACHINE, &patch)).await.concat();
+        assert!(
+            found.contains(" Error ") == is_wrong && !found.contains("hunter2"),
+            "{text}: {found}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn two_patches_may_delete_the_same_default_as_after_keep_old() {
+    let start = PATCH.split("  patch").next().expect("a start");
+    let one = format!(
+        "{start}  patch: '{{apiVersion: v1alpha1, kind: FilesystemTrimConfig, $patch: delete}}'\n"
+    );
+    let both = one.replace("name: time", "name: other") + &one;
+    assert_found(
+        &findings(&files(
+            &CLUSTER.replace("v1.13.5", "v1.14.0"),
+            MACHINE,
+            &both,
+        ))
+        .await,
+        &[],
+    );
+}

@@ -9,6 +9,8 @@ use crate::actions::adopt::{self, AdoptError, Adoption, Kubernetes, Members, Req
 use crate::actions::config::Access;
 use crate::actions::credentials::default_talosconfig;
 use crate::actions::error::bounded;
+use crate::actions::git_folder::documents;
+use crate::actions::text::ichor_command;
 use crate::cli::answers::Answers;
 use crate::cli::connect::dialer;
 use crate::cli::outcome::Outcome;
@@ -102,6 +104,17 @@ async fn write(
 /// Reports that there is no machine to write.
 fn unchanged(args: &AdoptArgs, plan: &Plan, screen: &mut Screen) -> anyhow::Result<Outcome> {
     screen.print(&report::unchanged(plan, args.add_machine.is_some()))?;
+    if let Some(folder) = args.output_dir.as_ref().filter(|_| !plan.known.is_empty()) {
+        let arguments = format!(
+            "cluster export {} --for-git --out {}",
+            args.cluster,
+            folder.display()
+        );
+        let command = ichor_command(&arguments, &args.connect.namespace);
+        screen.print(&[Line::Plain(format!(
+            "To write its objects as files: {command}"
+        ))])?;
+    }
     for blocked in &plan.blocked {
         if let Cause::Undescribed {
             patch: Some(patch), ..
@@ -109,7 +122,7 @@ fn unchanged(args: &AdoptArgs, plan: &Plan, screen: &mut Screen) -> anyhow::Resu
         {
             let text = "\nThis patch has the settings. To create it, pipe it to kubectl apply -f -";
             screen.print(&[Line::Plain(text.to_owned())])?;
-            output::write(&adopt::documents([patch])?)?;
+            output::write(&documents([patch])?)?;
         }
     }
     Ok(outcome(plan))

@@ -1,7 +1,7 @@
 //! `ichor cluster export` [a-way-out].
 
 use crate::actions::cluster::find_cluster;
-use crate::actions::export::Export;
+use crate::actions::export::{Export, for_git};
 use crate::actions::rows::visible;
 use crate::cli::connect::{KubeArgs, dialer};
 use crate::cli::outcome::Outcome;
@@ -16,6 +16,16 @@ use std::path::{Path, PathBuf};
     after_long_help = "It requires the right to read the cluster's secrets bundle. The files are not encrypted."
 )]
 pub struct ExportArgs {
+    /// Write Ichor's objects and their Secrets for Flux or Argo CD, instead of the files for talosctl.
+    #[arg(long)]
+    for_git: bool,
+    #[command(flatten)]
+    target: ExportTarget,
+}
+
+/// The cluster and the folder of an export.
+#[derive(Debug, clap::Args)]
+pub struct ExportTarget {
     #[command(flatten)]
     pub(super) cluster: ClusterName,
     /// New folder for the files [default: NAME-export].
@@ -25,7 +35,7 @@ pub struct ExportArgs {
     pub(super) kube: KubeArgs,
 }
 
-impl ExportArgs {
+impl ExportTarget {
     pub(super) fn folder(&self, cluster: &str) -> PathBuf {
         self.out
             .clone()
@@ -34,11 +44,24 @@ impl ExportArgs {
 }
 
 /// Writes the export of a cluster.
-pub async fn export(args: &ExportArgs) -> anyhow::Result<Outcome> {
+pub async fn export(command: &ExportArgs) -> anyhow::Result<Outcome> {
+    let args = &command.target;
     let client = args.kube.client().await?;
     let cluster = find_cluster(&client, args.kube.namespace(), args.cluster.given()).await?;
-    let export = Box::pin(Export::read(&client, &cluster, &dialer())).await?;
     let folder = args.folder(&cluster.name_any());
+    if command.for_git {
+        let files = Box::pin(for_git(&client, &cluster)).await?.write(&folder)?;
+        let mut lines = vec![Line::step(Label::Done, "these files have the objects:")];
+        lines.extend(
+            files
+                .iter()
+                .map(|file| Line::Plain(format!("  {}", file.display()))),
+        );
+        lines.push(Line::step(Label::Warning, "the folder secrets is NOT ENCRYPTED, and Git ignores it. Encrypt its file, and delete the folder"));
+        Screen::new(false).print(&lines)?;
+        return Ok(Outcome::Done);
+    }
+    let export = Box::pin(Export::read(&client, &cluster, &dialer())).await?;
     export.write(&folder)?;
     Screen::new(false).print(&written(&export, &folder))?;
     Ok(Outcome::Done)

@@ -1,6 +1,6 @@
 //! `ichor cluster leave` [a-way-out].
 
-use super::export::{ExportArgs, written};
+use super::export::{ExportTarget, written};
 use crate::actions::cluster::find_cluster;
 use crate::actions::export::{Declared, Export};
 use crate::actions::leave;
@@ -21,7 +21,7 @@ It requires the role ichor-admin, and a route to port 50000 of each machine. Aft
 Secrets and snapshots are not deleted.")]
 pub struct LeaveArgs {
     #[command(flatten)]
-    export: ExportArgs,
+    export: ExportTarget,
     /// Confirm that Flux or Argo CD no longer applies the objects.
     #[arg(long)]
     detached: bool,

@@ -83,7 +83,7 @@ pub async fn rotate(args: &RotateArgs) -> anyhow::Result<Outcome> {
     rotation.store(&client).await?;
     let stored = format!(
         "Secret {} has the new CAs, and {} is the new secrets bundle. It is NOT ENCRYPTED, and no manifest, so do not commit it. \
-         If Secret {} is in Git, put this file under its key \"bundle\" when the rotation is completed: docs/guides/rotate-cas.md#update-git",
+         If Secret {} is in Git, encrypt a new one from ichor cluster export --for-git when the rotation is completed: docs/guides/rotate-cas.md#update-git",
         rotation.secret,
         bundle.display(),
         cluster.spec.secrets_bundle_ref.name

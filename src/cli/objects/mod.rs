@@ -9,6 +9,7 @@ use super::connect::{KubeArgs, dialer};
 use super::outcome::Outcome;
 use super::output::{self, OutputFormat};
 use super::scope::{self, ClusterName};
+use crate::actions::export::outside_git;
 use crate::actions::find::{check_cluster, find, machines_of, named, stored_machine};
 use crate::actions::live::{self, Keyring, Monitor, Vitals};
 use crate::actions::object::{self, Namespaced, of_cluster};
@@ -195,10 +196,10 @@ pub async fn show_cluster(args: &ShowClusterArgs) -> anyhow::Result<Outcome> {
     };
     let machines = machines_of(&client, namespace, &cluster.name_any()).await?;
     let inventory = overview::of_one_cluster(&client, &cluster, &machines).await?;
-    describe(
-        &cluster_view(&cluster, &machines, &inventory, clock::now()),
-        &inventory.controller,
-    )
+    let mut view = cluster_view(&cluster, &machines, &inventory, clock::now());
+    view.rows
+        .extend(Box::pin(outside_git(&client, &cluster)).await);
+    describe(&view, &inventory.controller)
 }
 
 /// Shows a machine.

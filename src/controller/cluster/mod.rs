@@ -7,6 +7,7 @@ mod metrics;
 pub use metrics::ClusterMetrics as Metrics;
 
 use crate::access::{CredentialUnavailable, Managed};
+use crate::controller::commits::owned_by_git;
 use crate::controller::services::Services;
 use crate::kit::digest::digest;
 use crate::kit::events::Events;
@@ -20,20 +21,24 @@ use ichor_core::cilium::{self, ControlPlane, Found};
 use ichor_core::cluster::{Secrets, add_health, affects_health, notices, report, versions};
 use ichor_core::cluster::{database, vip};
 use ichor_core::config::rotation;
+use ichor_core::git::{pruned, tools::Tool};
 use ichor_core::machines::{configures_machines, is_running, keys_differ, keys_hash};
-use ichor_core::operations::{is_over, reboot_policy};
+use ichor_core::operations::{blocked, is_over, reboot_policy};
 use ichor_core::policies::{self, POLICIES};
 use ichor_core::support::text::remote;
-use ichor_crds::{ManifestObject, TalosCluster, TalosClusterStatus, TalosMachine, TalosOperation};
+use ichor_crds::{
+    ManifestObject, TalosCluster, TalosClusterStatus, TalosConfigPatch, TalosMachine,
+    TalosOperation, TalosStorage,
+};
 use ichor_machineconfig::Keys;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::PostParams;
-use kube::{Api, ResourceExt};
+use kube::{Api, Resource, ResourceExt};
 use looks::{AGAIN, Looks};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tracing::Instrument as _;
 
 /// Time between two reads of a valid bundle. Secrets are not watched, because that would require the right to list them. If a reclaim finds
@@ -64,6 +69,8 @@ pub fn add(_: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc<Se
         events: manager.events.clone(),
         machines: manager.store(),
         operations: manager.store(),
+        patches: manager.store(),
+        storages: manager.store(),
         new_operations: manager.api(),
         manifests: Arc::clone(&manifests),
         cilium: Arc::clone(&cilium),
@@ -75,10 +82,18 @@ pub fn add(_: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc<Se
     manifests.waker.get_or_init(|| waker.clone());
     cilium.waker.get_or_init(|| waker.clone());
     let has_advanced = |before: &TalosOperation, now: &TalosOperation| {
-        is_over(before) != is_over(now) || EtcdState::after(before) != EtcdState::after(now)
+        is_over(before) != is_over(now)
+            || EtcdState::after(before) != EtcdState::after(now)
+            || blocked::cause(before) != blocked::cause(now)
     };
     manager.wake_on::<TalosOperation>(&waker, has_advanced, |it| {
         vec![it.spec.cluster_ref.name.clone()]
+    });
+    manager.wake_on::<TalosConfigPatch>(&waker, tool_changed, |patch| {
+        vec![patch.spec.cluster_ref.name.clone()]
+    });
+    manager.wake_on::<TalosStorage>(&waker, tool_changed, |storage| {
+        vec![storage.spec.cluster_ref.name.clone()]
     });
     manager.wake_on::<TalosMachine>(&waker, running_changed, |machine| {
         // Each reconcile reads the secrets, and discovery may register thousands of machines.
@@ -105,6 +120,10 @@ pub fn add(_: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc<Se
     services
         .clusters
         .on_bundle_change(move |name| waker.wake(name));
+}
+
+fn tool_changed<K: Resource>(before: &K, now: &K) -> bool {
+    Tool::of(before.meta()) != Tool::of(now.meta())
 }
 
 /// Whether a machine has another health, runs other versions, keys, virtual addresses or manifests, should run another image or reboot, or reports another database of etcd.
@@ -141,6 +160,8 @@ struct ClusterReconciler {
     events: Events,
     machines: Store<TalosMachine>,
     operations: Store<TalosOperation>,
+    patches: Store<TalosConfigPatch>,
+    storages: Store<TalosStorage>,
     new_operations: Api<TalosOperation>,
     manifests: Arc<Looks<Vec<ManifestObject>>>,
     cilium: Arc<Looks<(Found, ControlPlane)>>,
@@ -174,6 +195,7 @@ impl Reconciler for ClusterReconciler {
 impl ClusterReconciler {
     async fn check(&self, cluster: Stored<TalosCluster>) -> anyhow::Result<Next> {
         let now = clock::now();
+        let read_at = clock::monotonic();
         let managed = self.services.clusters.managed(Arc::clone(&cluster)).await;
         let ca_expiry = managed.as_ref().ok().map(ca_expiry);
         let secrets = self.secrets(&cluster, managed, now).await?;
@@ -201,6 +223,9 @@ impl ClusterReconciler {
             .filter(|it| it.spec.cluster_ref.name == cluster.name_any())
             .collect();
         wiped::report(&mut status, &cluster, &operations, &approved, now);
+        blocked::report(&mut status, &cluster, &operations, now);
+        let owned = owned_by_git(&cluster.name_any(), &self.patches, &self.storages);
+        pruned::report(&mut status, &cluster, owned, now);
         let source = ichor_core::cluster::manifests::source(approved.iter().copied())
             .filter(|it| is_usable && cluster.is_managed() && is_running(it));
         let seen = source.and_then(|it| self.read_objects(&mut status, &cluster, it, &operations));
@@ -224,13 +249,13 @@ impl ClusterReconciler {
             is_handover_known: self.is_handover_known(&cluster),
             now,
         };
-        let mut again = Box::pin(self.follow_policies(&facts, &mut status)).await?;
+        let mut again = Box::pin(self.follow_policies(&facts, &mut status, read_at)).await?;
         add_health(&mut status, &cluster, &machines, now);
         if !is_usable
             || cilium::is_polled(&cluster, &status)
             || wiped::deleted_restore(&status).is_some()
         {
-            again = self.services.recheck;
+            again = again.min(self.services.recheck);
         }
         let next = Next::After(again);
         status::write(&self.api, &self.events, &**cluster, status, next).await?;
@@ -245,11 +270,21 @@ impl ClusterReconciler {
         &self,
         facts: &policies::Facts<'_>,
         status: &mut TalosClusterStatus,
+        read_at: Instant,
     ) -> Result<Duration, kube::Error> {
         let mut again = REREAD;
         status.upcoming.clear();
         for policy in POLICIES {
             let mut outcome = policy(facts, status, None);
+            let wait = self
+                .services
+                .commits
+                .wait(&facts.cluster.name_any(), read_at);
+            if let Some(wait) = wait.filter(|_| outcome.start.is_some()) {
+                // The rest of the commit may have a schematic or an upgradeHold [whole-commits].
+                again = again.min(wait);
+                continue;
+            }
             if let Err(refusal) = self.start(outcome.start.as_ref()).await? {
                 tracing::warn!(refusal, "a policy could not start its operation");
                 outcome = policy(facts, status, Some(&refusal));

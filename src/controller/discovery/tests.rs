@@ -261,6 +261,7 @@ fn leader(server: &Server, supervisor: &mut Supervisor) -> Context {
         None,
         "claims".into(),
         Duration::ZERO,
+        Duration::ZERO,
     ));
     let args = Args {
         discovery_concurrency: 8,

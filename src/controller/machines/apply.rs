@@ -36,7 +36,7 @@ pub async fn apply(
         .ok()
         .and_then(|sent| Some(&sent.as_ref()?.answer));
     context.rollout(&facts.machine, |rollout| {
-        plan.note_answer(rollout, answer, clock::monotonic())
+        plan.note_answer(rollout, answer, clock::monotonic());
     });
     // The time of a try counts from the answer.
     context.tried_for(&facts.machine);
@@ -128,14 +128,16 @@ pub async fn confirm(
     Ok(Next::After(settings.watch))
 }
 
-/// Whether the API server has the spec of the cluster on which the decision rests [read-live-before-acting]. The stores may have a new patch
+/// Whether the API server has the objects on which the decision rests [read-live-before-acting]. The stores may have a new patch
 /// before they have an earlier pause.
 async fn is_cluster_current(context: &Context, facts: &Facts) -> anyhow::Result<bool> {
     let name = cluster_of(&facts.machine);
     let live = context.clusters_live.get_opt(name).await?;
     let clusters = facts.cluster.as_ref().ok().zip(live);
     let is_same = clusters.is_some_and(|(before, live)| !spec_changed(before, &*live));
-    Ok(is_same && !context.sources.is_being_removed().await?)
+    Ok(is_same
+        && context.sources.are_current(name).await?
+        && !context.sources.is_being_removed().await?)
 }
 
 /// Remembers that the configuration for the next boot was replaced. It is not replaced again, even if Talos returns another text.

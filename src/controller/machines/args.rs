@@ -16,6 +16,9 @@ pub struct MachineArgs {
     /// Time between two checks of a machine that runs.
     #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = duration::parse)]
     pub machine_probe_interval: Duration,
+    /// Time for which the objects of a cluster must be unchanged before a change begins, so that a commit arrives whole.
+    #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = duration::parse)]
+    pub machine_quiet_time: Duration,
     /// Time for which a machine must remain ready after a change before others follow.
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration::parse)]
     pub machine_settle_time: Duration,

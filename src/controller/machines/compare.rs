@@ -4,6 +4,7 @@ use super::context::{Context, uid};
 use super::memory::Converged;
 use super::turns;
 use crate::access::{Machine, Managed, ReadError};
+use crate::runtime::clock;
 use ichor_core::Parsed;
 use ichor_core::config::configuration::hash;
 use ichor_core::machines::change::ChangeState;
@@ -72,6 +73,10 @@ pub async fn add_upkeep(
             (it.converged, it.waits) = (Some(Converged::new(&state, rendered.hash())), None);
         });
     }
+    facts.edits_end_in = context
+        .services
+        .commits
+        .wait(&cluster.name, clock::monotonic());
     let needs_dry_run = needs_dry_run(facts, &context.settings);
     // A holder that cannot be read delays nobody.
     let holds = needs_dry_run
@@ -154,12 +159,13 @@ async fn compare(
         return Err(ReadError::Transient(edited));
     }
     Ok(match sources.update(&facts.machine, &current).await {
-        Ok((update, patches)) => {
-            if patches.iter().any(|it| it.spec.secret_ref.is_some()) {
-                *objects = state(context, cluster, &patches);
+        Ok((update, used)) => {
+            if used.patches.iter().any(|it| it.spec.secret_ref.is_some()) {
+                *objects = state(context, cluster, &used.patches);
             }
             if update.differences.is_empty() {
-                let verified = Verified::new(update.rendered.hash(), patches.iter());
+                let verified = Verified::new(update.rendered.hash(), used.patches.iter())
+                    .with_storages(&used.storages);
                 let uid = facts.machine.uid().unwrap_or_default();
                 context.services.verified.set(uid, verified);
             }

@@ -4,6 +4,7 @@ use super::compare::add_upkeep;
 use super::context::{Context, cluster_of, uid};
 use super::memory::Timer;
 use crate::access::{Factory, Machine, Maintenance, Managed, Probe, ReadError};
+use crate::controller::commits::owned_by_git;
 use crate::kit::{Key, Kind, live};
 use crate::runtime::clock;
 use futures::future::join_all;
@@ -36,6 +37,7 @@ pub type ReadOn = Connection<Maintenance, Machine>;
 
 /// Reads the facts about a machine. Nothing is dialled before it is approved.
 pub async fn facts(context: &Context, machine: &TalosMachine) -> anyhow::Result<(Facts, ReadOn)> {
+    let read_at = clock::monotonic();
     let mut facts = stored(context, machine);
     let cluster = machine.spec.cluster_ref.as_ref();
     let Some(cluster) = cluster.filter(|_| machine.is_approved()) else {
@@ -109,6 +111,12 @@ pub async fn facts(context: &Context, machine: &TalosMachine) -> anyhow::Result<
         }
         _ => context.stop(machine, Timer::Discovery),
     }
+    facts.owned_by_git = owned_by_git(
+        &cluster.name,
+        &context.sources.patches,
+        &context.sources.storages,
+    );
+    facts.edits_end_in = context.services.commits.wait(&cluster.name, read_at);
     facts.now = clock::now();
     Ok((facts, connection))
 }
@@ -176,6 +184,8 @@ fn stored(context: &Context, machine: &TalosMachine) -> Facts {
         tried_for: context.tried_for(machine),
         unsettled: context.unsettled(machine),
         uncompared: None,
+        edits_end_in: None,
+        owned_by_git: 0,
         keys: None,
         moved_to: None,
         evidence: None,

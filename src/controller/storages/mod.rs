@@ -9,7 +9,10 @@ use crate::kit::{Key, Kind, Manager, Next, Reconciler, Store, Stored};
 use crate::runtime::{clock, duration};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use ichor_core::Notice;
-use ichor_core::machines::storages::{Seen, notices, report, report_unavailable, shows};
+use ichor_core::machines::storages::{
+    Seen, add_pending, notices, report, report_unavailable, shows,
+};
+use ichor_core::machines::{configures_machines, patches};
 use ichor_core::node::calls::ReadFailure;
 use ichor_crds::{TalosMachine, TalosStorage, TalosStorageStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -94,14 +97,29 @@ impl StorageReconciler {
     /// Reads the volumes of a storage, and writes its status.
     async fn update(&self, storage: &TalosStorage) -> anyhow::Result<Next> {
         let cluster = &storage.spec.cluster_ref.name;
+        let mut again = self.interval;
         let status = match self.services.machines.managed(cluster).await {
             Ok(cluster) => {
                 let seen = self.read(storage, &cluster).await?;
-                report(storage, seen, clock::now())
+                let configured = seen.iter().filter(|_| configures_machines(&cluster.object));
+                let configured: Vec<_> = configured
+                    .map(|one| patches::Seen {
+                        machine: Arc::clone(&one.machine),
+                        verified: self
+                            .services
+                            .verified
+                            .get(one.machine.metadata.uid.as_deref().unwrap_or_default()),
+                    })
+                    .collect();
+                let mut status = report(storage, seen, clock::now());
+                if add_pending(&mut status, storage, &configured, clock::now()) {
+                    again = again.min(self.services.recheck);
+                }
+                status
             }
             Err(error) => report_unavailable(storage, &failure(error)?, clock::now()),
         };
-        let next = Next::After(self.interval);
+        let next = Next::After(again);
         status::write(&self.api, &self.events, storage, status, next).await?;
         Ok(next)
     }

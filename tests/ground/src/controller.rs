@@ -54,6 +54,7 @@ impl ControllerOptions {
             "--reclaim-observe-timeout=8s",
             "--reclaim-overdue=20s",
             "--machine-probe-interval=1h",
+            "--machine-quiet-time=0s",
             "--machine-settle-time=1s",
             "--shutdown-delay=100ms",
             "--log-format=text",

@@ -34,6 +34,11 @@ pub fn oracle() -> Result<PathBuf> {
     built("oracle")
 }
 
+/// Returns the path of the program that stands in for Flux and Argo CD.
+pub fn gitops() -> Result<PathBuf> {
+    built("gitops")
+}
+
 /// Returns the path of Helm.
 pub fn helm() -> Result<PathBuf> {
     built("helm")

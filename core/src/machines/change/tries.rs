@@ -89,7 +89,7 @@ pub(crate) fn same_failed_try(facts: &Facts, update: &Update) -> Option<RiskyCha
 /// Whether the objects no longer ask for the change whose try has failed.
 pub(crate) fn is_given_up(facts: &Facts) -> bool {
     let comparison = facts.upkeep.as_ref().map(|upkeep| &upkeep.comparison);
-    match comparison {
+    match comparison.filter(|_| facts.edits_end_in.is_none()) {
         Some(Comparison::Unchanged) => true,
         Some(Comparison::Update(update)) => same_failed_try(facts, update).is_none(),
         _ => false,

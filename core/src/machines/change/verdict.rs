@@ -30,7 +30,12 @@ pub(crate) fn judge(facts: &Facts, settings: &Settings) -> ChangeState {
     if stored == ChangeState::Settled || matches!(facts.reading, Reading::Nothing) {
         return stored;
     }
-    if is_proven(facts, settings) || (is_wiped(facts) && stored.failure().is_none()) {
+    // Half of a commit may lack the patch that has failed, and would look like its revert.
+    let is_whole = facts.edits_end_in.is_none();
+    if !is_whole && stored.failure().is_some() {
+        return stored;
+    }
+    if (is_whole && is_proven(facts, settings)) || (is_wiped(facts) && stored.failure().is_none()) {
         return ChangeState::Settled;
     }
     let Some(record) = unproven(&facts.machine) else {
@@ -49,7 +54,9 @@ pub(crate) fn judge(facts: &Facts, settings: &Settings) -> ChangeState {
         failure(facts, record, stored.failure(), settings),
         arrival(facts),
     ) {
-        (Some(_), _) if is_declared() == Some(false) => ChangeState::Released(Release::Corrected),
+        (Some(_), _) if is_whole && is_declared() == Some(false) => {
+            ChangeState::Released(Release::Corrected)
+        }
         (Some(_), _) if is_accepted(facts) => ChangeState::Released(Release::Accepted),
         (Some(failure), _) => ChangeState::Failed(failure),
         (None, Arrival::Unknown) => stored,

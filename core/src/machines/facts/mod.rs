@@ -71,6 +71,10 @@ pub struct Facts {
     pub tried_for: Duration,
     /// The other machines of its cluster that the gate must see.
     pub unsettled: Vec<Stored>,
+    /// The time for which more objects of a commit may arrive. `None` if the objects were whole when they were read.
+    pub edits_end_in: Option<Duration>,
+    /// The number of patches and storages of its cluster that Flux or Argo CD owns.
+    pub owned_by_git: usize,
     /// What its objects declare, if its change has failed and it cannot be compared.
     pub uncompared: Option<Rendered>,
     /// Hash of the keys in the secrets bundle. `None` unless the machine would get other keys than it has.

@@ -10,7 +10,10 @@ use crate::machines::{Stored, configures_machines};
 use crate::node::membership::{is_in_maintenance, ready};
 use crate::support::text::listed;
 use ichor_crds::conditions::{READY, WAITING, machine as reason};
-use ichor_crds::{TalosCluster, TalosConfigPatch, TalosConfigPatchStatus, TalosMachine, condition};
+use ichor_crds::{
+    TalosCluster, TalosConfigPatch, TalosConfigPatchStatus, TalosMachine, TalosStorage, condition,
+};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 
@@ -18,7 +21,7 @@ use std::hash::{DefaultHasher, Hash, Hasher as _};
 #[derive(Clone, Debug)]
 pub struct Verified {
     configuration: u64,
-    patches: Box<[u64]>,
+    revisions: Box<[u64]>,
 }
 
 impl Verified {
@@ -26,8 +29,24 @@ impl Verified {
     pub fn new<'a>(hash: &str, patches: impl Iterator<Item = &'a TalosConfigPatch>) -> Self {
         Self {
             configuration: short(hash),
-            patches: patches.map(revision).collect(),
+            revisions: patches.map(revision).collect(),
         }
+    }
+
+    /// Adds the storages from which it was rendered.
+    #[must_use]
+    pub fn with_storages(mut self, storages: &[TalosStorage]) -> Self {
+        self.revisions = self
+            .revisions
+            .into_iter()
+            .chain(storages.iter().map(storage_revision))
+            .collect();
+        self
+    }
+
+    /// Whether it has the present spec of a storage.
+    pub fn has_storage(&self, storage: &TalosStorage) -> bool {
+        self.revisions.contains(&storage_revision(storage))
     }
 }
 
@@ -143,7 +162,40 @@ pub fn report(
     status.applied_machines = i32::try_from(seen.len() - pending.len()).ok();
     let (conditions, ready) = (&mut status.conditions, reason == READY);
     condition(conditions, READY, ready, reason, &text, generation, now);
+    let waiting = seen
+        .iter()
+        .filter(|one| is_current && reason == WAITING && !has_patch(one, patch));
+    show_window(conditions, waiting.map(|one| &one.machine), generation, now);
     status
+}
+
+/// Sets the condition `Waiting` if some machines lack an object, and all of them only wait for a maintenance window. The first report of a spec
+/// passes none, because their reasons may be older than that spec.
+pub(super) fn show_window<'a>(
+    conditions: &mut Vec<Condition>,
+    lacking: impl Iterator<Item = &'a Stored>,
+    generation: Option<i64>,
+    now: Timestamp,
+) {
+    let mut lacking = lacking.peekable();
+    if lacking.peek().is_some()
+        && lacking.all(|machine| {
+            ready(machine).is_some_and(|ready| ready.reason == reason::OUTSIDE_WINDOW)
+        })
+    {
+        let text = "the remaining machines wait for a maintenance window";
+        condition(
+            conditions,
+            WAITING,
+            true,
+            reason::OUTSIDE_WINDOW,
+            text,
+            generation,
+            now,
+        );
+    } else {
+        conditions.retain(|one| one.type_ != WAITING);
+    }
 }
 
 /// Whether a machine is known to have the current patch. One that is not ready may have drifted, or may need a reboot.
@@ -153,13 +205,13 @@ fn has_patch(seen: &Seen, patch: &TalosConfigPatch) -> bool {
     };
     is_ready(&seen.machine)
         && status.applied_hash.as_deref().map(short) == Some(verified.configuration)
-        && verified.patches.contains(&revision(patch))
+        && verified.revisions.contains(&revision(patch))
 }
 
 /// Whether a machine has run the current patch, and has not drifted since. It may be sick, or wait for a later change.
 fn runs_patch(seen: &Seen, patch: &TalosConfigPatch) -> bool {
     let has_drifted = ready(&seen.machine).is_some_and(|it| it.reason == reason::NODE_DRIFTED);
-    let mut patches = seen.verified.iter().flat_map(|it| &it.patches);
+    let mut patches = seen.verified.iter().flat_map(|it| &it.revisions);
     !has_drifted && !is_in_maintenance(&seen.machine) && patches.any(|it| *it == revision(patch))
 }
 
@@ -172,6 +224,10 @@ fn is_ready(machine: &TalosMachine) -> bool {
 fn revision(patch: &TalosConfigPatch) -> u64 {
     let meta = &patch.metadata;
     short((&meta.uid, meta.generation, secret_version(patch)))
+}
+
+fn storage_revision(storage: &TalosStorage) -> u64 {
+    short((&storage.metadata.uid, storage.metadata.generation))
 }
 
 /// Identifies a value within this process. The result is small, because it is kept for every machine.

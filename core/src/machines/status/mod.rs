@@ -232,16 +232,20 @@ fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
 }
 
 /// Returns an Event if the reason of the condition `Ready` changed. After `Applied` and `DriftCorrected`, `Converged` is nothing new.
+/// `ChangePending` precedes every change, and has no Event.
 pub fn notices(old: Option<&TalosMachineStatus>, new: &TalosMachineStatus) -> Vec<Notice> {
     let before = old.and_then(|old| find(old, READY));
     let ready = find(new, READY);
     let is_new = |ready: &&Condition| {
         before.is_none_or(|before| {
-            let was_ready = before.status == "True" && ready.reason == reason::CONVERGED;
+            let was_ready = (before.status == "True" || before.reason == reason::CHANGE_PENDING)
+                && ready.reason == reason::CONVERGED;
             before.reason != ready.reason && !was_ready
         })
     };
-    let ready = ready.filter(is_new);
+    let ready = ready
+        .filter(is_new)
+        .filter(|ready| ready.reason != reason::CHANGE_PENDING);
     let notice = ready.map(|ready| Notice {
         warning: find(new, STALLED).is_some() && ready.reason != reason::AWAITING_APPROVAL,
         reason: ready.reason.clone(),

@@ -91,12 +91,21 @@ pub(crate) fn report(
         _ if state == ChangeState::Settling || state.is_judged() => settings.settle,
         Trial::Passed | Trial::Failed => settings.probe,
     };
+    // A verdict and the change of a sick machine have waited for the edits, too.
+    let is_open = hold.is_some() || state != ChangeState::Settled || status.network_try.is_some();
+    let next = match (
+        hold.map_or(Next::After(again), |hold| hold.next),
+        facts.edits_end_in,
+    ) {
+        (Next::After(later), Some(end)) if is_open => Next::After(later.min(end)),
+        (next, _) => next,
+    };
     Report {
         status,
         cluster: bootstrap::report(facts, settings),
         removes_retry: bootstrap::is_retry_void(facts, runs, settings),
         needs_person: hold.is_some_and(|hold| hold.needs_person),
         is_settled: runs && !reboot::is_rebooting(facts, settings),
-        next: hold.map_or(Next::After(again), |hold| hold.next),
+        next,
     }
 }

@@ -5,7 +5,7 @@ mod tests;
 
 use crate::Notice;
 use crate::config::target::applies;
-use crate::machines::Stored;
+use crate::machines::{Stored, patches};
 use crate::node::calls::{Cause, ReadFailure};
 use crate::support::text::{field, listed, shorten};
 use ichor_crds::conditions::storage::SIZE_DIFFERS;
@@ -86,6 +86,65 @@ pub fn report(storage: &TalosStorage, mut seen: Vec<Seen>, now: Timestamp) -> Ta
     }
     set_ready(&mut status, storage, (ready, reason, &message), now);
     status
+}
+
+/// Keeps a storage from being ready while a machine is not known to run its spec. The volumes that Talos reports may be those of the last one.
+/// Returns whether there is such a machine.
+pub fn add_pending(
+    status: &mut TalosStorageStatus,
+    storage: &TalosStorage,
+    machines: &[patches::Seen],
+    now: Timestamp,
+) -> bool {
+    let generation = storage.metadata.generation;
+    let is_ready = |status: &TalosStorageStatus| {
+        status
+            .conditions
+            .iter()
+            .any(|one| one.type_ == READY && one.status == "True")
+    };
+    let before = storage
+        .status
+        .as_ref()
+        .filter(|status| status.observed_generation == generation);
+    // A new leader has yet to compare the machines [steady-state-writes-nothing].
+    let has_it = |seen: &&patches::Seen| {
+        seen.verified
+            .as_ref()
+            .map_or(before.is_some_and(is_ready), |verified| {
+                verified.has_storage(storage)
+            })
+    };
+    let pending = machines
+        .iter()
+        .filter(|seen| !has_it(seen))
+        .map(|seen| &seen.machine);
+    let mut names: Vec<String> = pending.clone().map(|machine| machine.label()).collect();
+    names.sort_unstable();
+    if is_ready(status) && !names.is_empty() {
+        let text = format!(
+            "machines are not known to have this spec: {}",
+            listed(&names)
+        );
+        status.conditions = storage
+            .status
+            .iter()
+            .flat_map(|status| status.conditions.clone())
+            .collect();
+        set_ready(status, storage, (false, WAITING, &text), now);
+    }
+    let only_waits = before.is_some()
+        && status
+            .conditions
+            .iter()
+            .any(|one| one.type_ == READY && one.reason == WAITING);
+    patches::show_window(
+        &mut status.conditions,
+        pending.filter(|_| only_waits),
+        generation,
+        now,
+    );
+    !names.is_empty()
 }
 
 /// Returns the new status of a storage whose cluster or secrets cannot be used. The last reports of the machines stay.

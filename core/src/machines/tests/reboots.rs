@@ -84,7 +84,7 @@ fn a_staged_machine_is_due_while_nothing_speaks_against_its_reboot() {
         (
             "its operation was deleted",
             |it| {
-                it.policy_reboot = RebootProgress::Deleted(vec![update(&it.machine, "", ENV).id()])
+                it.policy_reboot = RebootProgress::Deleted(vec![update(&it.machine, "", ENV).id()]);
             },
             true,
             reason::REBOOT_REQUIRED,

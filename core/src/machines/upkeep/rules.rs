@@ -5,7 +5,7 @@ use crate::config::risks;
 use crate::machines::change::reboot::{is_rebooting, next_hash, record, recorded, was_requested};
 use crate::machines::change::record::{content, may_have_staged_repair};
 use crate::machines::change::verdict::{self, Arrival};
-use crate::machines::change::{acceptance, gate, tries};
+use crate::machines::change::{acceptance, commit, gate, tries};
 use crate::machines::hold::Hold;
 use crate::machines::{
     Comparison, Facts, Settings, Stored, Trial, Upkeep, configures_machines, rules,
@@ -72,12 +72,14 @@ fn change<'a>(facts: &'a Facts, settings: &Settings) -> Step<'a> {
     let update = match compared(upkeep, settings) {
         Ok(Some(update)) => update,
         Ok(None) => return Step::Nothing,
-        Err(hold) => return Step::Wait(hold),
+        Err(hold) => return Step::Wait(commit::unjudged(facts).unwrap_or(hold)),
     };
     if update.differences.is_empty() {
         let is_reverted = waits_for_boot(facts, &update.rendered);
         return if is_reverted && may_replace_staged(facts, upkeep, settings) {
-            acceptance::acceptance(facts, upkeep, settings).map_or(Step::Apply(update), Step::Wait)
+            acceptance::acceptance(facts, upkeep, settings)
+                .or_else(|| commit::incomplete(facts))
+                .map_or(Step::Apply(update), Step::Wait)
         } else {
             Step::Nothing
         };
@@ -87,6 +89,8 @@ fn change<'a>(facts: &'a Facts, settings: &Settings) -> Step<'a> {
     }
     if is_staged(facts, upkeep, update) {
         Step::Staged(update)
+    } else if let Some(hold) = commit::incomplete(facts) {
+        Step::Wait(hold)
     } else if upkeep.effect() == Effect::Immediate {
         Step::Apply(update)
     } else {
@@ -112,10 +116,12 @@ fn compared<'a>(upkeep: &'a Upkeep, settings: &Settings) -> Result<Option<&'a Up
 /// Returns the hold for a machine whose configuration differs; `None` if the rule does not apply.
 type Rule = fn(&Facts, &Upkeep, &Settings) -> Option<Hold>;
 
-const RULES: [Rule; 12] = [
+const RULES: [Rule; 14] = [
     drift_policy,
     paused,
     one_actor,
+    |facts, _, _| commit::unjudged(facts),
+    |facts, _, settings| commit::pruned(facts, settings),
     talos_version,
     installation,
     acceptance::keys,
@@ -127,7 +133,7 @@ const RULES: [Rule; 12] = [
     control_planes,
 ];
 /// Number of rules before [`dry_run`].
-const BEFORE_DRY_RUN: usize = 8;
+const BEFORE_DRY_RUN: usize = 10;
 
 fn obstacle(rules: &[Rule], facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     rules.iter().find_map(|rule| rule(facts, upkeep, settings))

@@ -55,7 +55,14 @@ pub(super) fn one_minor_at_a_time(snapshot: &Snapshot) -> Vec<FieldError> {
         } else {
             return None;
         };
-        let why = format!("{why}; to upgrade machines, use {}", edit.command());
+        let why = if was_automatic && edit.target > edit.newest {
+            format!(
+                "{why}; revert this edit until the upgrade to {} is done",
+                edit.newest.next()
+            )
+        } else {
+            format!("{why}; to upgrade machines, use {}", edit.command())
+        };
         Some(FieldError::invalid(edit.path, edit.version, why))
     });
     errors.collect()

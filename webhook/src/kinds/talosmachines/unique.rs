@@ -65,7 +65,7 @@ pub(super) fn among_approved(snapshot: &Snapshot) -> Vec<FieldError> {
             });
             let called = called(&other.spec, name(other));
             let why = format!(
-                "approved machine {} ({called}) of {cluster} {what}; delete that TalosMachine if its machine is gone, or use another value{}",
+                "approved machine {} ({called}) of {cluster} {what}; delete that TalosMachine if its machine is gone, or use another value. With Git, first commit the removal of its file, then run ichor machine remove, and then commit the new machine{}",
                 name(other),
                 other.note()
             );

@@ -1,11 +1,11 @@
 //! Volume names must be unique on a machine: two TalosStorages with the same volume name would overwrite each other's
-//! configuration.
+//! configuration. Equal volumes are rendered once, so that one commit can rename a TalosStorage.
 
 use crate::common::short;
 use crate::field::FieldError;
 use crate::target::{Overlap, Target};
 use ichor_crds::{TalosStorage, TalosStorageSpec};
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 type Snapshot = crate::request::Snapshot<TalosStorage>;
 
@@ -66,9 +66,13 @@ fn conflicts<'a>(
     let mut conflicts = Vec::new();
     for other in others {
         let theirs = other.spec.volumes.iter();
-        let theirs: HashSet<&String> = theirs.map(|volume| &volume.name).collect();
+        let theirs: HashMap<_, _> = theirs.map(|volume| (&volume.name, volume)).collect();
         let volumes = spec.volumes.iter().enumerate();
-        let same = volumes.filter(|(_, volume)| theirs.contains(&volume.name));
+        let same = volumes.filter(|(_, volume)| {
+            theirs
+                .get(&volume.name)
+                .is_some_and(|other| other != volume)
+        });
         conflicts.extend(same.map(|(at, volume)| Conflict {
             at,
             name: &volume.name,

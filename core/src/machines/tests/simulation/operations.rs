@@ -92,7 +92,7 @@ impl World {
         };
         match plan {
             Plan::Report(report) => {
-                self.operations[at].status = report.status.or(facts.operation.status)
+                self.operations[at].status = report.status.or(facts.operation.status);
             }
             Plan::Request(plan) => self.call(at, *plan),
         }

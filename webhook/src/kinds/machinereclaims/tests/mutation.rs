@@ -56,7 +56,7 @@ fn whole_patch(caller: &str, object: &Value, old: Option<&Value>) -> Vec<Value> 
         Some(_) => MachineReclaim::defaults(&snapshot.facts),
         None => Vec::new(),
     };
-    let patch = crate::mutate::patch(&snapshot.facts, defaults, &object, old.as_ref());
+    let patch = crate::mutate::patch(&snapshot.facts, defaults, None, &object, old.as_ref());
     match serde_json::to_value(patch).expect("patch") {
         Value::Array(operations) => operations,
         other => panic!("{other}"),

@@ -1,0 +1,102 @@
+//! Reads who owns the fields of an object [git-wins]. Server-side apply removes a field that has left a file only if nobody else owns it.
+//!
+//! An entry of `managedFields` has a tree in `fieldsV1`. Its keys are `f:NAME` for a field, `v:VALUE` and `k:KEYS` for an item of a list, and
+//! `.` for the parent itself.
+
+use super::tools::{Tool, is_ichor};
+use serde_json::{Map, Value};
+
+/// Removes the claims of Ichor's programs on the fields that a tool applies. Returns whether there were any.
+pub fn hand_over(entries: &mut Vec<Value>) -> bool {
+    let before = entries.clone();
+    let applied = before.iter().filter(|entry| {
+        entry["operation"] == "Apply" && Tool::of_manager(manager(entry)).is_some()
+    });
+    for tool in applied {
+        entries.retain_mut(|entry| {
+            !is_own(entry) || subtract(&mut entry["fieldsV1"], &tool["fieldsV1"])
+        });
+    }
+    *entries != before
+}
+
+/// Returns whether a claim is left.
+fn subtract(own: &mut Value, other: &Value) -> bool {
+    let Some(claims) = own.as_object_mut() else {
+        return false;
+    };
+    claims.retain(|key, below| {
+        key != "." && other.get(key).is_none_or(|shared| subtract(below, shared))
+    });
+    !claims.is_empty()
+}
+
+/// Returns the JSON pointers of the settings that only Ichor's programs own, in an order in which they can be removed.
+pub fn outside_git(object: &Value) -> Vec<String> {
+    let entries = object["metadata"]["managedFields"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    let claims = entries.map(|entry| (is_own(entry), &entry["fieldsV1"]));
+    let mut found = Vec::new();
+    collect(object, "", &claims.collect::<Vec<_>>(), &mut found);
+    // Admission keeps the identity of a machine as it is.
+    found.retain(|path| {
+        (path.starts_with("/spec/") || path.starts_with("/metadata/labels"))
+            && !path.starts_with("/spec/identity")
+    });
+    found
+}
+
+/// Each claim says whether it is Ichor's, and has its tree for this value.
+fn collect(value: &Value, path: &str, claims: &[(bool, &Value)], found: &mut Vec<String>) {
+    if !claims.iter().any(|(is_own, _)| *is_own) {
+        return;
+    }
+    if claims.iter().all(|(is_own, _)| *is_own) {
+        return found.push(path.to_owned());
+    }
+    let mut visit = |name: String, child: &Value, names_it: &dyn Fn(&str) -> bool| {
+        let below = claims.iter().filter_map(|(is_own, tree)| {
+            Some((
+                *is_own,
+                tree.as_object()?.iter().find(|(key, _)| names_it(key))?.1,
+            ))
+        });
+        collect(
+            child,
+            &format!("{path}/{name}"),
+            &below.collect::<Vec<_>>(),
+            found,
+        );
+    };
+    for (name, field) in value.as_object().into_iter().flatten() {
+        visit(name.replace('~', "~0").replace('/', "~1"), field, &|key| {
+            key.strip_prefix("f:") == Some(name)
+        });
+    }
+    for (index, item) in value
+        .as_array()
+        .into_iter()
+        .flat_map(|items| items.iter().enumerate().rev())
+    {
+        visit(index.to_string(), item, &|key| names_item(key, item));
+    }
+}
+
+fn names_item(key: &str, item: &Value) -> bool {
+    match key.split_once(':') {
+        Some(("v", text)) => serde_json::from_str::<Value>(text).is_ok_and(|value| value == *item),
+        Some(("k", text)) => serde_json::from_str::<Map<String, Value>>(text)
+            .is_ok_and(|keys| keys.iter().all(|(name, value)| item[name] == *value)),
+        Some(_) | None => false,
+    }
+}
+
+fn manager(entry: &Value) -> &str {
+    entry["manager"].as_str().unwrap_or_default()
+}
+
+fn is_own(entry: &Value) -> bool {
+    is_ichor(manager(entry)) && entry["subresource"].is_null()
+}

@@ -1,0 +1,31 @@
+//! Decides when a commit has arrived whole [whole-commits]. Nothing marks its end, so a change waits until the edits have stopped.
+
+use std::time::{Duration, Instant};
+
+/// Maximum time by which steady edits delay a change.
+const DELAY_MAX: Duration = Duration::from_mins(5);
+
+/// Edits of the objects of one cluster, with less than the quiet time between them.
+#[derive(Clone, Copy, Debug)]
+pub struct Burst {
+    first: Instant,
+    last: Instant,
+}
+
+impl Burst {
+    /// Returns the burst after another edit.
+    pub fn after_edit(earlier: Option<Self>, now: Instant, quiet: Duration) -> Self {
+        let same = earlier.filter(|burst| now < burst.last + quiet);
+        Self {
+            first: same.map_or(now, |burst| burst.first),
+            last: now,
+        }
+    }
+
+    /// Returns the time for which a decision must wait. It began to read the objects at `read_at`. If that was before the end of the burst,
+    /// it may have seen half of a commit, however long ago that is.
+    pub fn wait(self, read_at: Instant, now: Instant, quiet: Duration) -> Option<Duration> {
+        let end = (self.last + quiet).min(self.first + DELAY_MAX.max(quiet));
+        (read_at < end && !quiet.is_zero()).then(|| end.saturating_duration_since(now))
+    }
+}

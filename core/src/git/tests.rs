@@ -1,0 +1,150 @@
+use super::pruned::Folder;
+use super::quiet::Burst;
+use super::*;
+use ichor_crds::TalosCluster;
+use k8s_openapi::jiff::Timestamp;
+use serde_json::{Value, json};
+use std::time::{Duration, Instant};
+
+#[test]
+fn a_change_waits_for_the_end_of_the_edits() {
+    let quiet = Duration::from_secs(15);
+    let start = Instant::now();
+    let at = |second| start + Duration::from_secs(second);
+    let steady: Vec<_> = (0..=300).step_by(10).collect();
+    let later = [&steady[..], &[400]].concat();
+    for (what, edits, read, now, want) in [
+        ("one edit", &[0][..], 1, 1, Some(14)),
+        ("the quiet time is over", &[0], 15, 15, None),
+        ("a second edit", &[0, 10], 15, 15, Some(10)),
+        ("a slow reading", &[0, 2], 1, 60, Some(0)),
+        ("steady edits", &steady[..30], 295, 295, Some(5)),
+        ("five minutes of them", &steady, 301, 301, None),
+        ("the next commit", &later, 401, 401, Some(14)),
+    ] {
+        let mut burst = None;
+        for second in edits {
+            burst = Some(Burst::after_edit(burst, at(*second), quiet));
+        }
+        let wait = burst.expect("an edit").wait(at(read), at(now), quiet);
+        assert_eq!(wait.map(|time| time.as_secs()), want, "{what}");
+    }
+}
+
+#[test]
+fn each_loss_of_a_folder_needs_its_own_acceptance() {
+    let spec = json!({
+        "endpoint": "https://10.5.0.2:6443", "talosVersion": "v1.14.3", "kubernetesVersion": "v1.36.1",
+        "secretsBundleRef": {"name": "prod"}, "kubernetesAccess": "self",
+    });
+    let mut cluster = TalosCluster::new("prod", serde_json::from_value(spec).expect("a spec"));
+    let rows = [
+        ("one patch", 1, false),
+        ("it is deleted", 0, false),
+        ("two", 2, false),
+        ("one is left", 1, false),
+        ("none is left", 0, true),
+        ("one returns", 1, false),
+        ("accept", 0, true),
+        ("it is accepted", 0, false),
+        ("new ones", 3, false),
+        ("another accident", 0, true),
+    ];
+    for (second, (what, owned, waits)) in (0..).zip(rows) {
+        assert_eq!(
+            Folder::of(&cluster, owned) != Folder::Intact,
+            waits,
+            "{what}"
+        );
+        let mut status = cluster.status.clone().unwrap_or_default();
+        pruned::report(
+            &mut status,
+            &cluster,
+            owned,
+            Timestamp::from_second(second).expect("a time"),
+        );
+        cluster.status = Some(status);
+        let folder = Folder::of(&cluster, owned);
+        assert_eq!(matches!(folder, Folder::Pruned(_)), waits, "{what}");
+        if let ("accept", Folder::Pruned(consent)) = (what, folder) {
+            cluster.spec.accept.push(consent);
+        }
+    }
+}
+
+fn entry(manager: &str, operation: &str, spec: &Value) -> Value {
+    json!({"manager": manager, "operation": operation, "fieldsV1": {"f:spec": spec}})
+}
+
+#[test]
+fn only_ichor_gives_up_fields_and_only_those_that_a_tool_applies() {
+    let own = json!({".": {}, "f:paused": {}, "f:target": {".": {}, "f:role": {}}});
+    let applied = json!({"f:target": {"f:role": {}}});
+    for (owner, tool, operation, left) in [
+        (
+            "ichor-cli",
+            "kustomize-controller",
+            "Apply",
+            &json!({"f:paused": {}}),
+        ),
+        (
+            "ichor",
+            "argocd-controller",
+            "Apply",
+            &json!({"f:paused": {}}),
+        ),
+        ("ichor-cli", "argocd-controller", "Update", &own),
+        ("ichor-cli", "kubectl", "Apply", &own),
+        ("terraform", "kustomize-controller", "Apply", &own),
+    ] {
+        let mut entries = vec![
+            entry(owner, "Update", &own),
+            entry(tool, operation, &applied),
+        ];
+        assert_eq!(fields::hand_over(&mut entries), *left != own);
+        assert_eq!(
+            entries,
+            [
+                entry(owner, "Update", left),
+                entry(tool, operation, &applied)
+            ]
+        );
+        assert!(
+            !fields::hand_over(&mut entries),
+            "{owner} and {tool}, again"
+        );
+    }
+}
+
+#[test]
+fn fields_outside_git_are_listed_from_the_last_item_to_the_first() {
+    let own = json!({"f:drain": {"f:force": {}}, "f:names": {r#"v:"a""#: {}, r#"v:"b""#: {}, r#"v:"c""#: {}}, "f:volumes": {r#"k:{"name":"x"}"#: {}}});
+    let applied = json!({"f:names": {r#"v:"b""#: {}}, "f:volumes": {r#"k:{"name":"y"}"#: {}}});
+    let object = json!({
+        "metadata": {"managedFields": [entry("ichor-cli", "Update", &own), entry("kustomize-controller", "Apply", &applied)]},
+        "spec": {"default": 1, "drain": {"force": true}, "names": ["a", "b", "c"], "volumes": [{"name": "y"}, {"name": "x"}]},
+    });
+    assert_eq!(
+        fields::outside_git(&object),
+        [
+            "/spec/drain",
+            "/spec/names/2",
+            "/spec/names/0",
+            "/spec/volumes/1"
+        ]
+    );
+}
+
+#[test]
+fn an_edit_names_each_field_but_shows_no_patch() {
+    let old = json!({"install": {"disk": "/dev/sda"}, "role": "worker"});
+    let new = json!({"install": {"diskSelector": {"serial": "S1"}}, "patch": "password", "role": "worker"});
+    assert_eq!(
+        edit::describe("spec", &old, &new, "show"),
+        [
+            "in Git, remove spec.install.disk",
+            r#"in Git, set spec.install.diskSelector.serial: "S1""#,
+            "in Git, set spec.patch to its new value. Once it is stored, this prints it: show",
+        ]
+    );
+}

@@ -1,0 +1,71 @@
+//! Keeps half of a commit [whole-commits], and the loss of a whole folder [pruning-changes-nothing], from the machines.
+
+use super::acceptance::accept_command;
+use super::record::content;
+use crate::config::configuration::Update;
+use crate::config::risks::change;
+use crate::git::pruned::Folder;
+use crate::machines::hold::Hold;
+use crate::machines::{Facts, Settings};
+use crate::node::membership::ready;
+use ichor_crds::conditions::machine as reason;
+
+/// `ChangePending`, while more edits may follow.
+pub(crate) fn incomplete(facts: &Facts) -> Option<Hold> {
+    let text = "the change begins when the objects of the cluster have stopped changing, and the machine has its turn";
+    Some(Hold::time(
+        reason::CHANGE_PENDING,
+        text,
+        facts.edits_end_in?,
+    ))
+}
+
+/// The same before any other rule, because half of a commit may look invalid or risky, and a tool would report that as a failure. A machine
+/// whose render is as before keeps its reason: an unrelated edit must not end its drain, or hide what a person has to do.
+pub(crate) fn unjudged(facts: &Facts) -> Option<Hold> {
+    let reported = ready(&facts.machine).map(|ready| ready.reason.as_str());
+    let known = facts
+        .machine
+        .status
+        .as_ref()
+        .and_then(|status| status.config_hash.as_deref());
+    let is_new = match facts.rendered() {
+        Some(rendered) => known != Some(rendered.hash()),
+        None => reported != Some(reason::RENDER_FAILED),
+    };
+    incomplete(facts).filter(|_| is_new || reported == Some(reason::CHANGE_PENDING))
+}
+
+/// `AwaitingAcceptance` for a first configuration, and for an update that takes settings away, after the folder was pruned.
+pub(crate) fn pruned(facts: &Facts, settings: &Settings) -> Option<Hold> {
+    let cluster = facts.cluster.as_ref().ok()?;
+    let cause = "all patches and storages that Flux or Argo CD owned are gone, and the machine would lack their settings";
+    let hold = match Folder::of(cluster, facts.owned_by_git) {
+        Folder::Intact => return None,
+        Folder::Unreported => Hold::time(reason::CLUSTER_TRANSITIONING, cause, settings.watch),
+        Folder::Pruned(consent) => {
+            let text = format!(
+                "{cause}. Restore them in Git, or accept the loss: {}",
+                accept_command(cluster)
+            );
+            Hold {
+                awaits: vec![change(&consent.setting, &consent.value, None)],
+                ..Hold::person(reason::AWAITING_ACCEPTANCE, text).with_recheck(settings.probe)
+            }
+        }
+    };
+    (facts.waiting().is_some() || takes_away(facts, facts.update()?)).then_some(hold)
+}
+
+/// Whether an update removes or replaces a value that no failed change has set. A pruned setting may fall back to its default.
+fn takes_away(facts: &Facts, update: &Update) -> bool {
+    let machines = facts
+        .unsettled
+        .iter()
+        .map(|other| &***other)
+        .chain([&facts.machine]);
+    let failed = machines.filter(|machine| super::ChangeState::of(machine).is_judged());
+    let failed: Vec<_> = failed.filter_map(content).collect();
+    let mut lost = update.parts.iter().filter(|part| part.before.is_some());
+    lost.any(|part| !failed.iter().any(|change| change.is_reverted_by(part)))
+}

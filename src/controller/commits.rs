@@ -1,0 +1,112 @@
+//! Notes each edit of the objects of a cluster, so that changes wait for the rest of a commit [whole-commits].
+
+use crate::kit::digest::{Digest, digest};
+use crate::kit::memory::Memory;
+use crate::kit::{Manager, Store, spec_changed};
+use crate::runtime::clock;
+use ichor_core::git::quiet::Burst;
+use ichor_core::git::tools::Tool;
+use ichor_crds::{ALLOW_UNKNOWN, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
+use kube::ResourceExt as _;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// The recent edits of all clusters.
+#[derive(Debug)]
+pub struct Commits {
+    quiet: Duration,
+    /// The last edits, by the name of their cluster.
+    bursts: Memory<Option<Burst>>,
+    /// The text that was last read from the Secret of each patch, by the name of the patch.
+    texts: Memory<Digest>,
+}
+
+impl Commits {
+    /// Starts to watch the objects. Those that exist count as edited now, because the process may have started in the middle of a commit.
+    pub fn watch(manager: &mut Manager, quiet: Duration) -> Arc<Self> {
+        let commits = Arc::new(Self {
+            quiet,
+            bursts: Memory::default(),
+            texts: Memory::default(),
+        });
+        let noting = || {
+            let commits = Arc::clone(&commits);
+            move |cluster: &str| commits.note(cluster)
+        };
+        let note = noting();
+        manager.on_change::<TalosCluster>(spec_changed, move |cluster| note(&cluster.name_any()));
+        let note = noting();
+        manager.on_change::<TalosStorage>(spec_changed, move |storage| {
+            note(&storage.spec.cluster_ref.name);
+        });
+        let note = noting();
+        manager.on_change::<TalosConfigPatch>(
+            |before, now| {
+                spec_changed(before, now)
+                    || before.annotations().get(ALLOW_UNKNOWN)
+                        != now.annotations().get(ALLOW_UNKNOWN)
+            },
+            move |patch| note(&patch.spec.cluster_ref.name),
+        );
+        let note = noting();
+        manager.on_change::<TalosMachine>(
+            |before, now| spec_changed(before, now) || before.labels() != now.labels(),
+            move |machine| {
+                // Discovery writes the others at any time.
+                if let Some(cluster) = machine
+                    .spec
+                    .cluster_ref
+                    .as_ref()
+                    .filter(|_| machine.is_approved())
+                {
+                    note(&cluster.name);
+                }
+            },
+        );
+        commits
+    }
+
+    /// Notes the text that a patch has just got from its Secret. Secrets are not watched, so an edit counts from its first reading.
+    pub fn note_text(&self, patch: &TalosConfigPatch) {
+        let text = digest(&patch.spec.patch);
+        // Another reader must not find the new text before the edit is noted.
+        self.texts.note(&patch.name_any(), |known| {
+            if std::mem::replace(known, text) != text {
+                self.note(&patch.spec.cluster_ref.name);
+            }
+        });
+    }
+
+    /// Returns the time for which a decision must wait that began to read the objects of a cluster at `read_at`.
+    pub fn wait(&self, cluster: &str, read_at: Instant) -> Option<Duration> {
+        self.bursts
+            .get(cluster)??
+            .wait(read_at, clock::monotonic(), self.quiet)
+    }
+
+    fn note(&self, cluster: &str) {
+        self.bursts.note(cluster, |burst| {
+            *burst = Some(Burst::after_edit(*burst, clock::monotonic(), self.quiet));
+        });
+    }
+}
+
+/// Counts the patches and storages of a cluster that Flux or Argo CD owns.
+pub fn owned_by_git(
+    cluster: &str,
+    patches: &Store<TalosConfigPatch>,
+    storages: &Store<TalosStorage>,
+) -> usize {
+    let patches = patches.all();
+    let storages = storages.all();
+    let patches = patches
+        .iter()
+        .map(|patch| (&patch.spec.cluster_ref, &patch.metadata));
+    let storages = storages
+        .iter()
+        .map(|storage| (&storage.spec.cluster_ref, &storage.metadata));
+    patches
+        .chain(storages)
+        .filter(|(own, meta)| own.name == cluster && Tool::of(meta).is_some())
+        .count()
+}
