@@ -59,6 +59,7 @@ impl GitFolder {
 
     /// Formats an object, with the host name after each UUID.
     fn with_hosts(&self, object: &Value) -> anyhow::Result<String> {
+        let object = &literal(object.clone());
         let plain = documents([object])?;
         let lines = plain.lines().map(|line| {
             let value = line
@@ -78,7 +79,18 @@ impl GitFolder {
 
 /// Returns a Secret with its values as text, so that `sops edit` shows them.
 fn readable(secret: &Secret, is_kept: bool) -> Value {
-    let mut object = json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata(&secret.metadata, is_kept)});
+    // Some programs keep a copy of the values in an annotation, which SOPS does not encrypt.
+    let mut meta = secret.metadata.clone();
+    let is_option = |key: &str| {
+        ["kustomize.toolkit.fluxcd.io/", "argocd.argoproj.io/"]
+            .iter()
+            .any(|tool| key.starts_with(tool))
+    };
+    meta.annotations
+        .get_or_insert_default()
+        .retain(|key, _| is_option(key));
+    let mut object =
+        json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata(&meta, is_kept)});
     if let Some(kind) = secret.type_.as_ref().filter(|kind| *kind != "Opaque") {
         object["type"] = json!(kind);
     }
@@ -87,6 +99,16 @@ fn readable(secret: &Secret, is_kept: bool) -> Value {
             Ok(text) => object["stringData"][key] = json!(text),
             Err(_) => object["data"][key] = json!(value),
         }
+    }
+    literal(object)
+}
+
+/// Keeps Flux from taking a part of a script or a password for one of its variables.
+fn literal(mut object: Value) -> Value {
+    let text = object.to_string();
+    if text.contains("${") || text.contains("$$") {
+        object["metadata"]["annotations"]["kustomize.toolkit.fluxcd.io/substitute"] =
+            json!("disabled");
     }
     object
 }
@@ -136,4 +158,39 @@ pub fn documents(objects: impl IntoIterator<Item = impl Serialize>) -> anyhow::R
 
 fn failed(path: &Path) -> String {
     format!("writing {}", path.display())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_secret_keeps_its_dollars_and_loses_its_copies() {
+        let mut secret = crate::actions::bundle::bundle_secret("prod", "ichor-system", "a${B}");
+        secret.metadata.annotations =
+            Some([("kapp.k14s.io/original".to_owned(), "a${B}".to_owned())].into());
+        let written = readable(&secret, false);
+        assert_eq!(written["stringData"]["bundle"], "a${B}");
+        assert_eq!(
+            written["metadata"]["annotations"],
+            json!({"kustomize.toolkit.fluxcd.io/substitute": "disabled"})
+        );
+    }
+
+    #[test]
+    fn no_comment_enters_the_text_of_a_patch() {
+        let folder = GitFolder {
+            bundle: None,
+            secrets: Vec::new(),
+            objects: Vec::new(),
+            hosts: [("uuid".to_owned(), "cp-1".to_owned())].into(),
+        };
+        for (spec, has_comment) in [
+            (json!({"machines": ["uuid"]}), true),
+            (json!({"patch": "names:\n- uuid\n"}), false),
+        ] {
+            let text = folder.with_hosts(&json!({"spec": spec})).expect("a text");
+            assert_eq!(text.contains("# cp-1"), has_comment, "{text}");
+        }
+    }
 }

@@ -187,7 +187,8 @@ async fn refusals(mut git: Repository) -> Result<()> {
         ],
     )
     .await?;
-    git.is_refused(&["denied"]).await?;
+    git.is_refused(&["after a new approval, copy spec.install"])
+        .await?;
     git.file(&name)?["spec"] = git.stored("TalosMachine", &name).await?["spec"].take();
     git.commit().await
 }

@@ -37,9 +37,9 @@ pub fn pairs(run: u8) -> Vec<Pair> {
         let (name, address) = (format!("{name}-{run}"), format!("10.60.{run}.{number}"));
         reclaim(&name, &address, &known)
     };
-    let storage = |name: &str| {
+    let storage = |name: &str, size: &str| {
         let volume =
-            json!({"name": "data", "diskSelector": {"match": "!system_disk"}, "minSize": "100GiB"});
+            json!({"name": "data", "diskSelector": {"match": "!system_disk"}, "minSize": size});
         let spec = json!({"clusterRef": {"name": known}, "volumes": [volume]});
         object("TalosStorage", &format!("{name}-{run}"), &spec)
     };
@@ -76,8 +76,8 @@ pub fn pairs(run: u8) -> Vec<Pair> {
         ambiguous(run),
         in_operation(run),
         pair(
-            storage("first"),
-            storage("second"),
+            storage("first", "100GiB"),
+            storage("second", "200GiB"),
             format!("TalosStorage \"first-{run}\" has a volume with this name"),
         ),
         pair(

@@ -4,6 +4,8 @@ use std::time::{Duration, Instant};
 
 /// Maximum time by which steady edits delay a change.
 const DELAY_MAX: Duration = Duration::from_mins(5);
+/// Time for which changes then pass, before they wait again. It is longer than a visit to a dead machine.
+const OPEN: Duration = Duration::from_mins(2);
 
 /// Edits of the objects of one cluster, with less than the quiet time between them.
 #[derive(Clone, Copy, Debug)]
@@ -15,7 +17,9 @@ pub struct Burst {
 impl Burst {
     /// Returns the burst after another edit.
     pub fn after_edit(earlier: Option<Self>, now: Instant, quiet: Duration) -> Self {
-        let same = earlier.filter(|burst| now < burst.last + quiet);
+        let same = earlier.filter(|burst| {
+            now < burst.last + quiet && now < burst.first + DELAY_MAX.max(quiet) + OPEN
+        });
         Self {
             first: same.map_or(now, |burst| burst.first),
             last: now,

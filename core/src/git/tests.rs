@@ -11,15 +11,16 @@ fn a_change_waits_for_the_end_of_the_edits() {
     let quiet = Duration::from_secs(15);
     let start = Instant::now();
     let at = |second| start + Duration::from_secs(second);
-    let steady: Vec<_> = (0..=300).step_by(10).collect();
-    let later = [&steady[..], &[400]].concat();
+    let steady: Vec<_> = (0..=420).step_by(10).collect();
+    let later = [&steady[..31], &[400]].concat();
     for (what, edits, read, now, want) in [
         ("one edit", &[0][..], 1, 1, Some(14)),
         ("the quiet time is over", &[0], 15, 15, None),
         ("a second edit", &[0, 10], 15, 15, Some(10)),
         ("a slow reading", &[0, 2], 1, 60, Some(0)),
         ("steady edits", &steady[..30], 295, 295, Some(5)),
-        ("five minutes of them", &steady, 301, 301, None),
+        ("five minutes of them", &steady[..31], 301, 301, None),
+        ("two more", &steady, 421, 421, Some(14)),
         ("the next commit", &later, 401, 401, Some(14)),
     ] {
         let mut burst = None;

@@ -27,7 +27,7 @@ use kube::ResourceExt;
 /// Returns the machine's hold; `None` if the rule does not apply.
 type Rule = fn(&Facts, &Settings) -> Option<Hold>;
 
-const RULES: [Rule; 26] = [
+const RULES: [Rule; 27] = [
     approval,
     unique,
     cluster,
@@ -37,6 +37,10 @@ const RULES: [Rule; 26] = [
     kubernetes,
     control_planes,
     keys,
+    |facts, _| {
+        commit::unjudged(facts)
+            .filter(|_| facts.waiting().is_some() && facts.configuration.is_some())
+    },
     configuration,
     tries::lost,
     connection,
@@ -48,12 +52,12 @@ const RULES: [Rule; 26] = [
     hardware::link,
     turn,
     version,
-    |facts, _| commit::incomplete(facts).filter(|_| facts.waiting().is_some()),
     |facts, settings| commit::pruned(facts, settings).filter(|_| facts.waiting().is_some()),
     acceptance::of_new_machine,
     acceptance::of_missing_vip,
     gate::of_first,
     pause,
+    |facts, _| commit::incomplete(facts).filter(|_| facts.waiting().is_some()),
 ];
 
 /// Returns the machine's hold; `None` if it is running, or if nothing blocks its first configuration.

@@ -137,7 +137,9 @@ async fn is_cluster_current(context: &Context, facts: &Facts) -> anyhow::Result<
     let is_same = clusters.is_some_and(|(before, live)| !spec_changed(before, &*live));
     Ok(is_same
         && context.sources.are_current(name).await?
-        && !context.sources.is_being_removed().await?)
+        && !context.sources.is_being_removed().await?
+        // A stalled watch may have caught up since the render.
+        && context.services.commits.wait(name, clock::monotonic()).is_none())
 }
 
 /// Remembers that the configuration for the next boot was replaced. It is not replaced again, even if Talos returns another text.

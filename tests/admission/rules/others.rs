@@ -312,10 +312,10 @@ fn storages() -> Vec<Row> {
         ),
         row(
             kind,
-            "volume names must be unique on a machine",
+            "volumes of one name on a machine must be equal",
             as_is(),
             create(
-                json!({"volumes": [{"name": "scratch", "diskSelector": {"match": "!system_disk"}, "minSize": "100GiB"}]}),
+                json!({"volumes": [{"name": "scratch", "diskSelector": {"match": "!system_disk"}, "minSize": "7GiB"}]}),
             ),
             "spec.volumes[0].name: Duplicate value: \"scratch\": TalosStorage \"stored\" has a volume with this name for the same machines",
         ),

@@ -31,7 +31,10 @@ pub(crate) fn unjudged(facts: &Facts) -> Option<Hold> {
         .and_then(|status| status.config_hash.as_deref());
     let is_new = match facts.rendered() {
         Some(rendered) => known != Some(rendered.hash()),
-        None => reported != Some(reason::RENDER_FAILED),
+        None => !matches!(
+            reported,
+            Some(reason::RENDER_FAILED | reason::CONFIG_DIFF_FAILED)
+        ),
     };
     incomplete(facts).filter(|_| is_new || reported == Some(reason::CHANGE_PENDING))
 }

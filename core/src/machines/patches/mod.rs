@@ -82,6 +82,7 @@ pub fn report_with_secret(
     let mut status = report(&patch, cluster, seen, now);
     if let Err(why) = secret {
         status.conditions = conditions;
+        status.conditions.retain(|one| one.type_ != WAITING);
         let (all, generation) = (&mut status.conditions, patch.metadata.generation);
         condition(
             all,

@@ -97,11 +97,11 @@ pub fn add_pending(
     now: Timestamp,
 ) -> bool {
     let generation = storage.metadata.generation;
-    let is_ready = |status: &TalosStorageStatus| {
+    let has_reason = |status: &TalosStorageStatus, reason: &str| {
         status
             .conditions
             .iter()
-            .any(|one| one.type_ == READY && one.status == "True")
+            .any(|one| one.type_ == READY && one.reason == reason)
     };
     let before = storage
         .status
@@ -109,11 +109,10 @@ pub fn add_pending(
         .filter(|status| status.observed_generation == generation);
     // A new leader has yet to compare the machines [steady-state-writes-nothing].
     let has_it = |seen: &&patches::Seen| {
-        seen.verified
-            .as_ref()
-            .map_or(before.is_some_and(is_ready), |verified| {
-                verified.has_storage(storage)
-            })
+        seen.verified.as_ref().map_or(
+            before.is_some_and(|status| !has_reason(status, WAITING)),
+            |verified| verified.has_storage(storage),
+        )
     };
     let pending = machines
         .iter()
@@ -121,7 +120,7 @@ pub fn add_pending(
         .map(|seen| &seen.machine);
     let mut names: Vec<String> = pending.clone().map(|machine| machine.label()).collect();
     names.sort_unstable();
-    if is_ready(status) && !names.is_empty() {
+    if has_reason(status, READY) && !names.is_empty() {
         let text = format!(
             "machines are not known to have this spec: {}",
             listed(&names)
@@ -133,11 +132,7 @@ pub fn add_pending(
             .collect();
         set_ready(status, storage, (false, WAITING, &text), now);
     }
-    let only_waits = before.is_some()
-        && status
-            .conditions
-            .iter()
-            .any(|one| one.type_ == READY && one.reason == WAITING);
+    let only_waits = before.is_some() && has_reason(status, WAITING);
     patches::show_window(
         &mut status.conditions,
         pending.filter(|_| only_waits),
@@ -154,6 +149,7 @@ pub fn report_unavailable(
     now: Timestamp,
 ) -> TalosStorageStatus {
     let mut status = storage.status.clone().unwrap_or_default();
+    status.conditions.retain(|one| one.type_ != WAITING);
     let reason = match failure.cause {
         Cause::ClusterNotFound => reason::CLUSTER_NOT_FOUND,
         _ => reason::SECRETS_BUNDLE_UNAVAILABLE,

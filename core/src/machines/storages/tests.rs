@@ -258,3 +258,31 @@ fn a_size_outside_the_limits_is_reported_with_the_remedy() {
         assert_eq!(message.ends_with("data on node-a"), !want.is_empty());
     }
 }
+
+#[test]
+fn a_storage_is_ready_only_when_its_machines_run_its_spec() {
+    let mut storage = storage(&Value::Null);
+    for (what, generation, runs, want) in [
+        ("a new storage", 1, None, WAITING),
+        ("a new leader meanwhile", 1, None, WAITING),
+        ("the machine runs it", 1, Some(1), READY),
+        ("a new leader", 1, None, READY),
+        ("an edit", 2, Some(1), WAITING),
+    ] {
+        storage.metadata.generation = runs;
+        let verified = runs.map(|_| {
+            patches::Verified::new("a", std::iter::empty())
+                .with_storages(std::slice::from_ref(&storage))
+        });
+        storage.metadata.generation = Some(generation);
+        let read = seen("a", Ok(volume("ready")));
+        let machines = [patches::Seen {
+            machine: Arc::clone(&read.machine),
+            verified,
+        }];
+        let mut status = report(&storage, vec![read], NOW);
+        add_pending(&mut status, &storage, &machines, NOW);
+        assert_eq!(ready(&status).0, want, "{what}");
+        storage.status = Some(status);
+    }
+}

@@ -70,7 +70,8 @@ pub fn report_turn(facts: &Facts, waited: Duration, settings: &Settings) -> Repo
         let again = if facts.is_control_plane() {
             settings.watch
         } else {
-            settings.recheck + settings.settle
+            // The trials of the first machine and of the batch take this long.
+            settings.settle + settings.settle.max(settings.recheck)
         };
         return Report::unread(status, again);
     }

@@ -189,7 +189,9 @@ spec:
                     type: string
                 type: object
                 x-kubernetes-validations:
-                - message: exactly one of disk and diskSelector is required
+                - message: >-
+                    exactly one of disk and diskSelector is required; after a new approval, copy
+                    spec.install from the stored TalosMachine into your file
                   rule: has(self.disk) != has(self.diskSelector)
                 - fieldPath: .schematic
                   message: image and schematic exclude each other; remove one of them

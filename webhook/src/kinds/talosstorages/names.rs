@@ -25,7 +25,7 @@ pub(super) fn unique_volume_names(snapshot: &Snapshot) -> Vec<FieldError> {
     let conflicts = conflicts(snapshot, spec, Overlap::Yes);
     let errors = conflicts.iter().filter(is_new).map(|it| {
         let why = format!(
-            "TalosStorage {:?} has a volume with this name for the same machines; rename the volume or change one of the targets",
+            "TalosStorage {:?} has a volume with this name for the same machines; rename the volume or change one of the targets. If it is the same volume, edit it only when one TalosStorage is left",
             it.other
         );
         FieldError::duplicate(format!("spec.volumes[{}].name", it.at), it.name, why)

@@ -143,7 +143,7 @@ async fn the_second_of_two_duplicates_is_refused() {
         (
             "talosstorages",
             storage("a"),
-            storage("b"),
+            with(storage("b"), &[("/spec/volumes/0/minSize", json!("2GiB"))]),
             "TalosStorage \"a\" has a volume with this name",
         ),
     ] {
