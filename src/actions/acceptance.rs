@@ -59,6 +59,16 @@ impl Pending {
         }
     }
 
+    /// Leaves out the changes of all other settings, and drops no entry.
+    #[must_use]
+    pub fn of_setting(mut self, cluster: &TalosCluster, setting: &str) -> Self {
+        self.changes.retain(|change, _| change.setting == setting);
+        let new = self.changes.keys().map(RiskyChange::acceptance);
+        self.accept = new.chain(cluster.spec.accept.iter().cloned()).collect();
+        self.dropped.clear();
+        self
+    }
+
     /// Returns the request for one more entry, without the changes that machines wait with.
     pub fn only(cluster: &TalosCluster, entry: &Acceptance) -> Self {
         let accepted = &cluster.spec.accept;
@@ -216,6 +226,10 @@ mod tests {
             let shown =
                 shown.map(|(change, names)| format!("{} {}", change.setting, names.join(",")));
             assert_eq!(shown.collect::<Vec<_>>(), ["endpoint a,b"]);
+            for (setting, added) in [("endpoint", 1), ("tryAgain", 0)] {
+                let only = Pending::of(&cluster, &machines).of_setting(&cluster, setting);
+                assert_eq!((only.changes.len(), only.accept.len()), (added, 3 + added));
+            }
         }
     }
 }

@@ -114,7 +114,7 @@ async fn a_line_that_leaves_git_leaves_the_object_and_refusals_delete_nothing() 
         .ichor(
             "cluster show lines",
             "",
-            &["talosconfigpatch/lines-own has spec.target."],
+            &["a command has set spec.target in talosconfigpatch/lines-own."],
         )
         .await?;
     let command = shown
@@ -147,11 +147,13 @@ async fn a_line_that_leaves_git_leaves_the_object_and_refusals_delete_nothing() 
 }
 
 async fn refusals(mut git: Repository) -> Result<()> {
+    git.forces = true;
     for typo in ["machine: {sysctl: {}}", "machine: {it is immutable: {}}"] {
         git.file("lines-own")?["spec"]["patch"] = json!(typo);
         git.is_refused(&["spec.patch"]).await?;
         git.stored(PATCH, "lines-own").await?;
     }
+    git.forces = false;
 
     let worker = git.cluster.fleet.node("lines-worker")?;
     let name = worker.uuid().to_lowercase();

@@ -26,6 +26,8 @@ pub struct Repository {
     pub world: &'static World,
     /// The objects of the next commit.
     pub files: Vec<Value>,
+    /// Whether the Kustomization has `force: true`.
+    pub forces: bool,
     applied: Vec<Value>,
     tool: Tool,
     client: Client,
@@ -50,6 +52,7 @@ impl Repository {
             cluster: ExistingCluster::start_recorded(&world.plane, name, &machines).await?,
             client: world.plane.client().await?,
             files: Vec::new(),
+            forces: false,
             applied: Vec::new(),
             world,
             tool,
@@ -129,8 +132,7 @@ impl Repository {
     }
 
     async fn sync(&self) -> Result<CommandOutput> {
-        let commit =
-            json!({"argo": self.tool == Tool::Argo, "old": self.applied, "new": self.files});
+        let commit = json!({"argo": self.tool == Tool::Argo, "force": self.forces, "old": self.applied, "new": self.files});
         retry_if_late(|| self.run_tool(&["sync"], &commit)).await
     }
 

@@ -22,6 +22,7 @@ const gap = time.Second
 type commit struct {
 	// Argo selects the order, the field manager and the annotations of Argo CD.
 	Argo     bool
+	Force    bool
 	Old, New []*unstructured.Unstructured
 }
 
@@ -57,10 +58,9 @@ func (c commit) sync() error {
 	return c.prune(manager, "kustomize.toolkit.fluxcd.io/prune", "disabled")
 }
 
-// Flux runs with force: true, which is its most dangerous setting.
 func (c commit) apply(manager *ssa.ResourceManager) error {
 	options := ssa.DefaultApplyOptions()
-	options.Force = !c.Argo
+	options.Force = c.Force
 	_, err := manager.ApplyAll(context.Background(), c.New, options)
 	return err
 }

@@ -40,10 +40,11 @@ pub fn outside_git(object: &Value) -> Vec<String> {
     let claims = entries.map(|entry| (is_own(entry), &entry["fieldsV1"]));
     let mut found = Vec::new();
     collect(object, "", &claims.collect::<Vec<_>>(), &mut found);
-    // Admission keeps the identity of a machine as it is.
+    // Admission keeps the identity of a machine as it is, and the file of a patch always has its text.
     found.retain(|path| {
         (path.starts_with("/spec/") || path.starts_with("/metadata/labels"))
             && !path.starts_with("/spec/identity")
+            && path != "/spec/patch"
     });
     found
 }

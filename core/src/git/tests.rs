@@ -32,13 +32,36 @@ fn a_change_waits_for_the_end_of_the_edits() {
     }
 }
 
-#[test]
-fn each_loss_of_a_folder_needs_its_own_acceptance() {
+fn cluster() -> TalosCluster {
     let spec = json!({
         "endpoint": "https://10.5.0.2:6443", "talosVersion": "v1.14.3", "kubernetesVersion": "v1.36.1",
         "secretsBundleRef": {"name": "prod"}, "kubernetesAccess": "self",
     });
-    let mut cluster = TalosCluster::new("prod", serde_json::from_value(spec).expect("a spec"));
+    TalosCluster::new("prod", serde_json::from_value(spec).expect("a spec"))
+}
+
+#[test]
+fn only_a_new_spec_makes_a_cluster_wait() {
+    let mut cluster = cluster();
+    for (what, generation, is_edited, waits) in [
+        ("at rest", 1, false, false),
+        ("a restart", 1, true, false),
+        ("a new spec", 2, true, true),
+        ("a moment later", 2, true, true),
+        ("the edits have ended", 2, false, false),
+    ] {
+        cluster.metadata.generation = Some(generation);
+        let mut status = cluster.status.clone().unwrap_or_default();
+        status.observed_generation = Some(generation);
+        quiet::report(&mut status, &cluster, is_edited, Timestamp::UNIX_EPOCH);
+        assert_eq!(!status.conditions.is_empty(), waits, "{what}");
+        cluster.status = Some(status);
+    }
+}
+
+#[test]
+fn each_loss_of_a_folder_needs_its_own_acceptance() {
+    let mut cluster = cluster();
     let rows = [
         ("one patch", 1, false),
         ("it is deleted", 0, false),

@@ -10,8 +10,8 @@ use crate::node::membership::{
 };
 use ichor_crds::conditions::operation::STEP_FAILED;
 use ichor_crds::conditions::{
-    AWAITING_POD_NETWORK, ETCD_HAS_LEADER, READY, STALLED, VERSIONS_DIFFER, health::UNHEALTHY,
-    machine as reason,
+    AWAITING_POD_NETWORK, CHANGE_FAILED, ETCD_HAS_LEADER, READY, STALLED, VERSIONS_DIFFER,
+    health::UNHEALTHY, machine as reason,
 };
 use ichor_crds::{Approval, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -92,6 +92,8 @@ pub struct MachineDigest {
     own: Assessment,
     /// Until this time, it counts as in progress.
     deadline: Option<Timestamp>,
+    /// Whether its last change has failed. Then it is not just starting.
+    has_failed_change: bool,
     boot_id: Option<String>,
 }
 
@@ -128,6 +130,7 @@ impl MachineDigest {
             is_member: Running::joined(machine).is_some(),
             etcd: read_etcd(machine),
             deadline: deadline(machine, &own.reason),
+            has_failed_change: is_true(machine, CHANGE_FAILED),
             own,
             boot_id: status.and_then(|it| it.boot_id.clone()),
         }
@@ -183,7 +186,7 @@ impl MachineDigest {
         if let Some(message) = explanation {
             return Assessment::new(Level::InProgress, reason::OPERATION_IN_PROGRESS, message);
         }
-        if deadline.is_none_or(|end| end <= now) {
+        if self.has_failed_change || deadline.is_none_or(|end| end <= now) {
             return own;
         }
         let reason = if is_slow { &own.reason } else { "Starting" };

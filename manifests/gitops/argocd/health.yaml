@@ -21,6 +21,9 @@ data:
         if failure ~= nil then
           return {status = "Degraded", message = failure}
         end
+        if reasons.ChangePending then
+          return {status = "Progressing", message = "a change waits for the rest of its commit, or for its turn"}
+        end
         local health = "Progressing"
         if holds.Ready or holds.Complete or (reasons.OutsideMaintenanceWindow and holds.Healthy ~= false) then
           health = "Healthy"

@@ -40,6 +40,7 @@ spec:
   healthCheckExprs:
   - apiVersion: ichor.maesh.dev/v1alpha1
     kind: TalosCluster
+    inProgress: status.conditions.exists(c, c.reason == 'ChangePending')
     failed: status.conditions.exists(c, c.type in ['Stalled', 'RolloutBlocked'] && c.status == 'True')
     current: status.conditions.exists(c, c.type == 'Ready' && c.status == 'True')
   - apiVersion: ichor.maesh.dev/v1alpha1

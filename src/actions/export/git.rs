@@ -83,7 +83,7 @@ pub async fn for_git(client: &Client, cluster: &TalosCluster) -> Result<GitFolde
 
 /// Names the fields that only Ichor's programs have set in the objects of Flux or Argo CD, with the commands that remove them.
 pub async fn outside_git(client: &Client, cluster: &TalosCluster) -> Vec<Row> {
-    const LABEL: &str = "not in Git";
+    const LABEL: &str = "overrides";
     let namespace = cluster.namespace().unwrap_or_default();
     let all = match Declared::list(client, &namespace, &cluster.name_any()).await {
         Ok(all) => all,
@@ -110,7 +110,7 @@ pub async fn outside_git(client: &Client, cluster: &TalosCluster) -> Vec<Row> {
         rows.push(paragraph(
             LABEL,
             &format!(
-                "{name} has {}. Add this to Git, or remove it:",
+                "a command has set {} in {name}. If Git has such a field, its next sync restores it, so do nothing. Otherwise, add the field to Git, or remove it:",
                 paths.collect::<Vec<_>>().join(", ")
             ),
         ));

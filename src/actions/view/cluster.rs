@@ -8,7 +8,9 @@ use crate::actions::conditions::if_true;
 use crate::actions::rows::{Row, paragraph, row, visible};
 use crate::actions::text::ichor_command;
 use ichor_core::cluster::database;
+use ichor_core::machines::change::ChangeState;
 use ichor_core::overview::{Appointment, Assessment, ETCD_FULL, Inventory, Level, QUORUM_LOST};
+use ichor_core::support::text::listed;
 use ichor_core::{Parsed, setup::discovery};
 use ichor_crds::conditions::{BOOTSTRAP_LOST, cluster as reasons};
 use ichor_crds::{
@@ -75,6 +77,19 @@ pub fn cluster_view(
     let assessment = inventory.cluster(&cluster.name_any(), now);
     rows.extend(state_rows(&assessment));
     rows.extend(other_conditions(&status.conditions));
+    let failed = machines
+        .iter()
+        .filter(|machine| ChangeState::of(machine).failure().is_some());
+    let failed: Vec<String> = failed.map(|machine| machine.label()).collect();
+    if !failed.is_empty() {
+        rows.push(paragraph(
+            "warning",
+            &format!(
+                "a change has failed on {}. Revert or correct it",
+                listed(&failed)
+            ),
+        ));
+    }
     let is_shown = |advice: &Assessment| {
         status
             .conditions

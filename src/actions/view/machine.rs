@@ -8,6 +8,7 @@ use crate::actions::inspection::role_name;
 use crate::actions::rows::{self, list, row, visible};
 use crate::actions::text::{ichor_command, machine_words};
 use ichor_core::config::image::Schematic;
+use ichor_core::machines::change::{ChangeState, Failure};
 use ichor_core::operations::steps::IF_IT_HANGS;
 use ichor_core::overview::{Assessment, Level};
 use ichor_crds::conditions::operation::STEP_FAILED;
@@ -181,6 +182,10 @@ fn next(machine: &TalosMachine, state: State<'_>) -> String {
             )
         }
         State::Ready => "Nothing to do. The machine is protected from reclaims.".to_owned(),
+        State::Trying(reasons::CLUSTER_TRANSITIONING) if awaits_acceptance => "Revert or correct the change that has failed.".to_owned(),
+        _ if matches!(ChangeState::of(machine), ChangeState::Failed(Failure::Unhealthy | Failure::Lost)) => {
+            "Its last change has failed. Revert or correct it. If the machine does not answer, look at its console.".to_owned()
+        }
         State::Trying(reasons::INSTALL_DISK_REFUSED) => format!(
             "{TRYING} To install Talos on another disk: {}",
             approve("--disk DISK")

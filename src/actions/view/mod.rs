@@ -123,7 +123,7 @@ fn other_conditions(conditions: &[Condition]) -> impl Iterator<Item = Row> {
             HEALTHY => return None,
             _ if condition.status != "True" => return None,
             // These say the same as `Ready`, for tools that do not know Ichor.
-            READY | RECONCILING | STALLED => return None,
+            READY | RECONCILING | STALLED | ichor_crds::conditions::WAITING => return None,
             PAUSED => "paused",
             REMOVAL => "removal",
             _ => "warning",

@@ -21,6 +21,9 @@ pub struct AcceptArgs {
     /// Change nothing, and print spec.accept for the file of the TalosCluster.
     #[arg(long, conflicts_with = "yes")]
     print: bool,
+    /// Accept only the changes of this setting, such as tryAgain.
+    #[arg(long, value_name = "SETTING", conflicts_with = "untested_talos")]
+    only: Option<String>,
     /// Accept only this: machines may run this release of Talos, which follows the newest one that Ichor knows.
     #[arg(long, value_name = "RELEASE", value_parser = untested_talos)]
     untested_talos: Option<Acceptance>,
@@ -33,7 +36,14 @@ pub async fn accept(args: &AcceptArgs) -> anyhow::Result<Outcome> {
     let namespace = args.kube.namespace();
     let client = args.kube.client().await?;
     let name = &scope::or_only(&client, namespace, args.cluster.given()).await?;
-    let (cluster, pending) = acceptance::pending(&client, namespace, name).await?;
+    let (cluster, mut pending) = acceptance::pending(&client, namespace, name).await?;
+    if let Some(setting) = args.only.as_ref().filter(|_| !pending.changes.is_empty()) {
+        pending = pending.of_setting(&cluster, setting);
+        anyhow::ensure!(
+            !pending.changes.is_empty(),
+            "no machine waits for {setting:?}. To see the other changes, run the command with --print instead of --only"
+        );
+    }
     let untested = args.untested_talos.as_ref();
     let pending = untested.map_or(pending, |entry| Pending::only(&cluster, entry));
     let mut screen = Screen::new(args.print);

@@ -21,7 +21,7 @@ use ichor_core::cilium::{self, ControlPlane, Found};
 use ichor_core::cluster::{Secrets, add_health, affects_health, notices, report, versions};
 use ichor_core::cluster::{database, vip};
 use ichor_core::config::rotation;
-use ichor_core::git::{pruned, tools::Tool};
+use ichor_core::git::{pruned, quiet, tools::Tool};
 use ichor_core::machines::{configures_machines, is_running, keys_differ, keys_hash};
 use ichor_core::operations::{blocked, is_over, reboot_policy};
 use ichor_core::policies::{self, POLICIES};
@@ -250,6 +250,10 @@ impl ClusterReconciler {
             now,
         };
         let mut again = Box::pin(self.follow_policies(&facts, &mut status, read_at)).await?;
+        let wait = self.services.commits.wait(&cluster.name_any(), read_at);
+        if quiet::report(&mut status, &cluster, wait.is_some(), now) {
+            again = again.min(wait.unwrap_or(again));
+        }
         add_health(&mut status, &cluster, &machines, now);
         if !is_usable
             || cilium::is_polled(&cluster, &status)

@@ -232,7 +232,7 @@ fn hold(facts: &Facts, blocker: Blocker, settings: &Settings) -> Hold {
         .map(|_| " Do not reboot this machine, which has staged it.");
     let remedy = match (&blocker.consent, &facts.cluster) {
         (Some(_), Ok(cluster)) => format!(
-            "Revert or correct the change. If it is not the cause: {}",
+            "Revert or correct the change. If it is not the cause: {} --only tryAgain",
             accept_command(cluster)
         ),
         (None, _) | (_, Err(_)) => "The condition of that machine says what to do".to_owned(),

@@ -38,9 +38,10 @@ pub(crate) fn note(
     };
     // Only this record keeps a reverted try of the API server from being repeated.
     let needs_record = state == ChangeState::Trying && risks_only_api_server(facts, update);
-    let is_broken =
-        (is_broken(facts) || judge(facts, settings).failure().is_some()) && !needs_record;
-    if is_broken && earlier.is_in(&update.rendered) && !earlier.comes_with(update) {
+    let failure = judge(facts, settings).failure();
+    let is_broken = (is_broken(facts) || failure.is_some()) && !needs_record;
+    let runs_it = failure == Some(Failure::Unhealthy) || !earlier.comes_with(update);
+    if is_broken && earlier.is_in(&update.rendered) && runs_it {
         return announced;
     }
     let sum = earlier.followed_by(update);

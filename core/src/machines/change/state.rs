@@ -5,6 +5,7 @@ use crate::config::risks::change;
 use crate::node::membership::condition_of;
 use ichor_crds::conditions::{CHANGE_FAILED, change as reason};
 use ichor_crds::{Acceptance, RiskyChange, TalosMachine, UnprovenChange};
+use kube::ResourceExt as _;
 
 /// Where the last change of a machine stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,6 +95,13 @@ pub(super) fn unproven(machine: &TalosMachine) -> Option<&UnprovenChange> {
 
 /// Returns the acceptance that releases that change. The next attempt has another time, and so needs another acceptance.
 pub(super) fn try_again(machine: &TalosMachine) -> Option<RiskyChange> {
-    let at = unproven(machine)?.recorded_at.as_ref()?;
-    Some(change(Acceptance::TRY_AGAIN, &at.0.to_string(), None))
+    let record = unproven(machine)?;
+    let at = record.recorded_at.as_ref()?.0;
+    // All machines stage a change in the same second, and the consent must not cover the next one that fails.
+    let value = if record.staged_on.is_some() {
+        format!("{at} on {}", machine.name_any())
+    } else {
+        at.to_string()
+    };
+    Some(change(Acceptance::TRY_AGAIN, &value, None))
 }

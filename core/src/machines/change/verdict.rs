@@ -72,7 +72,9 @@ fn failure(
     earlier: Option<Failure>,
     settings: &Settings,
 ) -> Option<Failure> {
-    if arrival(facts) == Arrival::Pending {
+    // If only the call of a second edit was lost, the machine runs the earlier parts of the record.
+    let fails_trial = facts.trial == Trial::Failed && record.staged_on.is_none();
+    if arrival(facts) == Arrival::Pending && !fails_trial {
         return None;
     }
     if is_wiped(facts)
@@ -91,7 +93,7 @@ fn failure(
     // A staged change has no trial. If the machine has one, it is that of an earlier change. The verdict on a trial does not wait for a request,
     // which may outlast the time for which the rollout keeps others back.
     let is_late = match facts.trial {
-        Trial::Failed if record.staged_on.is_none() => true,
+        Trial::Failed if fails_trial => true,
         Trial::Watched(_) => false,
         Trial::Failed | Trial::Passed => has_lasted && !facts.is_awaited,
     };

@@ -377,7 +377,11 @@ fn a_machine_that_waits_for_others_stays_ready_for_a_while() {
     facts.machine.status = Some(reported(&facts).status);
     let usual = SETTINGS.settle + SETTINGS.recheck;
     for (waited, want, next) in [
-        (Duration::ZERO, reason::CONVERGED, Next::After(usual)),
+        (
+            Duration::ZERO,
+            reason::CONVERGED,
+            Next::After(SETTINGS.settle * 2),
+        ),
         (usual, reason::CLUSTER_TRANSITIONING, RECHECK),
     ] {
         upkeep(&mut facts).comparison = Comparison::Waits(waited);

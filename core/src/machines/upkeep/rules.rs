@@ -5,7 +5,7 @@ use crate::config::risks;
 use crate::machines::change::reboot::{is_rebooting, next_hash, record, recorded, was_requested};
 use crate::machines::change::record::{content, may_have_staged_repair};
 use crate::machines::change::verdict::{self, Arrival};
-use crate::machines::change::{acceptance, commit, gate, tries};
+use crate::machines::change::{ChangeState, acceptance, commit, gate, tries};
 use crate::machines::hold::Hold;
 use crate::machines::{
     Comparison, Facts, Settings, Stored, Trial, Upkeep, configures_machines, rules,
@@ -314,7 +314,8 @@ fn unread_boot(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Ho
 fn own_trial(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let waits = upkeep.effect() == Effect::Reboot
         && matches!(facts.trial, Trial::Watched(_))
-        && verdict::arrival(facts) == Arrival::Arrived
+        && (verdict::arrival(facts) == Arrival::Arrived
+            || ChangeState::of(&facts.machine) == ChangeState::Unanswered)
         && content(&facts.machine)?.is_in(&upkeep.update()?.rendered);
     let text = "the machine must stay healthy with its last change before it stages the next one";
     waits.then(|| Hold::time(reason::CLUSTER_TRANSITIONING, text, settings.watch))

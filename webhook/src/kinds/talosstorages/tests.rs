@@ -112,7 +112,6 @@ async fn volume_names_are_unique_on_a_machine() {
             with(spec, &[("/volumes", volumes)]),
         );
         other["metadata"]["uid"] = json!("1");
-        other["spec"]["volumes"][0]["minSize"] = json!("3GiB");
         let mut stub = Stub::default();
         stub.objects
             .insert("talosstorages", vec![other, storage(&[])]);
@@ -125,9 +124,15 @@ async fn volume_names_are_unique_on_a_machine() {
     create(all(), &storage(&[("/name", json!("scratch"))]))
         .await
         .check_warning("");
-    create(all(), &storage(&[("/minSize", json!("3GiB"))]))
-        .await
-        .check("");
+    create(
+        all(),
+        &storage(&[
+            ("/minSize", json!("1GiB")),
+            ("/diskSelector/match", json!("!system_disk")),
+        ]),
+    )
+    .await
+    .check("");
     let elsewhere = with_other(json!({"clusterRef": {"name": "test"}}));
     create(elsewhere, &storage(&[])).await.check_warning("");
     let labelled = json!({"selector": {"matchLabels": {"rack": "a"}}});

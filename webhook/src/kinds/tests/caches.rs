@@ -105,7 +105,10 @@ async fn a_refusal_describes_the_current_objects() {
         ),
         (cluster("lab"), "TalosCluster \"current\" uses this bundle"),
         (patch(), "contract v1.14: Talos rejects"),
-        (storage("s"), "TalosStorage \"current\" has a volume"),
+        (
+            with(storage("s"), &[("/spec/volumes/0/minSize", json!("2GiB"))]),
+            "TalosStorage \"current\" has a volume",
+        ),
     ] {
         let live = Stub {
             objects: conflicts("current", "v1.14"),

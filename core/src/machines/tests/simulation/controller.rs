@@ -66,6 +66,7 @@ impl World {
     fn gather(&mut self, index: usize) -> Facts {
         let mut facts = self.stored_facts(index);
         self.read(index, &mut facts);
+        facts.edits_end_in = self.fault(10).then_some(Duration::ZERO);
         let now = self.instant();
         facts.trial = self.controller.rollout.observe(&facts, now, &LIMITS);
         let machine = &self.machines[index];
@@ -188,12 +189,14 @@ impl World {
         {
             return self.write(index, report_turn(facts, waited, &LIMITS).status);
         }
+        self.announce(index);
         if let Some(status) = plan.announced {
             self.write(index, status);
         }
         if self.fault(30) {
             self.log.push(format!("killed before the call to {index}"));
             self.machines[index].is_disturbed = true;
+            self.machines[index].has_lost_call = true;
             return self.restart();
         }
         let wanted = self.wanted(index);

@@ -102,6 +102,32 @@ fn a_label_is_no_correction_for_the_reboot_policy() {
 }
 
 #[test]
+fn the_reboot_policy_stays_with_its_failed_machine() {
+    for seed in 0..6 {
+        let mut world = World::new(seed);
+        world.happen(Event::Rolling(true));
+        world.happen(Event::Edit(Setting::Env, Value::Sickens));
+        world.run(LONG + 2);
+        let mut statuses = world
+            .operations
+            .iter()
+            .flat_map(|operation| &operation.status);
+        world.require(
+            statuses.all(|status| status.failure_reason.is_some()),
+            "the policy has gone on",
+        );
+    }
+}
+
+#[test]
+fn rare_schedules_pass() {
+    // One consent for two failures, and a lost call during a trial.
+    for seed in [425, 1615] {
+        play(seed);
+    }
+}
+
+#[test]
 fn an_unread_boot_id_undoes_nothing() {
     let mut world = World::new(0);
     for event in [Event::Edit(Setting::Env, Value::Good), Event::HideBoot(3)] {

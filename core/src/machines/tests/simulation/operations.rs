@@ -175,7 +175,7 @@ impl World {
     }
 }
 
-fn is_working(operation: &TalosOperation) -> bool {
+pub fn is_working(operation: &TalosOperation) -> bool {
     let status = operation
         .status
         .iter()

@@ -1,8 +1,11 @@
 //! The machines of the simulation, what people do to them, and the requirements.
 
 use super::controller::{Controller, LIMITS};
+use super::operations::is_working;
 use super::patches::{Patches, Setting, Value};
+use crate::machines::change::{self, ChangeState};
 use crate::machines::tests::{cluster, configured, machine, now, ready};
+use crate::operations::reboot_policy::is_policy_reboot;
 use crate::support::seeded_tests::Random;
 use ichor_crds::{RebootPolicy, RiskyChange, TalosCluster, TalosMachine, TalosOperation};
 use k8s_openapi::jiff::Timestamp;
@@ -51,6 +54,7 @@ pub struct Machine {
     pub recent: BTreeSet<usize>,
     /// Whether somebody else than Ichor has changed or rebooted it, or a call was lost.
     pub is_disturbed: bool,
+    pub has_lost_call: bool,
     failure: Option<Failure>,
 }
 
@@ -58,6 +62,8 @@ pub struct Machine {
 struct Failure {
     patches: Patches,
     settings: BTreeSet<usize>,
+    /// The edits that the machine got before the verdict. They belong to the change, too.
+    joined: Vec<(usize, Value)>,
     /// Rounds since then in which no operation waited for the machine.
     age: usize,
     is_by_operation: bool,
@@ -117,6 +123,7 @@ impl World {
             version: 1,
             recent: BTreeSet::new(),
             is_disturbed: false,
+            has_lost_call: false,
             failure: None,
         });
     }
@@ -227,7 +234,12 @@ impl World {
                     !changed.any(|setting| failure.settings.contains(&setting))
                 };
                 let is_cured = is_in(machine.runs) && !machine.runs.harm();
-                !machine.exists || !is_in(self.patches) || is_cured
+                let has_all = is_in(self.patches)
+                    && failure
+                        .joined
+                        .iter()
+                        .all(|(setting, value)| self.patches.0[*setting] == *value);
+                !machine.exists || !has_all || is_cured
             });
         }
     }
@@ -268,9 +280,28 @@ impl World {
             machine.failure = Some(Failure {
                 patches: machine.runs,
                 settings: machine.recent.clone(),
+                joined: Vec::new(),
                 age: 0,
                 is_by_operation,
             });
+        }
+    }
+
+    /// Notes that Ichor records the wanted configuration for a machine.
+    pub fn announce(&mut self, index: usize) {
+        let wanted = self.wanted(index);
+        let machine = &mut self.machines[index];
+        let is_judged = ChangeState::of(&machine.object).is_judged();
+        if let Some(failure) = machine
+            .failure
+            .as_mut()
+            .filter(|failure| failure.age < NOTICED && !is_judged)
+        {
+            failure.joined.extend(
+                wanted
+                    .changed(machine.runs)
+                    .map(|setting| (setting, wanted.0[setting])),
+            );
         }
     }
 
@@ -294,18 +325,23 @@ impl World {
     }
 
     /// Requires that each machine runs its objects, or says what it waits for.
-    pub fn check_explained(&self) {
-        for index in self.existing() {
+    pub fn check_explained(&mut self) {
+        // The machine may be next in its rollout.
+        if self.has_silent_wait() {
+            self.run(1);
+        }
+        self.require(!self.has_silent_wait(), "a machine waits silently");
+    }
+
+    fn has_silent_wait(&self) -> bool {
+        let mut statuses = self.objects().flat_map(|other| &other.status);
+        let is_rolling_out = statuses.any(|status| status.trial.is_some());
+        self.existing().any(|index| {
             let machine = &self.machines[index];
             let (is_ready, _, message) = ready(machine.object.status.as_ref().expect("a status"));
             let is_explained = is_ready == "False" && !message.is_empty();
-            let is_rolling_out = self
-                .objects()
-                .flat_map(|other| &other.status)
-                .any(|status| status.unproven_change.is_some());
-            let is_fine = machine.runs == self.wanted(index) || is_explained || is_rolling_out;
-            self.require(is_fine, "a machine waits silently");
-        }
+            machine.runs != self.wanted(index) && !is_explained && !is_rolling_out
+        })
     }
 
     /// Reverts or corrects each bad setting, and requires that this gets through. Dead machines stay dead.
@@ -323,11 +359,14 @@ impl World {
     pub fn converge(&mut self) {
         self.happen(Event::Pause(false));
         self.happen(Event::Rolling(true));
-        for _ in 0..100 {
+        for round in 1..120 {
             self.run(1);
             let dead = (0..3)
                 .filter(|index| self.machines[*index].runs.kill())
                 .count();
+            if round % 30 == 0 {
+                self.decide_for_ichor(dead);
+            }
             let is_done = |index: usize| {
                 let machine = &self.machines[index];
                 let guards_quorum = (dead > 0 && machine.role == CONTROL_PLANE) || dead == 3;
@@ -339,6 +378,25 @@ impl World {
             }
         }
         self.require(false, "a correction does not get through");
+    }
+
+    /// Two cases need a person, as the reference says.
+    fn decide_for_ichor(&mut self, dead_control_planes: usize) {
+        // After a reboot, a call that was recorded but never sent looks like a repair by hand.
+        let is_undone = |machine: &Machine| {
+            ChangeState::of(&machine.object).failure() == Some(change::Failure::Undone)
+        };
+        if self
+            .machines
+            .iter()
+            .any(|machine| machine.has_lost_call && is_undone(machine))
+        {
+            self.happen(Event::Accept);
+        }
+        // An upgrade that has begun with one control plane keeps the lock while another one is dead.
+        self.operations.retain(|operation| {
+            dead_control_planes == 0 || is_policy_reboot(operation) || !is_working(operation)
+        });
     }
 
     pub fn require(&self, holds: bool, fault: &str) {
