@@ -130,12 +130,12 @@ check: lint ## Also check import cycles, each crate alone, documentation and dep
 	@$(TOOLS)/bin/cargo-deny --locked check bans licenses sources
 
 .PHONY: generate
-generate: ## Write the generated files: CRDs, files of the chart, table of Talos's types, and generated parts of the docs
+generate: ## Write the generated files: CRDs, JSON schemas, files of the chart, table of Talos's types, and generated parts of the docs
 	@scripts/tools linux cargo go cc
 	@$(GO) scripts/go-build oracle
 	@target/go/oracle schema >machineconfig/data/talos.json
 	@cargo run --quiet --locked -p ichor-crds --example generate
-	@ICHOR_GENERATE=1 cargo test --quiet $(ALL) --lib -- the_webhook_configurations the_alert_tests_use_the_series the_committed_reference
+	@ICHOR_GENERATE=1 cargo test --quiet $(ALL) --lib -- the_webhook_configurations the_alert_tests_use_the_series the_committed_reference the_committed_schemas
 	@scripts/chart-files
 	@ICHOR_GENERATE=1 $(INTEGRATION) --quiet -- no_field the_document
 	@scripts/walk --write

@@ -7,6 +7,7 @@ pub mod backup;
 pub mod cilium;
 pub mod cluster;
 pub mod config;
+pub mod forecast;
 pub mod git;
 pub mod machines;
 pub mod node;

@@ -20,6 +20,8 @@ pub struct Concealed {
     stray_keys: BTreeSet<String>,
     /// The texts that the reader of a diff knows from patches.
     known: BTreeSet<String>,
+    /// Whether its diffs are previews. The others name acceptances, so they keep their values.
+    pub(crate) is_preview: bool,
     /// The key of the digests that distinguish hidden values.
     key: Option<[u8; 32]>,
 }
@@ -50,9 +52,33 @@ impl Concealed {
         }
     }
 
+    /// Lets [`Self::diff`] hide what looks like a credential in harmless fields, too.
+    #[must_use]
+    pub fn for_preview(mut self) -> Self {
+        self.is_preview = true;
+        self
+    }
+
+    /// Whether a value looks like a credential, or may contain one.
+    pub fn is_private(value: &str) -> bool {
+        secret::is_private(value)
+    }
+
+    /// Whether a word is the name of a credential.
+    pub fn names_credential(word: &str) -> bool {
+        secret::names_credential(word)
+    }
+
+    /// Whether a field has credentials or free text.
+    pub fn is_private_field(name: &str) -> bool {
+        secret::is_credential(name)
+    }
+
     fn add_known(&mut self, value: &Value) {
         match value {
-            Value::String(text) if !secret::is_text(text) => drop(self.known.insert(text.clone())),
+            Value::String(text) if !secret::is_private(text) => {
+                self.known.insert(text.clone());
+            }
             // A number or a boolean of a JSON patch may become a text.
             Value::Number(_) | Value::Bool(_) => drop(self.known.insert(value.to_string())),
             Value::Array(items) => items.iter().for_each(|item| self.add_known(item)),

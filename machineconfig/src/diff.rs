@@ -303,6 +303,17 @@ impl Place {
         self.ty.is_none() && !self.path.is_empty()
     }
 
+    /// Whether a preview hides a value here, even if the field is harmless. The `key` of a taint is a name.
+    fn is_private(&self, value: &Value) -> bool {
+        let is_credential =
+            self.is_credential && !self.path.to_ascii_lowercase().contains("taints");
+        match value {
+            Value::String(text) => is_credential || secret::is_private(text),
+            Value::Number(_) => is_credential,
+            Value::Null | Value::Bool(_) | Value::Array(_) | Value::Object(_) => false,
+        }
+    }
+
     fn is_free_form(&self) -> bool {
         let mut names = self.path.split(['.', '[']);
         names.any(|name| FREE_FORM.contains(&name))
@@ -363,8 +374,9 @@ impl<'a> Comparison<'a> {
             let is_known = !place.is_credential && self.concealed.is_known(value);
             let is_plain = !(value.is_string() || has_parts(value));
             let is_public = !place.is_opaque() && (place.shown || is_known || is_plain);
+            let is_private = self.concealed.is_preview && place.is_private(value);
             // A machine can have any text in its configuration.
-            (is_public && !is_concealed(value)).then(|| bounded(&text(value), 256))
+            (is_public && !is_private && !is_concealed(value)).then(|| bounded(&text(value), 256))
         };
         // What a value from a Secret replaces is probably its previous version.
         let current = |it| shown(it).filter(|_| !new.is_some_and(is_concealed));

@@ -2,6 +2,7 @@
 
 use crate::allowed::name_of;
 use crate::limits::{MAP, MAX_DELETES};
+use crate::spelling;
 use ichor_crds::ALLOW_UNKNOWN;
 
 /// Why a configuration or a patch is rejected.
@@ -110,7 +111,7 @@ pub enum Error {
     },
     /// Ichor does not know this kind of document.
     #[error(
-        "line {line}: this version of Ichor knows no document kind {kind:?} with this apiVersion; check its spelling. If your Talos has it, name it in the annotation {ALLOW_UNKNOWN} of the patch"
+        "line {line}: this version of Ichor knows no document kind {kind:?} with this apiVersion{}; check its spelling. If your Talos has it, name it in the annotation {ALLOW_UNKNOWN} of the patch", spelling::of_kind(.kind)
     )]
     UnknownKind {
         /// The kind in the document.
@@ -119,7 +120,7 @@ pub enum Error {
         line: usize,
     },
     /// Ichor does not know this field.
-    #[error("{path}{} is not a field of Talos that this version of Ichor knows; check its spelling and its parent. If your Talos has it, annotate the patch with {ALLOW_UNKNOWN}: {}", at(*.line), name_of(.path))]
+    #[error("{path}{} is not a field of Talos that this version of Ichor knows{}; check its spelling and its parent. If your Talos has it, annotate the patch with {ALLOW_UNKNOWN}: {}", at(*.line), spelling::of_field(.path), name_of(.path))]
     UnknownField {
         /// The field.
         path: String,

@@ -31,6 +31,7 @@ mod render;
 mod sample;
 mod schema;
 mod secrets;
+mod spelling;
 mod trust;
 mod typos;
 mod unknown;

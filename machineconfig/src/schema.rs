@@ -171,6 +171,10 @@ pub(crate) fn kind(name: &str) -> Option<&'static Kind> {
     SCHEMA.kinds.get(name)
 }
 
+pub(crate) fn kinds() -> impl Iterator<Item = &'static String> {
+    SCHEMA.kinds.keys()
+}
+
 /// The fields of a struct; none if it is unknown.
 pub(crate) fn fields(name: &str) -> &'static BTreeMap<String, Field> {
     static NONE: BTreeMap<String, Field> = BTreeMap::new();

@@ -23,6 +23,7 @@ pub mod export;
 pub mod find;
 mod folder;
 pub mod follow;
+pub mod forecast;
 pub mod git_folder;
 pub mod gitops;
 pub mod images;

@@ -143,6 +143,27 @@ pub async fn list<K: Namespaced>(
     Ok(listed.items)
 }
 
+/// Decodes the objects of a kind. The error repeats no value.
+pub fn of_kind<'a, K: serde::de::DeserializeOwned>(
+    all: impl IntoIterator<Item = &'a serde_json::Value>,
+    kind: &str,
+) -> anyhow::Result<Vec<K>> {
+    let parse = |object: &serde_json::Value| {
+        let invalid = |error: serde_path_to_error::Error<_>| {
+            anyhow::anyhow!(
+                "{kind} {} is not valid at {}",
+                object["metadata"]["name"],
+                error.path()
+            )
+        };
+        serde_path_to_error::deserialize(object).map_err(invalid)
+    };
+    all.into_iter()
+        .filter(|it| it["kind"] == kind)
+        .map(parse)
+        .collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

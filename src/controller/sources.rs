@@ -9,11 +9,10 @@ use ichor_core::Parsed;
 use ichor_core::config::configuration::{ConfigurationError, Objects, Rendered, Update};
 use ichor_core::config::fleet::{Claim, Fleet, are_contested};
 use ichor_core::config::target::applies;
-use ichor_core::config::{patch_text, repeats};
-use ichor_core::machines::Facts;
-use ichor_core::machines::patches::hostnames;
+use ichor_core::machines::patches::checked::Among;
+use ichor_core::machines::{Facts, Stored};
 use ichor_crds::{TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
-use ichor_machineconfig::{Config, network};
+use ichor_machineconfig::Config;
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 use kube::{Api, ResourceExt};
 use std::collections::BTreeSet;
@@ -169,10 +168,7 @@ impl Sources {
 
     async fn checked_first(&self, machine: &TalosMachine) -> Result<Rendered, String> {
         let objects = self.objects(machine).await?;
-        let first = objects.first(&self.secrets);
-        let (rendered, added) = first.map_err(|error| error.to_string())?;
-        self.check_hostname(&objects, None)?;
-        repeats::check(&objects, None, &self.secrets)?;
+        let (rendered, added) = self.among().first(&objects)?;
         if self.are_contested(machine, &added) {
             let check = |fleet: &Fleet<'_>| fleet.check_first(machine, &added);
             self.among_others(&objects, check).await?;
@@ -187,30 +183,9 @@ impl Sources {
         current: &Config,
     ) -> Result<(Update, Objects), String> {
         let objects = self.objects(machine).await?;
-        let update = objects.update(current, &self.secrets);
-        let mut update = update.map_err(|error| error.to_string())?;
-        let (name, specs) = (
-            self.cluster.name_any(),
-            self.patches.iter().map(|it| &it.spec),
-        );
-        let specs = specs.filter(|it| it.cluster_ref.name == name);
-        patch_text::awaited(&self.cluster.spec, specs, current).map_or(Ok(()), Err)?;
-        if !update.differences.is_empty() {
-            self.check_hostname(&objects, network::hostname(current))?;
-            repeats::check(&objects, Some(current), &self.secrets)?;
-        }
+        let mut update = self.among().update(&objects, current)?;
         if self.are_contested(machine, &update.added) {
-            let check = |fleet: &Fleet<'_>| {
-                let shared = fleet.shared(machine, &update.added)?;
-                // An address from a Secret cannot be offered for acceptance in a status.
-                if shared
-                    .iter()
-                    .any(|it| update.rendered.concealed().contains(&it.to_string()))
-                {
-                    fleet.check_first(machine, &update.added)?;
-                }
-                Ok(shared)
-            };
+            let check = |fleet: &Fleet<'_>| fleet.check_update(machine, &update);
             update.shared = self.among_others(&objects, check).await?;
         }
         Ok((update, objects))
@@ -223,24 +198,14 @@ impl Sources {
         Ok(Rendered::of_text(config.to_yaml()))
     }
 
-    /// Fails if a machine would get the host name of another one in its cluster.
-    fn check_hostname(&self, objects: &Objects, current: Option<&str>) -> Result<(), String> {
-        let (machine, patches) = (&objects.machine, self.patches.iter().map(|it| &***it));
-        let new = hostnames::of_machine(machine, &objects.patches);
-        let new = new.filter(|new| current != Some(new.as_str()));
-        let Some(new) = new.filter(|new| hostnames::is_contested(machine, new, patches.clone()))
-        else {
-            return Ok(());
-        };
-        let all = self.machines.all();
-        let machines = all.iter().map(|it| &***it);
-        hostnames::check(
-            &self.cluster.name_any(),
-            &machine.name_any(),
-            &new,
-            machines,
-            patches,
-        )
+    fn among(
+        &self,
+    ) -> Among<'_, impl Iterator<Item = &TalosConfigPatch> + Clone, impl Fn() -> Vec<Stored>> {
+        Among {
+            patches: self.patches.iter().map(|patch| &***patch),
+            machines: || self.machines.all(),
+            secrets: &self.secrets,
+        }
     }
 
     fn are_contested(&self, machine: &TalosMachine, added: &[Claim]) -> bool {

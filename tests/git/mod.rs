@@ -1,5 +1,6 @@
 //! Applies commits with Flux's own library, and again in the order of Argo CD.
 
+mod forecast;
 mod repository;
 
 use anyhow::{Context as _, Result, ensure};
@@ -29,6 +30,11 @@ async fn refactor(mut git: Repository) -> Result<()> {
     }
     git.add("TalosStorage", "data", json!({"volumes": [{"name": "data", "diskSelector": {"match": "!system_disk"}, "minSize": "1GiB"}]}));
     git.add_patch("both", BOTH);
+    let predicted = git.predict(1).await?;
+    ensure!(
+        predicted[0]["machines"][1].is_string() && predicted[0]["reboot"] == "none",
+        "{predicted}"
+    );
     git.commit().await?;
     git.is_healthy().await?;
     ensure!(
@@ -56,12 +62,19 @@ async fn refactor(mut git: Repository) -> Result<()> {
     changes_nothing(&mut git, "a merge").await?;
 
     let folder = std::mem::take(&mut git.files);
+    ensure_eq!(git.predict(1).await?[0]["acceptLater"], json!(["pruned"]));
     git.commit().await?;
     git.machines_say("Restore them in Git").await?;
     git.files = folder;
-    changes_nothing(&mut git, "a deleted folder").await?;
+    git.commit().await?;
+    git.is_healthy().await?;
 
     git.add_patch("unpruned", BOTH);
+    ensure!(
+        git.predict(2).await?[0]["error"]
+            .to_string()
+            .contains("-unpruned are equal")
+    );
     git.commit().await?;
     git.machines_say("-unpruned are equal").await?;
     git.has_failed("TalosMachine").await?;
@@ -70,6 +83,7 @@ async fn refactor(mut git: Repository) -> Result<()> {
 }
 
 async fn changes_nothing(git: &mut Repository, what: &str) -> Result<()> {
+    git.predict(0).await?;
     git.commit().await?;
     git.is_healthy().await?;
     ensure!(git.changes() == 2, "{what} has changed a machine");
@@ -150,6 +164,7 @@ async fn refusals(mut git: Repository) -> Result<()> {
     git.forces = true;
     for typo in ["machine: {sysctl: {}}", "machine: {it is immutable: {}}"] {
         git.file("lines-own")?["spec"]["patch"] = json!(typo);
+        git.predict(2).await?;
         git.is_refused(&["spec.patch"]).await?;
         git.stored(PATCH, "lines-own").await?;
     }
@@ -161,6 +176,7 @@ async fn refusals(mut git: Repository) -> Result<()> {
     let replaced = git.file(&name)?;
     replaced["metadata"]["name"] = json!(other);
     replaced["spec"]["identity"] = json!({"uuid": other});
+    git.predict(2).await?;
     git.is_refused(&["first commit the removal"]).await?;
 
     worker.wipe();

@@ -118,6 +118,39 @@ impl Repository {
             .with_context(|| format!("no object {name}"))
     }
 
+    /// Returns what `config diff` predicts for the next commit, and requires its exit code. The stored objects must give the same prediction.
+    pub async fn predict(&self, code: i32) -> Result<Value> {
+        let root = tempfile::tempdir()?;
+        let mut line = ["config", "diff", "--allow-local-addresses", "--output=json"]
+            .map(String::from)
+            .to_vec();
+        for (flag, objects) in [("objects", &self.files), ("against", &self.applied)] {
+            let folder = root.path().join(flag);
+            std::fs::create_dir(&folder)?;
+            std::fs::write(
+                folder.join("all.json"),
+                json!({"kind": "List", "items": objects}).to_string(),
+            )?;
+            line.push(format!("--{flag}={}", folder.display()));
+        }
+        let line: Vec<&str> = line.iter().map(String::as_str).collect();
+        let groups = async |line: &[&str]| {
+            let output = run(&self.world.plane.kubectl(), line, "").await?;
+            check_output(&output, code, &[])?;
+            anyhow::Ok(
+                serde_json::from_str::<Value>(&output.out)?
+                    .pointer("/clusters/0/groups")
+                    .cloned()
+                    .unwrap_or_default(),
+            )
+        };
+        let predicted = groups(&line).await?;
+        if !self.files.is_empty() {
+            ichor_ground::ensure_eq!(groups(&line[..line.len() - 1]).await?, predicted);
+        }
+        Ok(predicted)
+    }
+
     pub async fn commit(&mut self) -> Result<()> {
         check_output(&self.sync().await?, 0, &[])?;
         self.applied.clone_from(&self.files);

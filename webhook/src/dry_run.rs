@@ -57,14 +57,29 @@ impl DryRun {
 
     /// Sets the defaults of a new object. Returns the warnings about it, or why it is denied.
     pub async fn create(&self, object: &mut Value) -> Result<Vec<String>, Vec<Mistake>> {
+        self.admit(&Value::Null, object).await
+    }
+
+    /// Does the same for any request. `old` is null for a creation, and `object` is null for a deletion.
+    pub async fn admit(
+        &self,
+        old: &Value,
+        object: &mut Value,
+    ) -> Result<Vec<String>, Vec<Mistake>> {
         let unanswered = || vec![Mistake::new("", "admission cannot read this object")];
-        let kind = KINDS.iter().find(|it| object["kind"] == it.name);
+        let kind = KINDS
+            .iter()
+            .find(|it| object["kind"] == it.name || old["kind"] == it.name);
         let paths = kind.ok_or_else(unanswered)?.paths;
-        let mutated = self.review(paths.mutate, paths.resource, object).await;
-        if let Some(patch) = mutated.as_ref().and_then(patch) {
+        if !object.is_null()
+            && let Some(mutated) = self.review(paths.mutate, paths.resource, old, object).await
+            && let Some(patch) = patch(&mutated)
+        {
             json_patch::patch(object, &patch).map_err(|_| unanswered())?;
         }
-        let answer = self.review(paths.validate, paths.resource, object).await;
+        let answer = self
+            .review(paths.validate, paths.resource, old, object)
+            .await;
         let answer = answer.ok_or_else(unanswered)?;
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         if answer["allowed"] == true {
@@ -85,12 +100,22 @@ impl DryRun {
             .collect())
     }
 
-    async fn review(&self, path: &str, resource: &str, object: &Value) -> Option<Value> {
-        let metadata = &object["metadata"];
+    async fn review(
+        &self,
+        path: &str,
+        resource: &str,
+        old: &Value,
+        object: &Value,
+    ) -> Option<Value> {
+        let (operation, metadata) = match (old, object) {
+            (Value::Null, _) => ("CREATE", &object["metadata"]),
+            (_, Value::Null) => ("DELETE", &old["metadata"]),
+            _ => ("UPDATE", &object["metadata"]),
+        };
         let review = json!({"apiVersion": API_VERSION, "kind": KIND, "request": {
             "uid": "00000000-0000-4000-8000-000000000000", "resource": {"group": GROUP, "resource": resource},
             "name": metadata["name"].as_str().unwrap_or_default(), "namespace": metadata["namespace"],
-            "operation": "CREATE", "dryRun": true, "userInfo": {"username": "administrator"}, "object": object,
+            "operation": operation, "dryRun": true, "userInfo": {"username": "administrator"}, "object": object, "oldObject": old,
         }});
         let request = Request::post(path).header(header::CONTENT_TYPE, "application/json");
         let request = request.body(Body::from(review.to_string())).ok()?;

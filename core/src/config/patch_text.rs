@@ -104,7 +104,7 @@ pub fn concealed_from_reader<'a>(
     specs: impl IntoIterator<Item = &'a TalosConfigPatchSpec>,
 ) -> Concealed {
     let specs: Vec<_> = specs.into_iter().collect();
-    let mut hidden = concealed(specs.iter().copied());
+    let mut hidden = concealed(specs.iter().copied()).for_preview();
     for spec in specs {
         // A typo can move a password out of its field.
         if spec.secret_ref.is_none()

@@ -36,6 +36,7 @@ pub use facts::{
 };
 pub use health::api_server::record_answers;
 pub use health::readiness::{NO_POD_NETWORK, needs_node};
+pub(crate) use hold::Hold;
 pub use joining::bootstrap::needs_evidence;
 pub use joining::installation::{INSTALLER_HAS_RUN, describe_failed_installation};
 pub use joining::order::{affects_others, is_new, is_waiting, may_be_joining};
@@ -47,6 +48,7 @@ pub use plan::{Connection, Plan, decide};
 pub use rules::{is_unwell, needs_edit};
 pub use status::report::{LONG_WAITS, Report};
 pub use status::{ONLY_WATCHED, first_status, notices};
+pub(crate) use upkeep::expected;
 pub use upkeep::{
     ApplyPlan, Change, ConfirmPlan, Intent, Rank, Rollout, Turn, converged, holds_endpoint,
     may_uncordon, needs_addresses, needs_comparison, needs_dry_run, needs_staged, node_settings,
@@ -56,7 +58,7 @@ pub use upkeep::{
 use std::time::Duration;
 
 /// The intervals and timeouts of the machine reconciler.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Settings {
     /// Retry interval for transient failures (record 0060).
     pub recheck: Duration,

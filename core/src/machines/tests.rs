@@ -162,36 +162,13 @@ fn facts(machine: TalosMachine, reading: Reading) -> Facts {
     let rendered = objects.render_first(&secrets());
     Facts {
         now: now(),
-        applied_for: Duration::ZERO,
-        rivals: Vec::new(),
-        request: None,
-        rebooted_on: None,
-        policy_reboot: RebootProgress::None,
-        replaces: false,
-        restore_awaits_endpoint: false,
-        cluster: Ok(cluster()),
-        bootstrap_for: Duration::ZERO,
-        control_planes: Vec::new(),
         configuration: Some(Ok(rendered.expect("rendered"))),
-        reading,
-        trial: Trial::default(),
-        stopped_for: Duration::ZERO,
-        upkeep: None,
-        reboot_for: Duration::ZERO,
-        tried_for: Duration::ZERO,
-        uncompared: None,
-        is_awaited: false,
-        unsettled: Vec::new(),
-        edits_end_in: None,
-        owned_by_git: 0,
-        keys: None,
-        moved_to: None,
         evidence: Some(Evidence {
             secrets_since: ago(Duration::from_hours(1)).map(|at| at.0),
             discovering_for: SETTINGS.watch,
             ..Evidence::default()
         }),
-        machine,
+        ..Facts::calm(machine, cluster(), reading)
     }
 }
 

@@ -408,7 +408,7 @@ fn talos_goals<'a>(
 }
 
 /// Whether a machine needs no upgrade to a version. An image that nobody has asked for starts none [keep-what-runs].
-fn has_talos(cluster: &TalosCluster, machine: &TalosMachine, version: &str) -> bool {
+pub(crate) fn has_talos(cluster: &TalosCluster, machine: &TalosMachine, version: &str) -> bool {
     let upgrade = Upgrade::new(version, None, machine, &cluster.spec).ok();
     let runs = machine.status.as_ref();
     let runs = runs.and_then(|it| it.running_image.as_deref());

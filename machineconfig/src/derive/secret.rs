@@ -46,8 +46,40 @@ pub(super) fn is_field(name: &str) -> bool {
 
 /// Whether a preview hides the texts below a field, even from their author. Unlike [`is_field`], it includes short and misspelled names.
 pub(crate) fn is_credential(name: &str) -> bool {
-    let lower = name.to_ascii_lowercase();
-    is_field(name) || lower.contains("pass") || lower.ends_with("key") || lower.ends_with("keys")
+    is_field(name) || names_credential(name)
+}
+
+/// Whether a word is the name of a credential, or of a header that carries one.
+pub(crate) fn names_credential(word: &str) -> bool {
+    let lower = word.to_ascii_lowercase();
+    let endings = [
+        "auth",
+        "authorization",
+        "cookie",
+        "key",
+        "keys",
+        "psk",
+        "pwd",
+    ];
+    has_word(word) || lower.contains("pass") || endings.iter().any(|ending| lower.ends_with(ending))
+}
+
+/// Whether a preview hides a text, in any field. A preview may become a public comment, and nothing tells a token from another part of a path.
+pub(crate) fn is_private(text: &str) -> bool {
+    let mut paths = text
+        .split("://")
+        .skip(1)
+        .filter_map(|rest| Some(rest.split_once('/')?.1));
+    let mut names = text
+        .split_inclusive('=')
+        .filter_map(|part| part.strip_suffix('='));
+    is_text(text)
+        || text.to_ascii_lowercase().starts_with("basic ")
+        || names.any(|name| names_credential(name.trim_end()))
+        || text
+            .rsplit_once(": ")
+            .is_some_and(|(before, _)| before.split([':', '"']).any(names_credential))
+        || paths.any(|path| !["", "v2", "v2/"].contains(&path))
 }
 
 /// Whether a value has a text that may be secret. `is_below` says that it is below a secret field.
@@ -63,9 +95,11 @@ pub(super) fn is_in(value: &Value, is_below: bool) -> bool {
     }
 }
 
-/// A key, an argument such as `token=…`, or a URL with a user or a query.
-pub(crate) fn is_text(text: &str) -> bool {
+/// A key, an argument such as `token=…`, a bearer token, or a URL with a user or a query.
+fn is_text(text: &str) -> bool {
+    let lower = text.to_ascii_lowercase();
     text.contains("PRIVATE KEY")
+        || ["bearer ", "psk="].iter().any(|mark| lower.contains(mark))
         || (text.contains('=') && has_word(text))
         || (text.contains("://") && text.contains(['@', '?']))
 }

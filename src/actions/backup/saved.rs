@@ -4,6 +4,7 @@ use crate::access::keychain::{Keychain, part};
 use crate::access::owner;
 use crate::actions::bundle::merge_string_data;
 use crate::actions::config::{ClusterObjects, items};
+use crate::actions::object::of_kind;
 use anyhow::{Context as _, Result, anyhow, bail};
 use ichor_certs::bundle::{CaPair, SecretsBundle};
 use ichor_core::backup::Owner;
@@ -15,7 +16,6 @@ use ichor_machineconfig::Secrets;
 use ichor_webhook::patch_text;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
-use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 /// The objects do not include the Secret with this name.
@@ -197,21 +197,4 @@ fn line(error: &serde_saphyr::Error) -> String {
         .location()
         .map(|it| format!(" at line {}", it.line()))
         .unwrap_or_default()
-}
-
-fn of_kind<K: DeserializeOwned>(all: &[Value], kind: &str) -> Result<Vec<K>> {
-    let parse = |object: &Value| {
-        let invalid = |error: serde_path_to_error::Error<_>| {
-            anyhow!(
-                "{kind} {} is not valid at {}",
-                object["metadata"]["name"],
-                error.path()
-            )
-        };
-        serde_path_to_error::deserialize(object).map_err(invalid)
-    };
-    all.iter()
-        .filter(|it| it["kind"] == kind)
-        .map(parse)
-        .collect()
 }

@@ -1,6 +1,6 @@
 //! Moves the patches in files.
 
-use crate::actions::validate::{ENCRYPTED, find_files, unread_patches};
+use crate::actions::validate::{ENCRYPTED, Selection, UNLISTED, find_files, unread_patches};
 use crate::runtime::file::{input_bytes, is_standard_input, name};
 use anyhow::{Context as _, Result, ensure};
 use ichor_certs::file::{self, FileError};
@@ -29,11 +29,31 @@ impl Files {
         );
         let (mut files, mut saved) = (Vec::new(), Vec::new());
         let (found, others) = find_files(paths)?;
+        let selection = Selection::of(paths)?;
+        // Another cluster may share such a file, so it is rewritten only on request.
+        for path in selection.beyond(&found) {
+            report.unread.push(format!(
+                "{} is a resource of a kustomization; add it to the paths",
+                name(&path)
+            ));
+        }
+        for (path, _) in &selection.notes {
+            report.notes.push(format!(
+                "{} is no plain list of local resources, so its folder is read without it",
+                name(path)
+            ));
+        }
         report.unread.extend(unread_patches(&found, &others));
         for path in found {
             let bytes = input_bytes(&path).with_context(|| format!("reading {}", name(&path)))?;
             let path = path.strip_prefix(".").unwrap_or(&path).to_owned();
             match file::read(&bytes).map(|_| Saved::read(&bytes)) {
+                // No kustomization lists a plain patch.
+                Ok(Some(one))
+                    if !selection.has(&path) && one.text().contains(ichor_crds::GROUP) =>
+                {
+                    report.notes.push(format!("{} {UNLISTED}", name(&path)));
+                }
                 Ok(Some(one)) => {
                     let text = one.text();
                     files.push(File { path, text });

@@ -1,5 +1,6 @@
 //! Finds and reads the files to check.
 
+use super::kustomization::Selection;
 use super::report::{Problem, Severity};
 use super::skipped;
 use crate::runtime::file::{input_bytes, is_standard_input, name};
@@ -24,17 +25,42 @@ pub struct Source {
     pub name: String,
     /// Its text, or what to report instead of checking it.
     pub text: Result<String, Problem>,
+    /// Whether a kustomization leaves it out. It is then only searched for keys.
+    pub is_unlisted: bool,
+}
+
+/// Like [`read_as_flux`], but ignores kustomizations that list no object of Ichor, as at the root of a repository.
+pub fn read(paths: &[PathBuf]) -> Result<Vec<Source>> {
+    let mut sources = read_as_flux(paths)?;
+    let mut listed = sources
+        .iter()
+        .filter(|source| !source.is_unlisted)
+        .flat_map(|source| &source.text);
+    if !listed.any(|text| text.contains(GROUP)) {
+        for source in &mut sources {
+            source.is_unlisted = false;
+        }
+    }
+    Ok(sources)
 }
 
 /// Reads these files, and the YAML and JSON files in these folders. Other entries of the folders are returned if they need a warning. Hidden
 /// folders are skipped.
-pub fn read(paths: &[PathBuf]) -> Result<Vec<Source>> {
-    let (files, others) = find_files(paths)?;
+pub fn read_as_flux(paths: &[PathBuf]) -> Result<Vec<Source>> {
+    let (mut files, others) = find_files(paths)?;
+    let selection = Selection::of(paths)?;
+    files.extend(selection.beyond(&files));
     let seen = files.iter().map(|it| canonical(it)).collect();
     let mut sources = Vec::new();
     for path in &files {
         let text = read_text(path).with_context(|| format!("reading {}", name(path)))?;
-        sources.push(source(path, text));
+        sources.push(Source {
+            is_unlisted: !selection.has(path),
+            ..source(path, text)
+        });
+    }
+    for (path, note) in selection.notes {
+        sources.push(source(&path, Err(Problem::new(Severity::Note, 1, note))));
     }
     sources.extend(others.iter().filter_map(|it| inspect_other(it, &seen)));
     Ok(sources)
@@ -65,6 +91,9 @@ pub fn find_files(paths: &[PathBuf]) -> Result<(Vec<PathBuf>, Vec<PathBuf>)> {
     files.retain(|it| seen.insert(canonical(it)));
     Ok((files, others))
 }
+
+/// Follows the name of a file with objects that its kustomization does not list.
+pub const UNLISTED: &str = "is left out, because the resources of its kustomization do not list it";
 
 /// Follows the name of a file that SOPS has encrypted.
 pub const ENCRYPTED: &str = "is encrypted with SOPS; if it has a patch, decrypt it first";
@@ -120,7 +149,11 @@ fn walk(folder: WalkDir) -> impl Iterator<Item = walkdir::Result<DirEntry>> {
 
 fn source(path: &Path, text: Result<String, Problem>) -> Source {
     let name = name(path.strip_prefix(".").unwrap_or(path));
-    Source { name, text }
+    Source {
+        name,
+        text,
+        is_unlisted: false,
+    }
 }
 
 /// A file that cannot be decoded is an error only if it may have objects of Ichor.
@@ -190,11 +223,11 @@ fn inspect_other(path: &Path, checked: &HashSet<PathBuf>) -> Option<Source> {
     Some(source(path, Err(problem)))
 }
 
-fn canonical(path: &Path) -> PathBuf {
+pub(super) fn canonical(path: &Path) -> PathBuf {
     path.canonicalize().unwrap_or_else(|_| path.to_owned())
 }
 
-fn has_objects(path: &Path) -> bool {
+pub(super) fn has_objects(path: &Path) -> bool {
     has_extension(path) && !is_hidden(path) && path.is_file()
 }
 
@@ -205,7 +238,7 @@ fn has_extension(path: &Path) -> bool {
         .any(|it| extension.eq_ignore_ascii_case(it))
 }
 
-fn is_hidden(path: &Path) -> bool {
+pub(super) fn is_hidden(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default();
     name.as_encoded_bytes().starts_with(b".")
 }

@@ -1,12 +1,13 @@
 //! Reads the objects of Ichor in files, and the Secrets that they name, for commands that work without an API server.
 
-use super::report::{Object, Report, Severity};
+use super::report::{Finding, Object, Report, Severity};
 use super::{
     OBJECTS_MAX, REQUESTS, Source, check_alone, document, find_objects, is_first, skipped,
 };
 use crate::actions::bundle::merge_string_data;
 use anyhow::{Result, ensure};
 use ichor_core::support::schema::Schemas;
+use ichor_core::support::text::hash;
 use k8s_openapi::api::core::v1::Secret;
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -37,23 +38,41 @@ pub struct Loaded {
     pub encrypted: BTreeMap<String, String>,
     /// What is not read, with the file and the line.
     pub warnings: Vec<String>,
+    /// The objects that ask for one action.
+    pub requests: Vec<Value>,
+    /// The files that may change objects, but are not understood, by the hashes of their texts.
+    pub opaque: BTreeMap<String, String>,
 }
 
 /// Reads the files. Each object must fit its CRD. Admission is not asked, because it may have stored what it would refuse today.
 pub fn load(sources: &[Source], namespace: &str) -> Result<Loaded> {
+    let mut loaded = load_objects(&mut Schemas::default(), sources, namespace)?;
+    loaded.add_secrets(sources);
+    Ok(loaded)
+}
+
+/// Does the same without the Secrets.
+pub fn load_objects(schemas: &mut Schemas, sources: &[Source], namespace: &str) -> Result<Loaded> {
     let (mut found, mut checked) = (Report::default(), Report::default());
     let all = sources.iter().flat_map(|it| find_objects(it, &mut found));
-    let mut objects: Vec<Object<'_>> = all.filter(|it| !REQUESTS.contains(&it.kind())).collect();
+    let (requests, mut objects): (Vec<_>, Vec<_>) =
+        all.partition(|it| REQUESTS.contains(&it.kind()));
     ensure!(
         objects.len() <= OBJECTS_MAX,
         "there are more than {OBJECTS_MAX} objects; name the folder of one cluster"
     );
-    let (mut schemas, mut seen) = (Schemas::default(), HashMap::new());
-    let mut loaded = Loaded::default();
+    let mut seen = HashMap::new();
+    let mut loaded = Loaded {
+        requests: requests
+            .into_iter()
+            .map(|request| request.document.value)
+            .collect(),
+        ..Loaded::default()
+    };
     for object in &mut objects {
         // The output of kubectl has statuses, which the check removes.
         let status = object.value().get("status").cloned();
-        check_alone(object, &mut schemas, namespace, &mut checked);
+        check_alone(object, schemas, namespace, &mut checked);
         is_first(object, &mut seen, &mut checked);
         let mut value = object.value().clone();
         if let Some(status) = status {
@@ -69,11 +88,53 @@ pub fn load(sources: &[Source], namespace: &str) -> Result<Loaded> {
         .findings
         .iter()
         .filter(|it| !skipped::is_about_secrecy(&it.text));
+    loaded.opaque = opaque(sources, &objects, &unread.clone().collect::<Vec<_>>());
     loaded.warnings = unread
         .map(|it| format!("{}:{} is not used: {}", it.file, it.line, it.text))
         .collect();
-    loaded.add_secrets(sources);
+    loaded.warnings.extend(
+        found
+            .notes
+            .iter()
+            .map(|note| format!("{}:{}: {}", note.file, note.line, note.text)),
+    );
     Ok(loaded)
+}
+
+/// A kustomization that is not followed may use any file.
+fn opaque(
+    sources: &[Source],
+    objects: &[Object<'_>],
+    unread: &[&Finding],
+) -> BTreeMap<String, String> {
+    let mut problems = sources
+        .iter()
+        .filter_map(|source| source.text.as_ref().err());
+    let needs_kustomize = problems.any(|problem| problem.severity == Severity::Note);
+    let understood: HashSet<&str> = objects.iter().map(|object| object.file).collect();
+    let is_opaque = |name: &str| {
+        unread.iter().any(|finding| finding.file == name)
+            || (needs_kustomize && !understood.contains(name))
+    };
+    let files = sources
+        .iter()
+        .filter(|source| !source.is_unlisted && is_opaque(&source.name));
+    files
+        .filter_map(|source| Some((hash(source.text.as_ref().ok()?), source.name.clone())))
+        .collect()
+}
+
+/// Returns the Secrets in a file, and the objects from which Secrets are made, such as an `ExternalSecret`.
+pub fn secrets_in(source: &Source) -> impl Iterator<Item = Value> {
+    let texts = source.text.iter().filter(|text| text.contains("Secret"));
+    let values = texts
+        .flat_map(|text| document::read(text).flatten())
+        .map(|document| document.value);
+    values.filter(|value| {
+        value["kind"]
+            .as_str()
+            .is_some_and(|kind| kind.ends_with("Secret"))
+    })
 }
 
 /// Returns the decrypted Secrets of patches.
@@ -112,15 +173,11 @@ impl Loaded {
             .iter()
             .map(|it| it["metadata"]["namespace"].clone())
             .collect();
+        // In an emergency, the keys may be in any file. The first Secret with a name is used.
+        let mut sources: Vec<&Source> = sources.iter().collect();
+        sources.sort_by_key(|source| source.is_unlisted);
         for source in sources {
-            let documents = source
-                .text
-                .iter()
-                .flat_map(|text| document::read(text).flatten());
-            for secret in documents
-                .map(|it| it.value)
-                .filter(|it| it["kind"] == "Secret")
-            {
+            for secret in secrets_in(source).filter(|it| it["kind"] == "Secret") {
                 let name = secret["metadata"]["name"]
                     .as_str()
                     .unwrap_or_default()

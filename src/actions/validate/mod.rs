@@ -3,6 +3,7 @@
 
 mod document;
 mod files;
+mod kustomization;
 mod load;
 mod machines;
 mod report;
@@ -12,8 +13,9 @@ mod skipped;
 #[cfg(test)]
 mod tests;
 
-pub use files::{ENCRYPTED, Source, find_files, read, unread_patches};
-pub use load::{Loaded, load, secret_names};
+pub use files::{ENCRYPTED, Source, UNLISTED, find_files, read, read_as_flux, unread_patches};
+pub use kustomization::Selection;
+pub use load::{Loaded, load, load_objects, secret_names, secrets_in};
 pub use report::{Finding, Problem, Report, Severity};
 pub use single::check_object;
 
@@ -87,11 +89,28 @@ fn find_objects<'a>(source: &'a Source, report: &mut Report) -> Vec<Object<'a>> 
     let file = source.name.as_str();
     let text = match &source.text {
         Ok(text) => text,
+        Err(problem) if source.is_unlisted && problem.severity == Severity::Error => {
+            return Vec::new();
+        }
         Err(problem) => {
             report.add(problem.severity, file, problem.line, &problem.text);
             return Vec::new();
         }
     };
+    if source.is_unlisted {
+        if let Some(key) = skipped::find_secret(text) {
+            report.add(key.severity, file, key.line, key.text);
+        }
+        if let Some(object) = skipped::find_object(text) {
+            report.add(
+                Severity::Note,
+                file,
+                object.line,
+                format!("this file {UNLISTED}"),
+            );
+        }
+        return Vec::new();
+    }
     if let Some(key) = skipped::find_private_key(text) {
         report.add(key.severity, file, key.line, key.text);
     }
@@ -116,6 +135,11 @@ fn find_objects<'a>(source: &'a Source, report: &mut Report) -> Vec<Object<'a>> 
                 }
             }
         }
+    }
+    if (is_own || has_known_secret)
+        && let Some(variable) = skipped::find_variable(text)
+    {
+        report.add(variable.severity, file, variable.line, variable.text);
     }
     if !has_known_secret && let Some(key) = skipped::find_encoded_key(text) {
         report.add(key.severity, file, key.line, key.text);

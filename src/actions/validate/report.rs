@@ -11,6 +11,8 @@ pub enum Severity {
     Error,
     /// Ichor would accept it, but a person should look.
     Warning,
+    /// It says how the files were read, and changes no exit code.
+    Note,
 }
 
 /// A mistake at a line of a file.
@@ -50,6 +52,8 @@ impl Problem {
 pub struct Report {
     /// The findings, in the order of files and lines.
     pub findings: BTreeSet<Finding>,
+    /// The notes, in the same order.
+    pub notes: BTreeSet<Finding>,
     /// Number of Ichor's objects.
     pub objects: usize,
     /// Number of machines whose configurations were rendered.
@@ -99,7 +103,11 @@ impl Report {
         text: impl Into<String>,
     ) {
         let (file, text) = (file.to_owned(), text.into());
-        self.findings.insert(Finding {
+        let all = match severity {
+            Severity::Error | Severity::Warning => &mut self.findings,
+            Severity::Note => &mut self.notes,
+        };
+        all.insert(Finding {
             file,
             line,
             severity,

@@ -63,6 +63,15 @@ pub(super) fn find_secret(text: &str) -> Option<Problem> {
         .or_else(|| find_encoded_key(text))
 }
 
+/// Finds a variable that Flux may replace. It may also belong to a script in a patch.
+pub(super) fn find_variable(text: &str) -> Option<Problem> {
+    let index = text
+        .lines()
+        .position(|line| line.contains("${") && !line.trim_start().starts_with('#'))?;
+    let text = "a variable is read as it stands. If Flux replaces it, pipe kubectl kustomize FOLDER | flux envsubst to the command, with the path -";
+    Some(Problem::new(Severity::Note, index + 1, text))
+}
+
 /// Finds a key in base64, wherever it is.
 pub(super) fn find_encoded_key(text: &str) -> Option<Problem> {
     let line = secrecy::line_with_key(text)?;

@@ -45,6 +45,7 @@ fn files(cluster: &str, machine: &str, patch: &str) -> Vec<Source> {
     let source = |(name, text): (&str, &str)| Source {
         name: name.to_owned(),
         text: Ok(text.to_owned()),
+        is_unlisted: false,
     };
     [("cluster", cluster), ("machine", machine), ("patch", patch)]
         .map(source)

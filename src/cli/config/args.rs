@@ -28,7 +28,7 @@ pub enum ConfigCommand {
   # While the API server is down
   ichor config render cp-1 --objects clusters/prod --bundle secrets.yaml --show-secrets --file cp-1.yaml")]
     Render(RenderArgs),
-    /// Compare the configuration that a machine runs with the rendered one, or preview a patch.
+    /// Compare the configuration that a machine runs with the rendered one, or preview a patch or a commit.
     ///
     /// Each line has a field, its value on the machine, and the rendered value. Values from inline patches are shown. Credentials, values from
     /// Secrets and other strings that may be secret are hidden. Ichor keeps the versions and the installer image that the machine runs, because
@@ -38,10 +38,17 @@ pub enum ConfigCommand {
     ///
     /// With --cluster, --patch and no MACHINE, the patch is tested like a new TalosConfigPatch, without storing it. You need permission to create one. For each machine
     /// to which it applies, the output shows what it would change, and whether this requires a reboot. No machine is read.
+    ///
+    /// With --objects, the output shows what these files would do to each machine: settings, reboots, upgrades and missing acceptances. With
+    /// --against, this needs no cluster, no keys and no network.
     #[command(after_long_help = "Examples:
   ichor config diff worker-7
   ichor config diff worker-7 --patch patch.yaml
   ichor config diff worker-7 --talosconfig ~/.talos/config --context prod
+
+  # Preview a commit, against an earlier checkout or against the stored objects
+  ichor config diff --objects talos/prod --against ../main/talos/prod -o markdown
+  ichor config diff --objects talos/prod
 
   # Preview a patch on all machines, or on just two
   ichor config diff --patch patch.yaml --cluster prod
@@ -52,8 +59,8 @@ pub enum ConfigCommand {
 
 Exit codes, as for kubectl diff:
   0  no difference
-  1  there are differences
-  2  wrong usage, or an error")]
+  1  there are differences, or an effect is unknown
+  2  wrong usage, an error, or an update that would be refused")]
     Diff(DiffArgs),
     /// Store a plain Talos patch file as a TalosConfigPatch, after showing what it changes.
     ///
@@ -82,7 +89,7 @@ Exit codes:
     /// Move patches to the configuration format of Talos 1.14, and prove that no machine's settings change.
     ///
     /// The files may have TalosConfigPatches, with their TalosCluster and TalosMachines, or plain Talos patches. No cluster and no secret is
-    /// needed. The output is a diff that hides comments and values that may be secret.
+    /// needed. The output is a diff that hides values that may be secret.
     ///
     /// A new patch switches off what the contract would switch on. If anything is refused, nothing is written.
     #[command(after_long_help = "Examples:
@@ -228,9 +235,33 @@ pub struct DiffArgs {
         conflicts_with_all = ["name", "talosconfig"]
     )]
     pub machines: Vec<String>,
+    /// Show what the objects in this file or folder, or "-" for standard input, would do; may be given several times.
+    #[arg(long, value_name = "NEW", conflicts_with_all = ["name", "cluster", "contract", "machines", "patch", "talosconfig"])]
+    pub objects: Vec<PathBuf>,
+    /// Compare --objects with this file, folder or "-"; may be given several times [default: the stored objects].
+    #[arg(long, value_name = "OLD", requires = "objects")]
+    pub against: Vec<PathBuf>,
+    /// Format of the output for --objects [default: text].
+    #[arg(short, long, value_enum, requires = "objects")]
+    pub output: Option<ForecastFormat>,
+    /// With --objects, allow loopback and link-local addresses, as the controller of the demo does.
+    #[arg(long, requires = "objects")]
+    pub allow_local_addresses: bool,
     /// Flags of all commands.
     #[command(flatten)]
     pub common: CommonArgs,
+}
+
+/// The formats of the preview of a commit.
+#[derive(Clone, Copy, Debug, Default, ValueEnum)]
+pub enum ForecastFormat {
+    /// For a terminal.
+    #[default]
+    Text,
+    /// For a comment on a pull request.
+    Markdown,
+    /// For programs.
+    Json,
 }
 
 /// The formats of a configuration.

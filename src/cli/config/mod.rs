@@ -2,6 +2,7 @@
 //! and `ichor config patch` makes one change at its end, so a signal ends them directly.
 
 mod args;
+mod forecast;
 mod migrate;
 mod patch;
 mod render;
@@ -43,6 +44,17 @@ pub fn main(command: &ConfigCommand) -> ExitCode {
 }
 
 async fn diff(args: &DiffArgs) -> anyhow::Result<ExitCode> {
+    if !args.objects.is_empty() {
+        return Box::pin(forecast::forecast(args)).await;
+    }
+    anyhow::ensure!(
+        args.against.is_empty() && args.output.is_none(),
+        "--against and --output require --objects, without a machine, --cluster or --patch"
+    );
+    anyhow::ensure!(
+        !args.common.patch.as_deref().is_some_and(Path::is_dir),
+        "--patch takes a file; for a folder, use ichor config diff --objects FOLDER"
+    );
     if let Some(contract) = &args.contract {
         let connect = &args.common.connect;
         let client = connect.client(args.common.kube_context.as_deref()).await?;

@@ -1,7 +1,7 @@
 //! `ichor config validate`.
 
 use super::args::ValidateArgs;
-use super::{counted, print};
+use super::{counted, print, remark};
 use crate::actions::validate::{self, Finding, Report, Severity};
 use ichor_crds::text::escape;
 use ichor_webhook::Settings;
@@ -13,6 +13,10 @@ pub(super) async fn validate(args: &ValidateArgs) -> anyhow::Result<ExitCode> {
     settings.allow_local_addresses = args.allow_local_addresses;
     let report = validate::validate(&validate::read(&args.paths)?, settings).await?;
     print(&report.findings.iter().map(line).collect::<String>())?;
+    report
+        .notes
+        .iter()
+        .for_each(|note| remark(line(note).trim_end()));
     let has_errors = report.count(Severity::Error) > 0;
     anyhow::ensure!(
         has_errors || report.objects > 0,
@@ -33,6 +37,7 @@ fn line(finding: &Finding) -> String {
     let severity = match severity {
         Severity::Error => "error",
         Severity::Warning => "warning",
+        Severity::Note => "note",
     };
     format!("{}:{line}: {severity}: {}\n", escape(file), escape(text))
 }

@@ -13,6 +13,7 @@ mod confirm;
 mod connect;
 mod cores;
 mod crowded;
+mod diff;
 mod discovery;
 mod figures;
 mod fleet;
@@ -53,6 +54,8 @@ enum Part {
     Adopt(adopt::Args),
     /// Back up etcd of several sizes beside talosctl, zstd, age and curl, and print the time and the memory.
     Backup(backup::Args),
+    /// Preview a commit for clusters of several sizes beside `config validate`, and print the times.
+    Diff(diff::Args),
     /// Reboot clusters of several sizes, and print the time and the memory.
     Rollout(rollout::Args),
     /// Plan a wipe in a cluster with many volumes, and print the time and the memory.
@@ -85,6 +88,7 @@ fn main() -> anyhow::Result<()> {
         Part::Hold(args) => one_thread()?.block_on(hold::hold(args)),
         Part::Mint => mint::mint(),
         Part::Render(args) => configurations::render(&args),
+        Part::Diff(args) => diff::run(&args),
         Part::Compare => configurations::compare(),
         Part::Rollout(args) => tokio::runtime::Runtime::new()?.block_on(rollout::run(args)),
         Part::Volumes(args) => tokio::runtime::Runtime::new()?.block_on(volumes::run(args)),

@@ -12,7 +12,7 @@ pub use crate::config::claims::{Claim, Conflict, claims};
 pub use verdict::Verdict;
 
 use crate::config::claims::{Usage, is_declared, is_in_spec};
-use crate::config::configuration::ConfigurationError;
+use crate::config::configuration::{ConfigurationError, Update};
 use crate::config::patch_text::for_role;
 use crate::config::target::applies;
 use ichor_crds::{MachineTarget, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
@@ -132,6 +132,23 @@ impl<'a> Fleet<'a> {
             }
         });
         shared.collect()
+    }
+
+    /// Like [`Self::shared`], but refuses an address from a Secret, which a status cannot offer for acceptance.
+    pub fn check_update(
+        &self,
+        machine: &TalosMachine,
+        update: &Update,
+    ) -> Result<Vec<IpAddr>, ConfigurationError> {
+        let shared = self.shared(machine, &update.added)?;
+        let concealed = update.rendered.concealed();
+        if shared
+            .iter()
+            .any(|address| concealed.contains(&address.to_string()))
+        {
+            self.check_first(machine, &update.added)?;
+        }
+        Ok(shared)
     }
 
     /// Checks the addresses of the first configuration of a machine. It may share only those that the cluster accepts.

@@ -1,7 +1,8 @@
 //! What a person is told about a change before it is made. Only problems that it adds are refused [old-defects-may-stay].
 
 use super::{Fleet, claims, is_control_plane, kubernetes_version, skew};
-use crate::config::patch_text::{concealed, is_unread, typo_warning};
+use crate::cluster::skew::Running;
+use crate::config::patch_text::{concealed, contract_of, is_unread, typo_warning};
 use crate::support::version::Minor;
 use ichor_crds::TalosMachine;
 use ichor_crds::text::bounded;
@@ -101,6 +102,9 @@ impl Fleet<'_> {
         if let Some(text) = self.early_trustd_check(before, after) {
             verdict.note(text, false, true);
         }
+        for text in self.too_new(machine, before, after) {
+            verdict.note(concealed.message(&text), false, false);
+        }
         let runs = self.kubernetes_release();
         for problem in runs
             .into_iter()
@@ -123,6 +127,30 @@ impl Fleet<'_> {
             }
         }
         verdict
+    }
+
+    /// Names the added settings that the machine's Talos does not know. It rejects the whole configuration because of them.
+    fn too_new(&self, machine: &TalosMachine, before: &Config, after: &Config) -> Vec<String> {
+        let spec = &self.cluster.spec;
+        let Some(runs) = Minor::of(Running::of(machine).talos.unwrap_or(&spec.talos_version))
+        else {
+            return Vec::new();
+        };
+        // Another rule reports a contract that is too new.
+        let known = Some(runs).max(Minor::of(&format!("{}.0", contract_of(spec))));
+        let mut added = after.newer_settings();
+        added.retain(|(since, _)| Minor::of(&format!("v1.{since}.0")) > known);
+        if !added.is_empty() {
+            let earlier = before.newer_settings();
+            added.retain(|setting| !earlier.contains(setting));
+        }
+        let describe = |(since, path): (usize, String)| {
+            let path = bounded(&path, 128);
+            format!(
+                "{path} requires Talos v1.{since}, so machines with {runs} reject the configuration; upgrade Talos first"
+            )
+        };
+        added.into_iter().map(describe).collect()
     }
 
     /// With this feature, a worker cannot renew the certificate of its Talos API from an older control plane.
@@ -180,6 +208,7 @@ impl Fleet<'_> {
             let group = (
                 is_control_plane(machine),
                 version,
+                Running::of(machine).talos,
                 routes,
                 patches,
                 storages,

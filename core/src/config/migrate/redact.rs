@@ -1,4 +1,4 @@
-//! Hides what may be secret in the text of a patch [never-show-secrets]. Comments are hidden too, because they may have former passwords.
+//! Hides what may be secret in the text of a patch [never-show-secrets].
 
 use super::outline::indent_of;
 use super::variables::blanked;
@@ -6,12 +6,10 @@ use ichor_machineconfig::{Concealed, Typos};
 use serde_saphyr::granit_parser::{Event, Parser};
 
 /// The fields at the top of a document whose values are shown.
-const TOP: [&str; 8] = [
-    "apiVersion",
+const TOP: [&str; 6] = [
     "auto",
     "backendPort",
     "backendType",
-    "kind",
     "name",
     "type",
     "version",
@@ -36,7 +34,7 @@ enum Open {
     List,
 }
 
-/// Returns the text with the same lines, but only with keys, booleans, and the values of fields that are never secret.
+/// Returns the text with the same lines, but only with keys, booleans, harmless comments, and the values of fields that are never secret.
 pub(super) fn redacted(text: &str) -> String {
     // A typo may turn a part of a password into a key.
     let has_typo = Typos::of(text).first().is_some();
@@ -67,7 +65,7 @@ fn hide_values(text: &str) -> Option<String> {
                 }
                 let place = span.byte_range()?;
                 if !place.is_empty() && !is_shown(&open, &value) {
-                    result.push_str(&hide_comments(text.get(end..place.start)?));
+                    result.push_str(text.get(end..place.start)?);
                     end = place.end;
                     result.push_str(&hide(text.get(place)?));
                 }
@@ -76,7 +74,7 @@ fn hide_values(text: &str) -> Option<String> {
             _ => {}
         }
     }
-    Some(result + &hide_comments(text.get(end..)?))
+    Some(hide_comments(&(result + text.get(end..)?)))
 }
 
 fn end_value(open: &mut [Open]) {
@@ -91,11 +89,14 @@ fn is_shown(open: &[Open], value: &str) -> bool {
         Open::List => None,
     });
     let keys: Vec<_> = keys.collect();
+    let is_private =
+        Concealed::is_private(value) || keys.iter().any(|key| Concealed::names_credential(key));
     let mut fixed = keys.iter().take_while(|it| !FREE_FORM.contains(it));
     matches!(value, "true" | "false")
         || (keys.last() == Some(&"$patch") && value == "delete")
         || matches!(keys.as_slice(), [key] if TOP.contains(key))
-        || fixed.any(|it| SHOWN.contains(it))
+        || (matches!(keys.last(), Some(&("apiVersion" | "kind"))) && !is_private)
+        || (fixed.any(|it| SHOWN.contains(it)) && !is_private)
 }
 
 /// Hides each line, and keeps its indentation.
@@ -107,10 +108,85 @@ fn hide(text: &str) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
+/// Hides the comments that may have a former password: those in or beside a private field, and those that look like a credential or a setting.
 fn hide_comments(text: &str) -> String {
-    let lines = text.split('\n').map(|line| match line.split_once('#') {
-        Some((before, _)) => format!("{before}# {}", Concealed::HIDDEN),
-        None => line.to_owned(),
-    });
-    lines.collect::<Vec<_>>().join("\n")
+    let lines: Vec<&str> = text.split('\n').collect();
+    let is_comment = |line: &str| code_of(line).trim().is_empty();
+    // A block is one line of YAML, or all lines between two of them.
+    let mut blocks = lines
+        .chunk_by(|one, next| is_comment(one) && is_comment(next))
+        .peekable();
+    // The indentation of the private field that the last line of YAML belongs to.
+    let mut private: Option<usize> = None;
+    let mut shown = Vec::new();
+    while let Some(block) = blocks.next() {
+        let mut is_hidden = block
+            .iter()
+            .filter_map(|line| line.split_once('#'))
+            .any(|(_, comment)| may_be_secret(comment));
+        if let [line] = block
+            && !is_comment(line)
+        {
+            let indent = indent_of(line) + usize::from(line.trim_start().starts_with("- "));
+            private = private
+                .filter(|outer| *outer < indent)
+                .or(has_private_field(line).then_some(indent));
+        } else {
+            is_hidden |= blocks
+                .peek()
+                .is_some_and(|next| next.iter().copied().any(has_private_field));
+        }
+        shown.extend(block.iter().map(|line| match line.split_once('#') {
+            Some((code, _)) if is_hidden || private.is_some() => {
+                format!("{code}# {}", Concealed::HIDDEN)
+            }
+            Some(_) | None => (*line).to_owned(),
+        }));
+    }
+    shown.join("\n")
+}
+
+fn code_of(line: &str) -> &str {
+    line.split('#').next().unwrap_or(line)
+}
+
+fn has_private_field(line: &str) -> bool {
+    code_of(line)
+        .split([' ', ':', '{', ',', '"', '\''])
+        .any(Concealed::is_private_field)
+}
+
+fn may_be_secret(comment: &str) -> bool {
+    let first = comment.trim_start_matches('#').split_whitespace().next();
+    let is_setting =
+        first.is_some_and(|word| word == "-" || word.ends_with(':')) || comment.contains('=');
+    is_setting
+        || Concealed::is_private(comment)
+        || comment
+            .split([' ', ':', ',', '"'])
+            .any(Concealed::names_credential)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn comments_and_kinds_are_shown_unless_they_may_be_secret() {
+        for (text, is_shown) in [
+            ("a: b # for ZEBRA", true),
+            ("a: {configuration: {apiVersion: ZEBRA/v1}}", true),
+            ("pods: [{kind: ZEBRA}]", true),
+            ("password: a # was ZEBRA", false),
+            ("# was ZEBRA\ntoken: a", false),
+            ("env:\n  A: b # was ZEBRA", false),
+            ("token: a\n# was ZEBRA", false),
+            ("# ZEBRA\n# until May\napiUrl: a", false),
+            ("env:\n  A: b\nc: d # for ZEBRA", true),
+            ("# A: ZEBRA\na: b", false),
+            ("# content: |\n#   ZEBRA\na: b", false),
+            ("# see https://a.example.com/ZEBRA\na: b", false),
+            ("labels: {psk: ZEBRA}", false),
+        ] {
+            assert_eq!(super::redacted(text).contains("ZEBRA"), is_shown, "{text}");
+        }
+    }
 }

@@ -275,6 +275,39 @@ impl Running {
 }
 
 impl Facts {
+    /// Returns the facts of a machine with which nothing else happens.
+    pub(crate) fn calm(machine: TalosMachine, cluster: TalosCluster, reading: Reading) -> Self {
+        Self {
+            now: Timestamp::UNIX_EPOCH,
+            machine,
+            applied_for: Duration::ZERO,
+            rivals: Vec::new(),
+            request: None,
+            is_awaited: false,
+            rebooted_on: None,
+            policy_reboot: RebootProgress::None,
+            replaces: false,
+            restore_awaits_endpoint: false,
+            cluster: Ok(cluster),
+            bootstrap_for: Duration::ZERO,
+            control_planes: Vec::new(),
+            configuration: None,
+            reading,
+            trial: Trial::Passed,
+            stopped_for: Duration::ZERO,
+            upkeep: None,
+            reboot_for: Duration::ZERO,
+            tried_for: Duration::ZERO,
+            unsettled: Vec::new(),
+            edits_end_in: None,
+            owned_by_git: 0,
+            uncompared: None,
+            keys: None,
+            moved_to: None,
+            evidence: None,
+        }
+    }
+
     pub(super) fn waiting(&self) -> Option<&Waiting> {
         match &self.reading {
             Reading::Maintenance(seen) => Some(seen),

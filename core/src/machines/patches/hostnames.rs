@@ -41,11 +41,11 @@ pub fn is_contested<'a>(
 }
 
 /// Fails if the machine with this name would have the same Node as another approved machine of its cluster.
-pub fn check<'a>(
+pub fn check<'a, 'm>(
     cluster: &str,
     machine: &str,
     hostname: &str,
-    machines: impl Iterator<Item = &'a TalosMachine>,
+    machines: impl Iterator<Item = &'m TalosMachine>,
     patches: impl Iterator<Item = &'a TalosConfigPatch>,
 ) -> Result<(), String> {
     let shown = quoted(hostname, 128);

@@ -1,5 +1,6 @@
 //! Decides what a TalosConfigPatch reports about its machines.
 
+pub mod checked;
 pub mod hostnames;
 #[cfg(test)]
 mod tests;

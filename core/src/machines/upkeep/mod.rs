@@ -6,6 +6,7 @@
 
 pub(super) mod confirmation;
 mod delay;
+pub(crate) mod expected;
 mod node;
 mod order;
 mod plan;

@@ -116,7 +116,7 @@ fn compared<'a>(upkeep: &'a Upkeep, settings: &Settings) -> Result<Option<&'a Up
 /// Returns the hold for a machine whose configuration differs; `None` if the rule does not apply.
 type Rule = fn(&Facts, &Upkeep, &Settings) -> Option<Hold>;
 
-const RULES: [Rule; 14] = [
+pub(super) const RULES: [Rule; 14] = [
     drift_policy,
     paused,
     one_actor,

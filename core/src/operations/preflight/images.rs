@@ -105,11 +105,21 @@ pub(super) fn lost_parts(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
         let Some(exchange) = upgrade.exchange(&choice.image, runs) else {
             continue;
         };
-        let dropped = dropped(&exchange, &choice.image, runs).filter(|_| is_by_policy);
-        let findings = overlay(&exchange).into_iter().chain(dropped);
+        let findings = of_exchange(&exchange, &choice.image, runs, is_by_policy).into_iter();
         found.extend(findings.map(|finding| (machine.label(), finding)));
     }
     by_machine(found)
+}
+
+/// Returns the findings for one machine that gets another image.
+pub(crate) fn of_exchange(
+    exchange: &Exchange,
+    image: &str,
+    runs: &BootImage,
+    is_by_policy: bool,
+) -> Vec<Finding> {
+    let dropped = dropped(exchange, image, runs).filter(|_| is_by_policy);
+    overlay(exchange).into_iter().chain(dropped).collect()
 }
 
 /// Says how an upgrade to the image in the specs changes the overlay of a machine.

@@ -21,6 +21,7 @@ pub use components::Components;
 pub use data::{as_recorded, losses, of_impact};
 pub use facts::{Facts, Reading, Readings};
 pub use held::{hold, is_held, needs_preflight, unaccepted, unconfirmed_claims};
+pub(crate) use images::of_exchange;
 pub use images::overlay_change;
 
 use crate::support::text::listed;

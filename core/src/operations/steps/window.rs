@@ -41,6 +41,27 @@ pub fn in_words(start: &Zoned) -> String {
     start.strftime("%a %Y-%m-%d %H:%M %Z").to_string()
 }
 
+/// `Saturday 22:00 Europe/Berlin`. A window that is neither daily nor weekly keeps its schedule.
+pub fn recurrence(window: &MaintenanceWindow) -> String {
+    let is_single = |field: &str| field.parse::<u8>().is_ok();
+    let is_name = |day: &str| day.len() == 3 && day.chars().all(char::is_alphabetic);
+    let format = match window.schedule.split_whitespace().collect::<Vec<_>>()[..] {
+        [minute, hour, ..] if !(is_single(minute) && is_single(hour)) => None,
+        [_, _, "*", "*", "*"] => Some("daily %H:%M"),
+        [_, _, "*", "*", day] if is_single(day) || is_name(day) => Some("%A %H:%M"),
+        _ => None,
+    };
+    let words = format.and_then(|format| {
+        Some(
+            start(window, Timestamp::UNIX_EPOCH)?
+                .strftime(format)
+                .to_string(),
+        )
+    });
+    let when = words.unwrap_or_else(|| format!("\"{}\"", window.schedule));
+    format!("{when} {}", window.time_zone.as_deref().unwrap_or("UTC"))
+}
+
 /// Returns the start of the window that is open, or else of the next one.
 pub fn next_start(windows: &[MaintenanceWindow], now: Timestamp) -> Option<Zoned> {
     windows.iter().filter_map(|it| start(it, now)).min()

@@ -1,5 +1,7 @@
 //! Checks a new object against its CRD as the API server does, for files that no API server has seen.
 
+#[cfg(test)]
+mod editor_tests;
 mod rules;
 #[cfg(test)]
 mod tests;
@@ -80,6 +82,38 @@ impl Schemas {
         );
         mistakes
     }
+
+    /// Returns the mistakes in the update of a stored object, apart from those of [`Self::check`].
+    pub fn check_update(&mut self, old: &Value, new: &Value) -> Vec<Mistake> {
+        let schema = new["kind"].as_str().and_then(|kind| self.by_kind.get(kind));
+        let rules = &mut self.rules;
+        let found =
+            schema.and_then(|schema| with_stack(|| walk_update(schema, "", old, new, rules)));
+        found.unwrap_or_else(|| vec![Mistake::new("", "cannot be checked")])
+    }
+}
+
+fn walk_update(
+    schema: &Value,
+    path: &str,
+    old: &Value,
+    new: &Value,
+    rules: &mut Rules,
+) -> Vec<Mistake> {
+    if old == new || old.is_null() || new.is_null() {
+        return Vec::new();
+    }
+    let mut mistakes = rules.check_update(schema, path, old, new);
+    for (name, schema) in schema["properties"].as_object().into_iter().flatten() {
+        mistakes.extend(walk_update(
+            schema,
+            &field(path, name),
+            &old[name],
+            &new[name],
+            rules,
+        ));
+    }
+    mistakes
 }
 
 /// A CRD has no schema for metadata.

@@ -1,4 +1,4 @@
-//! Evaluates the CEL rules of a CRD for a new object, with those functions of Kubernetes that Ichor's rules use.
+//! Evaluates the CEL rules of a CRD, with those functions of Kubernetes that Ichor's rules use.
 
 use super::Mistake;
 use crate::support::expression::converted;
@@ -36,21 +36,42 @@ impl Default for Rules {
 impl Rules {
     /// Returns a mistake for each rule of `schema` that does not hold. Rules about changes do not apply to a new object.
     pub(super) fn check(&mut self, schema: &Value, path: &str, value: &Value) -> Vec<Mistake> {
+        self.broken(schema, path, None, value)
+    }
+
+    /// Does the same for the rules about changes.
+    pub(super) fn check_update(
+        &mut self,
+        schema: &Value,
+        path: &str,
+        old: &Value,
+        new: &Value,
+    ) -> Vec<Mistake> {
+        self.broken(schema, path, Some(old), new)
+    }
+
+    fn broken(
+        &mut self,
+        schema: &Value,
+        path: &str,
+        old: Option<&Value>,
+        value: &Value,
+    ) -> Vec<Mistake> {
         let rules = schema["x-kubernetes-validations"]
             .as_array()
             .into_iter()
             .flatten();
         let broken = rules.filter_map(|rule| {
             let text = |field: &str| rule[field].as_str().unwrap_or_default();
-            let applies = !text("rule").contains("oldSelf") || rule["optionalOldSelf"] == true;
+            let needs_old = text("rule").contains("oldSelf") && rule["optionalOldSelf"] != true;
             let path = format!("{path}{}", text("fieldPath"));
-            (applies && self.holds(text("rule"), value) != Some(true))
+            (needs_old == old.is_some() && self.holds(text("rule"), old, value) != Some(true))
                 .then(|| Mistake::new(path.trim_start_matches('.'), text("message")))
         });
         broken.collect()
     }
 
-    fn holds(&mut self, source: &str, value: &Value) -> Option<bool> {
+    fn holds(&mut self, source: &str, old: Option<&Value>, value: &Value) -> Option<bool> {
         let program = self.compiled.entry(source.to_owned());
         let program = program.or_insert_with(|| self.environment.compile(source).ok());
         let mut context = Context::with_env(Arc::clone(&self.environment));
@@ -58,7 +79,10 @@ impl Rules {
         context.add_variable_from_value("self", converted(value));
         context.add_variable_from_value(
             "oldSelf",
-            cel::Value::Opaque(Arc::new(OptionalValue::none())),
+            old.map_or_else(
+                || cel::Value::Opaque(Arc::new(OptionalValue::none())),
+                converted,
+            ),
         );
         Some(program.as_ref()?.execute(&context).ok()? == cel::Value::Bool(true))
     }

@@ -5,5 +5,6 @@ mod caches;
 mod copies;
 mod lookups;
 mod manifest;
+mod mistyped;
 mod rendered;
 mod secrets;

@@ -1,5 +1,6 @@
 //! A typo does not reveal the password in a patch, whether the patch is new or stored [never-show-secrets] [refuse-likely-typos].
 
+use super::mistyped::{MARK, mistyped};
 use crate::stub::{Stub, cluster};
 use crate::test_webhook::{TestResponse, create, object, update, with};
 use ichor_core::config::configuration::Objects;
@@ -9,59 +10,11 @@ use ichor_crds::{TalosConfigPatch, TalosMachine};
 use ichor_machineconfig::{Config, Effect, Secrets};
 use jiff::Timestamp;
 use proptest::prelude::*;
-use proptest::sample::select;
 use serde_json::{Value, json};
 use std::fmt::{self, Write as _};
 use std::sync::{Arc, Mutex};
 use tracing::field::Field;
 use tracing::span::{Attributes, Id, Record};
-
-/// The halves of the password. Each part that one typo can leave of them has a mark.
-const HALVES: [&str; 2] = ["qzxgreenqzx", "Qzx7tigerQzx"];
-const MARK: &str = "zx";
-
-/// Patches with a password at `@`.
-const PATCHES: [&str; 12] = [
-    "machine: {env: {PROXY_PASSWORD: @}}",
-    "machine: {env: {A: b, PROXY_PASSWORD: @, C: \"d\"}}",
-    "machine:\n  env:\n    PROXY_PASSWORD: @\n    C: \"d\"\n",
-    "machine: {registries: {config: {a: {auth: {username: b, password: @}}}}}",
-    "machine:\n  registries:\n    config:\n      a:\n        auth:\n          password: @\n          username: b\n",
-    "machine: {kubelet: {extraArgs: {password: @}}}",
-    "machine: {kubelet: {extraConfig: {login: {password: @}}}}",
-    "machine:\n  kubelet:\n    extraConfig:\n      password: @\n",
-    "machine: {files: [{op: create, content: @, path: /var/a}]}",
-    "{apiVersion: v1alpha1, kind: RegistryAuthConfig, name: a, password: @, username: b}",
-    "apiVersion: v1alpha1\nkind: ExtensionServiceConfig\nname: a\nenvironment: [@]\n",
-    "- {op: add, path: /machine/registries, value: {config: {a: {auth: {password: @}}}}}",
-];
-
-/// What has a meaning in YAML, and may be in a password or be typed by mistake.
-#[rustfmt::skip]
-const SIGNS: [&str; 20] = ["", ",", ", ", " ", ":", "=", "#", " #", "{", "}", "[", "]", "\"", "'", "&", "*", "!", "-", "\t", "\u{a0}"];
-
-/// A patch with one mistake: its password lacks the quotes that it needs, or a character near the password is wrong.
-fn mistyped() -> impl Strategy<Value = String> {
-    let signs = || select(&SIGNS[..]);
-    let unquoted = (select(&PATCHES[..]), signs(), signs(), signs());
-    let unquoted = unquoted.prop_map(|(patch, start, middle, end)| {
-        patch.replace('@', &[start, HALVES[0], middle, HALVES[1], end].concat())
-    });
-    let edit = (0..38_usize, 0..2_usize, signs());
-    let edited = (select(&PATCHES[..]), signs(), edit);
-    let edited = edited.prop_map(|(patch, middle, (offset, removed, typed))| {
-        let password = match middle {
-            "" => HALVES.concat(),
-            sign => json!(HALVES.join(sign)).to_string(),
-        };
-        let mut letters: Vec<char> = patch.replace('@', &password).chars().collect();
-        let start = patch.find('@').expect("a password") - 6;
-        let at = (start + offset).min(letters.len() - 1);
-        letters.splice(at..at + removed, typed.chars());
-        letters.into_iter().collect()
-    });
-    prop_oneof![unquoted, edited]
-}
 
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]

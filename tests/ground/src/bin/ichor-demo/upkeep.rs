@@ -55,14 +55,13 @@ async fn write(alice: &Person, file: &Path) -> Result<()> {
 
 /// Changes a setting of all machines.
 async fn patch(alice: &Person, file: &Path, fleet: &Fleet) -> Result<()> {
-    print("\nShe corrects the typo, and looks at what would change.");
+    print(
+        "\nShe corrects the typo, and looks at what the file would do to each machine. A pull request can show the same, without a cluster.",
+    );
     let file = file.display();
     // The exit code says that there are differences.
     alice
-        .run_with_code(
-            &format!("ichor config diff --cluster edge --patch {file}"),
-            1,
-        )
+        .run_with_code(&format!("ichor config diff --objects {file}"), 1)
         .await?;
 
     print(

@@ -1,0 +1,137 @@
+//! The statuses that objects have while their machines are healthy and up to date.
+
+use super::Side;
+use crate::cluster::vip;
+use crate::config::image::{Installer, Origin, Source, update_record};
+use crate::config::install_settings::InstallSettings;
+use crate::git::pruned;
+use crate::node::membership::node_of;
+use ichor_crds::conditions::{READY, machine::CONVERGED};
+use ichor_crds::{
+    BootImage, EndpointVip, MachineRole, TalosCluster, TalosClusterSpec, TalosMachine,
+    TalosMachineStatus, condition,
+};
+use ichor_machineconfig::{Secrets, network};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::Timestamp;
+
+/// No rule of a forecast depends on the time.
+const ONCE: Timestamp = Timestamp::UNIX_EPOCH;
+
+/// Returns the status of a healthy machine that runs its objects. It keeps the versions, the image and the address of a stored status.
+pub fn running_status(machine: &TalosMachine, cluster: &TalosClusterSpec) -> TalosMachineStatus {
+    let stored = machine.status.clone().unwrap_or_default();
+    let mut status = TalosMachineStatus {
+        node_name: node_of(machine).or_else(|| machine.metadata.name.clone()),
+        stage: Some("running".to_owned()),
+        applied_hash: Some(String::new()),
+        matched_at: Some(Time(ONCE)),
+        talos_version: stored
+            .talos_version
+            .or_else(|| Some(cluster.talos_version.clone())),
+        kubernetes_version: stored
+            .kubernetes_version
+            .or_else(|| Some(cluster.kubernetes_version.clone())),
+        running_image: stored
+            .running_image
+            .or_else(|| Some(Box::new(image(machine, cluster)))),
+        image_record: stored.image_record,
+        observed_endpoint: stored.observed_endpoint,
+        observed_endpoint_for: stored.observed_endpoint_for,
+        ..TalosMachineStatus::default()
+    };
+    condition(
+        &mut status.conditions,
+        READY,
+        true,
+        CONVERGED,
+        "",
+        None,
+        ONCE,
+    );
+    if status.image_record.is_some() {
+        return status;
+    }
+    let mut seen = TalosMachine {
+        status: Some(status),
+        ..machine.clone()
+    };
+    update_record(&mut seen, cluster, &InstallSettings::default());
+    seen.status.unwrap_or_default()
+}
+
+/// Returns the image that the specs name. If they name none, the machine may run any schematic.
+fn image(machine: &TalosMachine, cluster: &TalosClusterSpec) -> BootImage {
+    let mut image = BootImage {
+        schematic: Some("0".repeat(64)),
+        platform: Some("metal".to_owned()),
+        secure_boot: Some(false),
+        ..BootImage::default()
+    };
+    match Source::of(&machine.spec, cluster) {
+        Ok(Some(Source::Schematic(named))) => {
+            image.schematic = Some(named.schematic.id());
+            image.definition = Some(named.schematic.text());
+            image.factory = Some(named.registry().to_owned());
+        }
+        Ok(Some(Source::Image(name))) => match Installer::parse(&name).origin() {
+            Origin::Factory {
+                registry,
+                platform,
+                is_signed,
+                schematic,
+            } => {
+                image.schematic = Some(schematic.to_owned());
+                image.factory = Some(registry.to_owned());
+                image.platform = platform.map(str::to_owned).or(image.platform);
+                image.secure_boot = Some(is_signed);
+            }
+            Origin::Stock => image.schematic = None,
+            Origin::Private => {}
+        },
+        Ok(None) | Err(_) => {}
+    }
+    image
+}
+
+/// Returns the new cluster after its reconciler has seen both sides. It lacks the new acceptances, so that the rules tell which are needed.
+pub(super) fn cluster(old: &Side, new: &Side) -> TalosCluster {
+    let mut cluster = new.cluster.clone();
+    cluster
+        .spec
+        .accept
+        .retain(|entry| old.cluster.spec.accept.contains(entry));
+    cluster.status.get_or_insert_default().endpoint_vip = endpoint_vip(old, new);
+    for owned in [old.owned_by_git, new.owned_by_git] {
+        let mut status = cluster.status.clone().unwrap_or_default();
+        pruned::report(&mut status, &cluster, owned, ONCE);
+        cluster.status = Some(status);
+    }
+    cluster
+}
+
+/// Returns the VIP that a new control plane must be able to hold.
+fn endpoint_vip(old: &Side, new: &Side) -> Option<EndpointVip> {
+    let is_control_plane =
+        |machine: &&TalosMachine| machine.spec.role == Some(MachineRole::ControlPlane);
+    new.machines
+        .iter()
+        .filter(is_control_plane)
+        .find(|machine| machine.status.is_none())?;
+    let mut control_planes: Vec<TalosMachine> = old
+        .machines
+        .iter()
+        .filter(is_control_plane)
+        .cloned()
+        .collect();
+    for machine in &mut control_planes {
+        // The forecast of this machine reports a failed render.
+        let config = old
+            .objects(machine)
+            .render(None, &Secrets::placeholders("sample"));
+        let addresses = config.iter().flat_map(network::virtual_addresses);
+        machine.status.get_or_insert_default().virtual_addresses =
+            addresses.map(|address| address.to_string()).collect();
+    }
+    vip::observe(&new.cluster, &control_planes.iter().collect::<Vec<_>>())
+}

@@ -1,0 +1,297 @@
+//! Predicts the change of one machine, with the renders and the rules of its reconciler.
+
+use super::origins::Origins;
+use super::upgrades::Upgrades;
+use super::{Change, Membership, Reboot, Setting, Side, assumed, released};
+use crate::Parsed;
+use crate::config::configuration::{ConfigurationError, Objects};
+use crate::config::fleet::{Fleet, are_contested, may_delete};
+use crate::config::patch_text::concealed_from_reader;
+use crate::machines::patches::checked::Among;
+use crate::machines::{Facts, Hold, Reading, Running, Stored, expected};
+use crate::node::membership::has_joined;
+use crate::node::settings::NodeSettings;
+use crate::support::text::listed;
+use ichor_crds::{MachineRole, RiskyChange, TalosCluster, TalosConfigPatch, TalosMachine};
+use ichor_machineconfig::{Config, DIFFERENCES_MAX, Effect, Secrets, effect};
+use kube::ResourceExt as _;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// What all machines of a forecast share.
+pub(super) struct Commit<'a> {
+    old: &'a Side,
+    new: &'a Side,
+    /// The cluster that the rules see.
+    cluster: TalosCluster,
+    machines: Vec<Stored>,
+    control_planes: Vec<Stored>,
+    fleet: Fleet<'a>,
+    secrets: Secrets,
+    origins: Origins,
+    upgrades: Upgrades<'a>,
+}
+
+impl<'a> Commit<'a> {
+    pub(super) fn new(old: &'a Side, new: &'a Side) -> Self {
+        let machines: Vec<Stored> = new
+            .machines
+            .iter()
+            .map(|machine| Arc::new(Parsed::from(machine.clone())))
+            .collect();
+        let control_planes = machines.iter().filter(|machine| {
+            machine.spec.role == Some(MachineRole::ControlPlane) && has_joined(machine)
+        });
+        let patches = old.patches.iter().chain(&new.patches);
+        Self {
+            old,
+            new,
+            cluster: assumed::cluster(old, new),
+            control_planes: control_planes.cloned().collect(),
+            machines,
+            fleet: Fleet::new(&new.cluster, &new.machines, &new.patches, &new.storages),
+            secrets: Secrets::placeholders("sample"),
+            origins: Origins::new(concealed_from_reader(patches.map(|patch| &patch.spec))),
+            upgrades: Upgrades::new(old, new),
+        }
+    }
+
+    /// Returns the change of a machine that runs the old objects.
+    pub(super) fn of_running(&self, was: &TalosMachine, machine: &TalosMachine) -> Change {
+        let mut change = Change {
+            unknown: released::of_machine(
+                (was, &self.old.cluster.spec),
+                (machine, &self.new.cluster.spec),
+            ),
+            ..Change::default()
+        };
+        if self.new.unlisted.contains(&machine.name_any()) {
+            change.membership = Membership::Unlisted;
+        }
+        if self.cluster.is_managed() {
+            change.unknown.extend(self.changed_secrets(was, machine));
+            change.error = self.update(&mut change, was, machine).err();
+            change.settings.extend(node_settings(was, machine));
+        }
+        self.upgrades.add(&mut change, was, machine);
+        change
+    }
+
+    /// Returns the change of a machine that the commit approves.
+    pub(super) fn of_new(&self, machine: &TalosMachine) -> Change {
+        if machine.spec.adopted || !self.cluster.is_managed() {
+            let unknown = vec!["whether the machine runs these objects".to_owned()];
+            return Change {
+                unknown,
+                ..Change::of(Membership::Adopted)
+            };
+        }
+        let mut change = Change::of(Membership::Installed);
+        change.error = self.install(&mut change, machine).err();
+        change
+    }
+
+    fn install(&self, change: &mut Change, machine: &TalosMachine) -> Result<(), String> {
+        let objects = self.new.objects(machine);
+        let (first, added) = match self.among().first(&objects) {
+            Ok(first) => first,
+            Err(why) => {
+                return excuse(
+                    change,
+                    self.new,
+                    machine,
+                    objects.first(&self.secrets).is_err(),
+                    why,
+                );
+            }
+        };
+        if are_contested(machine, &added, &self.new.patches.iter()) {
+            self.fleet
+                .check_first(machine, &added)
+                .map_err(|error| describe(&objects, &error))?;
+        }
+        let facts = self.facts(machine, Reading::Maintenance(Box::default()));
+        add_holds(change, expected::of_first(facts, first));
+        Ok(())
+    }
+
+    fn update(
+        &self,
+        change: &mut Change,
+        was: &TalosMachine,
+        machine: &TalosMachine,
+    ) -> Result<(), String> {
+        let before = self.old.objects(was);
+        let after = self.new.objects(machine);
+        if deletions(&before) != deletions(&after) && !self.new.unread(machine).is_empty() {
+            change
+                .unknown
+                .push("whether a deletion concerns a setting from an unread Secret".to_owned());
+        }
+        let current = match before.render(None, &self.secrets) {
+            Ok(current) => current,
+            Err(error) => {
+                let may_be_solved = matches!(error, ConfigurationError::Render(_));
+                return excuse(
+                    change,
+                    self.old,
+                    was,
+                    may_be_solved,
+                    format!("in OLD, {error}"),
+                );
+            }
+        };
+        let mut update = match self.among().update(&after, &current) {
+            Ok(update) => update,
+            Err(why) => {
+                return excuse(
+                    change,
+                    self.new,
+                    machine,
+                    after.update(&current, &self.secrets).is_err(),
+                    why,
+                );
+            }
+        };
+        if update.differences.is_empty() {
+            return Ok(());
+        }
+        if are_contested(machine, &update.added, &self.new.patches.iter()) {
+            update.shared = self
+                .fleet
+                .check_update(machine, &update)
+                .map_err(|error| describe(&after, &error))?;
+        }
+        let next = Config::parse(update.rendered.text()).map_err(|error| error.without_names())?;
+        change.settings =
+            self.origins
+                .settings([&before, &after], [&current, &next], &self.secrets);
+        if change.settings.len() >= DIFFERENCES_MAX {
+            change
+                .unknown
+                .push(format!("the differences after the first {DIFFERENCES_MAX}"));
+        }
+        let effect = effect(&update.differences);
+        let seen = Running {
+            boot_id: Some(String::new()),
+            talos_version: machine
+                .status
+                .as_ref()
+                .and_then(|status| status.talos_version.clone()),
+            ..Running::default()
+        };
+        let (holds, is_automatic) = expected::of_update(
+            self.facts(machine, Reading::Running(Box::new(seen))),
+            update,
+        );
+        add_holds(change, holds);
+        change.reboot = match effect {
+            Effect::Immediate => Reboot::None,
+            Effect::Reboot if is_automatic => Reboot::Automatic,
+            Effect::Reboot => Reboot::Manual,
+            Effect::Installation => Reboot::Reinstall,
+        };
+        Ok(())
+    }
+
+    /// Names the unread patches, unless the machine gets the same ones as before.
+    fn changed_secrets(&self, was: &TalosMachine, machine: &TalosMachine) -> Option<String> {
+        let before = self.old.unread(was);
+        let after = self.new.unread(machine);
+        if before
+            .iter()
+            .map(|(_, state)| state)
+            .eq(after.iter().map(|(_, state)| state))
+        {
+            return None;
+        }
+        let edited = before
+            .iter()
+            .chain(&after)
+            .filter(|patch| !(before.contains(patch) && after.contains(patch)));
+        let names: BTreeSet<String> = edited.map(|(name, _)| name.clone()).collect();
+        Some(format!(
+            "the effect of patch {}, whose Secret is encrypted or missing",
+            listed(&Vec::from_iter(names))
+        ))
+    }
+
+    fn among(&self) -> Among<'_, std::slice::Iter<'_, TalosConfigPatch>, impl Fn() -> Vec<Stored>> {
+        Among {
+            patches: self.new.patches.iter(),
+            machines: || self.machines.clone(),
+            secrets: &self.secrets,
+        }
+    }
+
+    fn facts(&self, machine: &TalosMachine, reading: Reading) -> Facts {
+        let others = self
+            .control_planes
+            .iter()
+            .filter(|other| other.metadata.name != machine.metadata.name);
+        Facts {
+            control_planes: others.cloned().collect(),
+            owned_by_git: self.new.owned_by_git,
+            ..Facts::calm(machine.clone(), self.cluster.clone(), reading)
+        }
+    }
+}
+
+/// Turns an error into an unknown effect, if a patch that was not read may solve it.
+fn excuse(
+    change: &mut Change,
+    side: &Side,
+    machine: &TalosMachine,
+    may_be_solved: bool,
+    why: String,
+) -> Result<(), String> {
+    if !may_be_solved || side.unread(machine).is_empty() {
+        return Err(why);
+    }
+    change
+        .unknown
+        .push(format!("whether a patch in a Secret solves this: {why}"));
+    Ok(())
+}
+
+fn deletions(objects: &Objects) -> BTreeSet<&String> {
+    objects
+        .patches
+        .iter()
+        .map(|patch| &patch.spec.patch)
+        .filter(|text| may_delete(text))
+        .collect()
+}
+
+fn describe(objects: &Objects, error: &ConfigurationError) -> String {
+    objects.concealed().message(&error.to_string())
+}
+
+fn add_holds(change: &mut Change, holds: Vec<Hold>) {
+    for hold in holds {
+        change
+            .accept
+            .extend(hold.awaits.iter().map(RiskyChange::acceptance));
+        if hold.awaits.is_empty() {
+            change.waits.push(hold.message);
+        }
+    }
+}
+
+/// Compares the labels that Ichor sets on the Node of a worker. They are in no configuration.
+fn node_settings(was: &TalosMachine, machine: &TalosMachine) -> Vec<Setting> {
+    let old = NodeSettings::of(&was.spec).labels;
+    let new = NodeSettings::of(&machine.spec).labels;
+    let edited: BTreeSet<&String> = old
+        .keys()
+        .chain(new.keys())
+        .filter(|key| old.get(*key) != new.get(*key))
+        .collect();
+    let setting = |key: &String| Setting {
+        path: format!("Node label {key}"),
+        old: old.get(key).cloned(),
+        new: new.get(key).cloned(),
+        sources: Vec::new(),
+    };
+    edited.into_iter().map(setting).collect()
+}

@@ -1,0 +1,143 @@
+//! Predicts the upgrades of a machine, with the upgrade policy and the preflight's checks of images.
+
+use super::{Change, Side, Upgrade};
+use crate::cluster::skew::{Product, Running};
+use crate::config::image::{self, Source};
+use crate::operations::policy::{self, Decision};
+use crate::operations::preflight;
+use ichor_crds::{OperationKind, TalosCluster, TalosMachine};
+use ichor_machineconfig::Concealed;
+
+/// What the upgrade policy makes of a commit.
+pub(super) struct Upgrades<'a> {
+    old: &'a TalosCluster,
+    new: &'a TalosCluster,
+    decision: Decision,
+}
+
+impl<'a> Upgrades<'a> {
+    pub(super) fn new(old: &'a Side, new: &'a Side) -> Self {
+        let machines: Vec<_> = new.machines.iter().collect();
+        Self {
+            old: &old.cluster,
+            new: &new.cluster,
+            decision: policy::decide(&new.cluster, &machines, &[]),
+        }
+    }
+
+    /// Adds the upgrades that the commit asks of a machine.
+    pub(super) fn add(&self, change: &mut Change, was: &TalosMachine, machine: &TalosMachine) {
+        let old = &self.old.spec;
+        let new = &self.new.spec;
+        let has_other_image = Source::of(&was.spec, old) != Source::of(&machine.spec, new);
+        if has_other_image || old.talos_version != new.talos_version {
+            let mut upgrade = self.upgrade(Product::Talos, machine, &new.talos_version);
+            let is_needed = !policy::has_talos(self.new, machine, &new.talos_version);
+            if let Err(why) = self.compare_images(change, &mut upgrade, machine, is_needed) {
+                change.unknown.push(why);
+            }
+            change.upgrades.extend(is_needed.then_some(upgrade));
+        }
+        if old.kubernetes_version != new.kubernetes_version {
+            let upgrade = self.upgrade(Product::Kubernetes, machine, &new.kubernetes_version);
+            change
+                .upgrades
+                .extend((upgrade.old != upgrade.new).then_some(upgrade));
+        }
+        if change.upgrades.is_empty() {
+            return;
+        }
+        if machine.has_upgrade_hold() {
+            change
+                .waits
+                .push("upgrades skip the machine because of spec.upgradeHold".to_owned());
+        } else if self.decision.start.is_none() {
+            change.waits.extend(self.decision.note.clone());
+        }
+    }
+
+    fn upgrade(&self, product: Product, machine: &TalosMachine, version: &str) -> Upgrade {
+        let kind = match product {
+            Product::Talos => OperationKind::TalosUpgrade,
+            Product::Kubernetes => OperationKind::KubernetesUpgrade,
+        };
+        let starts = self
+            .decision
+            .start
+            .iter()
+            .any(|operation| operation.spec.kind == kind);
+        let follows = self
+            .decision
+            .upcoming
+            .iter()
+            .any(|operation| operation.kind == kind);
+        Upgrade {
+            product: product.name(),
+            old: Running::of(machine)
+                .version(product)
+                .unwrap_or_default()
+                .to_owned(),
+            new: version.to_owned(),
+            image: Vec::new(),
+            automatic: (starts || follows) && !machine.has_upgrade_hold(),
+            reboots: product == Product::Talos,
+        }
+    }
+
+    /// The error says what is not known.
+    fn compare_images(
+        &self,
+        change: &mut Change,
+        upgrade: &mut Upgrade,
+        machine: &TalosMachine,
+        is_needed: bool,
+    ) -> Result<(), String> {
+        let unusable = |why: String| format!("which image the machine gets: {why}");
+        let wanted =
+            image::Upgrade::new(&upgrade.new, None, machine, &self.new.spec).map_err(unusable)?;
+        // Without a request, an upgrade keeps whatever runs.
+        if !wanted.is_requested() {
+            return Ok(());
+        }
+        let runs = machine
+            .status
+            .as_ref()
+            .and_then(|status| status.running_image.as_deref());
+        let runs = runs.ok_or("which image the machine runs")?;
+        let installer = wanted.choose(runs).map_err(unusable)?.image;
+        if !is_needed {
+            change.waits.extend(wanted.difference(runs));
+            return Ok(());
+        }
+        let Some(exchange) = wanted.exchange(&installer, runs) else {
+            return Ok(());
+        };
+        upgrade.image = wanted
+            .changes(&installer, runs)
+            .into_iter()
+            .map(public)
+            .collect();
+        // The machine reports its schematic, and the controller compares that with a new one.
+        if upgrade.automatic && (exchange.old.is_some() || exchange.new.is_none()) {
+            let (entries, _) =
+                preflight::consent(&preflight::of_exchange(&exchange, &installer, runs, true));
+            change.accept.extend(entries);
+        }
+        if exchange.old.is_none() {
+            return Err(
+                "what the new image lacks, because OLD has no schematic. A loss holds the upgrade"
+                    .to_owned(),
+            );
+        }
+        Ok(())
+    }
+}
+
+/// A kernel argument may have a token.
+fn public(part: String) -> String {
+    match part.split_once('=') {
+        _ if !Concealed::is_private(&part) => part,
+        Some((name, _)) if !Concealed::is_private(name) => format!("{name}={}", Concealed::HIDDEN),
+        Some(_) | None => Concealed::HIDDEN.to_owned(),
+    }
+}

@@ -1,0 +1,38 @@
+//! Asks the rules what they would do with a configuration, for a forecast. The reconciler reports only the first hold, and a forecast all.
+
+use super::{reboot, rules::RULES};
+use crate::config::configuration::{Rendered, Update};
+use crate::machines::change::{acceptance, commit};
+use crate::machines::{Comparison, Facts, Hold, Settings, Upkeep};
+
+/// Returns the holds of an update, and whether the reboot policy would reboot the machine for it.
+pub(crate) fn of_update(mut facts: Facts, update: Update) -> (Vec<Hold>, bool) {
+    let upkeep = Upkeep {
+        comparison: Comparison::Update(Box::new(update)),
+        state: String::new(),
+        objects: String::new(),
+        holds_endpoint: false,
+        outcome: None,
+        staged: None,
+        dry_run: None,
+    };
+    facts.upkeep = Some(upkeep.clone());
+    let holds = RULES
+        .iter()
+        .filter_map(|rule| rule(&facts, &upkeep, &Settings::default()));
+    (holds.collect(), reboot::is_automatic(&facts))
+}
+
+/// Returns the holds of a first configuration that ask for an acceptance.
+pub(crate) fn of_first(mut facts: Facts, first: Rendered) -> Vec<Hold> {
+    facts.configuration = Some(Ok(first));
+    let rules = [
+        commit::pruned,
+        acceptance::of_new_machine,
+        acceptance::of_missing_vip,
+    ];
+    rules
+        .iter()
+        .filter_map(|rule| rule(&facts, &Settings::default()))
+        .collect()
+}

@@ -1,0 +1,136 @@
+use super::*;
+
+const NO_PRISM: &str = "machine: {features: {kubePrism: {enabled: false}}}";
+
+fn logging(files: &mut Files) {
+    files.patch(
+        "logging",
+        "machine: {env: {GRPC_GO_LOG_SEVERITY_LEVEL: info}}",
+    )["target"] = json!({"role": "controlplane"});
+}
+
+fn volume(files: &mut Files) {
+    let volumes =
+        json!([{"name": "data", "diskSelector": {"match": "!system_disk"}, "minSize": "1GiB"}]);
+    files.add("TalosStorage", "data", json!({"volumes": volumes}));
+}
+
+fn vip(files: &mut Files) {
+    let holder = files.object("cp-1")["metadata"]["name"].clone();
+    files.patch(
+        "vip",
+        "machine: {network: {interfaces: [{interface: eth0, dhcp: true, vip: {ip: 10.5.0.100}}]}}",
+    )["target"] = json!({"machines": [holder]});
+}
+
+fn accept(files: &mut Files) {
+    files.spec("prod")["accept"] = json!([{"setting": "kubePrism", "value": "off"}]);
+}
+
+#[test]
+fn the_example_of_the_guide_is_real() {
+    let old = Files::prod();
+    let mut new = old.clone();
+    logging(&mut new);
+    new.spec("kubelet")["patch"] = json!("machine: {kubelet: {extraArgs: {max-pods: '250'}}}");
+    let output = text(&compare(&old.sources(), &new.sources()).expect("a report"));
+    assert!(
+        include_str!("../../../../docs/guides/validate.md").contains(&output),
+        "{output}"
+    );
+}
+
+#[test]
+#[rustfmt::skip]
+fn settings_reboots_and_acceptances() {
+    check(&[
+        ("a rename", nothing, |files| files.object("names")["metadata"]["name"] = json!("other"), 0, &["prod: No machine changes\n"]),
+        ("a removed patch", nothing, |files| files.remove("names"), 1, &["- machine.certSANs[0]: a.example.com   (patch names)"]),
+        ("no reboot policy", |files| files.spec("prod")["rebootPolicy"] = json!("manual"), logging, 1, &["3 of 5", "you must start"]),
+        ("two control planes", |files| files.remove("cp-3"), logging, 1, &["cp-1, cp-2: needs a reboot"]),
+        ("a pause", |files| files.spec("prod")["paused"] = json!(true), logging, 1, &["3 are held", "held: cluster prod is paused"]),
+        ("the end of a pause", |files| files.spec("prod")["paused"] = json!(true), |files| files.spec("prod")["paused"] = json!(false), 1, &["unknown in prod", "spec.paused"]),
+        ("a risk", nothing, |files| _ = files.patch("a", NO_PRISM), 1, &["1 acceptance is missing", r#"- {setting: "kubePrism", value: "off"}"#]),
+        ("an accepted risk", nothing, |files| { files.patch("a", NO_PRISM); accept(files); }, 1, &["5 of 5 machines change\n"]),
+        ("a late acceptance", |files| _ = files.patch("a", NO_PRISM), accept, 1, &["some effects are unknown", "spec.accept"]),
+        ("a pruned folder", nothing, |files| { files.remove("names"); files.remove("kubelet"); }, 1, &["# pruned: after the merge"]),
+        ("a new volume", nothing, volume, 1, &["+ document UserVolumeConfig data   (storage data)"]),
+        ("a removed volume", volume, |files| files.remove("data"), 1, &["- document UserVolumeConfig data"]),
+        ("a role of a Node", nothing, |files| files.spec("worker-1")["labels"] = json!({"node-role.kubernetes.io/db": ""}), 1, &["+ Node label node-role"]),
+        ("too new", nothing, |files| _ = files.patch("a", "{apiVersion: v1alpha1, kind: DiskSMARTConfig}"), 1, &["DiskSMARTConfig requires Talos v1.15"]),
+        ("a request", nothing, |files| _ = files.add("TalosOperation", "a", json!({"kind": "reboot"})), 1, &["unknown: what TalosOperation a does"]),
+    ]);
+}
+
+#[test]
+#[rustfmt::skip]
+fn upgrades_and_images() {
+    let talos: Edit = |files| files.spec("prod")["talosVersion"] = json!("v1.14.0");
+    let extension: Edit = |files| files.spec("prod")["schematic"] = json!(schematic("zfs"));
+    check(&[
+        ("Talos", nothing, talos, 1, &["5 reboot", "~ Talos: v1.13.5 -> v1.14.0   (starts by itself, in the window Saturday"]),
+        ("Kubernetes", nothing, |files| files.spec("prod")["kubernetesVersion"] = json!("v1.36.1"), 1, &["no reboot\n  ~ Kubernetes: v1.35.4 -> v1.36.1   (starts"]),
+        ("no policy", |files| files.spec("prod")["upgradePolicy"] = json!("manual"), talos, 1, &["does not start by itself"]),
+        ("a hold", |files| files.spec("cp-2")["upgradeHold"] = json!("old board"), talos, 1, &["1 is held", "upgradeHold"]),
+        ("a downgrade", nothing, |files| files.spec("prod")["talosVersion"] = json!("v1.13.1"), 1, &["never downgrades"]),
+        ("no contract", |files| without(files, "versionContract"), talos, 1, &["Berlin)\n\n", "assumed: prod has the contract v1.13"]),
+        ("extensions", nothing, extension, 1, &["+ zfs", "- iscsi-tools", r#"{setting: "removeFromImage", value: "iscsi-tools"}"#]),
+        ("the first schematic", |files| without(files, "schematic"), extension, 1, &["starts by itself", "unknown: what the new image lacks"]),
+    ]);
+}
+
+fn without(files: &mut Files, field: &str) {
+    files
+        .spec("prod")
+        .as_object_mut()
+        .expect("a spec")
+        .remove(field);
+}
+
+#[test]
+#[rustfmt::skip]
+fn machines_and_errors() {
+    let protected: Edit = |files| files.object("worker-2")["metadata"]["annotations"] = json!({"kustomize.toolkit.fluxcd.io/prune": "disabled"});
+    let typo: Edit = |files| _ = files.patch("a", "machine: {sysctl: {}}");
+    check(&[
+        ("a new machine", nothing, |files| _ = files.machine("worker-3"), 1, &["1 of 6 machines changes", "worker-3: new; Ichor wipes"]),
+        ("a control plane without the VIP", vip, |files| _ = files.machine("cp-4"), 1, &[r#"{setting: "withoutVIP", value: "10.5.0.100"}"#]),
+        ("the first contract", |files| without(files, "versionContract"), |files| files.spec("prod")["versionContract"] = json!("v1.12"), 1, &["prod: some effects", "v1.12 today"]),
+        ("an encrypted object", |files| files.object("names")["sops"] = json!({}), |files| files.spec("names")["patch"] = json!("ENC"), 1, &["what the edit of prod.yaml does"]),
+        ("a skipped object", |files| files.object("names")["metadata"]["annotations"] = json!({"kustomize.toolkit.fluxcd.io/ssa": "Ignore"}), |files| *files = Files::prod(), 1, &["what Flux applies"]),
+        ("twins", nothing, |files| { files.machine("twin"); files.machine("twin"); }, 2, &["TalosMachine twin: spec.hostname"]),
+        ("a protected machine", protected, |files| files.remove("worker-2"), 1, &["worker-2: removed from the files"]),
+        ("a pruned machine", nothing, |files| files.remove("worker-2"), 2, &["cannot be deleted"]),
+        ("another role", nothing, |files| files.spec("worker-2")["role"] = json!("controlplane"), 2, &["worker-2: spec.role"]),
+        ("an edited machine", nothing, |files| files.spec("worker-2")["powerCycle"] = json!(true), 0, &[]),
+        ("a skipped release", nothing, |files| files.spec("prod")["talosVersion"] = json!("v1.15.0"), 2, &["would be refused", "spec.talosVersion"]),
+        ("a typo", nothing, typo, 2, &[r#"did you mean "sysctls"?"#]),
+        ("a wrong cluster", nothing, |files| files.patch("a", NO_PRISM)["clusterRef"] = json!({"name": "prd"}), 2, &["no TalosCluster has this name"]),
+        ("a copy", nothing, |files| _ = files.patch("a", "machine: {certSANs: [a.example.com]}"), 2, &["a and names are equal"]),
+        ("a broken OLD", typo, nothing, 2, &["error: in OLD, TalosConfigPatch a"]),
+        ("an empty OLD", |files| files.0.clear(), |files| *files = Files::prod(), 2, &["OLD has no TalosCluster"]),
+    ]);
+}
+
+#[test]
+fn a_comment_keeps_text_as_text_and_fits_the_limit() {
+    let mut old = Files::prod();
+    old.0.truncate(2);
+    let mut new = old.clone();
+    let value = format!("\n```\n@all <b>\u{1b}{}", "é".repeat(100));
+    let sysctls: serde_json::Map<_, _> = (0..300)
+        .map(|number| (format!("vm.a{number}"), json!(value)))
+        .collect();
+    new.patch("a", &json!({"machine": {"sysctls": sysctls}}).to_string());
+    new.patch("b", NO_PRISM);
+    let comment = markdown(&compare(&old.sources(), &new.sources()).expect("a report"));
+    let fences: Vec<_> = comment
+        .lines()
+        .filter(|line| line.trim().starts_with("```"))
+        .collect();
+    assert_eq!(fences, ["```text", "```"]);
+    assert!(comment.len() < 65_536 && !comment.contains('\u{1b}'));
+    for part in ["@all", "This comment is cut", r#"{setting: "kubePrism""#] {
+        assert!(comment.contains(part), "{part}: {comment:.2000}");
+    }
+}

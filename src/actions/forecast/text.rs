@@ -1,0 +1,338 @@
+//! Writes a report for a terminal, or for a comment on a pull request.
+
+use super::Report;
+use ichor_core::forecast::{Change, Forecast, Group, Membership, Reboot, Setting, Upgrade};
+use ichor_crds::text::{bounded_bytes, escape};
+use ichor_machineconfig::Concealed;
+use std::collections::BTreeSet;
+
+/// Maximum size of a comment in bytes. GitHub allows 65,536 characters, and a workflow may add some.
+const COMMENT_MAX: usize = 60_000;
+/// Maximum size of each part of a comment that is cut, except for the machines.
+const PART_MAX: usize = 5_000;
+/// Maximum size of a line in such a comment.
+const LINE_MAX: usize = 1_000;
+const CUT: &str = "\nThis comment is cut. For the rest, run the command without `-o markdown`.\n";
+
+/// Returns the report for a terminal.
+pub fn text(report: &Report) -> String {
+    let parts = [
+        verdicts(report),
+        machines(report),
+        acceptances(report),
+        remarks(report),
+        assumptions(report),
+    ];
+    paragraphs(&parts)
+}
+
+/// Returns the report as Markdown. Text from files stays inside a code block, where it can be no link, mention or HTML. Each line there has
+/// words of Ichor's own, so none can end the block.
+pub fn markdown(report: &Report) -> String {
+    let mut headings: Vec<String> = verdicts(report)
+        .iter()
+        .map(|line| format!("### {}", line.replace('.', "&#46;")))
+        .collect();
+    let mut parts = [
+        machines(report),
+        acceptances(report),
+        remarks(report),
+        assumptions(report),
+    ];
+    let write = |headings: &[String], parts: &[Vec<String>]| {
+        format!(
+            "{}\n\n```text\n{}```\n",
+            headings.join("\n"),
+            paragraphs(parts)
+        )
+    };
+    let whole = write(&headings, &parts);
+    if whole.len() <= COMMENT_MAX {
+        return whole;
+    }
+    let [machines, others @ ..] = &mut parts;
+    cut(machines, COMMENT_MAX - 5 * PART_MAX);
+    others
+        .iter_mut()
+        .chain([&mut headings])
+        .for_each(|part| cut(part, PART_MAX));
+    write(&headings, &parts) + CUT
+}
+
+fn cut(lines: &mut Vec<String>, max: usize) {
+    let count = lines.len();
+    let mut size = 0;
+    lines.retain_mut(|line| {
+        *line = bounded_bytes(line, LINE_MAX);
+        size += line.len() + 1;
+        size <= max
+    });
+    if lines.len() < count {
+        lines.push(format!("({} more lines)", count - lines.len()));
+    }
+}
+
+fn paragraphs(parts: &[Vec<String>]) -> String {
+    let paragraph = |lines: &Vec<String>| {
+        lines
+            .iter()
+            .map(|line| escape(line) + "\n")
+            .collect::<String>()
+    };
+    parts
+        .iter()
+        .filter(|lines| !lines.is_empty())
+        .map(paragraph)
+        .collect::<Vec<_>>()
+        .join("\n")
+}
+
+fn verdicts(report: &Report) -> Vec<String> {
+    if !report.refused.is_empty() {
+        return vec!["This commit would be refused".to_owned()];
+    }
+    report
+        .clusters
+        .iter()
+        .map(|cluster| verdict(cluster, report))
+        .collect()
+}
+
+fn verdict(cluster: &Forecast, report: &Report) -> String {
+    let count = |test: fn(&Change) -> bool| {
+        let groups = cluster.groups.iter().filter(|group| test(&group.change));
+        groups.map(|group| group.machines.len()).sum()
+    };
+    let counted = |count: usize, one: &str, many: &str| match count {
+        0 => None,
+        1 => Some(format!("1 {one}")),
+        _ => Some(format!("{count} {many}")),
+    };
+    let all = format!(
+        "of {} machine{}",
+        cluster.machines,
+        if cluster.machines == 1 { "" } else { "s" }
+    );
+    let is_unknown = !report.unknown.is_empty()
+        || !cluster.unknown.is_empty()
+        || count(|change| !change.unknown.is_empty()) > 0;
+    let parts = [
+        counted(
+            count(Change::is_certain),
+            &format!("{all} changes"),
+            &format!("{all} change"),
+        ),
+        counted(count(Change::reboots), "reboots", "reboot"),
+        counted(
+            count(|change| !change.waits.is_empty()),
+            "is held",
+            "are held",
+        ),
+        counted(
+            missing(cluster).len(),
+            "acceptance is missing",
+            "acceptances are missing",
+        ),
+        counted(
+            count(|change| change.error.is_some()),
+            "machine has no configuration",
+            "machines have no configuration",
+        ),
+        is_unknown.then(|| "some effects are unknown".to_owned()),
+    ];
+    let parts: Vec<String> = parts.into_iter().flatten().collect();
+    match (parts.is_empty(), report.notes.is_empty()) {
+        (true, true) => format!("{}: No machine changes", cluster.name),
+        (true, false) => format!("{}: No machine changes, but see the notes", cluster.name),
+        (false, _) => format!("{}: {}", cluster.name, parts.join(", ")),
+    }
+}
+
+fn machines(report: &Report) -> Vec<String> {
+    let mut lines: Vec<String> = report
+        .refused
+        .iter()
+        .map(|text| format!("error: {text}"))
+        .collect();
+    for cluster in &report.clusters {
+        let place = if report.clusters.len() > 1 {
+            format!(" in {}", cluster.name)
+        } else {
+            String::new()
+        };
+        for group in &cluster.groups {
+            let change = &group.change;
+            let names: Vec<&str> = group.machines.iter().map(String::as_str).collect();
+            lines.push(format!(
+                "{}{place}: {}",
+                names.join(", "),
+                heading(group, cluster)
+            ));
+            lines.extend(change.error.iter().map(|why| format!("  error: {why}")));
+            lines.extend(change.upgrades.iter().flat_map(|one| upgrade(one, cluster)));
+            lines.extend(change.settings.iter().map(setting));
+            lines.extend(change.waits.iter().map(|why| format!("  held: {why}")));
+            lines.extend(
+                change
+                    .unknown
+                    .iter()
+                    .map(|what| format!("  unknown: {what}")),
+            );
+        }
+    }
+    lines
+}
+
+fn heading(group: &Group, cluster: &Forecast) -> String {
+    let change = &group.change;
+    let membership = match change.membership {
+        Membership::Stays => None,
+        Membership::Installed => {
+            Some("new; Ichor wipes the disk of spec.install, and installs Talos")
+        }
+        Membership::Adopted => Some("new, and running already"),
+        Membership::Unlisted => {
+            Some("removed from the files, but still managed until ichor machine remove")
+        }
+        Membership::Abandoned => Some("no longer managed, and left running"),
+    };
+    let order = if group.machines.len() > 1 {
+        ", one at a time"
+    } else {
+        ""
+    };
+    let effect = match change.reboot {
+        _ if change.error.is_some() => Some("no configuration".to_owned()),
+        Reboot::Automatic => Some(format!("reboot{order}{}", window(cluster))),
+        Reboot::Manual => Some("needs a reboot, which you must start".to_owned()),
+        Reboot::Reinstall => Some("needs a wipe and a new installation".to_owned()),
+        Reboot::None if change.reboots() => Some(format!("reboot for the upgrade{order}")),
+        Reboot::None if !change.unknown.is_empty() => Some("may change or reboot".to_owned()),
+        Reboot::None => membership.is_none().then(|| "no reboot".to_owned()),
+    };
+    let waits = !change.accept.is_empty() || !change.accept_later.is_empty();
+    let parts = [
+        membership,
+        effect.as_deref(),
+        waits.then_some("waits for an acceptance"),
+    ];
+    parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
+}
+
+fn window(cluster: &Forecast) -> String {
+    match cluster.windows.as_slice() {
+        [] => ", right after the merge".to_owned(),
+        windows => format!(", in the window {}", windows.join(" or ")),
+    }
+}
+
+fn upgrade(upgrade: &Upgrade, cluster: &Forecast) -> Vec<String> {
+    let Upgrade {
+        product, old, new, ..
+    } = upgrade;
+    let start = if upgrade.automatic {
+        format!("starts by itself{}", window(cluster))
+    } else {
+        format!(
+            "does not start by itself: ichor upgrade {}",
+            product.to_lowercase()
+        )
+    };
+    let versions = if old == new {
+        format!("{new} with another image")
+    } else {
+        format!("{old} -> {new}")
+    };
+    let parts = upgrade
+        .image
+        .iter()
+        .map(|part| match part.split_at_checked(1) {
+            Some((sign @ ("+" | "-"), name)) => format!("  {sign} {name}   (image)"),
+            Some(_) | None => format!("  ~ {part}"),
+        });
+    std::iter::once(format!("  ~ {product}: {versions}   ({start})"))
+        .chain(parts)
+        .collect()
+}
+
+fn setting(setting: &Setting) -> String {
+    let value = |text: &str| match text {
+        "" | "(present)" | Concealed::HIDDEN => String::new(),
+        _ => format!(": {text}"),
+    };
+    let (sign, values) = match (&setting.old, &setting.new) {
+        (Some(old), Some(new)) => ('~', format!(": {old} -> {new}")),
+        (None, Some(new)) => ('+', value(new)),
+        (old, None) => ('-', value(old.as_deref().unwrap_or_default())),
+    };
+    match setting.sources.as_slice() {
+        [] => format!("  {sign} {}{values}", setting.path),
+        sources => format!(
+            "  {sign} {}{values}   ({})",
+            setting.path,
+            sources.join(", ")
+        ),
+    }
+}
+
+/// Returns a line of YAML for each missing acceptance.
+fn missing(cluster: &Forecast) -> BTreeSet<String> {
+    let changes = cluster.groups.iter().map(|group| &group.change);
+    let entries = changes
+        .clone()
+        .flat_map(|change| &change.accept)
+        .map(|entry| format!("    - {entry}"));
+    let later = changes.flat_map(|change| &change.accept_later);
+    entries
+        .chain(later.map(|setting| {
+            format!("    # {setting}: after the merge, ichor cluster accept shows this entry")
+        }))
+        .collect()
+}
+
+fn acceptances(report: &Report) -> Vec<String> {
+    let mut lines = Vec::new();
+    for cluster in &report.clusters {
+        let entries = missing(cluster);
+        if !entries.is_empty() {
+            lines.push(format!(
+                "If you want this, add to spec.accept of TalosCluster {}:",
+                cluster.name
+            ));
+            lines.extend(entries);
+        }
+    }
+    lines
+}
+
+fn remarks(report: &Report) -> Vec<String> {
+    let mut lines: Vec<String> = report
+        .unknown
+        .iter()
+        .map(|what| format!("unknown: {what}"))
+        .collect();
+    for cluster in &report.clusters {
+        lines.extend(
+            cluster
+                .unknown
+                .iter()
+                .map(|what| format!("unknown in {}: {what}", cluster.name)),
+        );
+    }
+    lines.extend(
+        report
+            .warnings
+            .iter()
+            .map(|text| format!("warning: {text}")),
+    );
+    lines.extend(report.notes.iter().map(|text| format!("note: {text}")));
+    lines
+}
+
+fn assumptions(report: &Report) -> Vec<String> {
+    report
+        .assumptions
+        .iter()
+        .map(|text| format!("assumed: {text}"))
+        .collect()
+}
